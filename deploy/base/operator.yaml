@@ -68,6 +68,7 @@ spec:
             - {name: config, mountPath: /etc/trawl, readOnly: true}
             - {name: credentials, mountPath: /credentials, readOnly: true}
             - {name: ledger-credentials, mountPath: /ledger-credentials, readOnly: true}
+            - {name: notification-secrets, mountPath: /notification-secrets, readOnly: true}
             - {name: audit, mountPath: /var/lib/trawl/audit}
             - {name: api-access, mountPath: /var/run/secrets/kubernetes.io/serviceaccount, readOnly: true}
       volumes:
@@ -78,6 +79,8 @@ spec:
         # For the bucket that audit.s3 of the configuration names. No other program has this credential.
         - name: ledger-credentials
           secret: {secretName: trawl-ledger-operator, defaultMode: 0440, optional: true}
+        - name: notification-secrets
+          secret: {secretName: trawl-notifications, defaultMode: 0440, optional: true}
         # Without audit.s3 the audit ledger is here and lives as long as this pod: when the pod is deleted or moved, its
         # records are gone. It survives a restart of the container. components/audit-volume keeps it on a volume of
         # its own.

@@ -75,8 +75,21 @@ network:
   switches: []
   # The engine of search.url. The default is the ports of its URLs, also with a cidr in apiServer.
   search: []
+  # The receivers of notifications. The default is the ports of their URLs, also with a cidr in apiServer.
+  notifications: []
   # Allows Cilium's entity kube-apiserver, by a CiliumNetworkPolicy, in place of the default of apiServer.
   cilium: false
+
+# Messages about finished captures and blind sensors: docs/notifications.md.
+notifications:
+  # The name of this installation in messages. Empty: the namespace.
+  installation: ""
+  # How long a sensor must be blind, or no longer blind, before a message is sent.
+  blindSeconds: 60
+  # Each {name, format, url or urlSecret}, and optionally tokenSecret, caPem, proxy and topics.
+  receivers: []
+  # The URLs and tokens that urlSecret and tokenSecret name.
+  secrets: {} # trawl-notifications
 
 # PodMonitor, alerts and dashboards, for the Prometheus operator.
 monitoring:
@@ -161,6 +174,10 @@ search:
   credentials: {} # trawl-search
   # The only authorities to trust for it. Empty: the public ones.
   caPem: "" # ca.crt in trawl-search
+
+# Pod names in the records and captures of node taps. The worker may then read the pods of all namespaces: docs/pods.md.
+podNames:
+  enabled: false
 
 # Captures of the flows that Cilium denies: docs/hubble.md.
 hubble:

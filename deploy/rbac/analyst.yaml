@@ -27,3 +27,8 @@ rules:
     resources: [configmaps]
     resourceNames: [trawl-gateway, trawl-config]
     verbs: [get]
+  # Whether notifications are delivered, for `trawlctl doctor`.
+  - apiGroups: [""]
+    resources: [configmaps]
+    resourceNames: [trawl-notification-state]
+    verbs: [get]

@@ -201,6 +201,11 @@ area_search() {
 
 area_siem() { run_step siem "$DEV_DIR/tests/siem.sh"; }
 
+area_notify() {
+  export TRAWL_ALERTMANAGER=${TRAWL_ALERTMANAGER:-prometheus-alertmanager}
+  run_step notify nextest --profile servers --test notify
+}
+
 area_cilium() {
   set_up "cilium: programs" cargo build --workspace --test hubble --bin trawl-captured
   run_step cilium "$DEV_DIR/tests/cilium.sh" cargo nextest run --offline --workspace --color never --test-threads 1 --test hubble agent::

@@ -21,22 +21,24 @@ add_own_help() {
   "$program" completion fish >"$share/fish/vendor_completions.d/$2.fish"
 }
 
-# add_standalone_help ROOT: trawl-standalone writes neither, so both come from its --help.
-add_standalone_help() {
+# add_plain_help ROOT NAME SUMMARY: for a program that writes neither, both come from its --help.
+add_plain_help() {
   {
-    printf '%s\n' '.TH trawl-standalone 1' '.SH NAME' 'trawl-standalone \- capture the packets around the alerts of Suricata' '.SH DESCRIPTION' .nf
-    COLUMNS=72 "$1/usr/bin/trawl-standalone" --help | sed -e 's/\\/\\e/g; s/-/\\-/g' -e "s/'/\\\\(aq/g" -e 's/^\./\\\&./'
+    printf '%s\n' ".TH $2 1" '.SH NAME' "$2 \\- $3" '.SH DESCRIPTION' .nf
+    COLUMNS=72 "$1/usr/bin/$2" --help | sed -e 's/\\/\\e/g; s/-/\\-/g' -e "s/'/\\\\(aq/g" -e 's/^\./\\\&./'
     printf '%s\n' .fi '.SH SEE ALSO' '.BR trawl\-captured (1),' '.BR trawlctl (1)'
-  } >"$1/usr/share/man/man1/trawl-standalone.1"
-  echo 'complete -F _longopt trawl-standalone' >"$1/usr/share/bash-completion/completions/trawl-standalone"
+  } >"$1/usr/share/man/man1/$2.1"
+  echo "complete -F _longopt $2" >"$1/usr/share/bash-completion/completions/$2"
 }
 
 # fill_trawl ROOT BINARIES. The library that a feed preloads is inside the programs.
 fill_trawl() {
   add_program "$1" "$2/trawl-captured"
   add_program "$1" "$2/trawl-standalone"
+  add_program "$1" "$2/trawl-notify"
   add_own_help "$1" trawl-captured
-  add_standalone_help "$1"
+  add_plain_help "$1" trawl-standalone 'capture the packets around the alerts of Suricata'
+  add_plain_help "$1" trawl-notify 'send notifications of captures and of a blind sensor'
   install -D -m 0644 -t "$1/lib/systemd/system" deploy/systemd/*.service
   install -D -m 0644 deploy/systemd/trawl.sysusers "$1/usr/lib/sysusers.d/trawl.conf"
   cat deploy/samples/capturepolicy-suricata.yaml - deploy/samples/capturepolicy-low-severity.yaml <<<--- |

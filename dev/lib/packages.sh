@@ -46,6 +46,7 @@ packages_of() {
       evidence) printf '%s\n' "${PACKAGES_analyzers[@]}" umoci; packages_of kernel ;;
       python) printf '%s\n' python3-pip ;;
       siem) printf '%s\n' "${PACKAGES_base[@]}" rsyslog rsyslog-elasticsearch ;;
+      notify) printf '%s\n' "${PACKAGES_base[@]}" "${PACKAGES_build[@]}" prometheus-alertmanager ;;
       browser) printf '%s\n' "${PACKAGES_browser[@]}" ;;
       nix | appliance | embedded) printf '%s\n' "${PACKAGES_nix[@]}" ;;&
       appliance | embedded | store) echo tinyproxy-bin ;;&
@@ -108,8 +109,10 @@ install_packages() {
     "${apt[@]}" update >&2 || die "apt-get update failed; its message is above"
     missing+=(libhtp2/bookworm-backports)
   fi
-  # Its service would record the traffic of this machine.
-  [[ " ${missing[*]} " != *' stenographer '* ]] || systemctl mask stenographer >/dev/null 2>&1 || true
+  # Their services would record the traffic of this machine, or listen on all its addresses.
+  for package in "${missing[@]}"; do
+    case $package in stenographer | prometheus-alertmanager) systemctl mask "$package" >/dev/null 2>&1 || true ;; esac
+  done
   "${apt[@]}" install --no-install-recommends "${missing[@]}" >&2 || die "apt-get install failed; its message is above"
   # These packages start a service, which the tests do not use.
   for package in "${missing[@]}"; do

@@ -8,7 +8,7 @@ GATE=(lint build unit)
 # 'ci' always runs these after the gate.
 CORE=(kernel api smoke)
 # 'ci' runs these when they are due.
-SCHEDULED=(evidence cluster cluster-faults helm helm-tunnel hostile kernel-load api-tools vm nix search siem debian store switch hubble dev)
+SCHEDULED=(evidence cluster cluster-faults helm helm-tunnel hostile kernel-load api-tools vm nix search siem notify debian store switch hubble dev)
 
 # Seconds that an area may take in 'ci', on two cores, with nothing to compile or download.
 declare -A BUDGET=(
@@ -16,7 +16,7 @@ declare -A BUDGET=(
   [kernel]=320 [api]=390 [smoke]=200
   [evidence]=160 [hostile]=90 [kernel-load]=200 [api-tools]=180
   [cluster]=530 [cluster-faults]=510 [helm]=430 [helm-tunnel]=260
-  [vm]=280 [nix]=140 [search]=120 [siem]=50 [debian]=100 [store]=200 [switch]=130 [hubble]=90 [dev]=50
+  [vm]=280 [nix]=140 [search]=120 [siem]=50 [notify]=50 [debian]=135 [store]=200 [switch]=130 [hubble]=90 [dev]=50
 )
 # The same for the areas that have slow parts, when they run whole, and for those that only 'full' runs.
 declare -A WHOLE_BUDGET=(
@@ -49,7 +49,8 @@ declare -A INPUTS=(
   [nix]="$INSTALLATION :!deploy/chart *.nix flake.lock nixos-modules dev/nix dev/nix-check dev/sbom deny.toml docs/nixos-options.md"
   [search]="test:search $INCLUDED deploy/components/search images/oci.sh dev/tests/search-engine.sh"
   [siem]='deploy/logging crates/trawl-fixtures/stored docs/observation.schema.json dev/tests/siem*'
-  [debian]="bin:trawl-captured bin:trawl-standalone bin:trawl-traffic bin:trawlctl $INCLUDED deploy/debian deploy/systemd dev/analyzers
+  [notify]="test:notify $INCLUDED"
+  [debian]="bin:trawl-captured bin:trawl-notify bin:trawl-standalone bin:trawl-traffic bin:trawlctl $INCLUDED deploy/debian deploy/systemd dev/analyzers
     dev/release dev/sbom dev/tests/debian.sh dev/tests/one-machine.sh docs/one-machine.md CHANGELOG.md"
   [store]="bin:* test:store $INCLUDED deploy/overlays/s3 dev/control-plane dev/s3 dev/tests/stores.sh docs/stores.md"
   [switch]="test:switch $INCLUDED dev/tests/routeros-*"

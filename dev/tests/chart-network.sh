@@ -63,6 +63,19 @@ defaults() {
   equal "values without network get the same" "$RULES" "$rules"
 }
 
+notifications() {
+  local values='notifications: {secrets: {u: "https://a:b@192.0.2.7:8443/x"},
+    receivers: [{name: a, format: slack, urlSecret: u}, {name: b, format: alertmanager, url: "http://am.monitoring.svc:9093"}]}'
+  given "{$values}"
+  allows "the operator reaches its receivers" notifications '192.0.2.7/32 TCP:8443' 'anywhere TCP:9093' 'monitoring/* TCP:all'
+  given "{$values, network: {notifications: [{cidr: 192.0.2.0/24, port: 443}]}}"
+  allows "entries replace their ports" notifications '192.0.2.0/24 TCP:443'
+  given 'notifications: {receivers: [{name: a, format: slack, urlSecret: own}]}'
+  allows "a URL in the user's Secret gets HTTPS" notifications 'anywhere TCP:443'
+  given 'notifications: null'
+  allows "without receivers nothing is opened" notifications
+}
+
 search() {
   given 'search: {enabled: true}'
   allows "only gateway and worker reach the search engine" search 'own/trawl-gateway|trawl-worker TCP:9428'
@@ -192,6 +205,7 @@ cilium() {
 }
 
 defaults
+notifications
 search
 stores
 content

@@ -105,5 +105,14 @@ check "settings of analyzers are not ignored" 'below config.analyzers' template 
 check "a misspelt list opens no default" 'network.webhook is no value' template --set 'network.webhook={none}'
 check "a misspelt port opens no other" 'empty port or an unknown key' template --set 'network.store[0].cidr=192.0.2.0/24,network.store[0].ports={9000}'
 check "a certificate is given or issued" 'set either' template --set gateway.certificate=x,gateway.privateKey=x,gateway.issueCertificate=true
+
+slack='notifications.receivers[0].name=chat,notifications.receivers[0].format=slack,notifications.receivers[0]' hook=https://chat.example/hunter2
+render --set "$slack.urlSecret=hook,notifications.secrets.hook=$hook"
+equal "a receiver's URL is in its Secret" "$(object Secret trawl-notifications '.data.hook | @base64d')" $hook
+refuses "and nowhere else" grep -q hunter2 "$WORK/objects.json"
+check "trawl.yaml names the receiver" 'urlSecret: hook' cat "$WORK/trawl.yaml"
+check "a URL for Slack reaches no ConfigMap" 'is a secret' template --set "$slack.url=$hook"
+check "neither does a URL in place of its key" 'must be a key' template --set "$slack.urlSecret=$hook"
+check "nor a secret below config" 'is no field' template --set "config.notifications.secrets.hook=$hook"
 echo "$PASSED passed, $FAILED failed"
 [ "$FAILED" = 0 ]

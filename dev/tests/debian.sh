@@ -88,6 +88,19 @@ test_status() {
   equal "a stopped service is blind" "$(exit_code_of_status)" 5
 }
 
+sender_has() { [[ $(on_machine trawl-standalone status) =~ notifications:.*$1 ]]; }
+
+# The service is stopped, and nothing listens at the receiver's port in the container.
+test_notifications() {
+  local unit=trawl-notify@enp5s0
+  on_machine install -m 0640 -g trawl-notify /dev/stdin /etc/trawl/notify.yaml \
+    <<<'notifications: {blindSeconds: 0, receivers: [{name: hook, format: json, url: "http://127.0.0.1:9"}]}'
+  on_machine systemctl enable --quiet --now $unit
+  succeeds "status shows the undelivered message about the stopped service" eventually 60 sender_has 'waiting: Connection refused'
+  check "the sender may read the report" 'stopped reporting|AnalyzerDown' on_machine cat /var/lib/trawl-notify/enp5s0/state.json
+  check "but not the captures and keys" 'Permission denied' on_machine setpriv --reuid trawl-notify --regid trawl --clear-groups ls "$SERVICE_OUTPUT"
+}
+
 test_log_of_a_group() {
   machine_shell 'groupadd --force --system suricata; chgrp -R suricata /var/log/suricata; chmod -R o= /var/log/suricata'
   on_machine systemctl restart "$SERVICE"
@@ -174,6 +187,7 @@ start_suricata
 test_service
 test_archive
 test_status
+test_notifications
 kept=$(evidence)
 check "the service has a private key" '/\.state/' echo "$kept"
 test_log_of_a_group

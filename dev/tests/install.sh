@@ -24,7 +24,7 @@ run_here() {
 mkdir -p "$S/home/.cargo/bin"
 equal "the manual names the build dependencies" "$(manual_block 'With cargo' | sed -n 's/^sudo apt install //p')" "${PACKAGES_build[*]}"
 if [ $# = 2 ]; then
-  cp "$2"/{trawl-captured,trawl-standalone,trawlctl} "$S/home/.cargo/bin/"
+  cp "$2"/{trawl-captured,trawl-standalone,trawl-notify,trawlctl} "$S/home/.cargo/bin/"
 else
   # Cargo takes the files of a git checkout for unchanged, so it would reuse Trawl's crates from an earlier commit.
   target=$(target_directory)/install

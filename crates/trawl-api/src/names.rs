@@ -31,6 +31,8 @@ pub const LEGAL_HOLD_ANNOTATION: &str = "trawl.cloud/legal-hold";
 pub const OBSERVATION_ANNOTATION: &str = "trawl.cloud/observation";
 /// On the CaptureJob of a policy: how many captures the policy has started with this one.
 pub const CAPTURE_NUMBER_ANNOTATION: &str = "trawl.cloud/capture-number";
+/// On a CaptureJob of a policy: the ID of the observation that has triggered it.
+pub const EVENT_ID_ANNOTATION: &str = "trawl.cloud/event-id";
 /// On a CapturePolicy: each new value requests a drill.
 pub const DRILL_ANNOTATION: &str = "trawl.cloud/drill";
 /// On a CapturePolicy: the time between two scheduled drills.

@@ -29,6 +29,7 @@ const ARCHIVE: &str = "archive";
 const COVERAGE: &str = "coverage";
 const DETECTION: &str = "detection";
 const LIMITS: &str = "limits";
+const NOTIFY: &str = "notify";
 const SEARCH: &str = "search";
 const MIN_FREE_BYTES: u64 = 1 << 30;
 
@@ -85,6 +86,7 @@ fn evaluate(settings: &Settings, facts: &Facts, monitors: &mut LinkMonitors) -> 
                 .filter(|_| settings.is_embedded())
                 .and_then(workloads::search),
         ),
+        (NOTIFY, valid.and_then(|valid| notifications(valid, facts))),
         (CLOCK, Some(upkeep::clock(facts))),
         (
             "certificate",
@@ -98,7 +100,8 @@ fn evaluate(settings: &Settings, facts: &Facts, monitors: &mut LinkMonitors) -> 
     ];
     let check = |(name, outcome): (_, Option<Outcome>)| {
         outcome.map(|outcome| Check {
-            is_idle: name == TAPS && facts.attachments.as_ref().is_ok_and(Vec::is_empty),
+            // A receiver's outage must not roll an update back.
+            is_idle: name == NOTIFY || name == TAPS && facts.attachments.as_ref().is_ok_and(Vec::is_empty),
             ..Check::new(name, outcome)
         })
     };
@@ -109,6 +112,18 @@ fn evaluate(settings: &Settings, facts: &Facts, monitors: &mut LinkMonitors) -> 
     let mut checks = outcomes.into_iter().chain(notes).filter_map(check).collect();
     coverage::add_all(&mut checks, facts, monitors);
     checks
+}
+
+fn notifications(file: &Configuration, facts: &Facts) -> Option<Outcome> {
+    file.notifications.as_ref()?.receivers.first()?;
+    let stored = facts.objects.as_ref().ok()?.notification_state.as_ref();
+    // The details have counters, and each change would print the status again.
+    Some(
+        match trawl_notify::State::check(stored.map(String::as_bytes), facts.now) {
+            Ok(_) => Ok("no receiver is failing".into()),
+            Err(_) => Err("messages may not arrive; trawlctl doctor names the cause".into()),
+        },
+    )
 }
 
 fn version(image: &Image, configuration: Option<&Configuration>, facts: &Facts) -> Outcome {

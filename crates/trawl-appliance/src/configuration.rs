@@ -11,6 +11,7 @@ use reqwest::Url;
 use serde::Deserialize;
 use serde_json::{Map, Value};
 use trawl_config::names::{is_dns_label, is_dns_subdomain};
+use trawl_config::notifications::Notifications;
 
 use self::site::{
     BucketStore, Captured, DiskHistory, FlowArchive, InstallTarget, MemoryHistory, Rules, Search,
@@ -24,12 +25,13 @@ pub(crate) mod syntax;
 mod unusable;
 
 const MAX_BYTES: usize = 65_536;
-const OBJECTS: [&str; 11] = [
+const OBJECTS: [&str; 12] = [
     "archive",
     "captured",
     "history",
     "install",
     "memoryHistory",
+    "notifications",
     "policy",
     "rules",
     "search",
@@ -65,6 +67,7 @@ pub struct Configuration {
     pub(crate) retention: Option<String>,
     pub(crate) search: Option<Search>,
     pub(crate) store: Option<BucketStore>,
+    pub(crate) notifications: Option<Notifications>,
     #[serde(default)]
     pub(crate) history: DiskHistory,
     #[serde(default)]

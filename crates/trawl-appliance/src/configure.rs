@@ -25,7 +25,7 @@ const CAPTURED: &str = "captured.env";
 const NODE_NAME: &str = "node-name";
 /// The fields of `trawl.json` that every version knows, and those that this one knows besides.
 const FIRST_FIELDS: &str = "name management server token publicName sshKeys";
-const LATER_FIELDS: &str = "tap policy rules retention search store history archive memoryHistory captured dataDisk proxy update install usb";
+const LATER_FIELDS: &str = "tap policy rules retention search store notifications history archive memoryHistory captured dataDisk proxy update install usb";
 /// Fields that are younger than the object that has them.
 const INNER_FIELDS: [&str; 6] = [
     "tap.additionalInterfaces",

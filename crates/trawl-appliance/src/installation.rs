@@ -4,6 +4,7 @@ use std::net::IpAddr;
 
 use reqwest::Url;
 use serde_json::{Value, json};
+use trawl_config::notifications::{self, Notifications};
 
 use crate::configuration::Configuration;
 use crate::configuration::site::{BucketStore, RuleSource, StarterPolicy, StarterTap};
@@ -22,11 +23,12 @@ pub fn describe(file: &Configuration, node_name: &str) -> Value {
     let tap = file.tap.as_ref().map(|tap| network_tap(tap, node_name));
     let policy = file.policy.as_ref().map(capture_policy);
     let archive = file.policy.as_ref().and_then(archive_policy);
+    let objects = store.into_iter().flat_map(secrets).chain(network_policies(file));
     json!({
         "fields": fields(file),
         "backend": store.map(|store| json!({"s3": store.s3})),
         "upstream": upstream(file),
-        "objects": Vec::from_iter(store.into_iter().flat_map(secrets).chain(network_policies(file))),
+        "objects": Vec::from_iter(objects.chain(file.notifications.iter().flat_map(notification_objects))),
         "patches": Vec::from_iter(store.into_iter().flat_map(|_| ["operator", "gateway"].map(credentials_patch))),
         "search": search(file),
         "starter": Vec::from_iter(tap.into_iter().chain(policy).chain(archive)),
@@ -52,7 +54,32 @@ fn fields(file: &Configuration) -> Value {
     if file.store.is_some() {
         fields["store"]["profile"] = json!("s3");
     }
+    if let Some(section) = &file.notifications {
+        fields["notifications"] = json!(section);
+        fields["notifications"]["installation"] = json!(section.installation.as_ref().unwrap_or(&file.name));
+    }
     fields
+}
+
+/// The Secret of the receivers, and a NetworkPolicy for each.
+fn notification_objects(section: &Notifications) -> impl Iterator<Item = Value> {
+    let entries = section.secrets.iter().map(|(key, secret)| (key, &*secret.0));
+    let secret = object(
+        "v1",
+        "Secret",
+        notifications::SECRET,
+        "stringData",
+        entries.collect(),
+    );
+    let policies = section.receivers.iter().filter_map(|receiver| {
+        let url = receiver.proxy.as_deref().or(section.url_of(receiver));
+        egress(
+            &format!("trawl-notifications-{}", receiver.name),
+            &["trawl-operator"],
+            url,
+        )
+    });
+    std::iter::once(secret).chain(policies)
 }
 
 /// `None` without the engine. `install.sh` fits the size to the state partition.
@@ -347,5 +374,18 @@ mod tests {
             serde_json::from_str(include_str!("../../../images/examples/embedded.json")).unwrap();
         let packaged = trawl_fixtures::cases::sample("capturepolicy-suricata");
         assert_eq!(limits(&sample["policy"]), packaged["spec"]["rateLimit"]);
+    }
+
+    #[test]
+    fn receiver_is_reachable_and_its_url_is_secret() {
+        let (receiver, url) = (
+            json!({"name": "a", "format": "slack", "urlSecret": "hook"}),
+            "https://chat.example:8443/hunter2",
+        );
+        let mut found = of(&json!({"notifications": {"receivers": [receiver], "secrets": {"hook": url}}}));
+        assert_eq!(found["objects"][0]["stringData"]["hook"].take(), url);
+        assert_eq!(found["objects"][1]["spec"]["egress"][0]["ports"][0]["port"], 8443);
+        assert_eq!(found["fields"]["notifications"]["installation"], "sensor-1");
+        assert!(!found.to_string().contains("hunter2"));
     }
 }

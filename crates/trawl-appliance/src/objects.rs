@@ -8,6 +8,7 @@ use anyhow::{Result, anyhow};
 use reqwest::{Certificate, Identity};
 use serde::Deserialize;
 use serde_json::Value;
+use trawl_notify::{CONFIG_MAP, STATE_FILE};
 
 use crate::{applied, cluster};
 
@@ -24,6 +25,8 @@ pub struct Objects {
     pub pods: Vec<Value>,
     pub taps: Vec<Value>,
     pub policies: Vec<Value>,
+    /// What the sender of notifications has stored.
+    pub notification_state: Option<String>,
     /// What `nixos-modules/install.sh` has rendered in this boot.
     pub manifest: String,
     pub node_name: String,
@@ -53,7 +56,16 @@ pub async fn read() -> Result<Objects> {
         let body = client.get(url).send().await?.error_for_status()?.bytes().await?;
         Ok(serde_json::from_slice::<List>(&body)?.items)
     };
+    let states = list(
+        "api/v1",
+        &format!("configmaps?fieldSelector=metadata.name={CONFIG_MAP}"),
+    )
+    .await?;
     Ok(Objects {
+        notification_state: states
+            .first()
+            .and_then(|map| map["data"][STATE_FILE].as_str())
+            .map(String::from),
         deployments: list("apis/apps/v1", "deployments").await?,
         pods: list("api/v1", "pods?labelSelector=!job-name").await?,
         taps: list("apis/trawl.cloud/v1alpha1", "networktaps").await?,

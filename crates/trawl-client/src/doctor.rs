@@ -8,6 +8,7 @@ mod gateway;
 mod history;
 mod mirrors;
 mod network;
+mod notifications;
 mod objects;
 mod refused_pods;
 mod rights;
@@ -50,6 +51,7 @@ pub async fn check_all(client: Client, namespace: String, proxies: Proxies) -> V
         checks.push(tickets::check(&context).await);
         checks.extend(objects::check_all(&context).await);
         checks.push(mirrors::check(&context).await);
+        checks.extend(notifications::check(&context).await);
     }
     checks
 }

@@ -2,6 +2,7 @@
 //! `docs/configuration.md` is generated from it.
 
 mod analyzers;
+pub(crate) mod notifications;
 
 use crate::schema::{Field, ValueType, optional, required, with_default};
 
@@ -276,4 +277,5 @@ pub(crate) const INSTALLATION: &[Field] = &[
     analyzers::ANALYZERS,
     analyzers::CONTENT,
     analyzers::SENSOR,
+    notifications::NOTIFICATIONS,
 ];

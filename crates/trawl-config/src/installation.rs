@@ -8,6 +8,7 @@ use crate::admission::{Audit, Retention, Webhooks, Worker};
 use crate::analyzers::{Analyzers, ContentSettings, SensorSettings};
 use crate::fields::INSTALLATION;
 use crate::names::{is_dns_label, is_dns_subdomain};
+use crate::notifications::Notifications;
 use crate::platform::PodSettings;
 use crate::schema;
 use crate::signing::{GENERATED_KEYS_FILE, Signing};
@@ -49,6 +50,8 @@ pub struct Installation {
     pub content: ContentSettings,
     #[serde(default)]
     pub sensor: SensorSettings,
+    #[serde(default)]
+    pub notifications: Notifications,
 }
 
 /// Largest configuration file in bytes.
@@ -202,6 +205,7 @@ impl Installation {
         found.extend(self.analyzers.problems());
         found.extend(self.content.problems());
         found.extend(self.sensor.problems());
+        found.extend(self.notifications.problems());
         found
     }
 }

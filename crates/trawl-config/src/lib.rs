@@ -6,6 +6,7 @@ pub mod analyzers;
 mod fields;
 pub mod installation;
 pub mod names;
+pub mod notifications;
 pub mod platform;
 pub mod pods;
 pub mod reference;

@@ -39,11 +39,12 @@ fn rows(page: &mut String, fields: &[Field], at: &str) {
             format!("{at}.{}", field.name)
         };
         let (kind, inner) = match &field.value_type {
-            ValueType::String => ("string", None),
-            ValueType::StringList => ("list of strings", None),
+            ValueType::String | ValueType::Word(_) => ("string", None),
+            ValueType::StringList | ValueType::WordList(_) => ("list of strings", None),
             ValueType::Bool => ("true or false", None),
             ValueType::Integer => ("number", None),
             ValueType::Object(fields) => ("object", Some(fields)),
+            ValueType::ObjectList(fields) => ("list of objects", Some(fields)),
             ValueType::OneOf(fields) => ("exactly one of", Some(fields)),
         };
         let value = match (field.value, field.presence) {
@@ -64,7 +65,8 @@ fn rows(page: &mut String, fields: &[Field], at: &str) {
             field.meaning
         );
         if let Some(inner) = inner {
-            rows(page, inner, &path);
+            let is_list = matches!(field.value_type, ValueType::ObjectList(_));
+            rows(page, inner, &if is_list { path + "[]" } else { path });
         }
     }
 }

@@ -9,10 +9,14 @@ use crate::store::Problem;
 pub(crate) enum ValueType {
     String,
     StringList,
+    /// One of these strings.
+    Word(&'static [&'static str]),
+    WordList(&'static [&'static str]),
     Bool,
     /// From 0 to 2^32 - 1.
     Integer,
     Object(&'static [Field]),
+    ObjectList(&'static [Field]),
     /// Exactly one of the fields.
     OneOf(&'static [Field]),
 }
@@ -116,7 +120,8 @@ pub(crate) fn check(value: &mut Value, fields: &[Field], at: &str, found: &mut V
 
 impl Field {
     fn check(&self, value: &mut Value, at: &str, found: &mut Vec<Problem>) {
-        let problem = match &self.value_type {
+        let is_among = |words: &[&str], value: &Value| words.iter().any(|word| value == word);
+        let problem: &str = match &self.value_type {
             ValueType::String if !value.is_string() => "must be a string; quote it",
             ValueType::Bool if !value.is_boolean() => "must be true or false",
             ValueType::StringList if !value.as_array().is_some_and(|a| a.iter().all(Value::is_string)) => {
@@ -126,6 +131,21 @@ impl Field {
                 "must be a whole number"
             }
             ValueType::String | ValueType::StringList | ValueType::Bool | ValueType::Integer => return,
+            ValueType::Word(words) if is_among(words, value) => return,
+            ValueType::Word(words) => &format!("must be one of: {}", words.join(", ")),
+            ValueType::WordList(words) => match value.as_array() {
+                Some(items) if items.iter().all(|item| is_among(words, item)) => return,
+                _ => &format!("must be a list of: {}", words.join(", ")),
+            },
+            ValueType::ObjectList(fields) => match value.as_array_mut() {
+                Some(items) => {
+                    for (index, item) in items.iter_mut().enumerate() {
+                        check(item, fields, &format!("{at}[{index}]"), found);
+                    }
+                    return;
+                }
+                None => "must be a list",
+            },
             ValueType::Object(fields) => return check(value, fields, at, found),
             ValueType::OneOf(fields) => {
                 check(value, fields, at, found);

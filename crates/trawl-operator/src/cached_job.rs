@@ -30,6 +30,7 @@ pub struct CachedJob {
 #[serde(rename_all = "camelCase")]
 struct CachedSpec {
     tap_ref: TapRef,
+    policy_ref: Option<IgnoredAny>,
     retention: Option<GoDuration>,
 }
 
@@ -107,6 +108,17 @@ impl CachedJob {
     /// Whether it has not ended and depends on this tap.
     pub fn depends_on(&self, tap: &str) -> bool {
         self.tap() == tap && !self.has_ended()
+    }
+
+    /// When it has ended.
+    pub fn completed_at(&self) -> Option<Timestamp> {
+        self.status.completed_at.as_ref().map(|time| time.0)
+    }
+
+    /// Whether it belongs to the drill of a policy.
+    pub fn is_drill(&self) -> bool {
+        let name = self.metadata.name.as_deref().unwrap_or_default();
+        self.spec.policy_ref.is_some() && name.starts_with(&trawl_policy::drill::job_name(""))
     }
 
     /// Name of its tap.

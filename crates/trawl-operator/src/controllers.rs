@@ -26,7 +26,7 @@ use crate::context::Context;
 use crate::dependents::OWNER_ANNOTATION;
 use crate::error::Error;
 use crate::metrics::{Kind, Metrics};
-use crate::{audit, policy, sweep};
+use crate::{audit, notifications, policy, sweep};
 
 /// Readiness checks that [`run`] reports on.
 pub const READY_CAPTURES: &str = "watch of CaptureJobs";
@@ -61,6 +61,7 @@ where
     let cache = controller.store();
     let (settled, retention_queue) = mpsc::unbounded();
     futures::join!(
+        notifications::run(ctx.clone(), cache.clone(), taps.clone(), stop.clone()),
         captures::run(
             ctx.clone(),
             controller,

@@ -18,6 +18,7 @@ pub mod dependents;
 pub mod error;
 pub mod leader_election;
 pub mod metrics;
+pub mod notifications;
 mod patch;
 pub mod pod;
 mod policy;

@@ -14,6 +14,8 @@ use trawl_serve::metrics::metrics::gauge::Gauge;
 use trawl_serve::metrics::metrics::histogram::Histogram;
 use trawl_serve::metrics::{self};
 
+use crate::notifications::metrics::NotificationMetrics;
+
 type Labelled<const N: usize> = Family<[(&'static str, &'static str); N], Counter>;
 type Times = Family<[(&'static str, &'static str); 1], Histogram>;
 
@@ -77,6 +79,7 @@ pub struct Metrics {
     /// Stored captures without a CaptureJob that are not deleted.
     pub unclaimed: Gauge,
     leading: Gauge,
+    pub notifications: NotificationMetrics,
 }
 
 impl Default for Metrics {
@@ -109,6 +112,7 @@ impl Metrics {
             swept: Counter::default(),
             unclaimed: Gauge::default(),
             leading: Gauge::default(),
+            notifications: NotificationMetrics::new(registry),
         };
         new.create_labels();
         new.register(registry);

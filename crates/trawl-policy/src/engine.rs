@@ -4,7 +4,7 @@ use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 
 use k8s_openapi::jiff::Timestamp;
-use trawl_api::names::CAPTURE_NUMBER_ANNOTATION;
+use trawl_api::names::{CAPTURE_NUMBER_ANNOTATION, EVENT_ID_ANNOTATION};
 use trawl_api::{CaptureJob, CapturePolicyStatus, Decisions};
 use trawl_artifact::join::{Coverage, JoinRequest};
 use trawl_events::event::Event;
@@ -187,12 +187,14 @@ impl Engine {
         }
     }
 
-    /// [`decide`], with the number of a new job.
+    /// [`decide`], with the number of a new job and the ID of its event.
     pub fn decide(&self, event: &Event, policy: &Policy, now: Timestamp) -> Option<Outcome> {
         let mut outcome = decide(event, policy, &self.history, now)?;
         if let (Outcome::Created(job), None) = (&mut outcome, &event.drill) {
             let number = self.counts(&policy.reference.uid).decisions.matched + 1;
-            job.metadata.annotations = Some([(CAPTURE_NUMBER_ANNOTATION.into(), number.to_string())].into());
+            let annotations = job.metadata.annotations.get_or_insert_default();
+            annotations.insert(CAPTURE_NUMBER_ANNOTATION.into(), number.to_string());
+            annotations.insert(EVENT_ID_ANNOTATION.into(), format!("{:032x}", event.id));
         }
         Some(outcome)
     }

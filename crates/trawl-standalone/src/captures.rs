@@ -23,6 +23,7 @@ use crate::captured::TapFacts;
 use crate::directory::{self, Directory};
 use crate::eve_log::CursorFile;
 use crate::health::{CHECK_INTERVAL, Part, Reports};
+use crate::notifications::ReportFile;
 use crate::other_interfaces::OtherInterfaces;
 use crate::print;
 
@@ -39,6 +40,7 @@ pub struct Captures {
     socket: PathBuf,
     tap: ObjectIdentity,
     defaults: CaptureDefaults,
+    report_file: ReportFile,
     /// A capture returns its ended job.
     running: JoinSet<Option<CaptureJob>>,
     /// By name: the end of that wait, and whether the daemon has answered.
@@ -54,6 +56,7 @@ impl Captures {
         tap: ObjectIdentity,
         interfaces: &[String],
         defaults: CaptureDefaults,
+        report_file: ReportFile,
     ) -> Self {
         Self {
             engine,
@@ -63,6 +66,7 @@ impl Captures {
             socket: socket.into(),
             tap,
             defaults,
+            report_file,
             running: JoinSet::new(),
             starting: HashMap::new(),
             sigterm: watch::Sender::new(None),
@@ -73,6 +77,7 @@ impl Captures {
     pub fn resume(&mut self) -> anyhow::Result<()> {
         for job in self.directory.jobs()? {
             self.engine.add_job(&job, Timestamp::now());
+            self.report_file.add_job(&job, &self.directory.capture_file(&job));
             if job.status.is_none() {
                 self.start(job);
             }
@@ -245,6 +250,7 @@ impl Captures {
             },
             self.sigterm.subscribe(),
         );
+        let report_file = self.report_file.clone();
         self.running.spawn(async move {
             let result = directory
                 .record(&mut job, &spec, async |path| {
@@ -259,6 +265,7 @@ impl Captures {
                 spec.job.name,
                 result.unwrap_or_else(|error| format!("failed: {error:#}"))
             ));
+            report_file.add_job(&job, &directory.capture_file(&job));
             Some(job)
         });
     }

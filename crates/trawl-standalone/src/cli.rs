@@ -76,6 +76,9 @@ pub struct Args {
     /// Socket of a trawl-captured to wait for [default: /run/trawl/captured.sock if one listens there]
     #[arg(long, value_name = "PATH")]
     pub socket: Option<PathBuf>,
+    /// Keeps its problems and last captures in this file, for trawl-notify. It is rewritten every few seconds
+    #[arg(long, value_name = "FILE")]
+    pub report: Option<PathBuf>,
     #[command(flatten)]
     pub logs: LogArgs,
     #[command(flatten)]
@@ -123,6 +126,9 @@ pub struct StatusArgs {
     /// The output directory of the trawl-standalone to ask [default: the directories of all services, in /var/lib/trawl]
     #[arg(short, long, value_name = "DIR")]
     pub output: Option<PathBuf>,
+    /// Also checks the trawl-notify that has this --state [default: that of its service, if one is configured]
+    #[arg(long, value_name = "DIR", requires = "output")]
+    pub notify_state: Option<PathBuf>,
     /// Prints one JSON object
     #[arg(long)]
     pub json: bool,

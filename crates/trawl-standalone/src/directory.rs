@@ -74,6 +74,10 @@ impl Directory {
         self.path.join(format!("{}.{extension}", name(job)))
     }
 
+    pub fn capture_file(&self, job: &CaptureJob) -> PathBuf {
+        self.file(job, CAPTURE)
+    }
+
     fn job_file(&self, job: &CaptureJob) -> PathBuf {
         self.path.join(JOBS).join(format!("{}.json", name(job)))
     }
@@ -112,6 +116,7 @@ impl Directory {
                 JobPhase::Completed
             }),
             completed_at: Some(Time(now)),
+            packet_count: recording.and_then(|recording| recording.manifest.packet_count.try_into().ok()),
             conditions: Vec::from_iter(verdict.map(|verdict| merge(&[], &event_captured(verdict), 0, now))),
             failure: result.as_ref().err().map(|error| CaptureFailure {
                 reason: error

@@ -58,7 +58,7 @@ impl Reports {
         self.0.lock().insert(part, report);
     }
 
-    fn problems(&self, now: Instant) -> Vec<Problem> {
+    pub fn problems(&self, now: Instant) -> Vec<Problem> {
         let reports = self.0.lock();
         let is_stalled = |part| {
             reports

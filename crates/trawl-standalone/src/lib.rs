@@ -13,6 +13,7 @@ mod eve_log;
 mod export;
 mod health;
 mod misses;
+mod notifications;
 mod open_files;
 mod other_interfaces;
 mod own_daemon;
@@ -44,6 +45,7 @@ use eve_log::EveLog;
 pub use export::export;
 use health::Reports;
 use misses::MissRecord;
+use notifications::ReportFile;
 use open_files::WriterSearch;
 pub use status::status;
 use suricata_monitor::SuricataMonitor;
@@ -119,6 +121,7 @@ async fn watch(args: Args) -> anyhow::Result<()> {
         filter_tunnels: args.filter_tunnels,
         drop_duplicates: args.drop_duplicates,
     };
+    let report_file = ReportFile::new(args.report.clone());
     let mut captures = Captures::new(
         engine,
         directory,
@@ -126,6 +129,7 @@ async fn watch(args: Args) -> anyhow::Result<()> {
         tap,
         &args.interfaces,
         defaults,
+        report_file.clone(),
     );
     captures.resume()?;
     let mut analyzer = Analyzer::start(&args, captured.socket())?;
@@ -143,6 +147,7 @@ async fn watch(args: Args) -> anyhow::Result<()> {
         error = analyzer.wait() => Err(error),
         result = suricata.run(&eve, writer, feed_facts, &reports) => result.context("cannot check Suricata"),
         () = reports.publish(&args.output, &suspects) => Ok(()),
+        () = report_file.keep_written(&reports) => Ok(()),
         () = signals.recv() => Ok(()),
     };
     // Suricata raises the alerts of its unfinished flows when it stops.
@@ -151,6 +156,8 @@ async fn watch(args: Args) -> anyhow::Result<()> {
         reader.stop().await
     };
     let (read, ()) = tokio::join!(last_alerts, captures.stop());
+    // If this fails, the next start reports the last captures.
+    let _ = report_file.write().await;
     if archives_flows {
         misses.save(false).await;
     }

@@ -10,10 +10,13 @@ use anyhow::{Context as _, ensure};
 
 use crate::directory::STATE;
 use crate::health::socket;
-use crate::{StatusArgs, print, views};
+use crate::{StatusArgs, notifications, print, views};
 
 const SERVICE_OUTPUTS: &str = "/var/lib/trawl";
+const SENDER_CONFIG: &str = "/etc/trawl/notify.yaml";
+const SENDER_STATES: &str = "/var/lib/trawl-notify";
 const ENABLED_UNITS: &str = "/etc/systemd/system/multi-user.target.wants";
+const WARNING_EXIT_CODE: u8 = 3;
 
 /// Prints the state of each instance, and returns the exit code of the worst.
 ///
@@ -43,12 +46,26 @@ pub async fn status(args: StatusArgs) -> anyhow::Result<ExitCode> {
             .await
             .with_context(|| denied(&directory))?;
         code = code.max(views::exit_code(&problems));
+        let sender = args.notify_state.clone().or_else(|| {
+            sender_directory(
+                &directory,
+                ENABLED_UNITS.as_ref(),
+                Path::new(SENDER_CONFIG).exists(),
+            )
+        });
+        let delivery = sender.map(|sender| notifications::check_sender(&sender));
+        if let Some(Err(_)) = delivery {
+            code = code.max(WARNING_EXIT_CODE);
+        }
+        let delivery = delivery.map(|found| found.unwrap_or_else(|problems| format!("failing: {problems}")));
         if args.json {
             let mut instance = views::json(&problems);
             instance["directory"] = directory.to_string_lossy().into();
+            instance["notifications"] = delivery.into();
             instances.push(instance);
         } else {
-            let text = format!("{}: {}", directory.display(), views::text(&problems));
+            let mut text = format!("{}: {}", directory.display(), views::text(&problems));
+            text.extend(delivery.map(|line| format!("\n  notifications: {line}")));
             text.lines()
                 .for_each(|line| print(&line.replace(char::is_control, " ")));
         }
@@ -57,6 +74,13 @@ pub async fn status(args: StatusArgs) -> anyhow::Result<ExitCode> {
         print(&serde_json::json!({"instances": instances}).to_string());
     }
     Ok(code.into())
+}
+
+/// The directory of the `trawl-notify` service that should run for this output directory.
+fn sender_directory(output: &Path, enabled_units: &Path, has_config: bool) -> Option<PathBuf> {
+    let name = output.strip_prefix(SERVICE_OUTPUTS).ok()?;
+    let unit = enabled_units.join(format!("trawl-notify@{}.service", name.display()));
+    (has_config || unit.is_symlink()).then(|| Path::new(SENDER_STATES).join(name))
 }
 
 fn may_be_output(directory: &Path) -> bool {
@@ -100,5 +124,15 @@ mod tests {
         }
         let found = service_directories(&path("lib"), &path("wants")).unwrap();
         assert_eq!(Vec::from_iter(found), ["lib/eth0", "lib/eth1"].map(path));
+    }
+
+    #[test]
+    fn enabled_or_configured_sender_is_checked() {
+        let units = tempfile::tempdir().unwrap();
+        std::os::unix::fs::symlink("unit", units.path().join("trawl-notify@eth0.service")).unwrap();
+        let found = ["/var/lib/trawl/eth0/", "/var/lib/trawl/eth1", "eth0"]
+            .map(|output| sender_directory(output.as_ref(), units.path(), false));
+        assert!(sender_directory("/var/lib/trawl/eth1".as_ref(), units.path(), true).is_some());
+        assert_eq!(found, [Some("/var/lib/trawl-notify/eth0".into()), None, None]);
     }
 }

@@ -21,6 +21,8 @@ mod alerts;
 mod archive;
 #[path = "kernel/logs.rs"]
 mod logs;
+#[path = "kernel/notifications.rs"]
+mod notifications;
 #[path = "kernel/passive_tap.rs"]
 mod passive_tap;
 #[path = "kernel/verdicts.rs"]

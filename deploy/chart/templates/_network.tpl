@@ -190,8 +190,8 @@ The rules for the server of a URL. Takes {url, scope}. A policy knows no host na
 {{- end }}
 {{- if not $addresses }}
   {{- /* A misspelt list would leave its default open. */}}
-  {{- range keys (omit $network "apiServer" "webhooks" "store" "content" "dns" "switches" "search" "cilium") }}
-    {{- fail (printf "network.%s is no value; there are apiServer, webhooks, store, content, dns, switches, search and cilium" .) }}
+  {{- range keys (omit $network "apiServer" "webhooks" "store" "content" "dns" "switches" "search" "notifications" "cilium") }}
+    {{- fail (printf "network.%s is no value; there are apiServer, webhooks, store, content, dns, switches, search, notifications and cilium" .) }}
   {{- end }}
 {{- else }}
   {{- $lists = omit $lists "dns" }}

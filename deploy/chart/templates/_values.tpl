@@ -10,6 +10,10 @@
 {{- if include "trawl.issuesCertificate" . }}{{ $_ := set $config "gateway" (dict "issueCertificate" true) }}{{ end }}
 {{- with include "trawl.analyzers" . | fromYaml }}{{ $_ := set $config "analyzers" . }}{{ end }}
 {{- with include "trawl.seLinuxType" . }}{{ $_ := set $config "pods" (dict "seLinuxType" .) }}{{ end }}
+{{- $notifications := omit ($v.notifications | default dict) "secrets" }}
+{{- if not $notifications.installation }}{{ $_ := unset $notifications "installation" }}{{ end }}
+{{- /* A misspelt key is passed on, and refused. */}}
+{{- if or $notifications.receivers (omit $notifications "receivers" "blindSeconds") }}{{ $_ := set $config "notifications" $notifications }}{{ end }}
 {{- $backend := dict "directory" (dict "path" (print (include "trawl.dataDirectory" .) "/captures")) }}
 {{- if $v.store.s3 }}
   {{- $backend = dict "s3" $v.store.s3 }}

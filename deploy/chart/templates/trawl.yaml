@@ -11,6 +11,8 @@
 {{- if $v.monitoring.enabled }}{{ $files = append $files "monitoring" }}{{ end }}
 {{- if ($v.openshift | default dict).enabled }}{{ $files = append $files "openshift" }}{{ end }}
 {{- if $searchPlace }}{{ $files = append $files "search" }}{{ end }}
+{{- $namesPods := ($v.podNames | default dict).enabled }}
+{{- if $namesPods }}{{ $files = append $files "pod-names" }}{{ end }}
 {{- range $file := $files }}
   {{- $text := printf "manifests/%s.yaml" $file | $.Files.Get | required "this chart is incomplete: dev/release makes the whole one" }}
   {{- $text = $text | replace "trawl-system" (include "trawl.namespace" $) | replace "localhost/trawl" (trimSuffix "/" $v.images.registry) }}
@@ -76,6 +78,7 @@
       {{- include "trawl.createDirectories" (list $ $object.spec.template.spec (first $containers)) }}
     {{- end }}
     {{- if and $searchPlace (has $name (list "Deployment/trawl-worker" "Deployment/trawl-gateway")) }}{{ include "trawl.search.connect" (list $ $object) }}{{ end }}
+    {{- if $namesPods }}{{ include "trawl.podNames" (list $ $object) }}{{ end }}
     {{- if $isWanted }}
 ---
 {{ toYaml $object }}

@@ -294,3 +294,16 @@ tests:
             exp_annotations: {summary: "events are not captured, because a policy, a rule or a source has reached its limit"}
       - eval_time: 30m
         alertname: TrawlEventsRateLimited
+  - name: a receiver that keeps failing warns, and a retry does not
+    interval: 1m
+    input_series:
+      - {series: 'trawl_notifications_failing{pod="leader"}', values: '0 1 1 0 1x10'}
+      - {series: 'trawl_notifications_failing{pod="other"}', values: '0x14'}
+    alert_rule_test:
+      - eval_time: 7m
+        alertname: TrawlNotificationsFail
+      - eval_time: 12m
+        alertname: TrawlNotificationsFail
+        exp_alerts:
+          - exp_labels: {severity: warning}
+            exp_annotations: {summary: "a receiver misses notifications of captures and blind sensors"}

@@ -197,6 +197,12 @@ spec:
           labels: {severity: critical}
           annotations:
             summary: "{{ $value }} captures are still stored a day after their retention ended"
+        - alert: TrawlNotificationsFail
+          expr: max(trawl_notifications_failing) > 0
+          for: 5m
+          labels: {severity: warning}
+          annotations:
+            summary: "a receiver misses notifications of captures and blind sensors"
         - alert: TrawlCapturesUnclaimed
           expr: trawl_sweep_unclaimed > 0
           for: 2h

@@ -10,6 +10,7 @@ use trawl_api::GoDuration;
 use trawl_api::limits::MAX_SILENCE;
 use trawl_config::admission::Retention;
 use trawl_config::analyzers::{Archive, is_proxy};
+use trawl_config::notifications::Notifications;
 use trawl_config::store::S3Config;
 use trawl_control::validation::MAX_INTERFACES;
 
@@ -204,6 +205,7 @@ pub(super) fn problems(file: &Configuration, mode: Option<Mode>) -> Vec<String> 
         ("search", file.search.is_some()),
         ("store", file.store.is_some()),
         ("rules", file.rules.is_some()),
+        ("notifications", file.notifications.is_some()),
     ];
     let misplaced = only_embedded
         .iter()
@@ -218,9 +220,13 @@ pub(super) fn problems(file: &Configuration, mode: Option<Mode>) -> Vec<String> 
     ];
     let broken = violations(requirements.into_iter().flatten());
     let bucket = file.store.iter().flat_map(|store| store.s3.problems("store.s3"));
+    let receivers = file
+        .notifications
+        .iter()
+        .flat_map(Notifications::problems_with_secrets);
     misplaced
         .chain(broken)
-        .chain(bucket.map(|problem| problem.to_string()))
+        .chain(bucket.chain(receivers).map(|problem| problem.to_string()))
         .collect()
 }
 

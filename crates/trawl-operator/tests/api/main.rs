@@ -12,6 +12,7 @@ mod leader;
 mod ledger;
 mod many_nodes;
 mod nodes;
+mod notifications;
 mod processes;
 mod retention;
 mod sink;

@@ -23,10 +23,11 @@ const PLACEHOLDERS: [(&str, &str); 7] = [
 const FILTERS: [&str; 3] = ["expression", "feed_filter", "filter"];
 
 /// The programs that people run.
-fn programs() -> [Command; 6] {
+fn programs() -> [Command; 7] {
     [
         trawl_appliance::Cli::command(),
         trawl_captured::Cli::command(),
+        trawl_notify::cli::Cli::command(),
         trawl_operator::cli::Cli::command(),
         trawl_standalone::Args::command(),
         trawl_traffic::Cli::command(),

@@ -43,6 +43,7 @@ pub fn healthy() -> Objects {
         pods: pods.chain([pod(TAP_UID_LABEL, TAP)]).collect(),
         taps: vec![tap],
         policies: vec![policy],
+        notification_state: None,
         manifest: "image: a@sha256:2".into(),
         node_name: "sensor-1".into(),
         running_containers: names.into_iter().chain([TAP]).map(String::from).collect(),

@@ -114,6 +114,7 @@ pub fn installation(namespace: &str, store: &str) -> Installation {
         analyzers: Default::default(),
         content: Default::default(),
         sensor: Default::default(),
+        notifications: Default::default(),
         api_version: trawl_config::installation::API_VERSION.into(),
         namespace: namespace.into(),
         images: Images {

@@ -1,0 +1,179 @@
+//! The bodies of requests.
+
+use jiff::{SignedDuration, Timestamp};
+use serde::Serialize;
+use serde_json::{Value, json};
+
+use crate::{CaptureResult, Message, MessageKind};
+
+/// How long the alert of a single event fires. It exceeds Alertmanager's default `group_interval`.
+const EVENT_LIFETIME: SignedDuration = SignedDuration::from_mins(15);
+/// How long an outage fires without being repeated, so that a stopped sender does not look like a recovery.
+const OUTAGE_LIFETIME: SignedDuration = SignedDuration::from_hours(24);
+/// An end that is in Alertmanager's future does not replace a later one, so it allows for a clock that is behind.
+const CLOCK_SKEW: SignedDuration = SignedDuration::from_mins(1);
+
+#[derive(Serialize)]
+struct WebhookBody<'a> {
+    version: &'static str,
+    installation: &'a str,
+    text: String,
+    #[serde(flatten)]
+    message: &'a Message,
+}
+
+pub fn webhook(message: &Message, installation: &str) -> Value {
+    json!(WebhookBody {
+        version: "trawl.notification/v1",
+        installation,
+        text: text(message, installation),
+        message
+    })
+}
+
+/// A code block in `text` is the one form that Slack and the chats that accept its format all show literally.
+pub fn slack(message: &Message, installation: &str) -> Value {
+    let text = text(message, installation).replace('&', "&amp;");
+    json!({"text": format!("```\n{text}\n```"), "unfurl_links": false, "unfurl_media": false})
+}
+
+/// The alerts for one message. Alertmanager notifies nobody of an alert that is resolved as soon as it has arrived, so
+/// the end of an outage also raises an alert of its own if it `is_delayed`.
+pub fn alerts(message: &Message, installation: &str, is_delayed: bool, now: Timestamp) -> Vec<Value> {
+    let alert = |name: &str, severity: &str, start: Timestamp, end: Timestamp| {
+        let mut labels = json!({"alertname": name, "severity": severity, "installation": installation});
+        let capture = message.capture.as_ref();
+        for (label, value) in [
+            ("tap", message.tap.clone()),
+            ("capture", capture.map(|capture| capture.name.clone())),
+            ("result", capture.map(|capture| capture.result.to_string())),
+            ("policy", capture.and_then(|capture| capture.policy.clone())),
+            (
+                "rule_id",
+                capture.and_then(|capture| Some(capture.rule_id?.to_string())),
+            ),
+            (
+                "test",
+                (message.kind == MessageKind::Test).then(|| message.time.to_string()),
+            ),
+        ] {
+            if let Some(value) = value {
+                labels[label] = without_markup(&value).into();
+            }
+        }
+        let annotations = json!({"summary": without_markup(&message.summary), "description": description(message, installation)});
+        json!({"labels": labels, "annotations": annotations, "startsAt": start.min(end), "endsAt": end})
+    };
+    let event = |name, severity| alert(name, severity, message.time, now + EVENT_LIFETIME);
+    let outage = |end| {
+        alert(
+            "TrawlTapBlind",
+            "critical",
+            message.blind_since.unwrap_or(message.time),
+            end,
+        )
+    };
+    match (message.kind, &message.capture) {
+        (MessageKind::SensorBlind, _) => vec![outage(now + OUTAGE_LIFETIME)],
+        (MessageKind::SensorRecovered | MessageKind::SensorRemoved, _) => {
+            let mut alerts = vec![outage(message.time.min(now - CLOCK_SKEW))];
+            alerts.extend(is_delayed.then(|| event("TrawlTapWasBlind", "warning")));
+            alerts
+        }
+        (_, Some(capture)) => {
+            let severity = match (capture.severity, capture.result) {
+                (Some(1), _) => "critical",
+                (None | Some(3..), CaptureResult::Complete) => "info",
+                _ => "warning",
+            };
+            vec![event("TrawlCapture", severity)]
+        }
+        (_, None) => vec![event("TrawlTest", "info")],
+    }
+}
+
+fn text(message: &Message, installation: &str) -> String {
+    format!(
+        "{}\n{}",
+        without_markup(&message.summary),
+        description(message, installation)
+    )
+}
+
+fn description(message: &Message, installation: &str) -> String {
+    let mut lines = Vec::new();
+    match &message.capture {
+        Some(capture) => {
+            let rule = capture.rule_id.zip(capture.severity);
+            let hosts = capture.source.as_ref().zip(capture.destination.as_ref());
+            lines.extend(rule.map(|(id, severity)| format!("Rule: {id}, severity {severity}")));
+            lines.extend(hosts.map(|(source, destination)| format!("Hosts: {source} to {destination}")));
+            lines.push(format!("Verdict: {}", message.detail));
+        }
+        None => lines.push(message.detail.clone()),
+    }
+    let tap = message.tap.as_ref().map(|tap| format!(", tap {tap}"));
+    lines.push(format!(
+        "From: {installation}{}, at {:.0}",
+        tap.unwrap_or_default(),
+        message.time
+    ));
+    lines.extend_from_slice(&message.commands);
+    without_markup(&lines.join("\n"))
+}
+
+/// Replaces what begins a tag, a mention, a link or a code block by a similar character. Escaping would not do, because
+/// Alertmanager passes the text on to mail and chats, which each have escapes of their own.
+fn without_markup(text: &str) -> String {
+    let replace = |character| match character {
+        '<' => '\u{2039}',
+        '>' => '\u{203a}',
+        '@' => '\u{ff20}',
+        '`' => '\u{2cb}',
+        other => other,
+    };
+    String::from_iter(text.chars().map(replace)).replace("](", "] (")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::capture::tests::message;
+
+    #[test]
+    fn markup_mentions_and_escapes_stay_text() {
+        let hostile = "<b> <!channel> @here ``` [a](b) \u{1b}[2J \u{202e} \nHosts: forged";
+        let failure =
+            json!({"reason": "CaptureFailed", "message": hostile, "failedPhase": "Capturing", "attempts": 1});
+        let message = message(hostile, json!({"failure": failure}));
+        let alert = &alerts(&message, "lab", false, message.time)[0]["annotations"];
+        for text in [
+            &slack(&message, "lab")["text"],
+            &webhook(&message, "lab")["text"],
+            &alert["summary"],
+            &alert["description"],
+        ] {
+            let text = text.as_str().unwrap().trim_matches('`');
+            for markup in ["<", ">", "@", "`", "](", "\u{1b}", "\u{202e}", "\nHosts: forged"] {
+                assert!(text.contains("!channel") && !text.contains(markup), "{text}");
+            }
+        }
+    }
+
+    #[test]
+    fn text_has_rule_hosts_verdict_and_command() {
+        let mut message = message("ET MALWARE", json!({"packetCount": 0}));
+        message.commands = vec!["open it".into()];
+        assert_eq!(
+            Vec::from_iter(text(&message, "lab").lines()),
+            [
+                "Empty capture: ET MALWARE",
+                "Rule: 2024897, severity 1",
+                "Hosts: 10.0.0.50:49832 to 192.168.1.100:443",
+                "Verdict: NoPackets: the file contains no packet",
+                "From: lab, tap north-south-mirror, at 1970-01-01T00:00:00Z",
+                "open it"
+            ]
+        );
+    }
+}

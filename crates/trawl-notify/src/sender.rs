@@ -1,0 +1,224 @@
+//! Polls a source, and delivers the queue. Each receiver has its own backoff, and one request at a time.
+
+use std::time::Duration;
+
+use anyhow::{Context as _, Result};
+use futures::StreamExt;
+use futures::stream::FuturesUnordered;
+use jiff::Timestamp;
+use serde_json::Value;
+use tokio::time::{Instant, sleep, sleep_until, timeout};
+use trawl_config::notifications::{MessageFormat, NotificationReceiver, Topic};
+
+use crate::client::Client;
+use crate::{Message, Rejection, State, TapCoverage, format};
+
+/// A backlog enters the queue in steps of so many captures, which gives the receivers time to take them.
+pub const CAPTURES_PER_POLL: usize = 20;
+const POLL_INTERVAL: Duration = Duration::from_secs(2);
+const SOURCE_TIMEOUT: Duration = Duration::from_secs(8);
+const MIN_BACKOFF: Duration = Duration::from_secs(1);
+const MAX_BACKOFF: Duration = Duration::from_secs(60);
+/// Alertmanager forgets its alerts when it restarts.
+const REPEAT_INTERVAL: Duration = Duration::from_secs(15);
+
+/// A cluster, or one machine.
+pub trait Source {
+    fn now(&self) -> Timestamp {
+        Timestamp::now()
+    }
+    /// The stored state, if there is one.
+    fn load(&self) -> impl Future<Output = Result<Option<Vec<u8>>>> + Send;
+    fn save(&self, state: String) -> impl Future<Output = Result<()>> + Send;
+    /// The oldest captures for which [`State::is_new`] holds, in the order of their ends.
+    fn captures(&self, state: &State) -> impl Future<Output = Result<Vec<Message>>> + Send;
+    /// All taps.
+    fn taps(&self, state: &State) -> impl Future<Output = Result<Vec<TapCoverage>>> + Send;
+    fn measure(&self, _: Progress) {}
+}
+
+/// What has happened since the last poll.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Progress {
+    pub delivered: u64,
+    pub failed: u64,
+    pub dropped: u64,
+    pub is_healthy: bool,
+}
+
+/// When a receiver gets its next request.
+struct Schedule<'a> {
+    receiver: &'a NotificationReceiver,
+    /// `None` during a request.
+    ready_at: Option<Instant>,
+    repeat_at: Instant,
+    backoff: Duration,
+    /// The queue has not been empty since a failure, or since the start.
+    is_behind: bool,
+}
+
+impl<'a> Schedule<'a> {
+    fn new(receiver: &'a NotificationReceiver) -> Self {
+        let now = Instant::now();
+        Self {
+            receiver,
+            ready_at: Some(now),
+            repeat_at: now,
+            backoff: MIN_BACKOFF,
+            is_behind: true,
+        }
+    }
+
+    /// The request that is due: the ID of its message if that is queued, and its body.
+    fn start(&mut self, client: &Client, state: &State, now: Timestamp) -> Option<(Option<String>, Value)> {
+        self.ready_at.filter(|at| *at <= Instant::now())?;
+        let request = if let Some(message) = state.waiting(&self.receiver.name).next() {
+            (
+                Some(message.id.clone()),
+                client.body(self.receiver, message, self.is_behind, now),
+            )
+        } else {
+            self.is_behind = false;
+            let repeats = self.receiver.format == MessageFormat::Alertmanager
+                && self.receiver.topics.contains(&Topic::Blindness);
+            if !repeats || Instant::now() < self.repeat_at || state.firing().next().is_none() {
+                return None;
+            }
+            self.repeat_at = Instant::now() + REPEAT_INTERVAL;
+            let alerts = state
+                .firing()
+                .flat_map(|message| format::alerts(message, client.installation(), false, now));
+            (None, alerts.collect())
+        };
+        self.ready_at = None;
+        Some(request)
+    }
+
+    fn finish(&mut self, result: &Result<(), Rejection>) {
+        let Err(rejection) = result else {
+            (self.ready_at, self.backoff) = (Some(Instant::now()), MIN_BACKOFF);
+            return;
+        };
+        let pause = self.backoff.max(rejection.retry_after);
+        tracing::warn!(
+            receiver = self.receiver.name,
+            error = rejection.cause,
+            "cannot deliver a notification; pausing for {pause:?}"
+        );
+        self.ready_at = Some(Instant::now() + pause);
+        self.backoff = (self.backoff * 2).min(MAX_BACKOFF);
+        self.is_behind = true;
+    }
+}
+
+/// Runs until `stop` resolves. Delivery goes on while the state cannot be stored, as on a full disk.
+pub async fn run(client: &Client, source: &impl Source, stop: impl Future<Output = ()>) {
+    let mut stop = std::pin::pin!(stop);
+    let mut state = tokio::select! {
+        state = load(client, source) => state,
+        () = &mut stop => return,
+    };
+    let mut saved = State::default();
+    tokio::select! {
+        () = deliver(client, source, &mut state, &mut saved) => {}
+        () = stop => {}
+    }
+    if let Err(error) = save(source, &state, &mut saved).await {
+        warn(&error);
+    }
+}
+
+async fn deliver(client: &Client, source: &impl Source, state: &mut State, saved: &mut State) {
+    let mut schedules = Vec::from_iter(client.config.receivers.iter().map(Schedule::new));
+    let (mut requests, mut progress) = (FuturesUnordered::new(), Progress::default());
+    let (mut poll_at, mut warn_at) = (Instant::now(), Instant::now());
+    loop {
+        tokio::select! {
+            () = sleep_until(poll_at) => {
+                let polled = poll(client, source, state).await;
+                progress.dropped = state.take_drops();
+                let result = save(source, state, saved).await.and(polled);
+                progress.is_healthy = result.is_ok() && state.problems(source.now()).is_empty();
+                source.measure(std::mem::take(&mut progress));
+                if let Err(error) = result && warn_at <= Instant::now() {
+                    warn(&error);
+                    warn_at = Instant::now() + MAX_BACKOFF;
+                }
+                poll_at = Instant::now() + POLL_INTERVAL;
+            }
+            Some(Attempt { index, id, result }) = requests.next() => {
+                schedules[index].finish(&result);
+                state.record(&schedules[index].receiver.name, id.as_deref(), &result, source.now());
+                progress.delivered += u64::from(result.is_ok() && id.is_some());
+                progress.failed += u64::from(result.is_err());
+            }
+        }
+        for (index, schedule) in schedules.iter_mut().enumerate() {
+            if let Some((id, body)) = schedule.start(client, state, source.now()) {
+                let response = client.post(schedule.receiver, body);
+                requests.push(async move {
+                    Attempt {
+                        index,
+                        id,
+                        result: response.await,
+                    }
+                });
+            }
+        }
+    }
+}
+
+struct Attempt {
+    /// Of the receiver.
+    index: usize,
+    id: Option<String>,
+    result: Result<(), Rejection>,
+}
+
+async fn load(client: &Client, source: &impl Source) -> State {
+    loop {
+        match limited("cannot read the queue", source.load()).await {
+            Ok(stored) => return State::resume(stored.as_deref(), &client.config, source.now()),
+            Err(error) => warn(&error),
+        }
+        source.measure(Progress::default());
+        sleep(SOURCE_TIMEOUT).await;
+    }
+}
+
+async fn poll(client: &Client, source: &impl Source, state: &mut State) -> Result<()> {
+    let taps = limited("cannot read the taps", source.taps(state)).await;
+    let updated = taps.map(|taps| state.update_taps(&taps, &client.config, source.now()));
+    if !state.is_congested(source.now()) {
+        for message in limited("cannot read the captures", source.captures(state)).await? {
+            state.add_capture(message, &client.config, source.now());
+        }
+    }
+    updated.map(|()| state.finish_poll(source.now()))
+}
+
+async fn save(source: &impl Source, state: &State, saved: &mut State) -> Result<()> {
+    if state != saved {
+        limited(
+            "cannot store the queue",
+            source.save(serde_json::to_string(state)?),
+        )
+        .await?;
+        saved.clone_from(state);
+    }
+    Ok(())
+}
+
+async fn limited<T>(failure: &'static str, work: impl Future<Output = Result<T>>) -> Result<T> {
+    timeout(SOURCE_TIMEOUT, work)
+        .await
+        .context(failure)?
+        .context(failure)
+}
+
+fn warn(error: &anyhow::Error) {
+    tracing::warn!(
+        error = format!("{error:#}"),
+        "notifications may be late or repeated"
+    );
+}

@@ -1,0 +1,173 @@
+//! Runs the sender of notifications on the leader's caches, with its state in a ConfigMap.
+
+pub mod metrics;
+
+use std::sync::Arc;
+
+use anyhow::{Result, ensure};
+use jiff::Timestamp;
+use k8s_openapi::api::core::v1::ConfigMap;
+use kube::ResourceExt;
+use kube::api::{DeleteParams, ListParams, Patch, PatchParams};
+use kube::runtime::reflector::Store;
+use serde_json::json;
+use trawl_api::names::OPERATOR_FIELD_MANAGER;
+use trawl_api::{CaptureJob, NetworkTap};
+use trawl_config::installation::Installation;
+use trawl_config::notifications::SECRET_DIRECTORY;
+use trawl_notify::client::Client;
+use trawl_notify::sender::{self, CAPTURES_PER_POLL, Progress, Source};
+use trawl_notify::{CONFIG_MAP, Message, STATE_FILE, State, TapCoverage};
+
+use crate::cached_job::CachedJob;
+use crate::config_map;
+use crate::context::Context;
+
+fn client(config: &Installation) -> Client {
+    Client {
+        config: config.notifications.clone(),
+        default_name: config.namespace.clone(),
+        secret_directory: Some(SECRET_DIRECTORY.into()),
+    }
+}
+
+/// Sends a test message to each receiver.
+///
+/// # Errors
+/// One has not accepted it.
+pub fn test(config: &Installation) -> Result<()> {
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build()?;
+    runtime.block_on(client(config).test())
+}
+
+pub(crate) async fn run(
+    ctx: Arc<Context>,
+    jobs: Store<CachedJob>,
+    taps: Store<NetworkTap>,
+    stop: impl Future<Output = ()>,
+) {
+    if !ctx.config.notifications.receivers.is_empty() {
+        return sender::run(&client(&ctx.config), &Cluster { ctx, jobs, taps }, stop).await;
+    }
+    // With an old cursor, a receiver that is added later would get the captures of the time in between.
+    let maps = ctx.api::<ConfigMap>();
+    if let Ok(Some(_)) = maps.get_metadata_opt(CONFIG_MAP).await
+        && let Err(error) = maps.delete(CONFIG_MAP, &DeleteParams::default()).await
+    {
+        tracing::warn!(%error, "cannot delete the ConfigMap {CONFIG_MAP}");
+    }
+}
+
+struct Cluster {
+    ctx: Arc<Context>,
+    jobs: Store<CachedJob>,
+    taps: Store<NetworkTap>,
+}
+
+impl Cluster {
+    fn command(&self, words: &str, name: &str) -> String {
+        format!("trawlctl -n {} {words} {name}", self.ctx.config.namespace)
+    }
+
+    fn coverage(&self, mut tap: NetworkTap) -> TapCoverage {
+        let (name, uid, mut nodes) = (tap.name_any(), tap.uid().unwrap_or_default(), Vec::new());
+        for report in tap.status.iter_mut().flat_map(|status| &mut status.targets) {
+            // A sensor whose clock is behind has not stopped reporting.
+            let (sent, skew) = (report.heartbeat_time.0, self.ctx.sensor_clock_skew(&uid, report));
+            report.heartbeat_time.0 = sent.checked_sub(skew).unwrap_or(sent);
+            nodes.push(report.node_name.clone());
+        }
+        TapCoverage {
+            problems: trawl_coverage::of_tap(&tap, self.now()),
+            command: self.command("tap describe", &name),
+            name,
+            nodes,
+        }
+    }
+
+    fn message(&self, job: &CaptureJob) -> Option<Message> {
+        let mut message = Message::of_job(job)?;
+        let capture = message.capture.as_ref()?;
+        message
+            .commands
+            .extend(capture.event_id.iter().map(|id| self.command("ui --open", id)));
+        message
+            .commands
+            .push(self.command("capture describe", &capture.name));
+        Some(message)
+    }
+}
+
+impl Source for Cluster {
+    fn now(&self) -> Timestamp {
+        (self.ctx.now)()
+    }
+
+    async fn load(&self) -> Result<Option<Vec<u8>>> {
+        let stored = self.ctx.api::<ConfigMap>().get_opt(CONFIG_MAP).await?;
+        Ok(stored.map(|map| config_map::entry(&map, STATE_FILE).into()))
+    }
+
+    async fn save(&self, state: String) -> Result<()> {
+        let map = json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": CONFIG_MAP}, "data": {STATE_FILE: state}});
+        let params = PatchParams::apply(OPERATOR_FIELD_MANAGER).force();
+        self.ctx
+            .api::<ConfigMap>()
+            .patch(CONFIG_MAP, &params, &Patch::Apply(map))
+            .await?;
+        Ok(())
+    }
+
+    async fn captures(&self, state: &State) -> Result<Vec<Message>> {
+        let mut new = self.jobs.state();
+        new.retain(|job| {
+            job.completed_at()
+                .is_some_and(|ended| state.is_new(job.capture_uid(), ended))
+                && !job.adopts()
+                && !job.is_drill()
+        });
+        new.sort_by_key(|job| job.completed_at());
+        let names = Vec::from_iter(new.iter().take(CAPTURES_PER_POLL).map(|job| job.name_any()));
+        let api = self.ctx.api::<CaptureJob>();
+        let reads = Vec::from_iter(names.iter().map(|name| api.get_opt(name)));
+        let jobs = futures::future::try_join_all(reads).await?;
+        Ok(jobs
+            .iter()
+            .flatten()
+            .filter_map(|job| self.message(job))
+            .collect())
+    }
+
+    async fn taps(&self, state: &State) -> Result<Vec<TapCoverage>> {
+        let taps = self.taps.state();
+        // The empty cache of a new leader must not end the outages.
+        if taps.is_empty() && state.has_outages() {
+            let live = self
+                .ctx
+                .api::<NetworkTap>()
+                .list_metadata(&ListParams::default())
+                .await?;
+            ensure!(live.items.is_empty(), "the cache is not filled yet");
+        }
+        Ok(taps
+            .iter()
+            .map(|tap| self.coverage(NetworkTap::clone(tap)))
+            .collect())
+    }
+
+    fn measure(&self, progress: Progress) {
+        self.ctx.metrics.notifications.add(progress);
+    }
+}
+
+impl Drop for Cluster {
+    /// Only the leader reports a failure.
+    fn drop(&mut self) {
+        self.measure(Progress {
+            is_healthy: true,
+            ..Progress::default()
+        });
+    }
+}

@@ -1,0 +1,85 @@
+//! Writes the report that `trawl-notify` reads, and reads the state that it writes.
+
+use std::io::ErrorKind;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use jiff::Timestamp;
+use parking_lot::Mutex;
+use trawl_api::CaptureJob;
+use trawl_coverage::Tracker;
+use trawl_notify::report::SensorReport;
+use trawl_notify::{Message, STATE_FILE, State};
+
+use crate::health::Reports;
+
+const WRITE_INTERVAL: Duration = Duration::from_secs(3);
+
+/// Cheap to clone.
+#[derive(Clone)]
+pub struct ReportFile {
+    /// Locked during a write, which may outlast the future that has started it.
+    path: Option<Arc<Mutex<PathBuf>>>,
+    report: Arc<Mutex<SensorReport>>,
+}
+
+impl ReportFile {
+    pub fn new(path: Option<PathBuf>) -> Self {
+        Self {
+            path: path.map(|path| Arc::new(Mutex::new(path))),
+            report: Arc::default(),
+        }
+    }
+
+    /// Ignores a job that has not ended.
+    pub fn add_job(&self, job: &CaptureJob, file: &Path) {
+        let Some(mut message) = self.path.as_ref().and_then(|_| Message::of_job(job)) else {
+            return;
+        };
+        let file = file.canonicalize().ok();
+        let quoted = file
+            .as_ref()
+            .and_then(|file| shlex::try_quote(file.to_str()?).ok());
+        message
+            .commands
+            .extend(quoted.map(|file| format!("sudo trawlctl capture view {file}")));
+        self.report.lock().add_capture(message);
+    }
+
+    /// Runs until it is dropped. `trawl-notify` takes a report that is not renewed for a blind sensor.
+    pub async fn keep_written(&self, reports: &Reports) {
+        let (mut tracker, mut has_failed) = (Tracker::default(), false);
+        loop {
+            tokio::time::sleep(WRITE_INTERVAL).await;
+            {
+                let (mut report, now) = (self.report.lock(), Timestamp::now());
+                report.time = now;
+                report.problems = tracker.update(reports.problems(Instant::now()), now).to_vec();
+            }
+            let result = self.write().await;
+            if let (Err(error), false) = (&result, has_failed) {
+                tracing::warn!(%error, "cannot write the file of --report");
+            }
+            has_failed = result.is_err();
+        }
+    }
+
+    pub async fn write(&self) -> std::io::Result<()> {
+        let Some(path) = self.path.clone() else {
+            return Ok(());
+        };
+        let report = self.report.lock().clone();
+        tokio::task::spawn_blocking(move || report.write(&path.lock())).await?
+    }
+}
+
+/// One line about the `trawl-notify` with this directory. `Err` names problems.
+pub fn check_sender(directory: &Path) -> Result<String, String> {
+    match std::fs::read(directory.join(STATE_FILE)) {
+        Err(error) if error.kind() != ErrorKind::NotFound => {
+            Err(format!("cannot read {}: {error}", directory.display()))
+        }
+        stored => State::check(stored.ok().as_deref(), Timestamp::now()),
+    }
+}
