@@ -10,6 +10,7 @@ use trawl_artifact::verdict::Verdict;
 use trawl_artifact::verify::timestamp;
 use trawl_config::pods::RecordingSpec;
 use trawl_pcapng::FileSummary;
+use trawl_pods::PodTable;
 use trawl_text::clean;
 
 use crate::capture::{CaptureRun, LastReply};
@@ -49,9 +50,10 @@ pub(crate) async fn check_file(
                 Err(_) => found.measured,
             };
             let cancelled = end.stop_reason == StopReason::Cancelled;
-            // A terminating pod needs its time for the upload.
-            if let Some(pods) = pods.filter(|_| contents.is_ok() && !cancelled) {
-                measured = name_pods(spec, file, pods).await?;
+            if let Some(pods) = pods.filter(|_| contents.is_ok() && !cancelled)
+                && let Some(table) = pods.await
+            {
+                measured = name_pods(spec, file, table).await?;
             }
             progress(ended_record(&end, ended.packets, &measured));
             let problem = cancelled.then(|| "the capture was cancelled".to_owned());
@@ -152,8 +154,12 @@ async fn judge_event(
 }
 
 /// Names the pods in the file, and measures it again.
-async fn name_pods(spec: &RecordingSpec, file: &File, pods: PodSource<'_>) -> Result<Measured, Failure> {
-    let (table, max_size) = (pods.await, spec.max_size_bytes);
+async fn name_pods(
+    spec: &RecordingSpec,
+    file: &File,
+    table: Result<PodTable, String>,
+) -> Result<Measured, Failure> {
+    let max_size = spec.max_size_bytes;
     let tunnel_port = spec
         .trigger_packet
         .as_ref()

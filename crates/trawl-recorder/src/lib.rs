@@ -37,8 +37,8 @@ pub use run_record::run_record_path;
 pub type SigtermTime = Option<Instant>;
 /// Called at each step of a recording.
 pub type Progress<'a> = &'a (dyn Fn(ProgressBody) + Sync);
-/// Gets the pods once the capture has ended, or says why it cannot.
-pub type PodSource<'a> = Pin<Box<dyn Future<Output = Result<PodTable, String>> + Send + 'a>>;
+/// Gets the pods once the capture has ended, or says why it cannot. `None` leaves the file as it is.
+pub type PodSource<'a> = Pin<Box<dyn Future<Output = Option<Result<PodTable, String>>> + Send + 'a>>;
 
 /// Records through one capture daemon.
 #[derive(Clone, Debug)]

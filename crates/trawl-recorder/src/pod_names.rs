@@ -9,7 +9,7 @@ use std::fs::File;
 use std::io::{self, BufReader, Seek};
 use std::net::IpAddr;
 
-use jiff::Timestamp;
+use jiff::{SignedDuration, Timestamp};
 use trawl_artifact::verify::timestamp;
 use trawl_filter::decode::Packets;
 use trawl_pcapng::{PacketReader, comment, write};
@@ -20,6 +20,8 @@ const PREFIX: &str = "trawl pods ";
 /// With these, the joined events and the request, a file stays below the comments that its checker keeps.
 const MAX_DETAILS: usize = 12;
 const MAX_COMMENT_BYTES: usize = 400;
+/// The kernel closes the connections of a pod after its containers have ended.
+const TEARDOWN: SignedDuration = SignedDuration::from_secs(2);
 
 /// The packets of one address.
 #[derive(Default)]
@@ -47,9 +49,19 @@ impl<'a> Findings<'a> {
             let time = packet.time_ns.and_then(timestamp).unwrap_or_default();
             findings.unwatched_packets += u64::from(!table.is_complete_at(time));
             let layers = Packets::of(&packet.data).with_tunnel_port(tunnel_port);
-            let addresses = layers.filter_map(|layer| layer.addresses()).flatten();
-            for address in addresses.filter(|address| table.contains(*address)) {
-                findings.add(address, table.owner(address, time), time);
+            let ends = layers
+                .filter_map(|layer| layer.addresses())
+                .flat_map(|ends| ends.into_iter().zip([true, false]));
+            for (address, is_source) in ends.filter(|(address, _)| table.contains(*address)) {
+                let owner = match table.owner(address, time) {
+                    // Packets can go to an unused address, but a sender is a pod that has not been reported.
+                    Owner::NoPod if is_source => match table.owner(address, time - TEARDOWN) {
+                        Owner::NoPod => Owner::Unknown,
+                        earlier => earlier,
+                    },
+                    owner => owner,
+                };
+                findings.add(address, owner, time);
             }
         }
         Ok(findings)

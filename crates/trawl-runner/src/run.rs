@@ -130,7 +130,7 @@ async fn capture_and_store(
     let pods = settings
         .worker_dir
         .as_deref()
-        .map(|directory| pods::fetch(directory).boxed());
+        .map(|directory| pods::fetch(directory, sigterm.clone()).boxed());
     let Recording {
         mut manifest,
         problem,

@@ -9,6 +9,7 @@ use reqwest::StatusCode;
 use trawl_config::pods::SensorSource;
 use trawl_coverage::{Kind, Problem};
 use trawl_events::Observation;
+use trawl_events::details::Details;
 use trawl_pods::PodTable;
 use trawl_pods::sync::{Cursor, PATH, Update};
 use trawl_worker_client::{Refused, WorkerClient};
@@ -51,7 +52,10 @@ impl PodNames {
 
     pub fn add_to(&self, observation: &mut Observation) {
         if let (Some(own), Some(flow)) = (&*self.0.read(), &mut observation.flow) {
-            flow.pods = Some(Box::new(own.table.pods_of(flow, observation.event_time)));
+            let time = packet_time(&observation.details, observation.event_time);
+            flow.pods = Some(Box::new(
+                time.map(|time| own.table.pods_of(flow, time)).unwrap_or_default(),
+            ));
         }
     }
 
@@ -64,7 +68,12 @@ impl PodNames {
     /// Returns the pause before the next request.
     fn apply(&self, answer: anyhow::Result<Update>, now: Timestamp) -> Duration {
         let mut state = self.0.write();
-        let is_disabled = |refused: &Refused| refused.status == StatusCode::NOT_FOUND;
+        // During a rollout, one replica may have pod names and another not.
+        let has_lasted = |(since, _): &(Timestamp, String)| now.duration_since(*since) >= REPORT_AFTER / 2;
+        let is_settled = state
+            .as_ref()
+            .is_none_or(|own| own.problem.as_ref().is_some_and(has_lasted));
+        let is_disabled = |refused: &Refused| is_settled && refused.status == StatusCode::NOT_FOUND;
         let (problem, pause) = match answer {
             Ok(update) => {
                 let own = state.get_or_insert_default();
@@ -96,6 +105,18 @@ impl PodNames {
     }
 }
 
+/// A time at which the flow had a packet. Suricata stamps some records at the timeout of their flow, when another pod
+/// may have the address.
+fn packet_time(details: &Details, event_time: Timestamp) -> Option<Timestamp> {
+    match details {
+        Details::Signature(alert) if alert.late == Some(true) => alert.flow_start,
+        Details::Log(log) if matches!(log.name.as_str(), "flow" | "netflow") => {
+            log.fields.get(log.name.as_str())?["start"].as_str()?.parse().ok()
+        }
+        _ => Some(event_time),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use serde_json::json;
@@ -103,6 +124,23 @@ mod tests {
     use trawl_pods::Assignment;
 
     use super::*;
+
+    #[test]
+    fn records_of_a_timeout_use_the_start_of_their_flow() {
+        let (start, now) = (Timestamp::UNIX_EPOCH, Timestamp::now());
+        let time = |details| packet_time(&serde_json::from_value(details).unwrap(), now);
+        let mut late = alert(1, now)["details"].take();
+        late["signature"]["late"] = true.into();
+        for known in [Some(start), None] {
+            late["signature"]["flow_start"] = json!(known);
+            assert_eq!(time(late.clone()), known);
+        }
+        let fields = json!({"flow": {"start": "1970-01-01T00:00:00.000000+0000"}});
+        assert_eq!(
+            time(json!({"log": {"name": "flow", "fields": fields}})),
+            Some(start)
+        );
+    }
 
     #[test]
     fn names_records_and_reports_when_it_cannot() {
@@ -127,6 +165,14 @@ mod tests {
             json!({"lookup": "Complete", "source": {"namespace": "shop", "name": "a"}})
         );
 
+        let disabled = || {
+            anyhow::Error::msg(Refused {
+                status: StatusCode::NOT_FOUND,
+                text: String::new(),
+            })
+        };
+        names.apply(Err(disabled()), at(19));
+        assert!(flow(19).source_pod().is_some());
         names.apply(Err(anyhow::anyhow!("connection refused")), at(20));
         assert!(names.problem(at(21)).is_none());
         assert!(
@@ -138,11 +184,7 @@ mod tests {
         );
         assert_eq!(json!(flow(40).pods), json!({"lookup": "Incomplete"}));
 
-        let disabled = Refused {
-            status: StatusCode::NOT_FOUND,
-            text: String::new(),
-        };
-        names.apply(Err(anyhow::Error::msg(disabled)), at(50));
+        names.apply(Err(disabled()), at(50));
         assert!(flow(50).pods.is_none() && names.problem(at(90)).is_none());
     }
 }

@@ -29,6 +29,8 @@ const API_TIMEOUT: Duration = Duration::from_secs(15);
 const TIMED_OUT: &str = "the API server did not answer in time";
 const MIN_PAUSE: Duration = Duration::from_secs(1);
 const MAX_PAUSE: Duration = Duration::from_secs(60);
+/// A watch is resumed after failed requests for so long. Then its events would be too late to date them.
+const RESUME_WITHIN: Duration = Duration::from_secs(10);
 const PAGE: u32 = 250;
 
 struct State {
@@ -93,30 +95,49 @@ impl PodWatch {
     async fn follow(&self, api: &Api<Pod>) -> anyhow::Result<Infallible> {
         let mut addresses = Addresses::default();
         let mut version = self.list(api, &mut addresses).await?;
-        let (listed_at, params) = (Timestamp::now(), WatchParams::default().timeout(WATCH_SECS));
+        let (listed_at, mut failing_since) = (Timestamp::now(), None);
         loop {
             let began = Instant::now();
-            let mut events = pin!(in_time(api.watch(&params, &version.clone())).await?);
-            while let Some(event) = in_time(events.try_next()).await? {
-                let is_deleted = matches!(event, WatchEvent::Deleted(_));
-                version = match event {
-                    WatchEvent::Added(pod) | WatchEvent::Modified(pod) | WatchEvent::Deleted(pod) => {
-                        self.add(&mut addresses, &pod, is_deleted)?;
-                        pod.metadata
-                            .resource_version
-                            .context("a pod has no resourceVersion")?
-                    }
-                    WatchEvent::Bookmark(bookmark) => bookmark.metadata.resource_version,
-                    WatchEvent::Error(status) => anyhow::bail!("{}", status.message),
-                };
-                self.confirm(listed_at);
-            }
-            // kube also ends the stream without an error when the connection breaks.
-            if began.elapsed() + MIN_PAUSE >= Duration::from_secs(WATCH_SECS.into()) {
-                self.confirm(listed_at);
+            match self.watch(api, &mut addresses, &mut version, listed_at).await {
+                Ok(()) => failing_since = None,
+                Err(error)
+                    if error.is::<kube::Error>()
+                        && failing_since.get_or_insert(began).elapsed() < RESUME_WITHIN => {}
+                Err(error) => return Err(error),
             }
             sleep_until(began + MIN_PAUSE).await;
         }
+    }
+
+    async fn watch(
+        &self,
+        api: &Api<Pod>,
+        addresses: &mut Addresses,
+        version: &mut String,
+        listed_at: Timestamp,
+    ) -> anyhow::Result<()> {
+        let params = WatchParams::default().timeout(WATCH_SECS);
+        let began = Instant::now();
+        let mut events = pin!(in_time(api.watch(&params, &version.clone())).await?);
+        while let Some(event) = in_time(events.try_next()).await? {
+            let is_deleted = matches!(event, WatchEvent::Deleted(_));
+            *version = match event {
+                WatchEvent::Added(pod) | WatchEvent::Modified(pod) | WatchEvent::Deleted(pod) => {
+                    self.add(addresses, &pod, is_deleted)?;
+                    pod.metadata
+                        .resource_version
+                        .context("a pod has no resourceVersion")?
+                }
+                WatchEvent::Bookmark(bookmark) => bookmark.metadata.resource_version,
+                WatchEvent::Error(status) => anyhow::bail!("{}", status.message),
+            };
+            self.confirm(listed_at);
+        }
+        // kube also ends the stream without an error when the connection breaks.
+        if began.elapsed() + MIN_PAUSE >= Duration::from_secs(WATCH_SECS.into()) {
+            self.confirm(listed_at);
+        }
+        Ok(())
     }
 
     /// Returns the resource version of the list.

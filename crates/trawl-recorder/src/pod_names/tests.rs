@@ -98,6 +98,26 @@ fn file_has_only_names_that_hold_for_every_packet() {
 }
 
 #[test]
+fn unreported_sender_does_not_get_the_name_of_its_predecessor() {
+    for (address, until, count) in [
+        ("10.244.0.1", 20, 0),
+        ("10.244.0.1", 24, 1),
+        ("10.244.0.2", 20, 1),
+    ] {
+        let (mut table, from) = (PodTable::default(), Timestamp::UNIX_EPOCH);
+        table.insert(Assignment {
+            address: address.parse().unwrap(),
+            pod: "shop/old".parse().unwrap(),
+            from,
+            until: Timestamp::from_second(until).ok(),
+        });
+        table.confirm(from..=Timestamp::from_second(30).unwrap());
+        let summary = named(&Ok(table), 1 << 20).1.remove(0);
+        assert!(summary.contains(&format!("named: {count}")), "{summary}");
+    }
+}
+
+#[test]
 fn names_never_exceed_the_size_limit() {
     let table = Ok(table());
     let summaries = Vec::from_iter(

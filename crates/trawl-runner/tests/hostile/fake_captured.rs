@@ -3,6 +3,7 @@
 use std::fs::File;
 use std::io::Write;
 use std::path::Path;
+use std::sync::LazyLock;
 
 use tokio::net::UnixListener;
 use trawl_control::{
@@ -253,12 +254,12 @@ pub fn pcapng(packets: u64) -> Vec<u8> {
 }
 
 fn packet(n: u64) -> Vec<u8> {
+    static FRAMES: LazyLock<[Vec<u8>; 2]> =
+        LazyLock::new(|| [Conversation::IP4, Conversation::IP6].map(|ends| ends.frames(&[]).remove(0)));
     let stamp = FIRST_NS + n;
     let words = [0, (stamp >> 32) as u32, stamp as u32, 64, 64];
     let mut body: Vec<u8> = words.iter().flat_map(|w| w.to_le_bytes()).collect();
-    let mut frame = [Conversation::IP4, Conversation::IP6][n as usize % 2]
-        .frames(&[])
-        .remove(0);
+    let mut frame = FRAMES[n as usize % 2].clone();
     frame.resize(64, n as u8);
     body.extend(frame);
     block(6, &body)

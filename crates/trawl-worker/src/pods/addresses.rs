@@ -7,7 +7,7 @@ use std::collections::HashMap;
 use std::net::IpAddr;
 
 use jiff::{SignedDuration, Timestamp};
-use k8s_openapi::api::core::v1::{ContainerState, Pod, PodStatus};
+use k8s_openapi::api::core::v1::{ContainerStatus, Pod, PodStatus};
 use kube::ResourceExt;
 use trawl_pods::Assignment;
 
@@ -46,11 +46,11 @@ impl Addresses {
         let mut open = self.0.remove(&pod.to_string()).unwrap_or_default();
         // A finished pod keeps its addresses in its status, while other pods already use them.
         if matches!(status.phase.as_deref(), Some("Succeeded" | "Failed")) {
-            let run = last_run(status);
-            if let (Some((from, _)), true) = (run, open.is_empty()) {
+            let end = finished_at(status);
+            if let (Some(from), Some(_), true) = (started_at(status), end, open.is_empty()) {
                 open.extend(listed.iter().map(|address| (*address, from)));
             }
-            let until = run.map_or(now, |(_, until)| until.min(now));
+            let until = end.map_or(now, |end| end.min(now));
             return open.into_iter().map(|own| assignment(own, Some(until))).collect();
         }
         let present = if is_deleted || has_lost_sandbox(status) {
@@ -60,9 +60,10 @@ impl Addresses {
         };
         let ended = open.extract_if(.., |(address, _)| !present.contains(address));
         let mut changes = Vec::from_iter(ended.map(|own| assignment(own, Some(now))));
-        let starts = states(status).filter_map(|state| Some(state.running.as_ref()?.started_at.as_ref()?.0));
         // After a change of address, the status may still list the containers of the old sandbox.
-        let from = starts.filter(|_| changes.is_empty()).fold(now, Timestamp::min);
+        let from = started_at(status)
+            .filter(|_| changes.is_empty())
+            .map_or(now, |start| start.min(now));
         for address in present {
             if open.iter().all(|(known, _)| *known != address) {
                 open.push((address, from));
@@ -76,22 +77,38 @@ impl Addresses {
     }
 }
 
-fn states(status: &PodStatus) -> impl Iterator<Item = &ContainerState> {
-    let containers = status
+fn containers(status: &PodStatus) -> impl Iterator<Item = &ContainerStatus> {
+    status
         .container_statuses
         .iter()
-        .chain(&status.init_container_statuses);
-    containers.flatten().filter_map(|own| own.state.as_ref())
+        .chain(&status.init_container_statuses)
+        .flatten()
 }
 
-/// The start and the end of the container that ended last. One that could not start has the start 1970.
-fn last_run(status: &PodStatus) -> Option<(Timestamp, Timestamp)> {
-    let runs = states(status).filter_map(|state| {
-        let run = state.terminated.as_ref()?;
-        let from = Some(run.started_at.as_ref()?.0).filter(|from| *from > Timestamp::UNIX_EPOCH)?;
-        Some((from, run.finished_at.as_ref()?.0.checked_add(PRECISION).ok()?))
-    });
-    runs.max_by_key(|(_, until)| *until)
+/// The earliest start of a container that is known to have run in the pod's latest sandbox.
+fn started_at(status: &PodStatus) -> Option<Timestamp> {
+    let states = || containers(status).filter_map(|own| own.state.as_ref());
+    let running = states().filter_map(|state| Some(state.running.as_ref()?.started_at.as_ref()?.0));
+    // A container that could not start has the start 1970.
+    let ended = states()
+        .filter_map(|state| Some(state.terminated.as_ref()?.started_at.as_ref()?.0))
+        .filter(|start| *start > Timestamp::UNIX_EPOCH);
+    // A new sandbox restarts the containers.
+    match containers(status).all(|own| own.restart_count == 0) {
+        true => running.chain(ended).min(),
+        false => running.min().or(finished_at(status).and(ended.max())),
+    }
+}
+
+/// `None` unless every container states its end, which those of an evicted pod or a lost node do not.
+fn finished_at(status: &PodStatus) -> Option<Timestamp> {
+    let ends =
+        containers(status).map(|own| Some(own.state.as_ref()?.terminated.as_ref()?.finished_at.as_ref()?.0));
+    ends.collect::<Option<Vec<_>>>()?
+        .into_iter()
+        .max()?
+        .checked_add(PRECISION)
+        .ok()
 }
 
 fn has_lost_sandbox(status: &PodStatus) -> bool {
@@ -174,6 +191,21 @@ mod tests {
             pod["status"]["containerStatuses"][0]["state"] =
                 json!({"terminated": {"startedAt": at(start), "finishedAt": at(30)}});
             assert_eq!(update(all, &pod, false, 90), expected);
+        }
+    }
+
+    #[test]
+    fn init_container_begins_an_assignment_but_does_not_end_it() {
+        for (restarts, from) in [(0, 5), (1, 10)] {
+            let (all, mut pod) = (&mut Addresses::default(), running());
+            let run = json!({"startedAt": at(5), "finishedAt": at(7)});
+            pod["status"]["initContainerStatuses"] = json!([{"state": {"terminated": run}}]);
+            pod["status"]["containerStatuses"][0]["restartCount"] = restarts.into();
+            assert_eq!(update(all, &pod, false, 20), format!("10.0.0.1 {from}.."));
+            pod["status"]["phase"] = "Failed".into();
+            pod["status"]["containerStatuses"][0]["state"] = json!({"terminated": {"exitCode": 137}});
+            assert_eq!(update(all, &pod, false, 90), format!("10.0.0.1 {from}..90"));
+            assert_eq!(update(all, &pod, true, 99), "");
         }
     }
 

@@ -37,7 +37,7 @@ pub(super) fn warnings(outcome: &SearchOutcome<'_>) -> Vec<String> {
             .push("no searched tap is a NodeInterface tap, so only Hubble's drops can name the pod".into());
     } else if outcome.is_empty {
         warnings.push(
-            "no record names the pod: check its full name; traffic with hostNetwork, behind NAT or within one node may not name it"
+            "no record names the pod: check its full name; traffic in its first seconds, with hostNetwork, behind NAT or within one node may not name it"
                 .into(),
         );
     }
