@@ -68,6 +68,8 @@ pub struct Engine {
     tenant: Tenant,
     credentials: PathBuf,
     pub(crate) last_receipt: AtomicU64,
+    /// Locked during a query that takes much memory. The engine limits each query, but not their sum.
+    pub(crate) large_query: tokio::sync::Mutex<()>,
 }
 
 /// A client, and the CA bundle that it was built with.
@@ -88,6 +90,7 @@ impl Engine {
             tenant: args.search_tenant,
             credentials: args.search_credentials_dir.clone(),
             last_receipt: AtomicU64::new(0),
+            large_query: tokio::sync::Mutex::new(()),
         })
     }
 

@@ -73,8 +73,13 @@ pub fn not(filter: &str) -> String {
 
 /// Suricata's `log` records that can be read as these types. Nothing if no type has such records.
 pub fn eve_logs(types: &[ObservationType]) -> String {
-    let names = types.iter().filter_map(|type_| type_.eve_log());
-    let starts = names.map(|name| quote(format_args!(r#"{{"log":{{"name":"{name}""#)));
+    named_eve_logs(types.iter().filter_map(|type_| type_.eve_log()))
+}
+
+fn named_eve_logs<'a>(names: impl IntoIterator<Item = &'a str>) -> String {
+    let starts = names
+        .into_iter()
+        .map(|name| quote(format_args!(r#"{{"log":{{"name":"{name}""#)));
     match any(starts.map(|start| format!("_msg:={start}*"))) {
         none if none.is_empty() => none,
         named => one_of("source.kind", &["Suricata"]) + &named,
@@ -142,6 +147,22 @@ pub fn observations(filter: &Filter) -> String {
     let ports =
         |ports: &[u16]| any(["flow.source.port", "flow.destination.port"].map(|field| one_of(field, ports)));
     let excluded = &filter.excluded;
+    // An alert without addresses is a `log` record, with the field names of EVE.
+    let addressless = |pattern: Option<String>| {
+        details_match(
+            &named_eve_logs(["alert"]),
+            pattern.filter(|_| filter.includes(ObservationType::Log)),
+        )
+    };
+    let message_with = |parts: &[Word]| {
+        any([
+            details_match(
+                &one_of("observation_type", &MESSAGE_TYPES),
+                text_pattern("message", parts),
+            ),
+            addressless(text_pattern("signature", parts)),
+        ])
+    };
     [
         readable_as(types),
         period(filter.since, filter.until),
@@ -159,6 +180,7 @@ pub fn observations(filter: &Filter) -> String {
         message_with(&filter.messages),
         not(&any([
             one_of("rule_id", &excluded.rules),
+            addressless(number_pattern("signature_id", &excluded.rules)),
             end("source", &excluded.addresses),
             end("destination", &excluded.addresses),
             ports(&excluded.ports),
@@ -206,20 +228,24 @@ fn name_or_below(name: &Name) -> String {
     format!("name:={} OR name:~{}", quote(name), quote(pattern))
 }
 
-/// The message contains one of the parts. Rows have it only within the JSON of their details, so the pattern stays inside
-/// that one string. No other text can imitate its key, because JSON escapes the quotes in a string.
-fn message_with(parts: &[Word]) -> String {
-    if parts.is_empty() {
-        return String::new();
-    }
+/// Those of the `rows` whose details, as JSON, match the pattern. Nothing without a pattern.
+fn details_match(rows: &str, pattern: Option<String>) -> String {
+    pattern
+        .map(|pattern| format!("{rows} _msg:~{}", quote(pattern)))
+        .unwrap_or_default()
+}
+
+/// The string under `key` contains one of the parts, in any case. No text can imitate the key, because JSON escapes the
+/// quotes in a string.
+fn text_pattern(key: &str, parts: &[Word]) -> Option<String> {
     let as_in_json = |part: &Word| literal(&part.as_str().replace('\\', r"\\").replace('"', r#"\""#));
     let parts = Vec::from_iter(parts.iter().map(as_in_json)).join("|");
-    let pattern = format!(r#""message":"(?:[^"\\]|\\.)*(?i:{parts})"#);
-    format!(
-        "{} _msg:~{}",
-        one_of("observation_type", &MESSAGE_TYPES),
-        quote(pattern)
-    )
+    (!parts.is_empty()).then(|| format!(r#""{key}":"(?:[^"\\]|\\.)*(?i:{parts})"#))
+}
+
+fn number_pattern(key: &str, numbers: &[u32]) -> Option<String> {
+    let numbers = Vec::from_iter(numbers.iter().map(u32::to_string)).join("|");
+    (!numbers.is_empty()).then(|| format!(r#""{key}":(?:{numbers})[,}}]"#))
 }
 
 /// The records with the endpoints of a flow, its community ID or its uid.

@@ -1,6 +1,5 @@
 //! What a search selects. Every value is parsed into a type, so none can become syntax of the engine.
 
-use std::borrow::Cow;
 use std::fmt;
 use std::net::IpAddr;
 use std::str::FromStr;
@@ -67,11 +66,8 @@ impl Filter {
 
     /// Converts a `log` record of Suricata that was found under its own type. So an answer has only the searched types.
     pub fn convert(&self, record: &mut Observation) {
-        if !self.includes(record.observation_type)
-            && let Cow::Owned(details) = record.typed_details()
-        {
-            record.observation_type = details.observation_type();
-            record.details = details;
+        if !self.includes(record.observation_type) {
+            record.convert_to_own_type();
         }
     }
 

@@ -84,9 +84,7 @@ fn resolves(record: &Observation, flow: &Flow) -> bool {
     let (Details::Dns(dns), Some(lookup)) = (&*details, &record.flow) else {
         return false;
     };
-    // In version 3 of its DNS log, Suricata makes the resolver the source of a response.
-    let is_reversed = matches!(&record.details, Details::Log(log) if log.fields.get("dns").is_some_and(|dns| dns["type"] == "response"));
-    let asker = if is_reversed {
+    let asker = if record.is_from_resolver() {
         lookup.destination
     } else {
         lookup.source

@@ -4,6 +4,7 @@
 //! are read, which also covers the stored ones. A converted record never has more than its redacted fields had.
 
 use std::borrow::Cow;
+use std::mem::swap;
 
 use serde_json::Value;
 
@@ -36,6 +37,28 @@ impl Observation {
             _ => None,
         };
         converted.map_or(Cow::Borrowed(&self.details), Cow::Owned)
+    }
+
+    /// Gives the record its [`Self::typed_details`]. The source of a DNS record is then the client, as for Zeek.
+    pub fn convert_to_own_type(&mut self) {
+        let Cow::Owned(details) = self.typed_details() else {
+            return;
+        };
+        if self.is_from_resolver()
+            && let Some(flow) = &mut self.flow
+        {
+            swap(&mut flow.source, &mut flow.destination);
+            if let Some(pods) = flow.pods.as_deref_mut() {
+                swap(&mut pods.source, &mut pods.destination);
+            }
+        }
+        self.observation_type = details.observation_type();
+        self.details = details;
+    }
+
+    /// Whether it is a DNS response whose source is the resolver, as Suricata 8 logs it.
+    pub fn is_from_resolver(&self) -> bool {
+        matches!(&self.details, Details::Log(log) if field(log, "dns")["type"] == "response")
     }
 
     /// The type of [`Self::typed_details`].

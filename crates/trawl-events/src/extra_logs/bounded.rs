@@ -99,7 +99,13 @@ impl<'a> LogBuilder<'a> {
                 self.field(name, &format!("{path}.{name}"), raw, "", depth + 1)?,
             ))
         };
-        let kept: Map<_, _> = fields.iter().filter_map(copy).collect();
+        // The addresses of a DNS response are in `grouped`, and its many `answers` must not use up the limits first.
+        let is_late = |(name, _): &(&str, Raw)| path == "dns" && *name == "answers";
+        let ordered = fields
+            .iter()
+            .filter(|field| !is_late(field))
+            .chain(fields.iter().filter(is_late));
+        let kept: Map<_, _> = ordered.filter_map(copy).collect();
         self.spend(2).filter(|()| !kept.is_empty()).map(|()| kept.into())
     }
 

@@ -233,3 +233,17 @@ fn converted_file_has_no_query_and_no_hash_of_a_part() {
         );
     }
 }
+
+#[test]
+fn long_dns_response_keeps_its_addresses() {
+    let mut record: Value = serde_json::from_str(&lines("eve/suricata8-web.json")[1]).unwrap();
+    record["dns"]["answers"] = json!(vec![
+        json!({"rrname": "a".repeat(120), "rrtype": "A", "ttl": 1});
+        30
+    ]);
+    record["dns"]["grouped"] = json!({"A": vec!["192.0.2.1"; 30]});
+    assert_eq!(
+        typed(&record.to_string(), false)["dns"]["answers"],
+        record["dns"]["grouped"]["A"]
+    );
+}

@@ -23,6 +23,8 @@ const NAMES: usize = 100;
 const RECORDS: usize = 25;
 /// Most rows behind one ranking.
 const MAX_COUNTED_ROWS: u64 = 250_000;
+/// Rankings of more rows are computed one at a time.
+const MAX_CONCURRENT_ROWS: u64 = 25_000;
 
 /// A ranking, and the start of its period if that was shortened.
 struct Counted<T> {
@@ -111,8 +113,10 @@ impl Search<'_> {
             let (logs, name) = (logsql::eve_logs(&[type_]), logsql::quote(type_));
             format!("| format if ({logs}) {name} as observation_type ")
         });
+        // Where both analyzers have logged a request, it counts once.
         let pipes = own_types.concat()
-            + "| stats by (name, observation_type) count_uniq_hash(id) total, max(_time) latest \
+            + "| stats by (name, observation_type, source.kind) count_uniq_hash(id) own, max(_time) own_latest \
+               | stats by (name, observation_type) max(own) total, max(own_latest) latest \
                | sort by (total desc, name)";
         self.count_newest(&requests, &pipes, NAMES, read_name).await
     }
@@ -125,7 +129,11 @@ impl Search<'_> {
         limit: usize,
         read: impl Fn(&Fields) -> Option<T>,
     ) -> Result<Counted<T>, EngineError> {
-        let since = self.start_of_newest(matching).await?;
+        let (since, rows) = self.start_of_newest(matching).await?;
+        let _turn = match rows > MAX_CONCURRENT_ROWS {
+            true => Some(self.engine.large_query.lock().await),
+            false => None,
+        };
         let query = format!("{matching}{} {pipes}", logsql::period(since, None));
         let mut ranking = self.top(&query, limit, read).await?;
         // Older clients know no other sign of an incomplete list.
@@ -133,8 +141,8 @@ impl Search<'_> {
         Ok(Counted { ranking, since })
     }
 
-    /// The earliest second since which at most [`MAX_COUNTED_ROWS`] match. `None` when no more match at all.
-    async fn start_of_newest(&self, matching: &str) -> Result<Option<Timestamp>, EngineError> {
+    /// The earliest second since which at most [`MAX_COUNTED_ROWS`] match, if more match in all, and their number.
+    async fn start_of_newest(&self, matching: &str) -> Result<(Option<Timestamp>, u64), EngineError> {
         let (mut room, mut start, mut end) = (MAX_COUNTED_ROWS, None, None);
         // Finds the hour that exceeds the limit, and then the second within it.
         for seconds in [3600, 1] {
@@ -152,7 +160,7 @@ impl Search<'_> {
             start = value(bucket, "_time");
             end = start.map(|start| shift(start, SignedDuration::from_secs(seconds)));
         }
-        Ok(end)
+        Ok((end, MAX_COUNTED_ROWS - room))
     }
 }
 

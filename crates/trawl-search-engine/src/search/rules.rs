@@ -17,6 +17,8 @@ use crate::logsql;
 
 pub(super) const RULES: usize = 100;
 const UNLISTED_RULES: usize = 10;
+/// Most ids that the engine keeps for one rule. Beyond that it counts rows, so a repeated delivery counts again.
+const MAX_IDS: u64 = 100_000;
 /// How long a list waits for the rules that it lacks.
 const UNLISTED_TIMEOUT: Duration = Duration::from_secs(3);
 
@@ -28,7 +30,8 @@ impl Search<'_> {
         limit: usize,
     ) -> Result<Ranking<RuleCount>, EngineError> {
         let query = format!(
-            "{matching} | stats by (rule_id, severity) count_uniq_hash(id) total, row_max(_time) newest \
+            "{matching} | stats by (rule_id, severity) count_uniq_hash(id) limit {MAX_IDS} as total, count() stored, row_max(_time) newest \
+             | format if (total:>={MAX_IDS}) \"<stored>\" as total \
              | sort by (severity, total desc, rule_id)"
         );
         self.top(&query, limit, read_rule).await

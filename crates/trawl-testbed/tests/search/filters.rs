@@ -10,7 +10,7 @@ use trawl_testbed::gateway::TestEngine;
 
 use crate::*;
 
-const DATA: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../trawl-events/tests/data");
+pub const DATA: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../trawl-events/tests/data");
 
 fn recorded() -> Vec<Observation> {
     let retained = Retained {
@@ -140,6 +140,13 @@ async fn each_field_selects_what_it_says() {
         ("name=www.example.COM", &[6]),
         ("name=notexample.com&name=test", &[8, 9]),
         (&format!("community_id={COMMUNITY_ID}"), &[1]),
+        ("exclude_rule=20194", &[1, 3, 4, 5, 6, 7, 8, 9, 10, 11]),
+        ("exclude_port=443&exclude_port=53", &[4, 11]),
+        ("exclude_port=443&exclude_address=10.1.2.3", &[5, 11]),
+        ("exclude_address=0.0.0.0/0", &[5]),
+        ("port=53&exclude_address=::/0", &[3]),
+        ("address=10.0.0.0/8&exclude_address=10.9.0.1", &[3]),
+        ("port=443&exclude_name=example.com", &[1, 2, 8, 9, 10]),
     ];
     for (query, ids) in table {
         assert_eq!(found(&engine.client, &filter(query)).await, *ids, "{query}");
@@ -241,7 +248,15 @@ async fn longest_request_fits_into_a_query() {
     let networks = "address=::/1&peer=::/1&".repeat(16);
     let names = format!("name={}&", "*".repeat(240)).repeat(4);
     let letters = format!("name={}&", "\u{e9}".repeat(80)).repeat(2);
-    for query in [format!("{networks}name={}", "*".repeat(250)), names, letters] {
+    let excluded = networks.clone() + &"exclude_address=::/1&".repeat(14);
+    let messages = format!("message={}&", "*".repeat(240)).repeat(4);
+    for query in [
+        format!("{networks}name={}", "*".repeat(250)),
+        names,
+        letters,
+        excluded,
+        messages,
+    ] {
         assert_eq!(
             search(&engine.client)
                 .alerts(&filter(&query))

@@ -1,12 +1,16 @@
 //! Searches in a real VictoriaLogs, and the delivery to it while it fails.
 
 mod blind_periods;
+mod busy_host;
 mod engines;
 mod faults;
 mod filters;
+mod noise;
 mod packets;
 mod pages;
+mod pods;
 mod stored;
+mod suricata;
 
 use jiff::{SignedDuration, Timestamp};
 use serde_json::Value;

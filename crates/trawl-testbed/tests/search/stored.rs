@@ -75,6 +75,8 @@ async fn rows_answer_every_kind_of_search() {
         ("type=alert&node=sensor-1", &[0, 1, 2, 3][..]),
         ("rule=1&severity=3&address=10.77.0.0/24", &[0]),
         ("name=shop.example", &[0, 4, 6, 7, 8, 9]),
+        ("message=local+FIRST", &[0]),
+        ("type=http&community_id=1:kIOcVz1xeRk993sh5bndIv34XBg%3D", &[4]),
         ("port=22", &[14]),
         ("community_id=1:kIOcVz1xeRk993sh5bndIv34XBg%3D", &[0, 4]),
     ] {
