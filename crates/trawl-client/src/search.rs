@@ -4,9 +4,11 @@ mod client;
 pub mod command;
 pub mod completeness;
 pub mod describe;
+pub mod fields;
 mod follow;
 pub mod packets;
 mod print;
+mod rules;
 mod time;
 
 pub use client::{Client, PERMISSION_HINT, Updates, unknown_id};

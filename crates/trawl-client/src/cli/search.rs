@@ -4,8 +4,9 @@ use clap::builder::RangedU64ValueParser;
 use clap::{Arg, Args, value_parser};
 use jiff::Timestamp;
 use trawl_events::details::ObservationType;
+use trawl_events::pod::Pod;
 use trawl_search::Filter;
-use trawl_search::filter::{Id, Name, Network, Word, parse_type};
+use trawl_search::filter::{Exclusions, Id, Name, Network, Word, parse_type};
 use trawl_search::request::{DEFAULT_LIMIT, MAX_LIMIT};
 
 use super::{GatewayArgs, ReportFormat};
@@ -20,10 +21,15 @@ audit ledger records each search.
 
 Examples:
   trawlctl alerts
+  trawlctl alerts --by-rule
+  trawlctl alerts --exclude-rule 2013504 --message trojan
   trawlctl alerts --severity 1,2 --since 7d --address 10.0.0.0/8
   trawlctl alerts --follow -o json | jq .details.signature.message")]
 pub struct AlertsArgs {
-    /// Output format; json prints one alert per line
+    /// Print one line per rule, the most severe first, with its number of alerts and the newest one
+    #[arg(long, conflicts_with_all = ["follow", "limit"])]
+    pub by_rule: bool,
+    /// Output format; json prints one alert per line, or one rule per line with --by-rule
     #[arg(long, short, value_enum)]
     pub output: Option<ReportFormat>,
     #[command(flatten)]
@@ -100,9 +106,30 @@ pub struct QueryArgs {
     /// DNS query, TLS server name (SNI) or HTTP host, including its subdomains; may be repeated
     #[arg(long, value_name = "NAME")]
     pub name: Vec<Name>,
+    /// Pod at either end, in Hubble's drops and the records of node taps (docs/pods.md)
+    #[arg(long, value_name = "NAMESPACE/NAME", value_delimiter = ',')]
+    pub pod: Vec<Pod>,
     /// Community ID of the flow
     #[arg(long, value_name = "ID", value_delimiter = ',')]
     pub community_id: Vec<Word>,
+    /// Text in the message of an alert or a notice, ignoring case; may be repeated
+    #[arg(long, value_name = "TEXT")]
+    pub message: Vec<Word>,
+    /// Leave out the alerts of this rule ID
+    #[arg(long, value_name = "NUMBER", value_delimiter = ',')]
+    pub exclude_rule: Vec<u32>,
+    /// Leave out records with this IP address or CIDR block at either end
+    #[arg(long, value_name = "ADDRESS", value_delimiter = ',')]
+    pub exclude_address: Vec<Network>,
+    /// Leave out records with this port at either end
+    #[arg(long, value_name = "NUMBER", value_delimiter = ',')]
+    pub exclude_port: Vec<u16>,
+    /// Leave out records with this name or one of its subdomains; may be repeated
+    #[arg(long, value_name = "NAME")]
+    pub exclude_name: Vec<Name>,
+    /// Leave out alerts and notices with this text in their message; may be repeated
+    #[arg(long, value_name = "TEXT")]
+    pub exclude_message: Vec<Word>,
     /// Maximum number of stored records to print, up to 5000
     #[arg(long, value_name = "NUMBER", default_value_t = DEFAULT_LIMIT)]
     #[arg(value_parser = RangedU64ValueParser::<usize>::new().range(1..=MAX_LIMIT as u64))]
@@ -130,7 +157,16 @@ impl QueryArgs {
             peers: self.peer.clone(),
             ports: self.port.clone(),
             names: self.name.clone(),
+            pods: self.pod.clone(),
             community_ids: self.community_id.clone(),
+            messages: self.message.clone(),
+            excluded: Exclusions {
+                rules: self.exclude_rule.clone(),
+                addresses: self.exclude_address.clone(),
+                ports: self.exclude_port.clone(),
+                names: self.exclude_name.clone(),
+                messages: self.exclude_message.clone(),
+            },
         }
     }
 }

@@ -10,7 +10,7 @@ use serde::de::DeserializeOwned;
 use tokio::time::{sleep, timeout};
 use trawl_search::answer::{AlertSummary, Context, HostSummary, Records, Update};
 use trawl_search::filter::Id;
-use trawl_search::request::{NO_SUCH_PATH, PATH_SEGMENT};
+use trawl_search::request::{NO_SUCH_PARAMETER, NO_SUCH_PATH, PATH_SEGMENT};
 use trawl_search::{Filter, Request};
 use trawl_text::clean;
 use trawl_ticket::EARLY_TICKET_MESSAGE;
@@ -185,6 +185,9 @@ impl Cause {
 
 fn explain(refusal: Refusal) -> TransferError {
     let advice = match refusal.status {
+        StatusCode::BAD_REQUEST if refusal.body.message.contains(NO_SUCH_PARAMETER) => {
+            "this gateway is older than trawlctl and lacks that filter; leave it out, or ask the administrator to upgrade"
+        }
         StatusCode::BAD_REQUEST => "check the values of the search; the gateway may be older than trawlctl",
         StatusCode::UNAUTHORIZED => {
             "try again; a token must be fresh, and for the audience trawl-artifact-gateway"
@@ -310,6 +313,12 @@ mod tests {
     #[tokio::test]
     async fn each_refusal_has_its_own_advice() {
         for (status, message, advice, is_retried) in [
+            (
+                400,
+                "exclude_rule: not a parameter of follow",
+                "lacks that filter",
+                false,
+            ),
             (403, "denied", "list on observations", false),
             (404, NO_SUCH_PATH, "older than trawlctl", false),
             (429, "too many", "wait a minute", true),

@@ -17,7 +17,7 @@ use super::completeness::{self, SearchOutcome};
 use super::describe::visible;
 use super::packets::{CaptureState, Captures, PacketJudge};
 use super::print::{self, Printer};
-use super::{Client, follow, unknown_id};
+use super::{Client, follow, rules, unknown_id};
 use crate::cli::{AlertsArgs, ClusterArgs, GatewayArgs, QueryArgs, ReportFormat, SearchArgs};
 use crate::connect::Cluster;
 use crate::download::{Installation, TokenSource};
@@ -30,7 +30,10 @@ const LIST_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(10);
 
 /// `trawlctl alerts`.
 pub async fn alerts(cluster_args: &ClusterArgs, args: &AlertsArgs) -> Result<(), Failure> {
-    let task = Task::List(&args.query, &[ObservationType::Signature]);
+    let task = match args.by_rule {
+        true => Task::ListRules(&args.query),
+        false => Task::List(&args.query, &[ObservationType::Signature]),
+    };
     run(cluster_args, &args.gateway, args.output, task).await
 }
 
@@ -42,6 +45,7 @@ pub async fn search(cluster_args: &ClusterArgs, args: &SearchArgs) -> Result<(),
 
 enum Task<'a> {
     List(&'a QueryArgs, &'a [ObservationType]),
+    ListRules(&'a QueryArgs),
     Show(Id),
 }
 
@@ -59,6 +63,7 @@ async fn run(
     };
     let (query, filter) = match task {
         Task::Show(id) => return session.show(id, format).await,
+        Task::ListRules(query) => return session.list_rules(query, format).await,
         Task::List(query, types) => (query, query.filter(types)),
     };
     let mut printer = Printer::new(format);
@@ -149,16 +154,46 @@ impl Session<'_> {
     pub async fn print_warnings(&self, filter: &Filter, records: &Records) -> Vec<String> {
         let is_empty = records.observations.is_empty();
         if is_empty {
-            let since = filter.since.map(|since| format!(" since {since:.0}"));
-            note(&format!(
-                "No stored observation{} matches.",
-                since.unwrap_or_default()
-            ));
+            note_no_match(filter);
         }
         warn(cut_warning(records).as_slice());
+        if records.truncated && filter.includes(ObservationType::Signature) {
+            warn(&rules::unlisted_warnings(records.unlisted_rules.as_ref()));
+        }
         let warnings = self.warnings(filter, &records.coverage, is_empty).await;
         warn(&warnings);
         warnings
+    }
+
+    async fn list_rules(&self, query: &QueryArgs, format: Option<ReportFormat>) -> Result<(), Failure> {
+        let filter = query.filter(&[ObservationType::Signature]);
+        // Without a start, the gateway would count one day instead of all time.
+        let since = filter.since.or(Some(Timestamp::UNIX_EPOCH));
+        let summary = self
+            .client
+            .alerts(&Filter {
+                since,
+                ..filter.clone()
+            })
+            .await?;
+        let text = match format {
+            Some(ReportFormat::Json) => Vec::from_iter(summary.rules.iter().map(print::json_line)).join("\n"),
+            None => rules::table(&summary.rules),
+        };
+        let is_empty = summary.rules.is_empty();
+        if is_empty {
+            note_no_match(&filter);
+        } else if output::line_while_open(&text)?.is_break() {
+            return Ok(());
+        }
+        if summary.rules_truncated {
+            warn(&[format!(
+                "the result is cut to the {} most severe rules; narrow the search to see the others",
+                summary.rules.len()
+            )]);
+        }
+        warn(&self.warnings(&filter, &summary.coverage, is_empty).await);
+        Ok(())
     }
 
     async fn show(&self, id: Id, format: Option<ReportFormat>) -> Result<(), Failure> {
@@ -191,6 +226,14 @@ impl Session<'_> {
         }));
         Ok(())
     }
+}
+
+fn note_no_match(filter: &Filter) {
+    let since = filter.since.map(|since| format!(" since {since:.0}"));
+    note(&format!(
+        "No stored observation{} matches.",
+        since.unwrap_or_default()
+    ));
 }
 
 pub fn warn(warnings: &[String]) {

@@ -3,6 +3,7 @@
 //! The engine knows how far back it reaches, which losses were counted and when sensors were blind. Only the status of the
 //! taps knows what has not reached the engine yet, or never will.
 
+mod pods;
 mod sensors;
 #[cfg(test)]
 mod tests;
@@ -13,7 +14,7 @@ use trawl_api::{NetworkTap, TargetStatus};
 use trawl_events::details::ObservationType;
 use trawl_search::Filter;
 use trawl_search::answer::{Context, Coverage, Gap};
-use trawl_search::filter::selects;
+use trawl_search::filter::{MESSAGE_TYPES, selects};
 use trawl_search::join::{self, JOIN_WINDOW, shift};
 
 use super::describe::visible;
@@ -60,6 +61,7 @@ pub fn warnings(outcome: &SearchOutcome<'_>) -> Vec<String> {
             warnings.push("the taps cannot be listed, so it is unknown whether every sensor delivers".into());
         }
     }
+    warnings.extend(pods::warnings(outcome));
     warnings.extend(sensors::warnings(outcome));
     warnings.iter().map(|warning| visible(warning)).collect()
 }
@@ -105,6 +107,7 @@ fn wildcard(filter: &Filter) -> Option<String> {
     filter
         .names
         .iter()
+        .chain(&filter.excluded.names)
         .any(|name| is_pattern(name.as_str()))
         .then(|| {
             "a * in a name is not a wildcard, and matches only itself; example.com also finds all names below it"
@@ -116,9 +119,20 @@ fn wildcard(filter: &Filter) -> Option<String> {
 fn cannot_match(outcome: &SearchOutcome<'_>) -> Option<&'static str> {
     let filter = outcome.filter;
     let needs_alerts = !filter.severities.is_empty() || !filter.rules.is_empty();
-    let excludes_alerts = !filter.types.is_empty() && !filter.types.contains(&ObservationType::Signature);
-    if needs_alerts && excludes_alerts {
+    if needs_alerts && !filter.includes(ObservationType::Signature) {
         Some("only alerts have a severity and a rule, and the searched types do not include them")
+    } else if !filter.messages.is_empty()
+        && !filter.includes(ObservationType::Log)
+        && !MESSAGE_TYPES.iter().any(|type_| filter.includes(*type_))
+    {
+        Some("only alerts and notices have a message, and the searched types do not include them")
+    } else if !filter.rules.is_empty()
+        && filter
+            .rules
+            .iter()
+            .all(|rule| filter.excluded.rules.contains(rule))
+    {
+        Some("every searched rule is also excluded")
     } else if filter.since.is_some_and(|since| since > outcome.now) {
         Some("the period begins in the future")
     } else {
@@ -181,14 +195,27 @@ fn of_taps(outcome: &SearchOutcome<'_>, all: &[NetworkTap]) -> Vec<String> {
             warnings.push(format!("no searched tap has a sensor on the node \"{node}\""));
         }
     }
-    warnings.extend(missing_analyzer(&filter.types, &taps));
+    warnings.extend(missing_analyzer(outcome, &taps));
     warnings
 }
 
-fn missing_analyzer(types: &[ObservationType], taps: &[&NetworkTap]) -> Option<String> {
+fn retains_eve_log(tap: &NetworkTap, name: &str) -> bool {
+    let suricata = &tap.spec.analyzers.suricata;
+    suricata.enabled
+        && suricata
+            .extra_logs
+            .iter()
+            .flatten()
+            .any(|log| log == name || log == "*")
+}
+
+fn missing_analyzer(outcome: &SearchOutcome<'_>, taps: &[&NetworkTap]) -> Option<String> {
     use ObservationType::{Certificate, Connection, Dns, File, Http, Notice, Signature, Tls};
     let analyzers = || taps.iter().map(|tap| &tap.spec.analyzers);
-    types
+    let is_retained = |log| taps.iter().any(|tap| retains_eve_log(tap, log));
+    outcome
+        .filter
+        .types
         .iter()
         .filter(|_| !taps.is_empty())
         .find_map(|type_| match type_ {
@@ -198,9 +225,17 @@ fn missing_analyzer(types: &[ObservationType], taps: &[&NetworkTap]) -> Option<S
             Connection | Dns | Http | Tls | Certificate | File | Notice
                 if !analyzers().any(|all| all.zeek.enabled) =>
             {
-                Some(format!(
-                    "no searched tap runs Zeek, which writes the {type_} records"
-                ))
+                let cause = format!("no searched tap runs Zeek, which writes the {type_} records");
+                match type_.eve_log() {
+                    None => Some(cause),
+                    Some(log) if !is_retained(log) => {
+                        Some(format!("{cause}, or has {log} in Suricata's extraLogs"))
+                    }
+                    Some(_) if outcome.coverage.includes_eve_logs => None,
+                    Some(_) => Some(format!(
+                        "{cause}, and this older gateway finds Suricata's only under the type log"
+                    )),
+                }
             }
             _ => None,
         })

@@ -3,20 +3,33 @@
 use std::fmt::{Display, Write};
 
 use serde_json::Value;
-use trawl_events::Observation;
 use trawl_events::details::{Connection, Details, Log};
 use trawl_events::text::{Text, TextList};
+use trawl_events::values::Severity;
+use trawl_events::{AddresslessAlert, Observation};
+use trawl_search::answer::PolicyOutcome;
 use trawl_view::table::{bytes, duration_ns};
 
+use super::fields::{self, Field};
+
+/// Fields of EVE that say nothing about the traffic.
+const EVE_BOOKKEEPING: [&str; 6] = ["flow_id", "in_iface", "ip_v", "pcap_cnt", "pkt_src", "tx_id"];
 /// Most characters of a summary.
 const MAX_CHARS: usize = 300;
 
 /// What an observation says, without its time and its flow.
 pub fn summary(observation: &Observation) -> String {
-    let parts = parts(&observation.details).into_iter().flatten();
+    let parts = match AddresslessAlert::of(observation) {
+        Some(alert) => alert_parts(alert.signature_id, alert.severity, &alert.signature),
+        None => parts(&observation.typed_details()),
+    };
+    let parts = parts.into_iter().flatten();
     let mut line = Vec::from_iter(parts.filter(|part| !part.is_empty())).join(" ");
     if let Some((end, _)) = line.char_indices().nth(MAX_CHARS) {
         line.replace_range(end.., "...");
+    }
+    if matches!(&observation.details, Details::Log(log) if log.truncated == Some(true)) {
+        line += " (truncated record)";
     }
     visible(&line)
 }
@@ -25,14 +38,7 @@ fn parts(details: &Details) -> Vec<Option<String>> {
     let word = |text: &str| Some(text.to_owned());
     let flag = |is_set: bool, text: &str| is_set.then(|| text.to_owned());
     match details {
-        Details::Signature(alert) => vec![
-            Some(format!(
-                "rule {}, severity {}:",
-                alert.rule_id,
-                alert.severity.get()
-            )),
-            word(alert.message.as_str()),
-        ],
+        Details::Signature(alert) => alert_parts(alert.rule_id, alert.severity, &alert.message),
         Details::Connection(connection) => vec![Some(connection_summary(connection))],
         Details::Dns(dns) => vec![
             text(&dns.query_type),
@@ -74,6 +80,13 @@ fn parts(details: &Details) -> Vec<Option<String>> {
     }
 }
 
+fn alert_parts(rule: u32, severity: Severity, message: &Text<512>) -> Vec<Option<String>> {
+    vec![
+        Some(format!("rule {rule}, severity {}:", severity.get())),
+        Some(message.as_str().into()),
+    ]
+}
+
 fn text<const MAX: usize>(value: &Option<Text<MAX>>) -> Option<String> {
     value.as_ref().map(|text| text.as_str().to_owned())
 }
@@ -101,14 +114,30 @@ fn connection_summary(connection: &Connection) -> String {
 }
 
 fn log_parts(log: &Log) -> Vec<Option<String>> {
-    let fields = log.fields.iter().map(|(name, value)| match value {
-        Value::String(text) => format!("{name}={text}"),
-        other => format!("{name}={other}"),
+    let object = Value::Object(log.fields.clone());
+    let mut fields = fields::flatten(&object, &EVE_BOOKKEEPING);
+    // A record of EVE has its content in an object named after its type.
+    let prefix = format!("{}.", log.name.as_str());
+    fields.sort_by_key(|field| !field.name.starts_with(&prefix));
+    let fields = fields.into_iter().map(|Field { name, values }| {
+        let values = Vec::from_iter(values.into_iter().map(fields::text)).join(",");
+        format!("{}={values}", name.strip_prefix(&prefix).unwrap_or(&name))
     });
     std::iter::once(format!("{}:", log.name.as_str()))
         .chain(fields)
         .map(Some)
         .collect()
+}
+
+/// The message of an outcome, for a place that names its capture anyway. `None` when it says nothing more.
+pub fn outcome_reason(outcome: &PolicyOutcome) -> Option<String> {
+    match (outcome.message.as_str(), &outcome.capture) {
+        ("", _) => None,
+        (message, None) => Some(message.into()),
+        (message, Some(name)) => {
+            (message != name.as_str()).then(|| message.replace(name.as_str(), "that capture"))
+        }
+    }
 }
 
 /// Control characters, and those that are invisible or change the direction of the text around them.
@@ -177,6 +206,31 @@ mod tests {
         assert_eq!(cases.len(), ObservationType::ALL.len());
         for case in cases {
             assert_eq!(summary(&record(case[0].clone())), case[1]);
+        }
+    }
+
+    #[test]
+    fn logs_of_suricata_are_summarized_without_json() {
+        for (name, body, expected) in [
+            (
+                "http",
+                json!({"http_method": "GET", "hostname": "a.test", "url": "/x", "status": 404}),
+                "GET a.test/x -> 404",
+            ),
+            (
+                "ssh",
+                json!({"client": {"software_version": "x"}}),
+                "ssh: client.software_version=x",
+            ),
+            (
+                "alert",
+                json!({"signature_id": 7, "severity": 3, "signature": "STP", "category": "", "rule": "alert"}),
+                "rule 7, severity 3: STP",
+            ),
+        ] {
+            let mut log = record(json!({"log": {"name": name, "fields": {"flow_id": 1, name: body}}}));
+            log.source.kind = trawl_events::observation::SourceKind::Suricata;
+            assert_eq!(summary(&log), expected);
         }
     }
 

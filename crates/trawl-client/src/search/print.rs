@@ -5,13 +5,17 @@ use std::ops::ControlFlow;
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use serde::Serialize;
+use serde_json::json;
 use trawl_api::NetworkTap;
 use trawl_events::Observation;
 use trawl_events::details::{Details, ObservationType};
+use trawl_events::observation::Flow;
+use trawl_events::pod::Pod;
 use trawl_search::answer::{Archived, Context, Join, PolicyOutcome};
 use trawl_view::table::{self, or_dash};
 
-use super::describe::{summary, visible, visible_json};
+use super::describe::{outcome_reason, summary, visible, visible_json};
+use super::fields;
 use super::packets::PacketJudge;
 use crate::capture::for_record::{self, Reach};
 use crate::cli::ReportFormat;
@@ -91,7 +95,7 @@ pub fn json_line(value: &impl Serialize) -> String {
 /// All columns but `PACKETS`.
 fn row(record: &Observation) -> [String; COLUMNS.len() - 1] {
     let tap = Some(record.tap.name.as_str()).filter(|name| !name.is_empty());
-    let type_ = match record.observation_type {
+    let type_ = match record.shown_type() {
         ObservationType::Signature => "alert",
         other => other.as_str(),
     };
@@ -100,7 +104,7 @@ fn row(record: &Observation) -> [String; COLUMNS.len() - 1] {
         visible(&record.id),
         visible(&format!("{}/{}", or_dash(tap), record.target.node.as_str())),
         type_.into(),
-        visible(&or_dash(record.flow.as_ref())),
+        visible(&or_dash(record.flow.as_ref().map(Flow::with_pods))),
         match record.duplication {
             Some(_) => format!("{} (suspected duplicate)", summary(record)),
             None => summary(record),
@@ -113,6 +117,7 @@ pub fn context(context: &Context, judge: &PacketJudge<'_>) -> String {
     let (record, now) = (&context.observation, judge.now);
     let [_, id, sensor, type_, flow, summary] = row(record);
     let community_id = record.flow.as_ref().and_then(|flow| flow.community_id.as_ref());
+    let pod = |end: fn(&Flow) -> Option<&Pod>| Some(visible(&end(record.flow.as_ref()?)?.with_workload()));
     let mut sheet = Description::new(now);
     sheet
         .field("ID", id)
@@ -120,6 +125,8 @@ pub fn context(context: &Context, judge: &PacketJudge<'_>) -> String {
         .field("Sensor", sensor)
         .field("Type", type_)
         .field("Flow", flow)
+        .optional("Source pod", pod(Flow::source_pod))
+        .optional("Destination pod", pod(Flow::destination_pod))
         .optional("Community ID", community_id.map(|id| visible(id.as_str())))
         .field("Summary", summary);
     if let Details::Signature(alert) = &record.details {
@@ -137,7 +144,69 @@ pub fn context(context: &Context, judge: &PacketJudge<'_>) -> String {
     let offer = packets(context, judge.taps, now);
     let unsaid = stored.and_then(|found| offer.strip_prefix(&format!("{}; ", found.reason)));
     sheet.field("Packets", unsaid.unwrap_or(&offer));
-    format!("{}\n\n{}", sheet.text().trim_end(), related(context))
+    add_details(&mut sheet, record);
+    let parts = [
+        Some(sheet.text().trim_end().into()),
+        rule(record),
+        Some(related(context)),
+    ];
+    Vec::from_iter(parts.into_iter().flatten()).join("\n\n")
+}
+
+/// Every field that the lines above do not have.
+fn add_details(sheet: &mut Description, record: &Observation) {
+    let shown: &[&str] = match record.details {
+        Details::Signature(_) => &[
+            "rule_id",
+            "severity",
+            "message",
+            "references",
+            "rule",
+            "rule_truncated",
+        ],
+        _ => &[],
+    };
+    let json = json!(record);
+    let all = [
+        fields::flatten(&json["details"][record.observation_type.as_str()], shown),
+        fields::flatten(
+            &json["flow"],
+            &["source", "destination", "protocol", "community_id", "pods"],
+        ),
+        fields::flatten(
+            &json,
+            &[
+                "schema_version",
+                "id",
+                "event_time",
+                "observation_type",
+                "details",
+                "flow",
+                "tap",
+            ],
+        ),
+    ];
+    sheet.section("Details");
+    for field in all.into_iter().flatten() {
+        for value in field.values {
+            sheet.field(&visible(&field.name), visible(&fields::text(value)));
+        }
+    }
+}
+
+/// The text of an alert's rule, which can be longer than a value of the sheet.
+fn rule(record: &Observation) -> Option<String> {
+    let Details::Signature(alert) = &record.details else {
+        return None;
+    };
+    let lines = [
+        alert.rule.as_ref().map(|text| visible(text.as_str())),
+        fields::rule_caveat(alert),
+    ];
+    Some(format!(
+        "Rule:\n  {}",
+        Vec::from_iter(lines.into_iter().flatten()).join("\n  ")
+    ))
 }
 
 fn decisions(context: &Context) -> Vec<String> {
@@ -151,7 +220,7 @@ fn decisions(context: &Context) -> Vec<String> {
             .capture
             .as_ref()
             .map(|name| format!(", capture {}", name.as_str()));
-        let message = Some(outcome.message.as_str()).filter(|text| !text.is_empty());
+        let message = outcome_reason(outcome);
         let warning = match outcome.outcome.as_str() {
             "RateLimited" if !was_archived => "; warning: this policy did not capture the event",
             _ => "",
@@ -216,7 +285,6 @@ fn related(context: &Context) -> String {
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
     use trawl_fixtures::observations::{alert, observation};
     use trawl_search::answer::PacketIndex;
 
@@ -264,6 +332,56 @@ mod tests {
         assert!(
             text.contains("(suspected duplicate)") && text.contains("no policy looked"),
             "{text}"
+        );
+    }
+
+    #[test]
+    fn sheet_has_every_field_and_the_whole_rule() {
+        let sheet = |fields: serde_json::Value| {
+            let mut record = alert(1, ago(9));
+            for (name, value) in fields.as_object().unwrap() {
+                record["details"]["signature"][name] = value.clone();
+            }
+            context(&reports::context(record, &[]), &judge(None))
+        };
+        let rule = "x".repeat(4000) + "\u{202e}";
+        let text = sheet(
+            json!({"host": "a.test", "path": "/index.html", "metadata": {"cve": ["CVE_1"]}, "rule": rule}),
+        );
+        for words in [
+            "Potentially Bad",
+            "a.test",
+            "/index.html",
+            "metadata.cve",
+            "mirror0",
+            &visible(&rule),
+        ] {
+            assert_eq!(text.matches(words).count(), 1, "{words}: {text}");
+        }
+        for (fields, caveat) in [
+            (json!({}), "does not have the text"),
+            (json!({"rule": "a", "rule_truncated": true}), "is cut"),
+        ] {
+            assert!(
+                sheet(fields).contains(caveat) && !text.contains(caveat),
+                "{caveat}"
+            );
+        }
+    }
+
+    #[test]
+    fn decision_names_its_capture_once() {
+        let mut subject = reports::context(alert(1, ago(9)), &[]);
+        let outcomes = ["auto-1", "covered by auto-1"]
+            .map(|message| json!({"policy": "p", "outcome": "O", "message": message, "capture": "auto-1"}));
+        let decision = json!({"decided_at": ago(8), "outcomes": outcomes, "not_matched": 0});
+        subject.decision = serde_json::from_value(decision).unwrap();
+        assert_eq!(
+            decisions(&subject),
+            [
+                "p: O, capture auto-1",
+                "p: O, capture auto-1 (covered by that capture)"
+            ]
         );
     }
 

@@ -10,7 +10,7 @@ use crate::source::{self, regex};
 
 /// Output that is a serialized type: command with JSON path, file below `crates/`, type.
 #[rustfmt::skip]
-const TYPES: [(&str, &str, &str); 18] = [
+const TYPES: [(&str, &str, &str); 20] = [
     ("trawl-captured check ", "trawl-captured/src/commands/check.rs", "Report"),
     ("trawl-captured history find ", "trawl-captured/src/commands/history/find.rs", "Report"),
     ("trawl-captured history list []", "trawl-captured/src/commands/history/list.rs", "Row"),
@@ -23,7 +23,9 @@ const TYPES: [(&str, &str, &str); 18] = [
     ("trawl-traffic verify ", "trawl-traffic/src/verify/report.rs", "Report"),
     // What trawl-standalone writes beside a capture, and the gateway serves.
     ("manifest ", "trawl-artifact/src/manifest.rs", "Manifest"),
+    ("notification ", "trawl-notify/src/format.rs", "WebhookBody"),
     ("annex ", "trawl-artifact/src/annex.rs", "Annex"),
+    ("trawlctl alerts --by-rule ", "trawl-search/src/answer.rs", "RuleCount"),
     ("trawlctl audit list ", "trawl-audit/src/record.rs", "Record"),
     ("trawlctl doctor .checks[]", "trawl-client/src/doctor/check.rs", "Check"),
     ("trawlctl filter explain .expansion", "trawl-filter/src/expansion.rs", "Expansion"),

@@ -12,7 +12,8 @@ fn parse(line: &str) -> Result<Cli, clap::Error> {
 #[test]
 fn every_flag_reaches_the_request() {
     let line = "search --since all --until 2026-03-01T12:00:00Z --tap a,b --node n --type alert,dns --severity 1 \
-                    --rule 7 --address 10.1.2.3/8 --peer ::1 --port 53 --name A,b. --community-id 1:x+=";
+                    --rule 7 --address 10.1.2.3/8 --peer ::1 --port 53 --name A,b. --community-id 1:x+= \
+                    --message a,b --exclude-rule 8,9 --exclude-address ::2 --exclude-port 22 --exclude-name c --exclude-message d";
     let Command::Search(args) = parse(line).unwrap().command else {
         panic!("another command");
     };
@@ -20,7 +21,8 @@ fn every_flag_reaches_the_request() {
     assert_eq!(
         Request::Alerts { filter }.query(),
         "until=2026-03-01T12%3A00%3A00Z&tap=a&tap=b&node=n&type=signature&type=dns&severity=1&rule=7\
-             &address=10.0.0.0%2F8&peer=%3A%3A1&port=53&name=a%2Cb&community_id=1%3Ax%2B%3D"
+             &address=10.0.0.0%2F8&peer=%3A%3A1&port=53&name=a%2Cb&community_id=1%3Ax%2B%3D\
+             &message=a%2Cb&exclude_rule=8&exclude_rule=9&exclude_address=%3A%3A2&exclude_port=22&exclude_name=c&exclude_message=d"
     );
 }
 
@@ -28,6 +30,7 @@ fn every_flag_reaches_the_request() {
 fn refuses_wrong_values_and_flags_that_would_be_ignored() {
     for line in [
         "search --id ID -o json",
+        "alerts --by-rule --since all",
         "alerts -f --since -1h",
         "capture create --for ID --gateway https://g",
     ] {
@@ -42,6 +45,9 @@ fn refuses_wrong_values_and_flags_that_would_be_ignored() {
         "search --address example.com",
         "alerts --limit 5001",
         "alerts --severity 0",
+        "alerts --by-rule --follow",
+        "alerts --by-rule --limit 5",
+        "search --id ID --exclude-rule 7",
         "alerts --follow --until 1h",
         "capture create",
         "capture create --for ID --filter tcp",

@@ -198,6 +198,36 @@ async fn lists_records_and_says_what_the_result_lacks() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn noisy_rule_hides_no_severe_one() {
+    let engine = TestEngine::start();
+    let desk = Desk::new(Some(&engine)).await;
+    let signature = json!({"rule_id": 7, "severity": 1, "category": "", "message": "LOCAL Beacon"});
+    let severe = observation(1, ago(2 * 86_400), json!({"signature": signature}));
+    engine
+        .add((2..202).map(|id| alert(id, ago(9))).chain([severe]))
+        .await;
+
+    let cut = desk.run("alerts --since all -o json").await;
+    assert!(
+        ids(&cut).len() == 100 && cut.err.contains("hides 1 alert of rule 7, severity 1"),
+        "{cut:?}"
+    );
+    let grouped = desk.run("alerts --since all --by-rule").await;
+    let rows = Vec::from_iter(grouped.out.lines().skip(1));
+    assert!(
+        rows.len() == 2 && rows[0].contains(&id(1)) && rows[1].contains(" 200 "),
+        "{grouped:?}"
+    );
+    for flags in ["--exclude-rule 2019401", "--message beacon"] {
+        assert_eq!(
+            ids(&desk.run(&format!("alerts --since all -o json {flags}")).await),
+            [1]
+        );
+    }
+    desk.site.end().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn hostile_names_stay_text_in_the_query_and_the_terminal() {
     let engine = TestEngine::start();
     let desk = Desk::new(Some(&engine)).await;

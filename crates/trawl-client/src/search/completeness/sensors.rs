@@ -11,7 +11,7 @@ use trawl_search::Filter;
 use trawl_search::answer::{BlindPeriod, Gap};
 use trawl_search::filter::selects;
 
-use super::{SearchOutcome, limited, targets};
+use super::{SearchOutcome, limited, retains_eve_log, targets};
 
 /// The start of a present problem whose status states none.
 const UNKNOWN_START: Timestamp = Timestamp::MIN;
@@ -133,7 +133,26 @@ fn merged_periods(outcome: &SearchOutcome<'_>) -> Vec<BlindPeriod> {
     }
     periods.retain(|period| period.concerns(outcome.filter));
     periods.sort_by_key(|period| period.from);
+    periods.retain(|period| !is_of_unused_suricata(outcome, period));
     periods
+}
+
+/// Whether only Suricata was blind, on a tap where it writes none of the searched types. The gateway cannot know that.
+fn is_of_unused_suricata(outcome: &SearchOutcome<'_>, period: &BlindPeriod) -> bool {
+    let [tap, _, _, analyzer] = period.problem();
+    let tap = outcome
+        .taps
+        .into_iter()
+        .flatten()
+        .find(|listed| listed.name_any() == tap);
+    let Some(tap) = tap.filter(|_| analyzer == "Suricata" && !outcome.filter.types.is_empty()) else {
+        return false;
+    };
+    let mut written = outcome.filter.clone();
+    written
+        .types
+        .retain(|type_| type_.eve_log().is_none_or(|log| retains_eve_log(tap, log)));
+    written.types.is_empty() || !written.depends_on(Some(analyzer))
 }
 
 fn ongoing_period(tap: &NetworkTap, problem: &Problem, now: Timestamp) -> BlindPeriod {

@@ -229,3 +229,33 @@ fn present_problem_is_named_once_and_only_where_it_matters() {
         assert_eq!(found, [""; 0]);
     }
 }
+
+#[test]
+fn logs_of_suricata_replace_zeek_unless_the_gateway_is_older() {
+    let search = |type_, includes_eve_logs| {
+        move |case: &mut Case| {
+            case.taps.as_mut().unwrap()[0].spec.analyzers.suricata.extra_logs = Some(vec!["dns".into()]);
+            case.filter.types = vec![type_];
+            case.coverage.includes_eve_logs = includes_eve_logs;
+        }
+    };
+    assert_eq!(warnings_after(search(ObservationType::Dns, true)), [""; 0]);
+    assert_warns("older gateway", search(ObservationType::Dns, false));
+    assert_warns(
+        "fileinfo in Suricata's extraLogs",
+        search(ObservationType::File, true),
+    );
+}
+
+#[test]
+fn blind_suricata_concerns_only_the_logs_that_it_writes() {
+    for (log, count) in [("dns", 1), ("ssh", 0)] {
+        let found = warnings_after(|case| {
+            case.taps.as_mut().unwrap()[0].spec.analyzers.suricata.extra_logs = Some(vec![log.into()]);
+            case.filter.types = vec![ObservationType::Dns];
+            case.coverage.blind_periods = vec![blind("AnalyzerDown", 600, 300)];
+            case.coverage.blind_periods[0].analyzer = Some("Suricata".into());
+        });
+        assert_eq!(found.concat().matches("AnalyzerDown").count(), count, "{found:?}");
+    }
+}
