@@ -36,8 +36,15 @@ pub enum Input {
     Address,
     Peer,
     Port,
+    Pod,
     Name,
     CommunityId,
+    Message,
+    ExcludeRule,
+    ExcludeAddress,
+    ExcludePort,
+    ExcludeName,
+    ExcludeMessage,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -62,7 +69,22 @@ impl SearchPage {
     pub fn inputs(self) -> &'static [Input] {
         use Input::*;
         match self {
-            Self::Alerts => &[Period, Until, Tap, Severity, Rule, Address, Name],
+            Self::Alerts => &[
+                Period,
+                Until,
+                Tap,
+                Severity,
+                Rule,
+                Address,
+                Pod,
+                Name,
+                Message,
+                ExcludeRule,
+                ExcludeAddress,
+                ExcludePort,
+                ExcludeName,
+                ExcludeMessage,
+            ],
             Self::Host => &[Address, Period, Until],
             Self::Records => &[
                 Period,
@@ -74,8 +96,15 @@ impl SearchPage {
                 Address,
                 Peer,
                 Port,
+                Pod,
                 Name,
                 CommunityId,
+                Message,
+                ExcludeRule,
+                ExcludeAddress,
+                ExcludePort,
+                ExcludeName,
+                ExcludeMessage,
             ],
             Self::Record => &[Id],
         }
@@ -105,9 +134,20 @@ impl Input {
             Self::Address => "address",
             Self::Peer => "peer",
             Self::Port => "port",
+            Self::Pod => "pod",
             Self::Name => "name",
             Self::CommunityId => "community_id",
+            Self::Message => "message",
+            Self::ExcludeRule => "exclude_rule",
+            Self::ExcludeAddress => "exclude_address",
+            Self::ExcludePort => "exclude_port",
+            Self::ExcludeName => "exclude_name",
+            Self::ExcludeMessage => "exclude_message",
         }
+    }
+
+    pub fn is_exclusion(self) -> bool {
+        self.parameter().starts_with("exclude_")
     }
 }
 
@@ -148,6 +188,25 @@ impl SearchForm {
         self.values.insert(input, value.to_string());
         self.values.retain(|_, value| !value.is_empty());
         self
+    }
+
+    /// The same search without the alerts of this rule.
+    pub fn hiding(self, rule: u32) -> Self {
+        let rule = rule.to_string();
+        let others = |input| {
+            let ids = self.get(input).split(',').map(str::trim);
+            ids.filter(|id| !id.is_empty() && *id != rule)
+        };
+        let selected = Vec::from_iter(others(Input::Rule)).join(",");
+        let hidden = Vec::from_iter(others(Input::ExcludeRule).chain([rule.as_str()])).join(",");
+        self.with(Input::Rule, selected).with(Input::ExcludeRule, hidden)
+    }
+
+    /// The same search with nothing hidden. `None` when it hides nothing.
+    pub fn without_exclusions(&self) -> Option<Self> {
+        let mut all = self.clone();
+        all.values.retain(|input, _| !input.is_exclusion());
+        (all != *self).then_some(all)
     }
 
     /// The same search in the `seconds` before `until`.
@@ -198,8 +257,10 @@ impl SearchForm {
                 Input::Period => pairs.push(pair("since", self.start(now)?)),
                 Input::Until => pairs.extend(self.end()?.map(|until| pair(name, until))),
                 _ if text.is_empty() => {}
-                // A name on the wire can have commas and spaces.
-                Input::Name => pairs.push(pair(name, text.trim())),
+                // Messages, and names on the wire, can have commas and spaces.
+                Input::Name | Input::ExcludeName | Input::Message | Input::ExcludeMessage => {
+                    pairs.push(pair(name, text.trim()));
+                }
                 _ => pairs.extend(text.split(',').map(|value| pair(name, value.trim()))),
             }
         }
@@ -310,6 +371,19 @@ mod tests {
         }
         let repeated = request(SearchPage::Alerts, &[("rule", "1"), ("rule", "2")]);
         assert_eq!(repeated, Err("rule".into()));
+    }
+
+    #[test]
+    fn hidden_rules_add_up_and_reach_the_request() {
+        let all = SearchForm::new(SearchPage::Alerts).with(Input::Message, "a, b");
+        let form = all.clone().with(Input::Rule, 7).hiding(7).hiding(8).hiding(8);
+        let query = form.request(NOW).unwrap().query();
+        assert!(
+            query.ends_with("Z&message=a%2C+b&exclude_rule=7&exclude_rule=8"),
+            "{query}"
+        );
+        assert_eq!(all.without_exclusions(), None);
+        assert_eq!(form.without_exclusions(), Some(all));
     }
 
     #[test]

@@ -8,6 +8,7 @@ pub mod packets;
 pub mod record;
 pub mod records;
 mod references;
+mod rules;
 #[cfg(test)]
 mod tests;
 mod timeline;
@@ -32,6 +33,9 @@ pub fn answer(form: &SearchForm, warnings: &[String], content: &Markup, now: Tim
         p.muted {
             "Searched at " (html::time(now)) ". This page does not update itself. "
             a href=(form.link()) { "Search again" }
+        }
+        @if let Some(all) = form.without_exclusions() {
+            (notice(Level::Info, "This search hides records.", html! { a href=(all.link()) { "Show all" } }))
         }
         @if !warnings.is_empty() { (notice(Level::Warn, "This page may be incomplete.", list)) }
         (content)

@@ -149,6 +149,7 @@ async fn search_page(cluster: &LiveCluster, form: &SearchForm) -> Page {
         @if form.page != SearchPage::Record || status != StatusCode::OK {
             (form::content(form, &tap_names, request.as_ref().err()))
         }
+        @if form.page == SearchPage::Alerts { (crate::pages::mutes::reminder(taps.as_deref().unwrap_or_default(), now)) }
         (content)
     };
     page(cluster, tab, title, content).with_status(status)
@@ -196,7 +197,12 @@ async fn find(
                 .await?;
             PageAnswer {
                 title: None,
-                content: records::content(&found, &CachedState::of(cluster).judge(&found.packets, now), form),
+                content: records::content(
+                    &found,
+                    &filter,
+                    &CachedState::of(cluster).judge(&found.packets, now),
+                    form,
+                ),
                 is_empty: found.observations.is_empty(),
                 coverage: found.coverage,
                 filter,

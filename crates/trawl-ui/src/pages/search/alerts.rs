@@ -1,10 +1,9 @@
 //! The page Alerts: over time, by rule, by host, and the newest.
 
 use maud::{Markup, html};
-use trawl_events::details::Details;
 use trawl_search::answer::AlertSummary;
 
-use super::{nothing_stored, observation, timeline};
+use super::{nothing_stored, observation, rules, timeline};
 use crate::chart;
 use crate::html::{self, number, section};
 use crate::search_form::{Input, SearchForm, SearchPage};
@@ -23,7 +22,7 @@ pub fn content(summary: &AlertSummary, judge: &PacketJudge<'_>, form: &SearchFor
             (timeline::content(summary, form))
         }))
         @if summary.total > 0 {
-            div.columns.unequal { (section("By rule", rules(summary, form))) (section("Top hosts", hosts(summary, form))) }
+            div.columns.unequal { (section("By rule", rules::table(&summary.rules, summary.rules_truncated, form))) (section("Top hosts", hosts(summary, form))) }
             (section("Newest alerts", html! {
                 (observation::table("Newest alerts", &summary.newest, judge, form))
                 @if summary.total > summary.newest.len() as u64 {
@@ -33,31 +32,6 @@ pub fn content(summary: &AlertSummary, judge: &PacketJudge<'_>, form: &SearchFor
         } @else {
             (nothing_stored("alert for this search"))
             p { a href=(form.on(SearchPage::Records).link()) { "Search all types of records" } }
-        }
-    }
-}
-
-fn rules(summary: &AlertSummary, form: &SearchForm) -> Markup {
-    let rows = html! {
-        @for rule in &summary.rules {
-            @if let Details::Signature(alert) = &rule.newest.details {
-                @let message = Some(alert.message.as_str()).filter(|text| !text.trim().is_empty());
-                tr {
-                    td { (observation::severity(alert.severity.get())) }
-                    th.prose.wide scope="row" {
-                        a href=(form.clone().with(Input::Rule, alert.rule_id).link()) { (message.unwrap_or("no message")) }
-                        small { (alert.rule_id) @if !alert.category.as_str().is_empty() { " · " (alert.category.as_str()) } }
-                    }
-                    td { (number(rule.count)) }
-                    td { a href=(observation::link(&rule.newest)) { (html::time(rule.newest.event_time)) } }
-                }
-            }
-        }
-    };
-    html! {
-        (html::table("rules", "Alerts by rule", &["Severity", "Rule", "Alerts", "Newest"], rows))
-        @if summary.rules_truncated {
-            p { "This list was cut after the " (summary.rules.len()) " most severe rules. Narrow the search to see the others." }
         }
     }
 }

@@ -28,17 +28,30 @@ const SEVERITIES: [(&str, &str); 6] = [
 
 /// `taps` are offered, but other names are allowed: a deleted tap still has its records.
 pub fn content(form: &SearchForm, taps: &[String], invalid: Option<&InvalidRequest>) -> Markup {
-    html! {
-        form.card.filters role="search" action=(form.page.path()) {
-            @for input in form.page.inputs() {
+    let (exclusions, selections): (Vec<Input>, Vec<Input>) =
+        form.page.inputs().iter().partition(|input| input.is_exclusion());
+    let controls = |inputs: &[Input]| {
+        html! {
+            @for input in inputs {
                 @let is_invalid = invalid.is_some_and(|invalid| invalid.parameter == input.parameter());
                 div {
                     label for=(input.parameter()) { (label(form.page, *input)) }
                     (control(form, *input, is_invalid))
                 }
             }
+        }
+    };
+    html! {
+        form.card.filters role="search" action=(form.page.path()) {
+            (controls(&selections))
             @if form.page.inputs().contains(&Input::Tap) { datalist #taps { @for tap in taps { option value=(tap) {} } } }
             button.primary { "Search" }
+            @if !exclusions.is_empty() {
+                details.exclusions open[form.without_exclusions().is_some()] {
+                    summary { "Hide records" }
+                    div.filters { (controls(&exclusions)) }
+                }
+            }
         }
     }
 }
@@ -66,8 +79,15 @@ fn label(page: SearchPage, input: Input) -> &'static str {
         Input::Address => "Address or network",
         Input::Peer => "Other end",
         Input::Port => "Port",
+        Input::Pod => "Pod (namespace/name)",
         Input::Name => "DNS or TLS name",
         Input::CommunityId => "Community ID",
+        Input::Message => "Message contains",
+        Input::ExcludeRule => "Hide rules",
+        Input::ExcludeAddress => "Hide addresses",
+        Input::ExcludePort => "Hide ports",
+        Input::ExcludeName => "Hide name",
+        Input::ExcludeMessage => "Hide messages with",
     }
 }
 

@@ -1,11 +1,12 @@
 //! The page of a host: whom it talked to, which names it asked for, its alerts and its connections.
 
+use jiff::Timestamp;
 use maud::{Markup, html};
 use trawl_search::answer::{HostSummary, NameCount, Peer, Ranking};
 use trawl_view::table::bytes;
 
-use super::{nothing_stored, observation};
-use crate::html::{self, number, section};
+use super::{nothing_stored, observation, rules};
+use crate::html::{self, Level, notice, number, section};
 use crate::search_form::{Input, SearchForm, SearchPage};
 use trawl_client::search::packets::PacketJudge;
 
@@ -13,10 +14,13 @@ pub fn content(host: &HostSummary, judge: &PacketJudge<'_>, form: &SearchForm) -
     let own = form.on(SearchPage::Records).with(Input::Address, host.address);
     let of_type = |type_| own.clone().with(Input::Type, type_);
     let connections = of_type("connection");
-    let peers = |title, ranking: &Ranking<Peer>| {
+    let (alerts, counted) = (own.on(SearchPage::Alerts), host.counted_since);
+    let busy = |since: Option<Timestamp>| since.map(|since| shortened(host, since, form));
+    let peers = |title, ranking: &Ranking<Peer>, since| {
         list(
             title,
             ranking,
+            busy(since),
             &connections,
             peers(title, &ranking.items, &connections),
         )
@@ -25,6 +29,7 @@ pub fn content(host: &HostSummary, judge: &PacketJudge<'_>, form: &SearchForm) -
         list(
             title,
             ranking,
+            None,
             more,
             observation::table(title, &ranking.items, judge, form),
         )
@@ -34,16 +39,47 @@ pub fn content(host: &HostSummary, judge: &PacketJudge<'_>, form: &SearchForm) -
             "From " (html::time(host.since)) " to " (html::time(host.until)) ". A connection appears after it has ended. "
             a href=(own.link()) { "All records of this host" }
         }
-        div.columns { (peers("Outbound connections", &host.outbound)) (peers("Inbound connections", &host.inbound)) }
-        (list("Names that it requested", &host.names, &own, names(&host.names.items, &own)))
-        (newest("Alerts", &host.alerts, &own.on(SearchPage::Alerts)))
+        @if !host.alerts.items.is_empty() {
+            (section("Alerts by rule", match &host.rules {
+                Some(ranking) => rules::table(&ranking.items, ranking.truncated, &alerts),
+                None => html! { p { "This older gateway does not group the alerts of a host. " a href=(alerts.link()) { "Show them by rule" } } },
+            }))
+        }
+        div.columns {
+            (peers("Outbound connections", &host.outbound, counted.outbound))
+            (peers("Inbound connections", &host.inbound, counted.inbound))
+        }
+        (list("Names that it requested", &host.names, busy(counted.names), &own, names(&host.names.items, &own)))
+        (newest("Newest alerts", &host.alerts, &alerts))
         (newest("Newest connections", &host.connections, &connections))
     }
 }
 
-fn list<T>(title: &str, ranking: &Ranking<T>, more: &SearchForm, table: Markup) -> Markup {
+/// Says that a ranking counts only the records from `since`, and links to the rest of the period.
+fn shortened(host: &HostSummary, since: Timestamp, form: &SearchForm) -> Markup {
+    let earlier = form
+        .clone()
+        .during((since.as_second() - host.since.as_second()).max(1), since);
+    let details = html! {
+        "This list counts only the records since " (html::time(since)) ". " a href=(earlier.link()) { "Count the earlier ones" }
+    };
+    notice(
+        Level::Warn,
+        "The host has too many records in this period.",
+        details,
+    )
+}
+
+fn list<T>(
+    title: &str,
+    ranking: &Ranking<T>,
+    shortened: Option<Markup>,
+    more: &SearchForm,
+    table: Markup,
+) -> Markup {
     let content = html! {
-        @if ranking.items.is_empty() { (nothing_stored("such record of this host in this period")) } @else { (table) }
+        @if let Some(notice) = &shortened { (notice) }
+        @if !ranking.items.is_empty() { (table) } @else if !ranking.truncated { (nothing_stored("such record of this host in this period")) }
         @if ranking.truncated {
             p { "This list was cut after " (ranking.items.len()) " rows. " a href=(more.link()) aria-label={ "More: " (title) } { "More" } }
         }

@@ -8,11 +8,13 @@ use serde_json::Value;
 use trawl_events::Observation;
 use trawl_events::details::{Details, ObservationType};
 use trawl_events::observation::{Endpoint, Flow};
+use trawl_events::pod::Pod;
 
 use super::packets::presence;
 use crate::html::{self, Level, badge, number};
 use crate::search_form::{Input, SearchForm, SearchPage};
 use trawl_client::search::describe;
+use trawl_client::search::fields::flatten;
 use trawl_client::search::packets::PacketJudge;
 
 pub fn type_name(type_: ObservationType) -> &'static str {
@@ -57,11 +59,18 @@ pub fn endpoint(endpoint: Endpoint, form: &SearchForm) -> Markup {
     }
 }
 
+/// A link to the records of a pod, for the period of `form`.
+pub fn pod(pod: &Pod, form: &SearchForm) -> Markup {
+    html! { a href=(form.on(SearchPage::Records).with(Input::Pod, pod).link()) { (pod) } }
+}
+
 pub fn flow(flow: Option<&Flow>, form: &SearchForm) -> Markup {
     html! {
         @if let Some(flow) = flow {
             @if let Some(protocol) = &flow.protocol { span.muted { (protocol.as_str()) } " " }
             (endpoint(flow.source, form)) " → " (endpoint(flow.destination, form))
+            @if let Some(own) = flow.source_pod() { small { "from " (pod(own, form)) } }
+            @if let Some(own) = flow.destination_pod() { small { "to " (pod(own, form)) } }
         } @else {
             span.muted { "no flow" }
         }
@@ -76,7 +85,7 @@ pub fn precise_time(time: Timestamp) -> Markup {
 /// The type, with the severity of an alert.
 pub fn kind(observation: &Observation) -> Markup {
     html! {
-        (type_name(observation.observation_type))
+        (type_name(observation.shown_type()))
         @if let Details::Signature(alert) = &observation.details { " " (severity(alert.severity.get())) }
     }
 }
@@ -120,15 +129,10 @@ pub fn table(
 
 /// The fields of a JSON object as terms and definitions, except those in `shown`.
 pub fn fields(object: &Value, shown: &[&str]) -> Markup {
-    let fields = object.as_object().into_iter().flatten();
     html! {
-        @for (name, value) in fields.filter(|(name, _)| !shown.contains(&name.as_str())) {
-            @match value {
-                Value::Object(_) => (self::fields(value, &[])),
-                Value::Array(items) if items.is_empty() => {}
-                Value::Array(items) => { dt { (name) } @for item in items { dd { (scalar(name, item)) } } }
-                _ => { dt { (name) } dd { (scalar(name, value)) } }
-            }
+        @for field in flatten(object, shown) {
+            dt { (field.name) }
+            @for value in &field.values { dd { (scalar(&field.name, value)) } }
         }
     }
 }

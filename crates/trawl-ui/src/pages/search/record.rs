@@ -1,5 +1,7 @@
 //! The page of one record: what it says, its flow, the records that belong to it, and the decision of the policies.
 
+use std::borrow::Cow;
+
 use jiff::{SignedDuration, Timestamp};
 use maud::{Markup, html};
 use serde_json::json;
@@ -13,12 +15,13 @@ use super::packets::Packets;
 use super::{nothing_stored, observation, references};
 use crate::html::{self, Level, badge, notice, number, section};
 use crate::search_form::{Input, SearchForm, SearchPage};
-use trawl_client::search::describe::visible;
+use trawl_client::search::describe::{outcome_reason, visible};
+use trawl_client::search::fields::rule_caveat;
 
 const HALF_DAY: SignedDuration = SignedDuration::from_hours(12);
 
 pub fn title(record: &Observation) -> String {
-    let type_ = observation::type_name(record.observation_type);
+    let type_ = observation::type_name(record.shown_type());
     match (&record.details, &record.flow) {
         (Details::Signature(alert), _) => format!("{type_}: {}", visible(alert.message.as_str())),
         (_, Some(flow)) => format!("{type_}: {} → {}", flow.source, flow.destination),
@@ -34,7 +37,7 @@ pub fn content(context: &Context, packets: &Packets<'_>, now: Timestamp) -> Mark
         div.columns {
             @match &record.details {
                 Details::Signature(alert) => (section("Rule", rule(alert, &period))),
-                details => (section("Details", html! { dl.long { (observation::fields(&json!(details), &[])) } })),
+                _ => (section("Details", details(record))),
             }
             (section("Flow", flow(record, &period)))
         }
@@ -53,8 +56,24 @@ fn period_with(time: Timestamp, now: Timestamp) -> SearchForm {
     }
 }
 
+fn details(record: &Observation) -> Markup {
+    let list = |details: &Details| {
+        let body = &json!(details)[details.observation_type().as_str()];
+        html! { dl.long { (observation::fields(body, &[])) } }
+    };
+    let typed = record.typed_details();
+    html! {
+        (list(&typed))
+        @if matches!(typed, Cow::Owned(_)) { details { summary { "Suricata's own fields" } (list(&record.details)) } }
+    }
+}
+
 fn rule(alert: &Signature, period: &SearchForm) -> Markup {
-    const SHOWN: [&str; 7] = [
+    const SHOWN: [&str; 11] = [
+        "rule",
+        "rule_truncated",
+        "host",
+        "path",
         "rule_id",
         "revision",
         "severity",
@@ -68,6 +87,7 @@ fn rule(alert: &Signature, period: &SearchForm) -> Markup {
         dl.long {
             dt { "Rule" }
             dd { (alert.rule_id) @if let Some(revision) = alert.revision { ", revision " (revision) } " · " a href=(alerts.link()) { "Alerts of this rule" } }
+            dd { a href=(period.on(SearchPage::Alerts).hiding(alert.rule_id).link()) { "Hide this rule" } " in the list of alerts" }
             dt { "Severity" } dd { (observation::severity(alert.severity.get())) }
             @if !alert.category.as_str().is_empty() { dt { "Category" } dd { (alert.category.as_str()) } }
             dt { "References" }
@@ -75,6 +95,8 @@ fn rule(alert: &Signature, period: &SearchForm) -> Markup {
             @if alert.references.as_ref().is_none_or(Vec::is_empty) { dd.muted { "none in this alert" } }
             (observation::fields(&json!(alert.metadata), &[]))
         }
+        @if let Some(text) = &alert.rule { pre.rule-text { (text.as_str()) } }
+        @if let Some(caveat) = rule_caveat(alert) { p.muted { (caveat) } }
         @let rest = observation::fields(&json!(alert), &SHOWN);
         @if !rest.0.is_empty() { details { summary { "Other fields of the alert" } dl.long { (rest) } } }
     }
@@ -88,6 +110,12 @@ fn flow(record: &Observation, period: &SearchForm) -> Markup {
                 dt { "Source" } dd { (observation::endpoint(flow.source, period)) }
                 dt { "Destination" } dd { (observation::endpoint(flow.destination, period)) }
                 @if let Some(protocol) = &flow.protocol { dt { "Protocol" } dd { (protocol.as_str()) } }
+                @for (label, pod) in [("Source pod", flow.source_pod()), ("Destination pod", flow.destination_pod())] {
+                    @if let Some(pod) = pod {
+                        dt { (label) }
+                        dd { (observation::pod(pod, period)) @if let Some(name) = &pod.workload { " of " (name.as_str()) } }
+                    }
+                }
                 @if let Some(vlan) = flow.vlan { dt { "VLAN" } dd { (vlan) } }
                 @if let Some(id) = &flow.community_id {
                     dt { "Community ID" } dd { a href=(period.clone().with(Input::CommunityId, id.as_str()).link()) { code { (id.as_str()) } } }
@@ -97,6 +125,7 @@ fn flow(record: &Observation, period: &SearchForm) -> Markup {
             @if let Some(name) = trawl_search::row::host_name(&record.details).filter(|name| !name.trim().is_empty()) {
                 dt { "Name" } dd { a href=(period.clone().with(Input::Name, name).link()) { (name) } }
             }
+            @if let Details::Signature(Signature { path: Some(path), .. }) = &record.details { dt { "HTTP path" } dd { code { (path.as_str()) } } }
             dt { "Seen by" }
             dd {
                 (format!("{:?}", record.source.kind)) " on " (record.target.node.as_str())
@@ -105,6 +134,7 @@ fn flow(record: &Observation, period: &SearchForm) -> Markup {
                 @if record.duplication.is_some() { " " (badge(Level::Unknown, "suspected duplicate")) }
             }
             dt { "Record ID" } dd { code { (record.id) } }
+            (crate::pages::mutes::record_actions(record))
         }
     }
 }
@@ -169,7 +199,7 @@ fn decision(decision: Option<&Decision>) -> Markup {
             tr {
                 th scope="row" { (outcome.policy.as_str()) }
                 td { (badge(level, outcome.outcome.as_str())) }
-                td.prose.wide { (outcome.message.as_str()) }
+                td.prose.wide { (outcome_reason(outcome).unwrap_or_default()) }
                 td { @if let Some(name) = &outcome.capture { a href=(html::link("capture", name.as_str())) { (name.as_str()) } } @else { span.muted { "none" } } }
             }
         }

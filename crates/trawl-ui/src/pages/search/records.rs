@@ -2,15 +2,17 @@
 
 use jiff::SignedDuration;
 use maud::{Markup, html};
+use trawl_events::details::ObservationType;
+use trawl_search::Filter;
 use trawl_search::answer::Records;
 use trawl_search::join::shift;
 
-use super::{nothing_stored, observation};
+use super::{nothing_stored, observation, rules};
 use crate::html::{Level, notice, number, section};
-use crate::search_form::SearchForm;
+use crate::search_form::{SearchForm, SearchPage};
 use trawl_client::search::packets::PacketJudge;
 
-pub fn content(records: &Records, judge: &PacketJudge<'_>, form: &SearchForm) -> Markup {
+pub fn content(records: &Records, filter: &Filter, judge: &PacketJudge<'_>, form: &SearchForm) -> Markup {
     let count = number(records.observations.len());
     let title = match records.observations.len() {
         _ if records.truncated => format!("The newest {count} records"),
@@ -26,6 +28,9 @@ pub fn content(records: &Records, judge: &PacketJudge<'_>, form: &SearchForm) ->
                     // The end of a period is not part of it, and other records can have the time of the last row.
                     a href=(form.clone().until(shift(oldest.event_time, SignedDuration::from_nanos(1))).link()) { "Older records" }
                 }
+                @if records.unlisted_rules.is_none() && filter.includes(ObservationType::Signature) {
+                    p { "It may lack all alerts of some rules. " a href=(form.on(SearchPage::Alerts).link()) { "Show the alerts by rule" } }
+                }
             }))
         }
         @if records.observations.is_empty() {
@@ -34,5 +39,10 @@ pub fn content(records: &Records, judge: &PacketJudge<'_>, form: &SearchForm) ->
             (observation::table("Records", &records.observations, judge, form))
         }
     };
-    section(&title, content)
+    html! {
+        @if let Some(unlisted) = records.unlisted_rules.as_ref().filter(|rules| !rules.items.is_empty()) {
+            (section("Rules with only older alerts", rules::table(&unlisted.items, unlisted.truncated, form)))
+        }
+        (section(&title, content))
+    }
 }

@@ -2,7 +2,7 @@ use jiff::{SignedDuration, Timestamp};
 use serde_json::{Value, json};
 use trawl_fixtures::observations::{COMMUNITY_ID, alert, observation};
 use trawl_policy::fingerprint;
-use trawl_search::answer::{AlertSummary, Context};
+use trawl_search::answer::{AlertSummary, Context, HostSummary};
 
 use super::packets::Packets;
 use super::*;
@@ -222,4 +222,58 @@ fn offer_names_caveats_and_the_command_for_a_flow_that_may_be_open() {
     let mut ping = alert(1, ago(9));
     ping["flow"]["protocol"] = "icmp".into();
     assert!(offer(ping).contains("all icmp packets"));
+}
+
+#[test]
+fn alert_shows_its_rule_as_text_or_says_what_is_missing() {
+    let page = |rule: Option<&str>, is_cut: Option<bool>| {
+        let mut record = alert(1, ago(60));
+        record["details"]["signature"]["rule"] = json!(rule);
+        record["details"]["signature"]["rule_truncated"] = json!(is_cut);
+        alert_page(json!({"observation": record}), &listing(Vec::new()))
+    };
+    let whole = page(Some("<script>"), None);
+    assert!(
+        whole.contains("&lt;script&gt;</pre>") && whole.contains("alerts?exclude_rule=2019401"),
+        "{whole}"
+    );
+    for (page, caveat) in [
+        (page(None, None), "does not have the text"),
+        (page(Some("a"), Some(true)), "rule is cut"),
+    ] {
+        assert!(page.contains(caveat) && !whole.contains(caveat), "{caveat}");
+    }
+}
+
+#[test]
+fn host_groups_its_alerts_and_says_what_was_not_counted() {
+    let page = |host: &Value| {
+        let host: HostSummary = serde_json::from_value(host.clone()).unwrap();
+        let judge = PacketJudge {
+            index: &host.packets,
+            taps: None,
+            captures: None,
+            now: NOW,
+        };
+        host::content(&host, &judge, &SearchForm::new(SearchPage::Host)).0
+    };
+    let ranking = |items: &[Value]| json!({"items": items, "truncated": false});
+    let mut host = json!({"address": "192.0.2.1", "since": ago(7200), "until": NOW, "coverage": coverage(),
+        "outbound": ranking(&[]), "inbound": ranking(&[]), "names": ranking(&[]), "connections": ranking(&[]),
+        "alerts": ranking(&[alert(1, ago(9))])});
+    let of_older_gateway = page(&host);
+    assert!(of_older_gateway.contains("does not group"));
+
+    host["rules"] = ranking(&[json!({"count": 6000, "newest": alert(1, ago(9))})]);
+    host["counted_since"] = json!({"inbound": ago(3600)});
+    for part in [
+        "alerts?address=192.0.2.1&amp;exclude_rule=2019401",
+        "too many records",
+        "host?period=1h&amp;until=2027-01-15%2007%3A00%3A00",
+    ] {
+        assert!(
+            page(&host).contains(part) && !of_older_gateway.contains(part),
+            "{part}"
+        );
+    }
 }
