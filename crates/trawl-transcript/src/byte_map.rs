@@ -8,14 +8,15 @@ pub struct ByteMap<T>(pub BTreeMap<i64, Chunk<T>>);
 pub struct Chunk<T> {
     pub bytes: Vec<u8>,
     pub origin: T,
+    pub is_contradicted: bool,
 }
 
 #[derive(Default)]
 pub struct Inserted {
     /// Whether some of the bytes were stored.
     pub is_new: bool,
-    /// Whether some contradict stored bytes.
-    pub differs: bool,
+    /// The offset of the first chunk that they contradict.
+    pub conflict: Option<i64>,
     /// Whether some were neither stored nor compared, because they fall into a hole before the floor.
     pub is_late: bool,
 }
@@ -36,10 +37,12 @@ impl<T: Copy> ByteMap<T> {
                 .0
                 .range(..=at)
                 .next_back()
-                .and_then(|(from, chunk)| chunk.bytes.get((at - from) as usize..));
-            if let Some(stored @ [_, ..]) = stored {
+                .and_then(|(from, chunk)| Some((*from, chunk.bytes.get((at - from) as usize..)?)));
+            if let Some((from, stored @ [_, ..])) = stored {
                 let shared = stored.len().min(rest.len());
-                inserted.differs |= stored[..shared] != rest[..shared];
+                inserted.conflict = inserted
+                    .conflict
+                    .or((stored[..shared] != rest[..shared]).then_some(from));
                 at += shared as i64;
                 continue;
             }
@@ -48,7 +51,14 @@ impl<T: Copy> ByteMap<T> {
                 (inserted.is_late, at) = (true, hole_end.min(floor));
             } else {
                 let bytes = rest[..(hole_end - at) as usize].to_vec();
-                self.0.insert(at, Chunk { bytes, origin });
+                self.0.insert(
+                    at,
+                    Chunk {
+                        bytes,
+                        origin,
+                        is_contradicted: false,
+                    },
+                );
                 (inserted.is_new, at) = (true, hole_end);
             }
         }

@@ -4,7 +4,7 @@ use trawl_filter::Tcp;
 use trawl_filter::decode::is_in_other_vlan;
 use trawl_view::flow::FlowKey;
 
-use crate::packet::{ACK, Packet, RST, SYN};
+use crate::packet::{ACK, FIN, Packet, RST, SYN};
 
 /// How far the data that has overtaken its SYN may be ahead of it.
 const MAX_EARLY_BYTES: u32 = 1 << 16;
@@ -18,6 +18,12 @@ pub struct Connections {
     pub in_other_vlans: u64,
     /// For each end, its SYN, or else its first segment.
     first: [Option<Tcp>; 2],
+    is_established: bool,
+    has_ended: bool,
+    /// A SYN within the connection, and its sender. It begins another one only if a later segment follows it.
+    unanswered: Option<(usize, Tcp)>,
+    /// Whether the latest packet is such a SYN.
+    pub is_stray_syn: bool,
 }
 
 impl Connections {
@@ -28,6 +34,10 @@ impl Connections {
             number: 1,
             in_other_vlans: 0,
             first: [None; 2],
+            is_established: false,
+            has_ended: false,
+            unanswered: None,
+            is_stray_syn: false,
         }
     }
 
@@ -38,16 +48,47 @@ impl Connections {
             return None;
         }
         let packet = packet.find(|flow| *flow == self.flow)?;
-        if let Some(tcp) = packet.tcp().filter(|tcp| tcp.flags & RST == 0) {
-            let end = usize::from(packet.sender != self.flow.low);
-            if self.begins_another(end, tcp) {
-                (self.number, self.first) = (self.number + 1, [None; 2]);
-            }
-            if tcp.flags & SYN != 0 || self.first[end].is_none() {
-                self.first[end] = Some(tcp);
-            }
+        self.is_stray_syn = false;
+        if let Some(tcp) = packet.tcp() {
+            self.track(usize::from(packet.sender != self.flow.low), tcp);
         }
         Some(packet)
+    }
+
+    fn track(&mut self, end: usize, tcp: Tcp) {
+        if tcp.flags & RST != 0 {
+            self.has_ended = true;
+            return;
+        }
+        let confirms = |&(sender, syn): &(usize, Tcp)| {
+            let number = if sender == end {
+                tcp.sequence
+            } else {
+                tcp.acknowledgment
+            };
+            tcp.flags & ACK != 0 && number == syn.sequence.wrapping_add(1)
+        };
+        if let Some((sender, syn)) = self.unanswered.filter(confirms) {
+            self.begin();
+            self.first[sender] = Some(syn);
+        } else if self.begins_another(end, tcp) {
+            // A receiver ignores a SYN within a connection, which is a way to make an observer lose track.
+            if self.is_established && !self.has_ended {
+                (self.unanswered, self.is_stray_syn) = (Some((end, tcp)), true);
+                return;
+            }
+            self.begin();
+        }
+        if tcp.flags & SYN != 0 || self.first[end].is_none() {
+            self.first[end] = Some(tcp);
+        }
+        self.is_established |= tcp.flags & SYN == 0;
+        self.has_ended |= tcp.flags & FIN != 0;
+    }
+
+    fn begin(&mut self) {
+        (self.number, self.first, self.unanswered) = (self.number + 1, [None; 2], None);
+        (self.is_established, self.has_ended) = (false, false);
     }
 
     fn begins_another(&self, end: usize, tcp: Tcp) -> bool {

@@ -138,7 +138,8 @@ impl Partial {
             || self
                 .bytes
                 .insert(part.offset as i64, part.payload.bytes, (), 0)
-                .differs;
+                .conflict
+                .is_some();
         self.has_conflict |= differs || has_other_end || frame.has_bad_fragments;
         self.ranges.insert(
             self.ranges.partition_point(|other| other.start < range.start),

@@ -116,11 +116,17 @@ impl Direction {
             true => shared.heads.parse(&self.text),
             false => Some(Status::Partial),
         };
+        let is_bad_head = parsed.is_none() && first_line(&self.text).len() < self.text.len();
         if !matches!(parsed, Some(Status::Partial)) {
             self.text.clear();
         }
         self.has_shown = true;
         sink(origin.with(Content::Data(line)))?;
+        if is_bad_head {
+            sink(origin.note(Note::BadBody(
+                "is shown as sent, because this head is invalid or ambiguous",
+            )))?;
+        }
         if let Some(Status::Complete(head)) = parsed
             && head.framing != Framing::Length(0)
         {

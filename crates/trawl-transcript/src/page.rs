@@ -14,6 +14,8 @@ pub struct Page {
     /// The first is a [`Row::Turn`].
     pub rows: Vec<Row>,
     pub has_more: bool,
+    /// Notes of gaps, conflicts and other problems on the pages before it.
+    pub earlier_problems: usize,
 }
 
 impl Transcript {
@@ -24,6 +26,7 @@ impl Transcript {
             number: 1,
             rows: Vec::new(),
             has_more: false,
+            earlier_problems: 0,
         };
         let mut bytes = 0;
         self.rows(capture, format, &mut |row| {
@@ -35,6 +38,11 @@ impl Transcript {
                 if page.has_more {
                     return ControlFlow::Break(());
                 }
+                page.earlier_problems += page
+                    .rows
+                    .iter()
+                    .filter(|row| matches!(row, Row::Note(_, note) if note.is_problem()))
+                    .count();
                 let turn = page.rows.drain(..).rfind(|row| matches!(row, Row::Turn(_)));
                 page.rows.extend(turn.filter(|_| !matches!(row, Row::Turn(_))));
                 (page.number, bytes) = (page.number + 1, 0);

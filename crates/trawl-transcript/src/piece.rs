@@ -82,7 +82,10 @@ pub enum Note {
     Gap(u64),
     /// This many bytes were cut from the end of a packet.
     Truncated(u64),
+    /// Precedes bytes that a later packet contradicts. That packet gets [`Note::Conflict`].
+    Contradicted,
     Conflict,
+    StraySyn,
     OutOfPlace,
     BadFragments,
     BadHeader,
@@ -115,6 +118,7 @@ impl Note {
                 | Self::Trigger(_)
                 | Self::Body { .. }
                 | Self::ChunkExtension
+                | Self::StraySyn
         )
     }
 
@@ -128,6 +132,8 @@ impl Note {
             Self::Conflict => format!(
                 "conflicting overlap: packet {packet} has other bytes than an earlier packet, and the receiver may have used either"
             ),
+            Self::Contradicted => format!("conflicting overlap: a later packet contradicts packet {packet}"),
+            Self::StraySyn => format!("packet {packet} is a SYN for another connection with these ports"),
             Self::OutOfPlace => format!("packet {packet} is too far out of order to be placed in the stream"),
             Self::BadFragments => {
                 format!("IP fragments of packet {packet} are missing, or contradict each other")

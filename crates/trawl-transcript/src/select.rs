@@ -252,7 +252,10 @@ fn choose_flow(
     wanted: &Wanted<'_>,
 ) -> Result<Connections, Error> {
     let of_flow = |flow| Connections::new(flow, selection.vlans.clone());
-    if let Some(flow) = selection.flow.and_then(|pattern| pattern.exact()) {
+    let follows_trigger = selection.flow.is_none() || selection.event.is_some();
+    if let Some(flow) = selection.flow.and_then(|pattern| pattern.exact())
+        && !follows_trigger
+    {
         return Ok(of_flow(flow));
     }
     let pattern = selection.flow.or(wanted.stated_flow);
@@ -260,7 +263,7 @@ fn choose_flow(
     let damage = each_packet(capture, &mut |packet| {
         let matching = packet.find(|flow| pattern.is_none_or(|pattern| pattern.matches(flow)));
         // An alert may state other addresses than its packet has, as for an ICMP error.
-        let allowed = matching.or(selection.flow.is_none().then_some(*packet));
+        let allowed = matching.or(follows_trigger.then_some(*packet));
         if let Some(trigger) = allowed.filter(|packet| wanted.rank(packet) < Rank::Time(0)) {
             of_trigger = Some(match selection.vlans.is_empty() {
                 true => Connections::new(trigger.flow, Vlans::of(trigger.frame.bytes).ids().to_vec()),

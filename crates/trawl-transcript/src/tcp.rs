@@ -11,7 +11,7 @@ use trawl_filter::Tcp;
 use trawl_filter::decode::Payload;
 
 use crate::byte_map::ByteMap;
-use crate::packet::{ACK, FIN, RST, SYN};
+use crate::packet::{ACK, FIN, SYN};
 use crate::piece::{Content, Note, Origin, Sink};
 
 const LOOKAHEAD_BYTES: usize = 16 << 20;
@@ -69,13 +69,9 @@ impl Reassembler {
         sink: &mut Sink<'_>,
     ) -> ControlFlow<()> {
         let peer = &mut self.streams[origin.side.peer() as usize];
-        let acknowledges =
-            (tcp.flags & (ACK | RST) == ACK).then(|| peer.acknowledge(tcp.acknowledgment, origin));
-        let (start, note) = match tcp.flags & RST {
-            0 => self.streams[origin.side as usize].store(origin, tcp, payload),
-            _ => (0, Some(Note::Reset)),
-        };
-        let is_aside = matches!(note, Some(Note::Conflict | Note::OutOfPlace | Note::Reset));
+        let acknowledges = (tcp.flags & ACK != 0).then(|| peer.acknowledge(tcp.acknowledgment, origin));
+        let (start, note) = self.streams[origin.side as usize].store(origin, tcp, payload);
+        let is_aside = matches!(note, Some(Note::Conflict | Note::OutOfPlace));
         self.waiting_bytes += payload.bytes.len() + OVERHEAD_BYTES;
         self.waiting.push_back(Segment {
             origin,
@@ -91,6 +87,29 @@ impl Reassembler {
                 Vec::new()
             },
             problem,
+        });
+        self.drain(LOOKAHEAD_BYTES, sink)
+    }
+
+    /// Adds a segment that is no part of its stream.
+    pub fn push_aside(
+        &mut self,
+        origin: Origin,
+        note: Note,
+        bytes: &[u8],
+        sink: &mut Sink<'_>,
+    ) -> ControlFlow<()> {
+        self.waiting_bytes += bytes.len() + OVERHEAD_BYTES;
+        self.waiting.push_back(Segment {
+            origin,
+            flags: 0,
+            start: 0,
+            captured: bytes.len(),
+            length: 0,
+            acknowledges: None,
+            note: Some(note),
+            aside: bytes.to_vec(),
+            problem: None,
         });
         self.drain(LOOKAHEAD_BYTES, sink)
     }
@@ -123,7 +142,7 @@ impl Reassembler {
             if let Some(end) = segment.acknowledges {
                 self.streams[origin.side.peer() as usize].deliver_contiguous(end, sink)?;
             }
-            if segment.flags & RST == 0 {
+            if segment.length > 0 || segment.flags & FIN != 0 {
                 self.streams[origin.side as usize].deliver_segment(&segment, sink)?;
             }
             if let Some(note) = segment.note {
@@ -182,7 +201,11 @@ impl Stream {
             payload.bytes == [0] && self.acknowledged.is_some_and(|(end, _)| end == start + 1);
         let floor = self.next.or(self.after_syn).unwrap_or(i64::MIN);
         let inserted = self.bytes.insert(start, payload.bytes, origin, floor);
-        let note = if inserted.differs && !is_keep_alive {
+        let note = if let Some(first) = inserted.conflict
+            && !is_keep_alive
+        {
+            let contradicted = self.bytes.0.get_mut(&first).expect("it was just compared");
+            contradicted.is_contradicted = true;
             Some(Note::Conflict)
         } else if inserted.is_late && !is_keep_alive {
             Some(Note::OutOfPlace)
@@ -215,7 +238,7 @@ impl Stream {
                 sink(chunk.origin.note(Note::OutOfPlace))?;
                 sink(chunk.origin.with(Content::Aside(&chunk.bytes)))?;
             }
-        } else if segment.length > 0 || is_fin {
+        } else {
             self.deliver(captured_end, origin, Note::Gap, sink)?;
             self.deliver(start + segment.length as i64, origin, Note::Truncated, sink)?;
             if is_fin && !self.is_closed && self.position() == Some(start + segment.length as i64) {
@@ -255,6 +278,9 @@ impl Stream {
         {
             self.next = Some(next + chunk.bytes.len() as i64);
             self.history_bytes += chunk.bytes.len() + OVERHEAD_BYTES;
+            if chunk.is_contradicted {
+                sink(chunk.origin.note(Note::Contradicted))?;
+            }
             sink(chunk.origin.with(Content::Data(&chunk.bytes)))?;
             while self.history_bytes > HISTORY_BYTES
                 && let Some((_, oldest)) = self.bytes.0.pop_first()

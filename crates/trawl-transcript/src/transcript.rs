@@ -10,7 +10,7 @@ use crate::capture::each_packet;
 use crate::connections::Connections;
 use crate::http::Http;
 use crate::layout::Layout;
-use crate::packet::{ICMP, ICMP6, Packet, TCP};
+use crate::packet::{ICMP, ICMP6, Packet, RST, TCP};
 use crate::piece::Sink;
 use crate::tcp::Reassembler;
 use crate::{Capture, Content, Error, Format, Note, Origin, Row, Side};
@@ -114,14 +114,20 @@ impl Transcript {
             if let Some(packet) = filter.accept(packet)
                 && filter.number == self.connection
             {
-                (left, state) = (left - 1, self.add(&packet, &mut tcp, sink));
+                (left, state) = (left - 1, self.add(&packet, filter.is_stray_syn, &mut tcp, sink));
             }
             if left == 0 { ControlFlow::Break(()) } else { state }
         })?;
         Ok(if state.is_break() { state } else { tcp.finish(sink) })
     }
 
-    fn add(&self, packet: &Packet<'_>, tcp: &mut Reassembler, sink: &mut Sink<'_>) -> ControlFlow<()> {
+    fn add(
+        &self,
+        packet: &Packet<'_>,
+        is_stray_syn: bool,
+        tcp: &mut Reassembler,
+        sink: &mut Sink<'_>,
+    ) -> ControlFlow<()> {
         let origin = Origin {
             side: if packet.sender == self.client {
                 Side::Client
@@ -139,6 +145,10 @@ impl Transcript {
         };
         let problem = packet.frame.has_bad_fragments.then_some(Note::BadFragments);
         if let Some(header) = packet.tcp() {
+            if is_stray_syn || header.flags & RST != 0 {
+                let note = if is_stray_syn { Note::StraySyn } else { Note::Reset };
+                return tcp.push_aside(origin, note, payload.bytes, sink);
+            }
             return tcp.push(origin, header, payload, problem, sink);
         }
         sink(origin.with(Content::Datagram))?;

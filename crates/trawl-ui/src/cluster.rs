@@ -30,6 +30,8 @@ use trawl_client::search::Client;
 
 /// Captures whose file and summary (up to 12 MiB) are kept; and as many others, for their ledger records.
 const MAX_OPEN_CAPTURES: usize = 8;
+/// Bytes of earlier captures that stay in `TMPDIR`, which may be memory, when another is downloaded.
+const MAX_KEPT_BYTES: u64 = 256 << 20;
 /// After this time a job is read again although the watch shows no change: the watch or the read may be denied.
 const JOB_MAX_AGE: Duration = Duration::from_secs(15);
 const CHECKS_MAX_AGE: Duration = Duration::from_secs(15);
@@ -206,12 +208,27 @@ impl LiveCluster {
             FileState::Reading(_) | FileState::Read(..) => return Ok(()),
             file_state => *file_state = FileState::Reading(progress.clone()),
         }
+        self.make_room();
         let task = tokio::spawn(async move {
             let view = downloader.view(&cluster, &job, &progress).await;
             *open.file_state.lock() = view.into();
         });
         let _ = timeout(PAGE_TIMEOUT, task).await;
         Ok(())
+    }
+
+    /// Closes the least recently used files beyond [`MAX_KEPT_BYTES`].
+    fn make_room(&self) {
+        let mut room = MAX_KEPT_BYTES;
+        for open in self.open_captures.lock().iter().rev() {
+            let mut file_state = open.file_state.lock();
+            if let FileState::Read(view, _) = &*file_state {
+                match room.checked_sub(view.measured().size_bytes) {
+                    Some(left) => room = left,
+                    None => *file_state = FileState::NotRead,
+                }
+            }
+        }
     }
 
     fn open(&self, job: &CaptureJob) -> Arc<OpenCapture> {

@@ -13,18 +13,26 @@ const MAX_COMPRESSED_BYTES: usize = 16 << 20;
 /// The bodies of a connection together may expand to this, plus [`MAX_RATIO`] times their compressed size.
 const FREE_BYTES: u64 = 16 << 20;
 const MAX_RATIO: u64 = 100;
+const MAX_FAILURES: u32 = 16;
 /// RFC 9659.
 const MAX_ZSTD_WINDOW: u64 = 8 << 20;
 const BLOCK_BYTES: usize = 4096;
 
 const CUT: &str = "is cut here: it expands too much";
 
-/// Decompressed bytes that may still be produced.
-pub struct Budget(u64);
+pub struct Budget {
+    /// Decompressed bytes that may still be produced.
+    bytes: u64,
+    /// Decoders of Brotli and zstd that may still fail. Each may have filled megabytes of its window, and returned none.
+    failures: u32,
+}
 
 impl Default for Budget {
     fn default() -> Self {
-        Self(FREE_BYTES)
+        Self {
+            bytes: FREE_BYTES,
+            failures: MAX_FAILURES,
+        }
     }
 }
 
@@ -115,21 +123,23 @@ impl Body {
             ..self.latest
         };
         // A decoder may fill its whole window before it returns a byte, so none is started after the first cut.
-        if budget.0 == 0 {
+        if budget.bytes == 0 || budget.failures == 0 {
             sink(origin.note(Note::BadBody(
-                "is shown compressed, because an earlier one expands too much",
+                "is shown compressed, because earlier ones are damaged or one expands too much",
             )))?;
             return sink(origin.with(Content::Data(&compressed)));
         }
-        budget.0 += MAX_RATIO * compressed.len() as u64;
-        let (mut rest, before) = (&compressed[..], budget.0);
+        budget.bytes += MAX_RATIO * compressed.len() as u64;
+        let (mut rest, before) = (&compressed[..], budget.bytes);
         let result = match compression.decoder(&mut rest) {
             Ok(decoder) => copy(decoder, origin, budget, sink)?,
             Err(error) => Err(error),
         };
-        let is_empty = budget.0 == before;
+        budget.failures -=
+            u32::from(result.is_err() && matches!(compression, Compression::Brotli | Compression::Zstd));
+        let is_empty = budget.bytes == before;
         let (problem, aside) = match (result, early) {
-            _ if budget.0 == 0 => (Some(CUT), &[][..]),
+            _ if budget.bytes == 0 => (Some(CUT), &[][..]),
             (Ok(()), _) if !rest.is_empty() => (Some("has more bytes after its compressed data"), rest),
             (Err(_), None) if !compressed.is_empty() => (
                 Some("cannot be decompressed to its end; it follows as sent"),
@@ -157,12 +167,12 @@ fn copy(
     sink: &mut Sink<'_>,
 ) -> ControlFlow<(), io::Result<()>> {
     let mut block = [0; BLOCK_BYTES];
-    while budget.0 > 0 {
+    while budget.bytes > 0 {
         let count = match decoder.read(&mut block) {
             Ok(count @ 1..) => count,
             end => return ControlFlow::Continue(end.map(drop)),
         };
-        budget.0 = budget.0.saturating_sub(count as u64);
+        budget.bytes = budget.bytes.saturating_sub(count as u64);
         sink(origin.with(Content::Data(&block[..count])))?;
     }
     ControlFlow::Continue(Ok(()))

@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 
-use httparse::{EMPTY_HEADER, Header, Request, Response, Status};
+use httparse::{EMPTY_HEADER, Header, ParserConfig, Request, Response, Status};
 
 const MAX_HEADERS: usize = 128;
 const MAX_PIPELINED: usize = 1024;
@@ -49,11 +49,19 @@ impl Heads {
         let mut headers = [EMPTY_HEADER; MAX_HEADERS];
         if text.starts_with(b"HTTP/") {
             let mut response = Response::new(&mut headers);
-            if response.parse(text).ok()?.is_partial() {
+            // Browsers accept all of these.
+            let parsed = ParserConfig::default()
+                .allow_spaces_after_header_name_in_responses(true)
+                .allow_obsolete_multiline_headers_in_responses(true)
+                .allow_multiple_spaces_in_response_status_delimiters(true)
+                .ignore_invalid_headers_in_responses(true)
+                .parse_response(&mut response, text);
+            if parsed == Ok(Status::Partial) {
                 return Some(Status::Partial);
             }
             let code = response.code?;
             let method = if code >= 200 { self.0.pop_front() } else { None };
+            parsed.ok()?;
             return Some(Status::Complete(match (method, code) {
                 (Some(Method::Head), _) | (Some(Method::Connect), ..300) | (_, ..200 | 204 | 304) => {
                     Head::new(&[], Framing::Length(0))?
@@ -62,15 +70,17 @@ impl Heads {
             }));
         }
         let mut request = Request::new(&mut headers);
-        if request.parse(text).ok()?.is_partial() {
+        let parsed = request.parse(text);
+        if parsed == Ok(Status::Partial) {
             return Some(Status::Partial);
         }
-        self.0.push_back(match request.method? {
+        self.0.push_back(match request.version.and(request.method)? {
             "HEAD" => Method::Head,
             "CONNECT" => Method::Connect,
             _ => Method::Other,
         });
         self.0.truncate(MAX_PIPELINED);
+        parsed.ok()?;
         Head::new(request.headers, Framing::Length(0)).map(Status::Complete)
     }
 }

@@ -116,7 +116,7 @@ fn decoding_hides_no_bytes_that_it_cannot_decode() {
         assert!(text.contains("secret") && text.contains("BadBody"), "{text}");
     }
     let smuggled = b"POST / HTTP/1.1\r\nContent-Length: 3\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\nG";
-    assert!(shown(&exchange(&[(CLIENT, smuggled)])).ends_with("chunked|>|>0|>|>G"));
+    assert!(shown(&exchange(&[(CLIENT, smuggled)])).ends_with("ambiguous\")|>0|>|>G"));
 }
 
 #[test]
@@ -167,4 +167,23 @@ fn bodies_that_expand_without_end_are_cut() {
         );
         assert_eq!(problems, [true; 3], "{coding}");
     }
+}
+
+#[test]
+fn decodes_responses_that_only_browsers_accept() {
+    for odd in ["X : 1", "X: 1\r\n 2", "no colon"] {
+        let stream = response(&format!("gzip\r\n{odd}"), &gzip(HELLO));
+        assert_eq!(body(&served(&stream, 999), 0), "<hello hello hello");
+    }
+}
+
+#[test]
+fn stops_decompressing_after_many_damaged_bodies() {
+    let stream = response("zstd", b"\x28\xb5\x2f\xfd\0\x58\x02\0\x10a").repeat(20);
+    assert_eq!(
+        shown(&served(&stream, 999))
+            .matches("earlier ones are damaged")
+            .count(),
+        4
+    );
 }

@@ -44,7 +44,7 @@ fn default_is_the_connection_of_the_trigger() {
             },
             TEXT
         ),
-        ">cd"
+        ">cd|StraySyn"
     );
 }
 
@@ -52,10 +52,12 @@ fn default_is_the_connection_of_the_trigger() {
 fn another_alert_never_gets_the_trigger_of_the_file() {
     for (port, fingerprint, second, logged, expected) in [
         (2222, "own", 14, None, ">[e]f"),
+        // The packet of an alert may belong to another flow than the alert states.
+        (3333, "own", 14, None, ">[e]f"),
         (2222, "other", 14, None, ">ef"),
         (2222, "other", 15, Some(15), ">e[f]"),
         (2222, "other", 99, Some(15), ">ef"),
-        (2222, "other", 9, None, ">cd"),
+        (2222, "other", 9, None, ">cd|StraySyn"),
         (1111, "other", 4, Some(4), ">[a]b"),
     ] {
         let event = Some(Event {
@@ -65,7 +67,7 @@ fn another_alert_never_gets_the_trigger_of_the_file() {
         });
         let selection = Selection {
             event,
-            ..flow(&format!("192.0.2.1:{port}"))
+            ..flow(&format!("tcp 192.0.2.1:{port} 198.51.100.1:80"))
         };
         assert_eq!(render(&file(14), &selection, TEXT), expected);
         assert_eq!(

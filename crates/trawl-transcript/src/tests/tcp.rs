@@ -56,7 +56,7 @@ fn shows_both_versions_of_a_conflicting_overlap() {
         connection.send(CLIENT, "A", b"a good"),
         connection.ahead(CLIENT, -4, "A", b"evil one"),
     ]);
-    assert_eq!(shown(&frames), ">a good one|Conflict|?evil one");
+    assert_eq!(shown(&frames), "Contradicted|>a good one|Conflict|?evil one");
 }
 
 #[test]
@@ -98,4 +98,20 @@ fn highlights_the_trigger_also_when_duplicated_or_empty() {
         assert_eq!(marked(&frames, trigger), ">ab[cde]fg|<ok");
     }
     assert_eq!(marked(&frames, 1), r#"Trigger("has no payload")|>abcdefg|<ok"#);
+}
+
+#[test]
+fn unanswered_syn_does_not_end_the_connection() {
+    for flags in ["S", "SA"] {
+        let mut frames = dialogue();
+        frames.insert(
+            4,
+            Connection {
+                port: 40_000,
+                next: [77_777; 2],
+            }
+            .send(CLIENT, flags, b""),
+        );
+        assert_eq!(shown(&frames), ">ab|StraySyn|>cdefg|<ok");
+    }
 }

@@ -50,6 +50,18 @@ fn pages_have_each_line_once_and_open_at_the_trigger() {
     assert_eq!(Vec::from_iter(found), lines);
 }
 
+#[test]
+fn page_counts_the_problems_before_it() {
+    let mut frames = exchange(&[(CLIENT, b"lost"), (CLIENT, &[b'\n'; 1500]), (CLIENT, b"trigger")]);
+    frames.remove(3);
+    let file = pcapng(&frames, 5, &[]);
+    let page = Transcript::find(&file, &Selection::default())
+        .unwrap()
+        .page(&file, TEXT, None)
+        .unwrap();
+    assert_eq!((page.number, page.earlier_problems), (2, 1));
+}
+
 proptest! {
     #[test]
     fn any_bytes_are_printable_however_packets_split_them(parts in vec(vec(any::<u8>(), 1..20), 3)) {

@@ -159,6 +159,7 @@ fn conversation(query: &TranscriptQuery, transcript: &Transcript, page: &Page) -
     html! {
         (warnings(&transcript.warnings))
         @if let Some(damage) = &transcript.damage { (notice(Level::Bad, "The file was read only in part:", html! { (damage) "." })) }
+        @if page.earlier_problems > 0 { (warnings(&[format!("gaps, conflicts or other problems on earlier pages: {}", number(page.earlier_problems))])) }
         section.card.transcript.hex[query.hex] {
             div.toolbar {
                 div {
