@@ -93,6 +93,8 @@ impl<'a> LogBuilder<'a> {
     }
 
     fn object(&mut self, path: &str, fields: &Fields, depth: usize) -> Option<Value> {
+        // The braces count first, so that an object that reaches the limit keeps its first fields.
+        self.spend(2)?;
         let copy = |(name, raw): (&str, Raw)| {
             Some((
                 name.to_owned(),
@@ -106,7 +108,7 @@ impl<'a> LogBuilder<'a> {
             .filter(|field| !is_late(field))
             .chain(fields.iter().filter(is_late));
         let kept: Map<_, _> = ordered.filter_map(copy).collect();
-        self.spend(2).filter(|()| !kept.is_empty()).map(|()| kept.into())
+        (!kept.is_empty()).then(|| kept.into())
     }
 
     fn list<'r>(
