@@ -62,6 +62,7 @@ pub fn warnings(outcome: &SearchOutcome<'_>) -> Vec<String> {
         }
     }
     warnings.extend(pods::warnings(outcome));
+    warnings.extend(crate::tap::mute::status::search_warning(outcome));
     warnings.extend(sensors::warnings(outcome));
     warnings.iter().map(|warning| visible(warning)).collect()
 }
