@@ -110,7 +110,15 @@ async fn mutes_hide_only_their_alerts_and_end_without_the_control_plane() {
             {"ruleID": 5, "network": "0.0.0.0/0"}, {"ruleID": 6}, {"ruleID": 99},
         ]))
         .unwrap();
+        let obstacle = context.volumes.config(Suricata).join("threshold.partial");
+        std::fs::create_dir(&obstacle).unwrap();
         mutes.send_replace(Some(list.clone()));
+        let reason = async || report.borrow().status.reason.clone().unwrap_or_default();
+        wait::until("the failure is reported", reason, |text| {
+            text.contains("cannot write its thresholds")
+        })
+        .await;
+        std::fs::remove_dir(obstacle).unwrap();
         assert_eq!(loaded(&list).await.unknown_rules, [99, 66]);
         assert_eq!(fired("10.0.0.5:2", "192.0.2.1").await, [2, 4]);
         assert_eq!(fired("192.0.2.1:3", "10.0.0.5").await, [2, 4]);

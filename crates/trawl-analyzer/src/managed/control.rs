@@ -51,8 +51,10 @@ pub struct Control<'a> {
     loaded: Option<Applied>,
     /// `None` for Zeek.
     mutes: Option<Mutes>,
-    /// The mutes that Suricata is known to run with.
-    suppressions: Suppressions,
+    /// The mutes that Suricata runs with. `None` while they are those of an earlier sensor.
+    suppressions: Option<Suppressions>,
+    /// Why a reload cannot begin.
+    reload_problem: Option<String>,
     /// Whether Suricata lacks the memory to reload its changed rules.
     needs_restart: bool,
     /// Whether the running Suricata has reloaded its rules, and so takes more memory.
@@ -76,18 +78,20 @@ impl<'a> Control<'a> {
         );
         let state = state_directory(&context.spec, &context.volumes);
         let note = |name| Note::open(state.join(format!("{}-{name}.txt", program.spec.name)));
+        let mutes = (program.spec.name == Analyzer::Suricata).then(|| {
+            Mutes::new(
+                context.mutes.clone(),
+                note("mutes"),
+                context.volumes.config(Analyzer::Suricata),
+            )
+        });
         Self {
             input_names: InputNames::default(),
             unreadable_input: note("unreadable-input"),
             stopped_log: note("stopped-log"),
-            mutes: (program.spec.name == Analyzer::Suricata).then(|| {
-                Mutes::new(
-                    context.mutes.clone(),
-                    note("mutes"),
-                    context.volumes.config(Analyzer::Suricata),
-                )
-            }),
-            suppressions: Suppressions::default(),
+            suppressions: (!mutes.as_ref().is_some_and(Mutes::are_in_file)).then(Suppressions::default),
+            mutes,
+            reload_problem: None,
             context,
             program,
             content,
@@ -161,7 +165,10 @@ impl<'a> Control<'a> {
         content.is_checking_site |= self.loaded.as_ref().map(site) != content.current.as_ref().map(site);
         if let Some(mutes) = &mut self.mutes {
             mutes.update(Timestamp::now());
-            content.is_checking_site |= *mutes.wanted() != self.suppressions;
+            content.is_checking_site |= Some(mutes.wanted()) != self.suppressions.as_ref();
+        }
+        if let Some(problem) = &self.reload_problem {
+            (content.lacks_site, content.problem) = (true, Some(problem.clone()));
         }
         // A layer that was missing counts only when the analyzer has loaded it.
         let layers = |content: &Applied| (content.upstream.is_some(), content.overlay.is_some());
@@ -229,7 +236,7 @@ impl<'a> Control<'a> {
                 let Some(suppressions) = self.write_thresholds(facts.now) else {
                     return;
                 };
-                self.suppressions = suppressions;
+                (self.suppressions, self.reload_problem) = (Some(suppressions), None);
                 self.needs_restart = false;
                 self.program.known_version.clone_from(&facts.content.version);
                 self.has_reloaded = false;
@@ -264,7 +271,7 @@ impl<'a> Control<'a> {
                 Ok(None) => {}
                 Ok(Some(reload)) => {
                     self.has_reloaded = true;
-                    (self.loaded, self.suppressions) = (Some(reload.content), reload.suppressions);
+                    (self.loaded, self.suppressions) = (Some(reload.content), Some(reload.suppressions));
                 }
                 Err(error) => {
                     self.monitor.record_failure(
@@ -286,7 +293,7 @@ impl<'a> Control<'a> {
         if let Some(mutes) = &self.mutes
             && self.command.is_none()
         {
-            let is_loaded = is_loaded && *mutes.wanted() == self.suppressions;
+            let is_loaded = is_loaded && Some(mutes.wanted()) == self.suppressions.as_ref();
             let rules = facts.logs.statistics.latest.rules_loaded.unwrap_or(0);
             if (!is_loaded || self.has_reloaded)
                 && !suricata::memory::can_reload(self.program.spec.memory_bytes, rules)
@@ -298,9 +305,12 @@ impl<'a> Control<'a> {
                 self.needs_restart = true;
                 return;
             }
-            // While the file cannot be written, Suricata keeps its rules, and the status shows that it lacks new settings.
-            let written = (!is_loaded).then(|| mutes.write_thresholds().ok()).flatten();
-            let (name, reloaded) = match (written, facts.logs.needs_reopen) {
+            let written = (!is_loaded).then(|| mutes.write_thresholds()).transpose();
+            self.reload_problem = written
+                .as_ref()
+                .err()
+                .map(|error| format!("cannot write its thresholds: {error}"));
+            let (name, reloaded) = match (written.unwrap_or_default(), facts.logs.needs_reopen) {
                 (Some(suppressions), _) => (
                     "reload-rules",
                     current.clone().map(|content| Reload {
@@ -362,7 +372,10 @@ impl<'a> Control<'a> {
             feed_drops: losses.feed_drops().map(counter),
             packets_missed: losses.missed().map(counter),
             rules_loaded: statistics.latest.rules_loaded.map(counter),
-            mutes_digest: self.suppressions.digest(),
+            mutes_digest: self
+                .suppressions
+                .as_ref()
+                .map_or_else(|| Some("unknown".into()), Suppressions::digest),
             unknown_rules: match (&facts.content.rule_ids, &self.mutes) {
                 (Some(ids), Some(mutes)) => ids.unknown(mutes.rule_ids(Timestamp::now())),
                 _ => Vec::new(),

@@ -66,6 +66,12 @@ impl Mutes {
             .map(|mute| mute.rule_id)
     }
 
+    /// Whether the file that Suricata loads may have mutes.
+    pub fn are_in_file(&self) -> bool {
+        let of_content = fs::read(self.directory.join(CURRENT).join(THRESHOLDS)).unwrap_or_default();
+        fs::read(self.directory.join(THRESHOLDS)).is_ok_and(|text| text != of_content)
+    }
+
     /// Writes the file that Suricata loads, and returns the mutes in it.
     pub fn write_thresholds(&self) -> io::Result<Suppressions> {
         let of_content = fs::read(self.directory.join(CURRENT).join(THRESHOLDS))?;
@@ -95,7 +101,8 @@ mod tests {
             let source = watch::channel(serde_json::from_str(answer).unwrap()).1;
             let mut mutes = Mutes::new(source, Note::open(root.path().join("note")), root.path().into());
             mutes.update(Timestamp::from_second(second).unwrap());
-            mutes.write_thresholds().unwrap();
+            let written = mutes.write_thresholds().unwrap();
+            assert_eq!(mutes.are_in_file(), written.digest().is_some());
             fs::read_to_string(root.path().join(THRESHOLDS)).unwrap()
         };
         let muted = "suppress gen_id 1, sig_id 7\nown";

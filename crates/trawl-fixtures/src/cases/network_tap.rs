@@ -268,7 +268,7 @@ pub fn create() -> Vec<Case> {
         json!({"limits": {"cpu": -1}}),
         json!({"requests": {"memory": -1}}),
         json!({"limits": {"memory": -1}}),
-        json!({"limits": {"cpu": "499m"}}),
+        json!({"limits": {"cpu": "249m"}}),
         json!({"limits": {"memory": "511Mi"}}),
         json!({"limits": {"cpu": "0.0000001"}}),
         json!({"limits": {"cpu": true}}),

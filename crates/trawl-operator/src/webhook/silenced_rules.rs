@@ -3,12 +3,12 @@
 use jiff::Timestamp;
 use serde::Deserialize;
 use serde_json::Value;
-use trawl_api::{MAX_MESSAGE_BYTES, Mute, NetworkTap, clean};
+use trawl_api::{MAX_MESSAGE_BYTES, Mute, NetworkTap, clean, rule_of_threshold};
 
 /// Leaves room in the message for its beginning, and for the count of what is left out.
 const MAX_BYTES: usize = MAX_MESSAGE_BYTES - 80;
 /// Most IDs in one list.
-const MAX_IDS: usize = 16;
+const MAX_IDS: usize = 12;
 const MAX_THRESHOLD_BYTES: usize = 120;
 
 /// Continues the message of the record. Empty when no such setting changes.
@@ -47,12 +47,28 @@ pub fn changes(old: Option<&Value>, new: &Value, now: Timestamp) -> String {
         parts.extend(ids("sensors do not have", tap.unknown_rules().iter().collect()));
     }
     // Reasons come last and in quotes, so that they can neither displace nor imitate a change.
-    for mute in muted {
+    for mute in &muted {
         parts.extend(
             mute.reason
                 .iter()
                 .map(|reason| format!("reason for {}: {reason:?}", mute.rule_id)),
         );
+    }
+    if parts.iter().map(|part| part.len() + 2).sum::<usize>() > MAX_BYTES {
+        // The details of some rules must not displace the IDs of others.
+        let limited = Vec::from_iter(
+            added(&old.thresholds, &new.thresholds)
+                .into_iter()
+                .map(|line| rule_of_threshold(line).unwrap_or(0)),
+        );
+        let lists = [
+            ids("mutes", muted.iter().map(|mute| &mute.rule_id).collect()),
+            ids("disables", added(&old.disabled_rules, &new.disabled_rules)),
+            ids("adds thresholds for", limited.iter().collect()),
+        ];
+        let lists = Vec::from_iter(lists.into_iter().flatten());
+        parts.retain(|part| !lists.contains(part));
+        parts.splice(..0, lists);
     }
     fitted(&parts)
 }
@@ -124,7 +140,11 @@ mod tests {
     #[test]
     fn largest_change_fits_a_record_and_counts_the_rest() {
         let mutes = Vec::from_iter((1..=256).map(|id| json!({"ruleID": id, "reason": "é".repeat(200)})));
-        let text = message(&json!({}), &json!({"mutes": mutes}));
+        let text = message(&json!({}), &json!({"mutes": mutes, "disabledRules": [500]}));
+        assert!(
+            text.contains("mutes 256 rules") && text.contains("disables rule 500"),
+            "{text}"
+        );
         assert!(
             text.len() < MAX_MESSAGE_BYTES - 50 && text.ends_with(" more"),
             "{text}"

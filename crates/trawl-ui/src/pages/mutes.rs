@@ -8,8 +8,8 @@ use trawl_client::Failure;
 use trawl_client::search::describe::visible;
 use trawl_client::tap::mute::preview::Preview;
 use trawl_client::tap::mute::{self, Change, status};
-use trawl_events::Observation;
 use trawl_events::details::Details;
+use trawl_events::{AddresslessAlert, Observation};
 
 use crate::html::{self, Level, badge, notice, section};
 use crate::mute_form::{MuteForm, link};
@@ -34,23 +34,28 @@ pub fn record_actions(record: &Observation) -> Markup {
             } @else {
                 @for host in hosts {
                     @let one = Mute { network: Some(host.to_string()), ..all.clone() };
-                    dd { a href=(link("mute", tap, &one)) { "Mute this rule for " (host) } }
+                    @if alert.unverified_ip == Some(host) || alert.ipv4_mapped == Some(true) {
+                        dd.muted { "A mute for " (host) " may not match, because the packets may have another address." }
+                    } @else {
+                        dd { a href=(link("mute", tap, &one)) { "Mute this rule for " (host) } }
+                    }
                 }
                 dd { a href=(link("mute", tap, &all)) { "Mute this rule for all hosts" } }
             }
+        } @else if let Some(alert) = AddresslessAlert::of(record) {
+            dt { "Mute" } dd { a href=(link("mute", tap, &mute::scope(alert.signature_id, None))) { "Mute this rule for all hosts" } }
         }
     }
 }
 
-/// Says above a list of alerts that mutes keep others from it.
+/// Links a list of alerts to the mutes.
 pub fn reminder(taps: &[NetworkTap], now: Timestamp) -> Markup {
     let mutes = || taps.iter().flat_map(NetworkTap::mutes);
     let expired = mutes().filter(|mute| mute.is_expired(now)).count();
     html! {
         @if mutes().next().is_some() {
             p #mute-count {
-                a href="mutes" { "Mutes" } ": " (mutes().count() - expired) " active, " (expired) " expired. "
-                "The alerts that a mute hides are not stored."
+                a href="mutes" { "Mutes" } ": " (mutes().count() - expired) " active, " (expired) " expired."
             }
         }
     }
@@ -237,6 +242,23 @@ mod tests {
             "{text}"
         );
         assert!(of_tap(&tap, ago(-30)).0.contains(">Expired<"));
+    }
+
+    #[test]
+    fn offers_only_hosts_that_are_in_the_packets() {
+        let links = |field: &str, value| {
+            let mut alert = trawl_fixtures::observations::alert(1, ago(0));
+            alert["flow"]["source"]["ip"] = json!("192.0.2.99");
+            alert["details"]["signature"][field] = value;
+            record_actions(&serde_json::from_value(alert).unwrap())
+                .0
+                .matches("<a ")
+                .count()
+        };
+        assert_eq!(links("generator_id", json!(1)), 3);
+        assert_eq!(links("unverified_ip", json!("192.0.2.99")), 2);
+        assert_eq!(links("ipv4_mapped", json!(true)), 1);
+        assert_eq!(links("generator_id", json!(3)), 0);
     }
 
     #[test]

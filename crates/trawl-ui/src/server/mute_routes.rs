@@ -25,6 +25,8 @@ use crate::pages::mutes::{self, MutePage};
 
 /// How long a change may take to reach the cache, from which the next page is made.
 const CACHE_TIMEOUT: Duration = Duration::from_secs(2);
+/// How long the form waits for a preview that the user has not asked for. A flood of alerts can slow the search engine.
+const PREVIEW_TIMEOUT: Duration = Duration::from_secs(5);
 
 pub fn routes() -> Router<AppState> {
     Router::new()
@@ -138,7 +140,13 @@ async fn form_page(cluster: &LiveCluster, form: &MuteForm, failure: Option<Failu
     let count = async {
         let scope = form.scope().ok()?;
         let filter = preview::filter(&tap, &scope, now);
-        let found = cluster.search(async |client| client.alerts(&filter).await).await;
+        let search = cluster.search(async |client| client.alerts(&filter).await);
+        let found = match form.duration.is_some() && failure.is_none() {
+            true => search.await,
+            false => tokio::time::timeout(PREVIEW_TIMEOUT, search)
+                .await
+                .unwrap_or_else(|_| Err(Failure::new("the search is slow; choose Preview to wait for it"))),
+        };
         Some(Preview::new(&tap, &scope, found, now))
     };
     let (preview, may_change) = tokio::join!(

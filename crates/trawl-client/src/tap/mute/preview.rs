@@ -50,15 +50,12 @@ impl Preview {
             is_empty: summary.total == 0,
             now,
         });
-        let earlier = tap
-            .mutes()
-            .iter()
-            .filter(|other| other.rule_id == mute.rule_id && !other.is_expired(summary.since));
-        warnings.extend(
-            earlier
-                .take(1)
-                .map(|other| format!("the alerts that the mute of {other} has hidden are not counted")),
-        );
+        // They are stored as logs, which a search by rule does not find.
+        if summary.total == 0 && mute.network.is_none() {
+            warnings.push(
+                "no alert with IP addresses was found, and alerts without them cannot be counted".into(),
+            );
+        }
         Self {
             hidden: (summary.total > 0 || warnings.is_empty()).then_some(summary.total),
             warnings,

@@ -1,14 +1,20 @@
 //! What a tap silences, and whether its sensors have confirmed that.
 
 use jiff::Timestamp;
+use kube::ResourceExt;
 use trawl_api::{AnalyzerName, Mute, NetworkTap, Suppressions, TargetStatus};
 use trawl_coverage::is_stale;
+use trawl_events::details::ObservationType::Signature;
+use trawl_search::filter::selects;
 use trawl_view::table::age;
 
 use crate::resource::Description;
+use crate::search::completeness::SearchOutcome;
 use crate::search::describe::visible;
 
 const IDS_PER_LINE: usize = 10;
+/// Most mutes that the warning of a search names.
+const MAX_NAMED: usize = 3;
 
 /// Why the mutes of the spec may not be those in force. `None` when every sensor reports that it has loaded them.
 pub fn unconfirmed(tap: &NetworkTap, now: Timestamp) -> Option<String> {
@@ -99,6 +105,40 @@ pub fn describe(description: &mut Description, tap: &NetworkTap, now: Timestamp)
     for (name, value) in fields {
         description.field(name, value);
     }
+}
+
+/// Names the mutes that may have kept alerts from an answer. No address rules one out, because it may be for the other end.
+pub fn search_warning(outcome: &SearchOutcome<'_>) -> Option<String> {
+    let filter = outcome.filter;
+    let expects_alerts = match filter.types.as_slice() {
+        [] => outcome.is_empty || !filter.depends_on(Some("Zeek")) || !filter.addresses.is_empty(),
+        types => types.contains(&Signature),
+    };
+    let is_searched =
+        |id| (filter.rules.is_empty() || filter.rules.contains(&id)) && !filter.excluded.rules.contains(&id);
+    let matters = |mute: &&Mute| {
+        u32::try_from(mute.rule_id).is_ok_and(is_searched)
+            && filter.since.is_none_or(|since| !mute.is_expired(since))
+    };
+    let mut found = Vec::new();
+    for tap in outcome
+        .taps?
+        .iter()
+        .filter(|tap| expects_alerts && selects(&filter.taps, &tap.name_any()))
+    {
+        found.extend(
+            tap.mutes()
+                .iter()
+                .rev()
+                .filter(matters)
+                .map(|mute| format!("{mute} on tap {}", tap.name_any())),
+        );
+    }
+    if found.len() > MAX_NAMED {
+        let more = found.drain(MAX_NAMED..).len();
+        found.push(format!("and {more} more"));
+    }
+    (!found.is_empty()).then(|| format!("mutes may have hidden alerts: {}", found.join(", ")))
 }
 
 /// Says how the tap silences each of these rules.

@@ -138,8 +138,13 @@ fn preview_says_zero_only_if_the_day_is_known() {
     };
     let mut tap = tap(Vec::new(), ago(0));
     tap.metadata.creation_timestamp = Some(Time(ago(90_000)));
+    let host = scope(7, "10.0.0.5".parse().ok());
+    assert_eq!(
+        Preview::new(&tap, &host, summary(0, 90_000), ago(0)).hidden,
+        Some(0)
+    );
     for (answer, words) in [
-        (summary(0, 90_000), "hidden 0 alerts"),
+        (summary(0, 90_000), "unknown"),
         (summary(6, 90_000), "hidden 6 alerts"),
         (summary(6, 60), "hidden at least 6 alerts"),
         (summary(0, 60), "unknown"),
@@ -152,6 +157,26 @@ fn preview_says_zero_only_if_the_day_is_known() {
             preview.warnings
         );
     }
+}
+
+#[test]
+fn search_names_the_mutes_of_its_rules_and_period() {
+    let taps = [tap(vec![mute(6, -90_000), mute(7, -60)], ago(0))];
+    let warning = |rule| {
+        status::search_warning(&crate::search::completeness::SearchOutcome {
+            filter: &preview::filter(&taps[0], &scope(rule, None), ago(0)),
+            coverage: &Default::default(),
+            taps: Some(&taps),
+            is_empty: false,
+            now: ago(0),
+        })
+    };
+    assert!(
+        warning(7)
+            .unwrap()
+            .ends_with(": rule 7 for all hosts on tap north-south")
+    );
+    assert_eq!([warning(6), warning(8)], [None, None]);
 }
 
 #[test]
