@@ -56,7 +56,8 @@ spec:
                 description: >-
                   The analyzers that process the traffic. At least one must be enabled. Both may
                   be changed at any time. A change restarts the pods of the tap, unless it concerns
-                  only homeNetworks, externalNetworks, disabledRules, thresholds or configMap.
+                  only homeNetworks, externalNetworks, disabledRules, thresholds, mutes or
+                  configMap.
                 properties:
                   externalNetworks:
                     description: "The networks that attacks come from: EXTERNAL_NET of Suricata. With 0.0.0.0/0 and ::/0, rules also fire on traffic within the home networks. Absent: all addresses outside the home networks, or all addresses if the home networks include 0.0.0.0/0 or ::/0."
@@ -169,6 +170,46 @@ spec:
                       includeSensitiveFields:
                         description: "Whether observations of extraLogs keep fields that can contain credentials or payload. Absent: false."
                         type: boolean
+                      mutes:
+                        description: "Suppressions with a reason and an expiry. Each is a suppress line of threshold.config until it expires. A muted rule raises no alerts and starts no captures, but still sets its flowbits. Absent: none."
+                        items:
+                          description: A rule that raises no alerts, for all hosts or for one network.
+                          properties:
+                            network:
+                              description: "An address or a CIDR block. Only alerts whose source or destination is in it are suppressed. Absent: all alerts of the rule."
+                              maxLength: 49
+                              type: string
+                              x-kubernetes-validations:
+                              - message: must be an IP address or a CIDR block, such as 192.0.2.0/24 or 2001:db8::/32
+                                rule: self.matches(r'^[0-9A-Fa-f.:]+(/[0-9]{1,3})?$')
+                            reason:
+                              description: "Why the rule is muted, as one line of text. Absent: no reason was given."
+                              maxLength: 200
+                              type: string
+                              x-kubernetes-validations:
+                              - message: must be one line of 1 to 200 characters, without control characters
+                                rule: self.matches(r'^[^\x00-\x1f\x7f-\x9f]+$')
+                            ruleID:
+                              description: Signature ID of the rule.
+                              format: int64
+                              maximum: 4294967295
+                              minimum: 1
+                              type: integer
+                            until:
+                              description: "When the mute expires, by the clock of each sensor node. Absent: never."
+                              format: date-time
+                              type: string
+                              x-kubernetes-validations:
+                              - message: must be a time in RFC 3339 form from 1970 to 9998, such as 2026-08-29T19:30:20Z
+                                rule: >-
+                                  self >= timestamp('1970-01-01T00:00:00Z') && self <
+                                  timestamp('9999-01-01T00:00:00Z')
+                          required:
+                          - ruleID
+                          type: object
+                        maxItems: 256
+                        type: array
+                        x-kubernetes-list-type: atomic
                       resources:
                         description: "CPU and memory of the analyzer on each node, as Kubernetes quantities. Required when enabled: a request and a limit of each, no request above its limit."
                         properties:
@@ -1034,6 +1075,10 @@ spec:
                             format: int64
                             minimum: 0
                             type: integer
+                          mutesDigest:
+                            description: "Identifies the mutes that Suricata has loaded; trawlctl compares it with the spec. Absent: it has loaded none."
+                            maxLength: 64
+                            type: string
                           name:
                             description: Name of the analyzer; the key of the list.
                             enum:
@@ -1096,6 +1141,15 @@ spec:
                             format: int64
                             minimum: 0
                             type: integer
+                          unknownRules:
+                            description: "Up to 16 signature IDs in mutes, thresholds or disabledRules that no rule of the content has. Absent: none is known."
+                            items:
+                              format: int64
+                              minimum: 0
+                              type: integer
+                            maxItems: 16
+                            type: array
+                            x-kubernetes-list-type: atomic
                           upstreamFetchedAt:
                             description: "When the rules or scripts in use were fetched from upstream. Absent: not known."
                             format: date-time

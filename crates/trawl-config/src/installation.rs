@@ -570,6 +570,7 @@ sensor: {logVolumeMiB: 1}
 content: {{layout: /var/lib/trawl/l, registrySecret: s, proxy: 'http://p:1', noProxy: [a], caPem: '-----BEGIN CERTIFICATE-----'}}
 webhooks: {{clientCaPem: '-----BEGIN CERTIFICATE-----'}}
 pods: {{seLinuxType: spc_t}}
+notifications: {{installation: lab}}
 sensor: {{stateDirectory: /var/lib/trawl/s}}"
         );
         let text = yaml().replace("secrets: {", "secrets: {webIdentityAudience: sts, ");

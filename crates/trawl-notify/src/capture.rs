@@ -4,7 +4,7 @@ use std::net::{IpAddr, SocketAddr};
 
 use serde::{Deserialize, Serialize};
 use trawl_api::conditions::find;
-use trawl_api::names::EVENT_ID_ANNOTATION;
+use trawl_api::names::{EVENT_ID_ANNOTATION, OBSERVATION_ANNOTATION};
 use trawl_api::{CaptureJob, CaptureJobStatus, ConditionType, JobPhase};
 
 use crate::message::{Message, MessageKind, line};
@@ -50,7 +50,7 @@ impl Message {
         let drop_reason = event.and_then(|event| Some(&*event.hubble.as_ref()?.drop_reason));
         // Users can edit annotations, and this one becomes part of a command.
         let event_id = (job.metadata.annotations.as_ref())
-            .and_then(|all| all.get(EVENT_ID_ANNOTATION))
+            .and_then(|all| all.get(EVENT_ID_ANNOTATION).or(all.get(OBSERVATION_ANNOTATION)))
             .filter(|id| id.len() == 32 && id.bytes().all(|digit| digit.is_ascii_hexdigit()));
         let (result, verdict, explanation) = judge(status);
         let capture = FinishedCapture {
@@ -142,6 +142,17 @@ pub(crate) mod tests {
         job["metadata"]["annotations"][EVENT_ID_ANNOTATION] = "$(id)".into();
         job["spec"]["trigger"]["suricata"]["message"] = rule.into();
         Message::of_job(&serde_json::from_value(job).unwrap()).unwrap()
+    }
+
+    #[test]
+    fn capture_for_a_record_names_that_record() {
+        let id = "5f".repeat(16);
+        let mut job = trawl_fixtures::cases::sample("capturejob-manual");
+        job["status"] = json!({"phase": "Completed", "completedAt": Timestamp::UNIX_EPOCH});
+        job["metadata"]["uid"] = "uid".into();
+        job["metadata"]["annotations"][OBSERVATION_ANNOTATION] = json!(id);
+        let message = Message::of_job(&serde_json::from_value(job).unwrap()).unwrap();
+        assert_eq!(message.capture.unwrap().event_id, Some(id));
     }
 
     #[test]

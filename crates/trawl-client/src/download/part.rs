@@ -109,7 +109,7 @@ impl PartFile {
         Ok(())
     }
 
-    pub fn len(&self) -> u64 {
+    pub(crate) fn len(&self) -> u64 {
         self.len
     }
 
