@@ -261,7 +261,7 @@ area_helm() {
   run_step "helm: network values" "$DEV_DIR/tests/chart-network.sh" "$TRAWL_CHART"
   run_step "helm: search values" "$DEV_DIR/tests/chart-search.sh" "$TRAWL_CHART"
   run_step "helm: platform values" "$DEV_DIR/tests/chart-platform.sh" "$TRAWL_CHART"
-  run_step "helm: installation" "$DEV_DIR/tests/helm.sh" upgrades policy_and_troubleshooting key_and_address reinstallation
+  run_step "helm: installation" "$DEV_DIR/tests/helm.sh" upgrades policy_and_troubleshooting key_and_address pods_and_notifications reinstallation
   [ -z "$SHORT" ] || return 0
   down_all
   area_helm_tunnel

@@ -15,12 +15,12 @@ declare -A BUDGET=(
   [lint]=40 [build]=10 [unit]=240
   [kernel]=320 [api]=390 [smoke]=200
   [evidence]=160 [hostile]=90 [kernel-load]=200 [api-tools]=180
-  [cluster]=530 [cluster-faults]=510 [helm]=430 [helm-tunnel]=260
+  [cluster]=530 [cluster-faults]=510 [helm]=520 [helm-tunnel]=260
   [vm]=280 [nix]=140 [search]=120 [siem]=50 [notify]=50 [debian]=135 [store]=200 [switch]=130 [hubble]=90 [dev]=50
 )
 # The same for the areas that have slow parts, when they run whole, and for those that only 'full' runs.
 declare -A WHOLE_BUDGET=(
-  [build]=60 [unit]=300 [kernel]=900 [api]=900 [cluster]=2400 [helm]=900 [vm]=2400 [nix]=900 [debian]=400 [store]=600 [dev]=1200
+  [build]=60 [unit]=300 [kernel]=900 [api]=900 [cluster]=2400 [helm]=990 [vm]=2400 [nix]=900 [debian]=400 [store]=600 [dev]=1200
   [sources]=600 [logging]=60 [fuzz]=900 [cilium]=300 [upgrade]=600 [helm-upgrade]=600 [operations]=1500 [slow]=2400 [faults]=4200
   [embedded]=2400 [appliance]=5400 [install]=1800 [same-hash]=5400 [ui-load]=4200 [browser]=600 [updates]=600
 )
@@ -35,11 +35,11 @@ COMMON_INPUTS='Cargo.lock *Cargo.toml rust-toolchain.toml .config dev/lib dev/te
 INCLUDED='crds deploy/base deploy/samples images/examples crates/trawl-analyzer/config'
 INSTALLATION="bin:* $INCLUDED deploy images dev/analyzers dev/cluster"
 CLUSTER_INPUTS="$INSTALLATION :!deploy/chart test:cluster dev/manifests dev/s3 dev/hubble docs/metrics.md"
-HELM_INPUTS="$INSTALLATION dev/release dev/sbom dev/tests/helm.sh docs/install.md docs/troubleshooting.md"
+HELM_INPUTS="$INSTALLATION dev/release dev/sbom dev/tests/helm.sh dev/tests/helm-pods.sh docs/install.md docs/troubleshooting.md"
 declare -A INPUTS=(
   [cluster]=$CLUSTER_INPUTS
   [cluster-faults]="$CLUSTER_INPUTS test:faults"
-  [helm]="$HELM_INPUTS dev/tests/chart*.sh"
+  [helm]="$HELM_INPUTS dev/tests/chart*.sh docs/notifications.md"
   [helm-tunnel]=$HELM_INPUTS
   [evidence]="test:evidence bin:trawl-captured $INCLUDED images"
   [hostile]="test:hostile $INCLUDED dev/analyzers"

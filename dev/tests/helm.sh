@@ -4,7 +4,7 @@
 # cluster with DNS, loads the images and makes the chart.
 set -euo pipefail
 PROGRAM=helm
-for lib in ../lib/common ../lib/prebuilt ../lib/overlay ../lib/analyst ../lib/operations checks; do
+for lib in ../lib/common ../lib/prebuilt ../lib/overlay ../lib/analyst ../lib/operations checks helm-pods; do
   # shellcheck disable=SC1090 # our own libraries
   . "$(dirname "${BASH_SOURCE[0]}")/$lib.sh"
 done
