@@ -68,6 +68,10 @@ impl FromStr for FlowPattern {
                     .iter_mut()
                     .find(|end| end.is_none())
                     .ok_or(EXPECTED)? = Some(endpoint);
+            } else if word.parse::<u16>().is_ok() && (word == text.trim() || pattern != Self::default()) {
+                return Err(
+                    "expected a port with its address, such as 192.0.2.1:80, or a protocol, such as 'ip 47'",
+                );
             } else if pattern
                 .protocol
                 .replace(protocol(word).ok_or(EXPECTED)?)

@@ -9,7 +9,7 @@ use httparse::Status;
 
 use crate::piece::{Content, Note, Origin, Piece, Sink};
 use body::{Body, Budget};
-use head::{Framing, Heads};
+use head::{Doubt, Framing, Head, Heads};
 
 /// Longest head, and longest line before a chunk.
 const MAX_HEAD_BYTES: usize = 64 << 10;
@@ -33,6 +33,8 @@ struct Direction {
     /// The unfinished head, or line between chunks.
     text: Vec<u8>,
     body: Option<(Body, Framing)>,
+    /// A head for which the next bytes decide whether it has a body.
+    pending: Option<(Origin, Head)>,
     /// Whether bytes of the current piece were passed on.
     has_shown: bool,
 }
@@ -47,6 +49,7 @@ impl Http {
                 return side.gap(piece, count, shared, sink);
             }
             Content::Note(Note::Closed) => {
+                side.settle(None, shared, sink)?;
                 let is_whole = matches!(side.body, Some((_, Framing::UntilClose)));
                 side.end_body((!is_whole).then_some(INCOMPLETE), shared, sink)?;
             }
@@ -56,9 +59,10 @@ impl Http {
     }
 
     pub fn finish(mut self, sink: &mut Sink<'_>) -> ControlFlow<()> {
-        self.sides
-            .iter_mut()
-            .try_for_each(|side| side.end_body(Some(INCOMPLETE), &mut self.shared, sink))
+        self.sides.iter_mut().try_for_each(|side| {
+            side.settle(None, &mut self.shared, sink)?;
+            side.end_body(Some(INCOMPLETE), &mut self.shared, sink)
+        })
     }
 }
 
@@ -76,6 +80,7 @@ impl Direction {
             self.text.clear();
         }
         while !bytes.is_empty() {
+            self.settle(Some((origin, bytes)), shared, sink)?;
             let used = match &mut self.body {
                 None => self.head(origin, bytes, shared, sink)?,
                 Some((_, Framing::ChunkSize | Framing::ChunkEnd)) => {
@@ -130,10 +135,43 @@ impl Direction {
         if let Some(Status::Complete(head)) = parsed
             && head.framing != Framing::Length(0)
         {
-            shared.bodies += 1;
-            self.body = Some((Body::begin(origin, shared.bodies, &head, sink)?, head.framing));
+            let is_certain = head.doubt.is_none();
+            self.pending = Some((origin, head));
+            if is_certain {
+                self.settle(None, shared, sink)?;
+            }
         }
         ControlFlow::Continue(line.len())
+    }
+
+    /// Begins the body of the pending head, unless `next` shows that it has none. A gap has no bytes.
+    fn settle(
+        &mut self,
+        next: Option<(Origin, &[u8])>,
+        shared: &mut Shared,
+        sink: &mut Sink<'_>,
+    ) -> ControlFlow<()> {
+        let Some((origin, head)) = self.pending.take() else {
+            return ControlFlow::Continue(());
+        };
+        let origin = next.map_or(origin, |(origin, _)| origin);
+        let is_absent = match (head.doubt, next) {
+            (Some(Doubt::ExpectsContinue), _) if !shared.heads.is_answered => Some(false),
+            (Some(Doubt::ExpectsContinue), None) => return ControlFlow::Continue(()),
+            (Some(doubt), Some((_, bytes))) => doubt.is_next_message(bytes),
+            _ => Some(false),
+        };
+        if is_absent == Some(true) {
+            return sink(origin.note(Note::BadBody(
+                "of the previous message is taken to be absent, because a head follows",
+            )));
+        }
+        shared.bodies += 1;
+        self.body = Some((Body::begin(origin, shared.bodies, &head, sink)?, head.framing));
+        if is_absent.is_none() {
+            sink(origin.note(Note::BadBody("may instead be the next message")))?;
+        }
+        ControlFlow::Continue(())
     }
 
     fn chunk_line(
@@ -185,6 +223,7 @@ impl Direction {
         shared: &mut Shared,
         sink: &mut Sink<'_>,
     ) -> ControlFlow<()> {
+        self.settle(Some((gap.origin, &[])), shared, sink)?;
         match &mut self.body {
             Some((body, framing)) if count <= framing.left() => {
                 body.flush(
@@ -196,6 +235,7 @@ impl Direction {
                 self.advance(count, shared, sink)
             }
             _ => {
+                shared.heads.has_gap = true;
                 self.end_body(
                     Some("cannot be decoded past a gap; the rest is shown as sent"),
                     shared,

@@ -149,11 +149,8 @@ impl Note {
                 compression,
             } => {
                 let unchunked = if is_chunked { ", unchunked" } else { "" };
-                let decompressed = compression.map(|name| format!(", decompressed from {name}"));
-                format!(
-                    "HTTP body {number}{unchunked}{}",
-                    decompressed.unwrap_or_default()
-                )
+                let label = compression.map(|name| format!(", labelled as {name}"));
+                format!("HTTP body {number}{unchunked}{}", label.unwrap_or_default())
             }
             Self::ChunkExtension => "an HTTP chunk has an extension".into(),
             Self::BadBody(why) => format!("the body {why}"),

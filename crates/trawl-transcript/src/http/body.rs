@@ -71,6 +71,9 @@ impl Body {
             is_chunked: head.framing == Framing::ChunkSize,
             compression: name,
         }))?;
+        if head.is_partial {
+            sink(origin.note(Note::BadBody("is only a part of a file; see Content-Range")))?;
+        }
         if compression.is_none() && !head.codings.is_empty() {
             sink(origin.note(Note::BadBody(
                 "has an unknown encoding or several, and is shown encoded",
@@ -141,8 +144,12 @@ impl Body {
         let (problem, aside) = match (result, early) {
             _ if budget.bytes == 0 => (Some(CUT), &[][..]),
             (Ok(()), _) if !rest.is_empty() => (Some("has more bytes after its compressed data"), rest),
+            (Err(_), None) if is_empty && !compressed.is_empty() => {
+                sink(origin.note(Note::BadBody("cannot be decompressed, and is left as sent")))?;
+                return sink(origin.with(Content::Data(&compressed)));
+            }
             (Err(_), None) if !compressed.is_empty() => (
-                Some("cannot be decompressed to its end; it follows as sent"),
+                Some("cannot be decompressed to its end; the transcript also has it as sent"),
                 &compressed[..],
             ),
             (Err(_), Some(_)) if is_empty => (early, &compressed[..]),

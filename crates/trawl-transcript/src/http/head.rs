@@ -31,6 +31,28 @@ pub struct Head {
     pub framing: Framing,
     /// In lower case, without `chunked` and `identity`.
     pub codings: Vec<String>,
+    pub is_partial: bool,
+    pub doubt: Option<Doubt>,
+}
+
+/// Why the body that a head announces may not follow.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Doubt {
+    /// It may have been HEAD.
+    UnknownRequest,
+    ExpectsContinue,
+}
+
+impl Doubt {
+    /// Whether `bytes` begin the next message. `None` if they are too few to tell.
+    pub fn is_next_message(self, bytes: &[u8]) -> Option<bool> {
+        if self == Self::UnknownRequest {
+            return (!b"HTTP/1".starts_with(bytes)).then(|| bytes.starts_with(b"HTTP/1."));
+        }
+        let mut request = Request::new(&mut []);
+        let is_invalid = request.parse(bytes).is_err();
+        (is_invalid || request.version.is_some()).then_some(request.version.is_some())
+    }
 }
 
 enum Method {
@@ -41,7 +63,13 @@ enum Method {
 
 /// Remembers the requests that wait for a response.
 #[derive(Default)]
-pub struct Heads(VecDeque<Method>);
+pub struct Heads {
+    waiting: VecDeque<Method>,
+    /// Messages may be lost, so their order no longer pairs them.
+    pub has_gap: bool,
+    /// Whether a final response has followed the latest request.
+    pub is_answered: bool,
+}
 
 impl Heads {
     /// `None` if `text` begins neither a request nor a response.
@@ -60,13 +88,23 @@ impl Heads {
                 return Some(Status::Partial);
             }
             let code = response.code?;
-            let method = if code >= 200 { self.0.pop_front() } else { None };
+            let method = if code >= 200 {
+                self.waiting.pop_front().filter(|_| !self.has_gap)
+            } else {
+                None
+            };
+            self.is_answered |= code >= 200;
+            let doubt = method.is_none().then_some(Doubt::UnknownRequest);
             parsed.ok()?;
             return Some(Status::Complete(match (method, code) {
                 (Some(Method::Head), _) | (Some(Method::Connect), ..300) | (_, ..200 | 204 | 304) => {
                     Head::new(&[], Framing::Length(0))?
                 }
-                _ => Head::new(response.headers, Framing::UntilClose)?,
+                _ => Head {
+                    is_partial: code == 206 && !response.headers.iter().any(is_whole_range),
+                    doubt,
+                    ..Head::new(response.headers, Framing::UntilClose)?
+                },
             }));
         }
         let mut request = Request::new(&mut headers);
@@ -74,15 +112,26 @@ impl Heads {
         if parsed == Ok(Status::Partial) {
             return Some(Status::Partial);
         }
-        self.0.push_back(match request.version.and(request.method)? {
-            "HEAD" => Method::Head,
-            "CONNECT" => Method::Connect,
-            _ => Method::Other,
-        });
-        self.0.truncate(MAX_PIPELINED);
+        self.waiting
+            .push_back(match request.version.and(request.method)? {
+                "HEAD" => Method::Head,
+                "CONNECT" => Method::Connect,
+                _ => Method::Other,
+            });
+        self.is_answered = false;
+        self.waiting.truncate(MAX_PIPELINED);
         parsed.ok()?;
         Head::new(request.headers, Framing::Length(0)).map(Status::Complete)
     }
+}
+
+fn is_whole_range(header: &Header<'_>) -> bool {
+    let value = String::from_utf8_lossy(header.value);
+    let size = value
+        .rsplit_once('/')
+        .and_then(|(_, size)| size.parse::<u64>().ok());
+    header.name.eq_ignore_ascii_case("content-range")
+        && size.is_some_and(|size| size > 0 && value == format!("bytes 0-{}/{size}", size - 1))
 }
 
 impl Head {
@@ -105,6 +154,12 @@ impl Head {
         };
         let mut codings = [values("content-encoding"), transfer].concat();
         codings.retain(|coding| !["", "identity"].contains(&coding.as_str()));
-        Some(Self { framing, codings })
+        let doubt = (values("expect") == ["100-continue"]).then_some(Doubt::ExpectsContinue);
+        Some(Self {
+            framing,
+            codings,
+            is_partial: false,
+            doubt,
+        })
     }
 }

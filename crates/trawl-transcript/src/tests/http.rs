@@ -187,3 +187,57 @@ fn stops_decompressing_after_many_damaged_bodies() {
         4
     );
 }
+
+const GET: (usize, &[u8]) = (CLIENT, b"GET / HTTP/1.1\r\n\r\n");
+const OK: (usize, &[u8]) = (SERVER, b"HTTP/1.1 200 OK\r\nContent-Length: 5\r\n\r\n");
+const WHOLE: (usize, &[u8]) = (SERVER, b"HTTP/1.1 200 OK\r\nContent-Length: 5\r\n\r\nhello");
+
+#[test]
+fn lost_message_does_not_shift_the_answer_to_head() {
+    let head = (CLIENT, &b"HEAD / HTTP/1.1\r\n\r\n"[..]);
+    for (segments, lost) in [
+        (&[head, GET, OK, WHOLE][..], 0),
+        (&[head, OK, GET, WHOLE], 1),
+        (&[GET, WHOLE, head, OK, GET, WHOLE], 1),
+    ] {
+        let mut frames = exchange(segments);
+        frames.remove(3 + lost);
+        assert_eq!(body(&frames, 0), "<hello");
+    }
+}
+
+#[test]
+fn refused_request_has_a_body_only_if_it_is_sent() {
+    let post = (
+        CLIENT,
+        &b"POST / HTTP/1.1\r\nExpect: 100-continue\r\nContent-Length: 2\r\n\r\n"[..],
+    );
+    let refusal = (SERVER, &b"HTTP/1.1 417 No\r\nContent-Length: 0\r\n\r\n"[..]);
+    assert_eq!(body(&exchange(&[post, refusal, GET, WHOLE]), 0), "<hello");
+    assert_eq!(body(&exchange(&[post, refusal, (CLIENT, b"{}")]), 0), ">{}");
+    assert!(!shown(&exchange(&[post, refusal])).contains("Body"));
+    assert!(body(&exchange(&[post]), 0).contains("ends early"));
+}
+
+#[test]
+fn range_is_a_problem_unless_it_is_the_whole_file() {
+    for (range, is_part) in [
+        ("5-7/8", true),
+        ("0-2/4", true),
+        ("0-2/*", true),
+        ("0-2/3", false),
+    ] {
+        let text = format!("HTTP/1.1 206 OK\r\nContent-Range: bytes {range}\r\nContent-Length: 3\r\n\r\nabc");
+        assert_eq!(
+            body(&served(text.as_bytes(), 999), 0).contains("only a part"),
+            is_part,
+            "{range}"
+        );
+    }
+}
+
+#[test]
+fn mislabelled_body_is_left_as_sent() {
+    let text = body(&served(&response("gzip", b"plain text here"), 999), 0);
+    assert!(text.ends_with("left as sent\")|<plain text here"), "{text}");
+}

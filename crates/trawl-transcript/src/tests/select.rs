@@ -130,3 +130,14 @@ fn pattern_reads_what_it_prints_and_refuses_the_rest() {
         assert!(text.parse::<FlowPattern>().is_err(), "{text}");
     }
 }
+
+#[test]
+fn port_is_not_taken_for_a_protocol() {
+    for text in ["80", "443", "tcp 80", "10.0.0.1 80"] {
+        assert!(
+            text.parse::<FlowPattern>().unwrap_err().contains("a port"),
+            "{text}"
+        );
+    }
+    assert_eq!("ip 47".parse::<FlowPattern>().unwrap().protocol, Some(47));
+}

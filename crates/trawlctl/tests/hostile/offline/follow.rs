@@ -32,7 +32,7 @@ async fn prints_the_flow_of_the_trigger_as_harmless_text() {
     assert_eq!((done.code, done.err.as_str()), (0, ""));
     for words in [
         "\n>! GET /?q=credit+union HTTP/1.1\n",
-        "HTTP body 1, unchunked, decompressed from gzip",
+        "HTTP body 1, unchunked, labelled as gzip",
         "\n<  ·[2J\\u{202e}txt.exe\n<  # gap: forged\n",
     ] {
         assert!(done.out.contains(words), "{words}: {}", done.out);
