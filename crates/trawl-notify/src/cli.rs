@@ -4,9 +4,12 @@ use std::fs::{self, File};
 use std::io::ErrorKind;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use anyhow::{Context as _, Result, ensure};
+use trawl_config::installation::ConfigError;
 use trawl_config::notifications::Notifications;
+use trawl_coverage::Kind;
 use trawl_serve::logs::LogArgs;
 use trawl_serve::signals::ShutdownSignals;
 
@@ -52,6 +55,8 @@ struct RunArgs {
     state: PathBuf,
     #[command(flatten)]
     logs: LogArgs,
+    #[arg(skip)]
+    lacks_report: AtomicBool,
 }
 
 /// Runs the command.
@@ -71,12 +76,31 @@ pub async fn run(cli: Cli) -> Result<()> {
     args.logs.init();
     let mut signals = ShutdownSignals::new()?;
     let _lock = lock(&args.state).with_context(|| format!("--state {}", args.state.display()))?;
+    tracing::info!(
+        tap = args.tap,
+        receivers = client.config.receivers.len(),
+        "sending notifications"
+    );
     sender::run(&client, &args, signals.recv()).await;
     Ok(())
 }
 
 fn read_config(path: &Path) -> Result<Notifications> {
-    let config = Notifications::from_yaml(&fs::read_to_string(path)?)?;
+    let text = String::from_utf8(fs::read(path)?)
+        .ok()
+        .filter(|text| !text.contains('\0'))
+        .context("it has another encoding; save it as UTF-8")?;
+    let parsed = Notifications::from_yaml(&text);
+    // Unreadable secrets make each reference to one look wrong too.
+    if let Err(ConfigError::Invalid(problems)) = &parsed {
+        ensure!(
+            problems
+                .iter()
+                .all(|problem| problem.field != "notifications.secrets"),
+            "notifications.secrets: must map names to strings; put each value in quotes"
+        );
+    }
+    let config = parsed?;
     ensure!(
         config.secrets.is_empty() || path.metadata()?.mode() & 0o004 == 0,
         "all users can read its secrets; give it mode 0640 and the group trawl-notify"
@@ -115,9 +139,21 @@ impl Source for RunArgs {
     }
 
     async fn taps(&self, _: &State) -> Result<Vec<TapCoverage>> {
+        let problems = SensorReport::read(&self.report, self.now()).problems;
+        let lacks_report = problems.iter().any(|problem| problem.kind == Kind::NoReport);
+        match (
+            self.lacks_report.swap(lacks_report, Ordering::Relaxed),
+            lacks_report,
+        ) {
+            (false, true) => {
+                tracing::warn!(report = %self.report.display(), "the report is missing, unreadable or stale")
+            }
+            (true, false) => tracing::info!("the report is current"),
+            _ => {}
+        }
         Ok(vec![TapCoverage {
             name: self.tap.clone(),
-            problems: SensorReport::read(&self.report, self.now()).problems,
+            problems,
             nodes: Vec::new(),
             command: "sudo trawl-standalone status".into(),
         }])

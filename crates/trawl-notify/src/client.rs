@@ -90,6 +90,11 @@ impl Client {
         let http = http.map_err(|_| rejection("the request was cancelled"))?;
         let mut request = http.map_err(failed)?.post(url.clone()).json(&body);
         if let Some(key) = &receiver.token_secret {
+            if !url.username().is_empty() || url.password().is_some() {
+                return Err(rejection(
+                    "the URL has a user or password, and tokenSecret is set; remove one of them",
+                ));
+            }
             request = request.bearer_auth(self.secret(key)?);
         }
         let response = request.send().await.map_err(failed)?;

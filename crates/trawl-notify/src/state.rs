@@ -88,7 +88,10 @@ impl State {
             ..Self::default()
         };
         let mut state = stored.map_or(new(None), |bytes| {
-            serde_json::from_slice(bytes).unwrap_or(new(Some(now)))
+            serde_json::from_slice(bytes).unwrap_or_else(|error| {
+                tracing::warn!(%error, "the queue is damaged and is replaced; its messages are lost");
+                new(Some(now))
+            })
         });
         let mut known = std::mem::take(&mut state.receivers);
         for receiver in &config.receivers {

@@ -310,3 +310,44 @@ async fn test_message_needs_the_private_ca_and_the_token() {
     let refusal = machine.command("test").output().unwrap().stderr;
     assert!(String::from_utf8_lossy(&refusal).contains("all users can read"));
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn logs_its_start_a_damaged_queue_and_a_missing_report() {
+    let hook = Webhook::start(None).await;
+    let machine = Machine::new(
+        json!([{"name": "a", "format": "json", "url": format!("http://{}", hook.address)}]),
+        json!({}),
+    );
+    fs::write(machine.path("state.json"), "{").unwrap();
+    let mut command = machine.command("run --tap=eth1 --report=absent --state=.");
+    let _sender = KillOnDrop::spawn(command.stderr(File::create(machine.path("log")).unwrap()));
+    for words in ["sending notifications", "queue is damaged", "report is missing"] {
+        wait::until_true(words, async || {
+            fs::read_to_string(machine.path("log")).unwrap().contains(words)
+        })
+        .await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn unusable_configuration_names_its_remedy() {
+    let hook = Webhook::start(None).await;
+    let with_token = |token: Value| {
+        Machine::new(
+            json!([{"name": "a", "format": "json", "urlSecret": "u", "tokenSecret": "t"}]),
+            json!({"u": format!("http://me:hunter2@{}", hook.address), "t": token}),
+        )
+    };
+    let must_fail = |machine: &Machine, words: &str| {
+        let output = machine.command("test").output().unwrap();
+        let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+        assert!(!output.status.success() && text.contains(words), "{text}");
+    };
+    must_fail(&with_token(json!("token")), "remove one of them");
+    let machine = with_token(json!(123));
+    must_fail(&machine, "in quotes");
+    for bytes in [b"\xff\xfen\0", b"n\0o\0", b"# \xe4\n"] {
+        fs::write(machine.path("config"), bytes).unwrap();
+        must_fail(&machine, "save it as UTF-8");
+    }
+}
