@@ -1,7 +1,9 @@
 //! NetworkTap.
 
+use std::net::IpAddr;
+
 use serde_json::Value;
-use trawl_api::NetworkTapSpec;
+use trawl_api::{Network, NetworkTapSpec};
 
 use crate::findings::Findings;
 use crate::{Kind, spec};
@@ -16,6 +18,18 @@ pub fn validate(object: &Value, old: Option<&Value>, findings: &mut Findings) {
         .for_each(|problem| findings.add(problem));
     if let Some(old) = old {
         immutable(&new, object, old, findings);
+    }
+    for (index, mute) in new.analyzers.suricata.mutes.iter().flatten().enumerate() {
+        if let Some(text) = &mute.network
+            && let Some(network) = Network::parse(text)
+            && let Some((address, _)) = text.split_once('/')
+            && address.parse::<IpAddr>() != Ok(network.address)
+        {
+            findings.warn(
+                &format!("spec.analyzers.suricata.mutes[{index}].network"),
+                &format!("has host bits, and mutes all of {network}"),
+            );
+        }
     }
     for (name, analyzer) in [
         ("suricata", &new.analyzers.suricata),

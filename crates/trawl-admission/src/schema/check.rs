@@ -189,12 +189,18 @@ fn string(schema: &Value, text: &str, report: &mut Report<'_>) {
         report,
     );
     let form = trawl_api::schema::form(schema).and_then(|pattern| Regex::new(pattern).ok());
-    let time = schema["format"] == "date-time" && text.parse::<jiff::Timestamp>().is_err();
+    let time = schema["format"] == "date-time" && !is_time(text);
     if time {
         report.add("must be a time in RFC 3339 form, such as 2026-01-31T12:00:00Z");
     } else if form.is_some_and(|form| !form.is_match(text)) {
         report.add(said_by_rule(schema));
     }
+}
+
+/// jiff alone also reads forms that the API server refuses.
+fn is_time(text: &str) -> bool {
+    const FORM: &str = r"^[0-9-]{10}T[0-9]{2}:[0-9]{2}:[0-5][0-9](\.[0-9]+)?(Z|[+-][0-9]{2}:[0-9]{2})$";
+    text.parse::<jiff::Timestamp>().is_ok() && Regex::new(FORM).is_ok_and(|form| form.is_match(text))
 }
 
 /// The message of the field's own rule explains its form better than a pattern does.

@@ -155,3 +155,34 @@ fn a_broken_stored_tap_may_still_be_finalized_and_deleted() {
         Some(Action::NetworkTapDelete)
     );
 }
+
+#[test]
+fn host_bits_of_a_mute_are_a_warning() {
+    let mutes = json!([{"ruleID": 1, "network": "10.0.0.0/8"}, {"ruleID": 2, "network": "10.0.0.5/8"}]);
+    let verdict = must_admit(
+        &rules(),
+        &mirror(json!({"analyzers": {"suricata": {"mutes": mutes}}})),
+    );
+    must_warn(
+        &verdict,
+        "spec.analyzers.suricata.mutes[1].network",
+        "all of 10.0.0.0/8",
+    );
+    assert_eq!(verdict.warnings.len(), 1);
+}
+
+#[test]
+fn a_mute_ends_at_a_time_that_the_api_server_accepts() {
+    for (until, is_valid) in [
+        ("2027-03-08T12:00:00Z", true),
+        ("2027-03-08T12:00:00.5+01:00", true),
+        ("2027-03-08 12:00Z", false),
+        ("2027-03-08T12:00:00+01:00[Europe/Berlin]", false),
+        ("9999-12-31T23:59:59Z", false),
+    ] {
+        let mut tap = stored(MIRROR);
+        tap["spec"]["analyzers"]["suricata"]["mutes"] = json!([{"ruleID": 1, "until": until}]);
+        let problems = schema::problems(Kind::NetworkTap, &tap["spec"]);
+        assert_eq!(problems.is_empty(), is_valid, "{until}");
+    }
+}
