@@ -13,6 +13,7 @@ const NAMESPACE = ["-n", "trawl-system"];
 const SCREENSHOTS = env.TRAWL_SCREENSHOTS ?? env.WORK;
 const CHECKER = fs.readFileSync(require.resolve("accessibility-checker-engine/ace.js"), "utf8");
 const servers = [];
+const problemsOf = new WeakMap();
 let browser;
 
 const run = async (program, ...args) => (await promisify(execFile)(program, args)).stdout.trim();
@@ -55,6 +56,7 @@ async function serve(...args) {
 async function open(test, link, options = {}) {
   const context = await browser.newContext({ viewport: { width: 1440, height: 900 }, ...options });
   const [page, problems] = [await context.newPage(), []];
+  problemsOf.set(page, problems);
   page.setDefaultTimeout(60_000);
   page.on("request", (request) => new URL(request.url()).origin === new URL(link).origin || problems.push(request.url()));
   page.on("pageerror", (error) => problems.push(error.message));
@@ -123,7 +125,8 @@ async function checkLooks(page, name) {
     await page.emulateMedia({ colorScheme });
     await page.screenshot({ path: `${SCREENSHOTS}/${name}-${width}-${colorScheme}.png`, fullPage: width < 1440 });
     assert.equal(await page.evaluate(() => document.documentElement.scrollWidth), width, `${name} scrolls sideways`);
-    assert.deepEqual(await violations(page), [], `${name}, ${width}, ${colorScheme}`);
+    // They fail the test at its end, so that one run shows those of all pages.
+    problemsOf.get(page).push(...(await violations(page)).map((text) => `${name}, ${width}, ${colorScheme}: ${text}`));
     backgrounds.add(await page.evaluate(() => getComputedStyle(document.body).backgroundColor));
   }
   await page.screenshot({ path: `${SCREENSHOTS}/${name}-whole.png`, fullPage: true });

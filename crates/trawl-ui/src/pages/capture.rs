@@ -45,7 +45,7 @@ pub fn of_job(
             (job_problems(job))
         }
         div { (missing_content(job, file_state, now)) }
-        form.actions method="post" { @if has_artifact(job, now) { (buttons(job, file_state)) } }
+        form.actions aria-label="Actions" method="post" { @if has_artifact(job, now) { (buttons(job, file_state)) } }
         (Evidence { job: Some(job), view, records, now, has_links: true }.content())
     }
 }
@@ -67,7 +67,7 @@ pub fn of_file(file_state: &FileState, records: &Records, now: Timestamp) -> Mar
     html! {
         @match file_state {
             FileState::Read(view, _) => {
-                form.actions action="report" { button formaction="transcript" { (transcript::BUTTON) } button { "Save report" } }
+                form.actions aria-label="Actions" action="report" { button formaction="transcript" { (transcript::BUTTON) } button { "Save report" } }
                 (Evidence { job: None, view: Some(view), records, now, has_links: true }.content())
             }
             FileState::Failed(failure) => (html::failure(failure)),

@@ -173,7 +173,7 @@ fn of_tap(tap: &NetworkTap, now: Timestamp) -> Markup {
                 td { @if let Some(until) = &mute.until { (html::time(until.0)) } @else { "no expiry" } }
                 td.prose.wide { (visible(mute.reason.as_deref().unwrap_or("-"))) }
                 td {
-                    form method="post" action=(link("unmute", &name, mute)) {
+                    form aria-label={ (name) ", rule " (mute.rule_id) ", " (mute.network.as_deref().unwrap_or("all hosts")) } method="post" action=(link("unmute", &name, mute)) {
                         button { @if is_expired { "Remove" } @else { "Unmute" } }
                         a href=(link("mute", &name, mute)) { "Renew" }
                     }

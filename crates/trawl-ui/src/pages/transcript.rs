@@ -138,7 +138,7 @@ fn choice(query: &TranscriptQuery, error: &Error) -> Markup {
 
 pub fn flow_form(query: &TranscriptQuery) -> Markup {
     html! {
-        form.actions action="transcript" {
+        form.actions aria-label="Follow a flow" action="transcript" {
             input type="hidden" name="name" value=(query.name);
             label for="flow" { "Another flow" }
             input #flow type="search" name="flow" value=(query.flow) placeholder="tcp 192.0.2.7:51234 198.51.100.1:80" required;

@@ -102,7 +102,7 @@ impl Packets<'_> {
         let (_, name) = existing.chain(new).min_by_key(|(choice, _)| *choice)?;
         let action = TranscriptQuery::of_record(name, record)?.action();
         Some(html! {
-            form.actions method="post" action={ (action) @if name.is_empty() { "&nonce=" (self.nonce) } } {
+            form.actions aria-label="Transcript" method="post" action={ (action) @if name.is_empty() { "&nonce=" (self.nonce) } } {
                 button.primary { (transcript::BUTTON) }
                 span.muted {
                     @if name.is_empty() { "Creates a capture of the flow and downloads it" } @else { "Downloads " code { (name) } }
@@ -135,7 +135,7 @@ impl Packets<'_> {
                 }
             } @else if self.may_create {
                 @for caveat in &plan.caveats { (notice(Level::Warn, "Not exactly this flow.", html! { (capitalized(caveat)) "." })) }
-                form.actions method="post" action=(action(self.nonce)) {
+                form.actions aria-label="Capture" method="post" action=(action(self.nonce)) {
                     button aria-describedby="verdict" { @if is_export { "Get the packets from the archive" } @else { (FROM_HISTORY) } }
                     @if is_export && plan.history_reach != Reach::Gone {
                         // Another nonce gives this job another name.
