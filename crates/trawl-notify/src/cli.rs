@@ -146,7 +146,7 @@ impl Source for RunArgs {
             lacks_report,
         ) {
             (false, true) => {
-                tracing::warn!(report = %self.report.display(), "the report is missing, unreadable or stale")
+                tracing::warn!(report = %self.report.display(), "the report is missing, unreadable or stale");
             }
             (true, false) => tracing::info!("the report is current"),
             _ => {}

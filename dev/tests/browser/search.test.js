@@ -28,7 +28,7 @@ test("an alert leads to its host, to a connection that raised none, and to its p
   await reloadUntil(page, section(page, "Packets").getByRole("row", { name: /auto-.*Completed/ }));
   await checkLooks(page, "alert");
 
-  await follow(page, section(page, "Flow").getByRole("link", { name: "192.0.2.11" }), "Host 192.0.2.11");
+  await follow(page, section(page, "Flow").getByRole("link", { name: "192.0.2.11", exact: true }), "Host 192.0.2.11");
   const peer = await reloadUntil(page, section(page, "Outbound connections").getByRole("link", { name: /with 192\.0\.2\.22 8443$/ }));
   await checkLooks(page, "host");
   await follow(page, peer, "Records");
