@@ -221,7 +221,9 @@ impl Stream {
             None
         } else {
             Some(Note::Trigger(match payload.length {
-                0 if tcp.flags & (SYN | ACK) == ACK => "has no payload, and acknowledges the data before it",
+                0 if tcp.flags & (SYN | ACK) == ACK => {
+                    "has no payload, so any bytes that matched were sent earlier"
+                }
                 0 => "has no payload",
                 _ => "adds no bytes to the stream",
             }))
