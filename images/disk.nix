@@ -42,10 +42,12 @@ in
     name = id;
     split = true;
     verityStore.enable = true;
-    # Its blocks must not be smaller than those of dm-verity.
     mkfsOptions.erofs = [
+      # Its blocks must not be smaller than those of dm-verity.
       "-b4096"
       "-zlz4"
+      # An optimised Nix store has hard links between equal files, which would change the hash.
+      "--hard-dereference"
     ];
     partitions = {
       ${partitionIds.esp} = {

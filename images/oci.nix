@@ -51,7 +51,10 @@ let
       program=${name}
       PATH=${pkgs.lib.makeBinPath packages}:$PATH ${trawl}/bin/trawl-sensor check-analyzer ${name} configuration
       make_root root
-      xargs cp -a --parents -t root <${pkgs.closureInfo { rootPaths = packages; }}/store-paths
+      # An optimised Nix store has hard links between equal files, which would change the digest.
+      xargs cp -a --no-preserve=links --parents -t root <${
+        pkgs.closureInfo { rootPaths = packages; }
+      }/store-paths
       for package in ${toString packages}; do ln -sf $package/bin/* root/usr/bin/; done
     '';
 
