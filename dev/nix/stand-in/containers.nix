@@ -2,11 +2,13 @@
 let
   flake = import ./. { isBootable = true; };
   pkgs = flake.inputs.nixpkgs.legacyPackages.x86_64-linux;
-  system =
-    services:
+  system = systemWith { };
+  systemWith =
+    module: services:
     (flake.inputs.nixpkgs.lib.nixosSystem {
       modules = [
         flake.nixosModules.sensor
+        module
         {
           inherit services;
           nixpkgs.pkgs = pkgs;
@@ -36,8 +38,8 @@ in
       };
     };
 
-  # A control plane that other nodes can join.
-  server = system {
+  # A control plane that other nodes can join. They reach its pods through the VXLAN of flannel.
+  server = systemWith { networking.firewall.allowedUDPPorts = [ 8472 ]; } {
     trawl.cluster.mode = "embedded";
     k3s.nodeIP = "198.51.100.5";
   };

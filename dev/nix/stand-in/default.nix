@@ -19,6 +19,7 @@ let
     lib.evalModules {
       modules = [
         declarations
+        ./firewall.nix
         ./k3s.nix
         ./nixos.nix
         ./openssh.nix

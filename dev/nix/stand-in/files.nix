@@ -47,7 +47,7 @@ rec {
         name: unit:
         let
           file = "${name}.${kind}";
-          isOurs = builtins.match "trawl-.*|k3s|sshd|sshd-keygen" name != null;
+          isOurs = builtins.match "trawl-.*|firewall|k3s|sshd|sshd-keygen" name != null;
           text = ini (
             sections name unit
             // {

@@ -15,7 +15,7 @@ make_usr() {
   xargs cp -r -t usr/nix/store <"$closure/store-paths"
   cp -r --no-preserve=mode "$activatedEtc" usr/share/etc
   copy_modules usr autofs4 cls_bpf efivarfs exfat nls_ascii nls_cp437 nls_utf8 overlay sch_ingress veth vfat virtio_console virtio_net \
-    "${K3S_MODULES[@]}"
+    ip{,6}t_rpfilter "${K3S_MODULES[@]}"
 }
 
 # kernel_image COMMAND-LINE

@@ -6,6 +6,7 @@ let
 in
 {
   config = lib.mkIf (cfg.enable == true) {
+    networking.firewall.allowedTCPPorts = [ 22 ];
     environment.etc."ssh/sshd_config".text = ''
       AuthorizedKeysFile ${toString cfg.authorizedKeysFiles}
       SetEnv PATH=${lib.makeBinPath config.environment.systemPackages}:/usr/bin:/usr/sbin

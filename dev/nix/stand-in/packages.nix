@@ -116,6 +116,10 @@ let
           withAllPrograms "python3" { } (launcher pkgs.suricata "python3")
         else
           placeholder "python3";
+      iptables = withAllPrograms "iptables" { } ''
+        mkdir -p $out/bin
+        for name in ip{,6}tables{,-restore,-save}; do ln -s /usr/sbin/xtables-nft-multi $out/bin/$name; done
+      '';
       glibc.bin = fromDebian "glibc-bin" "libc-bin";
       llvmPackages.clang-unwrapped = placeholder "clang";
       rustPlatform.bindgenHook = placeholder "bindgen-hook";
