@@ -107,6 +107,10 @@ in
     publish = ../../../images/publish;
   };
   embedded = check "embedded" { inherit (configurations.embedded.system.build) toplevel; };
+  unit-tests = import ./unit-tests.nix {
+    inherit pkgs;
+    nextest = checks.nextest.arguments;
+  };
 
   # For the checks that run outside the sandbox.
   sources = pkgs.writeText "sources" (lib.concatStringsSep "\n" checks.nextest.arguments.src);
