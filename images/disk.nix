@@ -40,6 +40,7 @@ in
 
   image.repart = {
     name = id;
+    package = lib.mkDefault (import ./repart.nix pkgs.buildPackages);
     split = true;
     verityStore.enable = true;
     mkfsOptions.erofs = [

@@ -44,6 +44,7 @@ packages_of() {
       unit) printf '%s\n' "${PACKAGES_base[@]}" "${PACKAGES_build[@]}" "${PACKAGES_lint[@]}" ;;
       debian | install) printf '%s\n' "${PACKAGES_base[@]}" "${PACKAGES_build[@]}" "${PACKAGES_debian[@]}" ;;
       evidence) printf '%s\n' "${PACKAGES_analyzers[@]}" umoci; packages_of kernel ;;
+      same-hash) printf '%s\n' e2fsprogs kmod; packages_of nix ;;
       python) printf '%s\n' python3-pip ;;
       siem) printf '%s\n' "${PACKAGES_base[@]}" rsyslog rsyslog-elasticsearch ;;
       notify) printf '%s\n' "${PACKAGES_base[@]}" "${PACKAGES_build[@]}" prometheus-alertmanager ;;

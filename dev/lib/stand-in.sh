@@ -29,14 +29,13 @@ need_userland() {
   rm -rf --one-file-system "$work"
 }
 
-# start_stand_in PROGRAMS: a store of its own in $S, and the sandbox of its builds. They find the programs of this directory,
+# start_stand_in [PROGRAMS]: a store of its own in $S, and the sandbox of its builds. They find the programs of this directory,
 # and whatever else the caller adds to $S/programs, in /programs.
 start_stand_in() {
   local paths directory
   need_userland
   mkdir -p "$S"/{nix,programs}
-  cp "$1"/{trawl-*[^.]?,trawlctl,crdgen} "$S/programs/"
-  cp "$("$DEV_DIR/tool" kubectl)" "$S/programs/"
+  [ $# = 0 ] || cp "$1"/{trawl-*[^.]?,trawlctl,crdgen} "$("$DEV_DIR/tool" kubectl)" "$S/programs/"
   paths=(/usr="$USERLAND/usr" /userland-etc="$USERLAND/etc" /dpkg="$USERLAND/var/lib/dpkg/info" /programs="$S/programs"
     /etc/{alternatives="$USERLAND/etc/alternatives",ssl="$USERLAND/etc/ssl"} ${KERNEL_DIR:+/kernel="$KERNEL_DIR"})
   for directory in bin lib lib64 sbin; do paths+=("/$directory=$USERLAND/usr/$directory"); done

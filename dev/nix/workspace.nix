@@ -53,6 +53,8 @@ let
       pkgs.libpcap
       pkgs.zlib
     ];
+    # Not in `env`, because stdenv overwrites AR.
+    preConfigure = "export AR=${pkgs.writeShellScript "sorted-ar" (builtins.readFile ./sorted-ar.sh)}";
     env = {
       # The wrapper of nixpkgs adds flags that the BPF target refuses.
       CLANG = "${pkgs.llvmPackages.clang-unwrapped}/bin/clang";

@@ -83,7 +83,6 @@ in
     packages.manifests
     packages.trawlctl
   ]);
-  oci-trawl = packages.oci-trawl.archives;
   archives = check "archives" {
     inherit (packages.oci-trawl) archives;
     directory = packages.oci-trawl;
@@ -115,5 +114,6 @@ in
   # For the checks that run outside the sandbox.
   sources = pkgs.writeText "sources" (lib.concatStringsSep "\n" checks.nextest.arguments.src);
   program-sources = pkgs.writeText "sources" (lib.concatStringsSep "\n" packages.trawl.arguments.src);
+  pre-configure = pkgs.writeText "pre-configure" (packages.trawl.arguments.preConfigure or "");
   headers = pkgs.writeText "headers" (toString checks.doc.arguments.env.C_INCLUDE_PATH or "");
 }

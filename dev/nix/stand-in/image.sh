@@ -7,12 +7,12 @@ UNNEEDED=(bin/{'containerd*',ctr,'python3*',umoci,'x86_64-linux-gnu-*'} include 
 K3S_MODULES=(br_netfilter dummy ip_set_hash_{ip,net} ipt_REJECT nf_conntrack_netlink nfnetlink_{acct,log} nft_{chain_nat,compat,limit,log}
   vxlan xt_{addrtype,comment,conntrack,limit,mark,MASQUERADE,multiport,nat,nfacct,NFLOG,physdev,set,statistic,tcpudp})
 
-# make_usr: the content of the store partition.
+# make_usr: the content of the store partition. Hard links of the Nix store reach it, as in NixOS.
 make_usr() {
   mkdir -p usr/nix/store
-  [ -n "$initrd" ] || { cp -r "$toplevel" usr/nix/store/; return; }
+  [ -n "$initrd" ] || { cp -r --preserve=links "$toplevel" usr/nix/store/; return; }
   tar -c -C / "${UNNEEDED[@]/#/--exclude=usr/}" usr | tar -x
-  xargs cp -r -t usr/nix/store <"$closure/store-paths"
+  xargs cp -r --preserve=links -t usr/nix/store <"$closure/store-paths"
   cp -r --no-preserve=mode "$activatedEtc" usr/share/etc
   copy_modules usr autofs4 cls_bpf efivarfs exfat nls_ascii nls_cp437 nls_utf8 overlay sch_ingress veth vfat virtio_console virtio_net \
     ip{,6}t_rpfilter "${K3S_MODULES[@]}"

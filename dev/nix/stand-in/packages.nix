@@ -120,6 +120,10 @@ let
         mkdir -p $out/bin
         for name in ip{,6}tables{,-restore,-save}; do ln -s /usr/sbin/xtables-nft-multi $out/bin/$name; done
       '';
+      # dev/tests/same-hash.sh brings an older systemd-repart.
+      buildPackages = pkgs // {
+        systemd = withAllPrograms "systemd" { } "install -D ${./systemd-repart} $out/bin/systemd-repart";
+      };
       glibc.bin = fromDebian "glibc-bin" "libc-bin";
       llvmPackages.clang-unwrapped = placeholder "clang";
       rustPlatform.bindgenHook = placeholder "bindgen-hook";

@@ -53,6 +53,7 @@ in
       assert cfg.split && cfg.verityStore.enable;
       pkgs.withAllPrograms config.image.baseName {
         inherit (build) toplevel;
+        PATH = "${cfg.package}/bin:/usr/bin:/usr/sbin";
         initrd = if pkgs.isBootable then build.initrd else "";
         activatedEtc = if pkgs.isBootable then build.activatedEtc else "";
         inherit (config.boot) kernelParams;
