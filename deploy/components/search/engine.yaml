@@ -70,6 +70,9 @@ spec:
           args:
             - -storageDataPath=/data
             - -retentionPeriod=$(RETENTION)
+            # At its start it deletes the days that are further ahead, which are all days if the clock is in the past.
+            # The worker drops rows from the future instead.
+            - -futureRetention=100y
             - -retention.maxDiskSpaceUsageBytes=$(SIZE)
             - -storage.minFreeDiskSpaceBytes=$(KEEP_FREE)
             - -httpListenAddr=:9428
