@@ -12,6 +12,7 @@ const WITHOUT_KUBERNETES: &[&str] = &[
     "trawl-artifact",
     "trawl-audit",
     "trawl-captured",
+    "trawl-clock",
     "trawl-config",
     "trawl-content",
     "trawl-control",
