@@ -8,9 +8,17 @@ use serde_json::Value;
 
 use crate::configuration::{self, Configuration};
 use crate::settings::Settings;
+use crate::sizing::Sizing;
 
 /// Only root can enter it.
 pub const DIRECTORY: &str = "/run/trawl-node";
+
+pub const SIZING: &str = "sizing.json";
+
+/// `None` without a valid `trawl.json`.
+pub fn sizing() -> Option<Sizing> {
+    serde_json::from_slice(&fs::read(Path::new(DIRECTORY).join(SIZING)).ok()?).ok()
+}
 
 /// The name that k3s was given in this boot.
 pub fn node_name() -> anyhow::Result<String> {

@@ -13,6 +13,7 @@ use crate::settings::{Image, Settings};
 
 mod check;
 pub mod coverage;
+mod sizing;
 mod upkeep;
 mod workloads;
 
@@ -111,6 +112,7 @@ fn evaluate(settings: &Settings, facts: &Facts, monitors: &mut LinkMonitors) -> 
         .map(|(name, outcome)| (*name, Some(outcome.clone())));
     let mut checks = outcomes.into_iter().chain(notes).filter_map(check).collect();
     coverage::add_all(&mut checks, facts, monitors);
+    checks.extend(valid.and_then(|valid| sizing::check(valid, facts)));
     checks
 }
 

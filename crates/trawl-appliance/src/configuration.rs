@@ -17,15 +17,17 @@ use self::site::{
     BucketStore, Captured, DiskHistory, FlowArchive, InstallTarget, MemoryHistory, Rules, Search,
     StarterPolicy, StarterTap, UpdateSource,
 };
+use self::sizing::SizingOverrides;
 use crate::token::Token;
 
 pub(crate) mod ranges;
 pub(crate) mod site;
+pub(crate) mod sizing;
 pub(crate) mod syntax;
 mod unusable;
 
 const MAX_BYTES: usize = 65_536;
-const OBJECTS: [&str; 12] = [
+const OBJECTS: [&str; 13] = [
     "archive",
     "captured",
     "history",
@@ -35,6 +37,7 @@ const OBJECTS: [&str; 12] = [
     "policy",
     "rules",
     "search",
+    "sizing",
     "store",
     "tap",
     "update",
@@ -76,6 +79,7 @@ pub struct Configuration {
     pub(crate) memory_history: MemoryHistory,
     #[serde(default)]
     pub(crate) captured: Captured,
+    pub(crate) sizing: Option<SizingOverrides>,
     pub(crate) data_disk: Option<String>,
     pub(crate) proxy: Option<String>,
     #[serde(default)]

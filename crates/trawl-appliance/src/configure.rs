@@ -11,11 +11,10 @@ use crate::configuration::site::DiskHistory;
 use crate::configuration::{self, Configuration, Management, Mode, is_mac_address, syntax};
 use crate::files::write;
 use crate::settings::Settings;
-use crate::{installation, restore, state, usb};
+use crate::{installation, restore, sizing, state, usb};
 
 mod archive;
-mod cpu;
-mod memory;
+mod resources;
 
 /// Its name sorts before that of the mirror interfaces, whose pattern may match too.
 const NETWORK: &str = "/run/systemd/network/10-trawl-management.network";
@@ -25,11 +24,13 @@ const CAPTURED: &str = "captured.env";
 const NODE_NAME: &str = "node-name";
 /// The fields of `trawl.json` that every version knows, and those that this one knows besides.
 const FIRST_FIELDS: &str = "name management server token publicName sshKeys";
-const LATER_FIELDS: &str = "tap policy rules retention search store notifications history archive memoryHistory captured dataDisk proxy update install usb";
+const LATER_FIELDS: &str = "tap policy rules retention search store notifications history archive memoryHistory captured sizing dataDisk proxy update install usb";
 /// Fields that are younger than the object that has them.
-const INNER_FIELDS: [&str; 6] = [
+const INNER_FIELDS: [&str; 8] = [
     "tap.additionalInterfaces",
     "tap.maxSilence",
+    "tap.cutEncrypted",
+    "captured.queues",
     "store.s3.proxy",
     "policy.maxCapturesPerRule",
     "policy.maxCapturesPerSource",
@@ -62,23 +63,29 @@ pub fn run(settings: &Settings) -> anyhow::Result<()> {
         remember(usb::STORAGE, &serde_json::to_string(&storage)?);
     }
     archive::write_key(&configuration.archive)?;
-    let memory = &configuration.memory_history;
+    let machine = sizing::machine::measure(settings, configuration.tap.as_ref());
+    let sizing = sizing::decide(machine, settings, &configuration);
     for (name, text) in [
         ("authorized_keys", configuration.ssh_keys.join("\n")),
         (
             CAPTURED,
             captured_environment(&configuration.history)
                 + &archive::environment(&configuration.archive)
-                + &memory::environment(memory)
-                + &cpu::environment(&configuration.captured),
+                + &resources::captured_environment(&configuration),
         ),
         (
             "reserved.env",
-            memory::raise_limit(settings, memory) + &cpu::reserve(&configuration.captured),
+            resources::raise_memory_limit(settings, &sizing)
+                + &resources::reserve_cpu(&configuration, &sizing),
         ),
         (
+            "mirror.env",
+            resources::interface_environment(&configuration, &sizing),
+        ),
+        (applied::SIZING, serde_json::to_string(&sizing)?),
+        (
             "installation.json",
-            installation::describe(&configuration, &node_name).to_string(),
+            installation::describe(&configuration, &node_name, &sizing).to_string(),
         ),
         ("k3s.yaml", k3s(&configuration, &node_name, settings.mode)),
         ("management", configuration.management.interface.clone()),

@@ -14,10 +14,13 @@ use trawl_control::{AttachmentStatus, Client, DEFAULT_SOCKET};
 use crate::boot_entries::{self, BootEntry};
 use crate::cluster::{self, ProbeResult};
 use crate::configuration::Configuration;
+use crate::configuration::site::StarterTap;
 use crate::credentials::{self, KUBELET_CERTIFICATE};
 use crate::notes::Outcome;
 use crate::objects::{self, Objects};
 use crate::settings::Settings;
+use crate::sizing::Sizing;
+use crate::sizing::machine::{self, Nic};
 use crate::token::Token;
 use crate::{applied, data_disk, disks, notes};
 
@@ -26,6 +29,8 @@ pub struct Facts {
     pub configuration: Option<Result<Configuration, Vec<String>>>,
     /// The Ethernet NICs.
     pub links: Result<Vec<Link>, String>,
+    pub sizing: Option<Sizing>,
+    pub tap_nics: Vec<Nic>,
     pub is_state_mounted: bool,
     pub disk_bytes: Option<u64>,
     /// 0 for a state that is read-only.
@@ -111,7 +116,13 @@ pub async fn gather(settings: &Settings) -> Facts {
             .map_err(|error| error.root_cause().to_string()),
         false => Err("k3s does not run".into()),
     };
+    let tap_interfaces = valid
+        .into_iter()
+        .flat_map(|valid| &valid.tap)
+        .flat_map(StarterTap::interfaces);
     Facts {
+        tap_nics: tap_interfaces.filter_map(|name| machine::nic(name)).collect(),
+        sizing: applied::sizing(),
         configuration,
         objects,
         now: Timestamp::now(),

@@ -9,6 +9,7 @@ use trawl_config::notifications::{self, Notifications};
 use crate::configuration::Configuration;
 use crate::configuration::site::{BucketStore, RuleSource, StarterPolicy, StarterTap};
 use crate::rules;
+use crate::sizing::{Allocation, Analyzer, Sizing};
 
 pub const TAP: &str = "mirror";
 pub const POLICY: &str = "alerts";
@@ -18,9 +19,9 @@ const ARCHIVE_POLICY: &str = "archive-other-alerts";
 const FILE_REFRESH_SECONDS: u32 = 300;
 
 /// One object with all parts.
-pub fn describe(file: &Configuration, node_name: &str) -> Value {
+pub fn describe(file: &Configuration, node_name: &str, sizing: &Sizing) -> Value {
     let store = file.store.as_ref();
-    let tap = file.tap.as_ref().map(|tap| network_tap(tap, node_name));
+    let tap = file.tap.as_ref().map(|tap| network_tap(tap, node_name, sizing));
     let policy = file.policy.as_ref().map(capture_policy);
     let archive = file.policy.as_ref().and_then(archive_policy);
     let objects = store.into_iter().flat_map(secrets).chain(network_policies(file));
@@ -163,17 +164,28 @@ fn egress(name: &str, programs: &[&str], url: Option<&str>) -> Option<Value> {
     ))
 }
 
-fn network_tap(tap: &StarterTap, node_name: &str) -> Value {
-    let analyzer = |memory: &str| {
-        let (requests, limits) = (
-            json!({"cpu": "500m", "memory": "512Mi"}),
-            json!({"cpu": "1", "memory": memory}),
-        );
-        json!({"enabled": true, "resources": {"requests": requests, "limits": limits}})
+fn resources(allocation: &Allocation) -> Value {
+    let memory = |mib: u64| match mib % 1024 {
+        0 => format!("{}Gi", mib / 1024),
+        _ => format!("{mib}Mi"),
     };
-    let mut analyzers = json!({"suricata": analyzer("2Gi")});
-    if tap.zeek {
-        analyzers["zeek"] = analyzer("1Gi");
+    json!({
+        "requests": {"cpu": format!("{}m", allocation.request_millicores()), "memory": memory(allocation.request_mib)},
+        "limits": {"cpu": allocation.cpus.to_string(), "memory": memory(allocation.limit_mib)},
+    })
+}
+
+fn network_tap(tap: &StarterTap, node_name: &str, sizing: &Sizing) -> Value {
+    let mut analyzers = json!({});
+    for allocation in &sizing.analyzers {
+        let name = match allocation.analyzer {
+            Analyzer::Suricata => "suricata",
+            Analyzer::Zeek => "zeek",
+        };
+        analyzers[name] = json!({"enabled": true, "resources": resources(allocation)});
+        if tap.cut_encrypted {
+            analyzers[name]["cutEncrypted"] = true.into();
+        }
     }
     if !tap.home_networks.is_empty() {
         analyzers["homeNetworks"] = json!(tap.home_networks);
@@ -238,9 +250,22 @@ fn archive_policy(policy: &StarterPolicy) -> Option<Value> {
 mod tests {
     use super::*;
     use crate::configuration::tests::embedded;
+    use crate::sizing::tests::{machine, sized};
 
     fn of(fields: &Value) -> Value {
-        describe(&embedded(fields), "first-name")
+        let file = embedded(fields);
+        describe(&file, "first-name", &sized(machine(4, 8), &file))
+    }
+
+    #[test]
+    fn analyzers_get_their_sizes_and_the_cut() {
+        let found =
+            of(&json!({"tap": {"interface": "a", "cutEncrypted": true}, "sizing": {"peakMbps": 1000}}));
+        let resources = json!({"requests": {"cpu": "1000m", "memory": "1128Mi"}, "limits": {"cpu": "2", "memory": "2256Mi"}});
+        assert_eq!(
+            found["starter"][0]["spec"]["analyzers"],
+            json!({"suricata": {"enabled": true, "cutEncrypted": true, "resources": resources}})
+        );
     }
 
     #[test]

@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `configuration`, `token` | parse `trawl.json` |
 //! | `configure`, `installation` | write the files of networkd, k3s, sshd and the embedded installation from it |
+//! | `sizing` | divides the machine among the capture daemon and the analyzers |
 //! | `usb` | takes a corrected one from a stick |
 //! | `facts`, `cluster`, `credentials`, `objects`, `boot_entries`, `notes` | observe the machine, its cluster and its versions |
 //! | `checks` | says what these facts mean, and what to do |
@@ -38,6 +39,7 @@ mod reset;
 mod restore;
 mod rules;
 mod settings;
+mod sizing;
 mod state;
 mod token;
 mod update;

@@ -18,6 +18,8 @@ pub struct Settings {
     pub mirror_interfaces: Vec<String>,
     /// The memory limit of captured, if it may grow with the machine.
     pub least_captured_memory_mib: Option<u64>,
+    #[serde(default)]
+    pub reserved: Reserved,
     /// `None` without k3s.
     pub mode: Option<Mode>,
     /// `None` on a machine that was not flashed.
@@ -39,6 +41,14 @@ pub struct Image {
     pub update_keyring: Option<PathBuf>,
     pub reboots_after_update: bool,
     pub sysupdate: PathBuf,
+}
+
+/// What the kubelet keeps from pods for captured, unless the sizing changes it.
+#[derive(Debug, Default, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct Reserved {
+    pub memory_mib: u64,
+    pub millicores: u64,
 }
 
 impl Image {

@@ -19,6 +19,8 @@ pub struct Check {
     pub outcome: Outcome,
     /// There is nothing to check, as on a sensor without taps.
     pub is_idle: bool,
+    /// Changes neither the exit code nor the trial of a version. It has no counters.
+    pub warning: Option<String>,
     pub findings: Vec<Finding>,
 }
 
@@ -39,15 +41,16 @@ impl Check {
             name,
             outcome,
             is_idle: false,
+            warning: None,
             findings: Vec::new(),
         }
     }
 
     pub fn level(&self) -> Level {
-        let own = if self.outcome.is_ok() {
-            Level::Ok
-        } else {
-            Level::Problem
+        let own = match (&self.outcome, &self.warning) {
+            (Err(_), _) => Level::Problem,
+            (Ok(_), Some(_)) => Level::Warning,
+            (Ok(_), None) => Level::Ok,
         };
         self.findings
             .iter()
@@ -69,7 +72,7 @@ impl Check {
             .findings
             .iter()
             .map(|Finding { object, problem, .. }| format!("{object}: {problem}; {}", problem.advice()));
-        Vec::from_iter(findings.chain(own)).join("\n")
+        Vec::from_iter(findings.chain(self.warning.clone()).chain(own)).join("\n")
     }
 
     /// Ignores the messages of findings, which may have counters.
@@ -78,6 +81,7 @@ impl Check {
             a.object == b.object && a.level == b.level && a.problem.is_same(&b.problem)
         };
         (self.name, &self.outcome, self.findings.len()) == (other.name, &other.outcome, other.findings.len())
+            && self.warning == other.warning
             && self.findings.iter().zip(&other.findings).all(is_same)
     }
 }

@@ -33,6 +33,8 @@ pub fn healthy() -> Facts {
             link("enp1s0", "LOWER_UP", "global"),
             link("enp2s0", "UP", ""),
         ]),
+        sizing: None,
+        tap_nics: Vec::new(),
         is_state_mounted: true,
         disk_bytes: Some(32 << 30),
         attachments: Ok(Vec::new()),

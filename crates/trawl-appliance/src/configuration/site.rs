@@ -27,6 +27,8 @@ pub(crate) struct StarterTap {
     pub home_networks: Vec<String>,
     #[serde(default)]
     pub zeek: bool,
+    #[serde(default)]
+    pub cut_encrypted: bool,
     pub max_silence: Option<String>,
 }
 
@@ -110,6 +112,7 @@ impl MemoryHistory {
 pub(crate) struct Captured {
     pub busy_poll_microseconds: Option<u32>,
     pub reserved_millicores: Option<u32>,
+    pub queues: Option<u64>,
 }
 
 /// The search engine of an embedded installation.
@@ -204,6 +207,7 @@ pub(super) fn problems(file: &Configuration, mode: Option<Mode>) -> Vec<String> 
         ("retention", file.retention.is_some()),
         ("search", file.search.is_some()),
         ("store", file.store.is_some()),
+        ("sizing", file.sizing.is_some()),
         ("rules", file.rules.is_some()),
         ("notifications", file.notifications.is_some()),
     ];
@@ -217,6 +221,7 @@ pub(super) fn problems(file: &Configuration, mode: Option<Mode>) -> Vec<String> 
         archive_rules(&file.archive),
         captured_rules(&file.captured),
         source_rules(file),
+        super::sizing::rules(file),
     ];
     let broken = violations(requirements.into_iter().flatten());
     let bucket = file.store.iter().flat_map(|store| store.s3.problems("store.s3"));
@@ -332,6 +337,10 @@ fn captured_rules(captured: &Captured) -> Vec<Requirement> {
                 .is_none_or(|cpu| (1..=1_024_000).contains(&cpu)),
             "captured.reservedMillicores: must be 1 to 1024000",
         ),
+        require(
+            captured.queues.is_none_or(|queues| (1..=64).contains(&queues)),
+            "captured.queues: must be 1 to 64",
+        ),
     ]
 }
 
@@ -441,7 +450,7 @@ fn number_and_unit(text: &str) -> Option<(u64, &str)> {
 }
 
 /// A whole number of up to seven digits with `Mi` or `Gi`, in MiB.
-fn parse_mib(text: &str) -> Option<u64> {
+pub(super) fn parse_mib(text: &str) -> Option<u64> {
     match number_and_unit(text)? {
         (mib @ ..=9_999_999, "Mi") => Some(mib),
         (gib @ ..=9_999_999, "Gi") => Some(gib << 10),

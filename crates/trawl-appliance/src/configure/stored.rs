@@ -3,6 +3,7 @@
 use trawl_fixtures::stored;
 
 use super::*;
+use crate::sizing::tests::{old_machine, sized};
 
 const VERSIONS: [&str; 2] = ["b9d0b08", "801334b0"];
 
@@ -114,7 +115,8 @@ fn rollback_notices_shares_that_the_older_version_would_refuse() {
 #[test]
 fn update_does_not_turn_on_the_archive() {
     let file = parse("801334b0/trawl-embedded.json", Mode::Embedded);
-    let starter = installation::describe(&file, &file.name)["starter"].to_string();
+    let starter =
+        installation::describe(&file, &file.name, &sized(old_machine(4, 8), &file))["starter"].to_string();
     assert!(starter.contains("CapturePolicy") && !starter.contains("archiveFlows"));
 }
 
@@ -129,4 +131,30 @@ fn rollback_notices_the_fields_of_the_archive() {
 fn rollback_notices_the_maximum_silence() {
     let file = br#"{"tap": {"maxSilence": "72h"}}"#;
     assert_eq!(unknown_fields(file, LATER_FIELDS), ["tap.maxSilence"]);
+}
+
+#[test]
+fn update_keeps_the_analyzers_and_queues_of_a_large_machine() {
+    let file = parse("801334b0/trawl-embedded.json", Mode::Embedded);
+    let sizing = sized(old_machine(32, 64), &file);
+    let tap = &installation::describe(&file, &file.name, &sizing)["starter"][0];
+    for (name, memory) in [("suricata", "2Gi"), ("zeek", "1Gi")] {
+        let resources =
+            json!({"requests": {"cpu": "500m", "memory": "512Mi"}, "limits": {"cpu": "1", "memory": memory}});
+        assert_eq!(
+            tap["spec"]["analyzers"][name],
+            json!({"enabled": true, "resources": resources})
+        );
+    }
+    assert_eq!(resources::interface_environment(&file, &sizing), "");
+}
+
+#[test]
+fn rollback_notices_the_fields_of_the_sizing() {
+    let file = br#"{"sizing": {}, "tap": {"cutEncrypted": true}, "captured": {"queues": 2}}"#;
+    assert_eq!(
+        unknown_fields(file, "tap captured"),
+        ["sizing", "tap.cutEncrypted", "captured.queues"]
+    );
+    assert!(unknown_fields(file, &known_fields()).is_empty());
 }
