@@ -1,26 +1,32 @@
-# Tests on virtual machines with NixOS. What they check is in `trawl-testbed scenario`, which `vm-tests/appliance` runs too.
+# The NixOS tests. `vm-tests/appliance` runs the same scripts on the stand-in for nixpkgs.
 { self, pkgs }:
 let
-  machines = import ./machines.nix;
-  test =
+  machines = import ./machines.nix self;
+  prelude = import ./prelude.nix pkgs;
+  # An image has the program, but not in its PATH.
+  testbed = "PATH=$PATH:${self.packages.${pkgs.stdenv.hostPlatform.system}.trawl}/bin trawl-testbed";
+
+  runTest =
     name:
-    pkgs.lib.nameValuePair "vm-test-${name}" (
-      pkgs.testers.runNixOSTest (
-        import (./. + "/${name}.nix") { inherit self machines; }
-        // {
-          name = "trawl-${name}";
-          defaults =
-            { config, ... }:
-            {
-              imports = [ self.nixosModules.default ];
-              environment.systemPackages = [ config.services.trawl.package ];
-            };
-        }
-      )
-    );
+    let
+      test = import (./. + "/${name}.nix") { inherit machines pkgs testbed; };
+    in
+    pkgs.testers.runNixOSTest {
+      name = "trawl-${name}";
+      inherit (test) nodes;
+      defaults.imports = [ self.nixosModules.default ];
+      testScript =
+        { nodes, ... }:
+        ''
+          ${prelude nodes}
+          ${test.script nodes}
+          for node in machines:
+              node.wait_for_unit("firewall.service")
+        '';
+    };
 in
 builtins.listToAttrs (
-  map test [
+  map (name: pkgs.lib.nameValuePair "vm-test-${name}" (runTest name)) [
     "capture"
     "embedded"
     "end-to-end"

@@ -1,74 +1,76 @@
-# Boots the embedded image itself, and captures with the commands of the manual: after the first boot, and after a reboot
-# with the management cable pulled.
-{ self, machines }:
+# The embedded image with its example of trawl.json, and the commands of the manual. Then a boot without the management cable.
+{ machines, ... }:
+let
+  commands = builtins.filter (
+    line: builtins.isString line && builtins.substring 0 9 line == "trawlctl "
+  ) (builtins.split "\n" (builtins.readFile ../docs/appliance.md));
+in
 {
-  nodes.sensor =
-    { lib, ... }:
-    {
-      imports = [ self.nixosModules.sensor ];
-      virtualisation = {
-        cores = 4;
-        directBoot.enable = false;
-        fileSystems = lib.mkForce { };
-        interfaces.lan0.vlan = 1;
-        interfaces.mirror0.vlan = 2;
-        memorySize = 6144;
-        mountHostNixStore = false;
-        useEFIBoot = true;
-      };
-      services.trawl = {
-        captured.mirrorInterfaces = [ "mirror0" ];
-        cluster.mode = "embedded";
-      };
-    };
+  nodes.sensor = {
+    imports = [ machines.sensor ];
+    services.trawl.cluster.mode = "embedded";
+  };
   nodes.device = machines.device;
-  testScript =
-    { nodes, ... }:
-    ''
-      import json
-      ${machines.startDeviceAndFlash nodes.sensor}
-      key = device.succeed("ssh-keygen -q -t ed25519 -N \"\" -f /root/.ssh/id_ed25519 && cat /root/.ssh/id_ed25519.pub").strip()
-      configuration = json.dumps({
-          "name": "sensor",
-          "management": {"interface": "lan0", "address": "192.168.1.2/24"},
-          "sshKeys": [key],
-          "tap": {"interface": "mirror0", "zeek": True, "maxSilence": "24h"},
-          "policy": {"severities": [2], "duration": "5s"},
-          "rules": {"source": "file"},
-      })
-      sensor.start()
-      sensor.wait_until_succeeds("mountpoint /config")
-      sensor.succeed(f"mount -o remount,rw /config && echo '{configuration}' >/config/trawl.json")
-      sensor.succeed("trawl-appliance rules - <<'RULES'\n" + ${builtins.toJSON (builtins.readFile ../dev/analyzers/local.rules)} + "RULES\n")
-      sensor.shutdown()
+  script = _: ''
+    import re
 
-      # The alert comes from a datagram to the port 6666 of a host behind the cable.
-      device.succeed("ip link set cable0 up && ip address add 10.9.0.1/24 dev cable0 && ip neighbour add 10.9.0.2 lladdr 02:00:00:00:00:02 dev cable0")
-      last = "kubectl -n trawl-system get capturepolicy alerts -o jsonpath={.status.lastCaptureRef.name}"
+    DETECTING = "the tap mirror is Active, and the policy alerts is Armed"
+    KUBECTL = "kubectl -n trawl-system --request-timeout 60s"
+    printed_connect, printed_capture = ${builtins.toJSON commands}[:2]
 
-      def capture_an_alert() -> str:
-          earlier = sensor.wait_until_succeeds(last)
+    def raise_alert(mark: str) -> None:
+        device.succeed(f"echo {mark} >/dev/udp/10.9.0.2/6666")
 
-          def has_captured(_: bool) -> bool:
-              device.succeed("echo alert >/dev/udp/10.9.0.2/6666")
-              return sensor.wait_until_succeeds(last) != earlier
+    def download_alert(mark: str, after: str) -> str:
+        """Returns the name of the policy's next capture, which must have the alert's datagram."""
+        last = KUBECTL + " get capturepolicy alerts -o jsonpath={.status.lastCaptureRef.name}"
+        job = device.wait_until_succeeds(f"{last} | grep -vx '{after}'").strip()
+        device.wait_until_succeeds(f"{KUBECTL} wait capturejob/{job} --for=jsonpath={{.status.phase}}=Completed")
+        device.succeed(f"trawlctl capture download {job} -o {mark}.pcapng", f"grep -qaF {mark} {mark}.pcapng")
+        return job
 
-          retry(has_captured)
-          job = sensor.succeed(last)
-          sensor.succeed(f"kubectl -n trawl-system wait capturejob/{job} --for=jsonpath={{.status.phase}}=Completed --timeout=300s")
-          return job
+    device.wait_for_unit("multi-user.target")
+    device.succeed(
+        "ip link set cable0 up",
+        "ip address add 10.9.0.1/24 dev cable0",
+        "ip neighbour add 10.9.0.2 lladdr 02:00:00:00:00:02 dev cable0",
+        "systemd-run trawl-traffic send -i cable0 --sender packet --rate 20 --duration 120m",
+    )
+    key = device.succeed("ssh-keygen -q -t ed25519 -N \"\" -f ~/.ssh/id_ed25519; cat ~/.ssh/id_ed25519.pub").strip()
+    example = json.loads(${builtins.toJSON (builtins.readFile ../images/examples/embedded.json)})
+    example["tap"]["interface"] = "enp0s4"
+    example["policy"] |= {"duration": "5s", "severities": [2]}
+    flash_and_start(example | {"sshKeys": [key], "rules": {"source": "file"}})
+    copy_rules(sensor)
+    wait_for_console("trawlctl connect", "operator, gateway and worker are available", DETECTING)
 
-      sensor.start()
-      sensor.wait_until_succeeds("(trawl-appliance status || true) | grep 'the tap mirror is Active, and the policy alerts is Armed'")
-      device.succeed(sensor.succeed("(trawl-appliance status || true) | grep -o 'trawlctl connect .*'"))
-      device.succeed("trawlctl capture create --tap mirror --duration 10s --download first.pcapng")
-      device.succeed(f"trawlctl capture download {capture_an_alert()} -o alert.pcapng")
+    with subtest("the commands of the manual lead to a capture"):
+        connect = re.findall(r"trawlctl connect \S+ --fingerprint SHA256:\S{43}", sensor.get_console_log())[-1]
+        # The manual has the fingerprint of another sensor.
+        assert connect[:-43] == printed_connect[:-43], printed_connect
+        assert connect[-43:] in device.fail(f"{printed_connect} 2>&1")
+        device.succeed(connect, printed_capture)
+        print(device.succeed(f"trawl-traffic verify {printed_capture.split()[-1]} --stream 0"))
 
-      sensor.shutdown()
-      sensor.start()
-      sensor.block()
-      job = capture_an_alert()
-      sensor.unblock()
-      device.wait_until_succeeds(f"trawlctl capture download {job} -o without-link.pcapng")
-    '';
+    with subtest("an alert has its packets"):
+        raise_alert("first-alert")
+        first = download_alert("first-alert", after="")
+
+    wait_for_console("mirror: zero-copy")
+    check_firewall("192.0.2.5", allowed=30443, dropped=10250)
+    check_network_policies()
+    check_status()
+
+    with subtest("the sensor captures after a boot without its management cable"):
+        sensor.shutdown()
+        sensor.start()
+        sensor.block()
+        wait_for_console(DETECTING)
+        device.fail("timeout 5 bash -c '</dev/tcp/192.0.2.5/22'")
+        raise_alert("alert-without-link")
+        sensor.wait_until_succeeds("grep -rqaF alert-without-link /var/lib/trawl/captures")
+        sensor.unblock()
+        wait_for_console("operator, gateway and worker are available")
+        download_alert("alert-without-link", after=first)
+  '';
 }

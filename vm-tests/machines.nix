@@ -1,108 +1,78 @@
-# The machines of the tests. VLAN 1 is for management, with the sensor as 192.168.1.2 and the control plane as .1. VLAN 2 is the
-# cable from the device to the sensor, and VLAN 3 that from the traffic node to the device.
-rec {
-  managed = number: configuration: {
-    virtualisation.interfaces.lan0.vlan = 1;
-    services.trawl.firstBoot.enable = true;
-    environment.etc."trawl/trawl.json".text = builtins.toJSON (
-      configuration
-      // {
-        management = {
-          interface = "lan0";
-          address = "192.168.1.${toString number}/24";
-          gateway = "192.168.1.3";
-        };
-      }
-    );
-  };
-
-  capturing = {
-    virtualisation.interfaces.mirror0.vlan = 2;
-    services.trawl.captured = {
-      enable = true;
-      mirrorInterfaces = [ "mirror0" ];
+# The machines of the tests. VLAN 1 is for management, with the device as 192.0.2.1, the control plane as .2 and the sensor
+# as .5. VLAN 2 is the mirror cable, and VLAN 3 leads from the traffic node to the device.
+self: rec {
+  # Boots the disk image that users flash.
+  sensor =
+    { lib, ... }:
+    {
+      imports = [ self.nixosModules.sensor ];
+      virtualisation = {
+        cores = 4;
+        directBoot.enable = false;
+        fileSystems = lib.mkForce { };
+        interfaces.enp0s3.vlan = 1;
+        interfaces.enp0s4.vlan = 2;
+        memorySize = 6144;
+        mountHostNixStore = false;
+        # Zero-copy needs the DMA interface of the kernel, which virtio uses only behind an IOMMU.
+        qemu.options = [
+          "-global virtio-net-pci.disable-legacy=on"
+          "-global virtio-net-device.iommu_platform=on"
+        ];
+        useEFIBoot = true;
+      };
     };
-  };
 
-  node = {
-    imports = [ capturing ];
-    virtualisation = {
-      cores = 4;
-      diskSize = 16384;
-      memorySize = 5120;
+  controlConfiguration = {
+    name = "control";
+    management = {
+      interface = "lan0";
+      address = "192.0.2.2/24";
+      gateway = "192.0.2.1";
     };
-    services.trawl.cluster.enable = true;
-    systemd.tmpfiles.settings.rules."/var/lib/trawl/rules/local.rules".C.argument = "${
-      ../dev/analyzers/local.rules
-    }";
+    rules.source = "file";
+    sshKeys = [ "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA" ];
   };
 
-  control = {
-    imports = [
-      node
-      (managed 1 {
-        name = "control";
-        sshKeys = [ "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA" ];
-      })
-    ];
-    services.k3s.extraFlags = [ "--token=test" ];
-    # Other nodes cannot reach the address that an embedded control plane has otherwise.
-    services.k3s.nodeIP = "192.168.1.1";
-    services.trawl.cluster = {
-      mode = "embedded";
-      configuration.analyzers.suricata.upstream.directory.path = "/var/lib/trawl/rules";
+  # An ordinary NixOS with our modules. It stands for the k3s cluster of a site, with Trawl installed.
+  control =
+    { lib, pkgs, ... }:
+    {
+      imports = [ self.nixosModules.cluster ];
+      virtualisation = {
+        cores = 4;
+        diskSize = 16384;
+        interfaces.lan0.vlan = 1;
+        memorySize = 5120;
+      };
+      services.trawl.cluster.mode = "embedded";
+      services.trawl.firstBoot.file = lib.mkDefault "${pkgs.writeText "trawl.json" (
+        builtins.toJSON controlConfiguration
+      )}";
+      # Other nodes cannot reach the address that an embedded control plane has otherwise.
+      services.k3s.nodeIP = "192.0.2.2";
+      networking.firewall.allowedUDPPorts = [ 8472 ];
     };
-  };
 
-  sensor.imports = [
-    node
-    (managed 2 {
-      name = "sensor";
-      server = "https://192.168.1.1:6443";
-      token = "test";
-    })
-  ];
-
-  # Runs the scenarios, and with them the stand-in switch.
+  # The owner's laptop. It also runs the scenarios, and with them the simulated switch.
   device = {
     virtualisation.interfaces = {
-      lan0.vlan = 1;
       cable0.vlan = 2;
+      lan0.vlan = 1;
       source0.vlan = 3;
     };
-    networking.firewall.enable = false;
-    networking.interfaces.lan0.ipv4.addresses = [
-      {
-        address = "192.168.1.3";
-        prefixLength = 24;
-      }
-    ];
-    environment.variables.KUBECONFIG = "/tmp/shared/kubeconfig";
+    networking = {
+      firewall.allowedTCPPorts = [
+        22
+        443
+      ];
+      useDHCP = false;
+      useNetworkd = true;
+    };
+    systemd.network.networks."10-lan" = {
+      matchConfig.Name = "lan0";
+      networkConfig.Address = "192.0.2.1/24";
+    };
     services.trawl.testbed.enable = true;
   };
-
-  startDeviceAndFlash =
-    {
-      image,
-      system,
-      virtualisation,
-      ...
-    }:
-    ''
-      import os
-      import subprocess
-
-      disk = os.path.abspath("sensor.qcow2")
-      subprocess.run(["${virtualisation.qemu.package}/bin/qemu-img", "create", "-f", "qcow2", "-F", "raw", "-b", "${system.build.disk}/${image.baseName}.raw", disk, "32G"], check=True)
-      # Every machine that starts later takes this disk.
-      device.start()
-      os.environ["NIX_DISK_IMAGE"] = disk
-    '';
-
-  startCluster = ''
-    start_all()
-    control.wait_for_unit("k3s.service")
-    control.succeed("sed s/127.0.0.1/192.168.1.1/ /etc/rancher/k3s/k3s.yaml >/tmp/shared/kubeconfig")
-    device.wait_for_unit("multi-user.target")
-  '';
 }

@@ -37,7 +37,7 @@ in
     cluster.enable = false;
     update = {
       enable = true;
-      url = "http://192.168.1.3/updates/";
+      url = "http://192.0.2.1/updates/";
       keyring = "${keys}/public.pgp";
       reboot = false;
       tries = 2;

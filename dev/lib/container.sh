@@ -47,13 +47,20 @@ management_link() { ip -n $LAN link set "port-$1" "$2"; }
 # boot_container NAME ETC up|down [INTERFACE...]: with the management link in this state. The interfaces are taken from the
 # namespace of the laptop, and come back at the end.
 boot_container() {
-  local name=$1 netns=trawl-container-$1 CGROUP=trawl-container-$1 interface
-  mkdir -p "$S/$name"/{config,root,var}
+  local name=$1 netns=trawl-container-$1 interface
+  mkdir -p "$S/$name"
   ip netns add "$netns"
   ip -n $LAN link add "port-$name" master bridge type veth peer name enp1s0 netns "$netns" address "02:00:00:00:00:$(md5sum <<<"$name" | cut -c1-2)"
   management_link "$name" "$3"
   echo "${*:4}" >"$S/$name/interfaces"
   for interface in "${@:4}"; do ip -n $LAN link set "$interface" netns "$netns"; done
+  start_container "$name" "$2"
+}
+
+# start_container NAME ETC: in the network namespace trawl-container-NAME.
+start_container() {
+  local name=$1 netns=trawl-container-$1 CGROUP=trawl-container-$1
+  mkdir -p "$S/$name"/{config,root,var}
   cgroups_up
   # shellcheck disable=SC2016 # for the inner shell
   spawn "$name" bash -ec 'for cgroup in $1; do echo $$ >"$cgroup/cgroup.procs"; done; exec "${@:2}"' - "$(cgroup_dirs)" \
@@ -63,11 +70,17 @@ boot_container() {
   wait_for 60 "systemd of $name" "$name" test -S "/proc/$(pid_of "$name")/root/run/systemd/private"
 }
 
-# power_off NAME: ends all its processes at once.
-power_off() {
-  local netns=trawl-container-$1 CGROUP=trawl-container-$1 interface interfaces=()
+# stop_container NAME: ends all its processes at once.
+stop_container() {
+  local CGROUP=trawl-container-$1
   stop_process "$1" 0
   wait_for 30 "the end of $1" '' cgroups_gone
+}
+
+# power_off NAME: also undoes the rest of boot_container.
+power_off() {
+  local netns=trawl-container-$1 interface interfaces=()
+  stop_container "$1"
   [ -e "/run/netns/$netns" ] || return 0
   read -ra interfaces <"$S/$1/interfaces" || true
   for interface in "${interfaces[@]}"; do ip -n "$netns" link set "$interface" netns $LAN; done

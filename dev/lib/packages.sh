@@ -28,7 +28,7 @@ PACKAGES_switch=(openssh-client python3-paramiko python3-pip)
 # Nix itself, and what its stand-in for nixpkgs is downloaded with.
 PACKAGES_nix=(busybox-static debian-archive-keyring git nix-bin perl umoci)
 # UEFI firmware, and what signs an image and copies files to it.
-PACKAGES_appliance=(fdisk kmod mtools ovmf python3 sbsigntool)
+PACKAGES_appliance=(fdisk kmod mtools ovmf python3 qemu-utils sbsigntool)
 PACKAGES_browser=(chromium fonts-dejavu-core fonts-liberation)
 # What the container of the Debian packages runs, and their linter.
 PACKAGES_debian=(ethtool git lintian man-db suricata systemd tcpdump)

@@ -53,7 +53,7 @@ pub enum Scenario {
         #[command(flatten)]
         sensor: Sensor,
     },
-    /// With KUBECONFIG: a PortMirror brings the packets of a stand-in switch to an appliance, and a capture to an analyst
+    /// With KUBECONFIG: a PortMirror brings an alert from a stand-in switch to an appliance, and its capture to an analyst
     EndToEnd {
         #[command(flatten)]
         sensor: Sensor,
@@ -139,12 +139,11 @@ impl MirrorLink {
         .await
         .map(drop)
     }
+}
 
-    async fn send_numbered(&self, stream: u16, count: u32) -> Result<()> {
-        let cable = &self.cable;
-        let script = format!(
-            "trawl-traffic send -i {cable} --sender packet --qdisc --stream {stream} --count {count} --rate 400 --size 60,512,1514"
-        );
-        shell(&script).await.map(drop)
-    }
+async fn send_numbered(interface: &str, stream: u16, count: u32) -> Result<()> {
+    let script = format!(
+        "trawl-traffic send -i {interface} --sender packet --qdisc --stream {stream} --count {count} --rate 400 --size 60,512,1514"
+    );
+    shell(&script).await.map(drop)
 }

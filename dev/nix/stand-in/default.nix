@@ -28,25 +28,6 @@ let
       specialArgs.modulesPath = toString ./modules;
     };
 
-  # Evaluates the machines of a test, and runs none.
-  runNixOSTest =
-    pkgs: test:
-    let
-      nodes = builtins.mapAttrs (
-        _: node:
-        (nixosSystem {
-          modules = [
-            { nixpkgs.pkgs = pkgs; }
-            test.defaults
-            node
-          ];
-        }).config
-      ) test.nodes;
-      script =
-        if builtins.isFunction test.testScript then test.testScript { inherit nodes; } else test.testScript;
-    in
-    pkgs.writeText test.name (builtins.unsafeDiscardStringContext script) // { inherit nodes; };
-
   nixpkgs = {
     lib = lib // {
       inherit nixosSystem;
@@ -55,7 +36,7 @@ let
       system:
       let
         pkgs = import ./packages.nix { inherit isBootable lib system; } // {
-          testers.runNixOSTest = runNixOSTest pkgs;
+          testers.runNixOSTest = import ./test.nix { inherit nixosSystem pkgs; };
         };
       in
       pkgs

@@ -37,6 +37,13 @@ let
     '';
   # No build or service here runs it.
   placeholder = name: withAllPrograms name { } "install -D /usr/bin/true $out/bin/${name}";
+  # Only booted systems run it.
+  fromPrograms =
+    name: path:
+    if isBootable then
+      withAllPrograms name { } "install -D /programs/${path} $out/bin/${name}"
+    else
+      placeholder name;
 
   # Shell commands that write $out/bin/NAME, which runs this program of Suricata's root with the libraries of that root.
   launcher = root: name: ''
@@ -63,6 +70,7 @@ let
       iproute2 = "iproute2";
       jq = "jq";
       mtools = "mtools";
+      openssh = "openssh-client";
       openssl = "openssl";
       sqlite = "sqlite3";
       systemd = "systemd systemd-repart udev";
@@ -70,7 +78,6 @@ let
       util-linux = "fdisk mount util-linux";
     }
     // lib.genAttrs [
-      "busybox"
       "cargo-deny"
       "cargo-nextest"
       "curl"
@@ -80,14 +87,11 @@ let
       "etcd"
       "gawk"
       "gnum4"
-      "kubectl"
       "kubernetes"
       "libpcap"
       "nixfmt"
-      "openssh"
       "pkg-config"
       "procps"
-      "qemu"
       "shellcheck"
       "socat"
       "tcpdump"
@@ -95,6 +99,11 @@ let
       "sbsigntool"
       "zlib"
     ] placeholder
+    // builtins.mapAttrs fromPrograms {
+      busybox = "suricata/busybox";
+      kubectl = "kubectl";
+      versitygw = "versitygw";
+    }
     // {
       inherit isBootable lib withAllPrograms;
       stdenv.hostPlatform = {
@@ -124,6 +133,8 @@ let
       buildPackages = pkgs // {
         systemd = withAllPrograms "systemd" { } "install -D ${./systemd-repart} $out/bin/systemd-repart";
       };
+      # The scripts of tests run it outside the sandbox.
+      qemu = withAllPrograms "qemu" { } "mkdir -p $out/bin; ln -s /usr/bin/qemu-img $out/bin/";
       glibc.bin = fromDebian "glibc-bin" "libc-bin";
       llvmPackages.clang-unwrapped = placeholder "clang";
       rustPlatform.bindgenHook = placeholder "bindgen-hook";

@@ -6,7 +6,7 @@ use anyhow::{Context, Result};
 use tokio::process::Command;
 use trawl_control::{AttachmentStatus, Client, DEFAULT_SOCKET, DiskHistoryStatus};
 
-use super::{MirrorLink, TIMEOUT, check, eventually};
+use super::{MirrorLink, TIMEOUT, check, eventually, send_numbered};
 use crate::command::shell;
 use crate::objects::wait_until;
 
@@ -39,7 +39,7 @@ pub async fn run(link: &MirrorLink, mode: Option<&str>, has_disk_history: bool) 
     )?;
 
     let began = jiff::Timestamp::now();
-    link.send_numbered(0, PACKETS).await?;
+    send_numbered(&link.cable, 0, PACKETS).await?;
     let directory = tempfile::tempdir()?;
     let file = directory.path().join("history.pcapng").display().to_string();
     shell(&format!(

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use tempfile::TempDir;
 use trawl_api::MirrorProvider::{self, MikroTikRouterOS7, MikroTikRouterOS7SSH};
 
-use super::{Sensor, TIMEOUT, check, eventually};
+use super::{Sensor, TIMEOUT, check, eventually, send_numbered};
 use crate::command::shell;
 use crate::objects::wait_until;
 use crate::routeros::{Options, PORT, Profile, StandIn};
@@ -23,7 +23,7 @@ pub async fn mirror(address: IpAddr) -> Result<()> {
         (MikroTikRouterOS7, "lab-switch"),
         (MikroTikRouterOS7SSH, "core-switch"),
     ] {
-        apply_mirror(provider, secret).await?;
+        apply_mirror(provider, secret, &["ether1"]).await?;
         let wanted = switch.device().export();
         check(
             &format!("the switch mirrors, by {provider}"),
@@ -52,37 +52,20 @@ pub async fn mirror(address: IpAddr) -> Result<()> {
 
 pub async fn policy(sensor: &Sensor) -> Result<()> {
     apply_tap(sensor).await?;
-    let capture = json!({"preTrigger": "60s", "duration": "2s", "filterTemplate": "udp port 9000 or host {{source.ip}}", "maxSize": "50Mi"});
-    apply(
-        "CapturePolicy",
-        "alerts",
-        json!({"tapRef": {"name": "appliance"}, "armed": true, "capture": capture, "rateLimit": {"maxCapturesPerHour": 10, "cooldown": "1m"},
-            "trigger": {"type": "SuricataAlert", "suricataAlert": {"severities": [2]}}}),
-    )
-    .await?;
-    wait(
-        "the policy is armed",
-        "capturepolicy/alerts",
-        "{.status.phase}=Armed",
-    )
-    .await?;
-    sensor.link.send_numbered(2, 500).await?;
-    Sender::open(&sensor.link.cable)?.send(&frame(0, ALERT_PORT, 100))?;
-    wait(
-        "the alert starts a capture",
-        "capturepolicy/alerts",
-        "{.status.lastCaptureRef}",
-    )
-    .await?;
-    let job = kubectl("get capturepolicy alerts -o jsonpath={.status.lastCaptureRef.name}").await?;
-    download_and_verify(&job, "--stream 2 --expect 500").await?;
-    kubectl("delete capturepolicy alerts").await.map(drop)
+    apply_policy().await?;
+    capture_alert(&sensor.link.cable).await
 }
 
 pub async fn end_to_end(sensor: &Sensor, address: IpAddr, source: &str) -> Result<()> {
-    shell(&format!("ip link set {source} up promisc on")).await?;
+    // The alert comes from a desk on a second port of the switch.
+    shell(&format!(
+        "ip link add desk type veth peer name desk-port
+        for link in {source} desk desk-port; do ip link set $link up promisc on; done"
+    ))
+    .await?;
     let links = vec![
         ("ether1".into(), source.into()),
+        ("ether2".into(), "desk-port".into()),
         ("ether24".into(), sensor.link.cable.clone()),
     ];
     let _switch = start_switch(address, links).await?;
@@ -104,10 +87,9 @@ pub async fn end_to_end(sensor: &Sensor, address: IpAddr, source: &str) -> Resul
         before == 0,
         before,
     )?;
-    apply_mirror(MikroTikRouterOS7, "lab-switch").await?;
-    let mirrored = capture(sensor, "mirrored").await?;
-    check("with one it has", mirrored > 100, mirrored)?;
-    download_and_verify("mirrored", "--stream 0").await?;
+    apply_mirror(MikroTikRouterOS7, "lab-switch", &["ether1", "ether2"]).await?;
+    apply_policy().await?;
+    capture_alert("desk").await?;
     kubectl("delete portmirror span").await.map(drop)
 }
 
@@ -135,8 +117,8 @@ async fn wait_for_installation() -> Result<()> {
     eventually("Trawl is installed", &script).await.map(drop)
 }
 
-async fn apply_mirror(provider: MirrorProvider, secret: &str) -> Result<()> {
-    let spec = json!({"provider": provider, "deviceRef": {"name": secret}, "sources": ["ether1"], "target": "ether24", "direction": "Ingress"});
+async fn apply_mirror(provider: MirrorProvider, secret: &str, sources: &[&str]) -> Result<()> {
+    let spec = json!({"provider": provider, "deviceRef": {"name": secret}, "sources": sources, "target": "ether24", "direction": "Ingress"});
     apply("PortMirror", "span", spec).await?;
     wait(
         "the PortMirror is Active",
@@ -168,6 +150,43 @@ async fn apply_tap(Sensor { node, link }: &Sensor) -> Result<()> {
     .await
 }
 
+async fn apply_policy() -> Result<()> {
+    let capture = json!({"preTrigger": "60s", "duration": "2s", "filterTemplate": "udp port 9000 or host {{source.ip}}", "maxSize": "50Mi"});
+    apply(
+        "CapturePolicy",
+        "alerts",
+        json!({"tapRef": {"name": "appliance"}, "armed": true, "capture": capture, "rateLimit": {"maxCapturesPerHour": 10, "cooldown": "1m"},
+            "trigger": {"type": "SuricataAlert", "suricataAlert": {"severities": [2]}}}),
+    )
+    .await?;
+    wait(
+        "the policy is armed",
+        "capturepolicy/alerts",
+        "{.status.phase}=Armed",
+    )
+    .await
+}
+
+/// Sends numbered packets and then an alert, and finds all of them in the policy's capture.
+async fn capture_alert(interface: &str) -> Result<()> {
+    let alert = frame(0, ALERT_PORT, 100);
+    send_numbered(interface, 2, 500).await?;
+    Sender::open(interface)?.send(&alert)?;
+    wait(
+        "the alert starts a capture",
+        "capturepolicy/alerts",
+        "{.status.lastCaptureRef}",
+    )
+    .await?;
+    let job = kubectl("get capturepolicy alerts -o jsonpath={.status.lastCaptureRef.name}").await?;
+    let file = download_and_verify(&job, "--stream 2 --expect 500").await?;
+    check(
+        "it has the datagram that raised the alert",
+        file.windows(alert.len()).any(|bytes| bytes == alert),
+        job,
+    )
+}
+
 /// Returns the number of packets.
 async fn capture(sensor: &Sensor, name: &str) -> Result<u64> {
     let spec = json!({"requestType": "Manual", "tapRef": {"name": "appliance"}, "targetNode": sensor.node, "filter": "udp port 9000",
@@ -190,8 +209,8 @@ async fn wait_for_capture(name: &str) -> Result<()> {
     .await
 }
 
-/// `expectations` are flags of `trawl-traffic verify`.
-async fn download_and_verify(job: &str, expectations: &str) -> Result<()> {
+/// Returns the file, in which no stream may have a gap. `expectations` are further flags of `trawl-traffic verify`.
+async fn download_and_verify(job: &str, expectations: &str) -> Result<Vec<u8>> {
     wait_for_capture(job).await?;
     let directory = TempDir::new()?;
     let file = directory.path().join("capture.pcapng").display().to_string();
@@ -199,11 +218,12 @@ async fn download_and_verify(job: &str, expectations: &str) -> Result<()> {
         "{KUBECTL} create serviceaccount analyst --dry-run=client -o json | {KUBECTL} apply -f -
         {KUBECTL} create rolebinding analyst --role=trawl-analyst --serviceaccount=trawl-system:analyst --dry-run=client -o json | {KUBECTL} apply -f -
         {KUBECTL} create token analyst --audience trawl-artifact-gateway | trawlctl -n trawl-system capture download {job} -o {file} --token-stdin
+        trawl-traffic verify {file} >&2
         trawl-traffic verify {file} {expectations} >&2"
     ))
     .await?;
     println!("ok   an analyst downloads it, and no packet is missing");
-    Ok(())
+    Ok(std::fs::read(file)?)
 }
 
 /// Fails with the status of the object.

@@ -1,15 +1,15 @@
 """Disks and USB sticks: what is refused, what is corrected, and what is erased."""
 
 import json
+import sys
 import time
 from datetime import timedelta
-from pathlib import Path
 
-from cables import connect, disk
-from machine import Machine, run, say
+from node import run, say
+from sensor import Sensor, connect, disk
 
 
-def plug_stick(sensor: Machine, configuration: dict) -> None:
+def plug_stick(sensor: Sensor, configuration: dict) -> None:
     stick = sensor.add_disk("stick", 0.1, "usb")
     run("mformat", "-i", stick, "-F", "::")
     run(
@@ -22,7 +22,7 @@ def plug_stick(sensor: Machine, configuration: dict) -> None:
     )
 
 
-def refuse_targets(sensor: Machine) -> None:
+def refuse_targets(sensor: Sensor) -> None:
     """/dev/vda is empty, /dev/vdb too small, and /dev/vdc gets a file."""
     sensor.succeed(
         "mkfs.vfat /dev/vdc; mount --mkdir /dev/vdc /run/other; echo kept >/run/other/file"
@@ -44,16 +44,31 @@ def refuse_targets(sensor: Machine) -> None:
         sensor.succeed(
             "mount /dev/vdc /run/other; cat /run/other/file; umount /run/other"
         )
-        == "kept"
+        == "kept\n"
     )
 
 
-def disks(directory: Path, image: str) -> None:
-    configuration = connect("192.0.2.1", "192.0.2.5", 24) | {
+def install_unattended(image: str, configuration: dict) -> None:
+    with Sensor(disk(image), 4) as sensor:
+        sensor.disks["disk"] = "usb"
+        sensor.add_disk("internal", 32)
+        sensor.configure(configuration | {"install": {"disk": "/dev/vda"}})
+        sensor.start()
+        sensor.wait_for_console("installed on /dev/vda; when the machine is off")
+        sensor.wait_for_shutdown()
+
+        del sensor.disks["disk"]
+        sensor.start()
+        sensor.wait_for_console("this is sensor-1", "the state partition is mounted")
+
+
+def main(image: str) -> None:
+    configuration = connect() | {
         "server": "https://192.0.2.1:6443",
         "token": "unused",
     }
-    with Machine(directory, disk(image), 4) as sensor:
+    install_unattended(image, configuration)
+    with Sensor(disk(image), 4) as sensor:
         sensor.disks["disk"] = "sata"
         sensor.start()
         sensor.wait_for_console("Trawl: its disk was not found")
@@ -90,7 +105,7 @@ def disks(directory: Path, image: str) -> None:
             "findmnt /var/lib/trawl/archive | grep vdb && touch /var/lib/trawl/archive/file"
         )
 
-        sensor.shut_down()
+        sensor.shutdown()
         plug_stick(
             sensor, corrected | {"install": {"disk": "/dev/vdc", "overwrite": True}}
         )
@@ -109,7 +124,7 @@ def disks(directory: Path, image: str) -> None:
             f"mount -o remount,rw /config; echo '{json.dumps(own)}' >/config/trawl.json; sync"
         )
         sensor.refuses("trawl-appliance reset sensor-2", "nothing was erased")
-        sensor.shut_down("trawl-appliance reset sensor-1")
+        sensor.shut_down_by("trawl-appliance reset sensor-1")
         plug_stick(sensor, corrected | {"name": "sensor-2"})
         sensor.start()
         sensor.wait_for_console(
@@ -121,4 +136,7 @@ def disks(directory: Path, image: str) -> None:
             "[ ! -e /var/lib/file ] && [ ! -e /var/lib/trawl/captures/file ]"
         )
         sensor.succeed("[ ! -e /var/lib/trawl/archive/file ]")
-        sensor.wait_until("test -s /run/trawl/history.key")
+        sensor.wait_until_succeeds("test -s /run/trawl/history.key")
+
+
+main(sys.argv[1])

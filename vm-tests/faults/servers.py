@@ -9,7 +9,7 @@ import time
 from http.server import BaseHTTPRequestHandler, SimpleHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 
-from machine import run
+from node import run
 
 
 class Server(ThreadingHTTPServer):
