@@ -26,13 +26,15 @@
       outputsForMac =
         system:
         let
-          trawlctl = (workspaceOf nixpkgs.legacyPackages.${system}).trawlctlAlone;
+          pkgs = nixpkgs.legacyPackages.${system};
+          trawlctl = (workspaceOf pkgs).trawlctlAlone;
         in
         {
           packages = {
             inherit trawlctl;
             default = trawlctl;
           };
+          formatter = pkgs.nixfmt;
         };
 
       outputsFor =
@@ -74,9 +76,10 @@
           formatter = pkgs.nixfmt;
         };
 
+      # nixpkgs 26.11 has dropped Intel Macs.
+      macs = [ "aarch64-darwin" ] ++ lib.optional (lib.trivial.release < "26.11") "x86_64-darwin";
       bySystem =
-        lib.genAttrs [ "aarch64-linux" "x86_64-linux" ] outputsFor
-        // lib.genAttrs [ "aarch64-darwin" "x86_64-darwin" ] outputsForMac;
+        lib.genAttrs [ "aarch64-linux" "x86_64-linux" ] outputsFor // lib.genAttrs macs outputsForMac;
     in
     lib.genAttrs [ "apps" "checks" "devShells" "formatter" "packages" ] (
       output: lib.mapAttrs (_: outputs: outputs.${output} or { }) bySystem

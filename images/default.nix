@@ -6,44 +6,44 @@
   trawl,
 }:
 let
-  oci = import ./oci.nix { inherit pkgs trawl; };
+  # Lets an overlay in site.nix reach the analyzers. The modules' own default is the result of this evaluation.
+  analyzersOfNixpkgs =
+    { lib, pkgs, ... }:
+    {
+      services.trawl.analyzers = {
+        suricata.package = lib.mkOverride 999 pkgs.suricata;
+        zeek.package = lib.mkOverride 999 pkgs.zeek;
+      };
+    };
   sensor =
     mode:
     (nixosSystem {
       modules = [
         self.nixosModules.sensor
+        analyzersOfNixpkgs
         ./site.nix
         {
           nixpkgs.pkgs = pkgs;
           services.trawl.cluster = { inherit mode; };
         }
       ];
-    }).config.system.build;
+    }).config;
   join = sensor "join";
-  embedded = sensor "embedded";
+
+  outputsOf = name: config: {
+    "${name}-image" = config.system.build.disk // {
+      inherit (config.system.build) software;
+    };
+    "${name}-update" = config.system.build.update;
+    "${name}-sbom" = import ./sbom.nix { inherit config pkgs; };
+  };
 in
-oci
+import ./containers.nix {
+  inherit pkgs trawl;
+  inherit (join.services.trawl) analyzers;
+}
+// outputsOf "sensor" join
+// outputsOf "sensor-embedded" (sensor "embedded")
 // {
   crds = pkgs.runCommand "trawl-crds" { } "cp -r ${../crds} $out";
-
-  manifests = pkgs.runCommand "trawl-manifests" { } ''
-    mkdir $out
-    cd $out
-    cp -r --no-preserve=mode ${../deploy} deploy
-    cp -r ${../crds} crds
-    cat ${toString (map (images: "${images}/images.env") (builtins.attrValues oci))} >images.env
-    sed -i 's|image: .*|image: localhost/trawl/search|' deploy/components/search/engine.yaml
-    while IFS== read -r _ reference; do
-      sed -i "s|image: ''${reference%@*}$|image: $reference|" deploy/base/*.yaml deploy/components/*/*.yaml
-    done <images.env
-    if grep -r 'image: localhost/[^@]*$' deploy/base deploy/components; then
-      echo "these images are missing in images/oci.nix"
-      exit 1
-    fi
-  '';
-
-  sensor-image = join.disk;
-  sensor-update = join.update;
-  sensor-embedded-image = embedded.disk;
-  sensor-embedded-update = embedded.update;
 }

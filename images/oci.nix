@@ -1,13 +1,20 @@
 # Container images, packed by the same functions as those of `images/pack`. Each package is a directory with OCI archives and
-# images.env; its `archives` are the same files as packages of their own, as k3s wants them.
-{ pkgs, trawl }:
+# images.env; its `archives` are the same files as packages of their own, as k3s wants them, and its `packages` are their contents.
+{
+  analyzers,
+  pkgs,
+  trawl,
+}:
 let
+  suricata = analyzers.suricata.package;
+
   # A file and no link to one: systemd-repart follows links, and would copy the archive into a disk image twice.
   archive =
-    fillRoot: image:
+    packages: fillRoot: image:
     pkgs.runCommand "trawl-${image}.tar"
       {
         inherit image;
+        passthru = { inherit packages; };
         nativeBuildInputs = [
           pkgs.binutils
           pkgs.glibc.bin
@@ -24,14 +31,14 @@ let
       '';
 
   pack =
-    name: images: fillRoot:
+    name: packages: images: fillRoot:
     let
-      archives = map (archive fillRoot) images;
+      archives = map (archive packages fillRoot) images;
     in
     pkgs.runCommand "oci-${name}"
       {
         nativeBuildInputs = [ pkgs.jq ];
-        passthru = { inherit archives; };
+        passthru = { inherit archives packages; };
       }
       ''
         . ${./oci.sh}
@@ -44,10 +51,10 @@ let
         done
       '';
 
-  # An analyzer needs its whole closure. One that refuses Trawl's configuration fails the build.
+  # The first package is the analyzer, which needs its whole closure. One that refuses Trawl's configuration fails the build.
   analyzer =
     name: packages:
-    pack name [ name ] ''
+    pack name packages [ name ] ''
       program=${name}
       PATH=${pkgs.lib.makeBinPath packages}:$PATH ${trawl}/bin/trawl-sensor check-analyzer ${name} configuration
       make_root root
@@ -62,13 +69,14 @@ let
   suricata-update = pkgs.writeShellScriptBin "suricata-update" ''
     exec ${
       pkgs.python3.withPackages (modules: [ modules.pyyaml ])
-    }/bin/python3 ${pkgs.suricata}/bin/suricata-update "$@"
+    }/bin/python3 ${suricata}/bin/suricata-update "$@"
   '';
 in
 {
   # One image for each program, so that an installation has no code that it does not run.
   oci-trawl =
     pack "trawl"
+      [ trawl ]
       [
         "captured"
         "gateway"
@@ -83,7 +91,7 @@ in
         program=trawl-$image
         make_root root ${trawl}/bin/$program
       '';
-  oci-search = pack "search" [ "search" ] ''
+  oci-search = pack "search" [ pkgs.victorialogs ] [ "search" ] ''
     if ! printf '%s\n' 1.49 ${pkgs.victorialogs.version} | sort --version-sort --check=quiet; then
       echo "Trawl needs VictoriaLogs 1.49 or newer, and nixpkgs has ${pkgs.victorialogs.version}"
       exit 1
@@ -92,8 +100,8 @@ in
     make_root root ${pkgs.victorialogs}/bin/$program
   '';
   oci-suricata = analyzer "suricata" [
-    pkgs.suricata
+    suricata
     suricata-update
   ];
-  oci-zeek = analyzer "zeek" [ pkgs.zeek ];
+  oci-zeek = analyzer "zeek" [ analyzers.zeek.package ];
 }

@@ -14,6 +14,7 @@ in
   imports = [
     "${modulesPath}/profiles/image-based-appliance.nix"
     ./disk.nix
+    ./firmware.nix
   ];
 
   system.stateVersion = "26.05";
@@ -36,7 +37,6 @@ in
     firstBoot.enable = true;
   };
 
-  hardware.enableRedistributableFirmware = lib.mkDefault true;
   # NixOS adds NVMe, AHCI, MMC and USB.
   boot.initrd.availableKernelModules = [
     "aacraid"

@@ -3,22 +3,43 @@
 self:
 let
   packages =
-    { lib, pkgs, ... }:
+    {
+      config,
+      lib,
+      pkgs,
+      ...
+    }:
     let
-      built = self.packages.${pkgs.stdenv.hostPlatform.system};
+      inherit (pkgs.stdenv.hostPlatform) system;
+      inherit (self.inputs) nixpkgs;
+      inherit (config.services.trawl) analyzers cluster;
+      built = self.packages.${system};
+      # With the flake's nixpkgs, so that the same analyzers give the digests of the flake's `manifests` on any NixOS.
+      containers = import ../images/containers.nix {
+        inherit analyzers;
+        inherit (built) trawl;
+        pkgs = nixpkgs.legacyPackages.${system};
+      };
+      software = import ../images/software.nix { inherit analyzers nixpkgs; };
     in
     {
       # Makes several imports of it count as one.
       key = "trawl-packages";
       config.services.trawl = {
         package = lib.mkDefault built.trawl;
-        cluster.deployment = lib.mkDefault built.manifests;
+        analyzers.suricata.package = lib.mkDefault (builtins.head built.oci-suricata.packages);
+        analyzers.zeek.package = lib.mkDefault (builtins.head built.oci-zeek.packages);
+        cluster.deployment = lib.mkDefault containers.manifests;
         cluster.images = builtins.concatMap (images: images.archives) [
-          built.oci-trawl
-          built.oci-search
-          built.oci-suricata
-          built.oci-zeek
+          containers.oci-trawl
+          containers.oci-search
+          containers.oci-suricata
+          containers.oci-zeek
         ];
+      };
+      config.system.build = { inherit software; };
+      config.environment.etc = lib.mkIf cluster.enable {
+        "trawl/software.json".text = builtins.toJSON software;
       };
     };
 

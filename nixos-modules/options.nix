@@ -10,6 +10,14 @@ let
   size = "[0-9]+(k|M|G|T|Ki|Mi|Gi|Ti)";
   diskSpace = types.strMatching "${size}|[1-9]?[0-9]%";
   cpuList = types.listOf (types.ints.between 0 8191);
+  analyzerPackage =
+    title: name:
+    mkOption {
+      type = types.package;
+      defaultText = literalExpression "the package ${name} of the flake's nixpkgs";
+      example = literalExpression "pkgs.callPackage ./${name}.nix { }";
+      description = "The ${title} in the preloaded container image. In `images/site.nix` it also [changes the outputs](../images/README.md#replace-an-analyzer) `oci-${name}` and `manifests`.";
+    };
 in
 {
   options.services.trawl = {
@@ -19,6 +27,9 @@ in
       example = literalExpression "trawl.packages.x86_64-linux.trawl";
       description = "The package with Trawl's programs.";
     };
+
+    analyzers.suricata.package = analyzerPackage "Suricata" "suricata";
+    analyzers.zeek.package = analyzerPackage "Zeek" "zeek";
 
     captured = {
       enable = mkEnableOption "trawl-captured as a service of the machine, in place of its DaemonSet";

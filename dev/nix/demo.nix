@@ -30,5 +30,14 @@ let
 in
 pkgs.writeShellScript "trawl-demo" ''
   export PATH=${pkgs.lib.makeBinPath tools} TRAWL_PACKAGES=provided
+  case "''${1:-}" in
+    -h | --help) ;;
+    cluster | embedded)
+      echo "demo: '$1' needs a checkout of Trawl; run 'dev/demo $1' there" >&2
+      exit 2 ;;
+    *)
+      # dev/demo would advise running itself, without these programs.
+      [ "$EUID" = 0 ] || { echo "demo: must run as root, because it makes network namespaces (try 'sudo $0')" >&2; exit 1; } ;;
+  esac
   exec bash ${../.}/demo --binaries ${binaries} "$@"
 ''

@@ -36,6 +36,9 @@ let
     unique = foldl' (seen: item: seen ++ optional (!elem item seen) item) [ ];
     warnIf = condition: message: if condition then builtins.trace message else value: value;
 
+    trivial.release =
+      builtins.substring 6 5
+        (importJSON ../../../flake.lock).nodes.nixpkgs.original.ref;
     licenses.asl20 = { };
     platforms.linux = [ ];
     # A source is the list of its paths.

@@ -24,13 +24,18 @@ let
     else
       map (mapAttrs (_: content: definition // { inherit content; })) (pushDown definition.content);
 
-  # The values whose conditions hold, each with its priority.
+  # The values whose conditions hold, each with its priority. A value that is overridden stays unevaluated.
   discharge =
     definition:
     {
       merge = concatMap discharge definition.contents;
       "if" = if definition.condition then discharge definition.content else [ ];
-      override = map (found: found // { inherit (definition) priority; }) (discharge definition.content);
+      override = [
+        {
+          inherit (definition) priority;
+          value = definition.content;
+        }
+      ];
     }
     .${definition._type or ""} or [
       {

@@ -115,9 +115,15 @@ let
           }
           .${system};
       };
-      # The files of a release, which dev/tests/embedded.sh builds, read its version.
+      linux-firmware = withAllPrograms "linux-firmware" { version = "1"; } ''
+        mkdir -p $out/lib/firmware
+        cd $out/lib/firmware
+        for path in amdgpu bnx2 bnx2x cxgb4 intel/{ice,iwlwifi} qed qla2xxx rtl_nic tigon; do install -D /dev/null $path/blob; done
+        ln -s blob intel/ice/ice.pkg
+        ln -s qla2xxx/blob ql2500_fw.bin
+      '';
       zeek = placeholder "zeek" // {
-        version = "8";
+        version = "8.0.10";
       };
       python3.withPackages =
         _:
@@ -150,7 +156,7 @@ let
         if !isBootable then
           placeholder "suricata"
         else
-          withAllPrograms "suricata" { } ''
+          withAllPrograms "suricata" { passthru.version = "8.0.7"; } ''
             cp -r /programs/suricata $out
             chmod -R u+w $out
             ${launcher "$out" "suricata"}
