@@ -17,6 +17,8 @@ let
 
   named = {
     "absolute path" = types.path;
+    # One attribute of system.build refers to another.
+    "attribute set of raw value" = types.lazyAttrsOf types.raw;
     "boolean" = types.bool;
     "INI value or list of them" = types.either iniValue (types.listOf iniValue);
     "INI value" = iniValue;

@@ -24,11 +24,16 @@ let
         ./nixos.nix
         ./openssh.nix
       ]
+      # module-system.nix passes `pkgs` itself, and the real library does not.
+      ++ lib.optional (lib ? modules) (
+        { config, ... }: { _module.args = { inherit (config.nixpkgs) pkgs; }; }
+      )
       ++ modules;
       specialArgs.modulesPath = toString ./modules;
     };
 
   nixpkgs = {
+    inherit ((lib.importJSON ../../../flake.lock).nodes.nixpkgs.locked) lastModified;
     lib = lib // {
       inherit nixosSystem;
     };

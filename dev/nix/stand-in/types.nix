@@ -69,6 +69,7 @@ rec {
     check = isAttrs;
     merge = path: builtins.zipAttrsWith (name: lib.mergeDefinitions (path ++ [ name ]) type);
   };
+  lazyAttrsOf = attrsOf;
   submodule = { options }: {
     description = "submodule";
     check = isAttrs;
