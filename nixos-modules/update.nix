@@ -58,7 +58,9 @@ in
       };
     };
 
+    # Turns off systemd's own timer, which has the second name in systemd 262.
     systemd.timers.systemd-sysupdate.wantedBy = lib.mkForce [ ];
+    systemd.timers.systemd-sysupdate-update.wantedBy = lib.mkForce [ ];
     systemd.timers.trawl-update = {
       description = "Check for a new version of this sensor";
       wantedBy = [ "timers.target" ];
