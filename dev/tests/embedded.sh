@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # An embedded appliance on a real k3s keeps capturing through what happens to a sensor that is left alone.
-# Arguments name the cases to run after the first boot; the default is all of them.
+# Arguments name the cases to run after the first boot; the default is all of them. previous_state alone needs no first boot.
 set -euo pipefail
 PROGRAM=dev/tests/embedded.sh
 for lib in common installation embedded; do
@@ -8,7 +8,7 @@ for lib in common installation embedded; do
   . "$(dirname "${BASH_SOURCE[0]}")/../lib/$lib.sh"
 done
 
-RELEASE=b9d0b08 AGENT=sensor-2 K3S=/var/lib/rancher/k3s
+AGENT=sensor-2 K3S=/var/lib/rancher/k3s
 RULE='alert udp any any -> any 6666 (msg:"datagram to the test port"; dsize:>0; priority:1; sid:1000002; rev:1;)'
 
 # boot SYSTEM up|down [NIX-OPTION...]: until the sensor detects.
@@ -65,7 +65,8 @@ k3s_invocation() { in_container "$1" systemctl show --property InvocationID --va
 has_restarted() { [ "$(k3s_invocation "$1")" != "$2" ] && in_container "$1" systemctl is-active k3s; }
 containers() { kube get pods -l '!job-name' -o 'jsonpath={..containerID}'; }
 worker_container() { kube get pods -l app.kubernetes.io/name=trawl-worker -o 'jsonpath={..containerStatuses[0].containerID}'; }
-reports() { { in_container "$SENSOR" trawl-appliance status || true; } | grep "^ok  *$1"; }
+status_has() { { in_container "$SENSOR" trawl-appliance status || true; } | grep "$1"; }
+reports() { status_has "^ok  *$1"; }
 
 test_first_boot() {
   sensor_configuration | configure_container "$SENSOR"
@@ -241,6 +242,21 @@ test_restore() {
   in_container "$SENSOR" trawlctl audit verify --file /var/lib/trawl/audit/ledger.jsonl
 }
 
+# The tap of a new installation is sized. Analyzers that do not fit are reported, and run with the fixed sizes.
+test_sizing() {
+  status_has 'estimate, not measured: analyzes about' || die "the status has no estimate"
+  ! has_fixed_sizes || die "a new installation has the fixed sizes"
+  shut_down
+  sensor_configuration '.sizing.suricata.memory = "9999Gi"' | configure_container "$SENSOR"
+  boot embedded up
+  status_has '^PROBLEM sizing .*too small for Suricata: it needs [0-9]* MiB of memory' || die "the status does not name the lack of memory"
+  wait_for 120 "the fixed sizes" "$SENSOR" has_fixed_sizes
+  wait_for 300 "the tap and the policy" "$SENSOR" is_detecting 0
+  connect_laptop
+  alert; verify
+}
+has_fixed_sizes() { [ "$(kube get networktap/mirror -o 'jsonpath={.spec.analyzers.suricata.resources.requests.memory}')" = 512Mi ]; }
+
 # The server of the rules listens on the loopback interface of the laptop, so only the proxy can reach it.
 test_proxy() {
   local site=$S/rules-server
@@ -299,13 +315,13 @@ test_join() {
 }
 is_written_since() { local time; time=$(stat -c %Y "$1") && [ "$time" -gt "$2" ] && [ "$time" -le "$(date +%s)" ]; }
 
-# released_system: prints /etc of the release, from its own modules, manifests and programs.
+# released_system COMMIT SYSTEM: prints /etc of a release, from its own modules, manifests and programs.
 released_system() {
   set -e
-  local S=$S/release PROGRAMS=$TOOL_CACHE/programs-$RELEASE
+  local S=$S/release-$1 PROGRAMS=$TOOL_CACHE/programs-$1
   local old=$S/tree
   mkdir -p "$old"
-  git -C "$DEV_DIR/.." archive $RELEASE | tar -x -C "$old"
+  git -C "$DEV_DIR/.." archive "$1" | tar -x -C "$old"
   if [ ! -d "$PROGRAMS" ]; then
     (cd "$old" && CARGO_TARGET_DIR=$old/target CARGO_INCREMENTAL=0 CARGO_PROFILE_DEV_DEBUG=0 cargo build --workspace --bins --locked)
     install -D -t "$PROGRAMS.new" "$old"/target/debug/{trawl-*[^.]?,trawlctl,crdgen}
@@ -313,7 +329,7 @@ released_system() {
   fi
   cp -r "$DEV_DIR"/nix/{stand-in,options-used.json} "$old/dev/nix/"
   prepare_stand_in >&2
-  stand_in_build "$old/dev/nix/stand-in/containers.nix" --attr localRules
+  stand_in_build "$old/dev/nix/stand-in/containers.nix" --attr "$2"
 }
 
 has_only_current_images() {
@@ -325,7 +341,7 @@ has_only_current_images() {
 
 test_released_state() {
   local system earlier started
-  system=$(released_system)
+  system=$(released_system b9d0b08 localRules)
   power_off $AGENT; power_off "$SENSOR"
   rm -rf --one-file-system "${S:?}/$SENSOR/var"
   sensor_configuration '{name, management, sshKeys}' | configure_container "$SENSOR"
@@ -349,6 +365,40 @@ test_released_state() {
   [ -z "$(ls -A "$S/$SENSOR/var/lib/trawl/archive")" ] || die "the update has turned on the archive"
 }
 
+# The state and the trawl.json of 801334b0 go through an update, and through a rollback.
+test_previous_state() {
+  local previous current system tap first_alert started
+  previous=$(released_system 801334b0 embedded)
+  current=$(build_system embedded)
+  power_off $AGENT; power_off "$SENSOR"
+  rm -rf --one-file-system "${S:?}/$SENSOR/var"
+  sensor_configuration '{name, management, sshKeys, rules, retention,
+    tap: (.tap | {interface, homeNetworks}), policy: (.policy | {duration, maxCapturesPerHour})}' | configure_container "$SENSOR"
+  first_boot "$SENSOR" "$previous" "$MIRROR"
+  wait_for 600 "the tap and the policy of the release" "$SENSOR" is_detecting 0
+  wait_for 120 "the sensor to deliver to the search engine" "$SENSOR" is_delivering
+  connect_laptop
+  alert
+  wait_for 120 "trawlctl alerts to list the alert" "$SENSOR" lists_alert
+  first_alert=$ALERT tap=$(starter_tap)
+
+  for system in "$current" "$previous"; do
+    shut_down
+    started=$(date +%s)
+    boot_container "$SENSOR" "$system" up "$MIRROR"
+    [ "$system" = "$previous" ] || wait_for 600 "this version to accept maxSilence" "$SENSOR" declare_quiet
+    wait_for 600 "the pods of the booted version" "$SENSOR" has_only_current_images
+    wait_for 600 "the tap and the policy" "$SENSOR" is_detecting "$started"
+    # The capture that the other version has made.
+    verify
+    wait_for 120 "trawlctl alerts to list the first alert" "$SENSOR" lists_alert "$first_alert"
+    alert; verify
+    [ "$(starter_tap)" = "$tap" ] || die "the tap has changed from $tap to $(starter_tap)"
+    [ "$system" = "$previous" ] || status_has 'these sizes are fixed' || die "the update has turned on automatic sizing"
+  done
+}
+starter_tap() { kube get networktap/mirror -o json | jq -cS '[.metadata.uid, (.spec | del(.maxSilence))]'; }
+
 on_exit() {
   local rc=$?
   trap - EXIT
@@ -369,7 +419,7 @@ trap on_exit EXIT
 trap 'exit 130' INT TERM
 
 step "the stand-in"; prepare_stand_in; build_system embedded >/dev/null; site_up
-step "the first boot"; test_first_boot
-[ $# -gt 0 ] || set -- archive link_down renewal start_without_link dhcp_without_router rollback restore proxy join released_state
+[ "$*" = previous_state ] || { step "the first boot"; test_first_boot; }
+[ $# -gt 0 ] || set -- archive link_down renewal start_without_link dhcp_without_router rollback restore sizing proxy join released_state previous_state
 for name; do step "${name//_/ }"; "test_$name"; done
 end_step
