@@ -168,7 +168,10 @@ let
       };
       script = builtins.readFile ./mirror-interface.sh;
       scriptArgs = "%i";
-      serviceConfig.Type = "oneshot";
+      serviceConfig = {
+        Type = "oneshot";
+        EnvironmentFile = "-/run/trawl-node/mirror.env";
+      };
     };
   };
 in

@@ -22,6 +22,7 @@ let
     pkgs.coreutils
     pkgs.dosfstools
     pkgs.e2fsprogs
+    pkgs.ethtool
     pkgs.gnupg
     pkgs.iproute2
     pkgs.mtools

@@ -13,6 +13,11 @@ try() { "$@" || echo "$interface: continuing after a failed command: $*"; }
 try ethtool --features "$interface" gro off lro off
 # igb keeps pause frames while it negotiates them, and i40e and ice refuse to stop negotiating.
 ethtool --pause "$interface" autoneg off rx off tx off 2>/dev/null || try ethtool --pause "$interface" rx off tx off
+# The sizing only lowers the number of queues, and yields to a number that the image or trawl.json states.
+queues=("$sysfs"/queues/rx-*)
+if [[ -z $QUEUES && ,${TAP_INTERFACES:-}, == *",$interface,"* && ${#queues[@]} -gt $TAP_MAX_QUEUES ]]; then
+  QUEUES=$TAP_MAX_QUEUES
+fi
 [ -z "$QUEUES" ] || try ethtool --set-channels "$interface" combined "$QUEUES"
 
 # In zero-copy mode captured fills the rings, up to 32768 descriptors in all queues together.
