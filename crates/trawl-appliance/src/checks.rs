@@ -14,6 +14,7 @@ use crate::settings::{Image, Settings};
 mod check;
 pub mod coverage;
 mod sizing;
+mod software;
 mod upkeep;
 mod workloads;
 
@@ -112,6 +113,10 @@ fn evaluate(settings: &Settings, facts: &Facts, monitors: &mut LinkMonitors) -> 
         .map(|(name, outcome)| (*name, Some(outcome.clone())));
     let mut checks = outcomes.into_iter().chain(notes).filter_map(check).collect();
     coverage::add_all(&mut checks, facts, monitors);
+    if let Some(json) = &settings.software {
+        let is_synchronized = facts.is_clock_synchronized == Ok(true);
+        checks.push(software::check(json, facts.now, is_synchronized));
+    }
     checks.extend(valid.and_then(|valid| sizing::check(valid, facts)));
     checks
 }

@@ -8,6 +8,7 @@ use serde::Deserialize;
 use crate::configuration::{Configuration, Mode};
 
 const PATH: &str = "/etc/trawl/appliance.json";
+const SOFTWARE_PATH: &str = "/etc/trawl/software.json";
 
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
@@ -29,6 +30,9 @@ pub struct Settings {
     pub accepts_usb: bool,
     /// The `PATH` of the programs that this one runs.
     pub search_path: Option<String>,
+    /// The text of `software.json`. `None` without k3s, where there are no analyzers.
+    #[serde(skip)]
+    pub software: Option<String>,
 }
 
 #[derive(Debug, Deserialize)]
@@ -67,7 +71,12 @@ impl Settings {
     pub fn load() -> anyhow::Result<Self> {
         let bytes =
             std::fs::read(PATH).with_context(|| format!("this command runs on an appliance only: {PATH}"))?;
-        serde_json::from_slice(&bytes).context(PATH)
+        let mut settings: Self = serde_json::from_slice(&bytes).context(PATH)?;
+        // The status reports a missing file as invalid. It must not stop the other commands.
+        settings.software = settings
+            .mode
+            .map(|_| std::fs::read_to_string(SOFTWARE_PATH).unwrap_or_default());
+        Ok(settings)
     }
 
     pub fn is_embedded(&self) -> bool {
