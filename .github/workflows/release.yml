@@ -16,9 +16,10 @@ jobs:
     timeout-minutes: 300
     steps:
       - uses: actions/checkout@v4
-      # The runner's own disk has no room for two disk images.
-      - run: sudo mount --mkdir --bind "$(sudo mktemp -d /mnt/nix.XXXXXX)" /nix && sudo chmod 0755 /nix
-      - uses: cachix/install-nix-action@v31
+      - uses: ./.github/actions/nix
+      - name: nixpkgs and the analyzers are patched
+        run: images/lock check
+        continue-on-error: ${{ github.ref_type != 'tag' }}
       - name: The tag names the version
         if: github.ref_type == 'tag'
         run: test "v$(nix eval --raw .#trawl.version)" = "$GITHUB_REF_NAME"

@@ -1,0 +1,63 @@
+#!/usr/bin/env bash
+# images/lock and images/software.nix, with a chosen date and nixpkgs. dev/nix-check runs it.
+set -euo pipefail
+PROGRAM=dev/tests/lock.sh
+. "$(dirname "${BASH_SOURCE[0]}")/../lib/common.sh"
+. "$DEV_DIR/tests/checks.sh"
+
+work=$(mktemp -d); trap 'rm -rf "$work"' EXIT
+cd "$work"
+install -D -t images "$DEV_DIR"/../images/{lock,software.nix}
+install -D /dev/stdin bin/date <<SH
+#!/bin/sh
+exec $(type -P date) --date "\$TODAY 12:00Z" "\$@"
+SH
+install /dev/stdin bin/nix <<'SH'
+#!/bin/sh
+[ -z "$OFFLINE" ] || { echo 'unable to download' >&2; exit 1; }
+[ "$*" != 'flake update' ] || exec cp flake.nix flake.lock
+exec nix-instantiate --eval --strict --json images/software.nix \
+  --arg nixpkgs "{ lib.trivial.release = \"$RELEASE\"; lastModified = $(TODAY=$LOCKED date +%s) - 43200; }" \
+  --arg analyzers "{ suricata.package.version = \"$SURICATA\"; zeek.package = { ${ZEEK:+version = \"$ZEEK\";} }; }"
+SH
+
+# lock COMMAND VARIABLE=VALUE...: prints the output and the exit code on one line.
+lock() {
+  local rc=0
+  env PATH="$work/bin:$PATH" TODAY=2026-12-31 LOCKED=2026-12-20 RELEASE=26.11 SURICATA=99.0 ZEEK=99.0 OFFLINE='' "${@:2}" \
+    images/lock "$1" 2>&1 | tr '\n' ' ' || rc=$?
+  echo "exit $rc"
+}
+
+check "a lock of 30 days passes" 'recent enough.*exit 0' lock check LOCKED=2026-12-01
+check "a lock of 31 days is refused" '31 days old.*exit 1' lock check LOCKED=2026-11-30
+check "a lock without a date is refused" 'age is unknown.*exit 1' lock check LOCKED=1970-01-01
+check "a clock in the past is refused" 'correct the clock.*exit 1' lock check TODAY=2020-01-01
+check "a release passes on its last day" 'exit 0' lock check RELEASE=26.05
+check "a release of May ends with December" 'ended on 2026-12-31.*exit 1' lock check RELEASE=26.05 TODAY=2027-01-01
+check "a release of November ends with June" 'ended on 2027-06-30.*exit 1' lock check TODAY=2027-07-01 LOCKED=2027-06-30
+check "an old Suricata is refused" 'Suricata is version 8.0.3.*analyzers.suricata.package.*exit 1' lock check SURICATA=8.0.3
+for version in 7.2.2 8.0.9 8.1.1 8.2.1 ''; do
+  check "Zeek ${version:-without a version} is refused" "Zeek is version ${version:-unknown}.*exit 1" lock check ZEEK="$version"
+done
+check "Zeek's patched LTS series passes" 'exit 0' lock check ZEEK=8.0.100
+check "a flake that does not evaluate is refused" 'unable to download exit 1' lock check OFFLINE=1
+check "an unknown command prints the usage" 'usage.*exit 2' lock chekc
+
+while read -r today from to; do
+  echo "url = \"github:NixOS/nixpkgs/nixos-$from\";" >flake.nix
+  rm -f flake.lock
+  lock update TODAY="$today" >/dev/null
+  check "on $today an update of $from locks $to" "NixOS/nixpkgs/nixos-$to\";" cat flake.lock
+done <<'TABLE'
+2026-11-30 26.05 26.05
+2026-12-01 26.05 26.11
+2027-05-31 26.05 26.11
+2027-06-01 26.11 27.05
+2027-06-01 unstable unstable
+2020-01-01 26.05 26.05
+TABLE
+check "a failed update is reported" 'update failed.*exit 1' lock update OFFLINE=1
+check "and leaves flake.nix as it was" nixos-26.05 cat flake.nix
+echo "$PASSED passed, $FAILED failed"
+[ "$FAILED" = 0 ]
