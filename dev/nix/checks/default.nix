@@ -13,6 +13,18 @@ let
   isVmTest = name: builtins.match "vm-test-.*" name != null;
   vmTests = map (name: checks.${name}) (builtins.filter isVmTest (builtins.attrNames checks));
 
+  withRelease =
+    release:
+    import ../stand-in {
+      lib = lib // {
+        trivial = { inherit release; };
+      };
+    };
+  macOutputs = release: system: [
+    (withRelease release).packages.${system}.trawlctl
+    (withRelease release).formatter.${system}.drvPath
+  ];
+
   promised = {
     apps = [
       "demo"
@@ -38,8 +50,10 @@ let
       "oci-zeek"
       "sbom"
       "sensor-embedded-image"
+      "sensor-embedded-sbom"
       "sensor-embedded-update"
       "sensor-image"
+      "sensor-sbom"
       "sensor-update"
       "trawl"
       "trawl-appliance"
@@ -69,7 +83,14 @@ in
         formatter = flake.formatter.${system};
       }
     )
-    // lib.genAttrs [ "aarch64-darwin" "x86_64-darwin" ] (system: flake.packages.${system}.trawlctl)
+    // {
+      macs =
+        assert !(withRelease "26.11").packages ? x86_64-darwin;
+        [
+          (macOutputs "26.05" "x86_64-darwin")
+          (macOutputs "26.11" "aarch64-darwin")
+        ];
+    }
   );
   modules = checks.module-eval;
   options = evaluated "options" [
@@ -105,6 +126,17 @@ in
     inherit (updated.system.build.published) broken good;
     publish = ../../../images/publish;
   };
+  site = check "site" {
+    inherit (configurations.embedded.system.build) toplevel;
+    inherit (packages) manifests;
+    preloaded = configurations.embedded.services.k3s.images;
+    sbom = packages.sensor-embedded-sbom;
+    software = builtins.toJSON packages.sensor-embedded-image.software;
+    suricata = packages.oci-suricata;
+    zeek = packages.oci-zeek;
+  };
+  firmware = check "firmware" { inherit (configurations.join.hardware) firmware; };
+  demo = check "demo" { demo = flake.apps.x86_64-linux.demo.program; };
   embedded = check "embedded" { inherit (configurations.embedded.system.build) toplevel; };
   unit-tests = import ./unit-tests.nix {
     inherit pkgs;
