@@ -8,7 +8,8 @@ use crate::boot_entries::State;
 use crate::cluster::ProbeResult;
 use crate::configuration::{Configuration, Mode, ranges};
 use crate::facts::{self, Facts, Link};
-use crate::notes::Outcome;
+use crate::firewall;
+use crate::notes::{FIREWALL, Outcome};
 use crate::settings::{Image, Settings};
 
 mod check;
@@ -98,6 +99,13 @@ fn evaluate(settings: &Settings, facts: &Facts, monitors: &mut LinkMonitors) -> 
                 .filter(|_| settings.mode.is_some()))
             .map(|validity| upkeep::certificates(validity, facts.now)),
         ),
+        (
+            FIREWALL,
+            firewall::check(
+                facts.firewall.as_ref(),
+                &valid.map(Configuration::ports).unwrap_or_default(),
+            ),
+        ),
         ("ssh", valid.and_then(|valid| ssh(valid, settings.mode, facts))),
     ];
     let check = |(name, outcome): (_, Option<Outcome>)| {
@@ -167,6 +175,9 @@ fn version(image: &Image, configuration: Option<&Configuration>, facts: &Facts) 
         _ if is_on_trial => Ok(format!("{running}, on trial")),
         Some((other, State::Bad)) => Err(format!(
             "{running}; {other} was rolled back; see journalctl -u trawl-verify-boot, and publish a higher version"
+        )),
+        Some((other, State::New)) if facts.has_reboot_failed => Err(format!(
+            "{running}; the reboot into {other} failed; see journalctl -u trawl-reboot, and reboot"
         )),
         Some((other, State::New)) => Ok(format!("{running}; {other} starts with the next boot")),
         _ => Ok(running),

@@ -13,6 +13,7 @@ use serde_json::{Map, Value};
 use trawl_config::names::{is_dns_label, is_dns_subdomain};
 use trawl_config::notifications::Notifications;
 
+use self::ports::PortList;
 use self::site::{
     BucketStore, Captured, DiskHistory, FlowArchive, InstallTarget, MemoryHistory, Rules, Search,
     StarterPolicy, StarterTap, UpdateSource,
@@ -20,6 +21,7 @@ use self::site::{
 use self::sizing::SizingOverrides;
 use crate::token::Token;
 
+pub(crate) mod ports;
 pub(crate) mod ranges;
 pub(crate) mod site;
 pub(crate) mod sizing;
@@ -82,6 +84,7 @@ pub struct Configuration {
     pub(crate) sizing: Option<SizingOverrides>,
     pub(crate) data_disk: Option<String>,
     pub(crate) proxy: Option<String>,
+    firewall: Option<Value>,
     #[serde(default)]
     pub(crate) update: UpdateSource,
     pub(crate) install: Option<InstallTarget>,
@@ -171,6 +174,7 @@ impl Configuration {
     pub fn check(bytes: &[u8], mode: Option<Mode>) -> Result<Self, Vec<String>> {
         let configuration = Self::parse(bytes, mode)?;
         let mut problems = unusable::problems(&configuration);
+        problems.extend(configuration.ports().problems);
         if mode == Some(Mode::Embedded) {
             problems.extend(configuration.conflicts());
         }
@@ -179,6 +183,10 @@ impl Configuration {
         } else {
             Err(problems)
         }
+    }
+
+    pub(crate) fn ports(&self) -> PortList {
+        PortList::parse(self.firewall.as_ref())
     }
 
     /// The name or address by which users reach an embedded control plane.

@@ -11,7 +11,7 @@ use crate::configuration::site::DiskHistory;
 use crate::configuration::{self, Configuration, Management, Mode, is_mac_address, syntax};
 use crate::files::write;
 use crate::settings::Settings;
-use crate::{installation, restore, sizing, state, usb};
+use crate::{firewall, installation, restore, sizing, state, usb};
 
 mod archive;
 mod resources;
@@ -24,9 +24,9 @@ const CAPTURED: &str = "captured.env";
 const NODE_NAME: &str = "node-name";
 /// The fields of `trawl.json` that every version knows, and those that this one knows besides.
 const FIRST_FIELDS: &str = "name management server token publicName sshKeys";
-const LATER_FIELDS: &str = "tap policy rules retention search store notifications history archive memoryHistory captured sizing dataDisk proxy update install usb";
+const LATER_FIELDS: &str = "tap policy rules retention search store notifications history archive memoryHistory captured sizing dataDisk proxy firewall update install usb";
 /// Fields that are younger than the object that has them.
-const INNER_FIELDS: [&str; 8] = [
+const INNER_FIELDS: [&str; 9] = [
     "tap.additionalInterfaces",
     "tap.maxSilence",
     "tap.cutEncrypted",
@@ -35,6 +35,7 @@ const INNER_FIELDS: [&str; 8] = [
     "policy.maxCapturesPerRule",
     "policy.maxCapturesPerSource",
     "policy.archiveFlows",
+    "update.rebootTurn",
 ];
 
 pub fn run(settings: &Settings) -> anyhow::Result<()> {
@@ -58,6 +59,7 @@ pub fn run(settings: &Settings) -> anyhow::Result<()> {
         0o644,
         network(&configuration.management).as_bytes(),
     )?;
+    firewall::open_ports(settings, &configuration.ports());
     let node_name = node_name(&configuration, settings.mode);
     if let Some(storage) = usb::Storage::of(&configuration) {
         remember(usb::STORAGE, &serde_json::to_string(&storage)?);

@@ -16,6 +16,7 @@ use crate::cluster::{self, ProbeResult};
 use crate::configuration::Configuration;
 use crate::configuration::site::StarterTap;
 use crate::credentials::{self, KUBELET_CERTIFICATE};
+use crate::firewall::{self, FirewallState};
 use crate::notes::Outcome;
 use crate::objects::{self, Objects};
 use crate::settings::Settings;
@@ -45,6 +46,8 @@ pub struct Facts {
     pub boot_entries: Result<Vec<BootEntry>, String>,
     pub has_update_failed: bool,
     pub has_install_failed: bool,
+    pub has_reboot_failed: bool,
+    pub firewall: Option<FirewallState>,
     /// The installation in an embedded control plane.
     pub objects: Result<Objects, String>,
     pub now: Timestamp,
@@ -141,6 +144,8 @@ pub async fn gather(settings: &Settings) -> Facts {
         is_kubelet_healthy,
         server_probe,
         boot_entries: boot_entries::list(id).map_err(|error| error.to_string()),
+        firewall: firewall::observe(settings),
+        has_reboot_failed: has_failed("trawl-reboot"),
         has_update_failed: has_failed("trawl-update"),
         has_install_failed: settings.is_embedded() && has_failed("trawl-install"),
     }

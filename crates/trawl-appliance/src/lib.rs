@@ -5,11 +5,12 @@
 //! | `configuration`, `token` | parse `trawl.json` |
 //! | `configure`, `installation` | write the files of networkd, k3s, sshd and the embedded installation from it |
 //! | `sizing` | divides the machine among the capture daemon and the analyzers |
+//! | `firewall` | opens the ports that it lists |
 //! | `usb` | takes a corrected one from a stick |
 //! | `facts`, `cluster`, `credentials`, `objects`, `boot_entries`, `notes` | observe the machine, its cluster and its versions |
 //! | `checks` | says what these facts mean, and what to do |
 //! | `console` | prints that whenever it changes |
-//! | `new_version`, `update`, `baseline` | write a new version, reboot into it, verify it, and roll back |
+//! | `new_version`, `reboot`, `update`, `baseline` | write a new version, reboot into it, verify it, and roll back |
 //! | `disks`, `install`, `data_disk`, `reset` | choose and write disks |
 //! | `backup`, `restore`, `rules` | carry files to and from a sensor |
 //! | `applied`, `files`, `programs`, `settings`, `state` | are what the others share |
@@ -29,12 +30,14 @@ mod data_disk;
 mod disks;
 mod facts;
 mod files;
+mod firewall;
 mod install;
 mod installation;
 mod new_version;
 mod notes;
 mod objects;
 mod programs;
+mod reboot;
 mod reset;
 mod restore;
 mod rules;
@@ -136,7 +139,7 @@ pub enum Cli {
     Console,
     /// For systemd: record which checks pass now, because a new version must pass them too
     SaveBaseline,
-    /// For systemd: reboot into a new version two minutes after the last capture ends, or after an hour at the latest
+    /// For systemd: reboot into a new version when the captures have ended and it is this sensor's turn
     Reboot,
     /// For systemd: wait until a new version passes its checks
     VerifyBoot {
@@ -190,7 +193,7 @@ impl Cli {
             Self::Configure => configure::run(&Settings::load()?)?,
             Self::Console => console::run(&Settings::load()?).await,
             Self::SaveBaseline => update::save_baseline(&Settings::load()?).await?,
-            Self::Reboot => update::reboot_into_new_version(&Settings::load()?).await?,
+            Self::Reboot => reboot::run(&Settings::load()?).await?,
             Self::VerifyBoot { seconds } => {
                 update::verify_boot(&Settings::load()?, Duration::from_secs(seconds)).await?;
             }

@@ -12,7 +12,7 @@ use crate::boot_entries::{self, State};
 use crate::configuration::Configuration;
 use crate::files::{self, Hashed};
 use crate::settings::{Image, Settings};
-use crate::{applied, programs, update};
+use crate::{applied, programs, reboot, update};
 
 /// With a placeholder where the image names no server.
 const TRANSFERS: &str = "/etc/sysupdate.d";
@@ -65,7 +65,7 @@ pub async fn from_file(settings: &Settings, path: &Path) -> Result<()> {
         )
     })?;
     if image.reboots_after_update {
-        settings.run("systemctl", ["start", "--no-block", "trawl-reboot"])?;
+        reboot::start_without_turn(settings)?;
         println!(
             "version {} is installed; the sensor reboots two minutes after its last capture",
             new.version

@@ -6,7 +6,10 @@ use std::path::Path;
 use crate::{applied, files};
 
 pub const DATA_DISK: &str = "data disk";
+pub const FIREWALL: &str = "firewall";
 pub const INSTALL: &str = "install";
+/// `nixos-modules/update.nix` deletes it when the wait ends.
+pub const REBOOT: &str = "reboot";
 pub const RESTORE: &str = "restore";
 pub const USB: &str = "usb";
 
@@ -23,11 +26,15 @@ pub fn put(name: &str, outcome: &Outcome) {
     }
 }
 
+pub fn get(name: &str) -> Option<Outcome> {
+    serde_json::from_slice(&fs::read(path(name)).ok()?).ok()
+}
+
+/// The notes that are a line of the status as they are.
 pub fn all() -> Vec<(&'static str, Outcome)> {
-    let get = |name| Some((name, serde_json::from_slice(&fs::read(path(name)).ok()?).ok()?));
-    [USB, INSTALL, RESTORE, DATA_DISK]
+    [USB, INSTALL, RESTORE, DATA_DISK, REBOOT]
         .into_iter()
-        .filter_map(get)
+        .filter_map(|name| Some((name, get(name)?)))
         .collect()
 }
 

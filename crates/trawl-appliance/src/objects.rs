@@ -1,11 +1,11 @@
-//! Reads the objects of an embedded installation from its API server. The console does so every ten seconds, and a start
+//! Reads objects from the API server. The console of an embedded sensor does so every ten seconds, and a start
 //! of kubectl costs far more than these requests.
 
 use std::collections::BTreeSet;
 use std::fs;
 
 use anyhow::{Result, anyhow};
-use reqwest::{Certificate, Identity};
+use reqwest::{Certificate, Client, Identity};
 use serde::Deserialize;
 use serde_json::Value;
 use trawl_notify::{CONFIG_MAP, STATE_FILE};
@@ -14,6 +14,7 @@ use crate::{applied, cluster};
 
 const API_SERVER: &str = "https://127.0.0.1:6443";
 const SERVER_DIRECTORY: &str = "/var/lib/rancher/k3s/server";
+const AGENT_DIRECTORY: &str = "/var/lib/rancher/k3s/agent";
 /// Has a directory for each container that runs, and is in memory.
 const TASKS: &str = "/run/k3s/containerd/io.containerd.runtime.v2.task/k8s.io";
 
@@ -40,21 +41,14 @@ struct List {
 }
 
 pub async fn read() -> Result<Objects> {
-    let file = |name: &str| -> Result<String> {
-        let path = format!("{SERVER_DIRECTORY}/{name}");
-        fs::read_to_string(&path).map_err(|error| anyhow!("{path}: {error}"))
-    };
-    let identity = file("tls/client-admin.crt")? + &file("tls/client-admin.key")?;
-    let client = cluster::client()
-        .tls_certs_only(Certificate::from_pem_bundle(
-            file("tls/server-ca.crt")?.as_bytes(),
-        )?)
-        .identity(Identity::from_pem(identity.as_bytes())?)
-        .build()?;
+    let file = |name: &str| read_file(&format!("{SERVER_DIRECTORY}/{name}"));
+    let client = client(&format!("{SERVER_DIRECTORY}/tls"), "client-admin")?;
     let list = async |api: &str, resource: &str| -> Result<Vec<Value>> {
-        let url = format!("{API_SERVER}/{api}/namespaces/trawl-system/{resource}");
-        let body = client.get(url).send().await?.error_for_status()?.bytes().await?;
-        Ok(serde_json::from_slice::<List>(&body)?.items)
+        items(
+            &client,
+            &format!("{API_SERVER}/{api}/namespaces/trawl-system/{resource}"),
+        )
+        .await
     };
     let states = list(
         "api/v1",
@@ -74,6 +68,37 @@ pub async fn read() -> Result<Objects> {
         node_name: applied::node_name()?,
         running_containers: running_containers(),
     })
+}
+
+/// The names of the appliances in the cluster that this sensor has joined.
+pub async fn appliance_nodes(server: &str) -> Result<Vec<String>> {
+    // The kubelet may read only its own node.
+    let client = client(AGENT_DIRECTORY, "client-k3s-controller")?;
+    let server = server.trim_end_matches('/');
+    let url = format!("{server}/api/v1/nodes?labelSelector=trawl.cloud/appliance=true");
+    let name = |node: &Value| node["metadata"]["name"].as_str().map(String::from);
+    Ok(items(&client, &url).await?.iter().filter_map(name).collect())
+}
+
+/// Authenticates with a certificate that k3s keeps in this directory.
+fn client(directory: &str, certificate: &str) -> Result<Client> {
+    let file = |name, extension| read_file(&format!("{directory}/{name}.{extension}"));
+    let identity = file(certificate, "crt")? + &file(certificate, "key")?;
+    Ok(cluster::client()
+        .tls_certs_only(Certificate::from_pem_bundle(
+            file("server-ca", "crt")?.as_bytes(),
+        )?)
+        .identity(Identity::from_pem(identity.as_bytes())?)
+        .build()?)
+}
+
+async fn items(client: &Client, url: &str) -> Result<Vec<Value>> {
+    let body = client.get(url).send().await?.error_for_status()?.bytes().await?;
+    Ok(serde_json::from_slice::<List>(&body)?.items)
+}
+
+fn read_file(path: &str) -> Result<String> {
+    fs::read_to_string(path).map_err(|error| anyhow!("{path}: {error}"))
 }
 
 /// The directory appears with the first container.

@@ -1,11 +1,11 @@
-//! Reboots into a version that systemd-sysupdate has installed, verifies it, and rolls it back.
+//! Verifies a version that systemd-sysupdate has installed, and rolls it back.
 
 use std::fs;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
 use jiff::Timestamp;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, sleep};
 
 use crate::boot_entries::{self, State};
 use crate::checks::{self, LinkMonitors};
@@ -15,15 +15,9 @@ use crate::{baseline, configure, console, facts};
 
 /// What worked before the last update. Later versions read it.
 const BASELINE: &str = "baseline";
-/// The last version that caused a reboot.
-const REBOOTED_FOR: &str = "rebooted-for";
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
 /// How long a new version must pass without a break, so that one that crashes under traffic fails.
 const MIN_READY_TIME: Duration = Duration::from_secs(30);
-/// No capture is longer, but a busy sensor may never be without one.
-const MAX_CAPTURE_WAIT: Duration = Duration::from_secs(3600);
-/// A capture ends before its file is stored.
-const UPLOAD_TIME: Duration = Duration::from_secs(120);
 
 pub async fn save_baseline(settings: &Settings) -> Result<()> {
     let checks = checks::run(settings, &mut LinkMonitors::default()).await;
@@ -38,35 +32,9 @@ async fn save_with_traffic(baseline: &str) -> Result<()> {
     )
 }
 
-pub async fn reboot_into_new_version(settings: &Settings) -> Result<()> {
-    let entries = boot_entries::list(&settings.image()?.id).context("cannot list the kernel images")?;
-    // Once only, in case the boot loader does not choose it.
-    let Some(new) = entries
-        .iter()
-        .find(|entry| entry.state == State::New && entry.version != load(REBOOTED_FOR))
-    else {
-        return Ok(());
-    };
-    println!("version {} waits for the running captures to end", new.version);
-    let _ = timeout(MAX_CAPTURE_WAIT, wait_for_captures()).await;
-    // A mirror may have gone silent during the wait.
-    save_with_traffic(&load(BASELINE)).await?;
-    save(REBOOTED_FOR, &new.version)?;
-    println!("rebooting into version {}", new.version);
-    settings.reboot()
-}
-
-/// Returns when there is no tap, or when no capture has run for [`UPLOAD_TIME`].
-async fn wait_for_captures() {
-    let mut last_active = Instant::now();
-    while last_active.elapsed() < UPLOAD_TIME {
-        match &facts::attachments().await.unwrap_or_default()[..] {
-            [] => return,
-            all if all.iter().any(|found| found.active_captures > 0) => last_active = Instant::now(),
-            _ => {}
-        }
-        sleep(POLL_INTERVAL).await;
-    }
+/// Records again which taps have traffic, and keeps the rest of the baseline.
+pub async fn refresh_traffic() -> Result<()> {
+    save_with_traffic(&load(BASELINE)).await
 }
 
 pub async fn verify_boot(settings: &Settings, limit: Duration) -> Result<()> {

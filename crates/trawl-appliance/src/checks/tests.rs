@@ -46,6 +46,8 @@ pub fn healthy() -> Facts {
         data_free_bytes: None,
         has_unused_data_disk: false,
         has_install_failed: false,
+        has_reboot_failed: false,
+        firewall: None,
         objects: Ok(workloads::tests::healthy()),
         now: jiff::Timestamp::UNIX_EPOCH,
         is_clock_synchronized: Ok(true),
@@ -91,6 +93,20 @@ fn healthy_sensor_lists_its_mirrors_without_the_management_interface() {
         mirrors.contains("enp2s0") && !mirrors.contains("enp1s0"),
         "{mirrors}"
     );
+}
+
+#[test]
+fn failed_reboot_and_stopped_firewall_are_problems() {
+    let mut facts = healthy();
+    set_entries(&mut facts, ["2", "3+3"]);
+    facts.has_reboot_failed = true;
+    facts.firewall = Some(firewall::FirewallState {
+        unit: Ok("inactive".into()),
+        ports: None,
+    });
+    let found = problems(&settings(), &facts);
+    assert!(found[0].contains("the reboot into 3 failed"), "{found:?}");
+    assert!(found[1].starts_with("firewall: not running"), "{found:?}");
 }
 
 #[test]

@@ -15,6 +15,7 @@ use trawl_config::store::S3Config;
 use trawl_control::validation::MAX_INTERFACES;
 
 use super::{Configuration, Mode, Requirement, is_interface_name, require, violations};
+use crate::reboot::turn::TURNS;
 
 /// The NetworkTap `mirror`.
 #[derive(Deserialize)]
@@ -166,11 +167,13 @@ pub(crate) enum RuleSource {
 }
 
 #[derive(Default, Deserialize)]
-#[serde(deny_unknown_fields, default)]
+#[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 pub(crate) struct UpdateSource {
     pub url: Option<String>,
     /// What `gpg --export` writes, in base64.
     pub key: Option<String>,
+    /// Counts from 1.
+    pub reboot_turn: Option<u8>,
 }
 
 #[derive(Deserialize)]
@@ -406,6 +409,10 @@ fn source_rules(file: &Configuration) -> Vec<Requirement> {
     let is_minisign_key =
         |key: &str| key.len() == 56 && key.starts_with("RW") && STANDARD.decode(key).is_ok();
     vec![
+        require(
+            update.reboot_turn.is_none_or(|turn| (1..=TURNS).contains(&turn)),
+            "update.rebootTurn: must be 1 to 6",
+        ),
         require(
             file.proxy.as_deref().is_none_or(is_proxy),
             "proxy: must be http://HOST:PORT without a password, such as http://proxy.example:3128",

@@ -128,6 +128,13 @@ fn rollback_notices_the_fields_of_the_archive() {
 }
 
 #[test]
+fn rollback_notices_the_ports_and_the_turn() {
+    let file = br#"{"firewall": {}, "update": {"rebootTurn": 1}}"#;
+    assert_eq!(unknown_fields(file, "update"), ["firewall", "update.rebootTurn"]);
+    assert!(unknown_fields(file, &known_fields()).is_empty());
+}
+
+#[test]
 fn rollback_notices_the_maximum_silence() {
     let file = br#"{"tap": {"maxSilence": "72h"}}"#;
     assert_eq!(unknown_fields(file, LATER_FIELDS), ["tap.maxSilence"]);
