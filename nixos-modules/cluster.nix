@@ -85,11 +85,6 @@ let
         group = "65532";
       };
     });
-
-    networking.firewall.trustedInterfaces = [
-      "cni0"
-      "flannel.1"
-    ];
   };
 
   # k3s renews certificates only when it starts, and trusts the clock of that moment.
@@ -149,11 +144,6 @@ let
       role = "agent";
       nodeTaint = [ "trawl.cloud/sensor=true:NoSchedule" ];
     };
-    # The kubelet, and the VXLAN of flannel.
-    networking.firewall = {
-      allowedTCPPorts = [ 10250 ];
-      allowedUDPPorts = [ 8472 ];
-    };
   };
 
   embedded = {
@@ -178,11 +168,6 @@ let
       scriptArgs = "/var/lib/rancher/k3s/server";
       serviceConfig.Type = "oneshot";
     };
-    # The API server, and the gateway of deploy/overlays/embedded.
-    networking.firewall.allowedTCPPorts = [
-      6443
-      30443
-    ];
   };
 
   # The control plane has an address of its own, so that it needs neither a link nor a route on the management interface.

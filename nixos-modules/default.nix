@@ -48,6 +48,7 @@ let
     ./assertions.nix
     ./captured.nix
     ./cluster.nix
+    ./firewall.nix
     ./first-boot.nix
     ./installation.nix
     ./options.nix

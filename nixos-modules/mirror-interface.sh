@@ -10,6 +10,10 @@ fi
 
 try() { "$@" || echo "$interface: continuing after a failed command: $*"; }
 
+# Mirrored packets must not reach the host's services or be routed, even where the firewall has no reverse-path filter.
+try tee "/proc/sys/net/ipv4/conf/$interface/rp_filter" <<<1
+try tee "/proc/sys/net/ipv6/conf/$interface/disable_ipv6" <<<1
+
 try ethtool --features "$interface" gro off lro off
 # igb keeps pause frames while it negotiates them, and i40e and ice refuse to stop negotiating.
 ethtool --pause "$interface" autoneg off rx off tx off 2>/dev/null || try ethtool --pause "$interface" rx off tx off

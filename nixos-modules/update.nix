@@ -3,6 +3,7 @@
 {
   config,
   lib,
+  pkgs,
   ...
 }:
 let
@@ -96,6 +97,8 @@ in
       serviceConfig = {
         Type = "oneshot";
         ExecStart = "${appliance} reboot";
+        # The status must not announce a reboot that nothing waits for.
+        ExecStopPost = "${pkgs.coreutils}/bin/rm -f /run/trawl-node/notes/reboot";
       };
     };
 

@@ -144,6 +144,10 @@ in
   };
 
   # For the checks that run outside the sandbox.
+  firewall = pkgs.runCommand "firewall" { } ''
+    install -D ${configurations.join.systemd.services.firewall.serviceConfig.ExecStart} $out/join
+    install -D ${configurations.embedded.systemd.services.firewall.serviceConfig.ExecStart} $out/embedded
+  '';
   sources = pkgs.writeText "sources" (lib.concatStringsSep "\n" checks.nextest.arguments.src);
   program-sources = pkgs.writeText "sources" (lib.concatStringsSep "\n" packages.trawl.arguments.src);
   pre-configure = pkgs.writeText "pre-configure" (packages.trawl.arguments.preConfigure or "");

@@ -78,6 +78,7 @@ in
 {
   networking.firewall = {
     enable = lib.mkOverride 1400 true;
+    backend = "iptables";
     checkReversePath = lib.mkOverride 1400 true;
     package = pkgs.iptables;
   };
