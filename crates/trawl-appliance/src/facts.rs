@@ -23,7 +23,7 @@ use crate::settings::Settings;
 use crate::sizing::Sizing;
 use crate::sizing::machine::{self, Nic};
 use crate::token::Token;
-use crate::{applied, data_disk, disks, notes};
+use crate::{applied, data_disk, disks, notes, observations};
 
 pub struct Facts {
     /// `None` without a file.
@@ -52,6 +52,9 @@ pub struct Facts {
     pub objects: Result<Objects, String>,
     pub now: Timestamp,
     pub is_clock_synchronized: Result<bool, String>,
+    /// Days of observations that searches do not find after a clock jump.
+    pub days_set_aside: usize,
+    pub has_protection_failed: bool,
     /// When the certificate of the kubelet begins and ends; `None` until k3s has made it.
     pub certificate_validity: Option<Range<Timestamp>>,
     pub host_fingerprint: Option<String>,
@@ -130,6 +133,8 @@ pub async fn gather(settings: &Settings) -> Facts {
         objects,
         now: Timestamp::now(),
         is_clock_synchronized: is_clock_synchronized(settings).map_err(|error| error.to_string()),
+        days_set_aside: observations::days_set_aside(),
+        has_protection_failed: settings.is_embedded() && has_failed("trawl-protect-observations"),
         certificate_validity: credentials::validity(),
         host_fingerprint: credentials::host_fingerprint(),
         image_disks: disks::with_image(),
@@ -159,7 +164,7 @@ pub async fn attachments() -> Result<Vec<AttachmentStatus>, String> {
 }
 
 /// The kernel knows that, whichever program sets the clock, and forgets it some hours after the last answer of a server.
-fn is_clock_synchronized(settings: &Settings) -> anyhow::Result<bool> {
+pub fn is_clock_synchronized(settings: &Settings) -> anyhow::Result<bool> {
     let answer = settings.run("timedatectl", ["show", "--value", "--property=NTPSynchronized"])?;
     Ok(answer.trim() == "yes")
 }

@@ -13,6 +13,7 @@
 //! | `new_version`, `reboot`, `update`, `baseline` | write a new version, reboot into it, verify it, and roll back |
 //! | `disks`, `install`, `data_disk`, `reset` | choose and write disks |
 //! | `backup`, `restore`, `rules` | carry files to and from a sensor |
+//! | `observations` | keeps the days of the search engine through a wrong clock |
 //! | `applied`, `files`, `programs`, `settings`, `state` | are what the others share |
 #![forbid(unsafe_code)]
 
@@ -36,6 +37,7 @@ mod installation;
 mod new_version;
 mod notes;
 mod objects;
+mod observations;
 mod programs;
 mod reboot;
 mod reset;
@@ -59,6 +61,7 @@ use crate::checks::{Level, LinkMonitors};
 use crate::configuration::{Configuration, Mode};
 pub use crate::console::coverage_lines;
 use crate::install::Erase;
+pub use crate::observations::StoredDays;
 pub use crate::restore::unpack as unpack_backup;
 use crate::settings::Settings;
 
@@ -135,6 +138,8 @@ pub enum Cli {
     PrepareStorage,
     /// For systemd: install on the disk that trawl.json names, and turn the machine off
     AutoInstall,
+    /// For systemd: keep the search engine from deleting observations after a clock jump
+    ProtectObservations,
     /// For systemd: print the status on all consoles whenever it changes
     Console,
     /// For systemd: record which checks pass now, because a new version must pass them too
@@ -189,6 +194,7 @@ impl Cli {
                 data_disk::prepare(&Settings::load()?)?;
                 restore::finish_captures();
             }
+            Self::ProtectObservations => observations::run(&Settings::load()?)?,
             Self::AutoInstall => install::as_configured(&Settings::load()?)?,
             Self::Configure => configure::run(&Settings::load()?)?,
             Self::Console => console::run(&Settings::load()?).await,

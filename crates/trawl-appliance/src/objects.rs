@@ -28,6 +28,8 @@ pub struct Objects {
     pub policies: Vec<Value>,
     /// What the sender of notifications has stored.
     pub notification_state: Option<String>,
+    /// The clock by which the operator deletes captures.
+    pub expiry_clock: Option<trawl_clock::ExpiryClock>,
     /// What `nixos-modules/install.sh` has rendered in this boot.
     pub manifest: String,
     pub node_name: String,
@@ -50,16 +52,21 @@ pub async fn read() -> Result<Objects> {
         )
         .await
     };
-    let states = list(
-        "api/v1",
-        &format!("configmaps?fieldSelector=metadata.name={CONFIG_MAP}"),
-    )
-    .await?;
-    Ok(Objects {
-        notification_state: states
+    let stored = async |name: &str, key: &str| -> Result<Option<String>> {
+        let maps = list(
+            "api/v1",
+            &format!("configmaps?fieldSelector=metadata.name={name}"),
+        )
+        .await?;
+        Ok(maps
             .first()
-            .and_then(|map| map["data"][STATE_FILE].as_str())
-            .map(String::from),
+            .and_then(|map| map["data"][key].as_str())
+            .map(String::from))
+    };
+    let clock = stored(trawl_clock::CONFIG_MAP, trawl_clock::FILE).await?;
+    Ok(Objects {
+        notification_state: stored(CONFIG_MAP, STATE_FILE).await?,
+        expiry_clock: clock.and_then(|text| serde_json::from_str(&text).ok()),
         deployments: list("apis/apps/v1", "deployments").await?,
         pods: list("api/v1", "pods?labelSelector=!job-name").await?,
         taps: list("apis/trawl.cloud/v1alpha1", "networktaps").await?,

@@ -3,10 +3,11 @@
 use std::collections::VecDeque;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, UNIX_EPOCH};
 use std::{fs, io};
 
 use parking_lot::{Condvar, Mutex, MutexGuard};
+use trawl_clock::ClockFile;
 use trawl_control::DiskHistoryStatus;
 
 use crate::SECOND_NS;
@@ -72,6 +73,7 @@ pub struct DiskRing {
     pub(crate) changed: Condvar,
     /// Locked while files are changed: by a writer, for all its life.
     pub(crate) files: Mutex<()>,
+    clock: Mutex<ClockFile>,
 }
 
 #[derive(Debug, Default)]
@@ -111,6 +113,7 @@ impl DiskRing {
     /// Touches no file, so that a disk that hangs does not keep an interface from being attached.
     pub(crate) fn new(directory: PathBuf, settings: Settings) -> Self {
         Self {
+            clock: Mutex::new(ClockFile::new(&directory)),
             directory,
             owner: Mutex::default(),
             settings,
@@ -285,7 +288,12 @@ impl DiskRing {
     /// Deletes the segments that are too old, except the newest `kept` ones.
     pub(crate) fn expire(&self, _files: &MutexGuard<'_, ()>, now_ns: u64, kept: usize) {
         let limit_ns = now_ns.saturating_sub(self.settings.max_age.as_nanos() as u64);
-        let is_expired = |segment: &Arc<Segment>| segment.period().end < limit_ns;
+        let time = |ns| UNIX_EPOCH + Duration::from_nanos(ns);
+        let clock = self.clock.lock().advance(time(now_ns)).clone();
+        let is_expired = |segment: &Arc<Segment>| {
+            let end_ns = segment.period().end;
+            Duration::from_nanos(limit_ns.saturating_sub(end_ns)) > clock.skipped_since(time(end_ns))
+        };
         let mut state = self.state.lock();
         let candidates = state.segments.len().saturating_sub(kept);
         let expired: Vec<_> = state

@@ -229,6 +229,22 @@ fn old_segments_and_abandoned_rings_are_deleted() {
 }
 
 #[test]
+fn start_with_a_wrong_clock_deletes_no_segment() {
+    const YEAR_NS: u64 = 365 * 86_400 * SECOND_NS;
+    let mut host = Host::new();
+    record(&host.start(settings()), 0..2000);
+    for now_ns in [stamp(2000), START_NS - YEAR_NS, START_NS + YEAR_NS] {
+        let ring = host.start(settings());
+        host.directory.as_ref().unwrap().expire(now_ns);
+        assert_eq!(read(&ring, "", ALL).0.len(), 2000);
+    }
+    let path = host.start(settings()).directory.clone();
+    std::fs::remove_file(path.join(trawl_clock::FILE)).unwrap();
+    host.directory.as_ref().unwrap().expire(START_NS + YEAR_NS);
+    assert!(!path.exists());
+}
+
+#[test]
 fn losses_count_only_in_windows_that_they_concern() {
     let mut host = Host::new();
     let ring = host.start(settings());

@@ -14,6 +14,10 @@ use crate::capture_status::{
 };
 use crate::timing::Timing;
 
+/// How soon a postponed deletion notices a corrected or released clock.
+const POSTPONED_CHECK: Duration = Duration::from_secs(300);
+const POSTPONED: &str = "its deadline has passed by a clock that may be wrong";
+
 /// What a decision about the artifact of a CaptureJob rests on.
 #[derive(Clone, Debug)]
 pub struct RetentionFacts<'a> {
@@ -26,6 +30,8 @@ pub struct RetentionFacts<'a> {
     /// Result of the deletion during this reconciliation.
     pub deletion: Deletion,
     pub now: Timestamp,
+    /// The time since the capture's end that does not count yet, because the clock has jumped over it.
+    pub skipped: Duration,
     pub timing: Timing,
 }
 
@@ -87,7 +93,51 @@ pub fn decide(f: &RetentionFacts<'_>) -> Decision {
         return keep_artifact(f, status, deadline.0, left);
     }
     // Negative when the clock was set back after the artifact had expired.
-    expire(f, status, Duration::try_from(late).unwrap_or_default())
+    let late = Duration::try_from(late).unwrap_or_default();
+    match late < f.skipped && !expired {
+        true => postpone(f, status, late),
+        false => expire(f, status, late),
+    }
+}
+
+/// Ends the download without the reason `Expired`, which a corrected clock could not undo.
+fn postpone(f: &RetentionFacts<'_>, mut status: CaptureJobStatus, late: Duration) -> Decision {
+    set_downloadable(
+        f,
+        &mut status,
+        ConditionStatus::False,
+        Reason::NotDownloadable,
+        POSTPONED,
+    );
+    let message = "deletion is postponed after a clock jump or downtime; correct the operator's clock, \
+        or delete the ConfigMap trawl-clock if the clock is right";
+    set_enforced(
+        f,
+        &mut status,
+        ConditionStatus::Unknown,
+        Reason::Pending,
+        message.into(),
+    );
+    Decision {
+        status: Some(status),
+        delete: false,
+        requeue: Some(POSTPONED_CHECK.min(f.timing.clock_check)),
+        overdue: late >= f.timing.retention_overdue,
+    }
+}
+
+/// Sets the condition `Downloadable` of a completed capture.
+fn set_downloadable(
+    f: &RetentionFacts<'_>,
+    status: &mut CaptureJobStatus,
+    downloadable: ConditionStatus,
+    reason: Reason,
+    message: &str,
+) {
+    if status.phase == Some(JobPhase::Completed) {
+        let observed = ObservedCondition::new(ConditionType::Downloadable, downloadable, reason, message);
+        set_condition(status, f.status, &observed, f.generation, f.now);
+    }
 }
 
 fn keep_artifact(
@@ -96,6 +146,9 @@ fn keep_artifact(
     deadline: Timestamp,
     left: Duration,
 ) -> Decision {
+    if condition(f.status, ConditionType::Downloadable).is_some_and(|c| c.message == POSTPONED) {
+        set_downloadable(f, &mut status, ConditionStatus::True, Reason::Downloadable, "");
+    }
     let (enforced, reason) = (ConditionStatus::True, Reason::RetentionEnforced);
     set_enforced(
         f,

@@ -19,6 +19,7 @@ use crate::audit::metrics::AuditMetrics;
 use crate::audit::record::{self, Act, CaptureRef};
 use crate::error::Error;
 use crate::metrics::Metrics;
+use crate::retention::clock::SavedClock;
 
 /// Returns the time. Tests replace it.
 pub type Clock = Arc<dyn Fn() -> Timestamp + Send + Sync>;
@@ -38,6 +39,8 @@ pub struct Context {
     /// Whether this operator may act.
     pub fence: Fence,
     pub now: Clock,
+    /// Without it, a jump of `now` counts as time that has passed.
+    pub expiry_clock: Option<SavedClock>,
     /// Whether the captures of node taps ask the worker for pods.
     pub pod_names: bool,
     heartbeats: Mutex<Heartbeats>,
@@ -64,6 +67,7 @@ impl Context {
             metrics: Metrics::default(),
             fence: Fence::open(),
             now: Arc::new(Timestamp::now),
+            expiry_clock: Some(SavedClock::default()),
             pod_names: false,
             heartbeats: Mutex::default(),
         }

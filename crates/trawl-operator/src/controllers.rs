@@ -26,7 +26,7 @@ use crate::context::Context;
 use crate::dependents::OWNER_ANNOTATION;
 use crate::error::Error;
 use crate::metrics::{Kind, Metrics};
-use crate::{audit, notifications, policy, sweep};
+use crate::{audit, notifications, policy, retention, sweep};
 
 /// Readiness checks that [`run`] reports on.
 pub const READY_CAPTURES: &str = "watch of CaptureJobs";
@@ -71,6 +71,7 @@ where
             stop.clone()
         ),
         captures::run_retention(ctx.clone(), cache.clone(), retention_queue, stop.clone()),
+        retention::clock::run(ctx.clone(), stop.clone()),
         sweep::run(ctx.clone(), cache, stop.clone()),
         replay(ctx.clone(), stop.clone()),
         policy::run(ctx.clone(), stop.clone()),

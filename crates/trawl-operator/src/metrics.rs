@@ -74,6 +74,8 @@ pub struct Metrics {
     overdue: Gauge,
     /// UIDs that `overdue` counts.
     overdue_uids: Arc<Mutex<HashSet<String>>>,
+    /// Seconds for which expiry can still be postponed.
+    pub postponement: Gauge,
     /// Stored objects without a capture that were deleted.
     pub swept: Counter,
     /// Stored captures without a CaptureJob that are not deleted.
@@ -109,6 +111,7 @@ impl Metrics {
             expiry_lag: Histogram::new(LAGS),
             overdue: Gauge::default(),
             overdue_uids: Arc::default(),
+            postponement: Gauge::default(),
             swept: Counter::default(),
             unclaimed: Gauge::default(),
             leading: Gauge::default(),
@@ -213,6 +216,11 @@ impl Metrics {
             "retention_overdue",
             "Artifacts that are still stored a day after their deadline",
             self.overdue.clone(),
+        );
+        r.register(
+            "retention_postponed_seconds",
+            "Time for which the deletion of captures can still be postponed after a clock jump or downtime",
+            self.postponement.clone(),
         );
         r.register(
             "sweep_deleted",
@@ -321,6 +329,7 @@ impl Metrics {
         if !leads {
             self.overdue_uids.lock().clear();
             self.overdue.set(0);
+            self.postponement.set(0);
             self.unclaimed.set(0);
         }
         self.leading.set(leads.into());

@@ -1,6 +1,7 @@
 //! Reconciles the retention of CaptureJobs that have ended: deletes each stored capture after its deadline.
 
 mod backoff;
+pub mod clock;
 
 use std::sync::Arc;
 
@@ -8,6 +9,7 @@ use kube::ResourceExt;
 use kube::runtime::controller::Action;
 use trawl_api::conditions::Reason;
 use trawl_api::{CaptureJob, CaptureJobStatus, LegalHold};
+use trawl_clock::ExpiryClock;
 use trawl_lifecycle::retention::{Decision, Deletion, RetentionFacts, decide};
 
 use crate::artifact::delete;
@@ -46,7 +48,7 @@ pub async fn reconcile(
             ctx.metrics.overdue(&uid, false);
             return Ok(Action::await_change());
         };
-        let decision = decide_for(&ctx, &job, deletion.clone());
+        let decision = decide_for(&ctx, &job, deletion.clone()).await?;
         ctx.metrics.overdue(&uid, decision.overdue);
         if let Some(left) = backoff.remaining(&uid).filter(|_| decision.delete) {
             return Ok(Action::requeue(left));
@@ -78,17 +80,24 @@ async fn read(ctx: &Context, cached: &CachedJob) -> Result<Option<CaptureJob>, E
     Ok(found.filter(|job| job.uid() == cached.uid()))
 }
 
-fn decide_for(ctx: &Context, job: &CaptureJob, deletion: Deletion) -> Decision {
-    decide(&RetentionFacts {
+async fn decide_for(ctx: &Context, job: &CaptureJob, deletion: Deletion) -> Result<Decision, Error> {
+    let (now, clock) = match &ctx.expiry_clock {
+        Some(clock) => clock.advance(ctx).await?,
+        None => ((ctx.now)(), ExpiryClock::default()),
+    };
+    let status = job.status.clone().unwrap_or_default();
+    let completed = status.completed_at.as_ref().map_or(now, |time| time.0);
+    Ok(decide(&RetentionFacts {
         generation: job.metadata.generation.unwrap_or(0),
         deleting: job.metadata.deletion_timestamp.is_some(),
         spec: &job.spec,
         legal_hold: LegalHold::of(&job.metadata),
-        status: &job.status.clone().unwrap_or_default(),
+        status: &status,
         deletion,
-        now: (ctx.now)(),
+        now,
+        skipped: clock.skipped_since(completed.into()),
         timing: ctx.timing,
-    })
+    }))
 }
 
 /// Records a change of phase, then writes the status.

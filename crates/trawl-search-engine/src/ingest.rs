@@ -12,6 +12,7 @@ use trawl_search::delivery::{Check, Checked, Receipt};
 use trawl_search::row::{FORMAT, Fields};
 
 use crate::engine::{Engine, EngineError, send};
+use crate::future_rows;
 use crate::logsql::{self, WORKER};
 use crate::outbox::{Destination, Undelivered};
 
@@ -61,6 +62,17 @@ impl Sender {
 }
 
 impl Engine {
+    /// Inserts a batch without its rows from the future. The sender's check misses those, and counts them as lost.
+    ///
+    /// # Errors
+    /// The engine did not accept the batch.
+    pub async fn forward(&self, sender: &Sender, gzip: Vec<u8>) -> Result<Receipt, EngineError> {
+        // A batch takes milliseconds, for which no alert should wait.
+        let kept = tokio::task::spawn_blocking(|| future_rows::remove(gzip, Timestamp::now())).await;
+        let kept = kept.map_err(|error| EngineError::Unreachable(error.to_string()))?;
+        self.insert(sender, kept).await
+    }
+
     /// Passes on rows in gzip without reading them. Only [`Self::check`] tells whether the engine has kept them.
     ///
     /// # Errors
@@ -143,7 +155,7 @@ struct Direct {
 
 impl Destination for Direct {
     async fn insert(&mut self, gzip: Vec<u8>) -> Result<Receipt, Undelivered> {
-        Ok(self.engine.insert(&self.sender, gzip).await?)
+        Ok(self.engine.forward(&self.sender, gzip).await?)
     }
 
     async fn check(&mut self, check: &Check) -> Result<Checked, Undelivered> {

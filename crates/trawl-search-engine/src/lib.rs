@@ -1,12 +1,13 @@
 //! VictoriaLogs as the search engine: `docs/adr/0030-victorialogs-behind-worker-and-gateway.md`.
 //!
 //! ```text
-//! sensor: Outbox ──► worker: Engine::insert, Engine::check ──► VictoriaLogs ◄── gateway: search ◄── trawlctl
+//! sensor: Outbox ──► worker: Engine::forward, Engine::check ──► VictoriaLogs ◄── gateway: search ◄── trawlctl
 //! ```
 #![forbid(unsafe_code)]
 
 mod args;
 mod engine;
+mod future_rows;
 mod ingest;
 mod logsql;
 pub mod outbox;

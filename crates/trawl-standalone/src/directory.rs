@@ -11,9 +11,11 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context as _, bail};
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use parking_lot::Mutex;
 use trawl_api::conditions::merge;
 use trawl_api::{CaptureFailure, CaptureJob, CaptureJobStatus, FailedPhase, FailureReason, JobPhase};
 use trawl_artifact::signature::SigningKey;
+use trawl_clock::{ClockFile, ExpiryClock};
 use trawl_config::pods::RecordingSpec;
 use trawl_lifecycle::capture::event_captured;
 use trawl_recorder::{Failure, Recording, run_record_path};
@@ -36,6 +38,7 @@ pub struct Directory {
     path: PathBuf,
     pub disk: DiskBudget,
     key: SigningKey,
+    clock: Mutex<ClockFile>,
     _lock: File,
 }
 
@@ -62,6 +65,7 @@ impl Directory {
             path: path.into(),
             disk: DiskBudget::new(path),
             key,
+            clock: Mutex::new(ClockFile::new(&path.join(STATE))),
             _lock: lock,
         })
     }
@@ -226,8 +230,9 @@ impl Directory {
     }
 
     pub fn delete_expired(&self, now: Timestamp) -> io::Result<()> {
+        let clock = self.clock.lock().advance(now.into()).clone();
         for job in self.jobs()? {
-            if is_expired(&job, now) {
+            if is_expired(&job, now, &clock) {
                 let captures = self.interrupted_files(&job).chain([self.file(&job, CAPTURE)]);
                 let part = self.file(&job, PART);
                 for file in captures
@@ -243,7 +248,7 @@ impl Directory {
         if Exports::exist_in(&self.path)
             && let Some(exports) = Exports::try_open(&self.path)?
         {
-            exports.delete_expired(now)?;
+            exports.delete_expired(now, &clock)?;
         }
         Ok(())
     }
@@ -267,7 +272,7 @@ fn read_jobs(directory: &Path) -> io::Result<impl Iterator<Item = CaptureJob> + 
     }))
 }
 
-fn is_expired(job: &CaptureJob, now: Timestamp) -> bool {
+fn is_expired(job: &CaptureJob, now: Timestamp, clock: &ExpiryClock) -> bool {
     let completed = job
         .status
         .as_ref()
@@ -281,7 +286,13 @@ fn is_expired(job: &CaptureJob, now: Timestamp) -> bool {
             .checked_add(job.spec.duration.get())
             .ok()
     });
-    ended.is_some_and(|ended| ended <= now - job.spec.effective_retention())
+    ended.is_some_and(|ended| {
+        let kept = job
+            .spec
+            .effective_retention()
+            .saturating_add(clock.skipped_since(ended.into()));
+        ended.checked_add(kept).is_ok_and(|deadline| deadline <= now)
+    })
 }
 
 fn manifest_of(capture: &Path) -> PathBuf {

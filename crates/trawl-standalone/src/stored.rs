@@ -134,9 +134,13 @@ fn captures_are_deleted_after_their_retention_and_not_before() {
             directory
                 .delete_expired(created + Duration::from_secs(days * 86_400))
                 .unwrap();
-            stored::files(root.path())
+            let mut files = stored::files(root.path());
+            files.retain(|file| !file.ends_with(trawl_clock::FILE));
+            files
         };
         assert_eq!(after_days(29), before);
+        assert_eq!(after_days(4000), before, "the clock has jumped");
+        std::fs::remove_file(root.path().join(".state/clock.json")).unwrap();
         let kept = [
             ".state/cursor.json",
             ".state/private-key.pem",

@@ -6,11 +6,31 @@ use jiff::{SignedDuration, Timestamp};
 
 use super::Outcome;
 use crate::facts::Facts;
+use crate::observations::SET_ASIDE;
 
 /// k3s renews a certificate in its last 120 days, so one with less than this left was missed several times.
 const MIN_VALIDITY: SignedDuration = SignedDuration::from_hours(60 * 24);
 
+/// Postponed expiry is no problem, because it follows every night that a sensor was off.
 pub fn clock(facts: &Facts) -> Outcome {
+    let objects = facts.objects.as_ref().ok();
+    let notice = objects.and_then(|objects| objects.expiry_clock.as_ref()?.notice());
+    let days = facts.days_set_aside;
+    let notes = [
+        notice.map(|notice| format!("; {notice}; to end that, see docs/clock.md")),
+        (days > 0).then(|| format!("; searches miss the observations in {SET_ASIDE} (days: {days})")),
+        facts.has_protection_failed.then(|| {
+            "; a clock jump would delete observations, see journalctl -u trawl-protect-observations".into()
+        }),
+    ];
+    let notes = String::from_iter(notes.into_iter().flatten());
+    match synchronization(facts) {
+        Ok(text) if !facts.has_protection_failed => Ok(text + &notes),
+        Ok(text) | Err(text) => Err(text + &notes),
+    }
+}
+
+fn synchronization(facts: &Facts) -> Outcome {
     match &facts.is_clock_synchronized {
         Ok(true) => Ok("synchronized".into()),
         Ok(false) => Err(format!(
@@ -40,6 +60,29 @@ fn date(time: Timestamp) -> impl std::fmt::Display {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn clock_tells_of_postponed_expiry_and_days_set_aside() {
+        let mut facts = crate::checks::tests::healthy();
+        assert_eq!(clock(&facts).unwrap(), "synchronized");
+        let saved = facts
+            .objects
+            .as_mut()
+            .unwrap()
+            .expiry_clock
+            .insert(Default::default());
+        for hours in [0, 5] {
+            saved.advance((facts.now + SignedDuration::from_hours(hours)).into());
+        }
+        facts.days_set_aside = 2;
+        let line = clock(&facts).unwrap();
+        assert!(
+            line.contains("postponed for up to 5 h") && line.ends_with("(days: 2)"),
+            "{line}"
+        );
+        facts.has_protection_failed = true;
+        assert!(clock(&facts).is_err());
+    }
 
     #[test]
     fn certificates_are_a_problem_before_they_expire() {

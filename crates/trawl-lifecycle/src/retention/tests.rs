@@ -18,7 +18,11 @@ fn completed(outcome: Outcome) -> Fixture {
 }
 
 fn decide_at(fixture: &Fixture, seconds: i64, deletion: Deletion) -> Decision {
-    decide(&RetentionFacts {
+    decide(&facts(fixture, seconds, deletion))
+}
+
+fn facts(fixture: &Fixture, seconds: i64, deletion: Deletion) -> RetentionFacts<'_> {
+    RetentionFacts {
         generation: fixture.generation,
         deleting: fixture.deleting,
         spec: &fixture.spec,
@@ -26,8 +30,9 @@ fn decide_at(fixture: &Fixture, seconds: i64, deletion: Deletion) -> Decision {
         status: &fixture.status,
         deletion,
         now: at(seconds),
+        skipped: Duration::ZERO,
         timing: Timing::default(),
-    })
+    }
 }
 
 fn condition<'a>(status: &'a CaptureJobStatus, type_: &str) -> &'a Condition {
@@ -45,6 +50,29 @@ fn condition_status(status: &CaptureJobStatus, type_: &str) -> (String, String) 
 
 fn pair(status: &str, reason: &str) -> (String, String) {
     (status.into(), reason.into())
+}
+
+#[test]
+fn clock_jump_postpones_deletion_and_its_correction_restores_the_download() {
+    let mut fixture = completed(Outcome::Succeeded);
+    let after_jump = |seconds| {
+        decide(&RetentionFacts {
+            skipped: Duration::from_secs(100 * 3600),
+            ..facts(&fixture, 100 * HOUR + seconds, Deletion::NotTried)
+        })
+    };
+    assert!(after_jump(HOUR).delete);
+    let postponed = after_jump(HOUR - 1);
+    assert!(!postponed.delete && postponed.overdue);
+    fixture.status = postponed.status.unwrap();
+    assert_eq!(
+        condition_status(&fixture.status, "Downloadable"),
+        pair("False", "NotDownloadable")
+    );
+    let corrected = decide_at(&fixture, 60, Deletion::NotTried).status.unwrap();
+    for type_ in ["Downloadable", "RetentionEnforced"] {
+        assert_eq!(condition_status(&corrected, type_), pair("True", type_));
+    }
 }
 
 #[test]

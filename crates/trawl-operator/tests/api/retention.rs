@@ -2,6 +2,7 @@
 
 use std::sync::atomic::Ordering;
 
+use k8s_openapi::api::core::v1::ConfigMap;
 use trawl_api::CaptureJobStatus;
 use trawl_audit::{Action, Decision};
 
@@ -186,5 +187,35 @@ async fn partial_artifact_of_a_failed_capture_expires() {
         .await;
     assert_eq!(status.phase, Some(JobPhase::Failed), "a terminal state stays");
     assert_eq!(cluster.objects(&job.uid().unwrap()).await, 0);
+    cluster.end().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn wrong_clock_deletes_no_capture_until_it_is_released() {
+    let (mut cluster, uid) = completed("1h").await;
+    cluster.clock_jumps = true;
+    cluster.restart_operator().await;
+    let maps =
+        kube::Api::<ConfigMap>::namespaced(cluster.captures().into_client(), &cluster.config.namespace);
+    let saved = async || maps.get(trawl_clock::CONFIG_MAP).await.ok();
+    trawl_fixtures::wait::until_some("the saved time", saved).await;
+    cluster.kill_operator().await;
+    cluster.clock.store(9000 * HOUR, Ordering::SeqCst);
+    cluster.start_operator();
+    for hours in [9000, 0, 9000] {
+        cluster.clock.store(hours * HOUR, Ordering::SeqCst);
+        let follows =
+            |s: &CaptureJobStatus| is_true(&s.conditions, ConditionType::Downloadable, 1) == (hours == 0);
+        cluster
+            .until("kept", "a download only by the right clock", follows)
+            .await;
+        cluster.wait_for_new_round(Rounds::Retention).await;
+        assert_eq!(cluster.objects(&uid).await, 2);
+    }
+    assert!(cluster.metrics.postponement.get() > 700 * HOUR);
+    maps.delete(trawl_clock::CONFIG_MAP, &Default::default())
+        .await
+        .unwrap();
+    cluster.until_phase("kept", JobPhase::Expired).await;
     cluster.end().await;
 }

@@ -13,6 +13,7 @@ use jiff::Timestamp;
 use trawl_api::CaptureJob;
 use trawl_artifact::manifest::Manifest;
 use trawl_artifact::{Verifier, verify};
+use trawl_clock::ExpiryClock;
 
 use super::{CAPTURE, create_private, ignore_missing, is_expired, manifest_of, name, read_jobs};
 
@@ -102,8 +103,8 @@ impl Exports {
         file_in(&self.output.join(EXPORTS), job, "json")
     }
 
-    pub fn delete_expired(&self, now: Timestamp) -> io::Result<()> {
-        for job in read_jobs(&self.output.join(EXPORTS))?.filter(|job| is_expired(job, now)) {
+    pub fn delete_expired(&self, now: Timestamp, clock: &ExpiryClock) -> io::Result<()> {
+        for job in read_jobs(&self.output.join(EXPORTS))?.filter(|job| is_expired(job, now, clock)) {
             for file in [
                 self.file(&job),
                 manifest_of(&self.file(&job)),

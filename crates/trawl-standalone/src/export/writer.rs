@@ -11,6 +11,7 @@ use tokio::sync::{Semaphore, watch};
 use tokio::task::JoinSet;
 use trawl_artifact::signature::SigningKey;
 use trawl_artifact::verdict::Verdict;
+use trawl_clock::ClockFile;
 use trawl_config::installation::CaptureDefaults;
 use trawl_control::Client;
 use trawl_lifecycle::capture::recording;
@@ -19,7 +20,7 @@ use trawl_recorder::Recorder;
 
 use super::job;
 use super::replacement::{Comparison, compare};
-use crate::directory::{ArchiveSource, Exports, read_key};
+use crate::directory::{ArchiveSource, Exports, STATE, read_key};
 use crate::disk_budget::DiskBudget;
 use crate::own_daemon::START_TIMEOUT;
 use crate::{print, summary};
@@ -82,8 +83,11 @@ impl ExportWriter {
             }
             tokio::time::sleep(LOCK_RETRY).await;
         };
+        // Only the service saves the clock.
+        let (now, mut clock) = (Timestamp::now(), ClockFile::new(&output.join(STATE)).read());
+        clock.advance(now.into());
         exports
-            .delete_expired(Timestamp::now())
+            .delete_expired(now, &clock)
             .context("cannot delete expired exports")?;
         Ok(Arc::new(Self {
             exports,

@@ -199,8 +199,8 @@ async fn outage_beyond_the_spool_loses_counted_records_and_no_alert() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn rows_that_the_engine_discards_silently_are_counted() {
-    let (engine, mut delivery) = start(&[FLUSHES_SOON], 16 << 20);
+async fn rows_from_the_past_and_the_future_are_dropped_and_counted() {
+    let (engine, mut delivery) = start(&[FLUSHES_SOON, "-futureRetention=100y"], 16 << 20);
     delivery.outbox.add(&rows([
         alert(0, ago(30 * 86_400)),
         alert(1, ago(-30 * 86_400)),
@@ -209,6 +209,9 @@ async fn rows_that_the_engine_discards_silently_are_counted() {
     delivery.added = 3;
     let state = delivery.assert_accounted(&engine.client).await;
     assert_eq!((state.lost, state.last_loss.unwrap().1), (2, Loss::Discarded));
+    delivery.outbox.add(&rows([alert(3, ago(-30 * 86_400))]));
+    delivery.added = 4;
+    assert_eq!(delivery.assert_accounted(&engine.client).await.lost, 3);
 }
 
 /// A file system of 64 MiB.

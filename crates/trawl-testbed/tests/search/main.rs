@@ -2,6 +2,7 @@
 
 mod blind_periods;
 mod busy_host;
+mod clock;
 mod engines;
 mod faults;
 mod filters;

@@ -59,7 +59,7 @@ pub(super) async fn insert(
     let gzip = read(body, MAX_INSERT_BYTES)
         .await
         .or(Err(Refusal::Observations))?;
-    let receipt = turn.engine.insert(&turn.sender, gzip).await?;
+    let receipt = turn.engine.forward(&turn.sender, gzip.into()).await?;
     Ok(Json(Inserted { receipt }))
 }
 

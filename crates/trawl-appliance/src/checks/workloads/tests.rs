@@ -44,6 +44,7 @@ pub fn healthy() -> Objects {
         taps: vec![tap],
         policies: vec![policy],
         notification_state: None,
+        expiry_clock: None,
         manifest: "image: a@sha256:2".into(),
         node_name: "sensor-1".into(),
         running_containers: names.into_iter().chain([TAP]).map(String::from).collect(),

@@ -50,6 +50,8 @@ pub struct TestCluster {
     pub config: Installation,
     pub operator_client: Client,
     /// Shared by all operators that run in this process for this cluster.
+    /// Whether the next operator takes a change of `clock` for a jump, and not for time that has passed.
+    pub clock_jumps: bool,
     pub metrics: Metrics,
     pub registry: trawl_serve::metrics::Metrics,
     ledger: Option<Arc<dyn Ledger>>,
@@ -124,6 +126,7 @@ impl TestCluster {
             operator_client,
             metrics: Metrics::new(&registry),
             registry,
+            clock_jumps: false,
             ledger: None,
             operator: None,
         };
@@ -133,7 +136,8 @@ impl TestCluster {
 
     pub fn start_operator(&mut self) {
         let ledger = trawl_operator::audit::ledger::open_local(&self.config);
-        let ctx = self.parts().context(ledger);
+        let mut ctx = self.parts().context(ledger);
+        ctx.expiry_clock.take_if(|_| !self.clock_jumps);
         let stop = CancellationToken::new();
         let stopped = stop.clone();
         let task = tokio::spawn(run(Arc::new(ctx), Readiness::default(), async move {
