@@ -22,8 +22,8 @@ jobs:
       # `nix flake check --no-build` also cannot put the sources that crane reads into the store.
       - name: Every output evaluates on every system
         run: |
-          names() { nix eval --no-update-lock-file --raw ".#.$1" --apply 'set: toString (builtins.attrNames set)'; }
-          evaluate() { echo "$1"; nix eval ".#.$1" --apply 'output: output.drvPath or output.program'; }
+          names() { nix eval --no-update-lock-file --raw ".#$1" --apply 'set: toString (builtins.attrNames set)'; }
+          evaluate() { echo "$1"; nix eval ".#$1" --apply 'output: output.drvPath or output.program'; }
           systems=$(names packages)
           for system in $systems; do
             evaluate "formatter.$system"
@@ -43,7 +43,9 @@ jobs:
       # One at a time, because a VM test takes most of the runner's memory.
       - name: Every check passes
         run: |
-          nix eval --no-update-lock-file --json .#checks.x86_64-linux --apply 'builtins.mapAttrs (_: check: check.drvPath)' >"$RUNNER_TEMP/checks"
-          jq -r '.[] + "^*"' "$RUNNER_TEMP/checks" | nix build --stdin --no-link --keep-going --max-jobs 1 --print-build-logs
+          checks=$(nix eval --no-update-lock-file --raw .#checks.x86_64-linux --apply 'set: toString (builtins.attrNames set)')
+          failed=''
+          for check in $checks; do nix build --no-link --print-build-logs ".#checks.x86_64-linux.$check" || failed+=" $check"; done
+          [ -z "$failed" ] || { echo "These checks failed:$failed"; exit 1; }
       - if: ${{ !cancelled() }}
         run: images/lock check
