@@ -18,6 +18,7 @@ let
   isEmbedded = cluster.enable && cluster.mode == "embedded";
 
   programs = [
+    config.networking.firewall.package
     config.systemd.package
     pkgs.coreutils
     pkgs.dosfstools

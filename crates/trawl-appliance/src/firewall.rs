@@ -14,6 +14,8 @@ use crate::settings::Settings;
 use crate::{applied, files};
 
 const CHAIN: &str = "trawl-ports";
+/// NixOS has this unit only while its firewall is enabled and uses iptables.
+const UNIT: &str = "/etc/systemd/system/firewall.service";
 
 /// The console has no right to read the rules, so it relies on the unit and on the note of [`open_ports`].
 pub struct FirewallState {
@@ -24,7 +26,7 @@ pub struct FirewallState {
 
 /// A failure goes to the status, and does not stop the boot.
 pub fn open_ports(settings: &Settings, list: &PortList) {
-    if settings.has_firewall {
+    if Path::new(UNIT).exists() {
         let opened = Vec::from_iter(list.ranges.iter().map(ToString::to_string)).join(" ");
         let outcome = load(settings, &rules(&list.ranges)).map(|()| opened);
         notes::put(FIREWALL, &outcome.map_err(|error| format!("{error:#}")));
@@ -59,7 +61,7 @@ fn rules(ranges: &[PortRange]) -> String {
 
 /// `None` on a system that was built without the iptables firewall of NixOS.
 pub fn observe(settings: &Settings) -> Option<FirewallState> {
-    settings.has_firewall.then(|| FirewallState {
+    Path::new(UNIT).exists().then(|| FirewallState {
         unit: settings
             .run(
                 "systemctl",

@@ -1,5 +1,5 @@
-//! Reads objects from the API server. The console of an embedded sensor does so every ten seconds, and a start
-//! of kubectl costs far more than these requests.
+//! Reads objects from the API server. The console of an embedded sensor does so every ten seconds, and a start of kubectl
+//! costs far more than these requests.
 
 use std::collections::BTreeSet;
 use std::fs;

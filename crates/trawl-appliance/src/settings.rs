@@ -28,9 +28,6 @@ pub struct Settings {
     /// Whether a `trawl.json` on a USB stick may replace the file.
     #[serde(default)]
     pub accepts_usb: bool,
-    /// Whether the system has the iptables firewall of NixOS.
-    #[serde(default)]
-    pub has_firewall: bool,
     /// The `PATH` of the programs that this one runs.
     pub search_path: Option<String>,
     /// The text of `software.json`. `None` without k3s, where there are no analyzers.
