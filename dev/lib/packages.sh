@@ -26,7 +26,7 @@ PACKAGES_content=(docker-registry minisign suricata-update tinyproxy-bin umoci)
 # Real clients for the RouterOS stand-in, which makes its keys with ssh-keygen.
 PACKAGES_switch=(openssh-client python3-paramiko python3-pip)
 # Nix itself, and what its stand-in for nixpkgs is downloaded with.
-PACKAGES_nix=(busybox-static debian-archive-keyring git nix-bin perl umoci)
+PACKAGES_nix=(busybox-static debian-archive-keyring git nix-bin perl python3 umoci)
 # UEFI firmware, and what signs an image and copies files to it.
 PACKAGES_appliance=(fdisk kmod mtools ovmf python3 qemu-utils sbsigntool)
 PACKAGES_browser=(chromium fonts-dejavu-core fonts-liberation)

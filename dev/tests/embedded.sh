@@ -305,6 +305,9 @@ test_join() {
   alert; verify
   [ "$(kube get "capturejob/$JOB" -o 'jsonpath={.spec.targetNode}')" = $AGENT ] || die "$JOB was not captured on $AGENT"
 
+  in_container $AGENT mkdir -p /boot/EFI/Linux
+  in_container $AGENT trawl-appliance reboot | grep 'minute 10 .* position in the cluster' || die "$AGENT does not take the second turn"
+
   # The node needs no token after it has joined.
   token=${token##*:}
   in_container "$SENSOR" k3s token delete "${token%.*}"
@@ -314,6 +317,36 @@ test_join() {
   wait_for 120 "a new certificate of $AGENT, without a token" $AGENT is_written_since "$S/$AGENT$K3S/agent/client-kubelet.crt" "$started"
 }
 is_written_since() { local time; time=$(stat -c %Y "$1") && [ "$time" -gt "$2" ] && [ "$time" -le "$(date +%s)" ]; }
+
+# A wrong port list leaves the sensor reachable, and the status shows it, a stopped firewall and a pending reboot.
+test_firewall() {
+  # Half an hour from now.
+  local turn=$((($(date -u +%-M) / 10 + 3) % 6)) previous
+  previous=$(<"$S/$SENSOR/config/trawl.json")
+  ! is_port_open 10250 || die "the kubelet's port is open by default"
+  shut_down
+  jq ".firewall.tcpPorts = [10250, 70000] | .update.rebootTurn = $turn + 1" <<<"$previous" | configure_container "$SENSOR"
+  boot embedded up
+  configure_container "$SENSOR" <<<"$previous"
+  wait_for_status_line 'firewall.tcpPorts[1]: must be a port from 1 to 65535'
+  is_port_open 22 && is_port_open 10250 || die "a wrong item keeps other ports closed"
+  in_container "$SENSOR" systemctl reload firewall
+  is_port_open 10250 || die "a reload closes the ports of trawl.json"
+  in_container "$SENSOR" systemctl stop firewall
+  wait_for_status_line 'PROBLEM firewall    not running'
+  in_container "$SENSOR" systemctl start firewall
+
+  in_container "$SENSOR" install -D /dev/null /boot/EFI/Linux/trawl-sensor-embedded_99+3-0.efi
+  in_container "$SENSOR" systemctl start --no-block trawl-reboot
+  wait_for_status_line "pending for version 99, at minute ${turn}0"
+  in_container "$SENSOR" rm /boot/EFI/Linux/trawl-sensor-embedded_99+3-0.efi
+  wait_for 30 "the end of the wait" "$SENSOR" in_container "$SENSOR" test ! -e /run/trawl-node/notes/reboot
+  shut_down
+  boot embedded up
+}
+is_port_open() { on_laptop socat -u /dev/null "TCP:$SENSOR_ADDRESS:$1,connect-timeout=3" 2>/dev/null; }
+wait_for_status_line() { wait_for 60 "'$1' in the status" "$SENSOR" has_status_line "$1"; }
+has_status_line() { [[ $(in_container "$SENSOR" trawl-appliance status) == *"$1"* ]]; }
 
 # released_system COMMIT SYSTEM: prints /etc of a release, from its own modules, manifests and programs.
 released_system() {
@@ -420,6 +453,6 @@ trap 'exit 130' INT TERM
 
 step "the stand-in"; prepare_stand_in; build_system embedded >/dev/null; site_up
 [ "$*" = previous_state ] || { step "the first boot"; test_first_boot; }
-[ $# -gt 0 ] || set -- archive link_down renewal start_without_link dhcp_without_router rollback restore sizing proxy join released_state previous_state
+[ $# -gt 0 ] || set -- archive firewall link_down renewal start_without_link dhcp_without_router rollback restore sizing proxy join released_state previous_state
 for name; do step "${name//_/ }"; "test_$name"; done
 end_step

@@ -1,6 +1,6 @@
 """Sends packets through the firewall of each image, between network namespaces.
 
-usage: unshare --net --mount python3 firewall.py USERLAND DIRECTORY
+usage: firewall.py USERLAND DIRECTORY
 
 DIRECTORY has the start scripts `join` and `embedded`. The links have the names and routes that Cilium and flannel
 give them, but neither program runs.
@@ -14,6 +14,7 @@ import sys
 from pathlib import Path
 
 USERLAND, SCRIPTS = sys.argv[1:]
+CLONE_NEWNS = 0x20000
 TCP, UDP = socket.SOCK_STREAM, socket.SOCK_DGRAM
 NODE, NODE6, NODE_MAC, PEER_MAC = "192.0.2.5", "2001:db8::5", "02:00:00:00:00:05", "02:00:00:00:00:01"
 MANAGEMENT, MIRROR = "enp1s0", "enp5s0"
@@ -45,7 +46,10 @@ def on_sensor(script: str, stdin: str = "") -> None:
 
 
 def make_network() -> None:
-    shell("mount -t tmpfs none /run; ip netns add sensor")
+    # The network namespaces end with this process.
+    if ctypes.CDLL(None).unshare(CLONE_NEWNS) != 0:
+        sys.exit("cannot make a mount namespace; run this as root")
+    shell("mount --make-rprivate /; mount -t tmpfs none /run; ip netns add sensor")
     enter("sensor")
     shell("echo 0 | tee /proc/sys/net/ipv4/conf/{all,default}/rp_filter >/dev/null; ip link set lo up")
     for index, (link, address) in enumerate(PEERS.items()):
