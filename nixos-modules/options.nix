@@ -277,7 +277,7 @@ in
         type = types.bool;
         default = true;
         example = false;
-        description = "Whether to reboot into a new version two minutes after the last capture, and after an hour at the latest. Otherwise it starts with the next boot.";
+        description = "Whether to reboot into a new version in this sensor's turn, when its captures have ended, and after two hours at the latest. Otherwise it starts with the next boot.";
       };
       tries = mkOption {
         type = types.ints.between 1 9;
