@@ -2,7 +2,8 @@
 //!
 //! By the node's clock, one step forward would erase the archive. This clock counts the time that has passed instead, and
 //! asks the node's clock only how long the daemon did not run. A long time counts after the node's clock has stood by it
-//! for an hour, in which NTP can correct it. A reboot can also undo a backward step, which then looks like a long downtime.
+//! for an hour, and once [`trawl_clock`] no longer postpones it.
+//! A reboot can also undo a backward step, which then looks like a long downtime.
 
 use std::time::Duration;
 
@@ -60,19 +61,21 @@ impl RetentionClock {
             self.confirmed_at = self.time + CONFIRMATION;
         }
         self.time += passed;
-        self.advance(Duration::ZERO, wall);
+        self.advance(Duration::ZERO, wall, Duration::MAX);
     }
 
     /// Adds the time that has passed. Returns whether it must be saved, because one of the two clocks has jumped.
-    pub fn advance(&mut self, passed: Duration, wall: Duration) -> bool {
+    /// `postponed` is the downtime that must not count yet.
+    pub fn advance(&mut self, passed: Duration, wall: Duration, postponed: Duration) -> bool {
         let expected = std::mem::replace(&mut self.wall, wall) + passed;
         self.time += passed;
         let (back, forward) = (expected.saturating_sub(wall), wall.saturating_sub(expected));
         self.set_back = (self.set_back + back.saturating_sub(self.downtime)).saturating_sub(forward);
         self.downtime = self.downtime.saturating_sub(back);
-        let is_confirmed = self.time >= self.confirmed_at && !self.downtime.is_zero();
+        let is_confirmed = self.time >= self.confirmed_at && self.downtime > postponed;
         if is_confirmed {
-            self.time += std::mem::take(&mut self.downtime).min(MAX_DOWNTIME);
+            self.time += self.downtime.min(MAX_DOWNTIME).saturating_sub(postponed);
+            self.downtime = postponed;
         }
         is_confirmed || expected.abs_diff(wall) > STEP
     }

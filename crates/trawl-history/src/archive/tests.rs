@@ -122,6 +122,12 @@ impl Node {
         self.writer.step(time, self.wall);
     }
 
+    fn release_clock(&mut self) {
+        fs::remove_file(self.settings.directory.join(trawl_clock::FILE)).unwrap();
+        self.pass(Duration::ZERO);
+        self.pass(Duration::ZERO);
+    }
+
     /// Returns the worst outcome.
     fn store(&mut self, rule: ArchiveRule, numbers: std::ops::Range<u64>, bytes: usize) -> ArchiveOutcome {
         self.archive
@@ -350,7 +356,7 @@ fn expired_flows_are_refused_and_leave_the_disk() {
     node.pass(2 * HOUR);
     assert!(!node.has(1));
     node.pass(DAY);
-    assert_eq!(fs::read_dir(&node.settings.directory).unwrap().count(), 1);
+    assert_eq!(fs::read_dir(&node.settings.directory).unwrap().count(), 2);
     assert_eq!((node.status().events, node.status().losses), (0, vec![]));
 }
 
@@ -381,6 +387,8 @@ fn downtime_counts_unless_the_clock_is_corrected() {
         node.wall -= u32::from(is_corrected) * 400 * DAY;
         node.pass(HOUR / 2);
         node.pass(HOUR);
+        assert!(node.has(1));
+        node.release_clock();
         assert_eq!((node.has(1), node.has(2)), (is_corrected, true));
     }
 }
@@ -400,6 +408,7 @@ fn correction_of_a_clock_that_was_behind_is_no_downtime() {
         node.wall += 410 * DAY;
         node.restart();
         node.pass(19 * DAY);
+        node.release_clock();
         assert!(node.has(1));
         node.pass(2 * DAY);
         assert!(!node.has(1));
@@ -415,6 +424,7 @@ fn downtime_counts_after_the_clock_was_set_back_for_good() {
     node.wall += 40 * DAY;
     node.restart();
     node.pass(2 * HOUR);
+    node.release_clock();
     assert!(node.segments().is_empty());
 }
 

@@ -8,6 +8,8 @@ use std::io;
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
+use trawl_clock::ClockFile;
+
 use super::group::Group;
 use super::segment::{Block, FlowSegment};
 use super::state_file::SavedState;
@@ -34,11 +36,16 @@ pub(super) struct Writer {
     checked_at: u64,
     failure: Option<(u64, String)>,
     buffer: Pages,
+    jumps: ClockFile,
+    /// The time that those jumps have skipped.
+    postponed: Duration,
 }
 
 impl Writer {
     pub fn new(archive: Arc<Archive>) -> Self {
         Self {
+            jumps: ClockFile::new(&archive.settings.directory),
+            postponed: Duration::MAX,
             archive,
             lock: None,
             next_sequence: 0,
@@ -70,7 +77,7 @@ impl Writer {
         let archive = Arc::clone(&self.archive);
         let mut state = archive.state.lock();
         state.busy_since = Some(Instant::now());
-        if state.saved.clock.advance(passed, wall) {
+        if state.saved.clock.advance(passed, wall, self.postponed) {
             self.saved = None;
         }
         let deposits = state.backlog.take_turn();
@@ -97,6 +104,10 @@ impl Writer {
     /// Returns whether the deposits are on disk, and the problem for the status.
     fn work(&mut self, deposits: &[Deposit], wall: Duration) -> io::Result<(bool, Option<String>)> {
         self.open(!deposits.is_empty(), wall)?;
+        if self.lock.is_some() {
+            let clock = self.jumps.advance(SystemTime::UNIX_EPOCH + wall);
+            self.postponed = clock.skipped_since(SystemTime::UNIX_EPOCH);
+        }
         let expired = self.expire();
         let space = self.measure_space().and_then(|space| {
             let key = self.archive.settings.key.as_ref();
