@@ -100,34 +100,6 @@ in
         unitConfig.WantsMountsFor = "/boot";
       };
 
-    systemd.services.trawl-protect-observations = lib.mkIf isEmbedded {
-      description = "Protection of stored observations from a clock jump";
-      wantedBy = [ "k3s.service" ];
-      after = [
-        "trawl-first-boot.service"
-        "trawl-wait-for-clock.service"
-      ];
-      before = [ "k3s.service" ];
-      # A k3s that keeps failing starts it every few seconds.
-      unitConfig.StartLimitIntervalSec = 0;
-      serviceConfig = {
-        Type = "oneshot";
-        ExecStart = "${package}/bin/trawl-appliance protect-observations";
-        TimeoutStartSec = 120;
-        UMask = "0077";
-      };
-    };
-    systemd.timers.trawl-protect-observations = lib.mkIf isEmbedded {
-      description = "Check of stored observations every five minutes, and when the clock is set";
-      wantedBy = [ "timers.target" ];
-      timerConfig = {
-        OnActiveSec = "5min";
-        OnUnitActiveSec = "5min";
-        OnClockChange = true;
-        AccuracySec = "1s";
-      };
-    };
-
     systemd.services.trawl-console = {
       description = "Status of this sensor on its consoles";
       wantedBy = [ "multi-user.target" ];

@@ -140,7 +140,7 @@ fn captures_are_deleted_after_their_retention_and_not_before() {
         };
         assert_eq!(after_days(29), before);
         assert_eq!(after_days(4000), before, "the clock has jumped");
-        std::fs::remove_file(root.path().join(".state/clock.json")).unwrap();
+        fs::remove_file(root.path().join(".state/clock.json")).unwrap();
         let kept = [
             ".state/cursor.json",
             ".state/private-key.pem",
