@@ -51,6 +51,10 @@ in
       inherit (captured) mirrorInterfaces;
       leastCapturedMemoryMib =
         if captured.enable && captured.historyFromMemory then captured.memoryMaxMiB else null;
+      reserved = {
+        memoryMib = captured.memoryMaxMiB;
+        millicores = if captured.reservedMillicores == null then 0 else captured.reservedMillicores;
+      };
       mode = if cluster.enable then cluster.mode else null;
       acceptsUsb = isImage && cfg.acceptUsb;
       searchPath = lib.makeBinPath programs;
