@@ -104,7 +104,7 @@ pub enum Quirk {
     ForeignProperties,
     /// Ports have a comment with separators and a byte that is not UTF-8
     OddComments,
-    /// ether3 is called "ether3[Mirror] $x;", and ether4 "1234"
+    /// ether3 is called `ether3[Mirror] $x;`, and ether4 `1234`
     OddNames,
     /// Counters are several numbers, joined by commas
     JoinedCounters,
