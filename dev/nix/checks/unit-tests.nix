@@ -10,6 +10,8 @@ rec {
       ''
         mkdir -p $out/bin
         find -L ''${PATH//:/ } -type f -exec cp --update=none -t $out/bin {} +
+        # As in the bash of nixpkgs.
+        ln -sf bash $out/bin/sh
       '';
 
   # What has to be built before, in the usual sandbox.
