@@ -111,11 +111,17 @@ impl Notifications {
         let mut found = Vec::new();
         schema::check(&mut file, &[NOTIFICATIONS], "", &mut found);
         let mut config = Self::deserialize(&file[NOTIFICATIONS.name]).unwrap_or_default();
-        match secrets.map(serde_json::from_value).transpose() {
-            Ok(secrets) => config.secrets = secrets.unwrap_or_default(),
-            Err(_) => found.push(problem("secrets", "must map names to strings")),
+        if let Ok(secrets) = secrets.map(serde_json::from_value).transpose() {
+            config.secrets = secrets.unwrap_or_default();
+            found.extend(config.problems_with_secrets());
+        } else {
+            found.push(problem(
+                "secrets",
+                "must map names to strings; put each value in quotes",
+            ));
+            // References to the secrets are not checked, because each would look wrong too.
+            found.extend(config.problems());
         }
-        found.extend(config.problems_with_secrets());
         if config.receivers.is_empty() {
             found.push(problem("receivers", "must list at least one receiver"));
         }

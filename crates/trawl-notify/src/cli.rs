@@ -4,10 +4,9 @@ use std::fs::{self, File};
 use std::io::ErrorKind;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicBool, Ordering};
 
 use anyhow::{Context as _, Result, ensure};
-use trawl_config::installation::ConfigError;
+use parking_lot::Mutex;
 use trawl_config::notifications::Notifications;
 use trawl_coverage::Kind;
 use trawl_serve::logs::LogArgs;
@@ -55,8 +54,15 @@ struct RunArgs {
     state: PathBuf,
     #[command(flatten)]
     logs: LogArgs,
-    #[arg(skip)]
-    lacks_report: AtomicBool,
+}
+
+/// The report of one `trawl-standalone`, and the file with the queue.
+struct Machine {
+    tap: String,
+    report_file: PathBuf,
+    state_file: PathBuf,
+    /// As the latest poll has read it.
+    report: Mutex<SensorReport>,
 }
 
 /// Runs the command.
@@ -64,12 +70,10 @@ struct RunArgs {
 /// # Errors
 /// The configuration or the directory is unusable, or a test message was not delivered.
 pub async fn run(cli: Cli) -> Result<()> {
-    let client = Client {
-        config: read_config(&cli.config).with_context(|| cli.config.display().to_string())?,
-        default_name: fs::read_to_string("/proc/sys/kernel/hostname")
-            .map_or_else(|_| "localhost".into(), |name| name.trim().into()),
-        secret_directory: None,
-    };
+    let config = read_config(&cli.config).with_context(|| cli.config.display().to_string())?;
+    let hostname = fs::read_to_string("/proc/sys/kernel/hostname")
+        .map_or_else(|_| "localhost".into(), |name| name.trim().into());
+    let client = Client::new(config, hostname, None);
     let Command::Run(args) = cli.command else {
         return client.test().await;
     };
@@ -81,7 +85,13 @@ pub async fn run(cli: Cli) -> Result<()> {
         receivers = client.config.receivers.len(),
         "sending notifications"
     );
-    sender::run(&client, &args, signals.recv()).await;
+    let machine = Machine {
+        tap: args.tap,
+        report_file: args.report,
+        state_file: args.state.join(STATE_FILE),
+        report: Mutex::default(),
+    };
+    sender::run(&client, &machine, signals.recv()).await;
     Ok(())
 }
 
@@ -90,17 +100,7 @@ fn read_config(path: &Path) -> Result<Notifications> {
         .ok()
         .filter(|text| !text.contains('\0'))
         .context("it has another encoding; save it as UTF-8")?;
-    let parsed = Notifications::from_yaml(&text);
-    // Unreadable secrets make each reference to one look wrong too.
-    if let Err(ConfigError::Invalid(problems)) = &parsed {
-        ensure!(
-            problems
-                .iter()
-                .all(|problem| problem.field != "notifications.secrets"),
-            "notifications.secrets: must map names to strings; put each value in quotes"
-        );
-    }
-    let config = parsed?;
+    let config = Notifications::from_yaml(&text)?;
     ensure!(
         config.secrets.is_empty() || path.metadata()?.mode() & 0o004 == 0,
         "all users can read its secrets; give it mode 0640 and the group trawl-notify"
@@ -115,45 +115,51 @@ fn lock(directory: &Path) -> Result<File> {
     Ok(lock)
 }
 
-impl Source for RunArgs {
+impl Source for Machine {
     async fn load(&self) -> Result<Option<Vec<u8>>> {
-        match fs::read(self.state.join(STATE_FILE)) {
+        match fs::read(&self.state_file) {
             Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
             bytes => Ok(Some(bytes?)),
         }
     }
 
     async fn save(&self, state: String) -> Result<()> {
-        Ok(replace_file(&self.state.join(STATE_FILE), state.as_bytes())?)
+        Ok(replace_file(&self.state_file, state.as_bytes())?)
     }
 
     async fn captures(&self, state: &State) -> Result<Vec<Message>> {
-        let mut captures = SensorReport::read(&self.report, self.now()).captures;
-        captures.retain(|message| state.is_new(&message.id, message.time));
-        captures.truncate(CAPTURES_PER_POLL);
+        let report = self.report.lock();
+        let new = report
+            .captures
+            .iter()
+            .filter(|message| state.is_new(&message.id, message.time));
         // The tapRef of a policy has no meaning on one machine.
-        for message in &mut captures {
-            message.tap = Some(self.tap.clone());
-        }
-        Ok(captures)
+        let with_tap = |message: &Message| Message {
+            tap: Some(self.tap.clone()),
+            ..message.clone()
+        };
+        Ok(new.take(CAPTURES_PER_POLL).map(with_tap).collect())
     }
 
     async fn taps(&self, _: &State) -> Result<Vec<TapCoverage>> {
-        let problems = SensorReport::read(&self.report, self.now()).problems;
-        let lacks_report = problems.iter().any(|problem| problem.kind == Kind::NoReport);
-        match (
-            self.lacks_report.swap(lacks_report, Ordering::Relaxed),
-            lacks_report,
-        ) {
+        let mut report = self.report.lock();
+        let previous = std::mem::replace(&mut *report, SensorReport::read(&self.report_file, self.now()));
+        let is_missing = |report: &SensorReport| {
+            report
+                .problems
+                .iter()
+                .any(|problem| problem.kind == Kind::NoReport)
+        };
+        match (is_missing(&previous), is_missing(&report)) {
             (false, true) => {
-                tracing::warn!(report = %self.report.display(), "the report is missing, unreadable or stale");
+                tracing::warn!(report = %self.report_file.display(), "the report is missing, unreadable or stale");
             }
             (true, false) => tracing::info!("the report is current"),
             _ => {}
         }
         Ok(vec![TapCoverage {
             name: self.tap.clone(),
-            problems,
+            problems: report.problems.clone(),
             nodes: Vec::new(),
             command: "sudo trawl-standalone status".into(),
         }])

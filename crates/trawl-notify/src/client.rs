@@ -1,11 +1,13 @@
 //! One request to a receiver. Errors contain nothing of its URL, its token or the body of its response, which may echo both.
 
+use std::collections::HashMap;
 use std::error::Error;
 use std::io::Write as _;
 use std::path::PathBuf;
 use std::time::Duration;
 
 use jiff::Timestamp;
+use parking_lot::Mutex;
 use reqwest::header::RETRY_AFTER;
 use reqwest::{Certificate, Proxy, Url};
 use serde_json::Value;
@@ -19,11 +21,14 @@ const MAX_RETRY_AFTER: Duration = Duration::from_secs(600);
 const ALERTS_PATH: &str = "/api/v2/alerts";
 
 pub struct Client {
-    pub config: Notifications,
+    pub(crate) config: Notifications,
     /// The name of the installation, unless the configuration has one.
-    pub default_name: String,
+    default_name: String,
     /// Has a file for each secret that the configuration lacks. It is read for each request, so secrets can be rotated.
-    pub secret_directory: Option<PathBuf>,
+    secret_directory: Option<PathBuf>,
+    /// By the name of the receiver, and whether its URL has TLS. One that got no response is not kept, so that the next
+    /// attempt finds a newly installed CA.
+    http_clients: Mutex<HashMap<(String, bool), reqwest::Client>>,
 }
 
 fn rejection(cause: impl AsRef<str>) -> Rejection {
@@ -34,6 +39,15 @@ fn rejection(cause: impl AsRef<str>) -> Rejection {
 }
 
 impl Client {
+    pub fn new(config: Notifications, default_name: String, secret_directory: Option<PathBuf>) -> Self {
+        Self {
+            config,
+            default_name,
+            secret_directory,
+            http_clients: Mutex::default(),
+        }
+    }
+
     /// Sends a test message to each receiver, and prints the results.
     ///
     /// # Errors
@@ -84,11 +98,20 @@ impl Client {
     pub(crate) async fn post(&self, receiver: &NotificationReceiver, body: Value) -> Result<(), Rejection> {
         let url = self.url(receiver)?;
         let failed = |error| explain(error, &url);
-        // Loading the public CAs reads files.
-        let (settings, has_tls) = (receiver.clone(), url.scheme() == "https");
-        let http = tokio::task::spawn_blocking(move || http_client(&settings, has_tls)).await;
-        let http = http.map_err(|_| rejection("the request was cancelled"))?;
-        let mut request = http.map_err(failed)?.post(url.clone()).json(&body);
+        let has_tls = url.scheme() == "https";
+        let cache_key = (receiver.name.clone(), has_tls);
+        let cached = self.http_clients.lock().remove(&cache_key);
+        let http = if let Some(http) = cached {
+            http
+        } else {
+            // Loading the public CAs reads files.
+            let settings = receiver.clone();
+            let built = tokio::task::spawn_blocking(move || http_client(&settings, has_tls)).await;
+            built
+                .map_err(|_| rejection("the request was cancelled"))?
+                .map_err(failed)?
+        };
+        let mut request = http.post(url.clone()).json(&body);
         if let Some(key) = &receiver.token_secret {
             if !url.username().is_empty() || url.password().is_some() {
                 return Err(rejection(
@@ -98,6 +121,7 @@ impl Client {
             request = request.bearer_auth(self.secret(key)?);
         }
         let response = request.send().await.map_err(failed)?;
+        self.http_clients.lock().insert(cache_key, http);
         let status = response.status();
         if status.is_success() {
             return Ok(());
@@ -152,6 +176,8 @@ fn http_client(receiver: &NotificationReceiver, has_tls: bool) -> reqwest::Resul
     let mut builder = reqwest::Client::builder()
         .user_agent(concat!("trawl/", env!("CARGO_PKG_VERSION")))
         .timeout(TIMEOUT)
+        // Messages are rare, and an idle connection may be dead by the next one.
+        .pool_max_idle_per_host(0)
         .redirect(reqwest::redirect::Policy::none())
         .no_proxy();
     if let Some(proxy) = &receiver.proxy {

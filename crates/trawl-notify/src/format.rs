@@ -37,8 +37,8 @@ pub fn slack(message: &Message, installation: &str) -> Value {
     json!({"text": format!("```\n{text}\n```"), "unfurl_links": false, "unfurl_media": false})
 }
 
-/// The alerts for one message. Alertmanager notifies nobody of an alert that is resolved as soon as it has arrived, so
-/// the end of an outage also raises an alert of its own if it `is_delayed`.
+/// Converts a message to alerts for Alertmanager. The end of an outage that `is_delayed` also raises `TrawlTapWasBlind`,
+/// because Alertmanager notifies nobody of an alert that is resolved as soon as it has arrived.
 pub fn alerts(message: &Message, installation: &str, is_delayed: bool, now: Timestamp) -> Vec<Value> {
     let alert = |name: &str, severity: &str, start: Timestamp, end: Timestamp| {
         let mut labels = json!({"alertname": name, "severity": severity, "installation": installation});

@@ -32,7 +32,7 @@ pub trait Source {
     fn save(&self, state: String) -> impl Future<Output = Result<()>> + Send;
     /// The oldest captures for which [`State::is_new`] holds, in the order of their ends.
     fn captures(&self, state: &State) -> impl Future<Output = Result<Vec<Message>>> + Send;
-    /// All taps.
+    /// All taps. Each poll asks for them before it asks for the captures.
     fn taps(&self, state: &State) -> impl Future<Output = Result<Vec<TapCoverage>>> + Send;
     fn measure(&self, _: Progress) {}
 }
@@ -177,7 +177,7 @@ struct Attempt {
 
 async fn load(client: &Client, source: &impl Source) -> State {
     loop {
-        match limited("cannot read the queue", source.load()).await {
+        match with_timeout("cannot read the queue", source.load()).await {
             Ok(stored) => return State::resume(stored.as_deref(), &client.config, source.now()),
             Err(error) => warn(&error),
         }
@@ -187,10 +187,10 @@ async fn load(client: &Client, source: &impl Source) -> State {
 }
 
 async fn poll(client: &Client, source: &impl Source, state: &mut State) -> Result<()> {
-    let taps = limited("cannot read the taps", source.taps(state)).await;
+    let taps = with_timeout("cannot read the taps", source.taps(state)).await;
     let updated = taps.map(|taps| state.update_taps(&taps, &client.config, source.now()));
     if !state.is_congested(source.now()) {
-        for message in limited("cannot read the captures", source.captures(state)).await? {
+        for message in with_timeout("cannot read the captures", source.captures(state)).await? {
             state.add_capture(message, &client.config, source.now());
         }
     }
@@ -199,7 +199,7 @@ async fn poll(client: &Client, source: &impl Source, state: &mut State) -> Resul
 
 async fn save(source: &impl Source, state: &State, saved: &mut State) -> Result<()> {
     if state != saved {
-        limited(
+        with_timeout(
             "cannot store the queue",
             source.save(serde_json::to_string(state)?),
         )
@@ -209,7 +209,7 @@ async fn save(source: &impl Source, state: &State, saved: &mut State) -> Result<
     Ok(())
 }
 
-async fn limited<T>(failure: &'static str, work: impl Future<Output = Result<T>>) -> Result<T> {
+async fn with_timeout<T>(failure: &'static str, work: impl Future<Output = Result<T>>) -> Result<T> {
     timeout(SOURCE_TIMEOUT, work)
         .await
         .context(failure)?

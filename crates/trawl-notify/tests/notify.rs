@@ -344,6 +344,10 @@ async fn unusable_configuration_names_its_remedy() {
         assert!(!output.status.success() && text.contains(words), "{text}");
     };
     must_fail(&with_token(json!("token")), "remove one of them");
+    must_fail(
+        &Machine::new(json!([]), json!({"a b": "c"})),
+        "each key must be a name",
+    );
     let machine = with_token(json!(123));
     must_fail(&machine, "in quotes");
     for bytes in [b"\xff\xfen\0", b"n\0o\0", b"# \xe4\n"] {

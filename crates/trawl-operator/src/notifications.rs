@@ -24,11 +24,11 @@ use crate::config_map;
 use crate::context::Context;
 
 fn client(config: &Installation) -> Client {
-    Client {
-        config: config.notifications.clone(),
-        default_name: config.namespace.clone(),
-        secret_directory: Some(SECRET_DIRECTORY.into()),
-    }
+    Client::new(
+        config.notifications.clone(),
+        config.namespace.clone(),
+        Some(SECRET_DIRECTORY.into()),
+    )
 }
 
 /// Sends a test message to each receiver.
