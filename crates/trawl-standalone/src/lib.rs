@@ -143,11 +143,11 @@ async fn watch(args: Args) -> anyhow::Result<()> {
     let result = tokio::select! {
         () = captures.follow(entries, tap_facts, &reports) => Ok(()),
         error = captured.supervise(archives_flows.then_some(&misses), &reports) => Err(error),
-        () = misses.keep_saved(), if archives_flows => Ok(()),
+        () = misses.save_on_change(), if archives_flows => Ok(()),
         error = analyzer.wait() => Err(error),
         result = suricata.run(&eve, writer, feed_facts, &reports) => result.context("cannot check Suricata"),
         () = reports.publish(&args.output, &suspects) => Ok(()),
-        () = report_file.keep_written(&reports) => Ok(()),
+        () = report_file.write_periodically(&reports) => Ok(()),
         () = signals.recv() => Ok(()),
     };
     // Suricata raises the alerts of its unfinished flows when it stops.

@@ -19,6 +19,7 @@ use crate::directory::STATE;
 const FILE: &str = "misses.json";
 /// The file is padded to this size and overwritten in place, because flows are missed when the disk is full.
 const FILE_BYTES: usize = 4096;
+/// The shortest time between two writes, and the pause before a failed one is repeated.
 const SAVE_INTERVAL: Duration = Duration::from_millis(200);
 
 /// The fields of [`ArchiveDelivery`] that outlast a process.
@@ -105,11 +106,15 @@ impl MissRecord {
     }
 
     /// Saves each change until it is dropped.
-    pub async fn keep_saved(&self) {
+    pub async fn save_on_change(&self) {
+        let mut delivery = self.delivery.clone();
         let mut is_failing = false;
         loop {
             is_failing = !self.save(is_failing).await;
             tokio::time::sleep(SAVE_INTERVAL).await;
+            if !is_failing && delivery.changed().await.is_err() {
+                return std::future::pending().await;
+            }
         }
     }
 

@@ -48,7 +48,7 @@ impl ReportFile {
     }
 
     /// Runs until it is dropped. `trawl-notify` takes a report that is not renewed for a blind sensor.
-    pub async fn keep_written(&self, reports: &Reports) {
+    pub async fn write_periodically(&self, reports: &Reports) {
         let (mut tracker, mut has_failed) = (Tracker::default(), false);
         loop {
             tokio::time::sleep(WRITE_INTERVAL).await;
