@@ -16,7 +16,6 @@ const SERVICE_OUTPUTS: &str = "/var/lib/trawl";
 const SENDER_CONFIG: &str = "/etc/trawl/notify.yaml";
 const SENDER_STATES: &str = "/var/lib/trawl-notify";
 const ENABLED_UNITS: &str = "/etc/systemd/system/multi-user.target.wants";
-const WARNING_EXIT_CODE: u8 = 3;
 
 /// Prints the state of each instance, and returns the exit code of the worst.
 ///
@@ -55,7 +54,7 @@ pub async fn status(args: StatusArgs) -> anyhow::Result<ExitCode> {
         });
         let delivery = sender.map(|sender| notifications::check_sender(&sender));
         if let Some(Err(_)) = delivery {
-            code = code.max(WARNING_EXIT_CODE);
+            code = code.max(views::WARNING_EXIT_CODE);
         }
         let delivery = delivery.map(|found| found.unwrap_or_else(|problems| format!("failing: {problems}")));
         if args.json {

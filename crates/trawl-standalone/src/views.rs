@@ -3,6 +3,8 @@
 use serde::Serialize;
 use trawl_coverage::{Problem, Severity, worst};
 
+pub const WARNING_EXIT_CODE: u8 = 3;
+
 #[derive(Serialize)]
 struct ProblemEntry<'a> {
     #[serde(flatten)]
@@ -49,7 +51,7 @@ pub fn systemd_status(problems: &[Problem]) -> String {
 pub fn exit_code(problems: &[Problem]) -> u8 {
     match worst(problems) {
         None => 0,
-        Some(Severity::Warning) => 3,
+        Some(Severity::Warning) => WARNING_EXIT_CODE,
         Some(Severity::Degraded) => 4,
         Some(Severity::Blind) => 5,
     }
