@@ -8,7 +8,7 @@ use std::net::{IpAddr, SocketAddr};
 
 use etherparse::PacketBuilder;
 use jiff::{SignedDuration, Timestamp};
-use pod::{Alerts, keep_attached, prepare, start_daemon};
+use pod::{Alerts, attach_and_wait, prepare, start_daemon};
 use serde_json::{Value, json};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
@@ -150,7 +150,7 @@ async fn mutes_hide_only_their_alerts_and_end_without_the_control_plane() {
     let ((), analyzed, _) = tokio::join!(
         steps,
         analyze,
-        stop.run_until_cancelled(keep_attached(&context, &link))
+        stop.run_until_cancelled(attach_and_wait(&context, &link))
     );
     analyzed.unwrap();
 }

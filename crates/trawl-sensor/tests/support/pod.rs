@@ -84,8 +84,8 @@ pub fn prepare(root: &Path, suricata: &str, link: watch::Receiver<Link>) -> Cont
     }
 }
 
-/// Never returns.
-pub async fn keep_attached(context: &Context, link: &watch::Sender<Link>) {
+/// Attaches the tap, and then publishes its status to `link` every second. Never returns.
+pub async fn attach_and_wait(context: &Context, link: &watch::Sender<Link>) {
     wait::until_true("the daemon listens", async || {
         context.captured.status().await.is_ok()
     })

@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 
 use container::Container;
 use etherparse::PacketBuilder;
-use pod::{Alerts, LIMIT_BYTES, keep_attached, prepare, start_daemon};
+use pod::{Alerts, LIMIT_BYTES, attach_and_wait, prepare, start_daemon};
 use tokio::sync::watch;
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
@@ -97,7 +97,7 @@ async fn update_three_times(count: u32) -> u32 {
     let (restarts, analyzed, _) = tokio::join!(
         update,
         analyze,
-        stop.run_until_cancelled(keep_attached(&context, &link))
+        stop.run_until_cancelled(attach_and_wait(&context, &link))
     );
     analyzed.unwrap();
     restarts
