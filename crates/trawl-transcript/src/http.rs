@@ -49,7 +49,7 @@ impl Http {
                 return side.gap(piece, count, shared, sink);
             }
             Content::Note(Note::Closed) => {
-                side.settle(None, shared, sink)?;
+                side.begin_pending_body(None, shared, sink)?;
                 let is_whole = matches!(side.body, Some((_, Framing::UntilClose)));
                 side.end_body((!is_whole).then_some(INCOMPLETE), shared, sink)?;
             }
@@ -60,7 +60,7 @@ impl Http {
 
     pub fn finish(mut self, sink: &mut Sink<'_>) -> ControlFlow<()> {
         self.sides.iter_mut().try_for_each(|side| {
-            side.settle(None, &mut self.shared, sink)?;
+            side.begin_pending_body(None, &mut self.shared, sink)?;
             side.end_body(Some(INCOMPLETE), &mut self.shared, sink)
         })
     }
@@ -80,7 +80,7 @@ impl Direction {
             self.text.clear();
         }
         while !bytes.is_empty() {
-            self.settle(Some((origin, bytes)), shared, sink)?;
+            self.begin_pending_body(Some((origin, bytes)), shared, sink)?;
             let used = match &mut self.body {
                 None => self.head(origin, bytes, shared, sink)?,
                 Some((_, Framing::ChunkSize | Framing::ChunkEnd)) => {
@@ -138,14 +138,14 @@ impl Direction {
             let is_certain = head.doubt.is_none();
             self.pending = Some((origin, head));
             if is_certain {
-                self.settle(None, shared, sink)?;
+                self.begin_pending_body(None, shared, sink)?;
             }
         }
         ControlFlow::Continue(line.len())
     }
 
     /// Begins the body of the pending head, unless `next` shows that it has none. A gap has no bytes.
-    fn settle(
+    fn begin_pending_body(
         &mut self,
         next: Option<(Origin, &[u8])>,
         shared: &mut Shared,
@@ -223,7 +223,7 @@ impl Direction {
         shared: &mut Shared,
         sink: &mut Sink<'_>,
     ) -> ControlFlow<()> {
-        self.settle(Some((gap.origin, &[])), shared, sink)?;
+        self.begin_pending_body(Some((gap.origin, &[])), shared, sink)?;
         match &mut self.body {
             Some((body, framing)) if count <= framing.left() => {
                 body.flush(

@@ -197,17 +197,16 @@ impl Stream {
         }
         self.latest = start;
         // Windows probes an idle connection with a zero in place of the last acknowledged byte.
-        let is_keep_alive =
-            payload.bytes == [0] && self.acknowledged.is_some_and(|(end, _)| end == start + 1);
+        let is_keepalive = payload.bytes == [0] && self.acknowledged.is_some_and(|(end, _)| end == start + 1);
         let floor = self.next.or(self.after_syn).unwrap_or(i64::MIN);
         let inserted = self.bytes.insert(start, payload.bytes, origin, floor);
         let note = if let Some(first) = inserted.conflict
-            && !is_keep_alive
+            && !is_keepalive
         {
             let contradicted = self.bytes.0.get_mut(&first).expect("it was just compared");
             contradicted.is_contradicted = true;
             Some(Note::Conflict)
-        } else if inserted.is_late && !is_keep_alive {
+        } else if inserted.is_late && !is_keepalive {
             Some(Note::OutOfPlace)
         } else if !origin.is_trigger || inserted.is_new {
             None

@@ -60,7 +60,7 @@ fn shows_both_versions_of_a_conflicting_overlap() {
 }
 
 #[test]
-fn keep_alive_is_no_conflict_and_reset_hides_nothing() {
+fn keepalive_is_no_conflict_and_reset_hides_nothing() {
     let (mut connection, mut frames) = open();
     frames.extend([
         connection.send(CLIENT, "A", b"ab"),
