@@ -16,6 +16,7 @@ use trawl_client::tap::mute::preview::{self, Preview};
 use trawl_client::tap::mute::{self, Change};
 
 use super::cluster_routes::{AppState, page};
+use super::search_routes::refuse_prefetch;
 use super::{live, respond};
 use crate::cluster::LiveCluster;
 use crate::html::{self, Tab};
@@ -54,8 +55,8 @@ async fn show_form(
     headers: HeaderMap,
 ) -> Response {
     // The preview is a search, which the ledger records.
-    if headers.contains_key("sec-purpose") {
-        return (StatusCode::SERVICE_UNAVAILABLE, "Searches are not prefetched.\n").into_response();
+    if let Some(refusal) = refuse_prefetch(&headers) {
+        return refusal;
     }
     // A preview needs no reason.
     let checked = if form.reason.is_empty() {

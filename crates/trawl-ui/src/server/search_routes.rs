@@ -90,11 +90,17 @@ pub fn routes() -> Router<AppState> {
         .route("/cut", post(cut))
 }
 
+/// Refuses a browser that loads a page ahead of a click, which would put a search into the ledger that nobody made.
+pub(super) fn refuse_prefetch(headers: &HeaderMap) -> Option<Response> {
+    headers
+        .contains_key("sec-purpose")
+        .then(|| (StatusCode::SERVICE_UNAVAILABLE, "Searches are not prefetched.\n").into_response())
+}
+
 fn search_route(shown: SearchPage) -> MethodRouter<AppState> {
     let handler = async move |State(cluster): State<AppState>, Query(parameters), headers: HeaderMap| {
-        // A browser that loads a page ahead of a click would put a search into the ledger that nobody made.
-        if headers.contains_key("sec-purpose") {
-            return (StatusCode::SERVICE_UNAVAILABLE, "Searches are not prefetched.\n").into_response();
+        if let Some(refusal) = refuse_prefetch(&headers) {
+            return refusal;
         }
         cluster.wait_until_loaded().await;
         let form = SearchForm::from_parameters(shown, parameters);
