@@ -1,5 +1,6 @@
 //! Printing to standard output: lines, JSON and YAML.
 
+use std::fmt::Display;
 use std::io::{self, Write};
 use std::ops::ControlFlow;
 
@@ -29,6 +30,13 @@ pub fn line_while_open(text: &str) -> Result<ControlFlow<()>, Failure> {
 /// Prints a line on standard error. Unlike `eprintln!`, it does not panic at a closed pipe.
 pub fn note(text: &str) {
     let _ = writeln!(io::stderr(), "{text}");
+}
+
+/// Prints each warning as a [`note`].
+pub fn warn(warnings: impl IntoIterator<Item = impl Display>) {
+    for warning in warnings {
+        note(&format!("warning: {warning}"));
+    }
 }
 
 pub fn json<T: Serialize>(value: &T) -> Result<(), Failure> {

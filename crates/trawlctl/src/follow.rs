@@ -71,9 +71,7 @@ pub async fn run(cluster_args: &ClusterArgs, args: &FollowArgs) -> Result<(), Fa
 }
 
 fn warn(warnings: &[String]) {
-    for warning in warnings {
-        output::note(&format!("warning: {}", visible(warning)));
-    }
+    output::warn(warnings.iter().map(|warning| visible(warning)));
 }
 
 /// The file is read more than once, so a pipe is copied.

@@ -15,7 +15,6 @@ use crate::cli::{ClusterArgs, CreateArgs, GatewayArgs, ObjectFormat, PacketSourc
 use crate::connect::{Cluster, api_failure};
 use crate::download::{self, CaptureRef, Destination, TokenSource};
 use crate::resource::{Printable, print_name};
-use crate::search::command::warn;
 use crate::{Failure, output, resource, search, trust, warnings};
 
 /// Creates a capture, follows it with `--wait`, and also downloads it with `--download`.
@@ -60,7 +59,7 @@ pub async fn create(cluster_args: &ClusterArgs, mut args: CreateArgs) -> Result<
         None => creation.await,
     };
     let job = job.map_err(|error| api_failure("no capture was created", namespace, &error))?;
-    warn(&match &plan {
+    output::warn(match &plan {
         Some(plan) => plan.warnings(&job),
         None => Vec::from_iter(for_record::tunnels_warning(&wanted, &job)),
     });
@@ -214,13 +213,9 @@ async fn plan_for(
         }
         Reach::Part | Reach::Gone | Reach::Unknown => {}
     }
-    for warning in plan.warnings_beforehand() {
-        output::note(&format!("warning: {warning}"));
-    }
-    if plan.job.spec.is_from_archive()
-        && plan.history_reach != Reach::Gone
-        && !plan.warnings_beforehand().is_empty()
-    {
+    let warnings = plan.warnings_beforehand();
+    output::warn(&warnings);
+    if plan.job.spec.is_from_archive() && plan.history_reach != Reach::Gone && !warnings.is_empty() {
         output::note("The packet history may have more of the flow; try --source history.");
     }
     if args.observations.is_some()

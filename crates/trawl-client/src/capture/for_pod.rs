@@ -9,7 +9,7 @@ use trawl_api::{NetworkTap, TapType};
 
 use crate::cli::CreateArgs;
 use crate::connect::api_failure;
-use crate::search::command::warn;
+use crate::output::warn;
 use crate::{Failure, resource};
 
 /// Fills in the arguments that `--pod` stands for. It reads the pod with the user's own rights.
@@ -32,11 +32,7 @@ pub async fn resolve(args: &mut CreateArgs, client: &Client, namespace: &str) ->
     let taps = resource::all::<NetworkTap>(client, namespace).await;
     let taps = taps.map_err(|error| api_failure("cannot list the taps", namespace, &error))?;
     let warning = apply(args, &pod, &taps, Timestamp::now());
-    warn(
-        warning
-            .map_err(|problem| Failure::new(format!("--pod {name}: {problem}")))?
-            .as_slice(),
-    );
+    warn(warning.map_err(|problem| Failure::new(format!("--pod {name}: {problem}")))?);
     Ok(())
 }
 

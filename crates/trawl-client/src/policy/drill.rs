@@ -78,9 +78,7 @@ async fn warn_of_silenced_rules(client: &kube::Client, namespace: &str, policy: 
     if let Some(trigger) = &policy.spec.trigger.suricata_alert
         && let Ok(tap) = resource::get(client, namespace, &policy.spec.tap_ref.name).await
     {
-        for warning in mute::status::of_rules(&tap, &trigger.rule_ids, Timestamp::now()) {
-            eprintln!("warning: {warning}");
-        }
+        output::warn(mute::status::of_rules(&tap, &trigger.rule_ids, Timestamp::now()));
     }
 }
 

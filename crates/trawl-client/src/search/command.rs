@@ -21,7 +21,7 @@ use super::{Client, follow, rules, unknown_id};
 use crate::cli::{AlertsArgs, ClusterArgs, GatewayArgs, QueryArgs, ReportFormat, SearchArgs};
 use crate::connect::Cluster;
 use crate::download::{Installation, TokenSource};
-use crate::output::{self, note};
+use crate::output::{self, note, warn};
 use crate::resource::{self, Printable};
 use crate::{Failure, capture};
 
@@ -156,9 +156,9 @@ impl Session<'_> {
         if is_empty {
             note_no_match(filter);
         }
-        warn(cut_warning(records).as_slice());
+        warn(cut_warning(records));
         if records.truncated && filter.includes(ObservationType::Signature) {
-            warn(&rules::unlisted_warnings(records.unlisted_rules.as_ref()));
+            warn(rules::unlisted_warnings(records.unlisted_rules.as_ref()));
         }
         let warnings = self.warnings(filter, &records.coverage, is_empty).await;
         warn(&warnings);
@@ -187,12 +187,12 @@ impl Session<'_> {
             return Ok(());
         }
         if summary.rules_truncated {
-            warn(&[format!(
+            warn([format!(
                 "the result is cut to the {} most severe rules; narrow the search to see the others",
                 summary.rules.len()
             )]);
         }
-        warn(&self.warnings(&filter, &summary.coverage, is_empty).await);
+        warn(self.warnings(&filter, &summary.coverage, is_empty).await);
         Ok(())
     }
 
@@ -217,7 +217,7 @@ impl Session<'_> {
                 "warning: the flow has more records than those nearest in time; search by --address, --peer and --port",
             );
         }
-        warn(&completeness::warnings(&SearchOutcome {
+        warn(completeness::warnings(&SearchOutcome {
             filter: &completeness::scope_of(&context),
             coverage: &context.coverage,
             taps: taps.as_deref(),
@@ -234,12 +234,6 @@ fn note_no_match(filter: &Filter) {
         "No stored observation{} matches.",
         since.unwrap_or_default()
     ));
-}
-
-pub fn warn(warnings: &[String]) {
-    for warning in warnings {
-        note(&format!("warning: {warning}"));
-    }
 }
 
 fn limit_warning(policy: &CapturePolicy) -> Option<String> {

@@ -14,14 +14,14 @@ use trawl_search::filter::Id;
 use trawl_search::row::BLIND_LEASE;
 
 use super::Updates;
-use super::command::{Session, warn};
+use super::command::Session;
 use super::completeness::describe;
 use super::describe::visible;
 use super::packets::PacketJudge;
 use super::print::Printer;
 use crate::Failure;
 use crate::download::TransferError;
-use crate::output::note;
+use crate::output::{note, warn};
 
 const MIN_BACKOFF: Duration = Duration::from_secs(1);
 const MAX_BACKOFF: Duration = Duration::from_secs(30);
@@ -57,7 +57,7 @@ pub async fn run(
         if print(&stream.update, &mut seen, printer)?.is_break() {
             return Ok(());
         }
-        warn(&periods.update(&stream.update.blind_periods));
+        warn(periods.update(&stream.update.blind_periods));
         if Instant::now() >= next_check {
             let present = check_taps(session, filter, &periods, &warnings).await;
             if present.is_empty() && !warnings.is_empty() {
@@ -108,12 +108,7 @@ async fn check_taps(
         ..Coverage::default()
     };
     let warnings = session.warnings(filter, &complete, false).await;
-    warn(&Vec::from_iter(
-        warnings
-            .iter()
-            .filter(|warning| !known.contains(warning))
-            .cloned(),
-    ));
+    warn(warnings.iter().filter(|warning| !known.contains(warning)));
     warnings
 }
 

@@ -12,7 +12,7 @@ use super::{Change, apply, complete, revert_warning, scope, status, yaml};
 use crate::cli::{ClusterArgs, GatewayArgs, MuteArgs, MuteScopeArgs};
 use crate::connect::{Connected, connect};
 use crate::download::{Installation, TokenSource};
-use crate::output::{self, note};
+use crate::output::{self, note, warn};
 use crate::resource::{self, Printable};
 use crate::{Failure, search};
 
@@ -106,10 +106,4 @@ async fn run(
         "to see whether the sensors have loaded the change: trawlctl tap describe {name}"
     ));
     Ok(())
-}
-
-fn warn(warnings: impl IntoIterator<Item = String>) {
-    for warning in warnings {
-        note(&format!("warning: {warning}"));
-    }
 }
