@@ -21,13 +21,15 @@ pub fn changes(old: Option<&Value>, new: &Value, now: Timestamp) -> String {
     let new = &tap.spec.analyzers.suricata;
 
     let muted = added(&old.mutes, &new.mutes);
+    let disabled = ids("disables", added(&old.disabled_rules, &new.disabled_rules));
+    let thresholds = added(&old.thresholds, &new.thresholds);
     let mut parts = Vec::from_iter(muted.iter().map(|mute| match &mute.until {
         Some(until) => format!("mutes {mute} until {:.0}", until.0),
         None => format!("mutes {mute} without expiry"),
     }));
-    parts.extend(ids("disables", added(&old.disabled_rules, &new.disabled_rules)));
+    parts.extend(disabled.clone());
     let quoted = |line: &String| format!("{:?}", clean(line, MAX_THRESHOLD_BYTES));
-    for line in added(&old.thresholds, &new.thresholds) {
+    for line in &thresholds {
         parts.push(format!("adds {}", quoted(line)));
     }
     let is_lifted =
@@ -57,20 +59,20 @@ pub fn changes(old: Option<&Value>, new: &Value, now: Timestamp) -> String {
     if parts.iter().map(|part| part.len() + 2).sum::<usize>() > MAX_BYTES {
         // The details of some rules must not displace the IDs of others.
         let limited = Vec::from_iter(
-            added(&old.thresholds, &new.thresholds)
+            thresholds
                 .into_iter()
                 .map(|line| rule_of_threshold(line).unwrap_or(0)),
         );
         let lists = [
             ids("mutes", muted.iter().map(|mute| &mute.rule_id).collect()),
-            ids("disables", added(&old.disabled_rules, &new.disabled_rules)),
+            disabled,
             ids("adds thresholds for", limited.iter().collect()),
         ];
         let lists = Vec::from_iter(lists.into_iter().flatten());
         parts.retain(|part| !lists.contains(part));
         parts.splice(..0, lists);
     }
-    fitted(&parts)
+    join_within_limit(&parts)
 }
 
 fn added<'a, T: PartialEq>(old: &Option<Vec<T>>, new: &'a Option<Vec<T>>) -> Vec<&'a T> {
@@ -91,7 +93,7 @@ fn ids(verb: &str, ids: Vec<&i64>) -> Option<String> {
     }
 }
 
-fn fitted(parts: &[String]) -> String {
+fn join_within_limit(parts: &[String]) -> String {
     let mut text = String::new();
     for (index, part) in parts.iter().enumerate() {
         if text.len() + part.len() > MAX_BYTES {
