@@ -97,8 +97,8 @@ in
       serviceConfig = {
         Type = "oneshot";
         ExecStart = "${appliance} reboot";
-        # The status must not announce a reboot that nothing waits for.
-        ExecStopPost = "${pkgs.coreutils}/bin/rm -f /run/trawl-node/notes/reboot";
+        # The status must not announce a reboot that nothing waits for, and the next update takes its turn again.
+        ExecStopPost = "${pkgs.coreutils}/bin/rm -f /run/trawl-node/notes/reboot /run/trawl-node/manual-update";
       };
     };
 

@@ -16,7 +16,12 @@ from pathlib import Path
 USERLAND, SCRIPTS = sys.argv[1:]
 CLONE_NEWNS = 0x20000
 TCP, UDP = socket.SOCK_STREAM, socket.SOCK_DGRAM
-NODE, NODE6, NODE_MAC, PEER_MAC = "192.0.2.5", "2001:db8::5", "02:00:00:00:00:05", "02:00:00:00:00:01"
+NODE, NODE6, NODE_MAC, PEER_MAC = (
+    "192.0.2.5",
+    "2001:db8::5",
+    "02:00:00:00:00:05",
+    "02:00:00:00:00:01",
+)
 MANAGEMENT, MIRROR = "enp1s0", "enp5s0"
 # The links of the sensor, and the address behind each, in a namespace with the link's name.
 PEERS = {
@@ -42,7 +47,9 @@ def shell(script: str) -> None:
 
 def on_sensor(script: str, stdin: str = "") -> None:
     enter("sensor")
-    subprocess.run(["chroot", USERLAND, "bash", "-ec", script], input=stdin, text=True, check=True)
+    subprocess.run(
+        ["chroot", USERLAND, "bash", "-ec", script], input=stdin, text=True, check=True
+    )
 
 
 def make_network() -> None:
@@ -51,7 +58,9 @@ def make_network() -> None:
         sys.exit("cannot make a mount namespace; run this as root")
     shell("mount --make-rprivate /; mount -t tmpfs none /run; ip netns add sensor")
     enter("sensor")
-    shell("echo 0 | tee /proc/sys/net/ipv4/conf/{all,default}/rp_filter >/dev/null; ip link set lo up")
+    shell(
+        "echo 0 | tee /proc/sys/net/ipv4/conf/{all,default}/rp_filter >/dev/null; ip link set lo up"
+    )
     for index, (link, address) in enumerate(PEERS.items()):
         shell(f"""
             ip netns add {link}
@@ -74,7 +83,9 @@ def make_network() -> None:
     """)
 
 
-def arrives(link: str, kind: socket.SocketKind, address: str, port: int, seconds: float) -> bool:
+def arrives(
+    link: str, kind: socket.SocketKind, address: str, port: int, seconds: float
+) -> bool:
     family = socket.AF_INET6 if ":" in address else socket.AF_INET
     enter("sensor")
     with socket.socket(family, kind) as server:
@@ -93,7 +104,9 @@ def arrives(link: str, kind: socket.SocketKind, address: str, port: int, seconds
 failures: list[str] = []
 
 
-def expect(what: str, link: str, kind: socket.SocketKind, *ports: int, is_open: bool = True) -> None:
+def expect(
+    what: str, link: str, kind: socket.SocketKind, *ports: int, is_open: bool = True
+) -> None:
     for address in [NODE, NODE6] if link in (MANAGEMENT, MIRROR) else [NODE]:
         failures.extend(
             f"{what}: port {port} of {address} is {'closed' if is_open else 'open'} from {link}"
@@ -131,7 +144,14 @@ def main() -> None:
     expect("an embedded node", MANAGEMENT, UDP, 8472, is_open=False)
 
     test_image("join")
-    expect("the kubelet, Cilium's health check and Hubble", MANAGEMENT, TCP, 10250, 4240, 4244)
+    expect(
+        "the kubelet, Cilium's health check and Hubble",
+        MANAGEMENT,
+        TCP,
+        10250,
+        4240,
+        4244,
+    )
     expect("VXLAN, Geneve and WireGuard", MANAGEMENT, UDP, 8472, 6081, 51871)
     # The way back needs Cilium's programs, so these are datagrams.
     for link in ("cilium_host", "cilium_vxlan", "lxc0123"):
