@@ -195,10 +195,9 @@ async fn wrong_clock_deletes_no_capture_until_it_is_released() {
     let (mut cluster, uid) = completed("1h").await;
     cluster.clock_jumps = true;
     cluster.restart_operator().await;
-    let maps =
-        kube::Api::<ConfigMap>::namespaced(cluster.captures().into_client(), &cluster.config.namespace);
+    let maps = Api::<ConfigMap>::namespaced(cluster.captures().into_client(), &cluster.config.namespace);
     let saved = async || maps.get(trawl_clock::CONFIG_MAP).await.ok();
-    trawl_fixtures::wait::until_some("the saved time", saved).await;
+    wait::until_some("the saved time", saved).await;
     cluster.kill_operator().await;
     cluster.clock.store(9000 * HOUR, Ordering::SeqCst);
     cluster.start_operator();
