@@ -7,7 +7,7 @@ USERLAND_PACKAGES=(systemd systemd-boot systemd-boot-efi systemd-container syste
   libacl1 libblkid1 libcryptsetup12 libcurl4t64 libfdisk1 libkmod2 libmount1 libseccomp2 libssl3t64 libelf1t64 libpcap0.8t64
   binutils ca-certificates containerd containernetworking-plugins cpio curl dbus-broker dosfstools e2fsprogs erofs-utils ethtool
   gpg gpg-agent iproute2 iptables jq kmod linux-libc-dev mount mtools openssl procps runc umoci xz-utils zstd
-  conntrack fdisk ipset openssh-server sqlite3 systemd-resolved systemd-timesyncd)
+  conntrack fdisk ipset openssh-client openssh-server sqlite3 systemd-resolved systemd-timesyncd)
 
 # need_userland: sets USERLAND.
 need_userland() {
