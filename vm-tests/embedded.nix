@@ -56,7 +56,7 @@ in
         raise_alert("first-alert")
         first = download_alert("first-alert", after="")
 
-    wait_for_console("mirror: zero-copy")
+    wait_for_console("mirror: zero-copy", "the image has Suricata ", " Mbit/s")
     check_firewall("192.0.2.5", allowed=30443, dropped=10250)
     check_network_policies()
     check_status()

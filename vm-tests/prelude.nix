@@ -38,7 +38,9 @@ in
 
   def check_status() -> None:
       """The network of a test has no time server."""
-      sensor.wait_until_succeeds("trawl-appliance status >status || true; grep ^ok status; ! grep ^PROBLEM status | grep -v '^PROBLEM clock ' >&2")
+      print(sensor.wait_until_succeeds("""trawl-appliance status | tee status || true
+          grep -q '^ok  *firewall' status
+          ! grep ^PROBLEM status | grep -v '^PROBLEM clock '"""))
 
   def check_network_policies() -> None:
       """k3s only logs that the kernel refuses its rules, and then lets all traffic of pods pass."""

@@ -32,7 +32,6 @@ let
 in
 {
   system.image.version = "1";
-  hardware.enableRedistributableFirmware = false;
   services.trawl = {
     cluster.enable = false;
     update = {

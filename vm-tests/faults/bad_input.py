@@ -6,7 +6,7 @@ import sys
 from pathlib import Path
 
 from node import run
-from sensor import LAPTOP, REPOSITORY, Sensor, connect, disk
+from sensor import ADDRESS, LAPTOP, REPOSITORY, Sensor, connect, disk, embedded_example
 from servers import K3s
 
 SNAKE_OIL = "/usr/share/ovmf/PkKek-1-snakeoil"
@@ -57,11 +57,34 @@ def wrong_interface_and_token(image, network):
         sensor.wait_for_console("refuses the token; run")
 
 
+def small_machine_and_wrong_port(image, network):
+    """The owner can log in to correct them."""
+    with Sensor(image, 32) as sensor:
+        sensor.memory_mib = 3072
+        sensor.configure(
+            embedded_example() | network | {"firewall": {"tcpPorts": [9100, 70000]}}
+        )
+        sensor.start()
+        sensor.wait_for_console(
+            "this machine is too small for Suricata: it needs",
+            "firewall.tcpPorts[1]: must be a port from 1 to 65535",
+            "trawlctl connect",
+        )
+        sensor.wait_for_unit("sshd.service")
+        run(
+            "ssh",
+            "-oStrictHostKeyChecking=accept-new",
+            f"root@{ADDRESS}",
+            "iptables --list-rules trawl-ports | grep 9100",
+        )
+
+
 def main(joining, embedded):
     network = connect()
     unsigned(joining)
     small_disk_without_configuration(joining)
     wrong_interface_and_token(joining, network)
+    small_machine_and_wrong_port(embedded, network)
 
 
 main(*map(disk, sys.argv[1:]))

@@ -1,5 +1,6 @@
-"""An embedded sensor, as its owner sees it from a laptop: $HOME and $PATH are those of that laptop."""
+"""A sensor keeps working and deletes nothing when its clock is wrong: clock.py EMBEDDED-IMAGE."""
 
+import contextlib
 import json
 import re
 import secrets
@@ -7,35 +8,21 @@ import shlex
 import socket
 import struct
 import subprocess
+import sys
 import threading
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from datetime import datetime, timedelta
 from pathlib import Path
 
-from cables import REPOSITORY, connect, disk
-from machine import TIMEOUT, Machine, run, say
+from node import TIMEOUT, run, say
+from sensor import ADDRESS, LAPTOP, Sensor, connect, disk, embedded_example
 from servers import Time
 
-LAPTOP, SENSOR = "192.0.2.1", "192.0.2.5"
 RULE = b'alert udp any any -> any 6666 (msg:"datagram to the test port"; dsize:>0; priority:1; sid:1000002; rev:1;)'
 DETECTING = "the tap mirror is Active, and the policy alerts is Armed"
 AVAILABLE = "operator, gateway and worker are available"
 KUBECTL = "kubectl --request-timeout 60s --namespace trawl-system"
-
-
-def example() -> dict:
-    """The trawl.json that an image comes with, for this machine and a site without the internet."""
-    configuration = json.loads(
-        (REPOSITORY / "images/examples/embedded.json").read_text()
-    ) | connect(LAPTOP, SENSOR, 24)
-    configuration["management"]["ntp"] = [LAPTOP]
-    configuration["tap"]["interface"] = "enp0s4"
-    configuration["policy"] |= {"duration": "5s"}
-    return configuration | {
-        "sshKeys": [(Path.home() / "key.pub").read_text().strip()],
-        "rules": {"source": "file"},
-    }
 
 
 def send(port: int, payload: bytes) -> None:
@@ -79,20 +66,20 @@ def type_command(command: str) -> None:
     run(*shlex.split(command), cwd=Path.home())
 
 
-def copy_rules(sensor: Machine) -> None:
+def copy_rules(sensor: Sensor) -> None:
     sensor.succeed(f"echo {shlex.quote(RULE.decode())} | trawl-appliance rules -")
 
 
-def connect_command(sensor: Machine) -> str:
-    sensor.wait_for_console(f"trawlctl connect {SENSOR} --fingerprint SHA256:")
+def connect_command(sensor: Sensor) -> str:
+    sensor.wait_for_console(f"trawlctl connect {ADDRESS} --fingerprint SHA256:")
     return re.findall(
-        r"trawlctl connect \S+ --fingerprint SHA256:\S{43}", sensor.console()
+        r"trawlctl connect \S+ --fingerprint SHA256:\S{43}", sensor.get_console_log()
     )[-1]
 
 
 def wait_for_object(name: str, is_wanted: Callable[[dict], bool]) -> dict:
     """Asks from the laptop, because a start of kubectl takes an emulated CPU many seconds."""
-    deadline = time.monotonic() + 3 * TIMEOUT
+    deadline = time.monotonic() + 2 * TIMEOUT
     while True:
         answer = subprocess.run(
             [*KUBECTL.split(), "get", name, "--output=json"],
@@ -145,67 +132,55 @@ def has_no_future_containers(pods: dict) -> bool:
     )
 
 
-def stick_to_capture(directory: Path, image: str) -> None:
-    manual = (REPOSITORY / "docs/appliance.md").read_text()
-    first, second = re.findall(r"^trawlctl .*", manual, re.MULTILINE)[:2]
-    with Machine(directory, disk(image), 4) as sensor:
-        sensor.disks["disk"] = "usb"
-        sensor.add_disk("internal", 32)
-        sensor.configure(example() | {"install": {"disk": "/dev/vda"}})
-        sensor.start()
-        sensor.wait_for_console("installed on /dev/vda; when the machine is off")
-        sensor.wait_for_shutdown()
-
-        del sensor.disks["disk"]
-        start_traffic()
-        sensor.start()
-        # The manual has the fingerprint of another sensor.
-        command = connect_command(sensor)
-        assert command[:-43] == first[:-43], first
-        refused = subprocess.run(
-            shlex.split(first), capture_output=True, text=True, check=False
-        )
-        assert refused.returncode != 0 and command[-43:] in refused.stderr, refused
-        copy_rules(sensor)
-        sensor.wait_for_console("not synchronized")
-        Time(LAPTOP).start()
-        sensor.wait_for_console(DETECTING, AVAILABLE)
-        type_command(command)
-        type_command(second)
-        assert b"everyday traffic" in (Path.home() / second.split()[-1]).read_bytes()
-        capture_an_alert()
-        sensor.check_network_policies()
-        say(sensor.wait_until("trawl-appliance status"))
-
-        say("400 days later, without a time server")
-        sensor.shut_down()
-        run(
-            "iptables",
-            "--append",
-            "INPUT",
-            "--protocol",
-            "udp",
-            "--dport",
-            "123",
-            "--jump",
-            "DROP",
-        )
-        sensor.clock_offset = timedelta(days=400)
-        sensor.start()
-        sensor.wait_for_console(DETECTING, AVAILABLE)
-        status = sensor.succeed("! trawl-appliance status")
-        assert re.search(r"^PROBLEM clock ", status, re.MULTILINE) and re.search(
-            r"^ok +certificate", status, re.MULTILINE
-        ), status
-        type_command(command)
-        capture_an_alert()
+def alerts() -> set[str]:
+    """Waits until a search finds any."""
+    deadline = time.monotonic() + TIMEOUT
+    while True:
+        command = ["trawlctl", "alerts", "--rule=1000002", "--output=json"]
+        answer = subprocess.run(command, capture_output=True, check=False)
+        if answer.stdout:
+            return {json.loads(line)["id"] for line in answer.stdout.splitlines()}
+        assert time.monotonic() < deadline, answer
+        time.sleep(10)
 
 
-def wrong_first_clock(directory: Path, image: str) -> None:
-    """The capture under the wrong clock uses up the hourly limit of the policy, which must not last for years."""
-    configuration = example()
-    configuration["policy"]["maxCapturesPerHour"] = 1
-    with Machine(directory, disk(image), 32) as sensor:
+def stored(sensor: Sensor) -> set[str]:
+    """Captures, files of the archive and the history, and days of observations wherever they are."""
+    script = """cd /var/lib/trawl
+    find captures -name '*.pcapng' | grep .
+    find archive -type f ! -name 'clock.*' | grep .
+    find history -name '*.segment' | grep .
+    find search* -maxdepth 2 -name '2???????' -printf '%f\\n' | grep ."""
+    return set(sensor.wait_until_succeeds(script).split())
+
+
+@contextlib.contextmanager
+def nothing_deleted(sensor: Sensor, title: str) -> Iterator[None]:
+    say(title)
+    before = stored(sensor)
+    yield
+    lost = before - stored(sensor)
+    assert not lost, lost
+
+
+def restart(sensor: Sensor, days_ahead: int) -> None:
+    sensor.shutdown()
+    sensor.clock_offset = timedelta(days=days_ahead)
+    sensor.start()
+    sensor.wait_for_console(DETECTING, AVAILABLE)
+    type_command(connect_command(sensor))
+
+
+def main(image: str) -> None:
+    configuration = embedded_example() | connect()
+    configuration["management"]["ntp"] = [LAPTOP]
+    # The capture under a wrong clock uses up the hourly limit, which must not last for years.
+    configuration["policy"] = {
+        "archiveFlows": True,
+        "duration": "5s",
+        "maxCapturesPerHour": 1,
+    }
+    with Sensor(disk(image), 32) as sensor:
         sensor.configure(configuration)
         sensor.clock_offset = timedelta(days=3 * 365)
         start_traffic()
@@ -216,19 +191,46 @@ def wrong_first_clock(directory: Path, image: str) -> None:
         type_command(command)
         earlier = capture_an_alert()
 
-        say("a time server sets the clock back by three years")
-        Time(LAPTOP).start()
-        sensor.succeed("systemctl restart systemd-timesyncd")
-        sensor.wait_until(f"[ $(date +%s) -lt {int(time.time()) + 86400} ]")
-        wait_for_object("pods", has_no_future_containers)
-        sensor.wait_until("trawl-appliance status")
-        capture_an_alert()
-        download(earlier)
-        say(sensor.wait_until("trawl-appliance status"))
+        with nothing_deleted(
+            sensor, "a time server sets the clock back by three years"
+        ):
+            Time(LAPTOP).start()
+            sensor.succeed("systemctl restart systemd-timesyncd")
+            sensor.wait_until_succeeds(
+                f"[ $(date +%s) -lt {int(time.time()) + 86400} ]"
+            )
+            wait_for_object("pods", has_no_future_containers)
+            print(sensor.wait_until_succeeds("trawl-appliance status"))
+            job, found = capture_an_alert(), alerts()
+            download(earlier)
+
+        with nothing_deleted(sensor, "a start 400 days ahead, without a time server"):
+            run(
+                "iptables",
+                "--append=INPUT",
+                "--protocol=udp",
+                "--dport=123",
+                "--jump=DROP",
+            )
+            restart(sensor, 400)
+            status = sensor.fail("trawl-appliance status")
+            for line in ("^PROBLEM clock ", "^ok +certificate", "expiry is postponed"):
+                assert re.search(line, status, re.MULTILINE), status
+            capture_an_alert()
 
         # Stands for a first clock that is behind, since systemd does not boot with a date before its own release.
-        say("the clock is set forward by eleven years")
-        sensor.succeed("systemctl stop systemd-timesyncd; date --set '11 years'")
-        sensor.wait_until(f"trawl-appliance status | grep '{DETECTING}'")
-        type_command(command)
-        capture_an_alert()
+        with nothing_deleted(sensor, "the clock is set forward by eleven years"):
+            sensor.succeed("systemctl stop systemd-timesyncd; date --set '11 years'")
+            sensor.wait_until_succeeds(
+                f"(trawl-appliance status || true) | grep '{DETECTING}'"
+            )
+            type_command(command)
+            capture_an_alert()
+
+        with nothing_deleted(sensor, "a start twelve years earlier, at the right time"):
+            restart(sensor, 0)
+            assert found <= alerts(), found
+            download(job)
+
+
+main(sys.argv[1])
