@@ -1,13 +1,22 @@
-{ machines, ... }:
+{ machines, pkgs, ... }:
 {
   nodes.control = {
     imports = [ machines.control ];
     virtualisation.interfaces.mirror0.vlan = 2;
     services.trawl.captured.mirrorInterfaces = [ "mirror0" ];
+    # Only the stand-in for nixpkgs has the first.
+    services.trawl.analyzers.zeek.package = pkgs.zeek-stand-in or pkgs.zeek;
   };
   nodes.device = machines.device;
   script = _: ''
     start_cluster()
     print(device.succeed("trawl-testbed scenario policy --node control --interface mirror0 --cable cable0"))
+
+    with subtest("Zeek reads the same packets"):
+        device.succeed("""kubectl -n trawl-system patch networktap appliance --type merge --patch '
+            spec: {analyzers: {zeek: {enabled: true, resources: {requests: {cpu: 100m, memory: 256Mi}, limits: {cpu: "1", memory: 1Gi}}}}}'""")
+        # Zeek logs a flow after a minute of silence, so each try opens a new one.
+        device.succeed("ip address add 10.9.0.1/24 dev cable0; ip neighbour add 10.9.0.2 lladdr 02:00:00:00:00:02 dev cable0")
+        device.wait_until_succeeds("echo >/dev/udp/10.9.0.2/7777; sleep 3; trawlctl -n trawl-system search --type connection --port 7777 -o json | grep -i zeek")
   '';
 }

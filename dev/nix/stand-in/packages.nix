@@ -125,6 +125,12 @@ let
       zeek = placeholder "zeek" // {
         version = "8.0.10";
       };
+      # It brings a Python into its image, which an emulated machine would take long to import.
+      zeek-stand-in = withAllPrograms "zeek-stand-in" { passthru = { inherit (pkgs.zeek) version; }; } ''
+        install -D -t $out/lib /usr/lib/x86_64-linux-gnu/libffi.so.8
+        sed "s|--library-path |&$out/lib:|; s|/usr/bin/python3|& ${../../analyzers/zeek-stand-in}|" \
+          ${pkgs.python3.withPackages (_: [ ])}/bin/python3 | install -D /dev/stdin $out/bin/zeek
+      '';
       python3.withPackages =
         _:
         if isBootable then
