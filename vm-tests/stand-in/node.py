@@ -108,11 +108,18 @@ class Node(ABC):
 
     def wait_for_unit(self, unit: str) -> None:
         """Fails at once if the unit has failed, or if nothing will start it."""
-        state = self.wait_until_succeeds(
-            f"jobs=$(systemctl list-jobs --no-legend); systemctl show --value -p ActiveState {unit}"
-            ' | grep -x -e active -e failed -e "${jobs:+not }inactive"'
-        )
-        assert state == "active\n", f"{unit} is {state}"
+        say(f"{self.name}: until {unit} is active")
+
+        def is_active(_: bool) -> bool:
+            query = f"systemctl list-jobs --no-legend; systemctl show --value -p ActiveState {unit}"
+            status, output = self.execute(query)
+            assert status == 0, self.errors
+            *jobs, state = output.splitlines()
+            assert state != "failed", f"{unit} has failed"
+            assert state != "inactive" or jobs, f"nothing starts {unit}"
+            return state == "active"
+
+        retry(is_active)
 
     def explain(self) -> None:
         print(self.execute(EXPLAIN, timeout=120)[1])

@@ -12,7 +12,7 @@ mkdir -p systemd/system-generators
 ln -s /dev/null systemd/system-generators/systemd-ssh-generator
 cd systemd/system || exit
 for unit in ldconfig systemd-{binfmt,boot-update,firstboot,hwdb-update,journal-catalog-update,machine-id-commit,update-done}; do ln -s /dev/null "$unit.service"; done
-mkdir -p {network-online,sysinit}.target.wants
+mkdir -p {multi-user,network-online,sysinit}.target.wants
 ln -s /usr/lib/systemd/system/dbus-broker.service dbus.service
 ln -s /usr/lib/systemd/system/systemd-networkd.service multi-user.target.wants/
 ln -s /usr/lib/systemd/system/systemd-networkd-wait-online.service network-online.target.wants/
