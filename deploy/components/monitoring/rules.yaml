@@ -196,7 +196,7 @@ spec:
           expr: trawl_retention_overdue > 0
           labels: {severity: critical}
           annotations:
-            summary: "{{ $value }} captures are still stored a day after their retention ended"
+            summary: "{{ $value }} captures are still stored a day after their retention ended; deletion fails, or is postponed after a clock jump or downtime"
         - alert: TrawlNotificationsFail
           expr: max(trawl_notifications_failing) > 0
           for: 5m
