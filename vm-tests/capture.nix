@@ -18,7 +18,7 @@
 
     with subtest("only mirror interfaces are made silent"):
         sensor.succeed(f"ethtool -k {mirror} | grep 'generic-receive-offload: off'", f"ip link show {mirror} | grep NOARP")
-        sensor.succeed("journalctl -b -u 'trawl-mirror-interface@*' | grep 'enp0s3 is the management interface'")
+        sensor.succeed("journalctl -b -u 'trawl-mirror-interface@*' | grep 'enp0s20 is the management interface'")
 
     with subtest("a full disk leaves room for the system"):
         free, for_users = map(int, sensor.succeed("stat -f -c '%f %a' /var").split())

@@ -38,7 +38,7 @@ in
     )
     key = device.succeed("ssh-keygen -q -t ed25519 -N \"\" -f ~/.ssh/id_ed25519; cat ~/.ssh/id_ed25519.pub").strip()
     example = json.loads(${builtins.toJSON (builtins.readFile ../images/examples/embedded.json)})
-    example["tap"]["interface"] = "enp0s4"
+    example["tap"]["interface"] = "enp0s21"
     example["policy"] |= {"duration": "5s", "severities": [2]}
     flash_and_start(example | {"sshKeys": [key], "rules": {"source": "file"}})
     copy_rules(sensor)

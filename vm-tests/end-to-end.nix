@@ -65,7 +65,7 @@ in
     flash_and_start({"server": "https://192.0.2.2:6443", "token": token})
     copy_rules(sensor)
     wait_for_console("the kubelet runs")
-    print(device.succeed("trawl-testbed scenario end-to-end --node sensor-1 --interface enp0s4 --cable cable0 --source source0 --address 192.0.2.1"))
+    print(device.succeed("trawl-testbed scenario end-to-end --node sensor-1 --interface enp0s21 --cable cable0 --source source0 --address 192.0.2.1"))
     wait_for_console("appliance: zero-copy")
     check_firewall("192.0.2.5", allowed=10250, dropped=6443)
     check_network_policies()

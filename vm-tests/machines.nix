@@ -10,8 +10,9 @@ self: rec {
         cores = 4;
         directBoot.enable = false;
         fileSystems = lib.mkForce { };
-        interfaces.enp0s3.vlan = 1;
-        interfaces.enp0s4.vlan = 2;
+        # A low slot would clash with the alternative name of the NIC that the test framework adds.
+        interfaces.enp0s20.vlan = 1;
+        interfaces.enp0s21.vlan = 2;
         memorySize = 6144;
         mountHostNixStore = false;
         # Zero-copy needs the DMA interface of the kernel, which virtio uses only behind an IOMMU.

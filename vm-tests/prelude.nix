@@ -21,7 +21,7 @@ in
       """Saves trawl.json on a copy of the image. Other machines must run already, or they would take this disk too."""
       configuration = fields | {
           "name": "sensor-1",
-          "management": {"interface": "enp0s3", "address": "192.0.2.5/24", "gateway": "192.0.2.1"},
+          "management": {"interface": "enp0s20", "address": "192.0.2.5/24", "gateway": "192.0.2.1"},
       }
       with open("${disk}/repart-output.json") as table:
           offset = next(part["offset"] for part in json.load(table) if part["label"] == "TRAWL-CONF")

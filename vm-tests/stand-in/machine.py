@@ -53,7 +53,7 @@ PROGRESS = re.compile(r"  OK  |Starting |Stopping |/start running|^.?M?$")
 
 
 class Machine(Node):
-    """A reboot ends QEMU, and `start` continues it. `cables` has a tap device for each NIC, from enp0s3 to enp0s5."""
+    """A reboot ends QEMU, and `start` continues it. `cables` has a tap device for each NIC, whose name gives its PCI slot."""
 
     def __init__(
         self, directory: Path, cables: dict[str, str], secure_boot: bool = False
@@ -91,7 +91,7 @@ class Machine(Node):
                 f"-netdev tap,id={tap},ifname={tap},script=no,downscript=no,vnet_hdr=off"
             )
             flags.append(
-                f"-device virtio-net-pci,id={nic},netdev={tap},addr={nic.removeprefix('enp0s')},romfile="
+                f"-device virtio-net-pci,id={nic},netdev={tap},addr={int(nic.removeprefix('enp0s')):x},romfile="
             )
         for index, (file, controller) in enumerate(self.disks.items()):
             kind = "qcow2" if file.endswith(".qcow2") else "raw"
