@@ -111,7 +111,9 @@ fn evaluate(settings: &Settings, facts: &Facts, monitors: &mut LinkMonitors) -> 
     let check = |(name, outcome): (_, Option<Outcome>)| {
         outcome.map(|outcome| Check {
             // A receiver's outage must not roll an update back.
-            is_idle: name == NOTIFY || name == TAPS && facts.attachments.as_ref().is_ok_and(Vec::is_empty),
+            is_advisory: name == NOTIFY,
+            warning: upkeep::clock_warning(facts).filter(|_| name == CLOCK),
+            is_idle: name == TAPS && facts.attachments.as_ref().is_ok_and(Vec::is_empty),
             ..Check::new(name, outcome)
         })
     };

@@ -8,7 +8,7 @@ use std::fs::{self, File};
 use std::io;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use anyhow::{Context, Result};
 use jiff::civil::Date;
@@ -17,6 +17,7 @@ use jiff::{SignedDuration, Timestamp};
 use rustix::process::{Pid, Signal, kill_process};
 use trawl_clock::ClockFile;
 
+use crate::configuration::Configuration;
 use crate::settings::Settings;
 use crate::{applied, facts};
 
@@ -25,6 +26,7 @@ const ENGINE: &str = "/var/lib/trawl/search";
 pub const SET_ASIDE: &str = "/var/lib/trawl/search-set-aside";
 /// The worker accepts rows that are two days ahead, whose day ends within a third.
 const MAX_AHEAD: SignedDuration = SignedDuration::from_hours(72);
+const DAY: Duration = Duration::from_secs(86_400);
 
 /// The stored days of one engine.
 #[derive(Debug)]
@@ -33,20 +35,33 @@ pub struct StoredDays<'a> {
     pub set_aside: &'a Path,
     pub retention: Duration,
     /// With less free space, days that were set aside are deleted, the oldest first.
-    pub keep_free_percent: u64,
+    pub keep_free_bytes: u64,
 }
 
 pub fn run(settings: &Settings) -> Result<()> {
-    let file = applied::configuration(settings).and_then(Result::ok);
-    let search = file.and_then(|file| file.search).unwrap_or_default();
+    let Some(retention) = retention(applied::configuration(settings)) else {
+        println!("the retention is unknown without a valid trawl.json, so no day is moved or deleted");
+        return Ok(());
+    };
+    fs::create_dir_all(SET_ASIDE)?;
+    let disk = rustix::fs::statvfs(SET_ASIDE)?;
     let days = StoredDays {
         engine: Path::new(ENGINE),
         set_aside: Path::new(SET_ASIDE),
-        retention: Duration::from_secs(u64::from(search.retention_days) * 86_400),
-        keep_free_percent: 10,
+        retention,
+        keep_free_bytes: keep_free_bytes(disk.f_blocks * disk.f_frsize),
     };
     let is_synchronized = facts::is_clock_synchronized(settings).unwrap_or(false);
     days.protect(Timestamp::now(), is_synchronized)
+}
+
+fn retention(file: Option<Result<Configuration, Vec<String>>>) -> Option<Duration> {
+    Some(DAY * file?.ok()?.search.unwrap_or_default().retention_days)
+}
+
+/// A little more than the engine needs to store (`KEEP_FREE` in `install.sh`), and less than a full archive leaves.
+fn keep_free_bytes(disk_bytes: u64) -> u64 {
+    (disk_bytes / 1000 * 169).min(11 << 30)
 }
 
 pub fn days_set_aside() -> usize {
@@ -63,8 +78,8 @@ impl StoredDays<'_> {
         let clock = ClockFile::new(self.set_aside).advance(now.into()).clone();
         let age = |time| Duration::try_from(now.duration_since(time)).unwrap_or_default();
         let looks_expired = |end| age(end) >= self.retention;
-        let is_expired =
-            |end: Timestamp| age(end).saturating_sub(clock.skipped_since(end.into())) >= self.retention;
+        let skipped = |end: SystemTime| clock.skipped_after(end - DAY..=end);
+        let is_expired = |end: Timestamp| age(end).saturating_sub(skipped(end.into())) >= self.retention;
         let is_ahead = |end: Timestamp| end.duration_since(now) > MAX_AHEAD;
 
         let (partitions, mut moves) = (self.engine.join("partitions"), Vec::new());
@@ -99,7 +114,7 @@ impl StoredDays<'_> {
 
     fn lacks_space(&self) -> io::Result<bool> {
         let disk = rustix::fs::statvfs(self.set_aside)?;
-        Ok(disk.f_bavail * 100 < disk.f_blocks * self.keep_free_percent)
+        Ok(disk.f_bavail * disk.f_frsize < self.keep_free_bytes)
     }
 }
 
@@ -143,4 +158,54 @@ fn stop_engine(directory: &Path) -> Result<File> {
     }
     lock.lock()?;
     Ok(lock)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn day_of_a_clock_in_the_past_is_set_aside_at_the_correction() {
+        let root = tempfile::tempdir().unwrap();
+        let days = StoredDays {
+            engine: root.path(),
+            set_aside: &root.path().join("aside"),
+            retention: Duration::from_secs(30 * 86_400),
+            keep_free_bytes: 0,
+        };
+        let protect = |date| {
+            days.protect(format!("{date}T08:00:00Z").parse().unwrap(), false)
+                .unwrap();
+        };
+        File::create(root.path().join("flock.lock")).unwrap();
+        protect("2026-06-01");
+        protect("2020-01-01");
+        fs::create_dir_all(root.path().join("partitions/20200101")).unwrap();
+        for _ in 0..2 {
+            protect("2026-06-01");
+            assert!(days.set_aside.join("20200101").exists());
+        }
+    }
+
+    #[test]
+    fn only_a_valid_file_has_a_retention() {
+        let valid = crate::configuration::tests::joining(&serde_json::json!({}));
+        assert_eq!(
+            [None, Some(Err(Vec::new())), Some(Ok(valid))].map(retention),
+            [None, None, Some(30 * DAY)]
+        );
+    }
+
+    #[test]
+    fn days_yield_before_the_engine_stops_storing() {
+        let script = concat!(env!("CARGO_MANIFEST_DIR"), "/../../nixos-modules/install.sh");
+        assert!(
+            fs::read_to_string(script)
+                .unwrap()
+                .contains("[$disk / 6, 10240] | min")
+        );
+        for disk in [8u64, 60, 90, 4000].map(|gib| gib << 30) {
+            assert!(((disk / 6).min(10 << 30)..disk * 17 / 100).contains(&keep_free_bytes(disk)));
+        }
+    }
 }

@@ -9,6 +9,7 @@ mod file;
 #[cfg(test)]
 mod tests;
 
+use std::ops::RangeInclusive;
 use std::time::{Duration, SystemTime};
 
 use serde::{Deserialize, Serialize};
@@ -25,86 +26,147 @@ const TOLERANCE_SECONDS: u64 = 3600;
 /// The longest retention of a capture.
 const MAX_POSTPONEMENT_SECONDS: u64 = 30 * 86_400;
 const SAVE_INTERVAL_SECONDS: u64 = 300;
-const MAX_JUMPS: usize = 64;
+const MAX_PERIODS: usize = 128;
 
 /// Times are seconds since the epoch.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ExpiryClock {
     last_reading: Option<u64>,
-    /// The reading before the clock was set back, until it jumps forward.
-    set_back_from: Option<u64>,
-    jumps: Vec<Jump>,
+    /// What the clock has passed, in the order in which it did so. Periods overlap after a step back.
+    periods: Vec<Period>,
 }
 
-/// A period that the clock has skipped.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-struct Jump {
+struct Period {
     from: u64,
     to: u64,
-    /// The part up to this time only undoes a step back.
-    undoes_until: u64,
+    /// The running time until a jump counts towards the age of data.
     remaining_seconds: u64,
 }
 
-impl Jump {
-    fn skipped_since(&self, written: u64) -> u64 {
-        // Data can be a little newer than the last reading that was saved.
-        let start = match written <= self.from.saturating_add(TOLERANCE_SECONDS) {
-            true => self.from,
-            false => self.undoes_until,
-        };
-        self.to.saturating_sub(start.max(written))
+impl Period {
+    fn counted(from: u64, to: u64) -> Self {
+        Self {
+            from,
+            to,
+            remaining_seconds: 0,
+        }
+    }
+
+    fn counts(&self) -> bool {
+        self.remaining_seconds == 0
+    }
+
+    fn length(&self) -> u64 {
+        self.to.saturating_sub(self.from)
     }
 }
 
 impl ExpiryClock {
     /// Takes a reading of the machine's clock. Call it before each expiry, and several times an hour.
     pub fn advance(&mut self, now: SystemTime) {
-        let now = seconds(now);
+        self.take_reading(seconds(now), TOLERANCE_SECONDS);
+    }
+
+    /// Counts the time since the last reading as running time. For a command that runs too briefly to outlast a jump.
+    pub fn advance_without_jump(&mut self, now: SystemTime) {
+        self.take_reading(seconds(now), u64::MAX);
+    }
+
+    fn take_reading(&mut self, now: u64, tolerance: u64) {
         let last = self.last_reading.replace(now).unwrap_or(now);
+        if self.periods.is_empty() {
+            self.periods.push(Period::counted(0, last));
+        }
         if now < last {
-            if last - now > TOLERANCE_SECONDS {
-                self.set_back_from = self.set_back_from.max(Some(last));
+            self.undo_jumps_after(now);
+        } else if now - last <= tolerance {
+            for period in &mut self.periods {
+                period.remaining_seconds = period.remaining_seconds.saturating_sub(now - last);
             }
-            for jump in &mut self.jumps {
-                jump.to = jump.to.min(now);
-                jump.remaining_seconds = jump.remaining_seconds.min(jump.to.saturating_sub(jump.from));
-            }
-        } else if now - last <= TOLERANCE_SECONDS {
-            for jump in &mut self.jumps {
-                jump.remaining_seconds = jump.remaining_seconds.saturating_sub(now - last);
-            }
+            self.periods.push(Period::counted(last, now));
         } else {
-            self.jumps.push(Jump {
+            self.periods.push(Period {
                 from: last,
                 to: now,
-                undoes_until: self
-                    .set_back_from
-                    .take()
-                    .filter(|from| from.saturating_sub(now) <= TOLERANCE_SECONDS)
-                    .unwrap_or(last),
                 remaining_seconds: (now - last).min(MAX_POSTPONEMENT_SECONDS),
             });
         }
-        self.jumps.retain(|jump| {
-            jump.remaining_seconds > 0 && jump.to.saturating_sub(jump.from) > TOLERANCE_SECONDS
+        self.periods.push(Period::counted(now, now));
+        self.join_periods();
+    }
+
+    /// Their time does not count until the clock passes it again.
+    fn undo_jumps_after(&mut self, now: u64) {
+        self.periods.retain(|period| period.counts() || period.from < now);
+        for jump in self.periods.iter_mut().filter(|period| !period.counts()) {
+            jump.to = jump.to.min(now);
+            jump.remaining_seconds = match jump.length() {
+                0..=TOLERANCE_SECONDS => 0,
+                length => jump.remaining_seconds.min(length),
+            };
+        }
+    }
+
+    fn join_periods(&mut self) {
+        self.periods.dedup_by(|later, earlier| {
+            let continues =
+                earlier.counts() && later.counts() && (later.from..=later.to).contains(&earlier.to);
+            if continues {
+                *earlier = Period::counted(earlier.from.min(later.from), later.to);
+            }
+            continues
         });
-        self.jumps.drain(..self.jumps.len().saturating_sub(MAX_JUMPS));
+        if self.periods.len() > MAX_PERIODS {
+            // The oldest ones count, except for a future that the clock has not shown since.
+            let recent = self.periods.split_off(self.periods.len() + 1 - MAX_PERIODS);
+            let end = |periods: &[Period]| periods.iter().map(|period| period.to).max().unwrap_or(0);
+            self.periods = vec![Period::counted(0, end(&self.periods).min(end(&recent)))];
+            self.periods.extend(recent);
+        }
     }
 
     /// The time that does not count towards the age of data with the date `written`.
     #[must_use]
     pub fn skipped_since(&self, written: SystemTime) -> Duration {
-        let skipped = self.jumps.iter().map(|jump| jump.skipped_since(seconds(written)));
-        Duration::from_secs(skipped.fold(0, u64::saturating_add))
+        self.skipped_after(written..=written)
+    }
+
+    /// The same for data that was written at some time in a range, and ages from the end of that range.
+    #[must_use]
+    pub fn skipped_after(&self, written: RangeInclusive<SystemTime>) -> Duration {
+        if self.postponement().is_zero() {
+            return Duration::ZERO;
+        }
+        let (start, end) = (seconds(*written.start()), seconds(*written.end()));
+        let mut counted = Vec::from_iter(self.periods.iter().filter(|period| period.counts()));
+        // A date that the clock has shown twice stands for the later time. Data can be a little newer than a saved reading.
+        let origin = counted
+            .iter()
+            .rposition(|period| period.from <= end && start <= period.to.saturating_add(TOLERANCE_SECONDS));
+        counted.drain(..origin.unwrap_or(0));
+        counted.sort_by_key(|period| period.from);
+        let (now, mut reached, mut skipped) = (self.last_reading.unwrap_or(0), end, 0);
+        for period in counted {
+            skipped += period.from.min(now).saturating_sub(reached);
+            reached = reached.max(period.from).max(period.to);
+        }
+        Duration::from_secs(skipped)
+    }
+
+    /// The length of all jumps that do not count yet.
+    #[must_use]
+    pub fn skipped(&self) -> Duration {
+        let jumps = self.periods.iter().filter(|period| !period.counts());
+        Duration::from_secs(jumps.map(Period::length).fold(0, u64::saturating_add))
     }
 
     /// For how long expiry can still be postponed.
     #[must_use]
     pub fn postponement(&self) -> Duration {
-        let remaining = self.jumps.iter().map(|jump| jump.remaining_seconds);
+        let remaining = self.periods.iter().map(|period| period.remaining_seconds);
         Duration::from_secs(remaining.max().unwrap_or(0))
     }
 
@@ -125,7 +187,7 @@ impl ExpiryClock {
 
     /// Lets the jumps so far count.
     pub fn release(&mut self) {
-        self.jumps.clear();
+        self.periods.clear();
     }
 }
 

@@ -81,11 +81,52 @@ fn clock_runs_on_while_it_cannot_be_saved() {
 }
 
 #[test]
-fn saved_clock_is_read_and_a_damaged_one_replaced() {
-    let saved = r#"{"lastReading":7200,"jumps":[{"from":0,"to":7200,"undoesUntil":0,"remainingSeconds":9}]}"#;
-    for (text, expected) in [(saved, 0), ("{", 2)] {
-        let directory = tempfile::tempdir().unwrap();
-        fs::write(directory.path().join(FILE), text).unwrap();
-        assert_eq!(age(ClockFile::new(directory.path()).advance(at(2)), 0), expected);
+fn damaged_clock_is_replaced() {
+    let directory = tempfile::tempdir().unwrap();
+    fs::write(directory.path().join(FILE), "{").unwrap();
+    assert_eq!(age(ClockFile::new(directory.path()).advance(at(2)), 0), 2);
+}
+
+#[test]
+fn daily_start_in_the_past_lets_data_age_and_keeps_the_file_small() {
+    let day = |day: u64| [YEAR].into_iter().chain(TODAY + day * 24..=TODAY + day * 24 + 8);
+    let clock = after((0..200).flat_map(day));
+    assert!(clock.periods.len() <= MAX_PERIODS);
+    assert_eq!(age(&clock, TODAY + 190 * 24), 80);
+    assert!(age(&clock, TODAY) >= 200 * 8);
+}
+
+#[test]
+fn second_wrong_start_keeps_the_protection_of_the_first() {
+    for between in [&[TODAY, YEAR][..], &[YEAR]] {
+        let first = [TODAY].into_iter().chain(YEAR..=YEAR + 72);
+        let clock = after(first.chain(between.iter().copied()).chain([TODAY]));
+        assert_eq!((age(&clock, YEAR + 48), age(&clock, TODAY - 5)), (24, 5));
+    }
+    let clock = after([TODAY, TODAY + YEAR, YEAR, TODAY + YEAR]);
+    assert_eq!(age(&clock, TODAY - 5), 5);
+}
+
+/// Tries every sequence of four starts. One hour passes between two readings, and each reading dates some data.
+#[test]
+fn no_sequence_of_starts_ages_data_early_or_keeps_it_forever() {
+    let starts = [YEAR, 2 * YEAR, TODAY, TODAY + YEAR, TODAY + 2 * YEAR];
+    for number in 0..10_000 {
+        let runs = [1, 10, 100, 1000].map(|place| {
+            let digit = number / place % 10;
+            starts[digit / 2]..=starts[digit / 2] + [0, 4][digit % 2]
+        });
+        let readings = Vec::from_iter([TODAY].into_iter().chain(runs.into_iter().flatten()));
+        let (mut clock, now) = (after(readings.clone()), readings[readings.len() - 1]);
+        for (true_age, &written) in (0..).zip(readings.iter().rev()) {
+            assert!(
+                written > now || age(&clock, written) <= true_age,
+                "{written} in {readings:?}"
+            );
+        }
+        if number % 37 == 0 {
+            (now..=now + 720).for_each(|hour| clock.advance(at(hour)));
+            assert_eq!(age(&clock, YEAR), now + 720 - YEAR, "{readings:?}");
+        }
     }
 }

@@ -16,7 +16,6 @@ use crate::timing::Timing;
 
 /// How soon a postponed deletion notices a corrected or released clock.
 const POSTPONED_CHECK: Duration = Duration::from_secs(300);
-const POSTPONED: &str = "its deadline has passed by a clock that may be wrong";
 
 /// What a decision about the artifact of a CaptureJob rests on.
 #[derive(Clone, Debug)]
@@ -100,6 +99,15 @@ pub fn decide(f: &RetentionFacts<'_>) -> Decision {
     }
 }
 
+/// Whether the status says that the deletion waits after a clock jump or downtime.
+pub fn is_postponed(status: &CaptureJobStatus) -> bool {
+    matches!(status.phase, Some(JobPhase::Completed | JobPhase::Failed))
+        && status.artifact.is_some()
+        && !is_expired(status)
+        && condition(status, ConditionType::RetentionEnforced)
+            .is_some_and(|c| c.reason == Reason::Pending.as_str())
+}
+
 /// Ends the download without the reason `Expired`, which a corrected clock could not undo.
 fn postpone(f: &RetentionFacts<'_>, mut status: CaptureJobStatus, late: Duration) -> Decision {
     set_downloadable(
@@ -107,7 +115,7 @@ fn postpone(f: &RetentionFacts<'_>, mut status: CaptureJobStatus, late: Duration
         &mut status,
         ConditionStatus::False,
         Reason::NotDownloadable,
-        POSTPONED,
+        "its deadline has passed by a clock that may be wrong",
     );
     let message = "deletion is postponed after a clock jump or downtime; correct the operator's clock, \
         or delete the ConfigMap trawl-clock if the clock is right";
@@ -146,7 +154,7 @@ fn keep_artifact(
     deadline: Timestamp,
     left: Duration,
 ) -> Decision {
-    if condition(f.status, ConditionType::Downloadable).is_some_and(|c| c.message == POSTPONED) {
+    if is_postponed(f.status) {
         set_downloadable(f, &mut status, ConditionStatus::True, Reason::Downloadable, "");
     }
     let (enforced, reason) = (ConditionStatus::True, Reason::RetentionEnforced);

@@ -12,6 +12,7 @@ use jiff::Timestamp;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
+use trawl_clock::ClockFile;
 use trawl_recorder::archive::ArchiveDelivery;
 
 use crate::directory::STATE;
@@ -48,8 +49,12 @@ impl Misses {
                 }
             }
         };
-        let expired = now - trawl_api::limits::RETENTION.max;
-        misses.not_stored.retain(|period| *period.end() > expired);
+        let mut clock = ClockFile::new(&output.join(STATE)).read();
+        clock.advance(now.into());
+        misses.not_stored.retain(|period| {
+            let age = Duration::try_from(now.duration_since(*period.end())).unwrap_or_default();
+            age.saturating_sub(clock.skipped_since((*period.end()).into())) < trawl_api::limits::RETENTION.max
+        });
         misses
     }
 
@@ -207,5 +212,15 @@ mod tests {
         assert_eq!(Misses::load(output.path(), later).warnings(None), [""; 0]);
         fs::write(&record.file, "damaged").unwrap();
         assert_eq!(warnings(now - MINUTE), 1);
+    }
+
+    #[test]
+    fn clock_jump_forgets_no_period() {
+        let (now, mut delivery) = (Timestamp::now(), ArchiveDelivery::default());
+        delivery.add_not_stored(now..=now);
+        let (output, _) = after_restart(delivery);
+        ClockFile::new(&output.path().join(STATE)).advance(now.into());
+        let future = now + 10 * trawl_api::limits::RETENTION.max;
+        assert_eq!(Misses::load(output.path(), future).warnings(None).len(), 1);
     }
 }

@@ -151,3 +151,16 @@ fn captures_are_deleted_after_their_retention_and_not_before() {
         assert_eq!(after_days(31), kept.map(std::path::PathBuf::from));
     }
 }
+
+#[test]
+fn saved_clock_is_read_whole() {
+    let clock = trawl_clock::ClockFile::new(&stored::path("clock-v1")).read();
+    assert_whole(
+        &json!(clock),
+        &stored::documents(&stored::text("clock-v1/clock.json"))[0],
+    );
+    assert_eq!(
+        clock.skipped_since(std::time::UNIX_EPOCH),
+        Duration::from_secs(86_400)
+    );
+}

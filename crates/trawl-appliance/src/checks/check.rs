@@ -19,6 +19,8 @@ pub struct Check {
     pub outcome: Outcome,
     /// There is nothing to check, as on a sensor without taps.
     pub is_idle: bool,
+    /// The line says nothing about a version, so it stays out of the baseline.
+    pub is_advisory: bool,
     /// Changes neither the exit code nor the trial of a version. It has no counters.
     pub warning: Option<String>,
     pub findings: Vec<Finding>,
@@ -41,6 +43,7 @@ impl Check {
             name,
             outcome,
             is_idle: false,
+            is_advisory: false,
             warning: None,
             findings: Vec::new(),
         }
@@ -60,7 +63,10 @@ impl Check {
 
     /// Whether the part was seen to work, whatever the traffic is.
     pub fn works(&self) -> bool {
-        self.outcome.is_ok() && !self.is_idle && !self.findings.iter().any(|finding| finding.fails_trial)
+        self.outcome.is_ok()
+            && !self.is_idle
+            && !self.is_advisory
+            && !self.findings.iter().any(|finding| finding.fails_trial)
     }
 
     pub fn text(&self) -> String {

@@ -177,8 +177,7 @@ fn add(checks: &mut Vec<Check>, name: &'static str, finding: Finding) {
     match checks.iter_mut().find(|check| check.name == name) {
         Some(check) => check.findings.push(finding),
         None => checks.push(Check {
-            // These lines exist only to warn, so they stay out of the baseline.
-            is_idle: [LIMITS, ARCHIVE].contains(&name),
+            is_advisory: [LIMITS, ARCHIVE].contains(&name),
             findings: vec![finding],
             ..Check::new(name, Ok(String::new()))
         }),

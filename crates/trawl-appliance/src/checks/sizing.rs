@@ -36,8 +36,7 @@ pub fn check(file: &Configuration, facts: &Facts) -> Option<Check> {
         ),
     };
     Some(Check {
-        // The size of the machine says nothing about a new version, so it stays out of the baseline.
-        is_idle: true,
+        is_advisory: true,
         warning,
         ..Check::new("sizing", outcome)
     })

@@ -15,10 +15,8 @@ const MIN_VALIDITY: SignedDuration = SignedDuration::from_hours(60 * 24);
 pub fn clock(facts: &Facts) -> Outcome {
     let objects = facts.objects.as_ref().ok();
     let notice = objects.and_then(|objects| objects.expiry_clock.as_ref()?.notice());
-    let days = facts.days_set_aside;
     let notes = [
         notice.map(|notice| format!("; {notice}; to end that, see docs/clock.md")),
-        (days > 0).then(|| format!("; searches miss the observations in {SET_ASIDE} (days: {days})")),
         facts.has_protection_failed.then(|| {
             "; a clock jump would delete observations, see journalctl -u trawl-protect-observations".into()
         }),
@@ -28,6 +26,11 @@ pub fn clock(facts: &Facts) -> Outcome {
         Ok(text) if !facts.has_protection_failed => Ok(text + &notes),
         Ok(text) | Err(text) => Err(text + &notes),
     }
+}
+
+pub fn clock_warning(facts: &Facts) -> Option<String> {
+    let days = facts.days_set_aside;
+    (days > 0).then(|| format!("searches miss the observations in {SET_ASIDE} (days: {days})"))
 }
 
 fn synchronization(facts: &Facts) -> Outcome {
@@ -60,6 +63,7 @@ fn date(time: Timestamp) -> impl std::fmt::Display {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::checks::{CLOCK, Level, evaluate};
 
     #[test]
     fn clock_tells_of_postponed_expiry_and_days_set_aside() {
@@ -75,9 +79,12 @@ mod tests {
             saved.advance((facts.now + SignedDuration::from_hours(hours)).into());
         }
         facts.days_set_aside = 2;
-        let line = clock(&facts).unwrap();
+        let checks = evaluate(&crate::checks::tests::settings(), &facts, &mut Default::default());
+        let check = checks.iter().find(|check| check.name == CLOCK).unwrap();
+        assert_eq!((check.level(), check.works()), (Level::Warning, true));
+        let line = check.text();
         assert!(
-            line.contains("postponed for up to 5 h") && line.ends_with("(days: 2)"),
+            line.contains("postponed for up to 5 h") && line.contains("(days: 2)"),
             "{line}"
         );
         facts.has_protection_failed = true;

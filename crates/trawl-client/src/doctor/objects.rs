@@ -5,6 +5,7 @@ use std::time::Duration;
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
 use trawl_api::{CaptureJob, CapturePolicy, ConditionType, JobPhase, NetworkTap, Reason};
+use trawl_lifecycle::retention::is_postponed;
 use trawl_lifecycle::timing::Timing;
 
 use super::CheckContext;
@@ -106,8 +107,11 @@ fn is_kept_late(job: &CaptureJob, limit: Duration, now: Timestamp) -> bool {
 }
 
 fn check_retention(jobs: &[CaptureJob], now: Timestamp) -> Check {
+    let (postponed, jobs): (Vec<_>, Vec<_>) = jobs
+        .iter()
+        .partition(|job| job.status.as_ref().is_some_and(is_postponed));
     let past = |limit: Duration| -> Vec<String> {
-        let late = jobs.iter().filter(|job| is_kept_late(job, limit, now));
+        let late = jobs.iter().copied().filter(|job| is_kept_late(job, limit, now));
         late.map(ResourceExt::name_any).collect()
     };
     let advice = "see the condition RetentionEnforced: trawlctl capture describe NAME; check that the operator may delete objects in the \
@@ -123,6 +127,14 @@ fn check_retention(jobs: &[CaptureJob], now: Timestamp) -> Check {
             RETENTION,
             format!("kept past their deadline: {}", names(&late)),
             advice,
+        );
+    }
+    if !postponed.is_empty() {
+        let postponed = names(&Vec::from_iter(postponed.into_iter().map(ResourceExt::name_any)));
+        return Check::warn(
+            RETENTION,
+            format!("deletion is postponed after a clock jump or downtime: {postponed}"),
+            "check the operator's clock; if it is right, wait, or delete the ConfigMap trawl-clock",
         );
     }
     Check::ok(RETENTION, "no capture is kept past its deadline")
@@ -248,5 +260,21 @@ mod tests {
     fn many_names_are_counted_and_not_listed() {
         let all: Vec<String> = (0..8).map(|n| format!("j{n}")).collect();
         assert_eq!(names(&all), "j0, j1, j2, j3, j4 and 3 more");
+    }
+
+    #[test]
+    fn retention_names_a_clock_jump_and_still_finds_failures() {
+        let jobs = [("Unknown", "Pending"), ("False", "RetentionFailed")].map(|(status, reason)| {
+            let status = json!({"phase": "Completed", "retentionDeadline": "2026-02-28T00:00:00Z",
+                "artifact": {"profile": "main", "key": "k", "verifiedAt": NOW},
+                "conditions": [{"type": "RetentionEnforced", "status": status, "reason": reason,
+                                "message": "", "lastTransitionTime": NOW}]});
+            job(NOW, status)
+        });
+        let now = NOW.parse().expect("time");
+        let check = check_retention(&jobs[..1], now);
+        assert_eq!(check.outcome, Outcome::Warn);
+        assert!(format!("{check:?}").contains("postponed"));
+        assert_eq!(check_retention(&jobs, now).outcome, Outcome::Fail);
     }
 }

@@ -596,3 +596,11 @@ proptest! {
         prop_assert!(packets.map(|packet| packet.bytes.len()).sum::<usize>() < block.len());
     }
 }
+
+#[test]
+fn unused_archive_saves_no_clock() {
+    let mut node = Node::new();
+    fs::create_dir(&node.settings.directory).unwrap();
+    node.pass(DAY);
+    assert_eq!(node.settings.directory.read_dir().unwrap().count(), 0);
+}

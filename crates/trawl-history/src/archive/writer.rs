@@ -105,8 +105,14 @@ impl Writer {
     fn work(&mut self, deposits: &[Deposit], wall: Duration) -> io::Result<(bool, Option<String>)> {
         self.open(!deposits.is_empty(), wall)?;
         if self.lock.is_some() {
-            let clock = self.jumps.advance(SystemTime::UNIX_EPOCH + wall);
-            self.postponed = clock.skipped_since(SystemTime::UNIX_EPOCH);
+            // An archive that was never used stays empty.
+            let is_used = self.next_sequence > 0
+                || !deposits.is_empty()
+                || self.archive.settings.directory.join(trawl_clock::FILE).exists();
+            self.postponed = match is_used {
+                true => self.jumps.advance(SystemTime::UNIX_EPOCH + wall).skipped(),
+                false => Duration::ZERO,
+            };
         }
         let expired = self.expire();
         let space = self.measure_space().and_then(|space| {

@@ -62,9 +62,15 @@ fn clock_jump_postpones_deletion_and_its_correction_restores_the_download() {
         })
     };
     assert!(after_jump(HOUR).delete);
+    assert!(!is_postponed(&after_jump(HOUR).status.unwrap()));
     let postponed = after_jump(HOUR - 1);
     assert!(!postponed.delete && postponed.overdue);
     fixture.status = postponed.status.unwrap();
+    fixture
+        .status
+        .conditions
+        .iter_mut()
+        .for_each(|c| c.message.clear());
     assert_eq!(
         condition_status(&fixture.status, "Downloadable"),
         pair("False", "NotDownloadable")

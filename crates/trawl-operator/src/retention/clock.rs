@@ -9,6 +9,7 @@ use kube::api::PostParams;
 use parking_lot::Mutex;
 use trawl_clock::{CONFIG_MAP, ExpiryClock, FILE};
 
+use crate::config_map;
 use crate::context::Context;
 use crate::error::{Error, Step};
 
@@ -58,15 +59,16 @@ impl SavedClock {
         if !clock.needs_saving(found.as_ref().and_then(parse).as_ref()) {
             return Ok(());
         }
-        let mut map = found.unwrap_or_default();
+        let (api, text) = (ctx.api::<ConfigMap>(), serde_json::json!(clock).to_string());
+        if let Some(map) = found {
+            return config_map::publish(&api, map, vec![(FILE, text)]).await.map(drop);
+        }
+        let mut map = ConfigMap::default();
         map.metadata.name = Some(CONFIG_MAP.into());
-        map.data = Some([(FILE.into(), serde_json::json!(clock).to_string())].into());
-        let (api, params) = (ctx.api::<ConfigMap>(), PostParams::default());
-        let written = match *exists {
-            true => api.replace(CONFIG_MAP, &params, &map).await,
-            false => api.create(&params, &map).await,
-        };
-        written.step("save the time")?;
+        map.data = Some([(FILE.into(), text)].into());
+        api.create(&PostParams::default(), &map)
+            .await
+            .step("save the time")?;
         *exists = true;
         Ok(())
     }
@@ -97,5 +99,5 @@ async fn read(ctx: &Context) -> Result<Option<ConfigMap>, Error> {
 }
 
 fn parse(map: &ConfigMap) -> Option<ExpiryClock> {
-    serde_json::from_str(map.data.as_ref()?.get(FILE)?).ok()
+    serde_json::from_str(config_map::entry(map, FILE)).ok()
 }

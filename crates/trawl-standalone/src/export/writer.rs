@@ -83,12 +83,7 @@ impl ExportWriter {
             }
             tokio::time::sleep(LOCK_RETRY).await;
         };
-        // Only the service saves the clock.
-        let (now, mut clock) = (Timestamp::now(), ClockFile::new(&output.join(STATE)).read());
-        clock.advance(now.into());
-        exports
-            .delete_expired(now, &clock)
-            .context("cannot delete expired exports")?;
+        delete_expired(&exports, output, Timestamp::now()).context("cannot delete expired exports")?;
         Ok(Arc::new(Self {
             exports,
             disk: DiskBudget::new(output),
@@ -191,5 +186,34 @@ impl ExportWriter {
             has_warning: warning.is_some() || comparison == Comparison::Worse,
             lines,
         })
+    }
+}
+
+/// Only the service saves the clock, and it may have been stopped for months.
+fn delete_expired(exports: &Exports, output: &Path, now: Timestamp) -> std::io::Result<()> {
+    let mut clock = ClockFile::new(&output.join(STATE)).read();
+    clock.advance_without_jump(now.into());
+    exports.delete_expired(now, &clock)
+}
+
+#[cfg(test)]
+mod tests {
+    use trawl_fixtures::stored;
+
+    use super::*;
+
+    #[test]
+    fn exports_expire_without_the_service_unless_it_has_seen_a_clock_jump() {
+        let day = |day: i64| Timestamp::from_second(1_798_626_060 + day * 86_400).unwrap();
+        for (last_run, today, kept) in [(0, 29, 2), (0, 31, 0), (400, 401, 2), (400, 431, 0)] {
+            let root = tempfile::tempdir().unwrap();
+            let (output, jobs) = (root.path(), root.path().join(".state/exports"));
+            stored::copy("801334b0/standalone/.state/jobs", &jobs);
+            let mut clock = ClockFile::new(&output.join(STATE));
+            clock.advance(day(0).into());
+            clock.advance(day(last_run).into());
+            delete_expired(&Exports::try_open(output).unwrap().unwrap(), output, day(today)).unwrap();
+            assert_eq!(stored::files(&jobs).len(), kept, "day {today}");
+        }
     }
 }

@@ -49,9 +49,9 @@ pub struct TestCluster {
     pub timing: Timing,
     pub config: Installation,
     pub operator_client: Client,
-    /// Shared by all operators that run in this process for this cluster.
     /// Whether the next operator takes a change of `clock` for a jump, and not for time that has passed.
     pub clock_jumps: bool,
+    /// Shared by all operators that run in this process for this cluster.
     pub metrics: Metrics,
     pub registry: trawl_serve::metrics::Metrics,
     ledger: Option<Arc<dyn Ledger>>,
