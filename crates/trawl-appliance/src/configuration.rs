@@ -84,7 +84,8 @@ pub struct Configuration {
     pub(crate) sizing: Option<SizingOverrides>,
     pub(crate) data_disk: Option<String>,
     pub(crate) proxy: Option<String>,
-    firewall: Option<Value>,
+    #[serde(default)]
+    firewall: PortList,
     #[serde(default)]
     pub(crate) update: UpdateSource,
     pub(crate) install: Option<InstallTarget>,
@@ -170,9 +171,10 @@ impl Configuration {
     /// Like [`Self::parse`], for a file that is not in use yet, and so can be refused for its [`Self::conflicts`] too.
     ///
     /// # Errors
-    /// The same as there, or else the conflicts.
+    /// The same as there, or else the conflicts. Wrong ports are added to either.
     pub fn check(bytes: &[u8], mode: Option<Mode>) -> Result<Self, Vec<String>> {
-        let configuration = Self::parse(bytes, mode)?;
+        let configuration =
+            Self::parse(bytes, mode).map_err(|problems| [problems, ports::problems(bytes)].concat())?;
         let mut problems = unusable::problems(&configuration);
         problems.extend(configuration.ports().problems);
         if mode == Some(Mode::Embedded) {
@@ -186,7 +188,7 @@ impl Configuration {
     }
 
     pub(crate) fn ports(&self) -> PortList {
-        PortList::parse(self.firewall.as_ref())
+        self.firewall.clone()
     }
 
     /// The name or address by which users reach an embedded control plane.

@@ -101,6 +101,7 @@ pub fn check(state: Option<&FirewallState>, list: &PortList) -> Option<Outcome> 
 
 #[cfg(test)]
 mod tests {
+    use serde::Deserialize;
     use serde_json::{Value, json};
 
     use super::*;
@@ -108,15 +109,14 @@ mod tests {
     /// `dev/nix-check firewall` sends packets through the same file.
     #[test]
     fn valid_items_become_rules_despite_a_wrong_one() {
-        let list = PortList::parse(Some(
-            &json!({"tcpPorts": [9100, "ssh"], "udpPorts": ["51820-51821"]}),
-        ));
+        let list =
+            PortList::deserialize(json!({"tcpPorts": [9100, "ssh"], "udpPorts": ["51820-51821"]})).unwrap();
         assert_eq!(rules(&list.ranges), include_str!("../tests/data/ports.rules"));
     }
 
     #[test]
     fn status_names_a_stopped_firewall_and_unopened_ports() {
-        let list = |items: Value| PortList::parse(Some(&json!({"tcpPorts": items})));
+        let list = |items: Value| PortList::deserialize(json!({"tcpPorts": items})).unwrap();
         let line = |unit: Result<&str, &str>, ports, items| {
             let unit = unit.map(String::from).map_err(String::from);
             check(Some(&FirewallState { unit, ports }), &list(items)).unwrap()

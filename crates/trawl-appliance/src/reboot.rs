@@ -98,7 +98,7 @@ fn assign(
     sensors: Option<Result<Vec<String>>>,
 ) -> Option<Assignment> {
     let (turn, origin) = match (file.update.reboot_turn, sensors) {
-        (Some(number), _) => (Turn::nth(usize::from(number) - 1), "update.rebootTurn".into()),
+        (Some(number), _) => (Turn::nth(number - 1), "update.rebootTurn".into()),
         _ if mode.is_none() => return None,
         (_, Some(Ok(sensors))) => (
             Turn::among(&sensors, &file.name),

@@ -1,18 +1,24 @@
 //! The field `firewall`. It is parsed apart from the rest of the file, because a sensor with a wrong port list must still
 //! get its address and its SSH keys.
 
+use std::collections::BTreeSet;
 use std::fmt;
 
+use serde::de::{IgnoredAny, MapAccess, Visitor};
+use serde::{Deserialize, Deserializer};
 use serde_json::Value;
 
-#[derive(Debug, Default)]
+use super::syntax;
+
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(from = "Field")]
 pub(crate) struct PortList {
     /// The valid items.
     pub ranges: Vec<PortRange>,
     pub problems: Vec<String>,
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct PortRange {
     pub protocol: &'static str,
     pub first: u16,
@@ -31,19 +37,66 @@ impl fmt::Display for PortRange {
 /// Keeps the status on one screen.
 const MAX_ITEMS: usize = 64;
 
-impl PortList {
-    pub fn parse(firewall: Option<&Value>) -> Self {
-        let mut list = Self::default();
-        match firewall {
-            None => {}
-            Some(Value::Object(fields)) => fields.iter().for_each(|(field, items)| list.add(field, items)),
-            Some(_) => list
-                .problems
-                .push(r#"firewall: expected an object, such as {"tcpPorts": [9100]}"#.into()),
+/// The problems of the field in a file whose other fields need not be valid.
+pub(super) fn problems(bytes: &[u8]) -> Vec<String> {
+    #[derive(Deserialize)]
+    struct File {
+        firewall: PortList,
+    }
+    syntax::decode(bytes).map_or(Vec::new(), |file: File| file.firewall.problems)
+}
+
+/// Takes any JSON value.
+#[derive(Deserialize)]
+#[serde(untagged)]
+enum Field {
+    Null,
+    Object(#[serde(deserialize_with = "read_object")] PortList),
+    Other(IgnoredAny),
+}
+
+impl From<Field> for PortList {
+    fn from(field: Field) -> Self {
+        match field {
+            Field::Null => Self::default(),
+            Field::Object(list) => list,
+            Field::Other(_) => Self {
+                ranges: Vec::new(),
+                problems: vec![r#"firewall: expected an object, such as {"tcpPorts": [9100]}"#.into()],
+            },
         }
-        list
+    }
+}
+
+/// Reads key by key, because a map would keep only the last of two equal keys.
+fn read_object<'de, D: Deserializer<'de>>(object: D) -> Result<PortList, D::Error> {
+    object.deserialize_map(PortList::default())
+}
+
+impl<'de> Visitor<'de> for PortList {
+    type Value = Self;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("an object")
     }
 
+    fn visit_map<A: MapAccess<'de>>(mut self, mut fields: A) -> Result<Self, A::Error> {
+        let mut seen = BTreeSet::new();
+        while let Some((field, items)) = fields.next_entry::<String, Value>()? {
+            if seen.insert(field.clone()) {
+                self.add(&field, &items);
+            } else {
+                let name = trawl_text::clean(&field, 40);
+                self.problems.push(format!(
+                    "firewall: duplicate field `{name}`; move its ports into the first list"
+                ));
+            }
+        }
+        Ok(self)
+    }
+}
+
+impl PortList {
     fn add(&mut self, field: &str, items: &Value) {
         let mut refuse = |problem| self.problems.push(problem);
         let protocol = match field {
@@ -56,11 +109,16 @@ impl PortList {
                 ));
             }
         };
-        let Some(items) = items.as_array().filter(|items| items.len() <= MAX_ITEMS) else {
+        let Some(items) = items.as_array() else {
             return refuse(format!(
-                "firewall.{field}: expected a list in [ ] of at most {MAX_ITEMS} ports or ranges"
+                "firewall.{field}: expected a list in [ ] of ports or ranges"
             ));
         };
+        if items.len() > MAX_ITEMS {
+            return refuse(format!(
+                r#"firewall.{field}: must have at most {MAX_ITEMS} items; combine ports into ranges such as "9962-9965""#
+            ));
+        }
         for (index, item) in items.iter().enumerate() {
             match parse_range(protocol, item) {
                 Ok(range) => self.ranges.push(range),

@@ -173,7 +173,7 @@ pub(crate) struct UpdateSource {
     /// What `gpg --export` writes, in base64.
     pub key: Option<String>,
     /// Counts from 1.
-    pub reboot_turn: Option<u8>,
+    pub reboot_turn: Option<usize>,
 }
 
 #[derive(Deserialize)]
@@ -218,7 +218,18 @@ pub(super) fn problems(file: &Configuration, mode: Option<Mode>) -> Vec<String> 
         .iter()
         .filter(|(_, is_set)| *is_set && mode != Some(Mode::Embedded))
         .map(|(field, _)| format!("{field}: only an embedded control plane reads it; set it in the cluster"));
+    let lacks_tap = mode == Some(Mode::Embedded) && file.tap.is_none();
     let requirements = [
+        vec![
+            require(
+                file.policy.is_none() || !lacks_tap,
+                "policy: needs the field tap, whose alerts it captures",
+            ),
+            require(
+                file.sizing.is_none() || !lacks_tap,
+                "sizing: needs the field tap, whose analyzers it sizes",
+            ),
+        ],
         detection_rules(file),
         storage_rules(file),
         archive_rules(&file.archive),
@@ -277,10 +288,6 @@ fn detection_rules(file: &Configuration) -> Vec<Requirement> {
             tap.and_then(|tap| tap.max_silence.as_deref())
                 .is_none_or(is_max_silence),
             "tap.maxSilence: must be a duration from 10s to 8760h, such as 5m or 72h",
-        ),
-        require(
-            policy.is_none() || tap.is_some(),
-            "policy: needs the field tap, whose alerts it captures",
         ),
         require(
             policy.is_none_or(|policy| are_severities(&policy.severities)),
@@ -410,7 +417,9 @@ fn source_rules(file: &Configuration) -> Vec<Requirement> {
         |key: &str| key.len() == 56 && key.starts_with("RW") && STANDARD.decode(key).is_ok();
     vec![
         require(
-            update.reboot_turn.is_none_or(|turn| (1..=TURNS).contains(&turn)),
+            update
+                .reboot_turn
+                .is_none_or(|turn| (1..=usize::from(TURNS)).contains(&turn)),
             "update.rebootTurn: must be 1 to 6",
         ),
         require(

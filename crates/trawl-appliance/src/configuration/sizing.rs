@@ -54,10 +54,6 @@ pub(super) fn rules(file: &Configuration) -> Vec<Requirement> {
     let has_valid_memory = |limits: &AnalyzerLimits| limits.memory.is_none() || limits.memory_mib().is_some();
     vec![
         require(
-            file.tap.is_some(),
-            "sizing: needs the field tap, whose analyzers it sizes",
-        ),
-        require(
             peak_mbps.is_none_or(|rate| (1..=1_000_000).contains(&rate)),
             "sizing.peakMbps: must be 1 to 1000000",
         ),

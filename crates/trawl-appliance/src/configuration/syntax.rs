@@ -42,7 +42,8 @@ pub fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, String> {
 fn in_plain_words(expected: &str) -> String {
     let (kind, place) = expected.split_at(expected.find(" at line").unwrap_or(expected.len()));
     let kind = match kind {
-        "u8" | "u32" => "a whole number in its range, without quotation marks,",
+        "u8" | "u16" | "u32" | "u64" | "usize" => "a whole number in its range, without quotation marks,",
+        "a boolean" => "true or false, without quotation marks,",
         "a sequence" => "a list in [ ]",
         _ if kind.starts_with("struct ") => "an object in { }",
         other => other,

@@ -526,3 +526,70 @@ fn limits_of_the_search_engine_are_checked() {
     let found = problems(&file(&json!({"search": {}})), Mode::Join);
     assert!(found.starts_with("search: only an embedded"), "{found}");
 }
+
+fn refusal(bytes: &[u8], mode: Mode) -> String {
+    let problems = Configuration::check(bytes, Some(mode)).err();
+    problems.unwrap_or_default().join("\n")
+}
+
+#[test]
+fn repeated_port_list_is_reported_and_the_first_stays_open() {
+    let text = String::from_utf8(file(&json!({"firewall": {"tcpPorts": [1], "udpPorts": [2]}}))).unwrap();
+    let bytes = text.replace("udp", "tcp").into_bytes();
+    assert!(refusal(&bytes, Mode::Join).contains("firewall: duplicate field `tcpPorts`"));
+    let ports = Configuration::parse(&bytes, Some(Mode::Join)).unwrap().ports();
+    assert_eq!(Vec::from_iter(ports.ranges.iter().map(|range| range.first)), [1]);
+}
+
+#[test]
+fn other_mistakes_do_not_hide_wrong_ports() {
+    for queues in [json!(0), json!("many")] {
+        let fields = json!({"firewall": {"tcpPorts": [0]}, "captured": {"queues": queues}});
+        let found = refusal(&file(&fields), Mode::Join);
+        assert!(
+            found.contains("captured.queues") && found.contains("tcpPorts[0]"),
+            "{found}"
+        );
+    }
+}
+
+#[test]
+fn sizes_for_an_absent_zeek_fail_the_check_but_still_boot() {
+    let with = |zeek| {
+        embedded_file(&json!({"tap": {"interface": "a", "zeek": zeek}, "sizing": {"zeek": {"cpus": 4}}}))
+    };
+    assert!(refusal(&with(false), Mode::Embedded).starts_with("sizing.zeek: needs tap.zeek"));
+    assert_eq!(problems(&with(false), Mode::Embedded), "");
+    assert_eq!(refusal(&with(true), Mode::Embedded), "");
+}
+
+#[test]
+fn only_an_embedded_sensor_is_asked_for_a_tap() {
+    for fields in [json!({"sizing": {}}), json!({"policy": {}})] {
+        assert!(problems(&embedded_file(&fields), Mode::Embedded).contains("needs the field tap"));
+        let found = problems(&file(&fields), Mode::Join);
+        assert!(found.ends_with("set it in the cluster"), "{found}");
+    }
+}
+
+#[test]
+fn wrong_types_and_amounts_get_advice() {
+    for (fields, words) in [
+        (json!({"captured": {"queues": "automatic"}}), "a whole number"),
+        (
+            json!({"sizing": {"zeek": {"cpus": "4"}}}),
+            "without quotation marks",
+        ),
+        (json!({"sizing": {"zeek": {"cpus": 1.5}}}), "a whole number"),
+        (json!({"update": {"rebootTurn": "3"}}), "a whole number"),
+        (json!({"update": {"rebootTurn": 300}}), "must be 1 to 6"),
+        (
+            json!({"tap": {"cutEncrypted": "true"}}),
+            "true or false, without quotation marks",
+        ),
+        (json!({"firewall": {"tcpPorts": vec![1; 65]}}), "into ranges"),
+    ] {
+        let found = refusal(&embedded_file(&fields), Mode::Embedded);
+        assert!(found.contains(words), "{fields}: {found}");
+    }
+}

@@ -72,6 +72,12 @@ pub(super) fn problems(file: &Configuration) -> Vec<String> {
         "update.key",
         "is cut off; copy the whole output of `gpg --export | base64 -w0`",
     );
+    refuse(
+        file.sizing.as_ref().is_some_and(|sizing| sizing.zeek.is_set())
+            && !file.tap.as_ref().is_some_and(|tap| tap.zeek),
+        "sizing.zeek",
+        "needs tap.zeek; set that to true, or leave this out",
+    );
     found
 }
 

@@ -220,7 +220,6 @@ fn memory_of_captured_follows_the_machine_and_the_stated_history() {
 #[test]
 fn wrong_overrides_are_named_by_field() {
     for (fields, start) in [
-        (json!({"sizing": {}}), "sizing: needs the field tap"),
         (json!({"sizing": []}), "sizing: expected an object"),
         (json!({"sizing": {"peakMbps": 0}}), "sizing.peakMbps:"),
         (
