@@ -40,12 +40,17 @@ jobs:
     steps:
       - uses: actions/checkout@v4
       - uses: ./.github/actions/nix
-      # One at a time, because a VM test takes most of the runner's memory.
+      # One at a time, because a VM test takes up to 13 GiB of memory, which only the runners of public repositories have.
       - name: Every check passes
         run: |
           checks=$(nix eval --no-update-lock-file --raw .#checks.x86_64-linux --apply 'set: toString (builtins.attrNames set)')
           failed=''
-          for check in $checks; do nix build --no-link --print-build-logs ".#checks.x86_64-linux.$check" || failed+=" $check"; done
+          # The link keeps the programs when the disk images of a test are deleted.
+          nix build --out-link "$RUNNER_TEMP/trawl" .#trawl
+          for check in $checks; do
+            nix build --no-link --print-build-logs ".#checks.x86_64-linux.$check" || failed+=" $check"
+            if [[ $check == vm-test-* ]]; then nix store gc; fi
+          done
           [ -z "$failed" ] || { echo "These checks failed:$failed"; exit 1; }
       - if: ${{ !cancelled() }}
         run: images/lock check
