@@ -34,7 +34,7 @@ in
         "ip link set cable0 up",
         "ip address add 10.9.0.1/24 dev cable0",
         "ip neighbour add 10.9.0.2 lladdr 02:00:00:00:00:02 dev cable0",
-        "systemd-run trawl-traffic send -i cable0 --sender packet --rate 20 --duration 120m",
+        "systemd-run trawl-traffic send -i cable0 --sender packet --rate 2 --duration 120m",
     )
     key = device.succeed("ssh-keygen -q -t ed25519 -N \"\" -f ~/.ssh/id_ed25519; cat ~/.ssh/id_ed25519.pub").strip()
     example = json.loads(${builtins.toJSON (builtins.readFile ../images/examples/embedded.json)})

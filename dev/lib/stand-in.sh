@@ -64,7 +64,8 @@ add_k3s() {
   coredns=$(prebuilt coredns="$COREDNS_VERSION")
   module=$(cd "$DEV_DIR/toolchain/k3s" && go mod download -json github.com/k3s-io/k3s | jq -er .Dir)
   cp "$k3s" "$S/programs/"
-  pack_program "$S/programs/pause.tar" "$PAUSE_IMAGE" /bin/busybox sleep 2147483647
+  # The first process of a namespace ignores a signal without a handler, and each shutdown would wait 90 s for it.
+  pack_program "$S/programs/pause.tar" "$PAUSE_IMAGE" /bin/busybox sh -c 'trap exit TERM; busybox sleep 2147483647 & wait'
   pack_program "$S/programs/coredns.tar" localhost/trawl/coredns:1 "$coredns/coredns"
   install -D -m 0644 -t "$S/programs/k3s-manifests" "$module"/manifests/{ccm,coredns,rolebindings}.yaml
   sed -i -E -e 's/%\{CLUSTER_DNS\}%/10.43.0.10/; s/%\{CLUSTER_DNS_LIST\}%/[10.43.0.10]/' \

@@ -75,7 +75,9 @@ class Machine(Node):
 
     def arguments(self) -> list[str]:
         flags = [
-            "-machine q35 -accel tcg,thread=multi -nodefaults -display none -no-reboot -serial file:console",
+            # The translated code of a cluster exceeds the default of 1 GiB, and QEMU would then discard all of it.
+            "-accel tcg,thread=multi,tb-size=2047",
+            "-machine q35 -nodefaults -display none -no-reboot -serial file:console",
             f"-cpu {CPU} -smp {min(self.cores, len(os.sched_getaffinity(0)))} -m {self.memory_mib} -monitor stdio",
             "-uuid 7a1b2c3d-0001-4000-8000-000000000001 -device virtio-rng-pci,addr=7",
             f"-drive if=pflash,format=raw,readonly=on,file={FIRMWARE}/OVMF_CODE_4M{self.firmware}.fd -drive if=pflash,format=raw,file=vars",
