@@ -4,8 +4,8 @@
     imports = [ machines.control ];
     virtualisation.interfaces.mirror0.vlan = 2;
     services.trawl.captured.mirrorInterfaces = [ "mirror0" ];
-    # Only the stand-in for nixpkgs has the first.
-    services.trawl.analyzers.zeek.package = pkgs.zeek-stand-in or pkgs.zeek;
+    # Only the stand-in for nixpkgs has this package.
+    services.trawl.analyzers.zeek.package = pkgs.lib.mkIf (pkgs ? zeek-stand-in) pkgs.zeek-stand-in;
   };
   nodes.device = machines.device;
   script = _: ''

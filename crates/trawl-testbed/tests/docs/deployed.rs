@@ -9,6 +9,8 @@ use crate::source::{self, items, regex, strings};
 
 /// Resources of Kubernetes that the manual uses and that no manifest names. Add to them as needed.
 const BUILT_IN: [&str; 1] = ["endpointslices"];
+/// Objects that a program creates and that no role names.
+const CREATED: [&str; 1] = ["configmaps/trawl-clock"];
 
 pub struct Deployed {
     /// Such as `deployments` and `capturejobs/download`.
@@ -24,7 +26,7 @@ impl Deployed {
     pub fn read() -> Result<Self> {
         let mut deployed = Self {
             resources: BUILT_IN.map(str::to_owned).into(),
-            objects: BTreeSet::new(),
+            objects: CREATED.map(str::to_owned).into(),
             names: BTreeSet::new(),
             definitions: vec![],
         };

@@ -113,7 +113,7 @@ fn every_block_has_a_known_language() {
     // No test reads the second list: output, diagrams, commands of a switch, and lines for other programs.
     let known = [
         &[INLINE, "sh", "console", "yaml", "json"][..],
-        &["", "text", "ini", "python"],
+        &["", "text", "ini", "nix", "python"],
     ]
     .concat();
     let check = |example: &Example| {

@@ -105,6 +105,14 @@ impl Types {
                     inner.split_once(',').context("a map")?.1,
                 );
             }
+            // Parsed by hand. An item is a port or a range.
+            "PortList" => {
+                for list in ["tcpPorts", "udpPorts"] {
+                    self.add(&format!("{path}.{list}"), file, "Vec<u16>")?;
+                    self.add(&format!("{path}.{list}"), file, "Vec<String>")?;
+                }
+                return Ok(());
+            }
             "str" | "String" | "PathBuf" | "Timestamp" | "IpAddr" | "GoDuration" | "Text" => "string",
             "u8" | "u16" | "u32" | "u64" | "usize" | "i32" | "i64" | "f64" => "number",
             "bool" => "boolean",
