@@ -9,7 +9,7 @@ cp "$disk"/*.efi esp/EFI/Linux/
 cp "$toplevel/os-release" /etc/
 cp "$(jq -er .image.updateKeyring "$toplevel/trawl/appliance.json")" /etc/systemd/import-pubring.pgp
 for transfer in "$toplevel"/sysupdate.d/*; do
-  sed -e 's|//192.168.1.3/|//127.0.0.1:8000/|; /^PathRelativeTo=esp/d' -e "s|=auto|=$PWD/disk|; s|=/EFI|=$PWD/esp/EFI|" "$transfer" >"transfers/${transfer##*/}"
+  sed -e 's|//192.0.2.1/|//127.0.0.1:8000/|; /^PathRelativeTo=esp/d' -e "s|=auto|=$PWD/disk|; s|=/EFI|=$PWD/esp/EFI|" "$transfer" >"transfers/${transfer##*/}"
 done
 python3 -m http.server --bind 127.0.0.1 2>/dev/null &
 trap 'kill $!' EXIT
