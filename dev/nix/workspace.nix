@@ -32,6 +32,7 @@ let
       ../../docs
       ../../images/disk.nix
       ../../images/examples
+      ../../nixos-modules/install.sh
       ../../rustfmt.toml
     ]
   );
