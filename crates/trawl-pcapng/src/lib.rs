@@ -1,6 +1,6 @@
 //! Writes, checks and reads pcapng files (draft-ietf-opsawg-pcapng); reads classic pcap files.
 //!
-//! - [`write`] builds the blocks of a capture file, for the capture path.
+//! - [`mod@write`] builds the blocks of a capture file, for the capture path.
 //! - [`Checker`] checks every block of a file without looking at packet bytes, for proof and salvage.
 //! - [`PacketReader`] returns the packets of a file, for filters and statistics.
 #![forbid(unsafe_code)]
