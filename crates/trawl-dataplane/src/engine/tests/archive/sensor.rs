@@ -149,7 +149,12 @@ impl Sensor {
     }
 
     pub fn overwrite_history(&self) {
-        self.send_on(&datagrams(9, 0..1200), |at| at % 2);
+        // Blocks are reused in the order in which they were sealed, so each queue seals its open one first.
+        self.send_on(&datagrams(9, 0..20), |at| at % 2);
+        // One queue may always run ahead of the other.
+        for queue in [1, 0] {
+            self.send_on(&datagrams(9, 0..600), |_| queue);
+        }
     }
 
     /// Returns the worst outcome.
