@@ -38,7 +38,7 @@ pub fn slack(message: &Message, installation: &str) -> Value {
 }
 
 /// Converts a message to alerts for Alertmanager. The end of an outage that `is_delayed` also raises `TrawlTapWasBlind`,
-/// because Alertmanager notifies nobody of an alert that is resolved as soon as it has arrived.
+/// because Alertmanager sends no notification for an alert that is resolved as soon as it has arrived.
 pub fn alerts(message: &Message, installation: &str, is_delayed: bool, now: Timestamp) -> Vec<Value> {
     let alert = |name: &str, severity: &str, start: Timestamp, end: Timestamp| {
         let mut labels = json!({"alertname": name, "severity": severity, "installation": installation});

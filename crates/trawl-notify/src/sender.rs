@@ -133,11 +133,12 @@ async fn deliver(client: &Client, source: &impl Source, state: &mut State, saved
     let (mut requests, mut progress) = (FuturesUnordered::new(), Progress::default());
     let (mut poll_at, mut warn_at) = (Instant::now(), Instant::now());
     loop {
+        let mut finished = Vec::new();
         tokio::select! {
             () = sleep_until(poll_at) => {
-                let polled = poll(client, source, state).await;
+                let polled = drive_during(poll(client, source, state), &mut requests, &mut finished).await;
                 progress.dropped = state.take_drops();
-                let result = save(source, state, saved).await.and(polled);
+                let result = drive_during(save(source, state, saved), &mut requests, &mut finished).await.and(polled);
                 progress.is_healthy = result.is_ok() && state.problems(source.now()).is_empty();
                 source.measure(std::mem::take(&mut progress));
                 if let Err(error) = result && warn_at <= Instant::now() {
@@ -146,12 +147,18 @@ async fn deliver(client: &Client, source: &impl Source, state: &mut State, saved
                 }
                 poll_at = Instant::now() + POLL_INTERVAL;
             }
-            Some(Attempt { index, id, result }) = requests.next() => {
-                schedules[index].finish(&result);
-                state.record(&schedules[index].receiver.name, id.as_deref(), &result, source.now());
-                progress.delivered += u64::from(result.is_ok() && id.is_some());
-                progress.failed += u64::from(result.is_err());
-            }
+            Some(attempt) = requests.next() => finished.push(attempt),
+        }
+        for Attempt { index, id, result } in finished {
+            schedules[index].finish(&result);
+            state.record(
+                &schedules[index].receiver.name,
+                id.as_deref(),
+                &result,
+                source.now(),
+            );
+            progress.delivered += u64::from(result.is_ok() && id.is_some());
+            progress.failed += u64::from(result.is_err());
         }
         for (index, schedule) in schedules.iter_mut().enumerate() {
             if let Some((id, body)) = schedule.start(client, state, source.now()) {
@@ -173,6 +180,21 @@ struct Attempt {
     index: usize,
     id: Option<String>,
     result: Result<(), Rejection>,
+}
+
+/// Keeps the requests going during `work`. A response that is read too late counts as a timeout, and its message repeats.
+async fn drive_during<T>(
+    work: impl Future<Output = T>,
+    requests: &mut FuturesUnordered<impl Future<Output = Attempt>>,
+    finished: &mut Vec<Attempt>,
+) -> T {
+    let mut work = std::pin::pin!(work);
+    loop {
+        tokio::select! {
+            output = &mut work => return output,
+            Some(attempt) = requests.next() => finished.push(attempt),
+        }
+    }
 }
 
 async fn load(client: &Client, source: &impl Source) -> State {

@@ -6,6 +6,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
 use std::sync::Arc;
+use std::time::Duration;
 
 use axum::http::{HeaderMap, StatusCode, Uri};
 use axum::{Json, Router};
@@ -13,11 +14,22 @@ use axum_server::tls_rustls::RustlsConfig;
 use jiff::{SignedDuration, Timestamp};
 use parking_lot::Mutex;
 use serde_json::{Value, json};
+use tokio::time::sleep;
+use trawl_config::notifications::Notifications;
 use trawl_coverage::{Kind, Problem};
 use trawl_fixtures::process::KillOnDrop;
 use trawl_fixtures::wait;
+use trawl_notify::client::Client;
 use trawl_notify::report::SensorReport;
-use trawl_notify::{Message, State};
+use trawl_notify::sender::{self, Progress, Source};
+use trawl_notify::{Message, State, TapCoverage};
+
+fn capture(name: &str, ended: Timestamp) -> Message {
+    let mut job = trawl_fixtures::cases::sample("by-worker/capturejob-policy");
+    job["metadata"] = json!({"name": name, "uid": name});
+    job["status"] = json!({"phase": "Completed", "completedAt": ended, "packetCount": 0});
+    Message::of_job(&serde_json::from_value(job).unwrap()).unwrap()
+}
 
 struct Machine {
     directory: tempfile::TempDir,
@@ -44,7 +56,7 @@ impl Machine {
         };
         write().unwrap();
         tokio::spawn(async move {
-            let mut timer = tokio::time::interval(std::time::Duration::from_millis(200));
+            let mut timer = tokio::time::interval(Duration::from_millis(200));
             while write().is_ok() {
                 timer.tick().await;
             }
@@ -73,12 +85,7 @@ impl Machine {
     }
 
     fn finish_capture(&self, name: &str, ended: Timestamp) {
-        let mut job = trawl_fixtures::cases::sample("by-worker/capturejob-policy");
-        job["metadata"] = json!({"name": name, "uid": name});
-        job["status"] = json!({"phase": "Completed", "completedAt": ended, "packetCount": 0});
-        self.report
-            .lock()
-            .add_capture(Message::of_job(&serde_json::from_value(job).unwrap()).unwrap());
+        self.report.lock().add_capture(capture(name, ended));
     }
 
     fn set_blind(&self, is_blind: bool) {
@@ -114,6 +121,10 @@ impl Webhook {
                 .is_some_and(|value| value == "Bearer hunter2");
             let status = match uri.path().split('/').nth(1) {
                 Some("hangs") => std::future::pending().await,
+                Some("slow") => {
+                    sleep(Duration::from_secs(3)).await;
+                    StatusCode::OK
+                }
                 Some("moved") => StatusCode::TEMPORARY_REDIRECT,
                 Some("private") if !has_token => StatusCode::UNAUTHORIZED,
                 _ => StatusCode::OK,
@@ -266,6 +277,62 @@ async fn failing_receivers_block_no_other_and_reveal_no_secret() {
         let text = fs::read_to_string(machine.path(file)).unwrap();
         assert!(text.contains("307") && !text.contains("hunter2"), "{text}");
     }
+}
+
+/// Has one capture. Its second poll outlasts the timeout of a request.
+#[derive(Default)]
+struct SlowSource {
+    polls: Mutex<Vec<Progress>>,
+}
+
+impl SlowSource {
+    async fn delay(&self) {
+        if self.polls.lock().len() == 1 {
+            sleep(Duration::from_secs(5)).await;
+        }
+    }
+}
+
+impl Source for SlowSource {
+    async fn load(&self) -> anyhow::Result<Option<Vec<u8>>> {
+        Ok(None)
+    }
+
+    async fn save(&self, _: String) -> anyhow::Result<()> {
+        Ok(())
+    }
+
+    async fn captures(&self, _: &State) -> anyhow::Result<Vec<Message>> {
+        self.delay().await;
+        let is_first = self.polls.lock().is_empty();
+        Ok(Vec::from_iter(is_first.then(|| capture("new", Timestamp::now()))))
+    }
+
+    async fn taps(&self, _: &State) -> anyhow::Result<Vec<TapCoverage>> {
+        self.delay().await;
+        Ok(Vec::new())
+    }
+
+    fn measure(&self, progress: Progress) {
+        self.polls.lock().push(progress);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn slow_source_repeats_no_message() {
+    let (hook, source) = (Webhook::start(None).await, SlowSource::default());
+    let receiver = json!({"name": "a", "format": "json", "url": format!("http://{}/slow", hook.address)});
+    let config = Notifications::from_yaml(&json!({"notifications": {"receivers": [receiver]}}).to_string());
+    let delivered = wait::until_true("a delivery", async || {
+        source.polls.lock().iter().any(|poll| poll.delivered > 0)
+    });
+    sender::run(
+        &Client::new(config.unwrap(), "lab".into(), None),
+        &source,
+        delivered,
+    )
+    .await;
+    assert_eq!(hook.bodies.lock().len(), 1);
 }
 
 #[tokio::test(flavor = "multi_thread")]
