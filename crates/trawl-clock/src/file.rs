@@ -50,13 +50,8 @@ impl ClockFile {
             clock.release();
             self.last_attempt = None;
         }
-        let (before, file) = (clock.postponement(), self.path.display());
-        clock.advance(now);
-        if clock.postponement() > before
-            && let Some(notice) = clock.notice()
-        {
-            tracing::warn!(%file, "{notice}; correct the clock, or delete this file if the clock is right");
-        }
+        let file = self.path.display();
+        clock.advance_and_warn(now, &file);
         if clock.needs_saving(self.last_attempt.as_ref()) {
             self.last_attempt = Some(clock.clone());
             match self.write(&clock) {

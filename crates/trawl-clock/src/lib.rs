@@ -9,6 +9,7 @@ mod file;
 #[cfg(test)]
 mod tests;
 
+use std::fmt::Display;
 use std::ops::RangeInclusive;
 use std::time::{Duration, SystemTime};
 
@@ -68,6 +69,17 @@ impl ExpiryClock {
     /// Takes a reading of the machine's clock. Call it before each expiry, and several times an hour.
     pub fn advance(&mut self, now: SystemTime) {
         self.take_reading(seconds(now), TOLERANCE_SECONDS);
+    }
+
+    /// [`Self::advance`], which logs a jump. `saved_copy` names what to delete if the clock is right.
+    pub fn advance_and_warn(&mut self, now: SystemTime, saved_copy: impl Display) {
+        let before = self.postponement();
+        self.advance(now);
+        if self.postponement() > before
+            && let Some(notice) = self.notice()
+        {
+            tracing::warn!("{notice}; correct the clock, or delete {saved_copy} if the clock is right");
+        }
     }
 
     /// Counts the time since the last reading as running time. For a command that runs too briefly to outlast a jump.

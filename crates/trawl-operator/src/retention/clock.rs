@@ -28,15 +28,8 @@ impl SavedClock {
         let found = if is_loaded { None } else { read(ctx).await? };
         let mut clock = self.clock.lock();
         let clock = clock.get_or_insert_with(|| found.as_ref().and_then(parse).unwrap_or_default());
-        let (now, before) = ((ctx.now)(), clock.postponement());
-        clock.advance(now.into());
-        if clock.postponement() > before
-            && let Some(notice) = clock.notice()
-        {
-            tracing::warn!(
-                "{notice}; correct the clock, or delete the ConfigMap {CONFIG_MAP} if the clock is right"
-            );
-        }
+        let now = (ctx.now)();
+        clock.advance_and_warn(now.into(), format_args!("the ConfigMap {CONFIG_MAP}"));
         let seconds = clock.postponement().as_secs();
         ctx.metrics
             .postponement
