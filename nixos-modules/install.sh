@@ -50,11 +50,15 @@ jq '{apiVersion: "v1", kind: "List", items: .objects}' "$site" >../site/objects.
 jq '{resources: (["../embedded"] + if .objects == [] then [] else ["objects.yaml"] end), patches}' "$site" >../site/kustomization.yaml
 # `cluster.deployment` may be of a version without the search engine.
 if [ -d ../../components/search ] && jq -e .search "$site" >/dev/null; then
+  disk=$(($(stat --file-system --format '%b * %S' "$STATE_DIRECTORY") >> 20))
   # It stops storing while the status still calls the space enough, and later than the disk history stops growing.
-  jq --argjson disk $(($(stat --file-system --format '%b * %S' "$STATE_DIRECTORY") >> 20)) '.search | {
+  min_free=$((disk / 6 < 10240 ? disk / 6 : 10240))
+  # For `trawl-appliance protect-observations`.
+  echo $min_free >"$STATE_DIRECTORY/search-min-free"
+  jq --argjson disk $disk --argjson minFree $min_free '.search | {
       RETENTION: "\(.retentionDays)d",
       SIZE: "\([.sizeMiB // $disk / 10, $disk / 2] | min | floor)MiB",
-      KEEP_FREE: "\([$disk / 6, 10240] | min | floor)MiB"
+      KEEP_FREE: "\($minFree)MiB"
     } | {apiVersion: "apps/v1", kind: "Deployment", metadata: {name: "trawl-search"},
       spec: {template: {spec: {containers: [{name: "search", env: [to_entries[] | {name: .key, value}]}]}}}}' "$site" >../site/search.yaml
   jq '.namespace = "trawl-system" | .components = ["../../components/search", "../../components/search/node-directory"]

@@ -32,7 +32,6 @@ let
       ../../docs
       ../../images/disk.nix
       ../../images/examples
-      ../../nixos-modules/install.sh
       ../../rustfmt.toml
     ]
   );

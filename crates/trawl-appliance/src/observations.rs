@@ -22,6 +22,8 @@ use crate::settings::Settings;
 use crate::{applied, facts};
 
 const ENGINE: &str = "/var/lib/trawl/search";
+/// The free space in MiB below which the engine stops storing. `nixos-modules/install.sh` writes it.
+const ENGINE_MIN_FREE: &str = "/var/lib/trawl-install/search-min-free";
 /// Outside the directory that the engine can write.
 pub const SET_ASIDE: &str = "/var/lib/trawl/search-set-aside";
 /// The worker accepts rows that are two days ahead, whose day ends within a third.
@@ -35,7 +37,7 @@ pub struct StoredDays<'a> {
     pub set_aside: &'a Path,
     pub retention: Duration,
     /// With less free space, days that were set aside are deleted, the oldest first.
-    pub keep_free_bytes: u64,
+    pub min_free_bytes: u64,
 }
 
 pub fn run(settings: &Settings) -> Result<()> {
@@ -43,13 +45,11 @@ pub fn run(settings: &Settings) -> Result<()> {
         println!("the retention is unknown without a valid trawl.json, so no day is moved or deleted");
         return Ok(());
     };
-    fs::create_dir_all(SET_ASIDE)?;
-    let disk = rustix::fs::statvfs(SET_ASIDE)?;
     let days = StoredDays {
         engine: Path::new(ENGINE),
         set_aside: Path::new(SET_ASIDE),
         retention,
-        keep_free_bytes: keep_free_bytes(disk.f_blocks * disk.f_frsize),
+        min_free_bytes: min_free_bytes(&fs::read_to_string(ENGINE_MIN_FREE).unwrap_or_default()),
     };
     let is_synchronized = facts::is_clock_synchronized(settings).unwrap_or(false);
     days.protect(Timestamp::now(), is_synchronized)
@@ -59,9 +59,10 @@ fn retention(file: Option<Result<Configuration, Vec<String>>>) -> Option<Duratio
     Some(DAY * file?.ok()?.search.unwrap_or_default().retention_days)
 }
 
-/// A little more than the engine needs to store (`KEEP_FREE` in `install.sh`), and less than a full archive leaves.
-fn keep_free_bytes(disk_bytes: u64) -> u64 {
-    (disk_bytes / 1000 * 169).min(11 << 30)
+/// A little more than the engine needs to store, and less than a full archive leaves. An unknown limit deletes no day.
+fn min_free_bytes(engine_mib: &str) -> u64 {
+    let bytes = u64::from(engine_mib.trim().parse::<u32>().unwrap_or(0)) << 20;
+    bytes + bytes / 64
 }
 
 pub fn days_set_aside() -> usize {
@@ -114,7 +115,7 @@ impl StoredDays<'_> {
 
     fn lacks_space(&self) -> io::Result<bool> {
         let disk = rustix::fs::statvfs(self.set_aside)?;
-        Ok(disk.f_bavail * disk.f_frsize < self.keep_free_bytes)
+        Ok(disk.f_bavail * disk.f_frsize < self.min_free_bytes)
     }
 }
 
@@ -171,7 +172,7 @@ mod tests {
             engine: root.path(),
             set_aside: &root.path().join("aside"),
             retention: Duration::from_secs(30 * 86_400),
-            keep_free_bytes: 0,
+            min_free_bytes: 0,
         };
         let protect = |date| {
             days.protect(format!("{date}T08:00:00Z").parse().unwrap(), false)
@@ -198,14 +199,6 @@ mod tests {
 
     #[test]
     fn days_yield_before_the_engine_stops_storing() {
-        let script = concat!(env!("CARGO_MANIFEST_DIR"), "/../../nixos-modules/install.sh");
-        assert!(
-            fs::read_to_string(script)
-                .unwrap()
-                .contains("[$disk / 6, 10240] | min")
-        );
-        for disk in [8u64, 60, 90, 4000].map(|gib| gib << 30) {
-            assert!(((disk / 6).min(10 << 30)..disk * 17 / 100).contains(&keep_free_bytes(disk)));
-        }
+        assert_eq!(["10240\n", ""].map(min_free_bytes), [10_400 << 20, 0]);
     }
 }

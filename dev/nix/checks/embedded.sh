@@ -35,4 +35,5 @@ for wanted in 'url: https://sensor-2.example:30443' 'nodePort: 30443' 'externalT
   'trawl/search@sha256:' 'path: /var/lib/trawl/search' 'value: 9d' 'value: 64MiB' TRAWL_SEARCH_URL; do
   grep -F "$wanted" manifests/trawl.yaml || { echo "the manifests lack $wanted"; exit 1; }
 done
+grep -A1 KEEP_FREE manifests/trawl.yaml | grep -F "value: $(<state/search-min-free)MiB"
 if grep 'suricataUpdate\|CONFIGURATION_HASH\|image: [^@]*$' manifests/trawl.yaml; then exit 1; fi

@@ -35,12 +35,12 @@ impl Appliance {
     }
 
     /// Returns the number of days that are set aside.
-    fn protect(&self, now: Timestamp, is_synchronized: bool, keep_free_bytes: u64) -> usize {
+    fn protect(&self, now: Timestamp, is_synchronized: bool, min_free_bytes: u64) -> usize {
         let days = StoredDays {
             engine: &self.root.path().join("search"),
             set_aside: &self.root.path().join("aside"),
             retention: Duration::from_secs(30 * 86_400),
-            keep_free_bytes,
+            min_free_bytes,
         };
         days.protect(now, is_synchronized).unwrap();
         days.set_aside
@@ -70,13 +70,13 @@ async fn days_survive_a_clock_that_is_ahead() {
 
 #[tokio::test]
 async fn days_set_aside_are_deleted_on_release_or_for_space() {
-    for keep_free_bytes in [0, u64::MAX] {
+    for min_free_bytes in [0, u64::MAX] {
         let mut appliance = Appliance::with_alert(ago(400 * DAY)).await;
         assert_eq!(appliance.protect(ago(0), true, 0), 1);
-        if keep_free_bytes == 0 {
+        if min_free_bytes == 0 {
             std::fs::remove_file(appliance.root.path().join("aside/clock.json")).unwrap();
         }
-        assert_eq!(appliance.protect(ago(0), true, keep_free_bytes), 0);
+        assert_eq!(appliance.protect(ago(0), true, min_free_bytes), 0);
         assert!(!appliance.starts_with_alert(ANY_DAY));
     }
 }
