@@ -6,6 +6,7 @@ use trawl_control::AttachmentStatus;
 
 use crate::boot_entries::State;
 use crate::cluster::ProbeResult;
+use crate::configuration::ports::PortList;
 use crate::configuration::{Configuration, Mode, ranges};
 use crate::facts::{self, Facts, Link};
 use crate::firewall;
@@ -103,7 +104,7 @@ fn evaluate(settings: &Settings, facts: &Facts, monitors: &mut LinkMonitors) -> 
             FIREWALL,
             firewall::check(
                 facts.firewall.as_ref(),
-                &valid.map(Configuration::ports).unwrap_or_default(),
+                valid.map_or(&PortList::default(), |valid| &valid.firewall),
             ),
         ),
         ("ssh", valid.and_then(|valid| ssh(valid, settings.mode, facts))),

@@ -85,7 +85,7 @@ pub struct Configuration {
     pub(crate) data_disk: Option<String>,
     pub(crate) proxy: Option<String>,
     #[serde(default)]
-    firewall: PortList,
+    pub(crate) firewall: PortList,
     #[serde(default)]
     pub(crate) update: UpdateSource,
     pub(crate) install: Option<InstallTarget>,
@@ -176,7 +176,7 @@ impl Configuration {
         let configuration =
             Self::parse(bytes, mode).map_err(|problems| [problems, ports::problems(bytes)].concat())?;
         let mut problems = unusable::problems(&configuration);
-        problems.extend(configuration.ports().problems);
+        problems.extend_from_slice(&configuration.firewall.problems);
         if mode == Some(Mode::Embedded) {
             problems.extend(configuration.conflicts());
         }
@@ -185,10 +185,6 @@ impl Configuration {
         } else {
             Err(problems)
         }
-    }
-
-    pub(crate) fn ports(&self) -> PortList {
-        self.firewall.clone()
     }
 
     /// The name or address by which users reach an embedded control plane.

@@ -59,7 +59,7 @@ pub fn run(settings: &Settings) -> anyhow::Result<()> {
         0o644,
         network(&configuration.management).as_bytes(),
     )?;
-    firewall::open_ports(settings, &configuration.ports());
+    firewall::open_ports(settings, &configuration.firewall);
     let node_name = node_name(&configuration, settings.mode);
     if let Some(storage) = usb::Storage::of(&configuration) {
         remember(usb::STORAGE, &serde_json::to_string(&storage)?);

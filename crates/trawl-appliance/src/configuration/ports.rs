@@ -10,7 +10,7 @@ use serde_json::Value;
 
 use super::syntax;
 
-#[derive(Clone, Debug, Default, Deserialize)]
+#[derive(Debug, Default, Deserialize)]
 #[serde(from = "Field")]
 pub(crate) struct PortList {
     /// The valid items.
@@ -18,7 +18,7 @@ pub(crate) struct PortList {
     pub problems: Vec<String>,
 }
 
-#[derive(Clone, Debug)]
+#[derive(Debug)]
 pub(crate) struct PortRange {
     pub protocol: &'static str,
     pub first: u16,

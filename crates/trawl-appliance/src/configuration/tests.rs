@@ -537,7 +537,7 @@ fn repeated_port_list_is_reported_and_the_first_stays_open() {
     let text = String::from_utf8(file(&json!({"firewall": {"tcpPorts": [1], "udpPorts": [2]}}))).unwrap();
     let bytes = text.replace("udp", "tcp").into_bytes();
     assert!(refusal(&bytes, Mode::Join).contains("firewall: duplicate field `tcpPorts`"));
-    let ports = Configuration::parse(&bytes, Some(Mode::Join)).unwrap().ports();
+    let ports = Configuration::parse(&bytes, Some(Mode::Join)).unwrap().firewall;
     assert_eq!(Vec::from_iter(ports.ranges.iter().map(|range| range.first)), [1]);
 }
 
