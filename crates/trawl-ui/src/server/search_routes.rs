@@ -90,7 +90,7 @@ pub fn routes() -> Router<AppState> {
         .route("/cut", post(cut))
 }
 
-/// Refuses a browser that loads a page ahead of a click, which would put a search into the ledger that nobody made.
+/// Refuses a browser's prefetch, because the ledger would record a search that the user did not ask for.
 pub(super) fn refuse_prefetch(headers: &HeaderMap) -> Option<Response> {
     headers
         .contains_key("sec-purpose")
