@@ -30,12 +30,8 @@ in
         return job
 
     device.wait_for_unit("multi-user.target")
-    device.succeed(
-        "ip link set cable0 up",
-        "ip address add 10.9.0.1/24 dev cable0",
-        "ip neighbour add 10.9.0.2 lladdr 02:00:00:00:00:02 dev cable0",
-        "systemd-run trawl-traffic send -i cable0 --sender packet --rate 2 --duration 120m",
-    )
+    address_cable()
+    device.succeed("systemd-run trawl-traffic send -i cable0 --sender packet --rate 2 --duration 120m")
     key = device.succeed("ssh-keygen -q -t ed25519 -N \"\" -f ~/.ssh/id_ed25519; cat ~/.ssh/id_ed25519.pub").strip()
     example = json.loads(${builtins.toJSON (builtins.readFile ../images/examples/embedded.json)})
     example["tap"]["interface"] = "enp0s21"

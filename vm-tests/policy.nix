@@ -15,8 +15,8 @@
     with subtest("Zeek reads the same packets"):
         device.succeed("""kubectl -n trawl-system patch networktap appliance --type merge --patch '
             spec: {analyzers: {zeek: {enabled: true, resources: {requests: {cpu: 100m, memory: 256Mi}, limits: {cpu: "1", memory: 1Gi}}}}}'""")
+        address_cable()
         # Zeek logs a flow after a minute of silence, so each try opens a new one.
-        device.succeed("ip address add 10.9.0.1/24 dev cable0; ip neighbour add 10.9.0.2 lladdr 02:00:00:00:00:02 dev cable0")
         device.wait_until_succeeds("echo >/dev/udp/10.9.0.2/7777; sleep 3; trawlctl -n trawl-system search --type connection --port 7777 -o json | grep -i zeek")
   '';
 }

@@ -47,6 +47,14 @@ in
       sensor.succeed("iptables --list-rules | grep KUBE-POD-FW-")
 ''
 + optionalString (nodes ? device) ''
+  def address_cable() -> None:
+      """Datagrams from the device to 10.9.0.2 then reach the mirror interface."""
+      device.succeed(
+          "ip link set cable0 up",
+          "ip address add 10.9.0.1/24 dev cable0",
+          "ip neighbour add 10.9.0.2 lladdr 02:00:00:00:00:02 dev cable0",
+      )
+
   def check_firewall(address: str, allowed: int, dropped: int) -> None:
       """Without a firewall, a connection is accepted or refused, and does not time out."""
       device.wait_until_succeeds(f"timeout 5 bash -c '</dev/tcp/{address}/{allowed}'")

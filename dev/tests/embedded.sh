@@ -65,7 +65,7 @@ k3s_invocation() { in_container "$1" systemctl show --property InvocationID --va
 has_restarted() { [ "$(k3s_invocation "$1")" != "$2" ] && in_container "$1" systemctl is-active k3s; }
 containers() { kube get pods -l '!job-name' -o 'jsonpath={..containerID}'; }
 worker_container() { kube get pods -l app.kubernetes.io/name=trawl-worker -o 'jsonpath={..containerStatuses[0].containerID}'; }
-status_has() { { in_container "$SENSOR" trawl-appliance status || true; } | grep "$1"; }
+status_has() { { in_container "$SENSOR" trawl-appliance status || true; } | grep "$@"; }
 reports() { status_has "^ok  *$1"; }
 
 test_first_boot() {
@@ -345,8 +345,7 @@ test_firewall() {
   boot embedded up
 }
 is_port_open() { on_laptop socat -u /dev/null "TCP:$SENSOR_ADDRESS:$1,connect-timeout=3" 2>/dev/null; }
-wait_for_status_line() { wait_for 60 "'$1' in the status" "$SENSOR" has_status_line "$1"; }
-has_status_line() { [[ $(in_container "$SENSOR" trawl-appliance status) == *"$1"* ]]; }
+wait_for_status_line() { wait_for 60 "'$1' in the status" "$SENSOR" status_has -F "$1"; }
 
 # released_system COMMIT SYSTEM: prints /etc of a release, from its own modules, manifests and programs.
 released_system() {

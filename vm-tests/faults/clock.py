@@ -114,7 +114,15 @@ def capture_an_alert() -> str:
     return job
 
 
+def is_downloadable(job: dict) -> bool:
+    return any(
+        (condition["type"], condition["status"]) == ("Downloadable", "True")
+        for condition in job["status"]["conditions"]
+    )
+
+
 def download(job: str) -> bytes:
+    wait_for_object(f"capturejob/{job}", is_downloadable)
     name = f"{secrets.token_hex(4)}.pcapng"
     type_command(f"trawlctl capture download {job} -o {name}")
     return (Path.home() / name).read_bytes()
@@ -213,10 +221,12 @@ def main(image: str) -> None:
                 "--jump=DROP",
             )
             restart(sensor, 400)
+            capture_an_alert()
+            # The operator has seen the deadline pass.
+            wait_for_object(f"capturejob/{job}", lambda job: not is_downloadable(job))
             status = sensor.fail("trawl-appliance status")
             for line in ("^PROBLEM clock ", "^ok +certificate", "expiry is postponed"):
                 assert re.search(line, status, re.MULTILINE), status
-            capture_an_alert()
 
         # Stands for a first clock that is behind, since systemd does not boot with a date before its own release.
         with nothing_deleted(sensor, "the clock is set forward by eleven years"):
