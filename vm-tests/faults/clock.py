@@ -213,13 +213,7 @@ def main(image: str) -> None:
             download(earlier)
 
         with nothing_deleted(sensor, "a start 400 days ahead, without a time server"):
-            run(
-                "iptables",
-                "--append=INPUT",
-                "--protocol=udp",
-                "--dport=123",
-                "--jump=DROP",
-            )
+            run("iptables", "-A", "INPUT", "-p", "udp", "--dport", "123", "-j", "DROP")
             restart(sensor, 400)
             capture_an_alert()
             # The operator has seen the deadline pass.
