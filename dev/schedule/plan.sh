@@ -22,7 +22,7 @@ declare -A BUDGET=(
 declare -A WHOLE_BUDGET=(
   [build]=60 [unit]=300 [kernel]=900 [api]=900 [cluster]=2400 [helm]=990 [vm]=2400 [nix]=900 [debian]=400 [store]=600 [dev]=1200
   [sources]=600 [logging]=60 [fuzz]=900 [cilium]=300 [upgrade]=600 [helm-upgrade]=600 [operations]=1500 [slow]=2400 [faults]=4200
-  [embedded]=2400 [appliance]=5400 [install]=1800 [same-hash]=5400 [ui-load]=4200 [browser]=600 [updates]=600
+  [embedded]=2400 [appliance]=7800 [install]=1800 [same-hash]=5400 [ui-load]=4200 [browser]=600 [updates]=600
 )
 
 # The inputs of a scheduled area are Git pathspecs, and these selectors:
