@@ -175,7 +175,8 @@ def restart(sensor: Sensor, days_ahead: int) -> None:
     sensor.shutdown()
     sensor.clock_offset = timedelta(days=days_ahead)
     sensor.start()
-    sensor.wait_for_console(DETECTING, AVAILABLE)
+    # Back at the right time, the policy's hourly limit is still used up.
+    sensor.wait_for_console("the tap mirror is Active", AVAILABLE)
     type_command(connect_command(sensor))
 
 
