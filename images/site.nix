@@ -1,6 +1,6 @@
 # Your settings for `nix build .#sensor-image` and its siblings: see README.md here, and docs/nixos-options.md.
 {
-  # system.image.version = "0.2.0-2";
+  # system.image.version = "0.3.0-2";
   # services.trawl.update = {
   #   enable = true;
   #   url = "https://updates.example/trawl/";
