@@ -18,7 +18,7 @@ store:
   profile: evidence
   # {endpoint, bucket, region}: docs/stores.md. Without it, captures are kept in dataDirectory, and only one node can be a sensor.
   s3: {}
-  # Each {access-key-id, secret-access-key}, or what docs/store-credentials.md describes.
+  # Each {access-key-id, secret-access-key}, or what docs/stores.md describes.
   credentials:
     runner: {} # trawl-store-runner
     operator: {} # trawl-store-operator

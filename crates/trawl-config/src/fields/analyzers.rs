@@ -198,7 +198,7 @@ pub const SENSOR: Field = with_default(
             "searchSpoolMiB",
             Integer,
             "256",
-            "Disk space for observations that the [search engine](search.md) has not stored yet.",
+            "Disk space for observations that the [search engine](search-engine.md) has not stored yet.",
         ),
         optional(
             "stateDirectory",
