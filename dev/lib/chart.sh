@@ -1,0 +1,77 @@
+# shellcheck shell=bash
+# Makes the Helm chart and the plain manifests of a release with kustomize, so that deploy/ and crds/ are their only source.
+
+RELEASED_IMAGES=(captured operator gateway worker mirror runner reporter sensor)
+
+copy_sources() {
+  git ls-files -z --cached --others --exclude-standard deploy crds | xargs -0 cp --parents -t "$work"
+  mv "$work/deploy/chart" "$chart"
+  mkdir "$chart/manifests"
+}
+
+# image PART: its reference, by digest, from the directory $images.
+image() { sed -n "s/^${1^^}_IMAGE=//p" "$images/images.env" | grep . || die "$images has no image of $1"; }
+
+pin_images() {
+  local part
+  for part in "${RELEASED_IMAGES[@]}"; do
+    sed -i "s|image: localhost/trawl/$part$|image: $(image "$part")|" "$work"/deploy/{base,components/*}/*.yaml
+  done
+  for part in runner reporter sensor; do echo "$part: $(image $part)"; done >"$chart/manifests/images.yaml"
+}
+
+# blank_overlay NAME: with empty files in place of those of a site.
+blank_overlay() (
+  cd "$work/deploy/overlays/$1"
+  mkdir -p credentials/{runner,operator,gateway,ledger}
+  touch trawl.yaml url ca.crt private-key.pem tls.{crt,key} credentials/{runner,operator,gateway,ledger}/{access-key-id,secret-access-key}
+  sed -i '/^  - path: network.yaml/d' kustomization.yaml
+)
+
+# render RESOURCES COMPONENTS [PATCHES]: each a list in YAML's flow style, with paths below deploy/.
+render() {
+  mkdir -p "$work/deploy/variant"
+  printf '%s\n' 'namespace: trawl-system' "resources: [$1]" "components: [$2]" "patches: [${3:-}]" >"$work/deploy/variant/kustomization.yaml"
+  "$kubectl" kustomize "$work/deploy/variant"
+}
+
+make_chart() {
+  local variant names name components
+  for variant in {s3{,+web-identity},directory{,+audit-volume}}{,+disk-history}{,+hubble}{,+port-mirror}; do
+    IFS=+ read -ra names <<<"$variant"
+    components=''
+    for name in "${names[@]:1}"; do components+="../components/$name, "; done
+    [[ $variant != *+port-mirror ]] || components+=../rbac/port-mirror
+    render "../overlays/${names[0]}" "$components" >"$chart/manifests/$variant.yaml"
+  done
+  render '' ../components/monitoring >"$chart/manifests/monitoring.yaml"
+  render '' ../components/openshift >"$chart/manifests/openshift.yaml"
+  render '' ../components/pod-names >"$chart/manifests/pod-names.yaml"
+  render '' ../components/search >"$chart/manifests/search.yaml"
+  render ../../crds '' >"$chart/manifests/crds.yaml"
+  sed -i -e '/^#/d' -e "s/0\.0\.0/$version/" "$chart/Chart.yaml"
+  sed -i "s|registry: localhost/trawl|registry: $registry|" "$chart/values.yaml"
+  tar -C "$work" --sort=name --mtime=@0 --owner=0 --group=0 --numeric-owner -c trawl | gzip -n >"$out/trawl-$version.tgz"
+}
+
+make_manifests() {
+  local of_site='trawl-(config|gateway|gateway-tls|manifest-key|store-.*|ledger-operator)' kind patches=''
+  for kind in ConfigMap Secret; do
+    patches+="{target: {kind: $kind, name: '$of_site'}, patch: '{kind: $kind, metadata: {name: any}, \$patch: delete}'}, "
+  done
+  render ../overlays/s3 '' "$patches" | sed "s|image: localhost/trawl/|image: $registry/|" >"$out/install.yaml"
+  render '../../crds, ../namespace' '' >"$out/crds.yaml"
+}
+
+# make_chart_and_manifests OUT WORK IMAGES VERSION REGISTRY: writes trawl-VERSION.tgz, install.yaml and crds.yaml into OUT.
+# IMAGES is what images/pack wrote. The current directory must be the top of the repository.
+make_chart_and_manifests() {
+  local out=$1 work=$2 images=$3 version=$4 registry=$5 chart=$2/trawl kubectl
+  kubectl=$(dev/tool kubectl)
+  copy_sources
+  pin_images
+  blank_overlay s3
+  blank_overlay directory
+  make_chart
+  make_manifests
+}
