@@ -22,7 +22,7 @@ pin_images() {
 
 # blank_overlay NAME: with empty files in place of those of a site.
 blank_overlay() (
-  cd "$work/deploy/overlays/$1"
+  cd "$work/deploy/overlays/$1" || exit
   mkdir -p credentials/{runner,operator,gateway,ledger}
   touch trawl.yaml url ca.crt private-key.pem tls.{crt,key} credentials/{runner,operator,gateway,ledger}/{access-key-id,secret-access-key}
   sed -i '/^  - path: network.yaml/d' kustomization.yaml

@@ -3,7 +3,7 @@
 # Arguments name the cases to run after the first boot; the default is all of them. previous_state alone needs no first boot.
 set -euo pipefail
 PROGRAM=dev/tests/embedded.sh
-for lib in common installation embedded; do
+for lib in common installation embedded released; do
   # shellcheck disable=SC1090 # our own libraries
   . "$(dirname "${BASH_SOURCE[0]}")/../lib/$lib.sh"
 done
@@ -350,15 +350,10 @@ wait_for_status_line() { wait_for 60 "'$1' in the status" "$SENSOR" status_has -
 # released_system COMMIT SYSTEM: prints /etc of a release, from its own modules, manifests and programs.
 released_system() {
   set -e
-  local S=$S/release-$1 PROGRAMS=$TOOL_CACHE/programs-$1
+  local S=$S/release-$1 PROGRAMS
   local old=$S/tree
-  mkdir -p "$old"
-  git -C "$DEV_DIR/.." archive "$1" | tar -x -C "$old"
-  if [ ! -d "$PROGRAMS" ]; then
-    (cd "$old" && CARGO_TARGET_DIR=$old/target CARGO_INCREMENTAL=0 CARGO_PROFILE_DEV_DEBUG=0 cargo build --workspace --bins --locked)
-    install -D -t "$PROGRAMS.new" "$old"/target/debug/{trawl-*[^.]?,trawlctl,crdgen}
-    mv "$PROGRAMS.new" "$PROGRAMS"
-  fi
+  PROGRAMS=$(released_programs "$1")
+  released_tree "$1" "$old"
   cp -r "$DEV_DIR"/nix/{stand-in,options-used.json} "$old/dev/nix/"
   prepare_stand_in >&2
   stand_in_build "$old/dev/nix/stand-in/containers.nix" --attr "$2"

@@ -1,26 +1,21 @@
 #!/usr/bin/env bash
-# An upgrade from 0.1.0 as docs/install.md describes it, while a capture runs and changes are made. 'dev/test upgrade' starts
+# An upgrade from 0.1.0 as docs/upgrade.md describes it, while a capture runs and changes are made. 'dev/test upgrade' starts
 # cluster and store, and loads the images. The old version comes from the history of the repository.
 set -euo pipefail
 PROGRAM=upgrade
-for lib in ../lib/common ../lib/tools ../lib/analyst ../lib/operations checks; do
+for lib in ../lib/common ../lib/tools ../lib/analyst ../lib/operations ../lib/released checks; do
   # shellcheck disable=SC1090 # our own libraries
   . "$(dirname "${BASH_SOURCE[0]}")/$lib.sh"
 done
 
-OLD_COMMIT=7d22c13577fd32899545318f402192643036a4b0
+OLD_COMMIT=7d22c13
 NAMESPACE=trawl-system WORK=$(mktemp -d) CLUSTER=${NODE_NAME#node-}
 trap 'rm -rf "$WORK"' EXIT
 
 install_old() {
-  local old=$WORK/old programs=$TOOL_CACHE/programs-$OLD_COMMIT script
-  mkdir "$old"
-  git -C "$DEV_DIR/.." archive $OLD_COMMIT | tar -x -C "$old"
-  if [ ! -d "$programs" ]; then
-    (cd "$old" && CARGO_TARGET_DIR=$old/target CARGO_INCREMENTAL=0 CARGO_PROFILE_DEV_DEBUG=0 cargo build --workspace --bins --locked)
-    install -D -t "$programs.new" "$old"/target/debug/trawl-{captured,operator,gateway,runner,reporter,sensor}
-    mv "$programs.new" "$programs"
-  fi
+  local old=$WORK/old programs script
+  programs=$(released_programs $OLD_COMMIT)
+  released_tree $OLD_COMMIT "$old"
   for script in cluster s3 tool; do printf '#!/bin/sh\nexec %q "$@"\n' "$DEV_DIR/$script" >"$old/dev/$script"; done
   "$old/dev/images" --out "$WORK/images" --binaries "$programs" --load "$CONTAINERD_SOCKET" >/dev/null
   "$old/dev/manifests" --cluster "$CLUSTER" --images "$WORK/images" --replicas 2 --work "$WORK/before"
