@@ -30,7 +30,7 @@ in
         return job
 
     device.wait_for_unit("multi-user.target")
-    address_cable()
+    configure_cable_interface()
     device.succeed("systemd-run trawl-traffic send -i cable0 --sender packet --rate 2 --duration 120m")
     key = device.succeed("ssh-keygen -q -t ed25519 -N \"\" -f ~/.ssh/id_ed25519; cat ~/.ssh/id_ed25519.pub").strip()
     example = json.loads(${builtins.toJSON (builtins.readFile ../images/examples/embedded.json)})

@@ -47,7 +47,7 @@ in
       sensor.succeed("iptables --list-rules | grep KUBE-POD-FW-")
 ''
 + optionalString (nodes ? device) ''
-  def address_cable() -> None:
+  def configure_cable_interface() -> None:
       """Datagrams from the device to 10.9.0.2 then reach the mirror interface."""
       device.succeed(
           "ip link set cable0 up",
