@@ -15,7 +15,7 @@ use trawl_coverage::{Kind, Problem, of_policy};
 use crate::admission::retrying;
 use crate::cli::ClusterArgs;
 use crate::connect::{Connected, api_failure, connect};
-use crate::resource::{self, Description, Printable};
+use crate::resource::{self, Description, Printable, WARNING_COLUMN};
 use crate::{Failure, output};
 use trawl_view::table::{age, bytes, or_dash};
 
@@ -74,7 +74,7 @@ impl Printable for CapturePolicy {
         "ACTIVE",
         "LAST TRIGGER",
         "AGE",
-        "WARNING",
+        WARNING_COLUMN,
     ];
     const WIDE_COLUMNS: &'static [&'static str] =
         &["DUPLICATE", "RATE LIMITED", "FAILED", "LAST CAPTURE", "COOLDOWN"];
@@ -214,7 +214,7 @@ fn trigger(description: &mut Description, policy: &CapturePolicy) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::resource::tests::assert_columns;
+    use crate::resource::{WARNING_COLUMN, tests::assert_columns};
 
     #[test]
     fn archive_warns_unless_it_is_known_to_keep_every_flow() {

@@ -20,6 +20,8 @@ use crate::{Failure, output};
 
 /// Objects in one response of the API server.
 const PAGE: u32 = 500;
+/// The head of the column that is printed last, also with `-o wide`.
+pub const WARNING_COLUMN: &str = "WARNING";
 
 /// A kind that can be listed and described.
 pub trait Printable:
@@ -148,7 +150,7 @@ fn rows<K: Printable>(objects: &[K], wide: bool) -> String {
     // Scripts count the columns of `-o wide`, so the warning stays behind them.
     let warning = head
         .iter()
-        .position(|name| *name == "WARNING")
+        .position(|name| *name == WARNING_COLUMN)
         .unwrap_or(head.len() - 1);
     head[warning..].rotate_left(1);
     let rows: Vec<Vec<String>> = objects

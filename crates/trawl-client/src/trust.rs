@@ -8,6 +8,7 @@ use k8s_openapi::api::core::v1::ConfigMap;
 use kube::{Api, Client};
 use trawl_artifact::manifest::{MAX_MANIFEST_BYTES, Manifest};
 use trawl_artifact::signature::TrustedKeys;
+use trawl_config::installation::CONFIG_MAP;
 use trawl_config::signing::GENERATED_KEYS_FILE;
 use trawl_view::SignatureCheck;
 
@@ -15,8 +16,7 @@ use crate::Failure;
 use crate::cli::TrustArgs;
 use crate::connect::Cluster;
 
-/// ConfigMap in the namespace that holds the configuration of the installation, and its key.
-pub const CONFIG_MAP: &str = "trawl-config";
+/// The entry of [`CONFIG_MAP`] that holds the configuration of the installation.
 pub const CONFIG_KEY: &str = "trawl.yaml";
 
 const ADVICE: &str = "give --manifest-key KEY (the administrator knows it: signing.publicKeys in the configuration), \

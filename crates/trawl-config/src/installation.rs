@@ -16,6 +16,10 @@ use crate::store::{Problem, StoreBackend, StoreConfig};
 
 /// The only accepted value of [`Installation::api_version`].
 pub const API_VERSION: &str = "config.trawl.cloud/v1";
+/// The ConfigMap that holds the configuration file.
+pub const CONFIG_MAP: &str = "trawl-config";
+/// The entry of the ConfigMap `trawl-gateway` in which the operator publishes the CA that it has created for the gateway.
+pub const ISSUED_CA_FILE: &str = "issued-ca.crt";
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]

@@ -4,14 +4,22 @@ use trawl_api::names::{OBSERVATION_ANNOTATION, REQUESTER_ANNOTATION};
 use trawl_api::{CaptureJob, LegalHold, StopReason, adopted_uid};
 
 use super::watch::{NO_PACKETS, is_empty};
-use crate::resource::{Description, Printable};
+use crate::resource::{Description, Printable, WARNING_COLUMN};
 use trawl_view::table::{age, bytes, or_dash, until};
 
 impl Printable for CaptureJob {
     const SINGULAR: &'static str = "capture";
     const PREFIX: &'static str = "capturejob.trawl.cloud";
     const COLUMNS: &'static [&'static str] = &[
-        "NAME", "TYPE", "TAP", "NODE", "PHASE", "SIZE", "EXPIRES", "AGE", "WARNING",
+        "NAME",
+        "TYPE",
+        "TAP",
+        "NODE",
+        "PHASE",
+        "SIZE",
+        "EXPIRES",
+        "AGE",
+        WARNING_COLUMN,
     ];
     const WIDE_COLUMNS: &'static [&'static str] = &["PACKETS", "STOP", "REASON", "REQUESTER", "SHA256"];
 
@@ -200,7 +208,7 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::resource::tests::assert_columns;
+    use crate::resource::{WARNING_COLUMN, tests::assert_columns};
 
     #[test]
     fn capture_without_status_shows_dashes() {

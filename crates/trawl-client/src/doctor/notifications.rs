@@ -4,6 +4,7 @@ use jiff::Timestamp;
 use k8s_openapi::api::core::v1::ConfigMap;
 use kube::Api;
 use serde_json::Value;
+use trawl_config::installation;
 use trawl_notify::{CONFIG_MAP, STATE_FILE, State};
 
 use super::{Check, CheckContext};
@@ -14,7 +15,7 @@ const NAME: &str = "notifications";
 /// `None` without receivers. Another check reports a configuration that cannot be read.
 pub async fn check(context: &CheckContext) -> Option<Check> {
     let maps: Api<ConfigMap> = Api::namespaced(context.client.clone(), &context.namespace);
-    let config = maps.get(trust::CONFIG_MAP).await.ok()?.data?;
+    let config = maps.get(installation::CONFIG_MAP).await.ok()?.data?;
     let config: Value = serde_saphyr::from_str(config.get(trust::CONFIG_KEY)?).ok()?;
     config["notifications"]["receivers"].get(0)?;
     let stored = match maps.get_opt(CONFIG_MAP).await {

@@ -6,6 +6,7 @@ use k8s_openapi::api::authorization::v1::{
 use kube::Api;
 use kube::api::PostParams;
 use trawl_api::names::GROUP;
+use trawl_config::installation::CONFIG_MAP;
 
 use super::CheckContext;
 use super::check::Check;
@@ -72,7 +73,7 @@ const GROUPS: [Group; 5] = [
                 ..right("get", "capturejobs")
             },
             map("trawl-gateway"),
-            map("trawl-config"),
+            map(CONFIG_MAP),
         ],
     },
     Group {

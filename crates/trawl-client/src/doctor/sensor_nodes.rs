@@ -5,10 +5,11 @@ use kube::api::ListParams;
 use kube::{Api, ResourceExt};
 use serde_json::Value;
 use trawl_api::names::APPLIANCE_LABEL;
+use trawl_config::installation::CONFIG_MAP;
 
 use super::CheckContext;
 use super::check::Check;
-use crate::trust::{CONFIG_KEY, CONFIG_MAP};
+use crate::trust::CONFIG_KEY;
 
 const NAME: &str = "sensor nodes";
 const SENSOR_LABEL: &str = "trawl.cloud/sensor";

@@ -8,6 +8,7 @@ use reqwest::{Certificate, Url};
 use rustls::RootCertStore;
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
+use trawl_config::installation::ISSUED_CA_FILE;
 
 use super::https::Https;
 use super::route::Route;
@@ -109,7 +110,7 @@ pub async fn discover(
     let mut issued = Vec::new();
     if store.authorities.is_none() {
         store.authorities = published("ca.crt").transpose()?;
-        issued = published("issued-ca.crt").transpose()?.unwrap_or_default();
+        issued = published(ISSUED_CA_FILE).transpose()?.unwrap_or_default();
     }
     Ok(Routes {
         first: Route::Direct {

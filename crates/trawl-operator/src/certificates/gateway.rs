@@ -3,6 +3,7 @@
 use axum::http::Uri;
 use kube::Client;
 use rustls::pki_types::ServerName;
+use trawl_config::installation::ISSUED_CA_FILE;
 
 use super::published::{Server, Wanted};
 use crate::config_map;
@@ -11,7 +12,7 @@ const GATEWAY: Server = Server {
     name: "trawl-gateway",
     secret: "trawl-gateway-issued-tls",
     config_map: "trawl-gateway",
-    bundle_entry: "issued-ca.crt",
+    bundle_entry: ISSUED_CA_FILE,
 };
 
 /// Runs until it is dropped.
