@@ -7,6 +7,7 @@ use futures::stream::{BoxStream, SelectAll, StreamExt};
 use futures::{FutureExt, future};
 use kube::api::PartialObjectMeta;
 use kube::runtime::reflector::{self, Store};
+use kube::runtime::utils::Backoff;
 use kube::runtime::{WatchStreamExt, watcher};
 use kube::{Api, Resource};
 use serde::de::DeserializeOwned;
@@ -31,11 +32,24 @@ pub fn events<K>(api: Api<K>, config: watcher::Config) -> BoxStream<'static, wat
 where
     K: Resource<DynamicType = ()> + Clone + Debug + DeserializeOwned + Send + 'static,
 {
-    let results = watcher(api, config)
-        .default_backoff()
-        .modify(|object| object.meta_mut().managed_fields = None);
-    let log = |error: &watcher::Error| tracing::warn!(kind = %K::kind(&()), %error, "cannot watch; retrying");
-    results
+    events_with_backoff(api, config, watcher::DefaultBackoff::default(), |error| {
+        tracing::warn!(kind = %K::kind(&()), %error, "cannot watch; retrying");
+    })
+}
+
+/// Like [`events`], with the caller's backoff and logging of failures.
+pub fn events_with_backoff<K>(
+    api: Api<K>,
+    config: watcher::Config,
+    backoff: impl Backoff + 'static,
+    log: fn(&watcher::Error),
+) -> BoxStream<'static, watcher::Event<K>>
+where
+    K: Resource<DynamicType = ()> + Clone + Debug + DeserializeOwned + Send + 'static,
+{
+    watcher(api, config)
+        .backoff(backoff)
+        .modify(|object| object.meta_mut().managed_fields = None)
         .filter_map(move |result| future::ready(result.inspect_err(log).ok()))
         .boxed()
 }

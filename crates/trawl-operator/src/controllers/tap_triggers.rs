@@ -8,15 +8,14 @@ use std::fmt::Debug;
 use std::sync::Arc;
 
 use futures::stream::{self, BoxStream};
-use futures::{Stream, StreamExt, future};
+use futures::{Stream, StreamExt};
 use k8s_openapi::api::apps::v1::{DaemonSet, Deployment};
 use k8s_openapi::api::core::v1::{ConfigMap, Node, Pod};
 use kube::api::PartialObjectMeta;
 use kube::core::{Selector, SelectorExt};
-use kube::runtime::WatchStreamExt;
 use kube::runtime::reflector::store::Writer;
 use kube::runtime::reflector::{ObjectRef, Store};
-use kube::runtime::watcher::{self, Event, watcher};
+use kube::runtime::watcher::{self, Event};
 use kube::{Api, Resource, ResourceExt};
 use serde::de::DeserializeOwned;
 use trawl_api::names::TAP_UID_LABEL;
@@ -50,13 +49,10 @@ fn events<K>(api: Api<K>, config: watcher::Config) -> BoxStream<'static, Event<K
 where
     K: Resource<DynamicType = ()> + Clone + Debug + DeserializeOwned + Send + 'static,
 {
-    let log =
-        |error: &watcher::Error| tracing::debug!(kind = %K::kind(&()), %error, "cannot watch; retrying");
-    watcher(api, config)
-        .backoff(ConstantBackoff)
-        .modify(|object| object.meta_mut().managed_fields = None)
-        .filter_map(move |event| future::ready(event.inspect_err(log).ok()))
-        .boxed()
+    // At two retries a second for each watch, warnings would flood the log.
+    watch::events_with_backoff(api, config, ConstantBackoff, |error| {
+        tracing::debug!(kind = %K::kind(&()), %error, "cannot watch; retrying");
+    })
 }
 
 fn of_taps(ctx: Arc<Context>, mut writer: Writer<NetworkTap>) -> BoxStream<'static, Taps> {
