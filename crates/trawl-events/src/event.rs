@@ -68,6 +68,14 @@ impl Peer {
 }
 
 impl Event {
+    /// The ID of the rule that raised an alert. `None` for a dropped packet.
+    pub fn rule_id(&self) -> Option<u32> {
+        match &self.kind {
+            EventKind::Alert { signature, .. } => Some(signature.rule_id),
+            EventKind::Drop(_) => None,
+        }
+    }
+
     /// A dropped packet as an observation of the installation in `namespace`. No tap has seen it, so the name and uid of
     /// its tap and its interface are empty. `None` for an alert, and for a packet without IP addresses.
     pub fn drop_observation(&self, namespace: &str) -> Option<Observation> {

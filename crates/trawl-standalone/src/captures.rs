@@ -13,7 +13,7 @@ use trawl_api::CaptureJob;
 use trawl_config::installation::CaptureDefaults;
 use trawl_config::pods::ObjectIdentity;
 use trawl_control::Client;
-use trawl_events::event::{Event, EventKind};
+use trawl_events::event::Event;
 use trawl_lifecycle::capture::recording;
 use trawl_policy::{Engine, Failure, Outcome, Policy, one_machine};
 use trawl_recorder::{Recorder, SigtermTime};
@@ -210,10 +210,7 @@ impl Captures {
     }
 
     fn log_decision(event: &Event, policy: &str, outcome: &Outcome, goes_to_archive: bool) {
-        let rule_id = match &event.kind {
-            EventKind::Alert { signature, .. } => Some(signature.rule_id),
-            EventKind::Drop(_) => None,
-        };
+        let rule_id = event.rule_id();
         let (event_time, event) = (tracing::field::display(event.time), format!("{:032x}", event.id));
         if matches!(outcome, Outcome::Failed(_)) {
             let warning = match goes_to_archive {

@@ -27,16 +27,16 @@ impl fmt::Display for Outcomes<'_> {
 
 /// Logs the outcomes of the policies that list the event's values, and the number of the others.
 pub fn log(event: &Event, outcomes: &[(Arc<Policy>, Outcome)], not_matched: usize) {
-    let (tap, rule_id, drop_reason) = match &event.kind {
-        EventKind::Alert { tap, signature } => (Some(tap.name.as_str()), Some(signature.rule_id), None),
-        EventKind::Drop(packet) => (None, None, Some(packet.reason.as_str())),
+    let (tap, drop_reason) = match &event.kind {
+        EventKind::Alert { tap, .. } => (Some(tap.name.as_str()), None),
+        EventKind::Drop(packet) => (None, Some(packet.reason.as_str())),
     };
     tracing::info!(
         event = format_args!("{:032x}", event.id),
         event_time = %event.time,
         node = event.node.as_str(),
         tap,
-        rule_id,
+        rule_id = event.rule_id(),
         drop_reason,
         drill = event.drill.is_some().then_some(true),
         outcomes = %Outcomes(outcomes),
