@@ -4,9 +4,22 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
 use super::headers::{ETHERNET, IP4, IP6, Payload};
 
-/// What can surround a packet. One that cannot carry its content directly gets Ethernet or GRE in between.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Encapsulation {
+/// Declares the enum and its list together, so that the tests cover every new variant.
+macro_rules! encapsulations {
+    ($($(#[$doc:meta])* $name:ident,)*) => {
+        /// What can surround a packet. One that cannot carry its content directly gets Ethernet or GRE in between.
+        #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+        pub enum Encapsulation {
+            $($(#[$doc])* $name,)*
+        }
+
+        impl Encapsulation {
+            pub const ALL: [Self; [$($name),*].len()] = [$($name),*];
+        }
+    };
+}
+
+encapsulations! {
     Vlan,
     QinQ,
     VnTag,
@@ -39,34 +52,6 @@ pub enum Encapsulation {
 use Encapsulation::*;
 
 impl Encapsulation {
-    pub const ALL: [Self; 25] = [
-        Vlan,
-        QinQ,
-        VnTag,
-        ETag,
-        Pbb,
-        FabricPath,
-        Snap,
-        Mpls,
-        MplsPseudowire,
-        Pppoe,
-        Nsh,
-        InIp4,
-        InIp6,
-        Gre,
-        GreInUdp,
-        BridgedGre,
-        Pptp,
-        Erspan,
-        Teredo,
-        Vxlan,
-        VxlanOverIp6,
-        Geneve,
-        Gtp,
-        Ayiya,
-        Tzsp,
-    ];
-
     /// The two directions differ in their outer addresses, source ports and keys, as they do on a real link.
     pub(super) fn around(self, inner: Payload, is_request: bool) -> Payload {
         let tunnel = Tunnel { is_request };
