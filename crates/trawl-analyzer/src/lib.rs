@@ -3,7 +3,6 @@
 
 mod blindness;
 pub mod external;
-pub mod incident;
 mod intake;
 #[cfg(feature = "managed")]
 pub mod logs;
@@ -11,3 +10,4 @@ pub mod logs;
 pub mod managed;
 pub mod settings;
 pub mod statistics;
+pub mod timed_message;

@@ -20,8 +20,8 @@ use trawl_config::pods::Analyzer;
 use trawl_events::{Counters, Format, Normalized, Normalizer, Origin, Rejection, Retained};
 use trawl_tail::Line;
 
-use crate::incident::Incident;
 pub use crate::statistics::{Sign, StatisticsTotals};
+use crate::timed_message::TimedMessage;
 use diagnostic::Report;
 pub(crate) use diagnostic::content_file;
 use directory::LogDirectory;
@@ -40,13 +40,13 @@ pub struct LogState {
     /// When the newest observation was read.
     pub last_record: Option<Timestamp>,
     /// When a malformed record was read last, and what was wrong with it.
-    pub last_malformed: Option<Incident>,
+    pub last_malformed: Option<TimedMessage>,
     /// When Zeek has last reported an input file that it cannot read, an error in the content, and anything else.
-    pub last_unreadable_input: Option<Incident>,
-    pub last_error: Option<Incident>,
-    pub last_warning: Option<Incident>,
+    pub last_unreadable_input: Option<TimedMessage>,
+    pub last_error: Option<TimedMessage>,
+    pub last_warning: Option<TimedMessage>,
     /// When Zeek has last reported that the writer of a log has ended.
-    pub last_stopped_log: Option<Incident>,
+    pub last_stopped_log: Option<TimedMessage>,
     /// The name of the unreadable input file. A script may have taken it from traffic.
     pub unreadable_file: Option<String>,
     pub statistics: StatisticsTotals,
@@ -230,7 +230,7 @@ impl<W: Write> Records<W> {
                     Report::ScriptError(message) => (&mut self.state.last_error, message),
                     Report::Warning(message) => (&mut self.state.last_warning, message),
                 };
-                *last = Some(Incident::new(Instant::now(), message));
+                *last = Some(TimedMessage::new(Instant::now(), message));
             }
             Ok(Normalized::Header) | Err(Rejection::Unsupported) => {}
             Err(rejection) => self.report_malformed(&rejection.to_string(), Some(bytes)),
@@ -239,7 +239,7 @@ impl<W: Write> Records<W> {
 
     /// Logs the first few, then ever fewer.
     fn report_malformed(&mut self, problem: &str, line: Option<&[u8]>) {
-        self.state.last_malformed = Some(Incident::new(Instant::now(), problem));
+        self.state.last_malformed = Some(TimedMessage::new(Instant::now(), problem));
         let total = self.normalizer.counters.malformed;
         if total <= 16 || total.is_power_of_two() {
             let (analyzer, hash) = (

@@ -9,8 +9,8 @@ use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
-use trawl_analyzer::incident::Incident;
 pub use trawl_analyzer::managed::AlertState;
+use trawl_analyzer::timed_message::TimedMessage;
 use trawl_events::push::{Acknowledgement, MAX_BATCH_BYTES, PATH, count_lines};
 use trawl_spool::Spool;
 use trawl_worker_client::WorkerClient;
@@ -61,7 +61,7 @@ impl AlertQueue {
     fn count_lost(&self, alerts: u64, why: String) {
         self.state.send_modify(|state| {
             state.lost += alerts;
-            state.last_loss = Some(Incident::new(Instant::now(), why));
+            state.last_loss = Some(TimedMessage::new(Instant::now(), why));
         });
     }
 
@@ -96,7 +96,7 @@ impl AlertQueue {
         self.state.send_modify(|state| {
             let last = &mut state
                 .failing
-                .get_or_insert(Incident::new(Instant::now(), ""))
+                .get_or_insert(TimedMessage::new(Instant::now(), ""))
                 .message;
             if *last != error {
                 tracing::warn!(

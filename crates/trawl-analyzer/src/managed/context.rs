@@ -9,7 +9,7 @@ use trawl_config::volumes::Volumes;
 use trawl_control::{AttachmentStatus, Feature, TapIdentity};
 
 use super::timing::Timing;
-use crate::incident::Incident;
+use crate::timed_message::TimedMessage;
 
 /// The tap and the node of an analyzer.
 pub struct Context {
@@ -48,8 +48,8 @@ pub struct AlertState {
     pub acknowledged: u64,
     /// Alerts that the worker will never have. They are on standard output all the same.
     pub lost: u64,
-    pub last_loss: Option<Incident>,
+    pub last_loss: Option<TimedMessage>,
     pub spool_bytes: u64,
     /// Since when pushing fails, and why.
-    pub failing: Option<Incident>,
+    pub failing: Option<TimedMessage>,
 }

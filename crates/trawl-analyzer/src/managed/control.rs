@@ -46,7 +46,7 @@ pub struct Control<'a> {
     input_names: InputNames,
     unreadable_input: Note,
     stopped_log: Note,
-    is_home_missed: watch::Sender<bool>,
+    no_home_traffic: watch::Sender<bool>,
     /// The content that the analyzer is known to run with.
     loaded: Option<Applied>,
     /// `None` for Zeek.
@@ -97,7 +97,7 @@ impl<'a> Control<'a> {
             content,
             logs,
             monitor,
-            is_home_missed: watch::Sender::default(),
+            no_home_traffic: watch::Sender::default(),
             loaded: None,
             needs_restart: false,
             has_reloaded: false,
@@ -108,8 +108,8 @@ impl<'a> Control<'a> {
     /// Runs until `stop`, then terminates the analyzer.
     pub async fn run(mut self, report: &watch::Sender<AnalyzerReport>, stop: &CancellationToken) {
         let (feed, tap) = (Feeder::new(self.context, &self.program.spec), &self.context.link);
-        let (is_home_missed, content) = (self.is_home_missed.clone(), self.content.clone());
-        let home_task = home_networks::watch(self.context, tap.clone(), content, &is_home_missed);
+        let (no_home_traffic, content) = (self.no_home_traffic.clone(), self.content.clone());
+        let home_task = home_networks::watch(self.context, tap.clone(), content, &no_home_traffic);
         // It stays open until the analyzer has exited.
         let feed_task = feed.run(tap.clone());
         tokio::pin!(feed_task);
@@ -210,7 +210,7 @@ impl<'a> Control<'a> {
                 && tap.has(Feature::SharedFeed) == Some(false),
             lacks_cut_encrypted: self.program.spec.cut_encrypted
                 && tap.has(Feature::CutEncrypted) == Some(false),
-            is_home_missed: *self.is_home_missed.borrow(),
+            no_home_traffic: *self.no_home_traffic.borrow(),
             polled_at: tap.polled_at,
             feed_status: feeds
                 .find(|feed| feed.interface == feed::name(&self.program.spec))

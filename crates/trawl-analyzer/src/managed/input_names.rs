@@ -5,8 +5,8 @@ use std::path::{Path, PathBuf};
 
 use trawl_content::tree;
 
-use crate::incident::Incident;
 use crate::logs::LogState;
+use crate::timed_message::TimedMessage;
 
 #[derive(Default)]
 pub struct InputNames {
@@ -16,7 +16,7 @@ pub struct InputNames {
 
 impl InputNames {
     /// The report of an unreadable input file in `logs`, with the file's name where that is safe.
-    pub fn report(&mut self, logs: &LogState, content: &Path) -> Option<Incident> {
+    pub fn report(&mut self, logs: &LogState, content: &Path) -> Option<TimedMessage> {
         let mut report = logs.last_unreadable_input.clone()?;
         if let Some(file) = &logs.unreadable_file {
             self.checked.take_if(|(checked, _)| checked != file);
@@ -61,7 +61,7 @@ mod tests {
             ("", "a file"),
         ] {
             let logs = LogState {
-                last_unreadable_input: Some(Incident::new(Instant::now(), "a file")),
+                last_unreadable_input: Some(TimedMessage::new(Instant::now(), "a file")),
                 unreadable_file: Some(file.into()),
                 ..LogState::default()
             };

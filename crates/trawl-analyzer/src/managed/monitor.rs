@@ -41,8 +41,8 @@ pub struct Facts {
     pub lacks_selection: bool,
     /// Whether the tap cuts encrypted bulk, and the daemon is too old for that.
     pub lacks_cut_encrypted: bool,
-    pub is_home_missed: bool,
-    /// When the daemon gave the next two.
+    pub no_home_traffic: bool,
+    /// When the daemon reported `feed_status` and `tap_packets`.
     pub polled_at: Option<Instant>,
     /// The counters of captured, up to a second old.
     pub feed_status: Option<FeedStatus>,

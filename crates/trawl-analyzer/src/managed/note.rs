@@ -4,7 +4,7 @@ use std::fs;
 use std::path::PathBuf;
 use std::time::Instant;
 
-use crate::incident::Incident;
+use crate::timed_message::TimedMessage;
 
 pub struct Note {
     path: PathBuf,
@@ -22,8 +22,8 @@ impl Note {
     }
 
     /// The report, as if it had been read when the sensor started.
-    pub fn report(&self) -> Option<Incident> {
-        Some(Incident::new(self.opened, self.stored.clone()?))
+    pub fn report(&self) -> Option<TimedMessage> {
+        Some(TimedMessage::new(self.opened, self.stored.clone()?))
     }
 
     /// Writes the report to the file, or deletes the file for `None`. After a failure the next call tries again.

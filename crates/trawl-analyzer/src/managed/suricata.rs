@@ -30,7 +30,7 @@ const DISABLED_SIDS: &str = "disabled-sids.txt";
 pub const CHECK_LOG: &str = "check.log";
 pub const ANALYSIS_REPORT: &str = "rules_fast_pattern.txt";
 /// The EVE types that Suricata 7 and 8 both have, for `extraLogs: ["*"]`. `files` writes the type `fileinfo`.
-const EVE_TYPES: &str = "http dns tls files smtp ftp rdp nfs smb tftp ike dcerpc krb5 snmp rfb sip quic dhcp ssh mqtt http2 dnp3 modbus flow";
+const WILDCARD_EVE_TYPES: &str = "http dns tls files smtp ftp rdp nfs smb tftp ike dcerpc krb5 snmp rfb sip quic dhcp ssh mqtt http2 dnp3 modbus flow";
 const COMMAND_SOCKET: &str = ".suricata.sock";
 /// Reloading a large rule set on a fraction of a CPU takes minutes.
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(900);
@@ -40,7 +40,7 @@ pub const UPDATED_RULES: &str = "suricata.rules";
 /// The names in the `types` of an eve-log that write an entry of `extraLogs`. The first is required.
 fn eve_types(log: &str) -> &str {
     match log {
-        "*" => EVE_TYPES,
+        "*" => WILDCARD_EVE_TYPES,
         "fileinfo" => "files",
         "ftp_data" => "ftp",
         "http" => "http http2",

@@ -9,9 +9,9 @@ use trawl_config::pods::Analyzer;
 
 use super::{Facts, KILLED, Monitor, Process};
 use crate::blindness::{Blindness, Remedies};
-use crate::incident::Incident;
 use crate::managed::feed::FeedState;
 use crate::managed::feed_choice::FeedChoice;
+use crate::timed_message::TimedMessage;
 
 /// How long a loss keeps an analyzer unhealthy, so that the status and the metrics are sure to show it.
 const RECENT: Duration = Duration::from_secs(60);
@@ -131,7 +131,7 @@ impl Monitor {
 
     /// What the running process has said about an input file. Zeek says it once, and goes on without the file.
     pub fn unreadable_input<'a>(&self, f: &'a Facts) -> Option<&'a str> {
-        let Incident { at, message } = f.logs.last_unreadable_input.as_ref()?;
+        let TimedMessage { at, message } = f.logs.last_unreadable_input.as_ref()?;
         self.is_of_newest_process(*at).then_some(message)
     }
 
@@ -146,7 +146,7 @@ impl Monitor {
 
     /// What the running process has said about a log whose writer has ended. Zeek says that only once too.
     pub fn stopped_log<'a>(&self, f: &'a Facts) -> Option<&'a str> {
-        let Incident { at, message } = f.logs.last_stopped_log.as_ref()?;
+        let TimedMessage { at, message } = f.logs.last_stopped_log.as_ref()?;
         self.is_of_newest_process(*at).then_some(message)
     }
 
@@ -158,7 +158,7 @@ impl Monitor {
     }
 
     fn failed_script(&self, f: &Facts) -> Option<String> {
-        let Incident { at, message } = f.logs.last_error.as_ref()?;
+        let TimedMessage { at, message } = f.logs.last_error.as_ref()?;
         (self.is_of_newest_process(*at) && f.now - *at < WARNING_DURATION)
             .then(|| format!("a script has failed in the last 10 minutes: {message}"))
     }
@@ -203,7 +203,7 @@ impl Monitor {
                 "its statistics lack {percent} % of the packets that it was sent; remove its BPF filter, or delete the pod if a thread hangs"
             ));
         }
-        let Incident { message: cause, .. } = self
+        let TimedMessage { message: cause, .. } = self
             .if_suricata(&f.alerts.last_loss)
             .filter(|loss| f.now - loss.at < RECENT)?;
         Some(format!(
@@ -220,7 +220,7 @@ impl Monitor {
                 format!("running with the last good content: {problem}"),
             ));
         }
-        if let Some(Incident { message: cause, .. }) = self
+        if let Some(TimedMessage { message: cause, .. }) = self
             .if_suricata(&f.alerts.failing)
             .filter(|failing| f.now - failing.at > MAX_DELAY)
         {
@@ -265,7 +265,7 @@ impl Monitor {
             warning
         } else if let Some(problem) = recent(f, &f.logs.last_malformed) {
             format!("a record was rejected in the last 10 minutes: {problem}")
-        } else if f.is_home_missed {
+        } else if f.no_home_traffic {
             "almost no traffic is to or from its home networks, so most rules cannot fire; set spec.analyzers.homeNetworks".into()
         } else if f.lacks_selection {
             "it gets all packets: trawl-captured on this node is too old for filter, cutOff and cutEncrypted"
@@ -282,26 +282,27 @@ impl Monitor {
     }
 
     /// Only Suricata has alerts.
-    fn if_suricata<'a>(&self, problem: &'a Option<Incident>) -> Option<&'a Incident> {
+    fn if_suricata<'a>(&self, problem: &'a Option<TimedMessage>) -> Option<&'a TimedMessage> {
         problem.as_ref().filter(|_| self.analyzer == Analyzer::Suricata)
     }
 }
 
-fn recent<'a>(f: &Facts, event: &'a Option<Incident>) -> Option<&'a str> {
-    let Incident { at, message } = event.as_ref()?;
+fn recent<'a>(f: &Facts, event: &'a Option<TimedMessage>) -> Option<&'a str> {
+    let TimedMessage { at, message } = event.as_ref()?;
     (f.now - *at < WARNING_DURATION).then_some(message)
 }
 
 fn content_missing(f: &Facts, blindness: &Blindness) -> Option<Problem> {
     let current = f.content.current.as_ref()?;
     let reason = if !f.content.is_complete {
-        let layers = match (&current.upstream, &current.overlay, &current.site) {
-            (Some(_), _, None) => "upstream content only",
-            (Some(_), _, Some(_)) => "only upstream content and the tap's own settings and files",
-            (_, Some(_), None) => "the overlay only",
-            (_, Some(_), Some(_)) => "only the overlay and the tap's own settings and files",
-            (None, None, Some(_)) => "only the tap's own settings and files",
-            (None, None, None) => "no content",
+        let present = [
+            current.upstream.as_ref().map(|_| "upstream content"),
+            current.overlay.as_ref().map(|_| "the overlay"),
+            current.site.as_ref().map(|_| "the tap's own settings and files"),
+        ];
+        let layers = match &Vec::from_iter(present.into_iter().flatten())[..] {
+            [] => "no content".into(),
+            names => format!("only {}", names.join(" and ")),
         };
         match &f.content.problem {
             Some(problem) => format!("running with {layers}: {problem}"),

@@ -7,7 +7,7 @@ mod traffic;
 use trawl_api::AnalyzerState::{self, ContentStale, Degraded, Failed, Running, Starting};
 
 use super::*;
-use crate::incident::Incident;
+use crate::timed_message::TimedMessage;
 
 struct Fixture {
     monitor: Monitor,
@@ -35,7 +35,7 @@ impl Fixture {
             unread_rings: 0,
             lacks_selection: false,
             lacks_cut_encrypted: false,
-            is_home_missed: false,
+            no_home_traffic: false,
             polled_at: None,
             feed: FeedState::Open(jiff::Timestamp::UNIX_EPOCH),
             feed_status: Some(feed),
@@ -185,7 +185,7 @@ fn losses_degrade_for_a_minute() {
         (|f| f.feed_status.as_mut().unwrap().dropped = 1000, "lost 50 %"),
         (|f| f.logs.volume_full_at = Some(f.now), "log volume was full"),
         (
-            |f| f.alerts.last_loss = Some(Incident::new(f.now, "the spool is full")),
+            |f| f.alerts.last_loss = Some(TimedMessage::new(f.now, "the spool is full")),
             "the spool is full",
         ),
     ];
@@ -236,7 +236,7 @@ fn analyzer_that_counts_only_a_part_of_its_feed_is_degraded() {
 #[test]
 fn rejected_record_is_mentioned_for_ten_minutes() {
     let mut f = Fixture::new();
-    f.facts.logs.last_malformed = Some(Incident::new(f.facts.now, "rule 7 needs a priority"));
+    f.facts.logs.last_malformed = Some(TimedMessage::new(f.facts.now, "rule 7 needs a priority"));
     f.expect(true, Running, "rule 7 needs a priority");
     f.run(600, analyze).expect(true, Running, "");
 }

@@ -58,7 +58,7 @@ fn large_share_of_rejected_records_degrades() {
     for (observed, is_healthy, state) in [(0, false, Degraded), (1000, true, Running)] {
         let mut f = Fixture::new();
         (f.facts.logs.records.malformed, f.facts.logs.records.by_type[1]) = (241, observed);
-        f.facts.logs.last_malformed = Some(Incident::new(f.facts.now, "field flow is missing"));
+        f.facts.logs.last_malformed = Some(TimedMessage::new(f.facts.now, "field flow is missing"));
         f.run(1, analyze)
             .expect(is_healthy, state, "field flow is missing");
     }
@@ -67,11 +67,11 @@ fn large_share_of_rejected_records_degrades() {
 #[test]
 fn failed_script_degrades_and_a_missing_input_lasts_until_a_restart() {
     let mut f = Fixture::new();
-    f.facts.logs.last_warning = Some(Incident::new(f.facts.now, "deprecated"));
+    f.facts.logs.last_warning = Some(TimedMessage::new(f.facts.now, "deprecated"));
     f.expect(true, Running, "deprecated");
-    f.facts.logs.last_error = Some(Incident::new(f.facts.now, "field value missing"));
+    f.facts.logs.last_error = Some(TimedMessage::new(f.facts.now, "field value missing"));
     f.expect(false, Degraded, "field value missing");
-    f.facts.logs.last_unreadable_input = Some(Incident::new(f.facts.now, "cannot open intel.dat"));
+    f.facts.logs.last_unreadable_input = Some(TimedMessage::new(f.facts.now, "cannot open intel.dat"));
     f.run(1000, analyze)
         .expect(false, ContentStale, "cannot open intel.dat");
     f.facts.process = Process::Running { is_current: false };
@@ -81,7 +81,7 @@ fn failed_script_degrades_and_a_missing_input_lasts_until_a_restart() {
 #[test]
 fn settings_that_are_not_in_effect_are_reported() {
     let mut f = Fixture::new();
-    f.facts.is_home_missed = true;
+    f.facts.no_home_traffic = true;
     f.expect(true, Running, "set spec.analyzers.homeNetworks");
     (f.facts.content.lacks_site, f.facts.content.problem) = (true, Some("invalid rule".into()));
     f.expect(
@@ -94,7 +94,7 @@ fn settings_that_are_not_in_effect_are_reported() {
 #[test]
 fn error_of_a_script_ends_with_its_process() {
     let mut f = Fixture::new();
-    f.facts.logs.last_error = Some(Incident::new(f.facts.now, "field value missing"));
+    f.facts.logs.last_error = Some(TimedMessage::new(f.facts.now, "field value missing"));
     f.facts.process = Process::Running { is_current: false };
     f.run(3, analyze).expect(true, Running, "");
 }
@@ -103,7 +103,7 @@ fn error_of_a_script_ends_with_its_process() {
 fn missing_input_of_a_process_that_an_earlier_sensor_started_counts() {
     let mut f = Fixture::new();
     f.monitor = Monitor::new(Analyzer::Zeek, 1, Timing::default(), f.facts.now);
-    f.facts.logs.last_unreadable_input = Some(Incident::new(f.facts.now, "cannot open intel.dat"));
+    f.facts.logs.last_unreadable_input = Some(TimedMessage::new(f.facts.now, "cannot open intel.dat"));
     f.run(3, analyze)
         .expect(false, ContentStale, "cannot open intel.dat");
 }

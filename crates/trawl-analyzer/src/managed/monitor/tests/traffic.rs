@@ -88,12 +88,12 @@ fn outcome(file: &str, text: impl AsRef<[u8]>) -> Outcome {
     // The fixture's clock is ahead of the reader's, and the test's own disk may be full.
     let logs = &mut f.facts.logs;
     logs.volume_full_at = None;
-    for incident in [
+    for message in [
         &mut logs.last_error,
         &mut logs.last_unreadable_input,
         &mut logs.last_stopped_log,
     ] {
-        incident.iter_mut().for_each(|incident| incident.at = f.facts.now);
+        message.iter_mut().for_each(|message| message.at = f.facts.now);
     }
     f.run(1, analyze);
     let health = f.monitor.health(&f.facts);

@@ -4,12 +4,12 @@ use std::time::Instant;
 
 /// What went wrong, and when.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Incident {
+pub struct TimedMessage {
     pub at: Instant,
     pub message: String,
 }
 
-impl Incident {
+impl TimedMessage {
     pub fn new(at: Instant, message: impl Into<String>) -> Self {
         Self {
             at,
