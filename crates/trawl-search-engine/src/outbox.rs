@@ -100,9 +100,15 @@ pub struct OutboxState {
     pub problem: Option<String>,
 }
 
+/// What [`OutboxState`] is made from. Fields of the same name have the same meaning.
 #[derive(Debug, Default)]
 struct Progress {
-    state: OutboxState,
+    has_engine: Option<bool>,
+    stored: u64,
+    lost: u64,
+    last_loss: Option<(Timestamp, Loss)>,
+    spool_bytes: u64,
+    problem: Option<String>,
     /// Rows that are in no batch yet.
     in_journals: u64,
     backlog: Backlog,
@@ -156,7 +162,7 @@ impl Outbox {
 
     /// False while the installation is known to have no search engine. Callers then need not write rows.
     pub fn may_have_engine(&self) -> bool {
-        self.progress.lock().state.has_engine != Some(false)
+        self.progress.lock().has_engine != Some(false)
     }
 
     /// Appends whole lines of [`trawl_search::row`], or counts them as lost. They then outlive a crash of this process.
@@ -188,7 +194,7 @@ impl Outbox {
     /// Assumes that the installation has a search engine, because the previous process reported one. The assumption ends
     /// when the destination has answered [`Undelivered::NoEngine`] for [`Timing::no_engine_grace`].
     pub fn expect_engine(&self) {
-        self.progress.lock().state.has_engine = Some(true);
+        self.progress.lock().has_engine = Some(true);
     }
 
     /// Counts the observations that the last pod had waiting, unless its spool is this one.
@@ -201,9 +207,14 @@ impl Outbox {
     pub fn state(&self) -> OutboxState {
         let progress = self.progress.lock();
         OutboxState {
+            has_engine: progress.has_engine,
+            stored: progress.stored,
+            lost: progress.lost,
+            last_loss: progress.last_loss,
             waiting: progress.in_journals + progress.backlog.unsent_observations(),
             waiting_since: progress.backlog.waiting_since(),
-            ..progress.state.clone()
+            spool_bytes: progress.spool_bytes,
+            problem: progress.problem.clone(),
         }
     }
 
@@ -237,8 +248,8 @@ impl Outbox {
             return;
         }
         let mut progress = self.progress.lock();
-        progress.state.lost += count;
-        progress.state.last_loss = Some((Timestamp::now(), loss));
+        progress.lost += count;
+        progress.last_loss = Some((Timestamp::now(), loss));
         progress.gaps.add(loss, Gap { count, span });
     }
 
@@ -264,7 +275,7 @@ impl Outbox {
         }
         let bytes = batches.used_bytes();
         drop(batches);
-        self.progress.lock().state.spool_bytes = bytes;
+        self.progress.lock().spool_bytes = bytes;
     }
 }
 

@@ -51,7 +51,7 @@ impl Outbox {
             let mut progress = self.progress.lock();
             let is_due = now >= schedule.check_at || progress.backlog.has_many_settled(now, timing.settle);
             let check = is_due.then(|| progress.backlog.next_check(now, timing.settle));
-            (check.flatten(), progress.state.has_engine == Some(true))
+            (check.flatten(), progress.has_engine == Some(true))
         };
         if let Some(check) = check {
             schedule.check_at = now + timing.check_interval;
@@ -137,7 +137,7 @@ impl Outbox {
         let finished = self.progress.lock().backlog.finish_check(&checked);
         for batch in &finished {
             self.count_lost(Loss::Discarded, batch.lost, batch.summary.span);
-            self.progress.lock().state.stored += batch.summary.observations - batch.lost;
+            self.progress.lock().stored += batch.summary.observations - batch.lost;
         }
         self.blocking(move |outbox| finished.iter().for_each(|batch| outbox.delete(batch.sequence)))
             .await;
@@ -146,21 +146,22 @@ impl Outbox {
 
     pub(super) fn set_result(&self, result: &Result<(), Undelivered>, timing: Timing) {
         let Progress {
-            state,
+            has_engine,
+            problem: last_problem,
             no_engine_since,
             ..
         } = &mut *self.progress.lock();
         match result {
-            Ok(()) | Err(Undelivered::Engine(_)) => (state.has_engine, *no_engine_since) = (Some(true), None),
+            Ok(()) | Err(Undelivered::Engine(_)) => (*has_engine, *no_engine_since) = (Some(true), None),
             Err(Undelivered::NoEngine) => {
                 let is_recent =
                     no_engine_since.get_or_insert_with(Instant::now).elapsed() < timing.no_engine_grace;
-                state.has_engine = Some(is_recent && state.has_engine == Some(true));
+                *has_engine = Some(is_recent && *has_engine == Some(true));
             }
             Err(Undelivered::Worker(_)) => {}
         }
         let problem = result.as_ref().err().map(ToString::to_string);
-        if problem != state.problem && state.has_engine == Some(true) {
+        if problem != *last_problem && *has_engine == Some(true) {
             match &problem {
                 Some(error) => tracing::warn!(
                     error,
@@ -169,6 +170,6 @@ impl Outbox {
                 None => tracing::info!("delivering observations to the search engine again"),
             }
         }
-        state.problem = problem;
+        *last_problem = problem;
     }
 }

@@ -47,7 +47,7 @@ impl Outbox {
             }
         }
         let bytes = self.batches.lock().used_bytes();
-        self.progress.lock().state.spool_bytes = bytes;
+        self.progress.lock().spool_bytes = bytes;
         // It may have left both journals.
         self.seal(Writer::EarlierProcess);
         self.seal(Writer::EarlierProcess);
@@ -63,7 +63,7 @@ impl Outbox {
                 () = stop.cancelled() => true,
             };
             let is_last = stop.is_cancelled();
-            let is_delivering = self.progress.lock().state.problem.is_none();
+            let is_delivering = self.progress.lock().problem.is_none();
             if is_urgent || is_delivering || sealed_at.elapsed() >= timing.seal * OUTAGE_FACTOR {
                 let seal = move |outbox: &Self| {
                     outbox.seal(Writer::ThisProcess);
@@ -119,7 +119,7 @@ impl Outbox {
     }
 
     fn has_room(&self) -> bool {
-        self.progress.lock().state.spool_bytes < self.batches_bytes / 10 * 9
+        self.progress.lock().spool_bytes < self.batches_bytes / 10 * 9
     }
 
     /// `lines` of the journal have led to the draft.
@@ -176,7 +176,7 @@ impl Outbox {
         })?;
         let mut progress = self.progress.lock();
         progress.backlog.add(sequence, summary);
-        progress.state.spool_bytes = bytes;
+        progress.spool_bytes = bytes;
         self.sealed.notify_one();
         Ok(())
     }

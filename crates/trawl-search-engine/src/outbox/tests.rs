@@ -167,7 +167,7 @@ fn gaps_of_a_full_spool_leave_the_reserve_to_alerts() {
     let directory = tempfile::tempdir().unwrap();
     let outbox = Outbox::open(directory.path(), 16 << 20);
     for _ in 0..10 {
-        outbox.progress.lock().state.spool_bytes = outbox.batches_bytes;
+        outbox.progress.lock().spool_bytes = outbox.batches_bytes;
         outbox.count_lost(Loss::SpoolFull, 1, Span::at(Timestamp::now()));
         outbox.seal_gaps(false);
     }
