@@ -16,6 +16,23 @@ const LAGGING_NS: u64 = 50_000_000;
 /// A writer counts as short of CPU for this long, also when receive threads have made way for it.
 const STARVED_NS: u64 = 250_000_000;
 
+/// A flag that clears itself at a deadline of the monotonic clock.
+#[derive(Debug, Default)]
+struct ExpiringFlag {
+    until_ns: AtomicU64,
+}
+
+impl ExpiringFlag {
+    fn set_for(&self, duration_ns: u64) {
+        self.until_ns
+            .store(clock::monotonic_ns() + duration_ns, Ordering::Relaxed);
+    }
+
+    fn is_set(&self) -> bool {
+        clock::monotonic_ns() < self.until_ns.load(Ordering::Relaxed)
+    }
+}
+
 /// What the writer has written so far.
 #[derive(Debug, Default)]
 pub(crate) struct Progress {
@@ -58,10 +75,8 @@ pub(crate) struct Window {
     over: AtomicBool,
     /// Its reservation has no room for more packets.
     pub is_reservation_full: AtomicBool,
-    /// Until when it counts as lagging, by the monotonic clock.
-    lagging_until_ns: AtomicU64,
-    /// The same for its writer being short of CPU.
-    starved_until_ns: AtomicU64,
+    lagging: ExpiringFlag,
+    starved: ExpiringFlag,
     /// When it was cancelled, also if its window had passed by then.
     pub cancelled_at: OnceLock<Instant>,
     ending: Mutex<Option<Ending>>,
@@ -85,8 +100,8 @@ impl Window {
             snaplen,
             over: AtomicBool::new(false),
             is_reservation_full: AtomicBool::new(false),
-            lagging_until_ns: AtomicU64::new(0),
-            starved_until_ns: AtomicU64::new(0),
+            lagging: ExpiringFlag::default(),
+            starved: ExpiringFlag::default(),
             cancelled_at: OnceLock::new(),
             ending: Mutex::new(None),
             progress: Progress::default(),
@@ -196,22 +211,20 @@ impl Window {
 
     /// Notes that the history will soon recycle packets that the writer has had no room for.
     pub fn mark_lagging(&self) {
-        self.lagging_until_ns
-            .store(clock::monotonic_ns() + LAGGING_NS, Ordering::Relaxed);
+        self.lagging.set_for(LAGGING_NS);
     }
 
     /// Notes that the writer waits for a CPU.
     pub fn mark_starved(&self) {
-        self.starved_until_ns
-            .store(clock::monotonic_ns() + STARVED_NS, Ordering::Relaxed);
+        self.starved.set_for(STARVED_NS);
     }
 
     pub fn is_starved(&self) -> bool {
-        clock::monotonic_ns() < self.starved_until_ns.load(Ordering::Relaxed)
+        self.starved.is_set()
     }
 
     pub fn is_lagging(&self) -> bool {
-        clock::monotonic_ns() < self.lagging_until_ns.load(Ordering::Relaxed)
+        self.lagging.is_set()
     }
 }
 
