@@ -47,8 +47,13 @@ pub struct EveLog {
 
 impl EveLog {
     /// Continues where `cursor_file` says. Without the file it begins at the end, and with a damaged one at the start.
-    /// The log must exist unless `is_to_come`, or `path` is a pattern.
-    pub fn open(path: &Path, is_to_come: bool, cursor_file: PathBuf, origin: Origin) -> anyhow::Result<Self> {
+    /// The log must exist unless `may_be_missing`, or `path` is a pattern.
+    pub fn open(
+        path: &Path,
+        may_be_missing: bool,
+        cursor_file: PathBuf,
+        origin: Origin,
+    ) -> anyhow::Result<Self> {
         let saved: Option<Vec<Cursor>> = fs::read(&cursor_file)
             .ok()
             .map(|bytes| serde_json::from_slice(&bytes).unwrap_or_default());
@@ -59,7 +64,7 @@ impl EveLog {
             listing_due: now,
             listing_problem: None,
             faulty_since: None,
-            expected_at: if is_to_come { now + START_TIMEOUT } else { now },
+            expected_at: if may_be_missing { now + START_TIMEOUT } else { now },
             records: Records::new(origin),
             has_caught_up: false,
         };
@@ -69,7 +74,7 @@ impl EveLog {
             .skip_unread(|modified| is_first_start || modified < horizon);
         log.add_rotated();
         log.files.open_latest();
-        log.check_start(is_to_come)?;
+        log.check_start(may_be_missing)?;
         // A full disk must not prevent the start. The first read tries again, and warns.
         let _ = cursor_file::write(&cursor_file, &log.cursors());
         Ok(log)
@@ -86,14 +91,14 @@ impl EveLog {
         }
     }
 
-    fn check_start(&self, is_to_come: bool) -> anyhow::Result<()> {
+    fn check_start(&self, may_be_missing: bool) -> anyhow::Result<()> {
         if self.files.members().any(|member| member.error().is_none()) {
             return Ok(());
         }
         if let Some(problem) = self.unreadable() {
             bail!("{problem}");
         }
-        if is_to_come || self.pattern.plain_path().is_none() {
+        if may_be_missing || self.pattern.plain_path().is_none() {
             return Ok(());
         }
         match LogFault::find(&self.pattern, &self.files) {

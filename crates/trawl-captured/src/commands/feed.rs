@@ -40,12 +40,12 @@ pub(crate) async fn run(args: FeedArgs, daemon: LocalDaemon) -> anyhow::Result<E
             .tempdir();
         directory.context("cannot create a temporary directory")
     };
-    let (of_daemon, of_program) = (private()?, private()?);
-    let relay = Relay::bind(&of_program.path().join(SOCKET), args.threads)
+    let (daemon_dir, program_dir) = (private()?, private()?);
+    let relay = Relay::bind(&program_dir.path().join(SOCKET), args.threads)
         .context("cannot listen for the program")?;
-    let command = command(&args, of_program.path())?;
+    let command = command(&args, program_dir.path())?;
     let mut feeder = Feeder {
-        tap: Tap::new(&args, daemon, of_daemon.path()).await?,
+        tap: Tap::new(&args, daemon, daemon_dir.path()).await?,
         name: format!("feed-{}", std::process::id()),
         args: &args,
         relay,
@@ -58,10 +58,10 @@ pub(crate) async fn run(args: FeedArgs, daemon: LocalDaemon) -> anyhow::Result<E
         let failure = tokio::select! {
             _ = program.wait() => None,
             () = signals.recv() => None,
-            error = feeder.keep_open(&mut guard) => Some(error),
+            error = feeder.supervise(&mut guard) => Some(error),
         };
         let status = stop(&mut program).await?;
-        if !feeder.count(LAST_ANSWER_TIMEOUT).await && guard.is_some() {
+        if !feeder.update_counts(LAST_ANSWER_TIMEOUT).await && guard.is_some() {
             message!("warning: the daemon did not report its final counts, so these counts may be too low");
         }
         message!("{}", feeder.report);
@@ -135,13 +135,13 @@ impl Feeder<'_> {
         let geometry = Geometry::new(self.args.threads, DEFAULT_RING_BYTES).context("--threads")?;
         let feed = OpenFeed::request(self.tap.client(), request, geometry).await?;
         self.relay.set_feed(Some(feed.rings));
-        self.count(CHECK_INTERVAL).await;
+        self.update_counts(CHECK_INTERVAL).await;
         Ok(feed.guard)
     }
 
     /// Opens the feed again whenever the daemon closes it, and reports what the program misses. Returns when the daemon
     /// that this command started has ended.
-    async fn keep_open(&mut self, guard: &mut Option<FeedGuard>) -> anyhow::Error {
+    async fn supervise(&mut self, guard: &mut Option<FeedGuard>) -> anyhow::Error {
         let (mut refusal, mut warned_at) = (String::new(), Instant::now());
         loop {
             match guard {
@@ -168,7 +168,7 @@ impl Feeder<'_> {
                     }
                 },
             }
-            self.count(CHECK_INTERVAL).await;
+            self.update_counts(CHECK_INTERVAL).await;
             if warned_at.elapsed() >= WARNING_INTERVAL {
                 warned_at = Instant::now();
                 let unread_rings = self.args.threads.saturating_sub(self.relay.readers() as u32);
@@ -180,7 +180,7 @@ impl Feeder<'_> {
     }
 
     /// Returns whether the daemon has reported on the feed.
-    async fn count(&mut self, patience: Duration) -> bool {
+    async fn update_counts(&mut self, patience: Duration) -> bool {
         let client = self.tap.client().clone().with_answer_timeout(patience);
         let taps = client.status().await.map(|status| status.attachments);
         for tap in taps.unwrap_or_default() {

@@ -102,13 +102,13 @@ impl OtherReaders {
 
     fn names(&mut self, attached: Option<&AttachmentStatus>) -> Option<String> {
         let queues = attached.iter().flat_map(|status| &status.queues);
-        let of_daemon = queues.filter(|queue| queue.mode == CaptureMode::AfPacket).count();
+        let daemon_sockets = queues.filter(|queue| queue.mode == CaptureMode::AfPacket).count();
         let sockets = self.sockets().ok()?;
         describe(
             sockets
                 .iter()
                 .map(|socket| (socket.user, self.owners[&socket.inode].as_ref())),
-            of_daemon,
+            daemon_sockets,
         )
     }
 
@@ -143,14 +143,14 @@ pub(crate) fn hides_frames(status: &AttachmentStatus) -> bool {
 /// Names the programs, given the user and the owner of each socket, of which so many are the daemon's.
 fn describe<'a>(
     sockets: impl Iterator<Item = (u32, Option<&'a Process>)>,
-    mut of_daemon: usize,
+    mut daemon_sockets: usize,
 ) -> Option<String> {
     let (mut names, mut users) = (BTreeSet::new(), Vec::new());
     for (user, owner) in sockets {
         match owner {
             None => users.push(user),
             Some(Process { name, .. }) if name.contains("trawl-captured") => {
-                of_daemon = of_daemon.saturating_sub(1);
+                daemon_sockets = daemon_sockets.saturating_sub(1);
             }
             Some(Process { name, .. }) if NETWORK_SERVICES.contains(&name.as_str()) => {}
             Some(Process { name, id }) => {
@@ -158,7 +158,7 @@ fn describe<'a>(
             }
         }
     }
-    if users.len() > of_daemon {
+    if users.len() > daemon_sockets {
         names.extend(
             users
                 .iter()
@@ -172,14 +172,14 @@ fn describe<'a>(
 mod tests {
     use super::*;
 
-    fn of(names: &[Option<&str>], of_daemon: usize) -> Option<String> {
+    fn of(names: &[Option<&str>], daemon_sockets: usize) -> Option<String> {
         let owners = Vec::from_iter(names.iter().map(|name| {
             name.map(|name| Process {
                 name: name.into(),
                 id: 7,
             })
         }));
-        describe(owners.iter().map(|owner| (0, owner.as_ref())), of_daemon)
+        describe(owners.iter().map(|owner| (0, owner.as_ref())), daemon_sockets)
     }
 
     #[test]

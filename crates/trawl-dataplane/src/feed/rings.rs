@@ -23,7 +23,7 @@ pub struct RingOutput {
 struct RingWriter {
     producer: Producer,
     router: Router,
-    /// Of the tap. Frames that a node has left to its NIC to cut are cut to it.
+    /// The tap's MTU. GSO frames, whose segmentation the node leaves to its NIC, are split into segments that fit it.
     mtu: usize,
     finished: Vec<u8>,
     report: SendReport,

@@ -16,13 +16,13 @@ const BATCH_NS: u32 = 2_000_000;
 const RECONNECT_NS: u32 = 100_000_000;
 const GRANT_WAIT_MS: i32 = 1000;
 
-/// The descriptors that stay the same for the life of a handle.
-pub struct Alarm {
+/// The epoll instance on which a reader waits, and its timer. Both stay the same for the life of a handle.
+pub struct Poller {
     epoll: Fd,
     timer: Fd,
 }
 
-impl Alarm {
+impl Poller {
     pub fn new() -> Option<Self> {
         let (epoll, timer) = (Fd::epoll()?, Fd::timer()?);
         epoll.watch(&timer, TIMER)?;
@@ -97,58 +97,58 @@ impl Channel {
         })
     }
 
-    /// Must be called when the ring is empty. Afterwards the alarm is silent until there is something to do.
-    pub fn prepare_to_sleep(&mut self, alarm: &Alarm) {
-        let ready = alarm.epoll.ready(0);
+    /// Must be called when the ring is empty. Afterwards the poller is not readable until there is something to do.
+    pub fn prepare_to_sleep(&mut self, poller: &Poller) {
+        let ready = poller.epoll.ready(0);
         if ready == 0 && !self.had_packets {
             return;
         }
         if ready & DOORBELL != 0 {
-            self.silence_doorbell(alarm);
+            self.silence_doorbell(poller);
         }
         if ready & RELAY != 0 {
-            self.read_relay(alarm);
+            self.read_relay(poller);
         } else if self.relay.is_none() {
-            self.connect(alarm);
+            self.connect(poller);
         }
         let (bytes, timeout_ns) = match (core::mem::take(&mut self.had_packets), &self.relay) {
             (true, _) => (BATCH_BYTES, BATCH_NS),
             (false, None) => (1, RECONNECT_NS),
             (false, Some(_)) => (1, 0),
         };
-        alarm.timer.set_timer(timeout_ns);
+        poller.timer.set_timer(timeout_ns);
         let reader = self.attachment.as_ref().map(|attachment| &attachment.reader);
         if reader.is_some_and(|reader| !reader.wake_after(bytes)) {
-            alarm.wake();
+            poller.wake();
         }
     }
 
     /// Waits briefly for the first ring. After an empty read Zeek follows the wall clock, and would expire the
     /// connections whose packets have waited for it.
-    pub fn open(&mut self, alarm: &Alarm) {
-        self.connect(alarm);
-        if self.relay.is_some() && alarm.wait(GRANT_WAIT_MS) {
-            self.read_relay(alarm);
+    pub fn open(&mut self, poller: &Poller) {
+        self.connect(poller);
+        if self.relay.is_some() && poller.wait(GRANT_WAIT_MS) {
+            self.read_relay(poller);
         }
     }
 
     /// Asks the relay for a ring. Without a relay, a later call of [`Self::prepare_to_sleep`] asks again.
-    fn connect(&mut self, alarm: &Alarm) {
+    fn connect(&mut self, poller: &Poller) {
         let relay = Fd::connect(&self.socket, &self.ring.to_ne_bytes());
-        self.relay = relay.filter(|relay| alarm.epoll.watch(relay, RELAY).is_some());
+        self.relay = relay.filter(|relay| poller.epoll.watch(relay, RELAY).is_some());
     }
 
-    fn silence_doorbell(&mut self, alarm: &Alarm) {
+    fn silence_doorbell(&mut self, poller: &Poller) {
         let received = self
             .doorbell
             .as_ref()
             .map(|doorbell| doorbell.receive(&mut [0; 256]));
         if let Some(Received::Closed) = received {
-            alarm.epoll.unwatch_and_close(self.doorbell.take());
+            poller.epoll.unwatch_and_close(self.doorbell.take());
         }
     }
 
-    fn read_relay(&mut self, alarm: &Alarm) {
+    fn read_relay(&mut self, poller: &Poller) {
         let mut words = [0; 4];
         let is_open = match self.relay.as_ref().map(|relay| relay.receive(&mut words)) {
             None | Some(Received::Nothing) => true,
@@ -160,21 +160,27 @@ impl Channel {
                     rings,
                     blocks,
                 };
-                self.attach(alarm, grant, [data, cursors], doorbell).is_some()
+                self.attach(poller, grant, [data, cursors], doorbell).is_some()
             }
             Some(Received::Bytes(..) | Received::Closed) => false,
         };
         if !is_open {
-            alarm.epoll.unwatch_and_close(self.relay.take());
+            poller.epoll.unwatch_and_close(self.relay.take());
         }
     }
 
-    fn attach(&mut self, alarm: &Alarm, grant: Grant, [data, cursors]: [Fd; 2], doorbell: Fd) -> Option<()> {
+    fn attach(
+        &mut self,
+        poller: &Poller,
+        grant: Grant,
+        [data, cursors]: [Fd; 2],
+        doorbell: Fd,
+    ) -> Option<()> {
         let geometry = grant.geometry()?;
         let data = Mapping::of(&data, geometry.data_bytes(), false)?;
         let cursors = Mapping::of(&cursors, geometry.cursor_bytes(), true)?;
-        alarm.epoll.watch(&doorbell, DOORBELL)?;
-        alarm.epoll.unwatch_and_close(self.doorbell.replace(doorbell));
+        poller.epoll.watch(&doorbell, DOORBELL)?;
+        poller.epoll.unwatch_and_close(self.doorbell.replace(doorbell));
         // SAFETY: the grant is valid, and the attachment keeps the mappings for as long as the reader.
         let reader = Reader::resume(unsafe { Ring::at(data.start, cursors.start, geometry, grant.ring) });
         self.ring = grant.ring;

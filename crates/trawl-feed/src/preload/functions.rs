@@ -103,8 +103,8 @@ replace! {
         0
     };
     pcap_getnonblock(error: *mut c_char) -> c_int, else ERROR, |handle| handle.is_nonblocking.get().into();
-    pcap_get_selectable_fd() -> c_int, else ERROR, |handle| handle.alarm.descriptor();
-    pcap_fileno() -> c_int, else ERROR, |handle| handle.alarm.descriptor();
+    pcap_get_selectable_fd() -> c_int, else ERROR, |handle| handle.poller.descriptor();
+    pcap_fileno() -> c_int, else ERROR, |handle| handle.poller.descriptor();
     pcap_stats(statistics: *mut [u32; 3]) -> c_int, else ERROR, |handle| { *statistics = handle.statistics(); 0 };
     pcap_breakloop() -> (), else (), |handle| handle.break_loop();
 
@@ -128,7 +128,7 @@ replace! {
         loop {
             match handle.dispatch(left, callback, user) {
                 failure @ ..0 => break failure,
-                0 if handle.is_nonblocking.get() => drop(handle.alarm.wait(handle.timeout_ms.get())),
+                0 if handle.is_nonblocking.get() => drop(handle.poller.wait(handle.timeout_ms.get())),
                 count if limit > 0 && count == left => break 0,
                 count if limit > 0 => left -= count,
                 _ => {}

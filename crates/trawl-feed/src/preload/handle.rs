@@ -9,7 +9,7 @@ use core::ptr::null_mut;
 use core::sync::atomic::Ordering::{AcqRel, Acquire, Relaxed, Release};
 use core::sync::atomic::{AtomicBool, AtomicPtr, AtomicU32, AtomicUsize};
 
-use super::channel::{Alarm, Channel};
+use super::channel::{Channel, Poller};
 use super::libpcap::{Callback, ERROR, ERROR_BREAK, PacketHeader, Pcap, Program, original};
 use super::sys;
 
@@ -34,7 +34,7 @@ static SLOTS: [Slot; 256] = [const {
 static USED_SLOTS: AtomicUsize = AtomicUsize::new(0);
 
 pub struct Handle {
-    pub alarm: Alarm,
+    pub poller: Poller,
     pub snaplen: Cell<c_int>,
     pub timeout_ms: Cell<c_int>,
     pub is_nonblocking: Cell<bool>,
@@ -56,7 +56,7 @@ impl Handle {
         let open_dead =
             original!(pcap_open_dead(c_int, c_int) -> Pcap).ok_or(c"the program has no shared libpcap")?;
         let handle = Self {
-            alarm: Alarm::new().ok_or(c"no descriptor is free for a feed of Trawl")?,
+            poller: Poller::new().ok_or(c"no descriptor is free for a feed of Trawl")?,
             snaplen: Cell::new(MAX_SNAPLEN),
             timeout_ms: Cell::new(MAX_WAIT_MS),
             is_nonblocking: Cell::new(false),
@@ -137,8 +137,8 @@ impl Handle {
     }
 
     pub fn activate(&self) {
-        self.with_channel(|channel| channel.open(&self.alarm));
-        self.alarm.wake();
+        self.with_channel(|channel| channel.open(&self.poller));
+        self.poller.wake();
     }
 
     pub fn set_snaplen(&self, bytes: c_int) {
@@ -180,7 +180,7 @@ impl Handle {
 
     pub fn break_loop(&self) {
         self.should_break.store(true, Release);
-        self.alarm.wake();
+        self.poller.wake();
     }
 
     /// `struct pcap_stat`: received including dropped, dropped, and dropped by the interface.
@@ -196,7 +196,7 @@ impl Handle {
         self.dropped
             .store(self.dropped.load(Relaxed).wrapping_add(dropped), Relaxed);
         let mut count = 0;
-        // An alarm without a packet is the end of a batch's time or news of the relay, and rarely comes twice.
+        // A wake-up without a packet means a batch timeout or a message from the relay, and rarely comes twice.
         let mut waits = 0..3;
         for _ in 0..MAX_BATCH {
             if self.should_break.load(Relaxed) {
@@ -233,8 +233,8 @@ impl Handle {
 
     /// Returns whether it is worth looking at the ring again.
     fn wait(&self) -> bool {
-        self.with_channel(|channel| channel.prepare_to_sleep(&self.alarm));
-        !self.is_nonblocking.get() && self.alarm.wait(self.timeout_ms.get())
+        self.with_channel(|channel| channel.prepare_to_sleep(&self.poller));
+        !self.is_nonblocking.get() && self.poller.wait(self.timeout_ms.get())
     }
 
     #[inline]

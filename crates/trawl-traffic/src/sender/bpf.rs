@@ -127,9 +127,9 @@ fn owned(descriptor: libc::c_long) -> OwnedFd {
 
 /// An array map of one value.
 #[derive(Debug)]
-pub(super) struct Cell(pub OwnedFd);
+pub(super) struct StateMap(pub OwnedFd);
 
-impl Cell {
+impl StateMap {
     pub fn new() -> io::Result<Self> {
         let mut attribute = CreateMap {
             kind: TYPE_ARRAY,

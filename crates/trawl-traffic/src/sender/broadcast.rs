@@ -6,7 +6,7 @@ use std::io;
 use std::os::fd::{AsRawFd, OwnedFd};
 use std::time::{Duration, Instant};
 
-use super::bpf::{self, Cell};
+use super::bpf::{self, StateMap};
 use super::packet::{PacketSender, index_of};
 use super::renumber::{self, State};
 use crate::frame::{Shape, Template};
@@ -22,7 +22,7 @@ const BATCH: usize = 16;
 pub struct BroadcastSender {
     original: Vec<u8>,
     sender: PacketSender,
-    state: Cell,
+    state: StateMap,
     _attached: OwnedFd,
 }
 
@@ -35,7 +35,7 @@ impl BroadcastSender {
     pub fn open(interface: &str, pair: [&str; 2], shape: Shape, size: usize) -> io::Result<Self> {
         let template = Template::new(shape, size).map_err(io::Error::other)?;
         let original = template.bytes.clone();
-        let state = Cell::new()?;
+        let state = StateMap::new()?;
         let code = renumber::program(&[template], &shape, state.0.as_raw_fd(), 0, &renumber::PASS);
         let targets = bpf::device_map(index_of(interface)?, &bpf::load_for_device_map(&code)?, COPIES)?;
         let broadcast = bpf::load(&renumber::broadcast(targets.as_raw_fd()))?;

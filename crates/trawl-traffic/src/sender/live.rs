@@ -7,7 +7,7 @@ use std::sync::OnceLock;
 use std::time::{Duration, Instant};
 
 use super::alarm::Alarm;
-use super::bpf::{self, Cell};
+use super::bpf::{self, StateMap};
 use super::renumber::{self, State};
 use crate::frame::{Shape, Template};
 use crate::pace::Sent;
@@ -16,6 +16,8 @@ use crate::pace::Sent;
 const BATCH: u64 = 64;
 /// Most frames of one run; the kernel takes a 32-bit count.
 const MAX_RUN: u64 = 1 << 31;
+/// The XDP program counts time in 1/256 ns.
+const TICKS_PER_SECOND: u64 = 256_000_000_000;
 /// Largest frame: what fits a page beside headroom and the kernel's own data (Linux 6.18 on x86-64).
 pub const MAX_LIVE_FRAME: usize = 3400;
 /// Slowest rate: below it the kernel would busy-wait for too long between frames.
@@ -26,7 +28,7 @@ pub const MIN_LIVE_RATE: u64 = 20_000;
 pub struct LiveSender {
     program: OwnedFd,
     largest: Vec<u8>,
-    state: Cell,
+    state: StateMap,
     rate: Option<u64>,
 }
 
@@ -50,8 +52,8 @@ impl LiveSender {
             .map(|size| Template::new(shape, *size).map_err(io::Error::other));
         let templates = templates.collect::<io::Result<Vec<_>>>()?;
         let largest = templates.iter().max_by_key(|t| t.size()).map(|t| t.bytes.clone());
-        let state = Cell::new()?;
-        let interval = rate.map_or(0, |rate| (256_000_000_000 / rate) as u32);
+        let state = StateMap::new()?;
+        let interval = rate.map_or(0, |rate| (TICKS_PER_SECOND / rate) as u32);
         let code = renumber::program(
             &templates,
             &shape,

@@ -25,7 +25,7 @@ pub(super) struct Tap {
     readers: Option<OtherReaders>,
     attachment: Option<Attachment>,
     /// Whether another client had attached the interface first.
-    is_shared: bool,
+    has_other_owner: bool,
     own_daemon: Option<Child>,
 }
 
@@ -52,7 +52,7 @@ impl Tap {
             readers: Some(OtherReaders::new(&interfaces, args.exclusive)),
             interfaces,
             attachment: None,
-            is_shared: false,
+            has_other_owner: false,
             own_daemon,
         })
     }
@@ -79,12 +79,12 @@ impl Tap {
             self.request = shared;
         }
         if let Some(other) = found.filter(|found| found.tap != self.request.tap) {
-            self.is_shared = self.attachment.is_none();
+            self.has_other_owner = self.attachment.is_none();
             return Ok(other.tap);
         }
         // After a restart of the daemon, attaching it here would lock out its owner.
         ensure!(
-            !self.is_shared,
+            !self.has_other_owner,
             "the owner of {} has not attached it again",
             self.interfaces
         );

@@ -26,7 +26,7 @@ async fn packets_that_the_tap_loses_are_counted() {
     let (lost, summary) = (30_000 - counted.await.packets, fed.stop());
     let before = summary.rsplit_once(" lost before the feed").unwrap().0;
     let reported: u64 = before.rsplit(' ').next().unwrap().parse().unwrap();
-    assert!(lost > 0 && reported >= lost, "{lost}: {summary}");
+    assert!(lost > 0 && reported == lost, "{lost}: {summary}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
