@@ -139,17 +139,25 @@ prepare_link() {
   say "load $(cut -d' ' -f1 /proc/loadavg), $FREE_MIB MiB free in $HISTORY_PARENT"
 }
 
-bench_history() {
+# read_history_options BENCHMARK OPTION...
+read_history_options() {
+  local benchmark=$1
+  shift
   while [ $# -gt 0 ]; do
     case $1 in
       --seconds) HISTORY_SECONDS=$2 ;;
       --sizes) HISTORY_SIZE=$2 ;;
       --rate) HISTORY_RATE=$2 ;;
       --directory) HISTORY_PARENT=$2 ;;
-      *) usage_error "$1 is not for history" ;;
+      --rounds) [ "$benchmark" = find ] || usage_error "$1 is not for $benchmark"; SEARCH_ROUNDS=$2 ;;
+      *) usage_error "$1 is not for $benchmark" ;;
     esac
     shift 2
   done
+}
+
+bench_history() {
+  read_history_options history "$@"
   prepare_link ''
   sustained
   beside_peers
@@ -171,14 +179,7 @@ search_in_turns() {
 bench_find() {
   local binaries=$1 began until
   shift
-  while [ $# -gt 0 ]; do
-    case $1 in
-      --rounds) SEARCH_ROUNDS=$2 ;;
-      --sizes) HISTORY_SIZE=$2 ;;
-      --directory) HISTORY_PARENT=$2 ;;
-    esac
-    shift 2
-  done
+  read_history_options find "$@"
   prepare_link "$binaries"
   mkdir "$WORK/tcpdump"
   start "$CAPTURED" serve --socket "$WORK/socket2" --socket-group 0 --history 256Mi --disk-history "${SEARCH_RING_MIB}Mi" \

@@ -26,7 +26,7 @@ equal "the manual names the build dependencies" "$(manual_block 'With cargo' | s
 if [ $# = 2 ]; then
   cp "$2"/{trawl-captured,trawl-standalone,trawl-notify,trawlctl} "$S/home/.cargo/bin/"
 else
-  # Cargo takes the files of a git checkout for unchanged, so it would reuse Trawl's crates from an earlier commit.
+  # Cargo assumes that the files of a git checkout never change, so it would reuse Trawl's crates from an earlier commit.
   target=$(target_directory)/install
   rm -rf "$target"/release/.fingerprint/trawl*
   CARGO_TARGET_DIR=$target CARGO_INSTALL_ROOT=$S/home/.cargo run_here cargo 'With cargo' 1

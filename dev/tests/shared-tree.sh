@@ -9,7 +9,7 @@ WORK=$(mktemp -d); trap 'rm -rf "$WORK"' EXIT
 export CARGO_TARGET_DIR=$WORK/cache
 SHARED=$WORK/cache/ci
 
-# Git takes a file of the same size and time for unchanged, so the index is made anew.
+# Git assumes that a file of the same size and time is unchanged, so the index is made anew.
 commit() { rm -f "$1/.git/index" && git -C "$1" add --all && git -C "$1" -c user.name=test -c user.email=test@example.com commit --quiet --message change; }
 # write_word CHECKOUT WORD: what its program prints. The file is older than any build.
 write_word() { echo "$2" >"$1/trawl-word/word"; touch -d 2001-01-01 "$1/trawl-word/word"; }
