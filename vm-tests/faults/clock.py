@@ -140,6 +140,14 @@ def has_no_future_containers(pods: dict) -> bool:
     )
 
 
+def are_available(deployments: dict) -> bool:
+    return all(
+        deployment["status"].get("availableReplicas", 0)
+        >= deployment["spec"]["replicas"]
+        for deployment in deployments["items"]
+    )
+
+
 def alerts() -> set[str]:
     """Waits until a search finds any."""
     deadline = time.monotonic() + TIMEOUT
@@ -178,6 +186,8 @@ def restart(sensor: Sensor, days_ahead: int) -> None:
     # Back at the right time, the policy's hourly limit is still used up.
     sensor.wait_for_console("the tap mirror is Active", AVAILABLE)
     type_command(connect_command(sensor))
+    # The console does not report on every Deployment, such as trawl-mirror.
+    wait_for_object("deployments", are_available)
 
 
 def main(image: str) -> None:
@@ -209,6 +219,7 @@ def main(image: str) -> None:
                 f"[ $(date +%s) -lt {int(time.time()) + 86400} ]"
             )
             wait_for_object("pods", has_no_future_containers)
+            wait_for_object("deployments", are_available)
             print(sensor.wait_until_succeeds("trawl-appliance status"))
             job, found = capture_an_alert(), alerts()
             download(earlier)
