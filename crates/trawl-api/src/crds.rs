@@ -107,6 +107,6 @@ pub(crate) fn sorted(value: Value) -> Value {
 }
 
 #[cfg(test)]
-mod surface;
+mod fixture_tests;
 #[cfg(test)]
 mod tests;

@@ -20,7 +20,10 @@ fn commands_and_flags_only_grow() -> Result<()> {
 
 #[test]
 fn crd_fields_only_grow() -> Result<()> {
-    list::check("crds", schemas::crds()?)
+    let found = schemas::crds()?;
+    let changed = schemas::changed_types(&list::read("crds")?, &found);
+    assert!(changed.is_empty(), "stored objects may not fit {changed:#?}");
+    list::check("crds", found)
 }
 
 #[test]

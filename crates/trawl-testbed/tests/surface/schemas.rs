@@ -41,6 +41,24 @@ pub fn crds() -> Result<Entries> {
     Ok(entries)
 }
 
+/// New entries that are no additions, because they give a recorded field another type, a format or its first enum.
+pub fn changed_types(recorded: &Entries, found: &Entries) -> Vec<String> {
+    let is_change = |entry: &&String| {
+        let (subject, fact) = entry.split_once(": ").unwrap_or_default();
+        let had = |word| {
+            recorded
+                .iter()
+                .any(|old| old.starts_with(&format!("{subject}: {word}")))
+        };
+        match fact.split(' ').next() {
+            Some("type" | "format") => had("type"),
+            Some("value") => had("type") && !had("value"),
+            _ => false,
+        }
+    };
+    found.difference(recorded).filter(is_change).cloned().collect()
+}
+
 /// Fields of `docs/observation.schema.json`.
 pub fn observations() -> Result<Entries> {
     let schema: Value = serde_json::from_str(&source::read("docs/observation.schema.json")?)?;
@@ -95,5 +113,30 @@ fn add(entries: &mut Entries, path: &str, schema: &Value, definitions: &Value) {
         if alternative.get("type").is_some() {
             add(entries, path, alternative, definitions);
         }
+    }
+}
+
+#[test]
+fn incompatible_schema_changes_are_found() {
+    let schema = "{type: object, properties: {a: {type: string}, b: {type: string, enum: [X, Z]}}}";
+    let entries = |text: &str| {
+        let (mut entries, schema) = (Entries::new(), serde_saphyr::from_str(text).expect(text));
+        add(&mut entries, "K ", &schema, &Value::Null);
+        entries
+    };
+    for (from, to, is_compatible) in [
+        ("a: {type: string}, ", "", false),
+        ("string}", "integer}", false),
+        ("string}", "string, format: date-time}", false),
+        ("string}", "string, enum: [X]}", false),
+        ("X, Z", "X", false),
+        ("object,", "object, required: [a],", false),
+        ("X, Z", "W, X, Z", true),
+        ("a:", "c: {type: string, enum: [X]}, a:", true),
+        ("a:", "c: {type: object, required: [d]}, a:", true),
+    ] {
+        let (old, new) = (entries(schema), entries(&schema.replace(from, to)));
+        let passes = old.is_subset(&new) && changed_types(&old, &new).is_empty();
+        assert_eq!(passes, is_compatible, "{from} to {to}");
     }
 }
