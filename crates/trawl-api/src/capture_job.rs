@@ -258,8 +258,8 @@ pub struct SuricataSnapshot {
     /// false.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub late: Option<bool>,
-    /// An address of the flow that Suricata may have taken from an X-Forwarded-For header, in which case the packets
-    /// carry a different address. Absent: the packets carry both addresses of the flow.
+    /// The source or destination address that may not be in the packets, because Suricata may have copied it from an
+    /// HTTP X-Forwarded-For header. Absent: both addresses are in the packets.
     #[serde(rename = "unverifiedIP", default, skip_serializing_if = "Option::is_none")]
     pub unverified_ip: Option<String>,
     /// VLAN IDs of the flow, the outermost first; at most 8, each 0 to 4095. Absent: untagged, or not reported.

@@ -31,7 +31,7 @@ use crate::common::LocalRef;
 #[serde(rename_all = "camelCase")]
 pub struct PortMirrorSpec {
     /// Driver for the device. MikroTikRouterOS7: RouterOS 7 over its HTTPS REST interface. MikroTikRouterOS7SSH: the same
-    /// over SSH, for the reviewed CRS328 profile. Immutable: delete the PortMirror, which reverts the device, and create
+    /// over SSH, for the CRS328 profile. Immutable: delete the PortMirror, which reverts the device, and create
     /// another.
     pub provider: MirrorProvider,
     /// Secret in the same namespace with the address and the credential of the device. Immutable, because deleting the
@@ -52,7 +52,7 @@ pub struct PortMirrorSpec {
 pub enum MirrorProvider {
     /// MikroTik RouterOS 7 over its HTTPS REST interface.
     MikroTikRouterOS7,
-    /// MikroTik RouterOS 7 over SSH, for the reviewed CRS328 profile.
+    /// MikroTik RouterOS 7 over SSH, for the CRS328 profile.
     MikroTikRouterOS7SSH,
 }
 

@@ -66,7 +66,8 @@ const CONVENTIONS: &str = "
   form (`60s` for `1m`, `1024Ki` for `1Mi`) is no change.
 - A **duration** is Go's form (`90s`, `5m`, `1h30m`) or whole days (`7d`); the two are not mixed.
 - A **quantity** is Kubernetes' form (`500m`, `50Mi`, `1Gi`) or a plain number.
-- A **reference** names an object in the same namespace.
+- An **unsigned** value is an integer of at least 0.
+- An **object** links to the table of its fields. Objects with the same fields share one table.
 - A **set** contains each entry once. A **list by** a field contains each value of that field once; its entries can have
   different field owners.
 - Values of enums are written exactly as listed here.
@@ -105,11 +106,14 @@ pub fn render(definitions: &[Definition], samples: &[Sample]) -> String {
         );
     }
     text += CONVENTIONS;
+    let mut tables = object::Tables::default();
+    let job = definitions.iter().find(|found| kind(found) == "CaptureJob");
+    let shared = job.map(|job| tables.shared(&root(job)["properties"]));
     for definition in definitions {
         self::definition(&mut text, definition, samples);
+        text += &tables.of_kind(kind(definition), &root(definition)["properties"]);
     }
-    object::condition(&mut text, root(&definitions[0]));
-    text
+    text + &shared.unwrap_or_default() + &tables.formats()
 }
 
 fn kind(definition: &Definition) -> &str {
@@ -132,19 +136,21 @@ fn definition(text: &mut String, definition: &Definition, samples: &[Sample]) {
         .collect();
     let _ = writeln!(
         text,
-        "\n## {kind}\n\n{}\n\n`kubectl get {}`, or shorter {}.",
-        fields::prose(&root(definition)["description"]),
+        "\n## {kind}\n\nList them with `kubectl get {}`, or with the short name {}.",
         names["plural"].as_str().unwrap_or_default(),
         short.join(" or ")
     );
     let marker = format!("\nkind: {kind}\n");
-    for sample in samples.iter().filter(|sample| sample.text.contains(&marker)) {
-        let _ = writeln!(
-            text,
-            "\n[`deploy/samples/{0}`](../deploy/samples/{0}):\n\n```yaml\n{1}\n```",
-            sample.file,
-            sample.text.trim_end()
-        );
+    let mut samples = Vec::from_iter(samples.iter().filter(|sample| sample.text.contains(&marker)));
+    // The first sample is printed whole, so it must be one that a user can apply.
+    samples.sort_by_key(|sample| (sample.file.contains('/'), sample.file.trim_end_matches(".yaml")));
+    for (index, sample) in samples.iter().enumerate() {
+        let link = format!("[`deploy/samples/{0}`](../deploy/samples/{0})", sample.file);
+        let comment = Vec::from_iter(sample.text.lines().map_while(|line| line.strip_prefix("# ")));
+        let _ = match index {
+            0 => writeln!(text, "\n{link}:\n\n```yaml\n{}\n```", sample.text.trim_end()),
+            _ => writeln!(text, "\n{link}: {}", comment.join(" ")),
+        };
     }
     if let Some(kind) = Kind::from_name(kind) {
         let _ = write!(
@@ -153,7 +159,6 @@ fn definition(text: &mut String, definition: &Definition, samples: &[Sample]) {
             behaviour::of(kind)
         );
     }
-    object::objects(text, kind, &root(definition)["properties"]);
 }
 
 #[cfg(test)]

@@ -19,8 +19,8 @@ const NETWORK_TAP: &str = "\
 - A tap with a mirror interface becomes active when exactly one node with the label `trawl.cloud/sensor=true` matches its
   selector. Where two such taps name the same interface of a node, the older one keeps it; the other one reports
   `InterfaceConflict`.
-- Observation is passive. The pods of a tap have no capability, and no field of this resource can change, delay or drop
-  traffic.
+- The pods of a tap have no capabilities, except that an analyzer on the [veth feed](feeds.md#the-veth-feed) runs as root
+  with `NET_RAW`.
 - Each sensor applies its own entry of `status.targets` as field owner `trawl-sensor-<node>`; the operator writes the rest.
 ";
 

@@ -3,6 +3,9 @@
 use serde::Serialize;
 use serde_json::Value;
 
+/// The limit for which the type `unsigned` stands.
+pub const UNSIGNED: &str = "at least 0";
+
 /// A description on one line, safe inside a table.
 pub fn prose(description: &Value) -> String {
     let text = description.as_str().unwrap_or_default();
@@ -71,8 +74,9 @@ pub fn type_of(schema: &Value) -> String {
         None => "quantity".into(),
         Some("string") if schema["format"] == "date-time" => "time".into(),
         Some("string") if is_duration() => "duration".into(),
+        Some("integer") if limits(schema) == [UNSIGNED] => "unsigned".into(),
         Some("array") => {
-            let of = type_of(&schema["items"]);
+            let of = type_of(&schema["items"]).replace("unsigned", "integer");
             match schema["x-kubernetes-list-type"].as_str() {
                 Some("set") => format!("set of {of}s"),
                 Some("map") => format!(

@@ -1,176 +1,186 @@
-//! One object: a table of its fields and the rules between them.
+//! The tables of objects: their fields, and the rules between the fields. What several objects share is printed once.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
 
 use serde_json::Value;
 
 use super::fields::{self, Rule};
 
-/// Where the tables of one kind are, and which of their fields are immutable.
-struct Page<'a> {
-    kind: &'a str,
-    text: &'a mut String,
-    /// Objects that were shown, by what they look like: the same table is not shown twice.
-    shown: BTreeMap<String, String>,
+/// Names for the long limits that several fields have, and the words with which each limit begins.
+const FORMATS: [(&str, &str); 8] = [
+    ("address", "must be an IPv4 or IPv6 address"),
+    ("interface name", "must be the name of a Linux interface"),
+    ("label value", "must be a label value"),
+    ("namespace name", "must be the name of a namespace"),
+    ("network", "must be an IP address or a CIDR block"),
+    ("object name", "must be the name of an object"),
+    ("port name", "must be the name of a switch port"),
+    ("timestamp", "must be a time in RFC 3339 form"),
+];
+/// Fewer common fields than this are easier to read again than to look up.
+const MIN_COMMON_FIELDS: usize = 4;
+
+/// The table row and the rules of each field, by its name.
+type Rows = BTreeMap<String, (String, String)>;
+
+/// What the page has printed so far.
+#[derive(Default)]
+pub struct Tables {
+    /// The anchor of each table, by [`shape`].
+    anchors: BTreeMap<String, String>,
+    /// Each table with a link to it.
+    printed: Vec<(String, Rows)>,
+    formats: BTreeSet<String>,
 }
 
-/// An object inside another one.
-struct Nested {
-    path: String,
-    schema: Value,
-    /// The rules of the outer objects that name its fields.
-    rules: Vec<Rule>,
-}
-
-/// The tables of `spec` and `status` and of every object inside them.
-pub fn objects(text: &mut String, kind: &str, properties: &Value) {
-    let mut page = Page {
-        kind,
-        text,
-        shown: BTreeMap::new(),
-    };
-    page.object("spec", &properties["spec"], &[]);
-    page.object("status", &properties["status"], &[]);
-}
-
-/// The condition, which all kinds share.
-pub fn condition(text: &mut String, root: &Value) {
-    let _ = writeln!(
-        text,
-        "\n## Condition\n\nAn entry of `status.conditions` of every kind. [conditions.md](conditions.md) explains the types \
-         and the reasons.\n"
-    );
-    let mut page = Page {
-        kind: "Condition",
-        text,
-        shown: BTreeMap::new(),
-    };
-    page.table(
-        "condition",
-        &root["properties"]["status"]["properties"]["conditions"]["items"],
-        &[],
-    );
-}
-
-impl Page<'_> {
-    fn anchor(&self, path: &str) -> String {
-        let words: String = path.chars().filter(|c| c.is_alphanumeric()).collect();
-        format!("{}-{}", self.kind, words).to_lowercase()
+impl Tables {
+    /// The tables of `spec` and `status` and of every object inside them.
+    pub fn of_kind(&mut self, kind: &str, properties: &Value) -> String {
+        let part = |name| self.section(kind, name, &properties[name], &[]);
+        ["spec", "status"].map(part).concat()
     }
 
-    /// Shows `schema`, which is at `path`; `rules` are those that a schema above it names it in.
-    fn object(&mut self, path: &str, schema: &Value, rules: &[Rule]) {
-        let mut looks = schema.clone();
-        if let Some(looks) = looks.as_object_mut() {
-            looks.remove("description");
-            looks.remove("default");
+    /// The objects that all kinds share, taken from the properties of a CaptureJob.
+    pub fn shared(&mut self, job: &Value) -> String {
+        let condition = &job["status"]["properties"]["conditions"]["items"];
+        let reference = &job["spec"]["properties"]["tapRef"];
+        self.anchors.insert(shape(reference, &[]), "reference".into());
+        format!(
+            "\n## Condition\n\nAn entry of `status.conditions` of every kind. [conditions.md](conditions.md) explains the \
+             types and the reasons.\n\n{}\n## Reference\n\nA reference names an object in the same namespace.\n\n{}",
+            self.table("Condition", "", condition, &[]),
+            self.table("Reference", "", reference, &[])
+        )
+    }
+
+    /// The formats that the tables have named.
+    pub fn formats(self) -> String {
+        let rows = String::from_iter(self.formats);
+        format!("\n## Formats\n\n| format | limits |\n|---|---|\n{rows}")
+    }
+
+    fn section(&mut self, kind: &str, path: &str, schema: &Value, above: &[Rule]) -> String {
+        let mut text = format!("\n### {kind} `{path}`\n\n");
+        // Other objects have their description in the row of their field.
+        if !path.contains('.') || path.ends_with([']', '}']) {
+            let _ = writeln!(text, "{}\n", fields::prose(&schema["description"]));
         }
-        let anchor = self.anchor(path);
-        let _ = writeln!(
-            self.text,
-            "\n<a id=\"{anchor}\"></a>\n### {} `{path}`\n",
-            self.kind
-        );
-        let _ = writeln!(self.text, "{}\n", fields::prose(&schema["description"]));
-        let looks = serde_json::json!([looks, rules]).to_string();
-        if let Some(first) = self.shown.get(&looks) {
-            let _ = writeln!(
-                self.text,
-                "Its fields are those of [`{first}`](#{}).",
-                self.anchor(first)
-            );
-            return;
-        }
-        self.shown.insert(looks, path.to_owned());
-        let mut inner = self.table(path, schema, rules);
+        text + &self.table(kind, path, schema, above)
+    }
+
+    /// The table of one object, its rules, and the objects inside it. `above` has the outer objects' rules on its fields.
+    fn table(&mut self, kind: &str, path: &str, schema: &Value, above: &[Rule]) -> String {
+        let rules = [&fields::rules(schema), above].concat();
+        let (mut rows, mut inner) = (Rows::new(), String::new());
+        let mut properties = Vec::from_iter(schema["properties"].as_object().into_iter().flatten());
         // Of equal objects the first gets the table, and `spec.forEvent` only borrows the type of `spec.trigger`.
-        inner.sort_by_key(|nested| nested.path == "spec.forEvent");
-        for Nested { path, schema, rules } in inner {
-            self.object(&path, &schema, &rules);
-        }
-    }
-
-    /// The table of one object and the rules between its fields. Returns the objects inside it.
-    fn table(&mut self, path: &str, schema: &Value, above: &[Rule]) -> Vec<Nested> {
-        let mut rules = fields::rules(schema);
-        rules.extend(above.iter().cloned());
-        let required = schema["required"].as_array().cloned().unwrap_or_default();
-        self.text.push_str(
-            "| field | type | required or default | limits | what it is |\n|---|---|---|---|---|\n",
-        );
-        let mut inner = vec![];
-        for (name, field) in schema["properties"].as_object().into_iter().flatten() {
-            let at = format!("{path}.{name}");
+        properties.sort_by_key(|(name, _)| *name == "forEvent");
+        for (name, field) in properties {
             let (nested, step) = fields::entries(field).unwrap_or((field, ""));
             let mut type_ = fields::type_of(field);
             if name == "conditions" {
                 type_ = format!("[{type_}](#condition)");
             } else if fields::is_object(nested) {
-                let at = format!("{at}{step}");
-                type_ = format!("[{type_}](#{})", self.anchor(&at));
-                let below = format!("{name}.");
-                let named = rules
-                    .iter()
-                    .filter_map(|rule| {
-                        Some(Rule {
-                            field: rule.field.strip_prefix(&below)?.to_owned(),
-                            message: rule.message.clone(),
-                        })
-                    })
-                    .collect();
-                inner.push(Nested {
-                    path: at,
-                    schema: nested.clone(),
-                    rules: named,
-                });
+                let (at, below) = (format!("{path}.{name}{step}"), rules_below(&rules, name));
+                let own = anchor(kind, &at);
+                let first = self.anchors.entry(shape(nested, &below)).or_insert(own.clone());
+                type_ = format!(
+                    "[{}](#{first})",
+                    if first == "reference" { &*first } else { &type_ }
+                );
+                if *first == own {
+                    inner += &self.section(kind, &at, nested, &below);
+                }
             }
-            let mut presence = match fields::default_of(field) {
-                Some(default) => default,
-                None if required.contains(&name.as_str().into()) => "required".into(),
-                None => String::new(),
-            };
-            let immutable = rules
+            let mut required = schema["required"].as_array().into_iter().flatten();
+            match fields::default_of(field) {
+                Some(default) => type_ += &format!(", default {default}"),
+                None if required.any(|other| other == name) => type_ += ", required",
+                None => {}
+            }
+            if rules
                 .iter()
-                .any(|rule| rule.field == *name && fields::is_immutable(&rule.message));
-            if immutable {
-                presence += if presence.is_empty() {
-                    "immutable"
-                } else {
-                    ", immutable"
-                };
+                .any(|rule| rule.field == *name && fields::is_immutable(&rule.message))
+            {
+                type_ += ", immutable";
             }
-            let _ = writeln!(
-                self.text,
-                "| `{name}` | {type_} | {presence} | {} | {} |",
-                fields::limits(field).join("; "),
-                fields::prose(&field["description"])
-            );
+            let row = self.row(name, &type_, field);
+            rows.insert(name.clone(), (row, list(&rules, name, &format!("`{name}`"))));
         }
-        self.rules(schema, &rules);
-        inner
+        let mut text =
+            self.take_common(&mut rows) + "| field | type | limits | description |\n|---|---|---|---|\n";
+        text.extend(rows.values().map(|(row, _)| row.as_str()));
+        let mut listed = list(&rules, "", "It");
+        listed.extend(rows.values().map(|(_, rules)| rules.as_str()));
+        if !listed.is_empty() {
+            let _ = write!(text, "\nRules:\n\n{listed}");
+        }
+        self.printed
+            .push((format!("[`{path}`](#{})", anchor(kind, path)), rows));
+        text + &inner
     }
 
-    fn rules(&mut self, schema: &Value, rules: &[Rule]) {
-        let here: Vec<_> = rules
-            .iter()
-            .filter(|rule| !fields::is_immutable(&rule.message))
-            .filter(|Rule { field, .. }| {
-                // Rules on fields further down stand there, too.
-                field.is_empty() || schema["properties"][field.as_str()].is_object()
-            })
-            .collect();
-        if here.is_empty() {
-            return;
+    fn row(&mut self, name: &str, type_: &str, field: &Value) -> String {
+        // Descriptions repeat the other columns, because `kubectl explain` prints only the descriptions.
+        let mut description = fields::prose(&field["description"]);
+        if type_.ends_with("immutable") {
+            description = description.replace(" Immutable.", "");
         }
-        self.text.push_str("\nRules:\n\n");
-        for Rule { field, message } in here {
-            let subject = if field.is_empty() {
-                "It".to_owned()
-            } else {
-                format!("`{field}`")
-            };
-            let _ = writeln!(self.text, "- {subject} {}.", fields::escape(message));
+        let mut limits = fields::limits(field);
+        limits.retain(|limit| limit != fields::UNSIGNED || !type_.starts_with("unsigned"));
+        for limit in &mut limits {
+            description = description.replace(&format!(", {limit}."), ".");
+            let rule = limit.trim_start_matches("each: ");
+            if let Some((format, _)) = FORMATS.iter().find(|(_, start)| rule.starts_with(start)) {
+                self.formats.insert(format!("| {format} | {rule} |\n"));
+                *limit = limit.replace(rule, &format!("[{format}](#formats)"));
+            }
         }
+        format!("| `{name}` | {type_} | {} | {description} |\n", limits.join("; "))
     }
+
+    /// Removes the rows that an earlier table has too, and returns a paragraph that names them.
+    fn take_common(&self, rows: &mut Rows) -> String {
+        for (link, earlier) in &self.printed {
+            let common = rows.iter().filter(|(name, row)| earlier.get(*name) == Some(*row));
+            let names = Vec::from_iter(common.map(|(name, _)| name.clone()));
+            if names.len() >= MIN_COMMON_FIELDS {
+                rows.retain(|name, _| !names.contains(name));
+                let names = names.join("`, `");
+                return format!(
+                    "These fields and their rules are the same as in {link}: `{names}`. It also has:\n\n"
+                );
+            }
+        }
+        String::new()
+    }
+}
+
+/// The anchor that Markdown gives to the heading of a section.
+fn anchor(kind: &str, path: &str) -> String {
+    format!("{kind}-{}", path.replace(|c: char| !c.is_alphanumeric(), "")).to_lowercase()
+}
+
+/// All that the table of an object shows.
+fn shape(schema: &Value, above: &[Rule]) -> String {
+    let rules = [&fields::rules(schema), above].concat();
+    serde_json::json!([schema["properties"], schema["required"], rules]).to_string()
+}
+
+/// The rules on the fields of the object `name`, relative to that object.
+fn rules_below(rules: &[Rule], name: &str) -> Vec<Rule> {
+    let relative = |rule: &Rule| {
+        let field = rule.field.strip_prefix(name)?.strip_prefix('.')?.to_owned();
+        let message = rule.message.clone();
+        Some(Rule { field, message })
+    };
+    rules.iter().filter_map(relative).collect()
+}
+
+/// The rules on `field`, as a list of sentences about `subject`.
+fn list(rules: &[Rule], field: &str, subject: &str) -> String {
+    let is_listed = |rule: &&Rule| rule.field == field && !fields::is_immutable(&rule.message);
+    let item = |rule: &Rule| format!("- {subject} {}.\n", fields::escape(&rule.message));
+    rules.iter().filter(is_listed).map(item).collect()
 }

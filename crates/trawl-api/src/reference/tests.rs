@@ -28,16 +28,15 @@ fn the_reference_is_what_the_definitions_and_the_samples_say() {
 #[test]
 fn every_link_within_the_reference_leads_somewhere() {
     let text = text();
-    let headings = text
-        .lines()
-        .filter_map(|l| l.strip_prefix("## "))
-        .map(str::to_lowercase);
-    let mut anchors: BTreeSet<String> = headings.collect();
-    anchors.extend(
-        text.split("<a id=\"")
-            .skip(1)
-            .map(|rest| rest.split('"').next().unwrap_or_default().to_owned()),
-    );
+    let headings = text.lines().filter_map(|line| line.split_once("## "));
+    let anchors: BTreeSet<_> = headings
+        .map(|(_, title)| {
+            title
+                .to_lowercase()
+                .replace(['`', '.', '[', ']'], "")
+                .replace(' ', "-")
+        })
+        .collect();
     let links: Vec<_> = text
         .split("](#")
         .skip(1)
