@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use trawl_api::limits;
+use trawl_text::format_duration;
 
 use crate::findings::Findings;
 use crate::{Rules, TapReference};
@@ -14,7 +15,7 @@ const HEADERS: i32 = 128;
 pub fn retention(rules: &Rules, retention: Duration, findings: &mut Findings) {
     let ceiling = rules.retention_ceiling.min(limits::RETENTION.max);
     if !(limits::RETENTION.min..=ceiling).contains(&retention) {
-        let (min, max) = (limits::RETENTION.min_text, duration_text(ceiling));
+        let (min, max) = (limits::RETENTION.min_text, format_duration(ceiling));
         findings.replace(
             "spec.retention",
             format!("must be from {min} to {max}, the retention ceiling of this installation"),
@@ -62,17 +63,4 @@ pub fn empty_filter(field: &str, findings: &mut Findings) {
         field,
         "is empty: every packet on the interface is captured, until the duration or maxSize is reached",
     );
-}
-
-/// A duration in the largest unit that divides it: days, hours, minutes or seconds.
-pub fn duration_text(duration: Duration) -> String {
-    let seconds = duration.as_secs();
-    let units = [(86_400, "d"), (3600, "h"), (60, "m")];
-    let whole = units
-        .iter()
-        .find(|(length, _)| seconds > 0 && seconds.is_multiple_of(*length));
-    whole.map_or_else(
-        || format!("{seconds}s"),
-        |(length, unit)| format!("{}{unit}", seconds / length),
-    )
 }

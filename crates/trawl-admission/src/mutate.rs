@@ -5,7 +5,6 @@ use trawl_api::names::{CAPTURE_UID_ANNOTATION, LEGAL_HOLD_ANNOTATION, REQUESTER_
 use trawl_api::{GoDuration, limits};
 
 use crate::capture_job::changes_retention;
-use crate::capture_settings::duration_text;
 use crate::decide::is_untouched;
 use crate::findings::Findings;
 use crate::metadata::{REQUESTER, annotation};
@@ -170,7 +169,7 @@ fn retention(rules: &Rules, object: &Value, findings: &mut Findings) -> Option<P
     if asked != limits::RETENTION.max || ceiling >= asked {
         return None;
     }
-    let text = duration_text(ceiling);
+    let text = trawl_text::format_duration(ceiling);
     findings.warn(
         "spec.retention",
         &format!(

@@ -38,6 +38,7 @@ const WITHOUT_KUBERNETES: &[&str] = &[
     "trawl-text",
     "trawl-traffic",
     "trawl-transcript",
+    "trawl-util",
     "trawl-view",
     "trawl-worker-client",
 ];

@@ -25,8 +25,8 @@ const NODE_NAME: &str = "node-name";
 /// The fields of `trawl.json` that every version knows, and those that this one knows besides.
 const FIRST_FIELDS: &str = "name management server token publicName sshKeys";
 const LATER_FIELDS: &str = "tap policy rules retention search store notifications history archive memoryHistory captured sizing dataDisk proxy firewall update install usb";
-/// Fields that are younger than the object that has them.
-const INNER_FIELDS: [&str; 9] = [
+/// Fields that are younger than the object that has them, or that accept more than they did at first.
+const INNER_FIELDS: [&str; 10] = [
     "tap.additionalInterfaces",
     "tap.maxSilence",
     "tap.cutEncrypted",
@@ -35,6 +35,7 @@ const INNER_FIELDS: [&str; 9] = [
     "policy.maxCapturesPerRule",
     "policy.maxCapturesPerSource",
     "policy.archiveFlows",
+    "policy.duration",
     "update.rebootTurn",
 ];
 
@@ -143,7 +144,13 @@ fn unknown_fields(bytes: &[u8], later_fields: &str) -> Vec<String> {
     let is_set = |path: &&str| {
         let mut names = path.split('.');
         let outer = names.next().and_then(|name| file.get(name));
-        outer.is_some_and(|outer| names.try_fold(outer, |value, name| value.get(name)).is_some())
+        match outer.and_then(|outer| names.try_fold(outer, |value, name| value.get(name))) {
+            // Every version with a policy reads one whole number of seconds, minutes or hours.
+            Some(Value::String(text)) if *path == "policy.duration" => {
+                text.starts_with('0') || text.trim_start_matches(|c: char| c.is_ascii_digit()).len() != 1
+            }
+            value => value.is_some(),
+        }
     };
     let inner = INNER_FIELDS.into_iter().filter(is_set).map(String::from);
     let all = file.keys().cloned().chain(inner);

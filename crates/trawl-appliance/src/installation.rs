@@ -4,6 +4,7 @@ use std::net::IpAddr;
 
 use reqwest::Url;
 use serde_json::{Value, json};
+use trawl_api::GoDuration;
 use trawl_config::notifications::{self, Notifications};
 
 use crate::configuration::Configuration;
@@ -202,7 +203,7 @@ fn network_tap(tap: &StarterTap, node_name: &str, sizing: &Sizing) -> Value {
         "analyzers": analyzers,
     });
     if let Some(silence) = &tap.max_silence {
-        spec["maxSilence"] = json!(silence);
+        spec["maxSilence"] = json!(GoDuration::from_input(silence).ok());
     }
     object("trawl.cloud/v1alpha1", "NetworkTap", TAP, "spec", spec)
 }
@@ -214,7 +215,7 @@ fn capture_policy(policy: &StarterPolicy) -> Value {
         "armed": true,
         "trigger": {"type": "SuricataAlert", "suricataAlert": {"severities": policy.severities}},
         "capture": {
-            "duration": policy.duration,
+            "duration": GoDuration::from_input(&policy.duration).ok(),
             "filterTemplate": "host {{source.ip}} and host {{destination.ip}}",
             "maxSize": "100Mi",
         },
@@ -255,6 +256,16 @@ mod tests {
     fn of(fields: &Value) -> Value {
         let file = embedded(fields);
         describe(&file, "first-name", &sized(machine(4, 8), &file))
+    }
+
+    #[test]
+    fn durations_reach_the_resources_in_a_form_of_the_crds() {
+        for (typed, written) in [("1m30s", "1m30s"), ("0d90s", "90s")] {
+            let tap = json!({"interface": "a", "maxSilence": typed});
+            let starter = &of(&json!({"tap": tap, "policy": {"duration": typed}}))["starter"];
+            assert_eq!(starter[0]["spec"]["maxSilence"], written);
+            assert_eq!(starter[1]["spec"]["capture"]["duration"], written);
+        }
     }
 
     #[test]

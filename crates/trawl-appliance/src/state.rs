@@ -1,9 +1,10 @@
 //! Small files that outlive a reboot. Later and earlier versions read them too.
 
-use std::fs::{self, File};
+use std::fs;
 use std::path::Path;
 
 use anyhow::{Context, Result};
+use trawl_util::{Flush, replace_file};
 
 pub const DIRECTORY: &str = "/var/lib/trawl-appliance";
 
@@ -19,13 +20,7 @@ pub fn save(name: &str, text: &str) -> Result<()> {
 /// After a power cut the file is the old one or the new one.
 pub fn replace(path: &Path, bytes: &[u8]) -> Result<()> {
     let directory = path.parent().context("a file has a directory")?;
-    let save = || {
-        fs::create_dir_all(directory)?;
-        let new = path.with_extension("new");
-        fs::write(&new, bytes)?;
-        File::open(&new)?.sync_all()?;
-        fs::rename(new, path)?;
-        File::open(directory)?.sync_all()
-    };
-    save().with_context(|| format!("cannot write {}", path.display()))
+    fs::create_dir_all(directory)
+        .and_then(|()| replace_file(path, bytes, 0o666, Flush::FileAndDirectory))
+        .with_context(|| format!("cannot write {}", path.display()))
 }

@@ -48,18 +48,6 @@ pub fn sha256(bytes: &[u8]) -> [u8; 32] {
     Sha256::digest(bytes).into()
 }
 
-/// Parses the SHA-256 that [`sha256_hex`] wrote.
-pub fn sha256_from_hex(text: &str) -> Option<[u8; 32]> {
-    let mut out = [0; 32];
-    if text.len() != 64 || !text.is_ascii() {
-        return None;
-    }
-    for (byte, pair) in out.iter_mut().zip(text.as_bytes().chunks(2)) {
-        *byte = u8::from_str_radix(std::str::from_utf8(pair).ok()?, 16).ok()?;
-    }
-    Some(out)
-}
-
 /// Parses a record without the end of its line.
 pub fn parse_record(line: &[u8]) -> Result<Record, String> {
     if line.len() > MAX_LINE_BYTES {

@@ -416,7 +416,7 @@ pub(crate) struct WatchArgs {
     #[arg(long)]
     pub json: bool,
     /// Stop after this time: 500ms, 10s, 1m30s.
-    #[arg(long = "for", value_name = "TIME", value_parser = quantity::parse_duration)]
+    #[arg(long = "for", value_name = "TIME", value_parser = trawl_text::parse_duration)]
     pub length: Option<Duration>,
     /// Open the interface without asking the daemon.
     #[arg(long, requires = "interface")]
@@ -448,7 +448,7 @@ pub(crate) struct RecordArgs {
     #[arg(long)]
     pub drop_duplicates: bool,
     /// How long after the trigger, 1ms to 1h: 500ms, 10s, 1m30s.
-    #[arg(long, value_name = "TIME", default_value = "10s", value_parser = quantity::parse_duration)]
+    #[arg(long, value_name = "TIME", default_value = "10s", value_parser = trawl_text::parse_duration)]
     pub duration: Duration,
     /// How large the file may become, 1Mi to 1Gi.
     #[arg(long, value_name = "SIZE", default_value = "50Mi", value_parser = quantity::parse_size)]
@@ -457,7 +457,7 @@ pub(crate) struct RecordArgs {
     #[arg(long, value_name = "BYTES", default_value_t = 0)]
     pub snaplen: u32,
     /// How long before the trigger the file begins, up to 24h.
-    #[arg(long, value_name = "TIME", default_value = "0s", value_parser = quantity::parse_duration)]
+    #[arg(long, value_name = "TIME", default_value = "0s", value_parser = trawl_text::parse_duration)]
     pub pre: Duration,
     /// Wait for Enter or SIGUSR1 as the trigger, instead of starting at once.
     #[arg(long)]

@@ -6,33 +6,7 @@ use jiff::Timestamp;
 use trawl_control::validation::MAX_HISTORY_BYTES;
 use trawl_dataplane::clock;
 use trawl_history::DiskSpace;
-
-/// Parses `500ms`, `10s`, `1m30s`, `1h`.
-pub(crate) fn parse_duration(text: &str) -> Result<Duration, String> {
-    const ADVICE: &str = "not a duration; write numbers with ms, s, m, h or d, such as 10s or 1m30s";
-    let (mut rest, mut total) = (text, Duration::ZERO);
-    if text.is_empty() {
-        return Err(ADVICE.into());
-    }
-    while !rest.is_empty() {
-        let digits = rest.bytes().take_while(u8::is_ascii_digit).count();
-        let number: u64 = rest[..digits].parse().map_err(|_| ADVICE)?;
-        rest = &rest[digits..];
-        let unit = rest.bytes().take_while(u8::is_ascii_alphabetic).count();
-        let milliseconds = match &rest[..unit] {
-            "ms" => 1,
-            "s" => 1_000,
-            "m" => 60_000,
-            "h" => 3_600_000,
-            "d" => 86_400_000,
-            _ => return Err(ADVICE.into()),
-        };
-        rest = &rest[unit..];
-        let part = number.checked_mul(milliseconds).ok_or(ADVICE)?;
-        total = total.checked_add(Duration::from_millis(part)).ok_or(ADVICE)?;
-    }
-    Ok(total)
-}
+use trawl_text::parse_duration;
 
 /// Parses `52428800`, `50Mi`, `50M`, `1Gi`.
 pub(crate) fn parse_size(text: &str) -> Result<u64, String> {
@@ -128,24 +102,6 @@ pub(crate) fn format_bit_rate(per_second: f64) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn durations_add_their_parts() {
-        assert_eq!(parse_duration("1m30s"), Ok(Duration::from_secs(90)));
-        assert_eq!(parse_duration("500ms"), Ok(Duration::from_millis(500)));
-        for bad in [
-            "",
-            "10",
-            "s",
-            "1w",
-            "-1s",
-            "1.5s",
-            "99999999999999999999h",
-            "1s x",
-        ] {
-            assert!(parse_duration(bad).is_err(), "{bad}");
-        }
-    }
 
     #[test]
     fn sizes_are_binary_or_decimal_as_written() {

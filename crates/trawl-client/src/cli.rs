@@ -93,7 +93,7 @@ pub struct DrillArgs {
     /// Name of the policy
     pub name: String,
     /// Run the drill now, and repeat it at this interval (10m to 30d)
-    #[arg(long, value_name = "DURATION", value_parser = GoDuration::parse)]
+    #[arg(long, value_name = "DURATION", value_parser = duration)]
     pub every: Option<GoDuration>,
     /// Cancel the scheduled drills, and do not run a drill now
     #[arg(long, conflicts_with = "every")]
@@ -303,7 +303,7 @@ pub enum ReportFormat {
 }
 
 fn duration(text: &str) -> Result<GoDuration, String> {
-    GoDuration::parse(text).map_err(|error| error.to_string())
+    GoDuration::from_input(text).map_err(|error| error.to_string())
 }
 
 /// How long ago `-10m` or a time is, in whole seconds.

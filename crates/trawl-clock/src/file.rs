@@ -1,10 +1,11 @@
 //! Saves the clock beside the data that expires by it.
 
-use std::fs::{self, File};
-use std::io::{self, Write};
-use std::os::unix::fs::OpenOptionsExt;
+use std::fs;
+use std::io;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
+
+use trawl_util::{Flush, replace_file};
 
 use crate::{ExpiryClock, FILE};
 
@@ -63,15 +64,6 @@ impl ClockFile {
     }
 
     fn write(&self, clock: &ExpiryClock) -> io::Result<()> {
-        let partial = self.path.with_extension("partial");
-        let mut file = File::options()
-            .write(true)
-            .create(true)
-            .truncate(true)
-            .mode(0o600)
-            .open(&partial)?;
-        file.write_all(&serde_json::to_vec(clock)?)?;
-        file.sync_all()?;
-        fs::rename(partial, &self.path)
+        replace_file(&self.path, &serde_json::to_vec(clock)?, 0o600, Flush::File)
     }
 }

@@ -166,15 +166,15 @@ impl Worker {
 /// Longest retention that the API allows.
 const MAX_HOURS: u64 = 30 * 24;
 
+/// An appliance copies the text into its CapturePolicy, so only a short number of hours or days is allowed.
 fn hours(text: &str) -> Option<u64> {
-    let (number, unit) = text.split_at_checked(text.len().checked_sub(1)?)?;
-    let plain = !number.is_empty() && number.len() <= 3 && number.bytes().all(|b| b.is_ascii_digit());
-    let count: u64 = plain.then(|| number.parse().ok())??;
-    let hours = match unit {
-        "h" => count,
-        "d" => count * 24,
-        _ => return None,
-    };
+    let number = text.strip_suffix(['h', 'd'])?;
+    let is_plain = number.len() <= 3 && number.bytes().all(|b| b.is_ascii_digit());
+    let hours = trawl_text::parse_duration(text)
+        .ok()
+        .filter(|_| is_plain)?
+        .as_secs()
+        / 3600;
     (1..=MAX_HOURS).contains(&hours).then_some(hours)
 }
 

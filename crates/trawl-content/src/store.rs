@@ -5,6 +5,7 @@ use std::{fs, io};
 
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
+use trawl_util::{Flush, replace_file};
 
 use crate::layer::LayerWriter;
 use crate::rules::SkippedRule;
@@ -72,9 +73,8 @@ impl Store {
 
     pub fn save(&self, applied: &Applied, checked: &Checked) -> io::Result<()> {
         fs::create_dir_all(&self.0)?;
-        let partial = self.0.join("applied.partial");
-        fs::write(&partial, serde_json::to_vec(&Record { applied, checked })?)?;
-        fs::rename(partial, self.0.join(APPLIED))
+        let record = serde_json::to_vec(&Record { applied, checked })?;
+        replace_file(&self.0.join(APPLIED), &record, 0o666, Flush::Nothing)
     }
 
     pub fn begin_layer(&self, max_bytes: u64) -> io::Result<LayerWriter> {

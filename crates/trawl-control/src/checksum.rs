@@ -85,10 +85,7 @@ impl Hasher {
     #[must_use]
     pub fn finish(self) -> Checksum {
         match self {
-            Self::Sha256(hash) => {
-                let hash = hash.finalize();
-                Checksum::Sha256(hash.iter().map(|b| format!("{b:02x}")).collect())
-            }
+            Self::Sha256(hash) => Checksum::Sha256(trawl_text::hex(&hash.finalize())),
             Self::Crc32(hash) => Checksum::Crc32(hash.finalize()),
         }
     }

@@ -8,10 +8,7 @@ use sha2::{Digest, Sha256};
 
 /// Adds a blob to a layout, and returns its descriptor.
 pub fn add_blob(layout: &Path, bytes: &[u8]) -> Value {
-    let hex: String = Sha256::digest(bytes)
-        .iter()
-        .map(|byte| format!("{byte:02x}"))
-        .collect();
+    let hex = trawl_text::hex(&Sha256::digest(bytes));
     fs::create_dir_all(layout.join("blobs/sha256")).expect("a layout");
     fs::write(layout.join("blobs/sha256").join(&hex), bytes).expect("a blob");
     json!({"mediaType": "application/vnd.oci.image.layer.v1.tar", "digest": format!("sha256:{hex}"), "size": bytes.len()})

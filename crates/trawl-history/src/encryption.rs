@@ -6,8 +6,9 @@ use std::path::Path;
 
 use aes_gcm::{Aes256Gcm, KeyInit};
 use sha2::{Digest, Sha256};
+use trawl_util::{Flush, replace_file};
 
-use crate::file_system::{FileSystem, create_private_file};
+use crate::file_system::FileSystem;
 
 /// The secret from which the key of each segment is derived.
 #[derive(Clone)]
@@ -40,9 +41,7 @@ impl EncryptionKey {
             ));
         }
         if !path.try_exists()? {
-            let unfinished = path.with_extension("new");
-            create_private_file(&unfinished)?.write_all(&Self::generate()?.0)?;
-            fs::rename(unfinished, path)?;
+            replace_file(path, &Self::generate()?.0, 0o600, Flush::Nothing)?;
         }
         Self::read(path)
     }

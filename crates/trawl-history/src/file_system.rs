@@ -1,7 +1,7 @@
 //! Size and type of a file system, and creation of private files.
 
 use std::fs::File;
-use std::io::{self, Write};
+use std::io;
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 
@@ -58,12 +58,4 @@ pub(crate) fn create_private_file(path: &Path) -> io::Result<File> {
         .truncate(true)
         .mode(0o600)
         .open(path)
-}
-
-/// Writes a private file, which after a crash has the old bytes or the new ones.
-pub(crate) fn replace_file(path: &Path, bytes: &[u8]) -> io::Result<()> {
-    let mut file = create_private_file(&path.with_extension("new"))?;
-    file.write_all(bytes)?;
-    file.sync_data()?;
-    std::fs::rename(path.with_extension("new"), path)
 }

@@ -6,8 +6,8 @@ use std::ops::Range;
 use std::path::Path;
 
 use trawl_control::Omission;
+use trawl_util::{Flush, replace_file};
 
-use crate::file_system::replace_file;
 use crate::ring::DiskRing;
 
 const FILE: &str = "outages.json";
@@ -93,7 +93,12 @@ impl DiskRing {
         }
         let periods = state.outages.periods.clone();
         drop(state);
-        replace_file(&self.directory.join(FILE), &serde_json::to_vec(&periods)?)?;
+        replace_file(
+            &self.directory.join(FILE),
+            &serde_json::to_vec(&periods)?,
+            0o600,
+            Flush::Data,
+        )?;
         self.state.lock().outages.saved = periods;
         Ok(())
     }

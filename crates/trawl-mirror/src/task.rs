@@ -10,6 +10,7 @@ use tokio::time::{Instant, sleep_until};
 use trawl_api::{PortMirror, Reason};
 use trawl_kube::apply::is_conflict;
 use trawl_kube::watch::ObjectWatch;
+use trawl_util::Backoff;
 
 use crate::reconcile::{Reconciliation, reconcile};
 use crate::sampler::Sampler;
@@ -35,7 +36,8 @@ pub async fn run(term: Arc<Term>, mirror: Arc<PortMirror>, signals: Arc<Signals>
     let mut secret = ObjectWatch::default();
     secret.add::<Secret>(term.api(), &mirror.spec.device_ref.name);
     secret.changed(timing.secret_wait).await;
-    let (mut sampler, mut backoff) = (Sampler::new(&term, &name), timing.first_backoff);
+    let mut sampler = Sampler::new(&term, &name);
+    let mut backoff = Backoff::new(timing.first_backoff, resync);
     loop {
         let max_backoff = match reconcile(&term, &uid).await {
             Ok(None) => return sampler.unpublish().await,
@@ -50,13 +52,15 @@ pub async fn run(term: Arc<Term>, mirror: Arc<PortMirror>, signals: Arc<Signals>
                 Some(timing.max_backoff)
             }
         };
-        let due = Instant::now() + max_backoff.map_or(resync, |max| backoff.min(max).min(resync));
-        backoff = max_backoff.map_or(timing.first_backoff, |_| (backoff * 2).min(resync));
+        let due = Instant::now() + max_backoff.map_or(resync, |max| backoff.next_delay().min(max));
+        if max_backoff.is_none() {
+            backoff.reset();
+        }
         tokio::select! {
             () = sleep_until(due) => {}
             () = sampler.run_until_drift(&signals.capture) => {}
-            () = signals.changed.notified() => backoff = timing.first_backoff,
-            () = secret.changed(Duration::MAX) => backoff = timing.first_backoff,
+            () = signals.changed.notified() => backoff.reset(),
+            () = secret.changed(Duration::MAX) => backoff.reset(),
         }
     }
 }

@@ -1,8 +1,7 @@
 //! The file through which `trawl-standalone`, which has no network, informs `trawl-notify`, which cannot read captures.
 
-use std::fs::{self, File};
-use std::io::{self, Write};
-use std::os::unix::fs::OpenOptionsExt;
+use std::fs;
+use std::io;
 use std::path::Path;
 
 use jiff::{SignedDuration, Timestamp};
@@ -63,14 +62,5 @@ impl SensorReport {
 
 /// Readers see the old or the new content, also after a crash.
 pub(crate) fn replace_file(path: &Path, bytes: &[u8]) -> io::Result<()> {
-    let partial = path.with_extension("partial");
-    let mut file = File::options()
-        .write(true)
-        .create(true)
-        .truncate(true)
-        .mode(0o640)
-        .open(&partial)?;
-    file.write_all(bytes)?;
-    file.sync_all()?;
-    fs::rename(partial, path)
+    trawl_util::replace_file(path, bytes, 0o640, trawl_util::Flush::File)
 }

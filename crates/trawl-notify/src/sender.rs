@@ -9,6 +9,7 @@ use jiff::Timestamp;
 use serde_json::Value;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 use trawl_config::notifications::{MessageFormat, NotificationReceiver, Topic};
+use trawl_util::Backoff;
 
 use crate::client::Client;
 use crate::{Message, Rejection, State, TapCoverage, format};
@@ -17,7 +18,7 @@ use crate::{Message, Rejection, State, TapCoverage, format};
 pub const CAPTURES_PER_POLL: usize = 20;
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
 const SOURCE_TIMEOUT: Duration = Duration::from_secs(8);
-const MIN_BACKOFF: Duration = Duration::from_secs(1);
+const BACKOFF: Backoff = Backoff::new(Duration::from_secs(1), MAX_BACKOFF);
 const MAX_BACKOFF: Duration = Duration::from_secs(60);
 /// Alertmanager forgets its alerts when it restarts.
 const REPEAT_INTERVAL: Duration = Duration::from_secs(15);
@@ -52,7 +53,7 @@ struct Schedule<'a> {
     /// `None` during a request.
     ready_at: Option<Instant>,
     repeat_at: Instant,
-    backoff: Duration,
+    backoff: Backoff,
     /// The queue has not been empty since a failure, or since the start.
     is_behind: bool,
 }
@@ -64,7 +65,7 @@ impl<'a> Schedule<'a> {
             receiver,
             ready_at: Some(now),
             repeat_at: now,
-            backoff: MIN_BACKOFF,
+            backoff: BACKOFF,
             is_behind: true,
         }
     }
@@ -96,17 +97,16 @@ impl<'a> Schedule<'a> {
 
     fn finish(&mut self, result: &Result<(), Rejection>) {
         let Err(rejection) = result else {
-            (self.ready_at, self.backoff) = (Some(Instant::now()), MIN_BACKOFF);
+            (self.ready_at, self.backoff) = (Some(Instant::now()), BACKOFF);
             return;
         };
-        let pause = self.backoff.max(rejection.retry_after);
+        let pause = self.backoff.next_delay().max(rejection.retry_after);
         tracing::warn!(
             receiver = self.receiver.name,
             error = rejection.cause,
             "cannot deliver a notification; pausing for {pause:?}"
         );
         self.ready_at = Some(Instant::now() + pause);
-        self.backoff = (self.backoff * 2).min(MAX_BACKOFF);
         self.is_behind = true;
     }
 }

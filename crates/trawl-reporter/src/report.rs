@@ -6,6 +6,7 @@ use std::time::Duration;
 use kube::Client;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 use trawl_artifact::progress::{ProgressReader, ProgressRecord};
+use trawl_util::Backoff;
 
 use crate::directory_watcher::DirectoryWatcher;
 use crate::job::{JobClient, ReportError};
@@ -93,11 +94,11 @@ struct Reporter {
 impl Reporter {
     /// Never returns, because a native sidecar runs until SIGTERM.
     async fn report_changes(&mut self) {
-        let mut retry = self.timing.retry_delay;
+        let mut backoff = Backoff::new(self.timing.retry_delay, self.timing.max_retry_delay);
         loop {
             match self.report().await {
                 Ok(()) => {
-                    retry = self.timing.retry_delay;
+                    backoff.reset();
                     self.wait_for_change().await;
                 }
                 Err(error) => {
@@ -105,8 +106,7 @@ impl Reporter {
                     if !error.is_retryable() {
                         return std::future::pending().await;
                     }
-                    sleep(retry).await;
-                    retry = (retry * 2).min(self.timing.max_retry_delay);
+                    sleep(backoff.next_delay()).await;
                 }
             }
         }

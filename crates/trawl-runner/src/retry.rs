@@ -6,6 +6,7 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep, sleep_until};
 use trawl_artifact::outcome::FailureReason;
 use trawl_store::StoreError;
+use trawl_util::Backoff;
 
 use crate::{Failure, SigtermTime};
 
@@ -119,9 +120,7 @@ impl StoreRetry {
 
 /// Delay after this many failed attempts, or `None` when it would pass the deadline.
 fn delay_after(attempts: u32, left: Duration) -> Option<Duration> {
-    let delay = FIRST_DELAY
-        .saturating_mul(2u32.saturating_pow(attempts.saturating_sub(1)))
-        .min(MAX_DELAY);
+    let delay = Backoff::new(FIRST_DELAY, MAX_DELAY).nth(attempts.saturating_sub(1));
     (delay < left).then_some(delay)
 }
 

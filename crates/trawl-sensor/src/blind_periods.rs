@@ -4,8 +4,8 @@ mod periods;
 #[cfg(test)]
 mod tests;
 
-use std::fs::{self, File};
-use std::io::{self, Write};
+use std::fs;
+use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,6 +17,7 @@ use tokio_util::sync::CancellationToken;
 use trawl_api::{AnalyzerStatus, FeedKind, TargetStatus};
 use trawl_coverage::Problem;
 use trawl_search_engine::outbox::Outbox;
+use trawl_util::{Flush, replace_file};
 
 use crate::states::States;
 use periods::{Checkpoint, MissedPackets, Periods};
@@ -112,9 +113,5 @@ fn missed_packets(analyzers: &[AnalyzerStatus]) -> MissedPackets {
 }
 
 fn save(file: &Path, checkpoint: &Checkpoint) -> io::Result<()> {
-    let partial = file.with_extension("partial");
-    let mut output = File::create(&partial)?;
-    output.write_all(&serde_json::to_vec(checkpoint)?)?;
-    output.sync_data()?;
-    fs::rename(partial, file)
+    replace_file(file, &serde_json::to_vec(checkpoint)?, 0o666, Flush::Data)
 }

@@ -1,7 +1,6 @@
 //! Follows the armed policies of the tap. A copy on disk serves a sensor that starts while the API server is unavailable.
 
-use std::fs::{self, File};
-use std::io::{self, Write};
+use std::fs;
 use std::path::{Path, PathBuf};
 
 use futures::StreamExt;
@@ -11,6 +10,7 @@ use kube::runtime::watcher::Event;
 use trawl_config::pods::tap_objects_name;
 use trawl_policy::orders::{ArmedPolicies, POLICIES_KEY};
 use trawl_policy::{Policy, ResolvedTap};
+use trawl_util::{Flush, replace_file};
 
 use crate::archive::Archiver;
 use crate::context::Sensor;
@@ -67,14 +67,9 @@ pub async fn follow(
 
 /// After a failure there is no copy, so that a restart does not bring back a policy that was disarmed.
 fn store(file: &Path, text: &str) -> bool {
-    let write = || -> io::Result<()> {
-        let partial = file.with_extension("partial");
-        let mut output = File::create(&partial)?;
-        output.write_all(text.as_bytes())?;
-        output.sync_data()?;
-        fs::rename(partial, file)
+    let Err(error) = replace_file(file, text.as_bytes(), 0o666, Flush::Data) else {
+        return true;
     };
-    let Err(error) = write() else { return true };
     tracing::warn!(%error, "cannot store the policies; after a restart, the archive waits for the API server");
     let _ = fs::remove_file(file);
     false

@@ -8,6 +8,7 @@ use clap::CommandFactory;
 use jiff::Timestamp;
 use trawl_control::validation::{HISTORY_MS, MAX_HISTORY_BYTES};
 use trawl_serve::logs::LogArgs;
+use trawl_text::parse_duration;
 
 /// Turns the alerts of a Suricata on this machine into captures that begin before them. Needs no cluster.
 #[derive(Debug, clap::Parser)]
@@ -178,8 +179,8 @@ pub fn alert_id(text: &str) -> Result<String, &'static str> {
 
 fn past_time(text: &str) -> Result<Timestamp, &'static str> {
     let now = Timestamp::now();
-    let time = match trawl_api::GoDuration::parse(text) {
-        Ok(age) => now.checked_sub(age.get()),
+    let time = match parse_duration(text) {
+        Ok(age) => now.checked_sub(age),
         Err(_) => text.parse(),
     };
     time.ok()
@@ -189,7 +190,7 @@ fn past_time(text: &str) -> Result<Timestamp, &'static str> {
 
 fn max_silence(text: &str) -> Result<Duration, String> {
     let range = trawl_api::limits::MAX_SILENCE;
-    let time = trawl_api::GoDuration::parse(text).ok().map(|time| time.get());
+    let time = parse_duration(text).ok();
     time.filter(|time| (range.min..=range.max).contains(time))
         .ok_or_else(|| {
             format!(
@@ -207,8 +208,7 @@ fn history_bytes(text: &str) -> Result<u64, &'static str> {
 }
 
 fn history_time(text: &str) -> Result<Duration, &'static str> {
-    let time = trawl_api::GoDuration::parse(text).ok();
-    time.filter(|time| HISTORY_MS.contains(&time.as_millis()))
-        .map(|time| time.get())
+    let time = parse_duration(text).ok();
+    time.filter(|time| u64::try_from(time.as_millis()).is_ok_and(|ms| HISTORY_MS.contains(&ms)))
         .ok_or("must be 1s to 24h, such as 30s")
 }

@@ -4,7 +4,7 @@ mod exports;
 mod source;
 
 use std::fs::{self, DirBuilder, File};
-use std::io::{self, Write};
+use std::io;
 use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 
@@ -19,6 +19,7 @@ use trawl_clock::{ClockFile, ExpiryClock};
 use trawl_config::pods::RecordingSpec;
 use trawl_lifecycle::capture::event_captured;
 use trawl_recorder::{Failure, Recording, run_record_path};
+use trawl_util::{Flush, replace_file};
 
 use crate::disk_budget::DiskBudget;
 use crate::{print, summary};
@@ -328,11 +329,5 @@ fn write_if_changed(path: &Path, bytes: &[u8]) -> io::Result<()> {
 
 /// After a crash or a power loss the file is whole or absent.
 pub fn write_durably(path: &Path, bytes: &[u8]) -> io::Result<()> {
-    let partial = path.with_extension("partial");
-    let mut file = create_private(&partial)?;
-    file.write_all(bytes)
-        .and_then(|()| file.sync_all())
-        .inspect_err(|_| drop(fs::remove_file(&partial)))?;
-    fs::rename(partial, path)?;
-    File::open(path.with_file_name("."))?.sync_all()
+    replace_file(path, bytes, 0o600, Flush::FileAndDirectory)
 }

@@ -143,22 +143,6 @@ impl Store {
         Ok(Upload::new(self.clone(), Key::parse(key)?, source))
     }
 
-    /// [`Store::upload`] in one attempt. A failed one is aborted.
-    pub async fn put_file_if_absent(
-        &self,
-        key: &str,
-        path: &Path,
-        size: u64,
-        sha256: &str,
-    ) -> Result<ObjectInfo, StoreError> {
-        let mut upload = self.upload(key, path, size, sha256)?;
-        let outcome = upload.attempt().await;
-        if outcome.is_err() {
-            upload.abort().await?;
-        }
-        outcome
-    }
-
     /// Creates the object `key` from `bytes`. Exactly one of several creators wins; the others get
     /// [`StoreError::AlreadyExists`].
     pub async fn put_if_absent(&self, key: &str, bytes: Bytes) -> Result<ObjectInfo, StoreError> {

@@ -20,6 +20,7 @@ use object_store::{BackoffConfig, ObjectStore, RetryConfig};
 use sha2::{Digest, Sha256};
 use tokio::sync::OnceCell;
 use trawl_config::store::S3Config;
+use trawl_util::Backoff;
 
 use crate::clients::{self, IDLE_TIMEOUT, ReadClient};
 use crate::refusal::Refusal;
@@ -160,13 +161,12 @@ impl S3 {
     }
 
     pub(crate) async fn create(&self, key: &Key, source: &Source) -> Result<ObjectInfo, StoreError> {
-        let mut delay = Duration::from_millis(50);
+        let mut backoff = Backoff::new(Duration::from_millis(50), Duration::MAX);
         for _ in 1..CONFLICT_ATTEMPTS {
             match self.create_once(key, source).await? {
                 Some(info) => return Ok(info),
-                None => tokio::time::sleep(delay).await,
+                None => tokio::time::sleep(backoff.next_delay()).await,
             }
-            delay *= 2;
         }
         let problem = "other uploads of the same object are under way".into();
         self.create_once(key, source)
@@ -234,7 +234,7 @@ impl S3 {
         });
         let paced = counted.enumerate().then(move |(index, chunk)| async move {
             if index == 1 {
-                tokio::time::sleep(delay).await;
+                tokio::time::sleep(backoff.next_delay()).await;
             }
             chunk
         });

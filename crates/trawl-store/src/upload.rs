@@ -95,7 +95,8 @@ impl Source {
     }
 
     pub(crate) fn file(path: &Path, size: u64, sha256: &str) -> Result<Self, StoreError> {
-        let sha256 = unhex(sha256).ok_or_else(|| invalid("sha256", "must be 64 hex digits"))?;
+        let sha256 =
+            trawl_text::sha256_from_hex(sha256).ok_or_else(|| invalid("sha256", "must be 64 hex digits"))?;
         Self {
             size,
             sha256,
@@ -184,15 +185,4 @@ fn invalid(what: &str, problem: &str) -> StoreError {
         what: what.into(),
         problem: problem.into(),
     }
-}
-
-fn unhex(text: &str) -> Option<[u8; 32]> {
-    if !trawl_text::is_sha256(text) {
-        return None;
-    }
-    let mut out = [0; 32];
-    for (byte, pair) in out.iter_mut().zip(text.as_bytes().chunks(2)) {
-        *byte = u8::from_str_radix(std::str::from_utf8(pair).ok()?, 16).ok()?;
-    }
-    Some(out)
 }

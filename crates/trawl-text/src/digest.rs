@@ -23,3 +23,12 @@ pub fn hex(bytes: &[u8]) -> String {
 pub fn is_sha256(text: &str) -> bool {
     text.len() == 64 && text.bytes().all(|b| matches!(b, b'0'..=b'9' | b'a'..=b'f'))
 }
+
+/// Parses a SHA-256 that [`hex`] wrote.
+pub fn sha256_from_hex(text: &str) -> Option<[u8; 32]> {
+    let mut out = is_sha256(text).then_some([0; 32])?;
+    for (index, byte) in out.iter_mut().enumerate() {
+        *byte = u8::from_str_radix(&text[2 * index..][..2], 16).ok()?;
+    }
+    Some(out)
+}

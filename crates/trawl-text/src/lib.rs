@@ -2,10 +2,12 @@
 #![forbid(unsafe_code)]
 
 mod digest;
+mod duration;
 mod limits;
 mod sanitize;
 mod wire_names;
 
-pub use digest::{hex, is_sha256, short_digest};
+pub use digest::{hex, is_sha256, sha256_from_hex, short_digest};
+pub use duration::{format_duration, parse_duration};
 pub use limits::{MAX_MESSAGE_BYTES, clean};
 pub use sanitize::{REDACTED, sanitize};

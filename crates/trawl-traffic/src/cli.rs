@@ -206,20 +206,11 @@ fn rate(text: &str) -> Result<Rate, String> {
     }
 }
 
-fn duration(text: &str) -> Result<Duration, String> {
-    let digits = text.bytes().take_while(u8::is_ascii_digit).count();
-    let number = text[..digits].parse::<u64>().ok();
-    let milliseconds = match &text[digits..] {
-        "ms" => 1,
-        "s" => 1_000,
-        "m" => 60_000,
-        _ => 0,
-    };
-    number
-        .and_then(|n| n.checked_mul(milliseconds))
-        .filter(|n| *n > 0)
-        .map(Duration::from_millis)
-        .ok_or_else(|| "not a duration; write a number with ms, s or m, such as 500ms or 10s".into())
+fn duration(text: &str) -> Result<Duration, &'static str> {
+    match trawl_text::parse_duration(text)? {
+        Duration::ZERO => Err("must be longer than 0s"),
+        duration => Ok(duration),
+    }
 }
 
 fn sizes(text: &str) -> Result<Sizes, String> {

@@ -81,12 +81,7 @@ pub fn verify(reader: impl Read, expectations: &Expectations) -> io::Result<Repo
     io::copy(&mut hashed, &mut io::sink())?;
     let mut report = verifier.finish();
     report.bytes = hashed.bytes;
-    report.sha256 = hashed
-        .hash
-        .finalize()
-        .iter()
-        .map(|b| format!("{b:02x}"))
-        .collect();
+    report.sha256 = trawl_text::hex(&hashed.hash.finalize());
     Ok(report)
 }
 

@@ -5,14 +5,13 @@ use std::collections::BTreeMap;
 use jiff::Timestamp;
 use jiff::civil::DateTime;
 use jiff::tz::Offset;
-use trawl_api::GoDuration;
 use trawl_search::Request;
 use trawl_search::request::{InvalidRequest, Kind};
+use trawl_text::{format_duration, parse_duration};
 
 use super::html::encode;
 
 pub const DEFAULT_PERIOD: &str = "24h";
-const UNITS: [(char, i64); 4] = [('d', 86_400), ('h', 3600), ('m', 60), ('s', 1)];
 
 /// A page that searches.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -211,10 +210,8 @@ impl SearchForm {
 
     /// The same search in the `seconds` before `until`.
     pub fn during(self, seconds: i64, until: Timestamp) -> Self {
-        let unit = UNITS.into_iter().find(|(_, length)| seconds % length == 0);
-        let (unit, length) = unit.unwrap_or(('s', 1));
-        self.with(Input::Period, format!("{}{unit}", seconds / length))
-            .until(until)
+        let period = std::time::Duration::from_secs(seconds.try_into().unwrap_or(0));
+        self.with(Input::Period, format_duration(period)).until(until)
     }
 
     pub fn until(self, until: Timestamp) -> Self {
@@ -284,9 +281,7 @@ impl SearchForm {
     }
 
     fn start(&self, now: Timestamp) -> Result<Timestamp, InvalidRequest> {
-        let period = GoDuration::parse(self.get(Input::Period))
-            .ok()
-            .map(|period| period.get());
+        let period = parse_duration(self.get(Input::Period)).ok();
         let period = period.filter(|period| !period.is_zero());
         let period = period.ok_or_else(|| invalid("period", "not a duration such as 15m, 6h or 7d"))?;
         let start = self.end()?.unwrap_or(now).checked_sub(period);

@@ -20,6 +20,7 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 use trawl_pods::sync::{Cursor, Update};
 use trawl_pods::{MAX_ASSIGNMENTS, PodTable};
+use trawl_util::Backoff;
 
 use addresses::Addresses;
 
@@ -69,13 +70,10 @@ impl PodWatch {
             };
             self.state.send_modify(|state| {
                 state.table.interrupt();
-                pause = match state
+                let earlier = state
                     .problem
-                    .replace(format!("the worker cannot watch pods: {cause}"))
-                {
-                    Some(_) => MAX_PAUSE.min(pause * 2),
-                    None => MIN_PAUSE,
-                };
+                    .replace(format!("the worker cannot watch pods: {cause}"));
+                pause = Backoff::new(MIN_PAUSE, MAX_PAUSE).after(earlier.and(Some(pause)));
             });
             tracing::warn!(cause, "cannot watch pods; retrying in {} s", pause.as_secs());
             sleep(pause).await;

@@ -169,7 +169,7 @@ mod tests {
         for args in [
             ["--duration", "soon"],
             ["--max-size", "big"],
-            ["--retention", "1d12h"],
+            ["--retention", "1w"],
             ["--snaplen", "all"],
         ] {
             let parsed = Cli::try_parse_from(

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use std::{fs, io};
 
 use trawl_tail::{Cursor, Tailer};
+use trawl_util::{Flush, replace_file};
 
 use super::volume::LogVolume;
 
@@ -35,12 +36,8 @@ impl LogDirectory {
     pub fn save_cursors(&mut self) {
         let cursors = self.tailer.cursors();
         if cursors != self.saved {
-            let partial = self.cursor_file.with_extension("partial");
-            let written = fs::write(&partial, serde_json::json!(cursors).to_string());
-            if written
-                .and_then(|()| fs::rename(partial, &self.cursor_file))
-                .is_ok()
-            {
+            let text = serde_json::json!(cursors).to_string();
+            if replace_file(&self.cursor_file, text.as_bytes(), 0o666, Flush::Nothing).is_ok() {
                 self.saved = cursors;
             }
         }

@@ -11,6 +11,7 @@ use trawl_config::volumes::Volumes;
 use trawl_content::rules::SkippedRule;
 use trawl_content::{Analyzer, Applied, CURRENT, Content, Sources};
 use trawl_supervisor::ClientError;
+use trawl_util::Backoff;
 
 use super::program::Program;
 use super::site::SiteLayer;
@@ -111,7 +112,7 @@ pub(super) async fn run(
     content.recheck().await;
     publish(&content, None);
     let interval = Duration::from_secs(sensor.content.refresh_seconds.into());
-    let mut backoff = timing.content_backoff;
+    let mut backoff = Backoff::new(timing.content_backoff, timing.max_content_backoff);
     let _ = timeout(SITE_TIMEOUT, site.wait_for(Option::is_some)).await;
     loop {
         if let Some(files) = site.borrow_and_update().clone() {
@@ -123,10 +124,11 @@ pub(super) async fn run(
         if publish(&content, problem.clone()).problem != problem && problem.is_some() {
             tracing::warn!(analyzer = %spec.name, problem, "cannot use the newest content");
         }
-        let pause;
-        (pause, backoff) = match refresh.should_retry {
-            true => (backoff.min(interval), timing.max_content_backoff.min(backoff * 2)),
-            false => (interval, timing.content_backoff),
+        let pause = if refresh.should_retry {
+            backoff.next_delay().min(interval)
+        } else {
+            backoff.reset();
+            interval
         };
         tokio::select! {
             () = sleep(pause) => {}

@@ -12,6 +12,7 @@ use std::time::{Duration, Instant};
 
 use trawl_config::pods::Analyzer;
 use trawl_control::FeedStatus;
+use trawl_util::Backoff;
 
 use super::content::ContentState;
 use super::context::AlertState;
@@ -205,10 +206,9 @@ impl Monitor {
     }
 
     fn is_backing_off(&self, now: Instant) -> bool {
-        let doubled = self.timing.restart_backoff * (1 << self.consecutive_failures.min(8)) / 2;
-        let backoff = doubled.min(self.timing.max_restart_backoff);
+        let backoff = Backoff::new(self.timing.restart_backoff / 2, self.timing.max_restart_backoff);
         self.last_failure
             .as_ref()
-            .is_some_and(|failure| now - failure.at < backoff)
+            .is_some_and(|failure| now - failure.at < backoff.nth(self.consecutive_failures))
     }
 }

@@ -11,6 +11,7 @@ use jiff::Timestamp;
 use tokio::sync::watch;
 use trawl_api::{Mute, Suppressions};
 use trawl_content::CURRENT;
+use trawl_util::{Flush, replace_file};
 
 use super::note::Note;
 use super::suricata::THRESHOLDS;
@@ -80,9 +81,7 @@ impl Mutes {
         let path = self.directory.join(THRESHOLDS);
         // Without a change, Suricata can also start on a full volume.
         if !fs::read(&path).is_ok_and(|old| old == text) {
-            let partial = path.with_extension("partial");
-            fs::write(&partial, text)?;
-            fs::rename(partial, path)?;
+            replace_file(&path, &text, 0o666, Flush::Nothing)?;
         }
         Ok(self.wanted.clone())
     }

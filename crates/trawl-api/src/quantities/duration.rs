@@ -8,6 +8,7 @@ use super::QuantityError;
 use crate::limits::MAX_DURATION_TEXT;
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
+use trawl_text::{format_duration, parse_duration};
 
 /// A Go duration (`1h30m`, `500ms`) or whole days (`7d`), not mixed. Equal when the time is equal.
 #[derive(Clone, Debug)]
@@ -17,29 +18,31 @@ pub struct GoDuration {
 }
 
 impl GoDuration {
-    /// Parses `text`; negative durations, signs and mixed days are refused.
+    /// Parses the text of a resource, in which days must be whole and stand alone.
     pub fn parse(text: &str) -> Result<Self, QuantityError> {
-        let bad = || {
-            QuantityError(
+        let has_form = match text.split_once('d') {
+            Some((days, rest)) => rest.is_empty() && longest_number(days) == days.len(),
+            None => longest_number(text) <= 18,
+        };
+        match parse_duration(text) {
+            Ok(value) if has_form && text.len() <= MAX_DURATION_TEXT => Ok(Self {
+                text: text.into(),
+                value,
+            }),
+            _ => Err(QuantityError(
                 "not a duration: use Go form such as 30s, 5m, 1h30m, or whole days such as 7d".into(),
-            )
-        };
-        if text.len() > MAX_DURATION_TEXT {
-            return Err(bad());
+            )),
         }
-        let value = if let Some(days) = text.strip_suffix('d') {
-            if days.is_empty() || !days.bytes().all(|b| b.is_ascii_digit()) {
-                return Err(bad());
-            }
-            let days: u64 = days.parse().map_err(|_| bad())?;
-            Duration::from_secs(days.checked_mul(86_400).ok_or_else(bad)?)
-        } else {
-            parse_go(text).ok_or_else(bad)?
-        };
-        Ok(Self {
-            text: text.into(),
-            value,
-        })
+    }
+
+    /// Parses a flag or a setting, and rewrites forms that the CRDs refuse: `1d12h` becomes `36h`.
+    pub fn from_input(text: &str) -> Result<Self, QuantityError> {
+        let value = parse_duration(text).map_err(|error| QuantityError(error.into()))?;
+        match Self::parse(text) {
+            // The CRDs limit the digits of a number, and allow five with every unit.
+            Ok(as_typed) if longest_number(text) <= 5 => Ok(as_typed),
+            _ => Self::parse(&format_duration(value)),
+        }
     }
 
     /// The time.
@@ -53,47 +56,9 @@ impl GoDuration {
     }
 }
 
-fn parse_go(text: &str) -> Option<Duration> {
-    if text == "0" {
-        return Some(Duration::ZERO);
-    }
-    if text.is_empty() {
-        return None;
-    }
-    let mut rest = text;
-    let mut nanos: u128 = 0;
-    while !rest.is_empty() {
-        let digits = rest.find(|c: char| !c.is_ascii_digit() && c != '.')?;
-        let (number, tail) = rest.split_at(digits);
-        let unit_len = tail
-            .find(|c: char| c.is_ascii_digit() || c == '.')
-            .unwrap_or(tail.len());
-        let (unit, tail) = tail.split_at(unit_len);
-        let scale: u128 = match unit {
-            "ns" => 1,
-            "us" | "µs" | "μs" => 1_000,
-            "ms" => 1_000_000,
-            "s" => 1_000_000_000,
-            "m" => 60_000_000_000,
-            "h" => 3_600_000_000_000,
-            _ => return None,
-        };
-        let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
-        if (whole.is_empty() && fraction.is_empty())
-            || fraction.contains('.')
-            || whole.len() > 18
-            || fraction.len() > 15
-        {
-            return None;
-        }
-        let whole: u128 = if whole.is_empty() { 0 } else { whole.parse().ok()? };
-        nanos = nanos.checked_add(whole.checked_mul(scale)?)?;
-        if !fraction.is_empty() {
-            nanos += fraction.parse::<u128>().ok()? * scale / 10u128.pow(fraction.len() as u32);
-        }
-        rest = tail;
-    }
-    u64::try_from(nanos).ok().map(Duration::from_nanos)
+fn longest_number(text: &str) -> usize {
+    let numbers = text.split(|c: char| !c.is_ascii_digit());
+    numbers.map(str::len).max().unwrap_or(0)
 }
 
 impl PartialEq for GoDuration {

@@ -6,8 +6,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use reqwest::Url;
 use serde::{Deserialize, Serialize};
-use trawl_api::GoDuration;
-use trawl_api::limits::MAX_SILENCE;
+use trawl_api::limits::{CAPTURE_DURATION, DurationRange, MAX_SILENCE};
 use trawl_config::admission::Retention;
 use trawl_config::analyzers::{Archive, is_proxy};
 use trawl_config::notifications::Notifications;
@@ -286,7 +285,7 @@ fn detection_rules(file: &Configuration) -> Vec<Requirement> {
         ),
         require(
             tap.and_then(|tap| tap.max_silence.as_deref())
-                .is_none_or(is_max_silence),
+                .is_none_or(|text| is_duration(text, MAX_SILENCE)),
             "tap.maxSilence: must be a duration from 10s to 8760h, such as 5m or 72h",
         ),
         require(
@@ -294,8 +293,8 @@ fn detection_rules(file: &Configuration) -> Vec<Requirement> {
             "policy.severities: must be different numbers from 1 to 4, and at least one",
         ),
         require(
-            policy.is_none_or(|policy| is_capture_duration(&policy.duration)),
-            "policy.duration: must be whole seconds, minutes or hours from 1s to 1h, such as 30s or 5m",
+            policy.is_none_or(|policy| is_duration(&policy.duration, CAPTURE_DURATION)),
+            "policy.duration: must be a duration from 1s to 1h, such as 30s or 1m30s",
         ),
         require(
             policy.is_none_or(|policy| (1..=100).contains(&policy.max_captures_per_hour)),
@@ -482,15 +481,8 @@ fn is_network(text: &str) -> bool {
     )
 }
 
-fn is_capture_duration(text: &str) -> bool {
-    matches!(
-        number_and_unit(text),
-        Some((1..=3600, "s") | (1..=60, "m") | (1, "h"))
-    )
-}
-
-fn is_max_silence(text: &str) -> bool {
-    GoDuration::parse(text).is_ok_and(|time| (MAX_SILENCE.min..=MAX_SILENCE.max).contains(&time.get()))
+fn is_duration(text: &str, range: DurationRange) -> bool {
+    trawl_text::parse_duration(text).is_ok_and(|time| (range.min..=range.max).contains(&time))
 }
 
 fn is_disk_space(text: &str) -> bool {

@@ -165,3 +165,13 @@ fn rollback_notices_the_fields_of_the_sizing() {
     );
     assert!(unknown_fields(file, &known_fields()).is_empty());
 }
+
+#[test]
+fn rollback_notices_a_duration_that_the_older_version_would_refuse() {
+    let file = |text| format!(r#"{{"policy": {{"duration": "{text}"}}}}"#).into_bytes();
+    for text in ["1m30s", "1.5m", "1500ms", "05m"] {
+        assert_eq!(unknown_fields(&file(text), "policy"), ["policy.duration"]);
+        assert!(unknown_fields(&file(text), &known_fields()).is_empty());
+    }
+    assert!(unknown_fields(&file("90s"), "policy").is_empty());
+}

@@ -7,6 +7,7 @@ use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 use trawl_store::LockCheck;
+use trawl_util::Backoff;
 
 use super::{ObjectLedger, keys};
 use crate::{Entry, Ledger, LedgerError, Record};
@@ -91,7 +92,7 @@ async fn check_until_passed(
     results: watch::Sender<Option<Outcome>>,
     on_passed: Option<OnPassed>,
 ) {
-    let mut recheck_delay = FIRST_RECHECK_DELAY;
+    let mut rechecks = Backoff::new(FIRST_RECHECK_DELAY, Duration::MAX);
     while !results.is_closed() {
         let outcome = check(&ledger).await;
         match &outcome {
@@ -122,8 +123,7 @@ async fn check_until_passed(
             results.send_replace(Some(outcome));
         }
         if matches!(*results.borrow(), Some(Ok(_))) {
-            sleep(recheck_delay).await;
-            recheck_delay = recheck_delay.saturating_mul(2);
+            sleep(rechecks.next_delay()).await;
         } else {
             sleep(RETRY_DELAY).await;
         }

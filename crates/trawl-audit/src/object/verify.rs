@@ -9,6 +9,7 @@ use std::collections::HashMap;
 use futures::{StreamExt as _, TryStreamExt as _};
 use jiff::{SignedDuration, Timestamp};
 use trawl_store::{ObjectVersion, Retention, StoreError};
+use trawl_text::sha256_from_hex;
 
 use super::bucket::{Bucket, BucketError};
 use super::{content, keys};
@@ -223,7 +224,7 @@ impl Verification {
         let previous = match record.previous.as_str() {
             "" => None,
             text => {
-                if let Some(hash) = encoding::sha256_from_hex(text) {
+                if let Some(hash) = sha256_from_hex(text) {
                     Some(hash)
                 } else {
                     let why = "has no valid hash of the record before it";
@@ -231,7 +232,7 @@ impl Verification {
                 }
             }
         };
-        let content = content::of_record(bytes).and_then(|hash| encoding::sha256_from_hex(&hash));
+        let content = content::of_record(bytes).and_then(|hash| sha256_from_hex(&hash));
         let writer = *self.writers.entry(record.writer).or_insert(next);
         if let Some(hash) = keys::short_hash(&record.ledger_key) {
             self.by_key_hash.insert(hash, self.nodes.len());
@@ -259,7 +260,7 @@ impl Verification {
                 if record != claim.ledger_key {
                     self.report
                         .add(record, "is stored under another key than its claim names");
-                } else if Some(node.content) != encoding::sha256_from_hex(&claim.content) {
+                } else if Some(node.content) != sha256_from_hex(&claim.content) {
                     self.report
                         .add(record, "was changed: its content is not what was claimed");
                 }

@@ -9,23 +9,6 @@ use crate::test_bucket::{TestBucket, entry};
 
 const RECORDS: usize = 10_000;
 
-/// Runs the test of this name in a process of its own, whose memory no other test uses, unless this is that process.
-fn alone(name: &str) -> bool {
-    const MARK: &str = "TRAWL_TEST_ALONE";
-    if std::env::var_os(MARK).is_some() {
-        return true;
-    }
-    let done = std::process::Command::new(std::env::current_exe().unwrap())
-        .args(["--exact", "--nocapture", name])
-        .env(MARK, "1")
-        .output()
-        .unwrap();
-    let said = String::from_utf8_lossy(&done.stdout);
-    println!("{said}{}", String::from_utf8_lossy(&done.stderr));
-    assert!(done.status.success() && said.contains("1 passed"), "{name}");
-    false
-}
-
 /// Bytes of memory that this process has in use.
 fn resident() -> u64 {
     let status = std::fs::read_to_string("/proc/self/status").unwrap();
@@ -35,9 +18,7 @@ fn resident() -> u64 {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn committing_and_reading_ten_thousand_records_takes_constant_memory() {
-    if !alone("volume::committing_and_reading_ten_thousand_records_takes_constant_memory") {
-        return;
-    }
+    // The measurement needs a process of its own, which nextest gives to each test.
     let test_bucket = TestBucket::fresh();
     let ledger = test_bucket.ledger("a");
     ledger.commit(entry("warm")).await.unwrap();

@@ -7,6 +7,7 @@ use std::path::PathBuf;
 
 use anyhow::{Context as _, ensure};
 use serde::Serialize;
+use trawl_util::{Flush, replace_file};
 
 use crate::Arguments;
 use crate::accounts::{self, Account, Counts};
@@ -144,13 +145,11 @@ impl Report {
 
     /// Replaces the files, so that they are whole at any time.
     pub fn save(&self) -> anyhow::Result<()> {
-        let partial = self.file.with_extension("partial");
         for (file, text) in [
             (self.file.clone(), serde_json::to_string(self)?),
             (self.file.with_extension("md"), self.table() + "\n"),
         ] {
-            fs::write(&partial, text)
-                .and_then(|()| fs::rename(&partial, &file))
+            replace_file(&file, text.as_bytes(), 0o666, Flush::Nothing)
                 .with_context(|| format!("cannot write {}", file.display()))?;
         }
         Ok(())

@@ -26,10 +26,8 @@ impl Backoff {
 
     /// Counts an attempt. The delay begins anew when the interface worked for longer than twice the last one.
     pub fn attempt(&mut self, now: Instant, worked: Duration) {
-        let delay = match self.0 {
-            Some(Attempt { delay: last, .. }) if worked <= 2 * last => (2 * last).min(MAX_DELAY),
-            _ => MIN_DELAY,
-        };
+        let last = self.0.map(|last| last.delay).filter(|last| worked <= 2 * *last);
+        let delay = trawl_util::Backoff::new(MIN_DELAY, MAX_DELAY).after(last);
         self.0 = Some(Attempt { at: now, delay });
     }
 }

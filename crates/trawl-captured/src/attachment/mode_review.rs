@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 
 use trawl_control::Counters;
 use trawl_dataplane::ring::mirror::MIN_RATE;
+use trawl_util::Backoff;
 
 /// Checks in a row, a second apart, that must find new losses.
 const LOSING_CHECKS: u32 = 5;
@@ -47,9 +48,7 @@ impl ModeReview {
 
     /// Notes that the modes are compared now.
     pub fn begin(&mut self, now: Instant) {
-        let pause = self
-            .compared
-            .map_or(FIRST_PAUSE, |last| (last.pause * 2).min(MAX_PAUSE));
+        let pause = Backoff::new(FIRST_PAUSE, MAX_PAUSE).after(self.compared.map(|last| last.pause));
         self.compared = Some(Comparison { began: now, pause });
     }
 }

@@ -51,7 +51,7 @@ pub(crate) struct DiskArgs {
 
 fn parse_age(text: &str) -> Result<Duration, String> {
     let allowed = Duration::from_secs(60)..=Duration::from_secs(10_000 * 3600);
-    let age = quantity::parse_duration(text)?;
+    let age = trawl_text::parse_duration(text)?;
     allowed
         .contains(&age)
         .then_some(age)

@@ -41,7 +41,7 @@ impl TypedValueParser for SizeParser {
 }
 
 pub(super) fn parse_time(text: &str) -> Result<Duration, String> {
-    let time = quantity::parse_duration(text)?;
+    let time = trawl_text::parse_duration(text)?;
     let is_allowed = u64::try_from(time.as_millis()).is_ok_and(|ms| HISTORY_MS.contains(&ms));
     is_allowed
         .then_some(time)

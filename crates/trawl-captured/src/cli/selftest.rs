@@ -39,7 +39,7 @@ pub(crate) struct SelftestArgs {
 }
 
 fn parse_duration(text: &str) -> Result<Duration, String> {
-    let duration = quantity::parse_duration(text)?;
+    let duration = trawl_text::parse_duration(text)?;
     let is_allowed = (Duration::from_millis(10)..=Duration::from_secs(60)).contains(&duration);
     is_allowed.then_some(duration).ok_or("use 10ms to 1m".into())
 }

@@ -5,6 +5,7 @@ use std::time::Duration;
 use reqwest::{Response, StatusCode, header};
 use trawl_artifact::manifest::{MAX_MANIFEST_BYTES, Manifest};
 use trawl_artifact::range::{ContentRange, content_range, unsatisfied_range};
+use trawl_util::Backoff;
 
 use super::gateway::{Artifact, Gateway};
 use super::https::describe_error;
@@ -19,13 +20,13 @@ const MAX_EMPTY_ATTEMPTS: u32 = 5;
 const MAX_ATTEMPTS: u32 = 30;
 /// Largest artifact: the ceiling of `maxSize`.
 const MAX_BYTES: u64 = 1 << 30;
-const FIRST_DELAY: Duration = Duration::from_millis(500);
+const BACKOFF: Backoff = Backoff::new(Duration::from_millis(500), Duration::from_secs(8));
 
 /// Retries with exponential backoff.
 struct Retries {
     attempts: u32,
     empty_attempts: u32,
-    delay: Duration,
+    backoff: Backoff,
 }
 
 impl Retries {
@@ -33,7 +34,7 @@ impl Retries {
         Self {
             attempts: 0,
             empty_attempts: 0,
-            delay: FIRST_DELAY,
+            backoff: BACKOFF,
         }
     }
 
@@ -41,16 +42,14 @@ impl Retries {
     fn next_delay(&mut self, received_bytes: bool, asked: Option<Duration>) -> Option<Duration> {
         self.attempts += 1;
         if received_bytes {
-            (self.empty_attempts, self.delay) = (0, FIRST_DELAY);
+            (self.empty_attempts, self.backoff) = (0, BACKOFF);
         } else {
             self.empty_attempts += 1;
         }
         if self.empty_attempts >= MAX_EMPTY_ATTEMPTS || self.attempts >= MAX_ATTEMPTS {
             return None;
         }
-        let wait = asked.unwrap_or(self.delay);
-        self.delay = (self.delay * 2).min(Duration::from_secs(8));
-        Some(wait)
+        Some(asked.unwrap_or(self.backoff.next_delay()))
     }
 
     /// Waits for the next attempt, or returns the failure after the last one.

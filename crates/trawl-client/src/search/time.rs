@@ -1,12 +1,12 @@
 //! The times that a user types.
 
 use jiff::Timestamp;
-use trawl_api::GoDuration;
+use trawl_text::parse_duration;
 
 /// Parses how long before `now` a time is, such as `15m`, `-2h` or `7d`, or a time in RFC 3339.
 pub fn parse_time(text: &str, now: Timestamp) -> Result<Timestamp, &'static str> {
-    let time = match GoDuration::parse(text.strip_prefix('-').unwrap_or(text)) {
-        Ok(ago) => now.checked_sub(ago.get()).ok(),
+    let time = match parse_duration(text.strip_prefix('-').unwrap_or(text)) {
+        Ok(ago) => now.checked_sub(ago).ok(),
         Err(_) => text.parse().ok(),
     };
     time.map(|time| time.max(Timestamp::UNIX_EPOCH)).ok_or(

@@ -12,7 +12,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::ResourceExt;
 use serde_json::json;
 use trawl_api::limits::MAX_MUTES;
-use trawl_api::{GoDuration, Mute, NetworkTap};
+use trawl_api::{Mute, NetworkTap};
 use trawl_search::filter::Network;
 
 use crate::Failure;
@@ -55,7 +55,7 @@ pub fn complete(scope: Mute, reason: &str, duration: &str, now: Timestamp) -> Re
     let until = match duration.trim() {
         "forever" => None,
         text => {
-            let seconds = GoDuration::parse(text).map_err(|_| invalid())?.get().as_secs();
+            let seconds = trawl_text::parse_duration(text).map_err(|_| invalid())?.as_secs();
             if !(1..=3650 * 86_400).contains(&seconds) {
                 return Err(invalid());
             }

@@ -5,10 +5,10 @@ use std::{fs, io};
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
+use trawl_util::{Flush, replace_file};
 
 use super::clock::RetentionClock;
 use super::losses::Losses;
-use crate::file_system::replace_file;
 
 const FILE: &str = "archive.json";
 /// Of all files of the archive.
@@ -38,6 +38,11 @@ impl SavedState {
     pub fn write(&self, directory: &Path) -> io::Result<()> {
         let mut file = serde_json::to_value(self)?;
         file["version"] = FORMAT_VERSION.into();
-        replace_file(&directory.join(FILE), &serde_json::to_vec(&file)?)
+        replace_file(
+            &directory.join(FILE),
+            &serde_json::to_vec(&file)?,
+            0o600,
+            Flush::Data,
+        )
     }
 }

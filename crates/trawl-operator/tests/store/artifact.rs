@@ -129,10 +129,8 @@ async fn one_gigabyte_is_verified_in_constant_memory() {
     std::fs::write("/proc/self/clear_refs", "5").unwrap();
     let before = memory("VmRSS:");
     let begun = Instant::now();
-    runner
-        .put_file_if_absent(&capture, file.path(), claims.size_bytes, &claims.sha256)
-        .await
-        .unwrap();
+    let upload = runner.upload(&capture, file.path(), claims.size_bytes, &claims.sha256);
+    upload.unwrap().attempt().await.unwrap();
     let uploaded = begun.elapsed();
     let text = sign(claims.clone()).to_json().unwrap();
     runner.put_if_absent(&about, text.into()).await.unwrap();

@@ -255,23 +255,6 @@ async fn corrupt_record_blocks_replay_until_it_is_skipped() {
     }
 }
 
-/// Runs the test of this name in a process of its own, whose memory no other test uses, unless this is that process.
-fn alone(name: &str) -> bool {
-    const MARK: &str = "TRAWL_TEST_ALONE";
-    if std::env::var_os(MARK).is_some() {
-        return true;
-    }
-    let done = std::process::Command::new(std::env::current_exe().unwrap())
-        .args(["--exact", "--nocapture", name])
-        .env(MARK, "1")
-        .output()
-        .unwrap();
-    let said = String::from_utf8_lossy(&done.stdout);
-    println!("{said}{}", String::from_utf8_lossy(&done.stderr));
-    assert!(done.status.success() && said.contains("1 passed"), "{name}");
-    false
-}
-
 /// Kilobytes of this process by a line of the kernel's account of it.
 fn memory(line: &str) -> u64 {
     let status = std::fs::read_to_string("/proc/self/status").unwrap();
@@ -281,9 +264,7 @@ fn memory(line: &str) -> u64 {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn ten_thousand_records_are_copied_with_flat_memory() {
-    if !alone("ten_thousand_records_are_copied_with_flat_memory") {
-        return;
-    }
+    // The measurement needs a process of its own, which nextest gives to each test.
     let world = World::new();
     let mut template = world.ledger(Timestamp::now).commit(entry("0")).await.unwrap();
     world.leader().round(Timestamp::now()).await.unwrap();

@@ -1,10 +1,11 @@
 //! The position in the log up to which the alerts are decided.
 
+use std::io;
 use std::path::{Path, PathBuf};
-use std::{fs, io};
 
 use trawl_coverage::{Kind, Problem};
 use trawl_tail::Cursor;
+use trawl_util::{Flush, replace_file};
 
 pub struct CursorFile {
     path: PathBuf,
@@ -45,7 +46,5 @@ impl CursorFile {
 }
 
 pub(super) fn write(path: &Path, cursors: &[Cursor]) -> io::Result<()> {
-    let partial = path.with_extension("partial");
-    fs::write(&partial, serde_json::to_vec(cursors)?)?;
-    fs::rename(partial, path)
+    replace_file(path, &serde_json::to_vec(cursors)?, 0o666, Flush::Nothing)
 }

@@ -53,8 +53,7 @@ async fn every_kind_of_request_goes_through_the_proxy() {
     let (key, (file, hash, bytes)) = (format!("{prefix}/capture.pcapng"), file(9 * MIB));
     let requests = async || {
         [
-            store
-                .put_file_if_absent(&key, file.path(), bytes.len() as u64, &hash)
+            put_file(&store, &key, file.path(), bytes.len() as u64, &hash)
                 .await
                 .map(drop),
             store.head(&key).await.map(drop),

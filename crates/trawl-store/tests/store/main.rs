@@ -1,12 +1,12 @@
 //! The same tests for the local directory and for a real S3 server (environment of `dev/s3 env`).
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
 use trawl_config::store::{DirectoryConfig, S3Config, StoreBackend, StoreConfig};
-use trawl_store::{Store, StoreError};
+use trawl_store::{ObjectInfo, Store, StoreError};
 
 mod http_proxy;
 mod parts;
@@ -17,6 +17,22 @@ mod temporary_credentials;
 mod versions;
 
 const MIB: usize = 1024 * 1024;
+
+/// Uploads a file in one attempt, and aborts the upload if that fails.
+async fn put_file(
+    store: &Store,
+    key: &str,
+    path: &Path,
+    size: u64,
+    sha256: &str,
+) -> Result<ObjectInfo, StoreError> {
+    let mut upload = store.upload(key, path, size, sha256)?;
+    let outcome = upload.attempt().await;
+    if outcome.is_err() {
+        upload.abort().await?;
+    }
+    outcome
+}
 
 /// A store, opened with the credential of each program, and a prefix that no other test uses.
 struct TestStore {
@@ -94,7 +110,7 @@ fn directory() -> TestStore {
         profile: "test".into(),
         backend: StoreBackend::Directory(DirectoryConfig { path }),
     };
-    let store = Store::open(&config, std::path::Path::new("/nonexistent")).unwrap();
+    let store = Store::open(&config, Path::new("/nonexistent")).unwrap();
     TestStore {
         runner: store.clone(),
         operator: store.clone(),
@@ -124,9 +140,7 @@ async fn reads_back_a_stored_file(stores: TestStore) {
     std::fs::write(file.path(), &bytes).unwrap();
     let key = stores.key("capture.pcapng");
     let size = bytes.len() as u64;
-    let put = stores
-        .runner
-        .put_file_if_absent(&key, file.path(), size, &sha256(&bytes))
+    let put = put_file(&stores.runner, &key, file.path(), size, &sha256(&bytes))
         .await
         .unwrap();
     assert_eq!((put.key.as_str(), put.size), (key.as_str(), size));
@@ -146,9 +160,7 @@ async fn reads_back_files_around_the_multipart_threshold(stores: TestStore) {
     for length in [8 * MIB - 1, 8 * MIB, 8 * MIB + 1, 16 * MIB, 16 * MIB + 1] {
         let (file, hash, bytes) = file(length);
         let key = stores.key(&format!("{length}.pcapng"));
-        let put = stores
-            .runner
-            .put_file_if_absent(&key, file.path(), length as u64, &hash)
+        let put = put_file(&stores.runner, &key, file.path(), length as u64, &hash)
             .await
             .unwrap();
         assert_eq!(put.size, length as u64);
@@ -170,7 +182,7 @@ async fn one_of_many_creators_of_a_large_object_succeeds(stores: TestStore) {
             let file = tempfile::NamedTempFile::new().unwrap();
             std::fs::write(file.path(), &bytes).unwrap();
             let (size, hash) = (bytes.len() as u64, sha256(&bytes));
-            (i, store.put_file_if_absent(&key, file.path(), size, &hash).await)
+            (i, put_file(&store, &key, file.path(), size, &hash).await)
         })
     });
     let mut winners = vec![];
@@ -254,9 +266,7 @@ async fn stores_only_the_given_size_of_a_file(stores: TestStore) {
     let file = tempfile::NamedTempFile::new().unwrap();
     std::fs::write(file.path(), &bytes).unwrap();
     let key = stores.key("capture.pcapng");
-    stores
-        .runner
-        .put_file_if_absent(&key, file.path(), 9_000, &sha256(&bytes[..9_000]))
+    put_file(&stores.runner, &key, file.path(), 9_000, &sha256(&bytes[..9_000]))
         .await
         .unwrap();
     assert!(content(&stores.operator, &key).await == bytes[..9_000]);
@@ -266,10 +276,14 @@ async fn refuses_a_file_with_another_hash(stores: TestStore) {
     let key = stores.key("capture.pcapng");
     for length in [22, 9 * MIB] {
         let (file, _, _) = file(length);
-        let put = stores
-            .runner
-            .put_file_if_absent(&key, file.path(), length as u64, &sha256(b"something else"))
-            .await;
+        let put = put_file(
+            &stores.runner,
+            &key,
+            file.path(),
+            length as u64,
+            &sha256(b"something else"),
+        )
+        .await;
         assert!(
             matches!(
                 put,
@@ -316,10 +330,14 @@ async fn refuses_to_replace_an_object(stores: TestStore) {
             .runner
             .put_if_absent(&key, Bytes::from_static(b"second"))
             .await,
-        stores
-            .runner
-            .put_file_if_absent(&key, big.path(), bytes.len() as u64, &sha256(&bytes))
-            .await,
+        put_file(
+            &stores.runner,
+            &key,
+            big.path(),
+            bytes.len() as u64,
+            &sha256(&bytes),
+        )
+        .await,
     ] {
         assert_eq!(again, Err(StoreError::AlreadyExists { key: key.clone() }));
     }
@@ -506,11 +524,7 @@ async fn directory_does_not_list_a_file_that_is_being_copied() {
     let (key, hash) = (stores.key("capture.pcapng"), sha256(&bytes));
     let put = {
         let (store, key, path) = (stores.runner.clone(), key.clone(), file.path().to_owned());
-        tokio::spawn(async move {
-            store
-                .put_file_if_absent(&key, &path, 64 * 1024 * 1024, &hash)
-                .await
-        })
+        tokio::spawn(async move { put_file(&store, &key, &path, 64 * 1024 * 1024, &hash).await })
     };
     let mut listings = 0;
     while !put.is_finished() {

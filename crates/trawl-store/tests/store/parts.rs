@@ -127,9 +127,14 @@ async fn only_the_runner_can_begin_an_upload() {
     let stores = s3();
     for store in [&stores.operator, &stores.gateway] {
         let (file, hash, _) = file(9 * MIB);
-        let put = store
-            .put_file_if_absent(&stores.key("capture.pcapng"), file.path(), 9 * MIB as u64, &hash)
-            .await;
+        let put = put_file(
+            &store,
+            &stores.key("capture.pcapng"),
+            file.path(),
+            9 * MIB as u64,
+            &hash,
+        )
+        .await;
         assert!(matches!(put, Err(StoreError::Denied { .. })), "{put:?}");
     }
     assert_eq!(unfinished(&stores.prefix).await, [""; 0]);
@@ -147,9 +152,7 @@ async fn detects_a_server_that_ignores_conditions_before_the_upload() {
     // The upload of a large file makes the check by itself.
     let (file, hash, _) = file(9 * MIB);
     let key = stores.key("capture.pcapng");
-    let put = store
-        .put_file_if_absent(&key, file.path(), 9 * MIB as u64, &hash)
-        .await;
+    let put = put_file(&store, &key, file.path(), 9 * MIB as u64, &hash).await;
     assert!(matches!(put, Err(StoreError::Invalid { .. })), "{put:?}");
     assert_eq!(stores.operator.list(&stores.prefix).await.unwrap(), []);
 }
@@ -161,8 +164,7 @@ async fn sends_large_files_in_one_request_without_conditional_multipart() {
     store.check_conditional_writes().await.unwrap();
     let (file, hash, bytes) = file(9 * MIB);
     let key = stores.key("capture.pcapng");
-    store
-        .put_file_if_absent(&key, file.path(), 9 * MIB as u64, &hash)
+    put_file(&store, &key, file.path(), 9 * MIB as u64, &hash)
         .await
         .unwrap();
     assert!(content(&stores.operator, &key).await == bytes);

@@ -54,7 +54,7 @@ async fn upload_may_take_long_while_the_server_reads() {
         let (path, sha256) = (file.path().to_owned(), sha256.clone());
         async move {
             let begun = Instant::now();
-            let put = store.put_file_if_absent("slow/object", &path, SIZE as u64, &sha256);
+            let put = put_file(&store, "slow/object", &path, SIZE as u64, &sha256);
             (put.await, begun.elapsed())
         }
     };

@@ -3,8 +3,16 @@
 
 use libfuzzer_sys::fuzz_target;
 use trawl_api::{ByteSize, GoDuration};
+use trawl_text::{format_duration, parse_duration};
 
 fuzz_target!(|text: &str| {
+    if let Ok(value) = parse_duration(text) {
+        assert_eq!(parse_duration(&format_duration(value)), Ok(value));
+    }
+    if let Ok(input) = GoDuration::from_input(text) {
+        assert_eq!(parse_duration(text), Ok(input.get()));
+        assert_eq!(GoDuration::parse(&input.to_string()), Ok(input));
+    }
     if let Ok(duration) = GoDuration::parse(text) {
         assert_eq!(duration.to_string(), text);
         assert!(u128::from(duration.as_millis()) <= duration.get().as_millis());

@@ -59,6 +59,21 @@ fn what_is_not_a_duration_is_refused() {
 }
 
 #[test]
+fn input_is_rewritten_into_a_form_of_the_crds() {
+    for (input, written) in [
+        ("1m30s", "1m30s"),
+        ("24h", "24h"),
+        ("1d12h", "36h"),
+        ("1.5d", "36h"),
+        ("000007d", "7d"),
+        ("60000000000ns", "1m"),
+        ("1d1ms", "86400.001000000s"),
+    ] {
+        assert_eq!(GoDuration::from_input(input).expect(input).to_string(), written);
+    }
+}
+
+#[test]
 fn durations_are_equal_when_the_time_is_equal_whatever_the_words() {
     assert_eq!(GoDuration::parse("1h30m"), GoDuration::parse("90m"));
     assert_eq!(GoDuration::parse("1d"), GoDuration::parse("24h"));
