@@ -35,15 +35,30 @@ render() {
   "$kubectl" kustomize "$work/deploy/variant"
 }
 
-make_chart() {
-  local variant names name components
-  for variant in {s3{,+web-identity},directory{,+audit-volume}}{,+disk-history}{,+hubble}{,+port-mirror}; do
-    IFS=+ read -ra names <<<"$variant"
-    components=''
-    for name in "${names[@]:1}"; do components+="../components/$name, "; done
-    [[ $variant != *+port-mirror ]] || components+=../rbac/port-mirror
-    render "../overlays/${names[0]}" "$components" >"$chart/manifests/$variant.yaml"
+# objects_by_name <YAML: one JSON object, with the keys Kind/name.
+objects_by_name() {
+  KUBECONFIG=/dev/null "$kubectl" patch --local -f - --type merge -p '{}' -o json | jq -s 'INDEX("\(.kind)/\(.metadata.name)")'
+}
+
+# render_overlay OVERLAY COMPONENT...: the chart gets the overlay once, and for each component what kustomize changes in it.
+# So the chart grows with the number of components, and not with the number of their combinations.
+render_overlay() {
+  local base=$chart/manifests/$1 name components overlaps
+  render "../overlays/$1" '' >"$base.yaml"
+  objects_by_name <"$base.yaml" >"$work/overlay.json"
+  for name in "${@:2}"; do
+    components=../components/$name
+    [ ! -d "deploy/rbac/$name" ] || components+=", ../rbac/$name"
+    render "../overlays/$1" "$components" | objects_by_name |
+      jq -c -L dev/lib --slurpfile old "$work/overlay.json" 'include "changes"; [changes($old[0]; .; [])]' >"$base+$name.json"
   done
+  overlaps=$(jq -rs -L dev/lib 'include "changes"; add | overlaps' "$base"+*.json)
+  [ -z "$overlaps" ] || die "the chart cannot combine two components of the overlay $1, because both change $overlaps"
+}
+
+make_chart() {
+  render_overlay s3 web-identity disk-history hubble port-mirror
+  render_overlay directory audit-volume disk-history hubble port-mirror
   render '' ../components/monitoring >"$chart/manifests/monitoring.yaml"
   render '' ../components/openshift >"$chart/manifests/openshift.yaml"
   render '' ../components/pod-names >"$chart/manifests/pod-names.yaml"

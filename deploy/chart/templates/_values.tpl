@@ -32,15 +32,6 @@
 {{- set $config "sensor" $sensor | toYaml }}
 {{- end }}
 
-{{/* The file in manifests/ that has the chosen overlay and components. */}}
-{{- define "trawl.variant" }}
-{{- if .store.s3 }}s3{{ if .store.webIdentity }}+web-identity{{ end }}
-{{- else }}directory{{ if .audit.volume }}+audit-volume{{ end }}{{ end }}
-{{- if .diskHistory.size }}+disk-history{{ end }}
-{{- if .hubble.enabled }}+hubble{{ end }}
-{{- if .portMirror.secrets }}+port-mirror{{ end }}
-{{- end }}
-
 {{/* The environment of captured. */}}
 {{- define "trawl.diskHistory" }}
 {{- $key := .encrypted | ternary "/run/trawl/history.key" "" }}

@@ -7,18 +7,16 @@
 {{- range list "trawl.patches" "trawl.network" "trawl.platform" }}{{ $patches = include . $ | fromYaml | mergeOverwrite $patches }}{{ end }}
 {{- $secrets := print (include "trawl.secrets" $v) (include "trawl.search.secret" .) | fromYaml }}
 {{- with or $patches.Error $secrets.Error }}{{ fail . }}{{ end }}
-{{- $files := list "crds" (include "trawl.variant" $v) }}
+{{- $files := list "crds" (empty $v.store.s3 | ternary "directory" "s3") }}
 {{- if $v.monitoring.enabled }}{{ $files = append $files "monitoring" }}{{ end }}
 {{- if ($v.openshift | default dict).enabled }}{{ $files = append $files "openshift" }}{{ end }}
 {{- if $searchPlace }}{{ $files = append $files "search" }}{{ end }}
 {{- $namesPods := ($v.podNames | default dict).enabled }}
 {{- if $namesPods }}{{ $files = append $files "pod-names" }}{{ end }}
 {{- range $file := $files }}
-  {{- $text := printf "manifests/%s.yaml" $file | $.Files.Get | required "this chart is incomplete: dev/release makes the whole one" }}
-  {{- $text = $text | replace "trawl-system" (include "trawl.namespace" $) | replace "localhost/trawl" (trimSuffix "/" $v.images.registry) }}
-  {{- range splitList "\n---\n" $text }}
-    {{- $object := fromYaml . }}
-    {{- $name := printf "%s/%s" $object.kind $object.metadata.name }}
+  {{- $objects := dict }}
+  {{- include "trawl.readObjects" (list $ $file $objects) }}
+  {{- range $name, $object := $objects }}
     {{- $isWanted := or (ne $file "search") (not (include "trawl.search.change" (list $ $object))) }}
     {{- if and (eq $object.kind "Secret") (hasKey $secrets $object.metadata.name) }}
       {{- $data := dict }}
