@@ -15,6 +15,7 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 /// Idle time before a TCP keepalive probe, and between two of them. Also keeps entries of NAT tables alive.
 const KEEPALIVE: Duration = Duration::from_secs(10);
 /// Closes connections whose peer acknowledges neither data nor probes for this long.
+#[cfg(target_os = "linux")]
 const DEAD_PEER_TIMEOUT: Duration = Duration::from_secs(25);
 
 /// Why there is no client.
@@ -49,6 +50,7 @@ fn with_keepalive(config: &Config) -> kube::Result<Client> {
     tcp.set_connect_timeout(Some(CONNECT_TIMEOUT));
     tcp.set_keepalive(Some(KEEPALIVE));
     tcp.set_keepalive_interval(Some(KEEPALIVE));
+    #[cfg(target_os = "linux")]
     tcp.set_tcp_user_timeout(Some(DEAD_PEER_TIMEOUT));
     let https = config.rustls_https_connector_with_connector(tcp)?;
     let service = tower::ServiceBuilder::new()
