@@ -14,7 +14,7 @@ use super::{Period, Search, value};
 use crate::engine::EngineError;
 use crate::logsql;
 
-const MAX_BUCKETS: u64 = 96;
+const BUCKETS: u64 = 96;
 const STEP_SECONDS: [u32; 10] = [1, 10, 60, 300, 900, 1800, 3600, 3 * 3600, 6 * 3600, DAY_SECONDS];
 const DAY_SECONDS: u32 = 86_400;
 const HOSTS: usize = 10;
@@ -95,7 +95,8 @@ fn read_count(row: &Fields) -> Option<Count> {
 
 fn step_seconds(period: Period) -> u32 {
     let seconds = period.until.as_second().abs_diff(period.since.as_second());
-    let shortest = u32::try_from(seconds.div_ceil(MAX_BUCKETS)).unwrap_or(u32::MAX);
+    // "The last day" ends when the request arrives, and so is a little longer than a day. One more bucket allows for that.
+    let shortest = u32::try_from(seconds.div_ceil(BUCKETS + 1)).unwrap_or(u32::MAX);
     let round = STEP_SECONDS.into_iter().find(|step| *step >= shortest);
     round.unwrap_or_else(|| shortest.div_ceil(DAY_SECONDS).saturating_mul(DAY_SECONDS))
 }
@@ -127,6 +128,9 @@ mod tests {
             (0, 1),
             (3600, 60),
             (86_400, 900),
+            (86_401, 900),
+            (86_460, 900),
+            (25 * 3600, 1800),
             (7 * 86_400, 3 * 3600),
             (365 * 86_400, 4 * 86_400),
         ] {

@@ -159,7 +159,7 @@ async fn links_lead_from_alerts_to_a_connection_with_one_search_each() -> Result
         )
         .await?;
     scene
-        .shows(&address(&alerts, "alerts?period=")?, 200, &["1 alert<"])
+        .shows(&address(&alerts, "alerts?period=15m")?, 200, &["1 alert<"])
         .await?;
     assert_eq!(scene.ledger_records(), 6);
 
