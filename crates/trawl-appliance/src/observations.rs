@@ -45,11 +45,14 @@ pub fn run(settings: &Settings) -> Result<()> {
         println!("the retention is unknown without a valid trawl.json, so no day is moved or deleted");
         return Ok(());
     };
+    fs::create_dir_all(SET_ASIDE)?;
+    let disk = rustix::fs::statvfs(SET_ASIDE)?;
+    let engine_mib = fs::read_to_string(ENGINE_MIN_FREE).unwrap_or_default();
     let days = StoredDays {
         engine: Path::new(ENGINE),
         set_aside: Path::new(SET_ASIDE),
         retention,
-        min_free_bytes: min_free_bytes(&fs::read_to_string(ENGINE_MIN_FREE).unwrap_or_default()),
+        min_free_bytes: min_free_bytes(&engine_mib, disk.f_blocks * disk.f_frsize),
     };
     let is_synchronized = facts::is_clock_synchronized(settings).unwrap_or(false);
     days.protect(Timestamp::now(), is_synchronized)
@@ -59,10 +62,11 @@ fn retention(file: Option<Result<Configuration, Vec<String>>>) -> Option<Duratio
     Some(DAY * file?.ok()?.search.unwrap_or_default().retention_days)
 }
 
-/// A little more than the engine needs to store, and less than a full archive leaves. An unknown limit deletes no day.
-fn min_free_bytes(engine_mib: &str) -> u64 {
-    let bytes = u64::from(engine_mib.trim().parse::<u32>().unwrap_or(0)) << 20;
-    bytes + bytes / 64
+/// Up to 1 GiB more than the engine needs to store, and less than the 17 % that a full archive leaves. An unknown limit
+/// deletes no day.
+fn min_free_bytes(engine_mib: &str, disk_bytes: u64) -> u64 {
+    let with_margin = |mib: u32| ((u64::from(mib) + 1024) << 20).min(disk_bytes / 1000 * 169);
+    engine_mib.trim().parse().map_or(0, with_margin)
 }
 
 pub fn days_set_aside() -> usize {
@@ -199,6 +203,12 @@ mod tests {
 
     #[test]
     fn days_yield_before_the_engine_stops_storing() {
-        assert_eq!(["10240\n", ""].map(min_free_bytes), [10_400 << 20, 0]);
+        for disk in [8u64, 60, 90, 4000].map(|gib| gib << 30) {
+            let engine = (disk / 6).min(10 << 30);
+            let limit = min_free_bytes(&(engine >> 20).to_string(), disk);
+            assert!(engine < limit && limit < disk * 17 / 100, "{limit} of {disk}");
+        }
+        assert_eq!(min_free_bytes("10240\n", 4000 << 30), 11 << 30);
+        assert_eq!(min_free_bytes("", 4000 << 30), 0);
     }
 }
