@@ -136,9 +136,9 @@ async fn deliver(client: &Client, source: &impl Source, state: &mut State, saved
         let mut finished = Vec::new();
         tokio::select! {
             () = sleep_until(poll_at) => {
-                let polled = drive_during(poll(client, source, state), &mut requests, &mut finished).await;
+                let polled = poll_requests_during(poll(client, source, state), &mut requests, &mut finished).await;
                 progress.dropped = state.take_drops();
-                let result = drive_during(save(source, state, saved), &mut requests, &mut finished).await.and(polled);
+                let result = poll_requests_during(save(source, state, saved), &mut requests, &mut finished).await.and(polled);
                 progress.is_healthy = result.is_ok() && state.problems(source.now()).is_empty();
                 source.measure(std::mem::take(&mut progress));
                 if let Err(error) = result && warn_at <= Instant::now() {
@@ -183,7 +183,7 @@ struct Attempt {
 }
 
 /// Keeps the requests going during `work`. A response that is read too late counts as a timeout, and its message repeats.
-async fn drive_during<T>(
+async fn poll_requests_during<T>(
     work: impl Future<Output = T>,
     requests: &mut FuturesUnordered<impl Future<Output = Attempt>>,
     finished: &mut Vec<Attempt>,
