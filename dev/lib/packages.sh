@@ -41,6 +41,11 @@ packages_of() {
     case $area in
       control-plane | s3) printf '%s\n' "${PACKAGES_base[@]}" ;;
       cluster) printf '%s\n' "${PACKAGES_base[@]}" "${PACKAGES_node[@]}" ;;
+      build | macos) printf '%s\n' "${PACKAGES_base[@]}" "${PACKAGES_build[@]}" ;;
+      release) printf '%s\n' git skopeo umoci; packages_of build ;;
+      publish) printf '%s\n' docker-registry; packages_of release test-cluster ;;
+      portable) printf '%s\n' dnsmasq-base strace; packages_of release ;;
+      clean-root) printf '%s\n' git mmdebstrap ;;
       unit) printf '%s\n' "${PACKAGES_base[@]}" "${PACKAGES_build[@]}" "${PACKAGES_lint[@]}" ;;
       debian | install) printf '%s\n' "${PACKAGES_base[@]}" "${PACKAGES_build[@]}" "${PACKAGES_debian[@]}" ;;
       evidence) printf '%s\n' "${PACKAGES_analyzers[@]}" umoci; packages_of kernel ;;
@@ -131,8 +136,16 @@ require_version() {
   at_least "$2" "$3" || die "$1 $2 found at $(type -P "${5:-$1}"); $1 $3 or newer is needed: $4"
 }
 
+# use_rust_of_sudo_user: rustup installs into a user's home, which sudo takes out of PATH and HOME.
+use_rust_of_sudo_user() {
+  local home
+  home=$(getent passwd "${SUDO_USER:-}" | cut -d: -f6) && [ -d "$home/.rustup" ] || return 0
+  export RUSTUP_HOME=${RUSTUP_HOME:-$home/.rustup} PATH=$home/.cargo/bin:$PATH
+}
+
 require_rust() {
   local found=
+  [ -d "$HOME/.rustup" ] || use_rust_of_sudo_user
   [ -n "$(type -P cargo)" ] || { [ ! -x "$HOME/.cargo/bin/cargo" ] || PATH=$HOME/.cargo/bin:$PATH; }
   found=$(rustc --version 2>/dev/null | awk '{print $2}') || true
   require_version Rust "$found" $RUST_NEEDED "install it with rustup and put cargo on PATH" rustc
