@@ -17,13 +17,22 @@ env:
   TIER: ${{ (github.event_name == 'push' || github.event_name == 'pull_request') && 'ci' || 'full' }}
 
 jobs:
+  macos:
+    runs-on: macos-latest
+    timeout-minutes: 45
+    steps:
+      - uses: actions/checkout@v4
+      - uses: dtolnay/rust-toolchain@stable
+      - run: cargo run --locked --package trawlctl -- --version
+
   all:
     runs-on: ubuntu-latest
     timeout-minutes: ${{ (github.event_name == 'push' || github.event_name == 'pull_request') && 90 || 360 }}
     container:
       image: debian:12
       # containerd lays its images over each other, which a container's own root does not allow.
-      options: --privileged --volume /mnt:/var/tmp
+      # With cgroup v2, only the host's top cgroup may both hold processes and pass controllers on.
+      options: --privileged --cgroupns=host --init --volume /mnt:/var/tmp
     steps:
       - run: apt-get update && apt-get install --yes --no-install-recommends build-essential bzip2 ca-certificates curl git
       - uses: actions/checkout@v4

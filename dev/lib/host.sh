@@ -63,6 +63,8 @@ cgroups_up() {
   [ -e /sys/fs/cgroup/cgroup.controllers ] || return 0
   for d in /sys/fs/cgroup "/sys/fs/cgroup/$CGROUP"; do
     while read -r c; do echo "+$c" >"$d/cgroup.subtree_control" 2>/dev/null || true; done < <(tr ' ' '\n' <"$d/cgroup.controllers")
+    grep -qw memory "$d/cgroup.subtree_control" ||
+      die "cannot enable the memory controller below $d; start a container with --privileged --cgroupns=host"
   done
 }
 

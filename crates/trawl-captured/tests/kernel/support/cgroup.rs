@@ -73,7 +73,8 @@ impl Cgroup {
         static NEXT: AtomicU32 = AtomicU32::new(0);
         let version_2 = parent.join("cgroup.subtree_control");
         if version_2.exists() {
-            fs::write(version_2, format!("+{controller}")).expect("the controller can be enabled");
+            fs::write(version_2, format!("+{controller}"))
+                .expect("the controller can be enabled; a container needs --cgroupns=host");
         }
         let number = NEXT.fetch_add(1, Ordering::Relaxed);
         let path = parent.join(format!("trawl-test-{}-{number}", std::process::id()));
