@@ -116,7 +116,7 @@ lint_steps() {
   "$1" "lint: format" cargo fmt --all --check
   "$1" "lint: format of the fuzz targets" cargo fmt --manifest-path crates/trawl-testbed/fuzz/Cargo.toml --check
   "$1" "lint: shell" "$DEV_DIR/tests/shellcheck.sh"
-  "$1" "lint: Python, JavaScript, Go" "$DEV_DIR/lint"
+  "$1" "lint: Python, JavaScript, Go" "$DEV_DIR/lint" ${LINT_OPTION:+"$LINT_OPTION"}
   "$1" "lint: clippy" cargo clippy --workspace --all-targets --locked -- -D warnings
 }
 
@@ -314,6 +314,20 @@ area_debian() {
   run_step debian "$DEV_DIR/tests/debian.sh" ${SHORT:+--short}
 }
 
+area_debian_upgrade() {
+  set_up "debian-upgrade: programs" test_programs
+  run_step debian-upgrade "$DEV_DIR/tests/debian-upgrade.sh"
+}
+
+area_publish() {
+  set_up "publish: programs" test_programs
+  set_up "publish: cluster" start_cluster publish --dns
+  run_step publish "$DEV_DIR/tests/publish.sh"
+}
+
+area_portable() { run_step portable "$DEV_DIR/tests/portable.sh"; }
+area_macos() { run_step macos "$DEV_DIR/tests/macos.sh"; }
+area_clean_root() { run_step clean-root "$DEV_DIR/tests/clean-root.sh"; }
 area_install() { run_step install "$DEV_DIR/tests/install.sh"; }
 area_kernel() { run_step kernel nextest_of "all()${SHORT:+ - ($KERNEL_LOAD)}" --profile kernel --test kernel; }
 area_kernel_load() { run_step kernel-load nextest_of "$KERNEL_LOAD" --profile kernel --test kernel; }

@@ -56,6 +56,7 @@ fill_trawlctl() {
 add_documents() {
   local doc=$1/usr/share/doc/$2
   install -D -m 0644 -t "$doc" deploy/debian/copyright
+  find "$1/usr/bin" -type f -printf '%f\0' | xargs -0 dev/licenses | gzip -9n >"$doc/licenses.txt.gz"
   gzip -9n <CHANGELOG.md >"$doc/changelog.gz"
   gzip -9n <"$4" >"$doc/trawl.cdx.json.gz"
   printf '%s (%s) stable; urgency=medium\n\n  * See changelog.gz.\n\n -- %s  %s\n' \

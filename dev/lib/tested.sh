@@ -21,7 +21,7 @@ record_tested_versions() {
 tested_versions() {
   local file
   if file=$(tested_file) && [ -s "$file" ]; then
-    echo "Tested against $(sort -ru "$file" | paste -sd, | sed 's/,/, /g'). Any other version is not tested."
+    echo "Tested against $(sort -ru "$file" | paste -sd, | sed 's/,/, /g')."
   else
     echo "Tested against no version of Kubernetes or Cilium: 'dev/test cluster' has not passed on this commit."
   fi

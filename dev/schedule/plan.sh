@@ -8,14 +8,14 @@ GATE=(lint build unit)
 # 'ci' always runs these after the gate.
 CORE=(kernel api smoke)
 # 'ci' runs these when they are due.
-SCHEDULED=(evidence cluster cluster-faults helm helm-tunnel hostile kernel-load api-tools vm nix search siem notify debian store switch hubble dev)
+SCHEDULED=(evidence cluster cluster-faults helm helm-tunnel hostile kernel-load api-tools vm nix search siem notify debian publish store switch hubble dev)
 
 # Seconds that an area may take in 'ci', on two cores, with nothing to compile or download.
 declare -A BUDGET=(
   [lint]=40 [build]=10 [unit]=240
   [kernel]=320 [api]=390 [smoke]=200
   [evidence]=160 [hostile]=90 [kernel-load]=200 [api-tools]=180
-  [cluster]=530 [cluster-faults]=510 [helm]=520 [helm-tunnel]=260
+  [cluster]=530 [cluster-faults]=510 [helm]=520 [helm-tunnel]=260 [publish]=240
   [vm]=280 [nix]=140 [search]=120 [siem]=50 [notify]=50 [debian]=135 [store]=200 [switch]=130 [hubble]=90 [dev]=50
 )
 # The same for the areas that have slow parts, when they run whole, and for those that only 'full' runs.
@@ -23,6 +23,7 @@ declare -A WHOLE_BUDGET=(
   [build]=60 [unit]=300 [kernel]=900 [api]=900 [cluster]=2400 [helm]=990 [vm]=2400 [nix]=900 [debian]=400 [store]=600 [dev]=1200
   [sources]=600 [logging]=60 [fuzz]=900 [cilium]=300 [upgrade]=600 [helm-upgrade]=600 [operations]=1500 [slow]=2400 [faults]=4200
   [embedded]=2400 [appliance]=7800 [install]=1800 [same-hash]=5400 [ui-load]=4200 [browser]=600 [updates]=600
+  [debian-upgrade]=300 [portable]=120 [macos]=60 [clean-root]=7200
 )
 
 # The inputs of a scheduled area are Git pathspecs, and these selectors:
@@ -35,12 +36,14 @@ COMMON_INPUTS='Cargo.lock *Cargo.toml rust-toolchain.toml .config dev/lib dev/te
 INCLUDED='crds deploy/base deploy/samples images/examples crates/trawl-analyzer/config'
 INSTALLATION="bin:* $INCLUDED deploy images dev/analyzers dev/cluster"
 CLUSTER_INPUTS="$INSTALLATION :!deploy/chart test:cluster dev/manifests dev/s3 dev/hubble docs/metrics.md"
-HELM_INPUTS="$INSTALLATION dev/release dev/sbom dev/tests/helm.sh dev/tests/helm-pods.sh docs/install.md docs/troubleshooting.md docs/notifications.md"
+RELEASE='dev/release dev/sbom dev/licenses dev/licenses.d'
+HELM_INPUTS="$INSTALLATION $RELEASE dev/tests/helm.sh dev/tests/helm-pods.sh docs/install.md docs/troubleshooting.md docs/notifications.md"
 declare -A INPUTS=(
   [cluster]=$CLUSTER_INPUTS
   [cluster-faults]="$CLUSTER_INPUTS test:faults"
   [helm]="$HELM_INPUTS dev/tests/chart*.sh"
   [helm-tunnel]=$HELM_INPUTS
+  [publish]="$INSTALLATION $RELEASE dev/publish dev/tests/publish.sh"
   [evidence]="test:evidence bin:trawl-captured $INCLUDED images"
   [hostile]="test:hostile $INCLUDED dev/analyzers"
   [kernel-load]="test:kernel $INCLUDED deploy/systemd deploy/captured-seccomp.json dev/analyzers"
@@ -51,7 +54,7 @@ declare -A INPUTS=(
   [siem]='deploy/logging crates/trawl-fixtures/stored docs/observation.schema.json dev/tests/siem*'
   [notify]="test:notify $INCLUDED"
   [debian]="bin:trawl-captured bin:trawl-notify bin:trawl-standalone bin:trawl-traffic bin:trawlctl $INCLUDED deploy/debian deploy/systemd dev/analyzers
-    dev/release dev/sbom dev/tests/debian.sh dev/tests/one-machine.sh docs/one-machine.md CHANGELOG.md"
+    $RELEASE dev/tests/debian.sh dev/tests/one-machine.sh docs/one-machine.md CHANGELOG.md"
   [store]="bin:* test:store $INCLUDED deploy/overlays/s3 dev/control-plane dev/s3 dev/tests/stores.sh docs/stores.md"
   [switch]="test:switch $INCLUDED dev/tests/routeros-*"
   [hubble]="test:hubble $INCLUDED dev/hubble"

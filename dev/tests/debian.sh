@@ -41,6 +41,8 @@ test_installation() {
   empty "no service runs" "$(running_units)"
   empty "no service is enabled" "$(on_machine find /etc/systemd/system -name 'trawl*')"
   empty "systemd finds no fault in the units" "$(on_machine systemd-analyze verify "${UNITS[@]/%/.service}" 2>&1 || echo failed)"
+  check "trawl has the licence of a C library inside a crate" '^libxdp-sys .*libbpf/LICENSE.BSD' on_machine zcat /usr/share/doc/trawl/licenses.txt.gz
+  check "trawlctl has the copyright notices of its crates" 'Copyright .* Tokio Contributors' on_machine zcat /usr/share/doc/trawlctl/licenses.txt.gz
   check "trawl-standalone has a manual page" '--policy' on_machine man trawl-standalone
   check "commands of trawlctl have manual pages" '--manifest-key' on_machine man trawlctl-capture-verify
   # shellcheck disable=SC2016 # for the inner shell

@@ -4,26 +4,10 @@
 # The drivers of the emulated NICs, and what captured needs of traffic control.
 VM_MODULES=(virtio_pci virtio_net igb e1000e vmxnet3 veth sch_ingress cls_bpf cls_matchall cls_u32 act_gact)
 
-# libpcap_alone DIR: Debian's static libpcap without its D-Bus part, for libdbus has no static form. We compile filters.
-libpcap_alone() {
-  rm -rf "$1"; mkdir -p "$1"
-  cp "$(gcc -print-file-name=libpcap.a)" "$1/libpcap.a"
-  gcc -O1 -fPIE -x c -c -o "$1/none.o" - <<'C' || return
-int dbus_findalldevs(void *devices, char *error) { (void)devices; (void)error; return 0; }
-void *dbus_create(const char *device, char *error, int *ours) { (void)device; (void)error; *ours = 0; return 0; }
-C
-  ar d "$1/libpcap.a" pcap-dbus.o && ar r "$1/libpcap.a" "$1/none.o" 2>/dev/null
-}
+. "$DEV_DIR/lib/static.sh"
 
 # static_programs: builds both programs so that they run where there is no C library; prints their directory.
-static_programs() {
-  local target=x86_64-unknown-linux-gnu directory
-  directory=$(cargo metadata --format-version 1 --no-deps --locked | jq -r .target_directory)/$target
-  libpcap_alone "$directory/libpcap" >&2 || die "Debian's libpcap.a is not as expected"
-  LIBPCAP_LIBDIR=$directory/libpcap RUSTFLAGS='-C target-feature=+crt-static' cargo build --profile demo --locked --target $target \
-    -p trawl-captured --bin trawl-captured -p trawl-traffic --bin trawl-traffic >&2 || die "the static programs were not built; cargo's message is above"
-  echo "$directory/demo"
-}
+static_programs() { build_static demo trawl-captured trawl-traffic; }
 
 # add_program ROOT FILE: into /bin, with the libraries that it needs.
 add_program() {
