@@ -1,7 +1,7 @@
 //! The key of the history. It is kept in a file in memory, so that it outlives captured but not a reboot.
 
 use std::fs;
-use std::io::{self, Write};
+use std::io;
 use std::path::Path;
 
 use aes_gcm::{Aes256Gcm, KeyInit};

@@ -234,7 +234,7 @@ impl S3 {
         });
         let paced = counted.enumerate().then(move |(index, chunk)| async move {
             if index == 1 {
-                tokio::time::sleep(backoff.next_delay()).await;
+                tokio::time::sleep(delay).await;
             }
             chunk
         });

@@ -128,7 +128,7 @@ async fn only_the_runner_can_begin_an_upload() {
     for store in [&stores.operator, &stores.gateway] {
         let (file, hash, _) = file(9 * MIB);
         let put = put_file(
-            &store,
+            store,
             &stores.key("capture.pcapng"),
             file.path(),
             9 * MIB as u64,
