@@ -301,7 +301,7 @@ spec:
                         minimum: 0
                         type: integer
                       unverifiedIP:
-                        description: "An address of the flow that Suricata may have taken from an X-Forwarded-For header, in which case the packets carry a different address. Absent: the packets carry both addresses of the flow."
+                        description: "The source or destination address that may not be in the packets, because Suricata may have copied it from an HTTP X-Forwarded-For header. Absent: both addresses are in the packets."
                         maxLength: 45
                         type: string
                         x-kubernetes-validations:
@@ -636,7 +636,7 @@ spec:
                         minimum: 0
                         type: integer
                       unverifiedIP:
-                        description: "An address of the flow that Suricata may have taken from an X-Forwarded-For header, in which case the packets carry a different address. Absent: the packets carry both addresses of the flow."
+                        description: "The source or destination address that may not be in the packets, because Suricata may have copied it from an HTTP X-Forwarded-For header. Absent: both addresses are in the packets."
                         maxLength: 45
                         type: string
                         x-kubernetes-validations:

@@ -79,7 +79,7 @@ spec:
                 - Egress
                 type: string
               provider:
-                description: "Driver for the device. MikroTikRouterOS7: RouterOS 7 over its HTTPS REST interface. MikroTikRouterOS7SSH: the same over SSH, for the reviewed CRS328 profile. Immutable: delete the PortMirror, which reverts the device, and create another."
+                description: "Driver for the device. MikroTikRouterOS7: RouterOS 7 over its HTTPS REST interface. MikroTikRouterOS7SSH: the same over SSH, for the CRS328 profile. Immutable: delete the PortMirror, which reverts the device, and create another."
                 enum:
                 - MikroTikRouterOS7
                 - MikroTikRouterOS7SSH
