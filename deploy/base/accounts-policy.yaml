@@ -89,6 +89,8 @@ spec:
         apiVersions: [v1]
         resources: [configmaps, serviceaccounts, deployments, daemonsets, jobs, roles, rolebindings]
         operations: [CREATE, UPDATE, DELETE]
+      # Kubernetes would fill a Secret of another type than Opaque with the token of any ServiceAccount.
+      - {apiGroups: [""], apiVersions: [v1], resources: [secrets], operations: [CREATE]}
   matchConditions:
     # Also the accounts that it makes, to which it can give its own rights.
     - name: operator-and-its-accounts
@@ -103,14 +105,14 @@ spec:
     - {name: after, expression: 'dyn(object).?data.orValue({})'}
   validations:
     - expression: >-
-        variables.name.matches("^trawl-(capture|tap)-")
+        request.kind.kind == "Secret" ? variables.target.type == "Opaque" : variables.name.matches("^trawl-(capture|tap)-")
         || request.kind.kind == "ConfigMap" && variables.name in ["trawl-audit-replay", "trawl-clock", "trawl-notification-state", "trawl-webhook-proofs", "trawl-worker"]
         || request.kind.kind == "ConfigMap" && request.operation == "UPDATE" && variables.name in variables.ownEntry
           && (variables.before.map(k, k) + variables.after.map(k, k)).all(k, k == variables.ownEntry[variables.name]
             || k in variables.before && k in variables.after && variables.before[k] == variables.after[k])
           && has(dyn(object).binaryData) == has(dyn(oldObject).binaryData) && has(dyn(object).immutable) == has(dyn(oldObject).immutable)
           && has(object.metadata.ownerReferences) == has(oldObject.metadata.ownerReferences)
-      message: "the operator may change only the objects of captures and taps, and its own ConfigMaps"
+      message: "the operator may change only the objects of captures and taps, and its own ConfigMaps and Secrets"
       reason: Forbidden
     - expression: >-
         object == null || variables.target.?spec.?template.?spec.?serviceAccountName.orValue(variables.name) == variables.name

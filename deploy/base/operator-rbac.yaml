@@ -61,7 +61,7 @@ rules:
     resources: [leases]
     resourceNames: [trawl-operator]
     verbs: [get, update]
-  # The certificates of the webhooks, the audit sink, its callers and the worker, which it makes itself. The Secrets are
+  # The certificates of the webhooks, the audit sink, its callers and the worker, which it makes itself. Their Secrets are
   # there already, empty. The last three exist only where it makes the gateway's certificate, the signing key or the password
   # of the search engine.
   - apiGroups: [""]
@@ -69,6 +69,11 @@ rules:
     resourceNames: [trawl-webhook-tls, trawl-audit-tls, trawl-audit-client-gateway, trawl-audit-client-mirror, trawl-worker-tls,
       trawl-gateway-issued-tls, trawl-generated-key, trawl-search]
     verbs: [get, list, watch, update]
+  # The Secret of the signing key is in no manifest, where a forced upgrade would empty it.
+  - apiGroups: [""]
+    resources: [secrets]
+    resourceNames: [trawl-generated-key]
+    verbs: [create, patch]
   # Whether its own namespace is being deleted: stored captures are kept then.
   - apiGroups: [""]
     resources: [namespaces]

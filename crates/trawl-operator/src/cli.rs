@@ -15,6 +15,7 @@ use trawl_lifecycle::timing::Timing;
 use trawl_serve::health::{self, Readiness};
 use trawl_serve::logs::LogArgs;
 use trawl_serve::metrics::Metrics;
+use trawl_serve::signals::ShutdownSignals;
 use trawl_serve::tasks::Tasks;
 use trawl_store::{Store, StoreError};
 
@@ -229,16 +230,18 @@ async fn serve(
         version = env!("CARGO_PKG_VERSION"),
         "trawl-operator starts"
     );
+    let mut tasks = Tasks::new()?.with_shutdown_delay(Duration::from_secs(cli.shutdown_delay));
     if config.signing.generate {
-        signing_key::prepare(&client, &mut config, &readiness)
-            .await
-            .context("signing.generate")?;
+        let mut signals = ShutdownSignals::new()?;
+        tokio::select! {
+            prepared = signing_key::prepare(&client, &mut config, &readiness) => prepared.context("signing.generate")?,
+            () = signals.recv() => return Ok(()),
+        }
     }
     if config.gateway.issue_certificate {
         tokio::spawn(gateway::rotate(client.clone(), config.namespace.clone()));
     }
 
-    let mut tasks = Tasks::new()?.with_shutdown_delay(Duration::from_secs(cli.shutdown_delay));
     let hooks = webhook::Setup {
         client: client.clone(),
         config: config.clone(),

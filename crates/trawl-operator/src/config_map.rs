@@ -15,7 +15,7 @@ pub fn entry<'a>(config_map: &'a ConfigMap, name: &str) -> &'a str {
 
 /// Sets these entries and keeps the others; returns whether one changed. Fails with a conflict if the ConfigMap has
 /// changed since it was read.
-pub async fn publish(
+pub async fn set_entries(
     api: &Api<ConfigMap>,
     mut config_map: ConfigMap,
     entries: Vec<(&str, String)>,

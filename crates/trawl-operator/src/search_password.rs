@@ -10,7 +10,6 @@ use kube::{Api, Client, ResourceExt};
 use trawl_kube::watch::ObjectWatch;
 
 use crate::certificates::secrets::Secrets;
-use crate::error::Error;
 
 const SECRET: &str = "trawl-search";
 /// A Secret without it holds the credentials of the user's own engine, which may need no password.
@@ -38,13 +37,9 @@ pub async fn maintain(client: Client, namespace: String) {
 
 /// Of two replicas that write at the same time, one gets a conflict and then finds the password of the other.
 async fn generate_if_missing(secrets: &Secrets) -> anyhow::Result<()> {
-    let secret = match secrets.read(SECRET).await {
-        Err(Error::NotInstalled { .. }) => return Ok(()),
-        found => found?,
-    };
-    if !needs_password(&secret) {
+    let Some(secret) = secrets.find(SECRET).await?.filter(needs_password) else {
         return Ok(());
-    }
+    };
     let mut random = [0; 32];
     getrandom::fill(&mut random).map_err(|error| anyhow::anyhow!("no random bytes: {error}"))?;
     let mut data = secret.data.clone().unwrap_or_default();

@@ -1,4 +1,7 @@
 //! Generates the key that signs manifests, with `signing.generate`, and publishes its public key.
+//!
+//! A forced upgrade replaces every object of the manifests, and so erases what the operator has written there. The Secret
+//! is therefore in no manifest. It also has a copy of the public keys, because earlier ones cannot be derived again.
 
 use std::time::Duration;
 
@@ -18,33 +21,35 @@ use crate::error::{Error, Step as _};
 
 const READY_KEY: &str = "signing key";
 const CONFIG_MAP: &str = "trawl-config";
-/// Another replica may write at the same time, and the roles of a new installation may not be in effect yet.
-const ATTEMPTS: u32 = 10;
+/// Annotation with a copy of the public keys. The chart puts it on the ConfigMap while the Secret does not have it yet.
+const KEYS_ANNOTATION: &str = "trawl.cloud/public-keys";
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 const CHECK_INTERVAL: Duration = Duration::from_secs(300);
 
 /// Generates the key unless the Secret has one, and makes `config` trust it and its predecessors. From then on,
 /// `readiness` reports a key that is lost or replaced.
 ///
+/// Failed requests are retried without end, so that `trawlctl doctor` finds a running pod and can name what blocks it.
+///
 /// # Errors
-/// The Secret or the ConfigMap cannot be written, or the Secret holds something that is no key.
+/// The Secret or the ConfigMap holds something that is no key.
 pub async fn prepare(
     client: &Client,
     config: &mut Installation,
     readiness: &Readiness,
 ) -> anyhow::Result<()> {
-    let mut attempt = 1;
+    let objects = KeyObjects::new(client, config);
+    let mut logged = String::new();
     let keys = loop {
-        let keys = async {
-            let current = current_key(client, config).await?;
-            anyhow::Ok(publish(client, &config.namespace, &current).await?)
-        };
-        match keys.await {
+        let problem = match objects.provide_key().await {
             Ok(keys) => break keys,
-            Err(error) if attempt == ATTEMPTS || !error.is::<Error>() => return Err(error),
-            Err(error) => tracing::info!(%error, "the signing key is not ready; retrying"),
+            Err(error) => error.downcast::<Error>()?.to_string(),
+        };
+        if problem != logged {
+            tracing::warn!(error = problem, "the signing key is not ready; retrying");
+            logged.clone_from(&problem);
         }
-        attempt += 1;
+        readiness.set(READY_KEY, Err(problem));
         tokio::time::sleep(RETRY_INTERVAL).await;
     };
     config.signing.trust_generated(&keys);
@@ -55,20 +60,84 @@ pub async fn prepare(
     Ok(())
 }
 
-/// The public key of the private key in the Secret. A key that cannot be read is never replaced.
-async fn current_key(client: &Client, config: &Installation) -> anyhow::Result<String> {
-    let name = &config.signing.secret;
-    let secrets = Secrets::new(client, &config.namespace);
-    let secret = secrets.read(name).await?;
-    if let Some(key) = stored_key(&secret)? {
-        return Ok(key);
+/// The Secret with the private key, and the ConfigMap with the public keys.
+struct KeyObjects {
+    secrets: Secrets,
+    secret_name: String,
+    config_maps: Api<ConfigMap>,
+}
+
+impl KeyObjects {
+    fn new(client: &Client, config: &Installation) -> Self {
+        Self {
+            secrets: Secrets::new(client, &config.namespace),
+            secret_name: config.signing.secret.clone(),
+            config_maps: Api::namespaced(client.clone(), &config.namespace),
+        }
     }
-    let mut data = secret.data.clone().unwrap_or_default();
-    let (key, pem) = SigningKey::generate()?;
-    data.insert(PRIVATE_KEY_FILE.into(), ByteString(pem.into_bytes()));
-    secrets.replace(secret, data).await?;
-    tracing::info!(public_key = key.public_key(), "generated the signing key");
-    Ok(key.public_key())
+
+    async fn read_config_map(&self) -> Result<ConfigMap, Error> {
+        self.config_maps
+            .get(CONFIG_MAP)
+            .await
+            .step("read the public keys")
+    }
+
+    /// Returns the public keys, the current one first. A private key that cannot be read is never replaced.
+    async fn provide_key(&self) -> anyhow::Result<String> {
+        let secret = self.secrets.read_or_create(&self.secret_name).await?;
+        let current = match stored_key(&secret)? {
+            Some(key) => key,
+            None => self.generate_key(secret.clone()).await?,
+        };
+        let published = self.read_config_map().await?;
+        let earlier = known_keys(&published, &secret).split_whitespace();
+        let keys = [current.as_str()]
+            .into_iter()
+            .chain(earlier.filter(|key| *key != current));
+        let keys: String = keys.flat_map(|key| [key, "\n"]).collect();
+        self.store_public_keys(published, &keys).await?;
+        Ok(keys)
+    }
+
+    /// Stores a new private key, and returns its public key.
+    async fn generate_key(&self, secret: Secret) -> anyhow::Result<String> {
+        let mut data = secret.data.clone().unwrap_or_default();
+        let (key, pem) = SigningKey::generate()?;
+        data.insert(PRIVATE_KEY_FILE.into(), ByteString(pem.into_bytes()));
+        self.secrets.replace(secret, data).await?;
+        tracing::info!(public_key = key.public_key(), "generated the signing key");
+        Ok(key.public_key())
+    }
+
+    /// Writes the public keys into the ConfigMap, and their copy into the Secret.
+    async fn store_public_keys(&self, published: ConfigMap, keys: &str) -> Result<(), Error> {
+        let entries = vec![(GENERATED_KEYS_FILE, keys.into())];
+        config_map::set_entries(&self.config_maps, published, entries).await?;
+        // A Secret that was deleted is not created here, because it may be about to be restored.
+        let Some(mut secret) = self.secrets.find(&self.secret_name).await? else {
+            return Ok(());
+        };
+        let copy = secret
+            .annotations_mut()
+            .insert(KEYS_ANNOTATION.into(), keys.into());
+        if copy.as_deref() == Some(keys) {
+            return Ok(());
+        }
+        let data = secret.data.take().unwrap_or_default();
+        self.secrets.replace(secret, data).await
+    }
+}
+
+/// The published keys. A copy counts only when they are gone, so that a key whose line was deleted stays untrusted.
+fn known_keys<'a>(published: &'a ConfigMap, secret: &'a Secret) -> &'a str {
+    match config_map::entry(published, GENERATED_KEYS_FILE) {
+        "" => [secret.annotations(), published.annotations()]
+            .into_iter()
+            .find_map(|annotations| annotations.get(KEYS_ANNOTATION))
+            .map_or("", String::as_str),
+        keys => keys,
+    }
 }
 
 /// The public key of the private key in a Secret; `None` if it has none.
@@ -83,36 +152,27 @@ fn stored_key(secret: &Secret) -> anyhow::Result<Option<String>> {
     Ok(Some(key.public_key()))
 }
 
-/// Puts `current` in front of the published keys, and returns them.
-async fn publish(client: &Client, namespace: &str, current: &str) -> Result<String, Error> {
-    let api = Api::<ConfigMap>::namespaced(client.clone(), namespace);
-    let published = api.get(CONFIG_MAP).await.step("read the public keys")?;
-    let earlier = config_map::entry(&published, GENERATED_KEYS_FILE).split_whitespace();
-    let keys = [current].into_iter().chain(earlier.filter(|key| *key != current));
-    let keys: String = keys.flat_map(|key| [key, "\n"]).collect();
-    config_map::publish(&api, published, vec![(GENERATED_KEYS_FILE, keys.clone())]).await?;
-    Ok(keys)
-}
-
 /// Reports whether runners have a trusted key, and publishes the keys again when they are gone, as after the ConfigMap was
 /// replaced.
 async fn monitor(client: Client, config: Installation, mut keys: String, readiness: Readiness) {
     let (namespace, name) = (&config.namespace, &config.signing.secret);
-    let api = Api::<ConfigMap>::namespaced(client.clone(), namespace);
-    let secrets = Secrets::new(&client, namespace);
+    let objects = KeyObjects::new(&client, &config);
     let mut watch = ObjectWatch::default();
     watch.add::<ConfigMap>(Api::namespaced(client.clone(), namespace), CONFIG_MAP);
     watch.add::<Secret>(Api::namespaced(client.clone(), namespace), name);
     loop {
         let checked = async {
-            let published = api.get(CONFIG_MAP).await.step("read the public keys")?;
+            let published = objects.read_config_map().await?;
             match config_map::entry(&published, GENERATED_KEYS_FILE) {
                 "" => {}
                 // A newer operator or an administrator may have changed the list.
                 present => keys = present.into(),
             }
-            config_map::publish(&api, published, vec![(GENERATED_KEYS_FILE, keys.clone())]).await?;
-            let key = stored_key(&secrets.read(name).await?)?;
+            objects.store_public_keys(published, &keys).await?;
+            let key = match objects.secrets.find(name).await? {
+                Some(secret) => stored_key(&secret)?,
+                None => None,
+            };
             anyhow::ensure!(
                 key.is_some_and(|key| config.signing.public_keys.contains(&key)),
                 "the Secret {name} has lost its key, so captures fail: restore it, or restart the operator to get a new key"

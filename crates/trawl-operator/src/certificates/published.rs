@@ -78,7 +78,7 @@ impl Server {
         let step = rotation::next_step(&state, &[bundle], now, timing);
         if matches!(step, Step::UpdateBundles | Step::Wait) {
             entries.push((self.bundle_entry, state.ca_bundle(now)));
-            return Ok(config_map::publish(config_maps, published, entries).await?);
+            return Ok(config_map::set_entries(config_maps, published, entries).await?);
         }
         let issue = || IssuedCertificate::issue(Subject::Server(self.name, &names), now, timing.lifetime);
         let state = rotation::apply_step(&state, step, now, issue)?;

@@ -54,7 +54,9 @@ impl SavedClock {
         }
         let (api, text) = (ctx.api::<ConfigMap>(), serde_json::json!(clock).to_string());
         if let Some(map) = found {
-            return config_map::publish(&api, map, vec![(FILE, text)]).await.map(drop);
+            return config_map::set_entries(&api, map, vec![(FILE, text)])
+                .await
+                .map(drop);
         }
         let mut map = ConfigMap::default();
         map.metadata.name = Some(CONFIG_MAP.into());

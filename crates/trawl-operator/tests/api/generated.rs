@@ -2,7 +2,7 @@
 //! without its own.
 
 use k8s_openapi::api::core::v1::{ConfigMap, Secret};
-use kube::api::{Patch, PatchParams};
+use kube::api::{DeleteParams, Patch, PatchParams};
 use trawl_artifact::signature::SigningKey;
 use trawl_operator::certificates::gateway;
 use trawl_operator::{search_password, signing_key};
@@ -77,6 +77,7 @@ const KEY: &str = "trawl-generated-key";
 #[tokio::test(flavor = "multi_thread")]
 async fn replicas_agree_on_one_key_and_earlier_keys_stay_trusted() {
     let site = Site::new(KEY, "trawl-config").await;
+    site.secrets.delete(KEY, &DeleteParams::default()).await.unwrap();
     let (first, second) = tokio::join!(site.start(), site.start());
     let pem = site.stored(KEY, "private-key.pem").await.unwrap();
     let old = SigningKey::from_pem(&pem).unwrap().public_key();
@@ -99,6 +100,23 @@ async fn replicas_agree_on_one_key_and_earlier_keys_stay_trusted() {
     let trusted = site.start().await.unwrap();
     assert!(trusted[0] != old && trusted[1..] == [old.as_str()], "{trusted:?}");
     assert_eq!(published().await.unwrap(), format!("{}\n{old}\n", trusted[0]));
+    site.cluster.end().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn start_waits_unready_for_as_long_as_requests_fail() {
+    let site = Site::new(KEY, "unused").await;
+    let mut start = Box::pin(site.start());
+    let early = tokio::time::timeout(Duration::from_secs(12), &mut start).await;
+    assert!(early.is_err(), "it gave up: {early:?}");
+    let problems = site.readiness.problems().concat();
+    assert!(problems.contains("cannot read the public keys"), "{problems}");
+
+    let config_map = serde_json::from_value(json!({"metadata": {"name": "trawl-config"}})).unwrap();
+    let created = site.config_maps.create(&PostParams::default(), &config_map).await;
+    created.unwrap();
+    assert_eq!(start.await.unwrap().len(), 1);
+    assert!(site.readiness.problems().is_empty());
     site.cluster.end().await;
 }
 

@@ -246,6 +246,8 @@ async fn each_account_writes_only_what_it_owns() -> Result<()> {
         ("create configmap trawl-notification-state", true),
         ("create configmap trawl-webhook-proofs", true),
         ("create configmap trawl-config", false),
+        ("create secret generic trawl-generated-key", true),
+        ("create secret generic trawl-generated-key --type=other", false),
         (
             r#"patch configmap trawl-gateway -p={"data":{"issued-ca.crt":"x"}}"#,
             true,
