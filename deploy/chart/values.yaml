@@ -1,11 +1,11 @@
-# Only images.registry is needed for one sensor node: docs/install.md.
+# One sensor node needs no values: docs/install.md.
 # Credentials, a private key or a certificate can also be a Secret that you create yourself, under the name in the comment.
 
 # The namespace of the release when empty.
 namespace: ""
 
 images:
-  # Where you have pushed the images of this release. They are pinned by digest.
+  # Where the images of this release are. They are pinned by digest.
   registry: localhost/trawl
   pullSecrets: []
 
@@ -53,12 +53,16 @@ gateway:
   issueCertificate: false
   certificate: "" # trawl-gateway-tls
   privateKey: ""
+  # true lets all authenticated users reach the gateway through the API server, which only roles of your own may need:
+  # docs/download.md. With auto, a new installation does not, and an upgrade changes nothing. Argo CD and `helm template` cannot
+  # tell the two apart, so there auto means true.
+  allowAllAuthenticated: auto
 
 # Pin the images by digest for production. Suricata gets the rules of ET Open. `config.analyzers` has the other settings. If you name
 # an image there, neither image below is used, and neither is ET Open. With an empty image, a tap that enables the analyzer is Degraded.
 analyzers:
-  suricata: {image: "jasonish/suricata:8.0"}
-  zeek: {image: "zeek/zeek:8.0"}
+  suricata: {image: "docker.io/jasonish/suricata:8.0"}
+  zeek: {image: "docker.io/zeek/zeek:8.0"}
 
 # What the NetworkPolicies allow: docs/network.md. An empty list gets a default that needs no addresses. Entries replace it:
 # {cidr, port}, {namespaceSelector, podSelector, port}, {port} for any address, `default` to keep the default too, or `none`.
@@ -148,7 +152,7 @@ archive:
 search:
   enabled: false
   # 1.49 or newer. Pin it by digest for production.
-  image: victoriametrics/victoria-logs:v1.52.0
+  image: docker.io/victoriametrics/victoria-logs:v1.52.0
   # Whole days.
   retention: 30d
   # Above this size the oldest days are deleted, but never the newest two.

@@ -57,6 +57,8 @@ render_overlay() {
 }
 
 make_chart() {
+  # gateway.allowAllAuthenticated takes the place of this component. install.yaml needs it, and so is made first.
+  sed -i '\|components/gateway-by-role|d' "$work"/deploy/overlays/{s3,directory}/kustomization.yaml
   render_overlay s3 web-identity disk-history hubble port-mirror
   render_overlay directory audit-volume disk-history hubble port-mirror
   render '' ../components/monitoring >"$chart/manifests/monitoring.yaml"
@@ -87,6 +89,6 @@ make_chart_and_manifests() {
   pin_images
   blank_overlay s3
   blank_overlay directory
-  make_chart
   make_manifests
+  make_chart
 }

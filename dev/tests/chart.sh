@@ -27,8 +27,10 @@ generated_secrets() { jq -c '[.[] | select(.kind == "Secret") | .metadata.name |
 
 render
 equal "the chart renders the same each time, so it holds no secret of its own" "$(template | sha256sum)" "$(template | sha256sum)"
-equal "the operator fills key and certificate" "$(generated_secrets)" '["trawl-generated-key","trawl-gateway-issued-tls"]'
-check "the analyzers have images and rules" 'suricata:image:jasonish.*suricataUpdate.*zeek:image:zeek' analyzers
+equal "the operator fills the certificate, and no replacement can reach its key" "$(generated_secrets)" '["trawl-gateway-issued-tls"]'
+check "the analyzers have images and rules" 'suricata:image:docker.io/jasonish.*suricataUpdate.*zeek:image:docker.io/zeek' analyzers
+images=$(grep -rhoP --exclude-dir=templates '\b(image|newName): "?\K[\w.:/-]+' "$DEV_DIR/../deploy")
+empty "every image in deploy/ names its registry, as CRI-O demands" "$(grep -vE '^(localhost|[^/]+\.[^/]+)/' <<<"$images")"
 state() { echo "$(sed -n 's/^  stateDirectory: //p' "$WORK/trawl.yaml") $(pod DaemonSet captured '[.initContainers[]?.args[] | select(test("sensor|own"))]')"; }
 equal "a new pod has the last good rules" "$(state)" '/var/lib/trawl/sensor ["/var/lib/trawl/sensor"]'
 render --set dataDirectory=/var/mnt/trawl,config.sensor.spoolMiB=8
@@ -94,6 +96,20 @@ equal "only root can read its key" "$(pod DaemonSet captured '.volumes[].secret 
 for size in 15Mi 50GB 100%; do check "an archive of $size is refused" 'archive.size: .* must be' template --set archive.size=$size; done
 check "a misspelt value does not leave it unencrypted" 'archive.encrypted is no value' template --set archive.encrypted=true
 check "its directory must pass the pod policy" 'archive.directory must begin with' template --set archive.directory=/srv/flows
+
+gateway_users() { render "$@" && object RoleBinding trawl-download-tickets '.subjects[].name'; }
+equal "without a cluster to ask, no user is locked out" "$(gateway_users)" system:authenticated
+render --set gateway.allowAllAuthenticated=false
+empty "a value removes the binding to all users" "$(object RoleBinding trawl-download-tickets .)"
+equal "but not one with the site's own subjects" "$(gateway_users --set gateway.allowAllAuthenticated=false \
+  --set-json 'patches={"RoleBinding/trawl-download-tickets": {"subjects": [{"kind": "Group", "name": "soc"}]}}')" soc
+check "another word is not taken for true" 'must be true, false or auto' template --set gateway.allowAllAuthenticated=no
+
+render --set-json "${S3%,}" --set 'store.webIdentity=true,portMirror.secrets={switch}'
+equal "two components change one container" "$(pod Deployment operator '.containers[0] | [.env[].name, .volumeMounts[].name | select(test("MIRROR|web"))]')" \
+  '["MIRROR_PROVIDERS","web-identity"]'
+equal "a release notices two that change one field" \
+  "$(jq -nr -L "$DEV_DIR/lib" 'include "changes"; [changes({a: {b: 1}}; {a: {b: 2}}, {a: {b: 1}, c: 1}, {}; [])] | overlaps')" a
 
 render --set audit.volume=true
 equal "a ledger on a volume stays there" "$(pod Deployment operator '.volumes[] | select(.name == "audit") | keys')" '["name","persistentVolumeClaim"]'

@@ -25,6 +25,41 @@
 {{- if or $signing.generate (not $signing.publicKeys) }}true{{ end }}
 {{- end }}
 
+{{/*
+The generated public keys, until the operator has copied them to the key's Secret. The operator of 0.2.0 has them only in
+trawl-config, which a forced upgrade replaces.
+*/}}
+{{- define "trawl.uncopiedPublicKeys" }}
+{{- if not (include "trawl.liveAnnotation" (list . "Secret" "trawl-generated-key" "public-keys")) }}{{ include "trawl.generatedPublicKeys" . }}{{ end }}
+{{- end }}
+
+{{/* The generated public keys, from the same places as the operator takes them. */}}
+{{- define "trawl.generatedPublicKeys" }}
+{{- or (lookup "v1" "ConfigMap" (include "trawl.namespace" .) "trawl-config" | dig "data" "public-keys" "")
+      (include "trawl.liveAnnotation" (list . "Secret" "trawl-generated-key" "public-keys"))
+      (include "trawl.liveAnnotation" (list . "ConfigMap" "trawl-config" "public-keys")) }}
+{{- end }}
+
+{{/* An annotation in the cluster. Takes the root context, the object's kind and name, and the part after trawl.cloud/. */}}
+{{- define "trawl.liveAnnotation" }}
+{{- lookup "v1" (index . 1) (include "trawl.namespace" (first .)) (index . 2) | dig "metadata" "annotations" (print "trawl.cloud/" (last .)) "" }}
+{{- end }}
+
+{{/*
+Whether all authenticated users get the Role trawl-download-tickets: `true` or `false`. An installation keeps the answer that trawl-config
+records. Older charts recorded none, and their users may depend on the binding. Without a cluster to ask, as in Argo CD, an
+upgrade looks like a new installation, so both get the binding.
+*/}}
+{{- define "trawl.allowsAllAuthenticated" }}
+{{- $value := dig "allowAllAuthenticated" "auto" .Values.gateway | toString }}
+{{- if has $value (list "true" "false") }}{{ $value }}
+{{- else if ne $value "auto" }}{{ fail "gateway.allowAllAuthenticated must be true, false or auto" }}
+{{- else if lookup "v1" "ConfigMap" (include "trawl.namespace" .) "trawl-config" }}
+  {{- ne (include "trawl.liveAnnotation" (list . "ConfigMap" "trawl-config" "allow-all-authenticated")) "false" }}
+{{- else }}{{ empty (lookup "v1" "Service" "default" "kubernetes") }}
+{{- end }}
+{{- end }}
+
 {{/* Not empty when the operator issues the gateway's certificate. It goes on when a URL is added, until there is another certificate. */}}
 {{- define "trawl.issuesCertificate" }}
 {{- $gateway := .Values.gateway }}
@@ -66,7 +101,7 @@
     {{- fail (printf "signing.publicKeys is empty, so the captures of this installation could no longer be verified. %s" $advice) }}
   {{- end }}
   {{- if and .signing.generate (not $new.signing.generate) }}
-    {{- range get $live "public-keys" | splitList "\n" | compact }}
+    {{- range include "trawl.generatedPublicKeys" $ | splitList "\n" | compact }}
       {{- if not (has . $new.signing.publicKeys) }}
         {{- fail (printf "add the generated key %s to signing.publicKeys, or its captures can no longer be verified. If it has none, delete it from public-keys in the ConfigMap trawl-config" .) }}
       {{- end }}

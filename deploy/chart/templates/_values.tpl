@@ -57,6 +57,12 @@
 {{- define "trawl.patches" }}
 {{- $v := .Values }}
 ConfigMap/trawl-config:
+  metadata:
+    annotations:
+      trawl.cloud/allow-all-authenticated: {{ include "trawl.allowsAllAuthenticated" . | toJson }}
+      {{- with include "trawl.uncopiedPublicKeys" . }}
+      trawl.cloud/public-keys: {{ toJson . }}
+      {{- end }}
   data: {trawl.yaml: {{ include "trawl.config" . | toJson }}}
 ConfigMap/trawl-gateway:
   data: {url: {{ toJson $v.gateway.url }}, ca.crt: {{ toJson $v.gateway.caPem }}}

@@ -1,17 +1,7 @@
-{{- /* Secrets that the operator fills. They have no data here, so that applying them again removes nothing. */}}
-{{- if include "trawl.generatesKey" . }}
----
-apiVersion: v1
-kind: Secret
-metadata:
-  name: trawl-generated-key
-  namespace: {{ include "trawl.namespace" . }}
-  labels: {app.kubernetes.io/part-of: trawl}
-  annotations:
-    helm.sh/resource-policy: keep
-    argocd.argoproj.io/sync-options: Prune=false,Delete=false
-type: Opaque
-{{- end }}
+{{- /*
+The operator fills this Secret. It has no data here, so that applying it again removes nothing. A forced upgrade empties it, and the
+operator issues another certificate. A signing key cannot be made again, so its Secret must never be in the chart.
+*/}}
 {{- if include "trawl.issuesCertificate" . }}
 ---
 apiVersion: v1

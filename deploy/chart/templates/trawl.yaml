@@ -24,6 +24,10 @@
       {{- $_ := set $object "data" $data }}
       {{- $isWanted = not (empty $data) }}
     {{- end }}
+    {{- /* With subjects of the site's own, it is no longer the binding to all users. */}}
+    {{- if and (eq $name "RoleBinding/trawl-download-tickets") (not (dig $name "subjects" "" $v.patches)) }}
+      {{- $isWanted = eq (include "trawl.allowsAllAuthenticated" $) "true" }}
+    {{- end }}
     {{- if has $name (list "Secret/trawl-manifest-key" "PersistentVolumeClaim/trawl-audit" "PersistentVolumeClaim/trawl-search") }}
       {{- $_ := set $object.metadata "annotations" (dict "helm.sh/resource-policy" "keep") }}
     {{- end }}

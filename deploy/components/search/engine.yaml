@@ -57,7 +57,7 @@ spec:
         seccompProfile: {type: RuntimeDefault}
       containers:
         - name: search
-          image: victoriametrics/victoria-logs:v1.52.0
+          image: docker.io/victoriametrics/victoria-logs:v1.52.0
           imagePullPolicy: IfNotPresent
           env:
             # A number without a unit means months.
