@@ -285,8 +285,10 @@ area_upgrade() {
 }
 
 area_helm_upgrade() {
-  set_up "helm-upgrade: cluster" start_empty_cluster helm-up s3
+  set_up "helm-upgrade: cluster" start_empty_cluster helm-up s3 --dns
   run_step helm-upgrade "$DEV_DIR/tests/helm-upgrade.sh"
+  down_all
+  run_step "helm-upgrade: forced upgrades" "$DEV_DIR/tests/helm-api.sh" "$TRAWL_CHART" "${TRAWLCTL%/*}/trawl-operator"
 }
 
 area_nix() {

@@ -35,6 +35,17 @@ download() {
     "${TRAWLCTL%/*}/trawl-traffic" verify "$2" --stream 0 --expect 100
 }
 
+# connections: the ids of those that send_packets has made.
+connections() { trawlctl search --port 9000 -o json | jq -r .id | grep .; }
+# patiently TRIES COMMAND...: searches are limited, so it pauses between them. Shows the last failure.
+patiently() {
+  local try
+  for ((try = 1; try < $1; try++)); do ! "${@:2}" >/dev/null 2>&1 || return 0; sleep 2; done
+  "${@:2}"
+}
+# Zeek logs a flow when it has been idle, and a sensor delivers only what it sees after it has learnt of the engine.
+sends_and_finds() { send_packets 0 && patiently 5 connections; }
+
 # start_admission_load: three clients change the tap without pause, as a dry run. $WORK/load gets the start time and the
 # status code of each request.
 start_admission_load() {

@@ -7,6 +7,8 @@ PREBUILT_KUBERNETES=1.33.4
 COREDNS_VERSION=1.8.4
 NEXTEST_VERSION=0.9.132
 HELM_VERSION=4.2.0
+# shellcheck disable=SC2034 # for dev/tests/helm-api.sh
+HELM_3_VERSION=3.19.0
 
 has_micromamba() { [ -n "$(type -P micromamba)" ]; }
 

@@ -22,3 +22,9 @@ released_programs() (
   fi
   echo "$programs"
 )
+
+# released_chart TREE IMAGES: makes the chart of a released tree, and prints its path. IMAGES is what images/pack wrote.
+released_chart() {
+  printf '#!/bin/sh\nexec %q "$@"\n' "$DEV_DIR/tool" >"$1/dev/tool"
+  "$1/dev/release" --out "$1/release" --images "$2" >&2 && echo "$1"/release/trawl-*.tgz
+}

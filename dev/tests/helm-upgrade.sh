@@ -1,33 +1,26 @@
 #!/usr/bin/env bash
-# An installation of the chart of b9d0b08 is upgraded with its values unchanged, first with S3 and then with a directory.
-# 'dev/test helm-upgrade' starts cluster and store, loads the images and makes the chart. The old version comes from the history
-# of the repository.
+# Installations of released charts are upgraded with their values unchanged. 'dev/test helm-upgrade' starts a cluster with DNS and
+# a store, loads the images and makes the chart.
+#   dev/tests/helm-upgrade.sh [RELEASE...]   (b9d0b08 or 801334b0; the default is both)
 set -euo pipefail
 PROGRAM=helm-upgrade
-for lib in ../lib/common ../lib/prebuilt ../lib/overlay ../lib/analyst ../lib/operations checks; do
+for lib in ../lib/common ../lib/prebuilt ../lib/overlay ../lib/analyst ../lib/operations ../lib/released checks; do
   # shellcheck disable=SC1090 # our own libraries
   . "$(dirname "${BASH_SOURCE[0]}")/$lib.sh"
 done
 need_helm
 
-OLD_COMMIT=b9d0b08c3eb87c7242d84a0d7a9d5bd5eddffe5d
-NAMESPACE=trawl-system WORK=$(mktemp -d) OLD_PROGRAMS=$TOOL_CACHE/programs-$OLD_COMMIT
+NAMESPACE=trawl-system WORK=$(mktemp -d)
 trap 'rm -rf "$WORK"' EXIT
 # shellcheck source=/dev/null
 . "$TRAWL_IMAGES/images.env"
 
-make_old_release() {
-  local old=$WORK/old
-  git clone --quiet --shared --no-checkout "$DEV_DIR/.." "$old"
-  git -C "$old" checkout --quiet $OLD_COMMIT
-  if [ ! -d "$OLD_PROGRAMS" ]; then
-    (cd "$old" && CARGO_TARGET_DIR=$old/target CARGO_INCREMENTAL=0 CARGO_PROFILE_DEV_DEBUG=0 cargo build --workspace --bins --locked)
-    find "$old/target/debug" -maxdepth 1 -type f -executable -exec install -D -t "$OLD_PROGRAMS.new" {} +
-    mv "$OLD_PROGRAMS.new" "$OLD_PROGRAMS"
-  fi
-  printf '#!/bin/sh\nexec %q "$@"\n' "$DEV_DIR/tool" >"$old/dev/tool"
-  "$old/images/pack" --out "$WORK/images" --binaries "$OLD_PROGRAMS" --load "$CONTAINERD_SOCKET" >/dev/null
-  "$old/dev/release" --out "$WORK/release" --images "$WORK/images"
+# load_release RELEASE: sets OLD_PROGRAMS and OLD_CHART.
+load_release() {
+  OLD_PROGRAMS=$(released_programs "$1")
+  released_tree "$1" "$WORK/$1"
+  "$WORK/$1/images/pack" --out "$WORK/images-$1" --binaries "$OLD_PROGRAMS" --load "$CONTAINERD_SOCKET" >/dev/null
+  OLD_CHART=$(released_chart "$WORK/$1" "$WORK/images-$1")
 }
 
 install_chart() { helm upgrade --install trawl "$1" -n $NAMESPACE --create-namespace "${@:2}" && wait_for_rollout; }
@@ -35,10 +28,15 @@ capture_and_download() { start_capture "$1" 3s && download "$1" "$WORK/$1"; }
 peers() { kube get networkpolicy trawl-{api-server,webhooks,store,content} -o json | jq -c '[.items[].spec | .egress, .ingress]'; }
 has_new_sensor() { [ "$(kube get pods -l app.kubernetes.io/name=trawl-tap -o json | jq -r '.items[].spec.containers[0].image')" = "$SENSOR_IMAGE" ]; }
 
+tap_is_upgraded() {
+  succeeds "the tap gets the new sensor" eventually 300 has_new_sensor
+  succeeds "and runs its analyzers" kube wait networktap/mirror --for='jsonpath={.status.phase}=Active' --timeout=240s
+}
+
 # upgrades STORE OPTION...: the options are those of the upgrade.
 upgrades() {
   local before=$1-before after=$1-after peers
-  succeeds "$1: b9d0b08 is installed" install_chart "$WORK"/release/trawl-*.tgz -f "$WORK/values.yaml"
+  succeeds "$1: b9d0b08 is installed" install_chart "$OLD_CHART" -f "$WORK/values.yaml"
   succeeds "a tap works" create_tap
   succeeds "and a capture" capture_and_download "$before"
   peers=$(peers)
@@ -48,8 +46,7 @@ upgrades() {
   [ "$1" != s3 ] || { sleep 10; none_refused "no change is refused meanwhile"; }
   equal "the narrowed policies allow what they did" "$(peers)" "$peers"
   empty "it keeps its own key and certificate" "$(kube get secrets -o name | grep -E 'generated|issued' || true)"
-  succeeds "the tap gets the new sensor" eventually 300 has_new_sensor
-  succeeds "and runs its analyzers" kube wait networktap/mirror --for='jsonpath={.status.phase}=Active' --timeout=240s
+  tap_is_upgraded
   succeeds "a new capture works" capture_and_download "$after"
   TRAWLCTL=$OLD_PROGRAMS/trawlctl succeeds "the old trawlctl downloads it" download "$after" "$WORK/$after.old"
   succeeds "the old capture is downloaded with a ticket" trawlctl capture download "$before" -o "$WORK/$before.again"
@@ -60,18 +57,84 @@ remove() {
   kube delete capturejobs,networktaps --all
   helm uninstall trawl -n $NAMESPACE --wait
   kube delete namespace $NAMESPACE
+  rm -rf "${DATA_DIR:?}"/{archive,audit,captures,history,search,sensor}
 }
 
-make_old_release
-write_content
-write_values >"$WORK/values.yaml"
-upgrades s3 -f "$WORK/values.yaml"
-kube get configmap trawl-config -o 'jsonpath={.data.trawl\.yaml}' >"$WORK/trawl.yaml"
-succeeds "the ledger is whole" trawlctl audit verify --config "$WORK/trawl.yaml" --credentials-dir "$S3_CREDENTIALS/auditor"
-remove >/dev/null
+# With a key and a certificate of the site's own, first with S3 and then with a directory.
+from_b9d0b08() {
+  write_values >"$WORK/values.yaml"
+  upgrades s3 -f "$WORK/values.yaml"
+  kube get configmap trawl-config -o 'jsonpath={.data.trawl\.yaml}' >"$WORK/trawl.yaml"
+  succeeds "the ledger is whole" trawlctl audit verify --config "$WORK/trawl.yaml" --credentials-dir "$S3_CREDENTIALS/auditor"
+  remove >/dev/null
 
-write_store "$WORK" directory
-write_values | awk '/^[a-z]/ { skip = /^(store|audit):/ } !skip' >"$WORK/values.yaml"
-upgrades directory --reuse-values
+  write_store "$WORK" directory
+  write_values | awk '/^[a-z]/ { skip = /^(store|audit):/ } !skip' >"$WORK/values.yaml"
+  upgrades directory --reuse-values
+}
+
+with_old_trawlctl() { TRAWLCTL=$OLD_PROGRAMS/trawlctl "$@"; }
+capture() { start_capture "$1" 3s && kube wait "capturejob/$1" --for='jsonpath={.status.phase}=Completed' --timeout=240s; }
+legal_hold() { kube get capturejob held -o 'jsonpath={.metadata.annotations.trawl\.cloud/legal-hold}'; }
+ledger() { "${TRAWLCTL%/*}/trawl-operator" audit verify --print "$DATA_DIR/audit/ledger.jsonl"; }
+ledger_continues() { ledger >"$WORK/ledger.after" && cmp -n "$(wc -c <"$WORK/ledger.before")" "$WORK"/ledger.{before,after}; }
+has_connections() { local found; found=$(connections) && ! grep -vxF "$found" "$WORK/connections"; }
+
+# The role for downloads from the manual of 801334b0, which has no rule for tickets.
+create_site_user() {
+  awk '/^```/ { if (inside) exit; inside = $0 == "```yaml"; next } inside' "$WORK/801334b0/docs/download.md" | kube create -f - &&
+    S=$WORK user_kubeconfig site trawl-download >"$WORK/site.kubeconfig"
+}
+
+# site_user_downloads NAME FILE PUBLIC-KEY: through the API server.
+site_user_downloads() {
+  rm -f "$2" "$2".*
+  KUBECONFIG=$WORK/site.kubeconfig trawlctl capture download "$1" -o "$2" &&
+    trawlctl capture verify "$2" --manifest "$2.manifest.json" --manifest-key "$3" &&
+    "${TRAWLCTL%/*}/trawl-traffic" verify "$2" --stream 0 --expect 100
+}
+
+# With a generated key, an issued certificate and the search engine.
+from_801334b0() {
+  local key hold
+  {
+    write_values | awk '/^[a-z]/ { keep = /^config:/ } keep'
+    echo "search: {enabled: true, image: $SEARCH_IMAGE, keepFree: 256Mi}"
+  } >"$WORK/values.yaml"
+  succeeds "801334b0 is installed" install_chart "$OLD_CHART" -f "$WORK/values.yaml"
+  key=$(kube get configmap trawl-config -o 'jsonpath={.data.public-keys}')
+  succeeds "a tap works" create_tap
+  succeeds "and a capture" with_old_trawlctl capture held
+  succeeds "it gets a legal hold" with_old_trawlctl trawlctl capture legal-hold held --reason 'case 17' --until "$(date -u -d '+1 year' +%FT%TZ)"
+  succeeds "a user gets a role of the site's own" create_site_user
+  succeeds "and downloads" with_old_trawlctl patiently 5 site_user_downloads held "$WORK/before" "$key"
+  succeeds "a search finds what the tap has seen" with_old_trawlctl patiently 15 sends_and_finds
+  with_old_trawlctl connections >"$WORK/connections"
+  with_old_trawlctl ledger >"$WORK/ledger.before"
+  check "the ledger has the hold" 'case 17' cat "$WORK/ledger.before"
+  hold=$(legal_hold)
+
+  succeeds "it is upgraded" install_chart "$TRAWL_CHART" -f "$WORK/values.yaml"
+  succeeds "with its search engine" kube rollout status deployment/trawl-search --timeout=180s
+  tap_is_upgraded
+  succeeds "the site's user downloads the old capture, with a valid signature" patiently 5 site_user_downloads held "$WORK/again" "$key"
+  succeeds "it is unchanged" cmp "$WORK"/{before,again}
+  succeeds "a new capture works" capture after
+  succeeds "the old trawlctl downloads it, signed with the old key" with_old_trawlctl site_user_downloads after "$WORK/after" "$key"
+  succeeds "a search finds the old observations" patiently 15 has_connections
+  equal "the legal hold is unchanged" "$(legal_hold)" "$hold"
+  check "and still prevents deletion" 'is held until' kube delete capturejob held --dry-run=server
+  succeeds "it can be lifted" trawlctl capture legal-hold held --lift
+  succeeds "the ledger is whole, and begins with the old records" ledger_continues
+}
+
+[ $# != 0 ] || set -- b9d0b08 801334b0
+for release; do declare -F "from_$release" >/dev/null || die "unknown release '$release': name b9d0b08 or 801334b0"; done
+write_content
+for release; do
+  load_release "$release"
+  "from_$release"
+  remove >/dev/null
+done
 echo "$PASSED passed, $FAILED failed"
 [ "$FAILED" = 0 ]

@@ -24,9 +24,11 @@ cd "$WORK"
 # as_printed HEADING [NUMBER]: runs the first, or another, block of commands below this heading of the manual.
 as_printed() {
   awk -v heading="## $1" -v wanted="${2:-1}" '/^## / { here = $0 == heading } here && /^```/ { inside = $0 == "```sh" && ++block == wanted; next } inside' \
-    "$DEV_DIR/../docs/install.md" | sed -e "s|\bNODE\b|$NODE_NAME|" -e "s|\bCHART\b|$TRAWL_CHART|" -e "s|\bREGISTRY\b|$REGISTRY|" >"$WORK/commands"
+    "$DEV_DIR/../docs/install.md" | sed -e "s|\bNODE\b|$NODE_NAME|" -e "s|\bCHART\b|$TRAWL_CHART --set images.registry=$REGISTRY|" >"$WORK/commands"
   [ -s "$WORK/commands" ] && bash -e "$WORK/commands"
 }
+
+upgrade_as_printed() { grep -m 1 '^helm upgrade' "$DEV_DIR/../docs/upgrade.md" | sed "s|\bCHART\b|$TRAWL_CHART|" | bash -e; }
 
 # step_as_printed HEADING WORDS: runs the first command with these words among the numbered steps below this heading.
 step_as_printed() {
@@ -41,13 +43,11 @@ name_images() {
   for image in "$CAPTURED_IMAGE" "$OPERATOR_IMAGE" "$GATEWAY_IMAGE" "$WORKER_IMAGE" "$RUNNER_IMAGE" "$REPORTER_IMAGE" "$SENSOR_IMAGE"; do
     "${tag[@]}" "$image" "$REGISTRY/${image##*/}"
   done
-  "${tag[@]}" "$SURICATA_IMAGE" "$(full_name suricata)"
-  "${tag[@]}" "$ZEEK_IMAGE" "$(full_name zeek)"
-  "${tag[@]}" "$SEARCH_IMAGE" "$(full_name search)"
+  "${tag[@]}" "$SURICATA_IMAGE" "$(default_image suricata)"
+  "${tag[@]}" "$ZEEK_IMAGE" "$(default_image zeek)"
+  "${tag[@]}" "$SEARCH_IMAGE" "$(default_image search)"
 }
 default_image() { helm show values "$TRAWL_CHART" | sed -n -e "s|^ *$1: {image: \"\(.*\)\"}.*|\1|p" -e "/^$1:/,/^$/s|^  image: ||p"; }
-# The name that containerd gives an image without a registry.
-full_name() { echo "docker.io/$(default_image "$1")"; }
 
 upgrade() { helm upgrade trawl "$TRAWL_CHART" -n $NAMESPACE --reset-then-reuse-values "$@" && wait_for_rollout; }
 public_keys() { as_printed 'The signing key'; }
@@ -95,17 +95,7 @@ download_as() {
 }
 
 search_password() { kube get secret trawl-search -o 'jsonpath={.data.password}'; }
-# connections: the ids of those that send_packets has made.
-connections() { trawlctl search --port 9000 -o json | jq -r .id | grep .; }
 has_connection() { connections | grep -x "$1"; }
-# patiently TRIES COMMAND...: searches are limited, so it pauses between them. Shows the last failure.
-patiently() {
-  local try
-  for ((try = 1; try < $1; try++)); do ! "${@:2}" >/dev/null 2>&1 || return 0; sleep 2; done
-  "${@:2}"
-}
-# Zeek logs a flow when it has been idle, and a sensor delivers only what it sees after it has learnt of the engine.
-sends_and_finds() { send_packets 0 && patiently 5 connections; }
 
 search() {
   local capacity
@@ -122,7 +112,7 @@ search() {
 upgrades() {
   local keys authority password connection
   keys=$(public_keys) authority=$(gateway_authority) password=$(search_password) connection=$(connections | sed -n 1p) || true
-  succeeds "the upgrade command runs" as_printed Upgrading
+  succeeds "the upgrade command runs" upgrade_as_printed
   write_content
   head -c 32 /dev/urandom | kube create secret generic archive-key --from-file=key=/dev/stdin >/dev/null
   echo "alert udp \$HOME_NET any -> any 9999 (msg:\"LOCAL datagram from home\"; dsize:>0; priority:2; sid:$HOME_RULE; rev:1;)" >>"$DATA_DIR/rules/local.rules"
@@ -218,12 +208,12 @@ key_and_address() {
 is_served_at() { curl -gs --noproxy '*' -m 2 --cacert <(gateway_authority) "$1"; }
 
 reinstallation() {
-  local key
-  key=$(public_keys | head -n 1)
+  local keys
+  keys=$(public_keys)
   helm uninstall trawl -n $NAMESPACE --wait >/dev/null
   succeeds "the Helm command installs Trawl again" as_printed Install
   wait_for_rollout >/dev/null
-  equal "with the same key" "$(public_keys)" "$key"
+  equal "with the same keys" "$(public_keys)" "$keys"
   succeeds "and the same ledger" ledger_has '"alice"'
 }
 
