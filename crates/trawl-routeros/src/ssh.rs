@@ -167,18 +167,19 @@ fn untrusted(found: &str) -> CommandError {
 
 impl From<russh::Error> for CommandError {
     fn from(error: russh::Error) -> Self {
-        let cause = match error {
+        let message = match error {
             russh::Error::NoCommonAlgo {
                 kind: AlgorithmKind::Key,
                 ..
             } => return untrusted("of another type"),
             russh::Error::WrongServerSig => return untrusted("not proved by its signature"),
-            russh::Error::NoCommonAlgo { kind, .. } => format!("no common {kind:?} algorithm"),
-            other => other.to_string(),
+            russh::Error::NoCommonAlgo { kind, .. } => format!(
+                "the connection failed (no common {kind:?} algorithm); run /ip/ssh set strong-crypto=yes on the device"
+            ),
+            cause => format!(
+                "the connection failed ({cause}); check the address in the Secret, /ip/service ssh, and firewalls on the way; trawl-mirror needs a NetworkPolicy for each SSH address"
+            ),
         };
-        let message = format!(
-            "the connection failed ({cause}); check the address in the Secret, /ip/service ssh, and firewalls on the way; trawl-mirror needs a NetworkPolicy for each SSH address"
-        );
         Problem::new(Reason::DeviceUnreachable, message).into()
     }
 }

@@ -126,6 +126,14 @@ async fn rotated_keys_are_untrusted_until_the_secret_has_them(mut bench: Bench) 
 }
 
 #[tokio::test]
+async fn no_common_ssh_algorithm_names_strong_crypto() {
+    let bench = Bench::new(SSH).await.with_quirks(&[Quirk::WeakCrypto]).await;
+    bench
+        .fails_before_any_login(DeviceUnreachable, "/ip/ssh set strong-crypto=yes")
+        .await;
+}
+
+#[tokio::test]
 async fn bad_certificates_pass_only_with_insecure_skip_verify() {
     let mut bench = Bench::new(REST).await;
     for (quirk, words) in [

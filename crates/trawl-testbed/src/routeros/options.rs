@@ -80,6 +80,8 @@ pub enum Quirk {
     NoLoginPolicy,
     /// The group of the user lacks the policy write
     ReadOnly,
+    /// SSH offers neither AES-GCM nor a SHA-2 MAC, like older versions without strong-crypto=yes
+    WeakCrypto,
     /// The host key is Ed25519, not RSA
     Ed25519HostKey,
     /// The key of the user is RSA, not Ed25519

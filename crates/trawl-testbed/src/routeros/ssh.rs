@@ -6,19 +6,24 @@ use std::time::Duration;
 use anyhow::{Result, bail};
 use russh::keys::PrivateKey;
 use russh::server::{self, Auth, ChannelOpenHandle, Msg, Session, VerifiedPublicKey};
-use russh::{Channel, ChannelId, SshId};
+use russh::{Channel, ChannelId, SshId, cipher, mac};
 use tokio::net::TcpStream;
 
 use super::device::latin1;
 use super::{Device, Fault, Quirk, Shared, console};
 
 pub async fn serve(stream: TcpStream, device: Shared) -> Result<()> {
-    let config = server::Config {
+    let mut config = server::Config {
         server_id: SshId::Standard("SSH-2.0-ROSSSH".into()),
         keys: vec![device.lock().keys.host_key.clone()],
         auth_rejection_time: Duration::ZERO,
         ..server::Config::default()
     };
+    if device.lock().has(Quirk::WeakCrypto) {
+        config.preferred.cipher = vec![cipher::AES_128_CTR].into();
+        // RouterOS offers hmac-sha1 and hmac-md5, which this build of russh lacks.
+        config.preferred.mac = vec![mac::NONE].into();
+    }
     server::run_stream(Arc::new(config), stream, Connection(device))
         .await?
         .await
