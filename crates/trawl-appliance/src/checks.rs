@@ -368,6 +368,11 @@ fn cluster(configuration: Option<&Configuration>, has_state: bool, facts: &Facts
     let configuration = configuration
         .filter(|_| has_state)
         .ok_or("not started; it needs the disk and trawl.json")?;
+    if let Some(unit) = facts.failed_k3s_dependency {
+        return Err(format!(
+            "k3s cannot start, because {unit} failed; see journalctl -u {unit}"
+        ));
+    }
     let (name, url) = (
         &configuration.name,
         configuration.server.as_deref().unwrap_or_default(),

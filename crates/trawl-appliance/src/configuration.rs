@@ -114,24 +114,6 @@ impl Management {
     pub fn own_address(&self) -> Option<IpAddr> {
         Some(address_with_prefix(self.address.as_deref()?)?.address)
     }
-
-    /// The fields with an address that no host of its network can have.
-    fn impossible_addresses(&self) -> Vec<String> {
-        let Some(HostAddress { address: own, prefix }) =
-            self.address.as_deref().and_then(address_with_prefix)
-        else {
-            return Vec::new();
-        };
-        let is_impossible = |address: IpAddr| {
-            let is_edge = matches!(address, IpAddr::V4(v4) if prefix < 31 && [0, u32::MAX << prefix].contains(&(v4.to_bits() << prefix)));
-            is_edge || address.is_loopback() || address.is_multicast() || address.is_unspecified()
-        };
-        let fields = [("address", Some(own)), ("gateway", self.gateway)].into_iter();
-        fields
-            .filter(|(_, address)| address.is_some_and(is_impossible))
-            .map(|(field, _)| format!("management.{field}: must be the address of a host, and not a network, broadcast, multicast or loopback address"))
-            .collect()
-    }
 }
 
 /// Reads enough of a file to parse it, or to find it too large.

@@ -18,12 +18,15 @@ use crate::configuration::site::StarterTap;
 use crate::credentials::{self, KUBELET_CERTIFICATE};
 use crate::firewall::{self, FirewallState};
 use crate::notes::Outcome;
-use crate::objects::{self, Objects};
+use crate::objects::{self, ObservedInstallation};
 use crate::settings::Settings;
 use crate::sizing::Sizing;
 use crate::sizing::machine::{self, Nic};
 use crate::token::Token;
 use crate::{applied, data_disk, disks, notes, observations};
+
+/// The units that k3s requires in `nixos-modules/cluster.nix`.
+const K3S_DEPENDENCIES: [&str; 2] = ["trawl-first-boot", "trawl-create-cas"];
 
 pub struct Facts {
     /// `None` without a file.
@@ -41,6 +44,8 @@ pub struct Facts {
     pub has_unused_data_disk: bool,
     pub attachments: Result<Vec<AttachmentStatus>, String>,
     pub is_kubelet_healthy: bool,
+    /// A failed unit that keeps k3s from starting.
+    pub failed_k3s_dependency: Option<&'static str>,
     /// What the k3s server says to our token; `None` when there is none to join.
     pub server_probe: Option<ProbeResult>,
     pub boot_entries: Result<Vec<BootEntry>, String>,
@@ -49,7 +54,7 @@ pub struct Facts {
     pub has_reboot_failed: bool,
     pub firewall: Option<FirewallState>,
     /// The installation in an embedded control plane.
-    pub objects: Result<Objects, String>,
+    pub objects: Result<ObservedInstallation, String>,
     pub now: Timestamp,
     pub is_clock_synchronized: Result<bool, String>,
     /// Days of observations that searches do not find after a clock jump.
@@ -147,6 +152,9 @@ pub async fn gather(settings: &Settings) -> Facts {
         has_unused_data_disk: data_disk::is_unused(),
         attachments: attachments().await,
         is_kubelet_healthy,
+        failed_k3s_dependency: K3S_DEPENDENCIES
+            .into_iter()
+            .find(|unit| !is_kubelet_healthy && settings.mode.is_some() && has_failed(unit)),
         server_probe,
         boot_entries: boot_entries::list(id).map_err(|error| error.to_string()),
         firewall: firewall::observe(settings),

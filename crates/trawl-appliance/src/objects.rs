@@ -12,15 +12,16 @@ use trawl_notify::{CONFIG_MAP, STATE_FILE};
 
 use crate::{applied, cluster};
 
-const API_SERVER: &str = "https://127.0.0.1:6443";
+const KUBECONFIG: &str = "/etc/rancher/k3s/k3s.yaml";
+const DEFAULT_API_SERVER: &str = "https://127.0.0.1:6443";
 const SERVER_DIRECTORY: &str = "/var/lib/rancher/k3s/server";
 const AGENT_DIRECTORY: &str = "/var/lib/rancher/k3s/agent";
 /// Has a directory for each container that runs, and is in memory.
 const TASKS: &str = "/run/k3s/containerd/io.containerd.runtime.v2.task/k8s.io";
 
 /// What the API server says about the installation, and what the machine itself knows about it.
-#[derive(Debug, Default)]
-pub struct Objects {
+#[derive(Debug)]
+pub struct ObservedInstallation {
     pub deployments: Vec<Value>,
     /// Without the pods of captures.
     pub pods: Vec<Value>,
@@ -42,13 +43,15 @@ struct List {
     items: Vec<Value>,
 }
 
-pub async fn read() -> Result<Objects> {
+pub async fn read() -> Result<ObservedInstallation> {
     let file = |name: &str| read_file(&format!("{SERVER_DIRECTORY}/{name}"));
     let client = client(&format!("{SERVER_DIRECTORY}/tls"), "client-admin")?;
+    let kubeconfig = fs::read_to_string(KUBECONFIG).unwrap_or_default();
+    let server = api_server(&kubeconfig);
     let list = async |api: &str, resource: &str| -> Result<Vec<Value>> {
         items(
             &client,
-            &format!("{API_SERVER}/{api}/namespaces/trawl-system/{resource}"),
+            &format!("{server}/{api}/namespaces/trawl-system/{resource}"),
         )
         .await
     };
@@ -64,7 +67,7 @@ pub async fn read() -> Result<Objects> {
             .map(String::from))
     };
     let clock = stored(trawl_clock::CONFIG_MAP, trawl_clock::FILE).await?;
-    Ok(Objects {
+    Ok(ObservedInstallation {
         notification_state: stored(CONFIG_MAP, STATE_FILE).await?,
         expiry_clock: clock.and_then(|text| serde_json::from_str(&text).ok()),
         deployments: list("apis/apps/v1", "deployments").await?,
@@ -75,6 +78,14 @@ pub async fn read() -> Result<Objects> {
         node_name: applied::node_name()?,
         running_containers: running_containers(),
     })
+}
+
+/// The URL in the kubeconfig that k3s writes, because a NixOS configuration can change the address and the port.
+fn api_server(kubeconfig: &str) -> &str {
+    kubeconfig
+        .lines()
+        .find_map(|line| line.trim().strip_prefix("server: "))
+        .unwrap_or(DEFAULT_API_SERVER)
 }
 
 /// The names of the appliances in the cluster that this sensor has joined.
@@ -114,4 +125,11 @@ fn running_containers() -> BTreeSet<String> {
     tasks
         .filter_map(|task| task.file_name().into_string().ok())
         .collect()
+}
+
+#[test]
+fn api_server_follows_the_kubeconfig_of_k3s() {
+    let kubeconfig = "clusters:\n- cluster:\n    server: https://127.0.0.1:7443\n  name: default\n";
+    assert_eq!(api_server(kubeconfig), "https://127.0.0.1:7443");
+    assert_eq!(api_server(""), DEFAULT_API_SERVER);
 }

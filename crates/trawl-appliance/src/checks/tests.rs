@@ -39,6 +39,7 @@ pub fn healthy() -> Facts {
         disk_bytes: Some(32 << 30),
         attachments: Ok(Vec::new()),
         is_kubelet_healthy: true,
+        failed_k3s_dependency: None,
         server_probe: Some(ProbeResult::Reachable),
         boot_entries: Ok(Vec::new()),
         has_update_failed: false,
@@ -95,6 +96,22 @@ fn healthy_sensor_lists_its_mirrors_without_the_management_interface() {
         mirrors.contains("enp2s0") && !mirrors.contains("enp1s0"),
         "{mirrors}"
     );
+}
+
+#[test]
+fn failed_dependency_of_k3s_is_named() {
+    for server_probe in [None, Some(ProbeResult::Reachable)] {
+        let facts = Facts {
+            server_probe,
+            is_kubelet_healthy: false,
+            failed_k3s_dependency: Some("trawl-create-cas"),
+            ..healthy()
+        };
+        assert_eq!(
+            problems(&settings(), &facts)[0],
+            "cluster: k3s cannot start, because trawl-create-cas failed; see journalctl -u trawl-create-cas"
+        );
+    }
 }
 
 #[test]

@@ -5,20 +5,20 @@
 //! containers behind it run now.
 
 use serde_json::Value;
+use trawl_api::names::TAP_UID_LABEL;
 
 use super::Outcome;
 use crate::configuration::Configuration;
 use crate::installation::{POLICY, TAP};
-use crate::objects::Objects;
+use crate::objects::ObservedInstallation;
 
 const OPERATOR: &str = "trawl-operator";
 const WORKER: &str = "trawl-worker";
 const SEARCH: &str = "trawl-search";
 const NAME_LABEL: &str = "app.kubernetes.io/name";
-const TAP_UID_LABEL: &str = "trawl.cloud/tap-uid";
 const SEE_PODS: &str = "if this lasts, see kubectl -n trawl-system get pods";
 
-pub fn installation(objects: Result<&Objects, &String>) -> Outcome {
+pub fn installation(objects: Result<&ObservedInstallation, &String>) -> Outcome {
     let objects = objects
         .map_err(|cause| format!("not available yet ({cause}); if this lasts, see journalctl -u k3s"))?;
     let is_available = |name| is_available(objects, name);
@@ -28,7 +28,7 @@ pub fn installation(objects: Result<&Objects, &String>) -> Outcome {
     }
 }
 
-pub fn detection(configuration: &Configuration, objects: Result<&Objects, &String>) -> Outcome {
+pub fn detection(configuration: &Configuration, objects: Result<&ObservedInstallation, &String>) -> Outcome {
     let objects = objects.map_err(|_| "unknown, because the cluster does not answer")?;
     let tap = starter(&objects.taps, "tap", TAP)?;
     require_tap_pods(objects, tap)?;
@@ -47,7 +47,10 @@ pub fn detection(configuration: &Configuration, objects: Result<&Objects, &Strin
 }
 
 /// The taps and armed policies that [`detection`] does not cover; `None` without any.
-pub fn further_objects(configuration: Option<&Configuration>, objects: &Objects) -> Option<Outcome> {
+pub fn further_objects(
+    configuration: Option<&Configuration>,
+    objects: &ObservedInstallation,
+) -> Option<Outcome> {
     let (has_tap, has_policy) =
         configuration.map_or((false, false), |file| (file.tap.is_some(), file.policy.is_some()));
     let taps = objects
@@ -67,7 +70,7 @@ pub fn further_objects(configuration: Option<&Configuration>, objects: &Objects)
 }
 
 /// `None` when the manifests of this boot have no engine.
-pub fn search(objects: &Objects) -> Option<Outcome> {
+pub fn search(objects: &ObservedInstallation) -> Option<Outcome> {
     let has_engine = objects.manifest.contains(&format!("name: {SEARCH}\n"));
     has_engine.then(|| match is_available(objects, SEARCH) {
         true => Ok("the engine is available".into()),
@@ -86,13 +89,13 @@ fn phase(noun: &str, object: &Value) -> String {
     format!("the {noun} {} is {phase}", name(object))
 }
 
-fn require_tap_pods(objects: &Objects, tap: &Value) -> Result<(), String> {
+fn require_tap_pods(objects: &ObservedInstallation, tap: &Value) -> Result<(), String> {
     let uid = tap["metadata"]["uid"].as_str().unwrap_or_default();
     require_pod(objects, TAP_UID_LABEL, uid, &format!("the tap {}", name(tap)))?;
     require_pod(objects, NAME_LABEL, OPERATOR, OPERATOR)
 }
 
-fn require_pod(objects: &Objects, label: &str, value: &str, owner: &str) -> Result<(), String> {
+fn require_pod(objects: &ObservedInstallation, label: &str, value: &str, owner: &str) -> Result<(), String> {
     match has_ready_pod(objects, label, value) {
         true => Ok(()),
         false => Err(format!("the pod of {owner} is not ready; {SEE_PODS}")),
@@ -111,7 +114,7 @@ fn has_current_status(object: &Value) -> bool {
     object["status"]["observedGeneration"] == object["metadata"]["generation"]
 }
 
-fn is_available(objects: &Objects, name: &str) -> bool {
+fn is_available(objects: &ObservedInstallation, name: &str) -> bool {
     find(&objects.deployments, name).is_some_and(|deployment| is_rolled_out(deployment, &objects.manifest))
         && has_ready_pod(objects, NAME_LABEL, name)
 }
@@ -127,7 +130,7 @@ fn is_rolled_out(deployment: &Value, manifest: &str) -> bool {
             .all(|count| status[count] == spec["replicas"])
 }
 
-fn has_ready_pod(objects: &Objects, label: &str, value: &str) -> bool {
+fn has_ready_pod(objects: &ObservedInstallation, label: &str, value: &str) -> bool {
     let is_running = |container: &Value| {
         let id = container["containerID"].as_str().unwrap_or_default();
         objects

@@ -53,29 +53,13 @@ impl Configuration {
     #[must_use]
     pub fn conflicts(&self) -> Vec<String> {
         let (management, address) = (&self.management, self.management.own_address());
-        let host_of = |url: Option<&str>| unusable::host(url)?.parse().ok();
-        let single = [
+        let parse = |host: Option<String>| host?.parse::<IpAddr>().ok();
+        let own = [
             ("management.address", address),
             ("management.gateway", management.gateway),
-            (
-                "publicName",
-                self.public_name.as_ref().and_then(|name| name.parse().ok()),
-            ),
-            ("proxy", host_of(self.proxy.as_deref())),
-            (
-                "store.s3.endpoint",
-                host_of(self.store.as_ref().map(|store| &*store.s3.endpoint)),
-            ),
-            (
-                "store.s3.proxy",
-                host_of(self.store.as_ref().and_then(|store| store.s3.proxy.as_deref())),
-            ),
-            (
-                "rules.url",
-                host_of(self.rules.as_ref().and_then(|rules| rules.url.as_deref())),
-            ),
-            ("update.url", host_of(self.update.url.as_deref())),
         ];
+        let shared = unusable::shared_hosts(self).map(|(field, host)| (field, parse(host)));
+        let update = [("update.url", parse(unusable::host(self.update.url.as_deref())))];
         let dns = management
             .dns
             .iter()
@@ -86,15 +70,13 @@ impl Configuration {
             .map(|server| ("management.ntp", server.parse().ok()));
         let is_out_of_reach =
             |address: IpAddr| address.is_ipv6() || address.is_loopback() || address.is_unspecified();
-        // Laptops and pods use these.
-        let out_of_reach = single
+        let out_of_reach = shared
             .into_iter()
-            .filter(|(field, _)| !field.starts_with("management") && *field != "update.url")
             .filter(|(_, address)| address.is_some_and(is_out_of_reach))
             .map(|(field, _)| {
                 format!("{field}: must be a name, or an IPv4 address that other machines can reach")
             });
-        let all = single.into_iter().chain(dns).chain(ntp);
+        let all = own.into_iter().chain(shared).chain(update).chain(dns).chain(ntp);
         let mut found = Vec::from_iter(
             all.filter_map(|(field, address)| Some(format!("{field}: {}", conflict(address?)?))),
         );

@@ -418,6 +418,17 @@ fn unusable_values_are_refused_but_do_not_lock_the_owner_out() {
 }
 
 #[test]
+fn rules_on_loopback_are_refused_by_name_and_by_address() {
+    for host in ["localhost", "127.0.0.1"] {
+        let bytes =
+            embedded_file(&json!({"rules": {"source": "url", "url": format!("https://{host}/a.rules")}}));
+        assert_eq!(Configuration::parse(&bytes, Some(Mode::Embedded)).err(), None);
+        let found = Configuration::check(&bytes, Some(Mode::Embedded)).err();
+        assert!(found.expect(host)[0].starts_with("rules.url: must be a name"));
+    }
+}
+
+#[test]
 fn update_key_is_refused_wherever_it_is_cut_off() {
     let exported = "mDMEazMudBYJKwYBBAHaRw8BAQdAueLW0b34qeEId8uTpE+aVBIWwz9G8aASCPaIlHo15OK0DVRyYXdsIHVwZGF0ZXOIkAQT\
         FggAOBYhBNXRc3nIEBs1x/uW13attA2FBMMGBQJrMy50AhsDBQsJCAcCBhUKCQgLAgQWAgMBAh4BAheAAAoJEHattA2FBMMG\

@@ -5,7 +5,7 @@ use std::net::IpAddr;
 
 use reqwest::Url;
 
-use super::Configuration;
+use super::{Configuration, HostAddress, Management, address_with_prefix};
 
 const SIGNATURE_TAG: u8 = 2;
 
@@ -14,7 +14,7 @@ pub(super) fn problems(file: &Configuration) -> Vec<String> {
     let is_local = |address: IpAddr| address.is_loopback() || address.is_unspecified();
     let server = host(file.server.as_deref());
     let server_address = server.as_ref().and_then(|server| server.parse().ok());
-    let mut found = management.impossible_addresses();
+    let mut found = impossible_addresses(management);
     let mut refuse = |is_wrong: bool, field: &str, problem: &str| {
         found.extend(is_wrong.then(|| format!("{field}: {problem}")));
     };
@@ -33,19 +33,7 @@ pub(super) fn problems(file: &Configuration) -> Vec<String> {
         "server",
         "names the sensor itself; give the address of the k3s server",
     );
-    for (field, name) in [
-        ("server", server),
-        ("publicName", file.public_name.clone()),
-        ("proxy", host(file.proxy.as_deref())),
-        (
-            "store.s3.endpoint",
-            host(file.store.as_ref().map(|store| &*store.s3.endpoint)),
-        ),
-        (
-            "store.s3.proxy",
-            host(file.store.as_ref().and_then(|store| store.s3.proxy.as_deref())),
-        ),
-    ] {
+    for (field, name) in [("server", server)].into_iter().chain(shared_hosts(file)) {
         refuse(
             name.as_deref() == Some("localhost"),
             field,
@@ -79,6 +67,37 @@ pub(super) fn problems(file: &Configuration) -> Vec<String> {
         "needs tap.zeek; set that to true, or leave this out",
     );
     found
+}
+
+/// The fields with an address that no host of its network can have.
+fn impossible_addresses(management: &Management) -> Vec<String> {
+    let Some(HostAddress { address: own, prefix }) =
+        management.address.as_deref().and_then(address_with_prefix)
+    else {
+        return Vec::new();
+    };
+    let is_impossible = |address: IpAddr| {
+        let is_edge = matches!(address, IpAddr::V4(v4) if prefix < 31 && [0, u32::MAX << prefix].contains(&(v4.to_bits() << prefix)));
+        is_edge || address.is_loopback() || address.is_multicast() || address.is_unspecified()
+    };
+    let fields = [("address", Some(own)), ("gateway", management.gateway)].into_iter();
+    fields
+        .filter(|(_, address)| address.is_some_and(is_impossible))
+        .map(|(field, _)| format!("management.{field}: must be the address of a host, and not a network, broadcast, multicast or loopback address"))
+        .collect()
+}
+
+/// The fields with a host that laptops or pods connect to, for which loopback would be their own.
+pub(super) fn shared_hosts(file: &Configuration) -> [(&'static str, Option<String>); 5] {
+    let s3 = file.store.as_ref().map(|store| &store.s3);
+    let rules_url = file.rules.as_ref().and_then(|rules| rules.url.as_deref());
+    [
+        ("publicName", file.public_name.clone()),
+        ("proxy", host(file.proxy.as_deref())),
+        ("store.s3.endpoint", host(s3.map(|s3| &*s3.endpoint))),
+        ("store.s3.proxy", host(s3.and_then(|s3| s3.proxy.as_deref()))),
+        ("rules.url", host(rules_url)),
+    ]
 }
 
 /// The name or address in a URL.

@@ -4,11 +4,11 @@ use super::*;
 use crate::checks::evaluate;
 use crate::checks::tests::{attachment, healthy, settings};
 use crate::configuration::tests::embedded;
-use crate::objects::Objects;
+use crate::objects::ObservedInstallation;
 
 const EPOCH: &str = "1970-01-01T00:00:00Z";
 
-fn with(fault: impl FnOnce(&mut Objects)) -> Vec<Check> {
+fn with(fault: impl FnOnce(&mut ObservedInstallation)) -> Vec<Check> {
     let mut facts = healthy();
     facts.configuration = Some(Ok(embedded(
         &json!({"tap": {"interface": "enp2s0"}, "policy": {}}),
@@ -33,7 +33,7 @@ fn report(tap: &mut Value, kind: Kind, message: &str) {
     tap["status"]["targets"][0]["problems"] = json!([{"kind": kind, "message": message, "since": EPOCH}]);
 }
 
-fn set_condition(objects: &mut Objects, phase: &str, type_: &str, reason: &str) {
+fn set_condition(objects: &mut ObservedInstallation, phase: &str, type_: &str, reason: &str) {
     let status = &mut objects.policies[0]["status"];
     status["phase"] = json!(phase);
     status["conditions"] = json!([{"type": type_, "status": "False", "reason": reason, "message": "why", "lastTransitionTime": EPOCH}]);
@@ -70,7 +70,7 @@ fn silence_is_a_problem_that_fails_no_trial() {
 
 #[test]
 fn outdated_unreadable_or_degraded_object_fails_detection() {
-    let faults: [fn(&mut Objects); 4] = [
+    let faults: [fn(&mut ObservedInstallation); 4] = [
         |o| o.taps[0]["status"]["phase"] = json!("Degraded"),
         |o| o.taps[0]["status"]["observedGeneration"] = json!(1),
         |o| o.taps[0]["spec"]["type"] = json!(7),

@@ -3,10 +3,10 @@ use serde_json::json;
 use super::*;
 use crate::configuration::tests::embedded;
 
-type Fault = fn(&mut Objects);
+type Fault = fn(&mut ObservedInstallation);
 
 /// The ID of each container is the value of its pod's label.
-pub fn healthy() -> Objects {
+pub fn healthy() -> ObservedInstallation {
     let names = [OPERATOR, "trawl-gateway", WORKER, SEARCH];
     let deployment = |name| {
         json!({
@@ -38,7 +38,7 @@ pub fn healthy() -> Objects {
     policy["spec"]["armed"] = json!(true);
     policy["spec"]["tapRef"]["name"] = json!(TAP);
     let pods = names.into_iter().map(|name| pod(NAME_LABEL, name));
-    Objects {
+    ObservedInstallation {
         deployments: names.map(deployment).into(),
         pods: pods.chain([pod(TAP_UID_LABEL, TAP)]).collect(),
         taps: vec![tap],
@@ -51,13 +51,13 @@ pub fn healthy() -> Objects {
     }
 }
 
-fn with(fault: impl FnOnce(&mut Objects)) -> Objects {
+fn with(fault: impl FnOnce(&mut ObservedInstallation)) -> ObservedInstallation {
     let mut objects = healthy();
     fault(&mut objects);
     objects
 }
 
-fn detect(objects: Result<&Objects, &String>) -> Outcome {
+fn detect(objects: Result<&ObservedInstallation, &String>) -> Outcome {
     detection(
         &embedded(&json!({"tap": {"interface": "enp5s0"}, "policy": {}})),
         objects,
