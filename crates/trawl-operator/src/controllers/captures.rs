@@ -49,7 +49,7 @@ pub(super) async fn run<F>(
     let ready = mark_ready(controller.store(), readiness, READY_CAPTURES);
     let verifications = Arc::new(VerificationQueue::default());
     let dependents = watch::config().labels(CAPTURE_JOB_UID_LABEL);
-    let background = Arc::new(BackgroundLimit::new(taps));
+    let background = Arc::new(BackgroundLimit::new(taps.clone()));
     let (last_taps, timing) = (LastTaps::default(), ctx.timing);
     let work = controller
         .with_config(Config::default().concurrency(CONCURRENT_CAPTURES))
@@ -57,7 +57,7 @@ pub(super) async fn run<F>(
         .watches(ctx.api::<Pod>(), dependents, |pod| owner_of::<CachedJob, _>(&pod))
         .watches(ctx.api::<NetworkTap>(), watch::config(), move |tap| {
             let name = tap.name_any();
-            match last_taps.is_routine(tap, &timing) {
+            match last_taps.is_routine(tap, &taps, &timing) {
                 true => Vec::new(),
                 false => unfinished_captures_of(&cache, &name),
             }
@@ -115,15 +115,17 @@ pub(super) async fn run_retention(
     .await;
 }
 
-/// The last state of each tap, by its name.
+/// The last state of each tap, by its name. The cache of taps has another watch, and so may already hold the new state.
 #[derive(Default)]
 struct LastTaps(Mutex<HashMap<String, NetworkTap>>);
 
 impl LastTaps {
     /// Whether an event only advances the counters of a tap. Each of its captures would read the whole tap for that.
-    fn is_routine(&self, mut tap: NetworkTap, timing: &Timing) -> bool {
+    fn is_routine(&self, mut tap: NetworkTap, existing: &Store<NetworkTap>, timing: &Timing) -> bool {
         let mut taps = self.0.lock();
         let old = taps.remove(&tap.name_any());
+        // A controller's watch does not say which of its events are deletions.
+        taps.retain(|_, other| existing.get(&ObjectRef::from_obj(other)).is_some());
         // The event of a deletion repeats the last status.
         if old.as_ref().is_some_and(|old| old.status == tap.status) {
             return false;
@@ -138,4 +140,29 @@ impl LastTaps {
 fn unfinished_captures_of(cache: &Store<CachedJob>, tap: &str) -> Vec<ObjectRef<CachedJob>> {
     let unfinished = cache.state_filter(|job| job.depends_on(tap) && !job.adopts());
     unfinished.iter().map(|job| ObjectRef::from_obj(&**job)).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use kube::runtime::{reflector, watcher};
+
+    use super::*;
+
+    #[test]
+    fn deleted_tap_is_forgotten_at_the_next_event() {
+        let fixture =
+            include_str!("../../../trawl-api/tests/fixtures/v1alpha1/networktap-full-analyzers.json");
+        let tap = |name: &str| {
+            let mut tap: NetworkTap = serde_json::from_str(fixture).unwrap();
+            tap.metadata.name = Some(name.into());
+            tap
+        };
+        let (last_taps, (existing, mut writer)) = (LastTaps::default(), reflector::store());
+        writer.apply_watcher_event(&watcher::Event::Apply(tap("existing")));
+        for name in ["existing", "deleted", "new"] {
+            last_taps.is_routine(tap(name), &existing, &Timing::default());
+        }
+        let taps = last_taps.0.lock();
+        assert!(taps.contains_key("existing") && !taps.contains_key("deleted"));
+    }
 }
