@@ -101,6 +101,10 @@ impl Analysis<'_> {
         problems.extend(first_lines(
             self.messages.rejected.iter().map(|rule| self.rejection(rule)),
         ));
+        problems.extend(first_lines(self.rules.iter().flat_map(|file| {
+            let lines = file.non_utf8_lines.iter();
+            lines.map(|line| format!("{}, line {line}: not valid UTF-8", file.name))
+        })));
         if let Some(skipped @ 1..) = self.totals.counter("/detect/engines/0/rules_skipped") {
             problems.push(format!(
                 "this Suricata skipped {}: it lacks a version or feature that the keyword \"requires\" names",

@@ -21,6 +21,8 @@ pub struct RuleFile {
     /// The text to load from the working directory, when Suricata cannot read the file itself.
     pub copy: Option<Vec<u8>>,
     pub rules: u64,
+    /// The numbers of the lines with a rule that is not UTF-8. Suricata's JSON log drops the message that would name them.
+    pub non_utf8_lines: Vec<usize>,
     /// What would keep a sensor from loading the file as it is.
     pub flaw: Option<&'static str>,
 }
@@ -84,6 +86,7 @@ fn read(number: usize, path: &Path) -> io::Result<RuleFile> {
         copy: own.is_none().then_some(text.repaired),
         path: own.unwrap_or_else(|| format!("./{number}.rules").into()),
         rules: text.rules,
+        non_utf8_lines: text.non_utf8_lines,
         flaw: text.flaw,
     })
 }
@@ -101,6 +104,7 @@ fn read_bounded(reader: impl Read) -> io::Result<Vec<u8>> {
 struct Text {
     repaired: Vec<u8>,
     rules: u64,
+    non_utf8_lines: Vec<usize>,
     flaw: Option<&'static str>,
 }
 
@@ -110,7 +114,7 @@ impl Text {
         if bytes.contains(&b'\r') && !bytes.contains(&b'\n') {
             (line_end, text.flaw) = (b'\r', Some("ends its lines with CR alone"));
         }
-        for mut line in bytes.split(|byte| *byte == line_end) {
+        for (index, mut line) in bytes.split(|byte| *byte == line_end).enumerate() {
             let trimmed = line.trim_ascii();
             let is_comment = trimmed.starts_with(b"#");
             if !is_continued && !is_comment && !trimmed.is_empty() {
@@ -122,7 +126,11 @@ impl Text {
                     );
                 }
             }
-            is_continued = (is_continued || !is_comment) && trimmed.ends_with(b"\\");
+            let is_rule = is_continued || !is_comment;
+            if is_rule && str::from_utf8(line).is_err() {
+                text.non_utf8_lines.push(index + 1);
+            }
+            is_continued = is_rule && trimmed.ends_with(b"\\");
             text.repaired.extend_from_slice(line);
             text.repaired.push(b'\n');
         }

@@ -311,6 +311,18 @@ async fn names_the_rules_that_did_not_load() {
 }
 
 #[tokio::test]
+async fn names_the_line_of_a_rule_that_is_not_utf8() {
+    let desk = Desk::new(&capture(&conversation()), "");
+    let latin1 = b"\n# caf\xe9\nalert tcp any any -> any any (msg:\"caf\xe9\"; sid:8;)\n";
+    desk.write("a.rules", [RULE.as_bytes(), latin1].concat());
+    expect(
+        &desk.analyze(&[]).await,
+        1,
+        &[FOUND, "1 rule did not load\n  a.rules, line 3: not valid UTF-8"],
+    );
+}
+
+#[tokio::test]
 async fn runs_rules_that_suricata_alone_would_skip() {
     let desk = Desk::new(&capture(&conversation()), "");
     let utf16 = format!("\u{feff}{RULE}\r\n")
