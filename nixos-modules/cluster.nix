@@ -184,6 +184,22 @@ let
         AccuracySec = "1s";
       };
     };
+    # k3s only logs that the kernel refuses its rules. The console may not read them, so it asks whether this unit failed.
+    systemd.services.trawl-check-network-policies = {
+      description = "Check that k3s applies NetworkPolicies";
+      path = [ pkgs.iptables ];
+      # Only pods on the bridge of k3s' own network get these rules.
+      script = "[[ -z $(ls /sys/class/net/cni0/brif) || $(iptables --wait --list-rules) == *KUBE-POD-FW-* ]]";
+      serviceConfig.Type = "oneshot";
+    };
+    systemd.timers.trawl-check-network-policies = {
+      description = "Check of the NetworkPolicies every five minutes";
+      wantedBy = [ "timers.target" ];
+      timerConfig = {
+        OnActiveSec = "10min";
+        OnUnitActiveSec = "5min";
+      };
+    };
     systemd.services.trawl-create-cas = {
       description = "Certificate authorities of the embedded control plane";
       requiredBy = [ "k3s.service" ];

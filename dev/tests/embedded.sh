@@ -426,6 +426,22 @@ test_previous_state() {
 }
 starter_tap() { kube get networktap/mirror -o json | jq -cS '[.metadata.uid, (.spec | del(.maxSilence))]'; }
 
+check_isolation() { in_container "$SENSOR" systemctl start trawl-check-network-policies; }
+# k3s may write its rules again at any moment.
+notices_missing_rules() {
+  in_container "$SENSOR" sh -c 'iptables-save | grep -v KUBE-POD-FW- | iptables-restore' && ! check_isolation
+}
+
+test_isolation() {
+  check_isolation
+  POLL_SECONDS=3 wait_for 60 "the check to miss the rules of the pods" "$SENSOR" notices_missing_rules
+  wait_for_status_line 'k3s applies no NetworkPolicy'
+  # Any change of a policy makes k3s write all rules.
+  kube annotate networkpolicy --all test=isolation
+  POLL_SECONDS=3 wait_for 330 "the rules to return" "$SENSOR" check_isolation
+  ! status_has 'applies no NetworkPolicy' || die "the status still reports the missing rules"
+}
+
 on_exit() {
   local rc=$?
   trap - EXIT
@@ -447,6 +463,6 @@ trap 'exit 130' INT TERM
 
 step "the stand-in"; prepare_stand_in; build_system embedded >/dev/null; site_up
 [ "$*" = previous_state ] || { step "the first boot"; test_first_boot; }
-[ $# -gt 0 ] || set -- archive firewall link_down renewal start_without_link dhcp_without_router rollback restore sizing proxy join released_state previous_state
+[ $# -gt 0 ] || set -- archive firewall isolation link_down renewal start_without_link dhcp_without_router rollback restore sizing proxy join released_state previous_state
 for name; do step "${name//_/ }"; "test_$name"; done
 end_step

@@ -32,6 +32,7 @@ pub const VERSION: &str = "version";
 const ARCHIVE: &str = "archive";
 const COVERAGE: &str = "coverage";
 const DETECTION: &str = "detection";
+const ISOLATION: &str = "isolation";
 const LIMITS: &str = "limits";
 const NOTIFY: &str = "notify";
 const SEARCH: &str = "search";
@@ -107,12 +108,13 @@ fn evaluate(settings: &Settings, facts: &Facts, monitors: &mut LinkMonitors) -> 
                 valid.map_or(&PortList::default(), |valid| &valid.firewall),
             ),
         ),
+        (ISOLATION, isolation(facts)),
         ("ssh", valid.and_then(|valid| ssh(valid, settings.mode, facts))),
     ];
     let check = |(name, outcome): (_, Option<Outcome>)| {
         outcome.map(|outcome| Check {
-            // A receiver's outage must not roll an update back.
-            is_advisory: name == NOTIFY,
+            // A receiver's outage must not roll an update back. Nor must a fault that older versions did not look for.
+            is_advisory: [NOTIFY, ISOLATION].contains(&name),
             warning: upkeep::clock_warning(facts).filter(|_| name == CLOCK),
             is_idle: name == TAPS && facts.attachments.as_ref().is_ok_and(Vec::is_empty),
             ..Check::new(name, outcome)
@@ -130,6 +132,11 @@ fn evaluate(settings: &Settings, facts: &Facts, monitors: &mut LinkMonitors) -> 
     }
     checks.extend(valid.and_then(|valid| sizing::check(valid, facts)));
     checks
+}
+
+fn isolation(facts: &Facts) -> Option<Outcome> {
+    let problem = "k3s applies no NetworkPolicy, so pods can reach any address; see journalctl -u k3s";
+    facts.are_network_policies_unapplied.then(|| Err(problem.into()))
 }
 
 fn notifications(file: &Configuration, facts: &Facts) -> Option<Outcome> {

@@ -60,6 +60,7 @@ pub struct Facts {
     /// Days of observations that searches do not find after a clock jump.
     pub days_set_aside: usize,
     pub has_protection_failed: bool,
+    pub are_network_policies_unapplied: bool,
     /// When the certificate of the kubelet begins and ends; `None` until k3s has made it.
     pub certificate_validity: Option<Range<Timestamp>>,
     pub host_fingerprint: Option<String>,
@@ -140,6 +141,7 @@ pub async fn gather(settings: &Settings) -> Facts {
         is_clock_synchronized: is_clock_synchronized(settings).map_err(|error| error.to_string()),
         days_set_aside: observations::days_set_aside(),
         has_protection_failed: settings.is_embedded() && has_failed("trawl-protect-observations"),
+        are_network_policies_unapplied: settings.is_embedded() && has_failed("trawl-check-network-policies"),
         certificate_validity: credentials::validity(),
         host_fingerprint: credentials::host_fingerprint(),
         image_disks: disks::with_image(),

@@ -54,6 +54,7 @@ pub fn healthy() -> Facts {
         is_clock_synchronized: Ok(true),
         days_set_aside: 0,
         has_protection_failed: false,
+        are_network_policies_unapplied: false,
         certificate_validity: None,
         host_fingerprint: Some("SHA256:a".into()),
         image_disks: vec!["/dev/vda".into()],
@@ -112,6 +113,18 @@ fn failed_dependency_of_k3s_is_named() {
             "cluster: k3s cannot start, because trawl-create-cas failed; see journalctl -u trawl-create-cas"
         );
     }
+}
+
+#[test]
+fn unapplied_network_policies_are_a_problem() {
+    let facts = Facts {
+        are_network_policies_unapplied: true,
+        ..healthy()
+    };
+    assert_eq!(
+        problems(&settings(), &facts),
+        ["isolation: k3s applies no NetworkPolicy, so pods can reach any address; see journalctl -u k3s"]
+    );
 }
 
 #[test]
