@@ -80,11 +80,10 @@ make_manifests() {
   render '../../crds, ../namespace' '' >"$out/crds.yaml"
 }
 
-# make_chart_and_manifests OUT WORK IMAGES VERSION REGISTRY: writes trawl-VERSION.tgz, install.yaml and crds.yaml into OUT.
+# make_chart_and_manifests OUT WORK IMAGES VERSION REGISTRY KUBECTL: writes trawl-VERSION.tgz, install.yaml and crds.yaml into OUT.
 # IMAGES is what images/pack wrote. The current directory must be the top of the repository.
 make_chart_and_manifests() {
-  local out=$1 work=$2 images=$3 version=$4 registry=$5 chart=$2/trawl kubectl
-  kubectl=$(dev/tool kubectl)
+  local out=$1 work=$2 images=$3 version=$4 registry=$5 kubectl=$6 chart=$2/trawl
   copy_sources
   pin_images
   blank_overlay s3

@@ -21,7 +21,7 @@ declare -A BUDGET=(
 # The same for the areas that have slow parts, when they run whole, and for those that only 'full' runs.
 declare -A WHOLE_BUDGET=(
   [build]=60 [unit]=300 [kernel]=900 [api]=900 [cluster]=2400 [helm]=990 [vm]=2400 [nix]=900 [debian]=400 [store]=600 [dev]=1200
-  [sources]=600 [logging]=60 [fuzz]=900 [cilium]=300 [upgrade]=600 [helm-upgrade]=600 [operations]=1500 [slow]=2400 [faults]=4200
+  [sources]=600 [logging]=60 [fuzz]=900 [cilium]=300 [upgrade]=600 [helm-upgrade]=1500 [operations]=1500 [slow]=2400 [faults]=4200
   [embedded]=2400 [appliance]=7800 [install]=1800 [same-hash]=5400 [ui-load]=4200 [browser]=600 [updates]=600
   [debian-upgrade]=300 [portable]=120 [macos]=60 [clean-root]=7200
 )
@@ -37,7 +37,7 @@ INCLUDED='crds deploy/base deploy/samples images/examples crates/trawl-analyzer/
 INSTALLATION="bin:* $INCLUDED deploy images dev/analyzers dev/cluster"
 CLUSTER_INPUTS="$INSTALLATION :!deploy/chart test:cluster dev/manifests dev/s3 dev/hubble docs/metrics.md"
 RELEASE='dev/release dev/sbom dev/licenses dev/licenses.d'
-HELM_INPUTS="$INSTALLATION $RELEASE dev/tests/helm.sh dev/tests/helm-pods.sh docs/install.md docs/troubleshooting.md docs/notifications.md"
+HELM_INPUTS="$INSTALLATION $RELEASE dev/tests/helm.sh dev/tests/helm-pods.sh docs/install.md docs/upgrade.md docs/troubleshooting.md docs/notifications.md"
 declare -A INPUTS=(
   [cluster]=$CLUSTER_INPUTS
   [cluster-faults]="$CLUSTER_INPUTS test:faults"
