@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use trawl_api::conditions::{ConditionStatus, ConditionType, ObservedCondition, Reason};
-use trawl_api::{FailureReason, GoDuration, Outcome, TriggerSnapshot};
+use trawl_api::{FailureReason, GoDuration, Outcome, TriggerSnapshot, limits};
 use trawl_artifact::omission::{self, Omission};
 use trawl_artifact::verdict::{Finding, Verdict};
 
@@ -13,6 +13,8 @@ use super::trigger::{manual_shortfalls, why_not_on_interface};
 
 /// A manual window begins at most this long after the creation time, which is rounded down to whole seconds.
 const MAX_REQUEST_DELAY: Duration = Duration::from_secs(2);
+/// The runner extends a manual window back to its request by at most this long.
+const MAX_LEAD: Duration = Duration::from_secs(120);
 
 /// The conditions of a capture whose file was verified.
 pub(super) fn of_artifact(
@@ -26,8 +28,8 @@ pub(super) fn of_artifact(
         .as_ref()
         .map(|trigger| verdict(trigger, artifact))
         .or_else(|| artifact.verdict.clone());
-    // The time of the request is not stored with the capture.
-    let window = match f.spec.trigger.is_none() && !f.adopts {
+    let is_of_unnamed_event = f.adopts && verdict.is_some() && f.spec.for_event.is_none();
+    let window = match f.spec.trigger.is_none() && !is_of_unnamed_event {
         _ if f.spec.is_from_archive() || artifact.archive.is_some() => {
             Some(archived::window_covered(artifact))
         }
@@ -102,7 +104,15 @@ fn window_covered(f: &CaptureFacts<'_>, artifact: &VerifiedArtifact) -> Observed
         .map_or(Duration::ZERO, GoDuration::get);
     let since_request = artifact.requested_from.duration_since(f.created_at).as_secs_f64();
     let skipped = since_request + pre_trigger.as_secs_f64();
-    let is_late = skipped > MAX_REQUEST_DELAY.as_secs_f64();
+    let late = if f.adopts {
+        // The time of the request is not stored, but the lead reaches its limit only after a late start.
+        let limit = MAX_LEAD.min(limits::PRE_TRIGGER.max.saturating_sub(pre_trigger));
+        (!artifact.lead.is_zero() && artifact.lead >= limit)
+            .then(|| "the pod started so late that the beginning is missing".to_owned())
+    } else {
+        (skipped > MAX_REQUEST_DELAY.as_secs_f64())
+            .then(|| format!("the pod started so late that the first {skipped:.0} s are missing"))
+    };
     let has_gaps = artifact.disk.as_ref().is_some_and(|disk| !disk.gaps.is_empty())
         || artifact.omissions.iter().any(Omission::is_before_history);
     let has_failed = artifact.outcome == Outcome::Failed;
@@ -111,7 +121,7 @@ fn window_covered(f: &CaptureFacts<'_>, artifact: &VerifiedArtifact) -> Observed
             artifact.omissions.iter().any(Omission::is_outage),
             Reason::LinkDown,
         ),
-        (is_late, Reason::StartedLate),
+        (late.is_some(), Reason::StartedLate),
         (artifact.late_start.is_some() || has_gaps, Reason::HistoryTooShort),
         (
             artifact.full_at.is_some_and(|at| at < artifact.run_period.start),
@@ -129,7 +139,6 @@ fn window_covered(f: &CaptureFacts<'_>, artifact: &VerifiedArtifact) -> Observed
             message,
         );
     };
-    let late = is_late.then(|| format!("the pod started so late that the first {skipped:.0} s are missing"));
     let failed = has_failed.then(|| "the capture failed before its end".to_owned());
     let parts = Vec::from_iter(late.into_iter().chain(manual_shortfalls(artifact)).chain(failed));
     window_not_covered(reason, &parts)
@@ -241,6 +250,29 @@ mod tests {
                 text.starts_with("False LinkDown") && text.contains("eth1 was down for up to 15.0 s"),
                 "{text}"
             );
+        }
+    }
+
+    #[test]
+    fn adopted_capture_takes_its_window_from_the_manifest() {
+        for (lead, late_start, start) in [
+            (Duration::from_secs(3), None, "True WindowCovered"),
+            (Duration::from_secs(3), Some(at(-10)), "False HistoryTooShort"),
+            (MAX_LEAD, None, "False StartedLate"),
+        ] {
+            let artifact = VerifiedArtifact {
+                lead,
+                late_start,
+                verdict: None,
+                run_period: at(-9)..at(0),
+                ..verified(Outcome::Succeeded)
+            };
+            let fixture = Fixture {
+                adopts: true,
+                ..Fixture::new()
+            };
+            let (_, text) = decide(fixture, artifact, ConditionType::WindowCovered);
+            assert!(text.starts_with(start), "{text}");
         }
     }
 

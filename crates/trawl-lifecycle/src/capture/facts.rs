@@ -138,6 +138,8 @@ pub struct VerifiedArtifact {
     pub verdict: Option<Verdict>,
     /// From the manifest: where the window was to begin.
     pub requested_from: Timestamp,
+    /// From the manifest: how far the window was extended back to its request.
+    pub lead: Duration,
     /// From the manifest: where the history let the capture begin, when that is later than requested.
     pub late_start: Option<Timestamp>,
     /// From the manifest: packets that were lost at any stage.

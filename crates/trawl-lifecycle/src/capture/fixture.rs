@@ -63,6 +63,7 @@ pub(crate) fn verified(outcome: Outcome) -> VerifiedArtifact {
         outcome,
         verdict: None,
         requested_from: Timestamp::UNIX_EPOCH,
+        lead: std::time::Duration::ZERO,
         late_start: None,
         lost: 0,
         disk: None,

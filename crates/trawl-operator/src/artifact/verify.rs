@@ -85,6 +85,7 @@ async fn read_back(
         outcome: manifest.outcome,
         verdict: Verdict::of_file(&report.file.comments, report.packet_count, Some(&manifest)),
         requested_from: manifest.requested_from,
+        lead: Duration::from_millis(manifest.bounds.lead_ms),
         late_start: (manifest.covered_from > manifest.requested_from).then_some(manifest.covered_from),
         lost: manifest.lost().unwrap_or(0),
         disk: manifest.disk.clone(),

@@ -42,6 +42,11 @@ async fn restored_job_adopts_its_capture_and_does_not_run() {
         .unwrap();
     assert_eq!(job["metadata"]["annotations"]["trawl.cloud/requester"], "admin");
     let after = cluster.until_phase("kept", JobPhase::Completed).await;
+    let [window_after, window_before] = [&after, &before].map(|status| {
+        let condition = trawl_api::conditions::find(&status.conditions, ConditionType::WindowCovered);
+        condition.map(|condition| (condition.reason.clone(), condition.message.clone()))
+    });
+    assert_eq!(window_after, Some(window_before.unwrap()));
     assert_eq!(
         (&after.sha256, after.artifact.unwrap().key),
         (&before.sha256, before.artifact.unwrap().key)
