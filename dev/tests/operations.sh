@@ -22,6 +22,9 @@ has_no_pods() { [ -z "$(kube get pods -o name)" ]; }
 restart_operators() { kube rollout restart deployment/trawl-operator && wait_for_rollout && sleep 8; }
 ledger() { trawlctl audit "$@" --config "$WORK/trawl.yaml" --credentials-dir "$S3_CREDENTIALS/auditor"; }
 adopt() { trawlctl capture adopt --config "$WORK/trawl.yaml" --credentials-dir "$S3_CREDENTIALS/gateway"; }
+restore() { trawlctl restore "$@" --credentials-dir "$S3_CREDENTIALS/gateway" --ledger-credentials-dir "$S3_CREDENTIALS/auditor"; }
+hold() { trawlctl capture legal-hold "$1" --reason 'case 17' --until "$(date -u -d '+1 year' +%FT%TZ)"; }
+held() { kube get capturejobs -o json | jq -r '[.items[].metadata | select(.annotations["trawl.cloud/legal-hold"]).name] | join(" ")'; }
 requester() { kube get capturejob "$1" -o 'jsonpath={.metadata.annotations.trawl\.cloud/requester}'; }
 
 installation() {
@@ -182,23 +185,37 @@ same_as_before() {
 namespace_deleted() {
   local name records
   for name in saved held; do succeeds "the capture '$name' is downloaded" capture_and_download $name; done
-  trawlctl capture legal-hold held --reason 'case 17' --until "$(date -u -d '+1 year' +%FT%TZ)"
-  kube get capturejobs -o yaml >"$WORK/backup.yaml"
-  succeeds "and one more after the backup" capture_and_download unsaved
+  succeeds "one is held" hold saved
+  kube create configmap site-rules --from-literal='site.rules=alert udp any any -> any 9 (msg:"site"; sid:1000900;)'
+  kube patch networktap mirror --type=merge -p '{"spec": {"analyzers": {"suricata": {"configMap": {"name": "site-rules"}}}}}'
+  succeeds "one command makes a backup" trawlctl backup "$WORK/backup.json"
+  # The change of the tap replaces its pod.
+  sleep 5
+  kube rollout status "$(kube get deployments,daemonsets -l trawl.cloud/tap-uid -o name)" --timeout=180s
+  kube wait networktap/mirror --for=condition=WorkloadReady --timeout=180s
+  succeeds "one more capture is made after the backup" capture_and_download unsaved
+  for name in held unsaved; do hold $name; done
+  trawlctl capture legal-hold saved --lift
   records=$(ledger list -o json | wc -l)
 
   kube delete namespace $NAMESPACE --wait=false
   eventually 120 has_no_pods
   equal "a deleted namespace deletes no stored capture" "$(stored)" 3
+  succeeds "the remaining objects are saved" trawlctl backup "$WORK/left.json"
   kube delete mutatingwebhookconfiguration,validatingwebhookconfiguration trawl-cloud
   kube get capturejobs,capturepolicies -o name | xargs -r -n1 "$TRAWL_KUBECTL" -n $NAMESPACE patch --type=merge -p '{"metadata":{"finalizers":null}}'
   succeeds "the namespace ends" kube wait namespace/$NAMESPACE --for=delete --timeout=180s
 
   succeeds "Trawl is installed again" install_chart
-  succeeds "a tap works again" create_tap
-  succeeds "saved CaptureJobs are created again" kube create --as restorer --as-group system:masters -f "$WORK/backup.yaml"
-  check "a capture that was in no backup is adopted" '/unsaved created' adopt
-  succeeds "every capture is downloaded as it was" same_as_before restored saved held unsaved
+  check "a backup alone does not know the holds" 'HOLDS ARE UNKNOWN for 2' trawlctl restore "$WORK/backup.json" --dry-run
+  check "the remaining objects do" '/unsaved created, held until' trawlctl restore "$WORK"/{backup,left}.json --dry-run
+  # Without left.json, as after the loss of the whole cluster.
+  succeeds "one command restores the backup" restore "$WORK/backup.json"
+  equal "with the holds that the ledger knows" "$(held)" "held unsaved"
+  check "and the site's rules" sid:1000900 kube get configmap site-rules -o yaml
+  succeeds "the tap works again" kube wait networktap/mirror --for=condition=WorkloadReady --timeout=180s
+  check "a second restore changes nothing" '^0 objects were' restore "$WORK"/{backup,left}.json
+  succeeds "the restored analyst downloads every capture as it was" same_as_before restored saved held unsaved
   equal "they keep their requester" "$(requester saved) $(requester unsaved)" "admin admin"
   check "the legal hold holds" 'held until' kube delete capturejob held
   empty "none runs again" "$(kube get jobs -o name)"
@@ -212,6 +229,9 @@ definition_deleted() {
   succeeds "the chart brings it back" install_chart
   eventually 30 adopt
   succeeds "the captures are adopted" same_as_before adopted saved unsaved
+  succeeds "a restore without a backup completes them" restore
+  equal "with their holds" "$(held)" "held unsaved"
+  trawlctl capture legal-hold unsaved --lift
   succeeds "an adopted capture is deleted with its job" trawlctl capture delete unsaved --yes --wait
   equal "and no other" "$(stored)" 2
   helm uninstall trawl -n $NAMESPACE

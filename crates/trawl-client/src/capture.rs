@@ -1,6 +1,6 @@
 //! `trawlctl capture`: jobs in the cluster.
 
-mod adopt;
+pub(crate) mod adopt;
 mod create;
 mod delete;
 mod for_pod;

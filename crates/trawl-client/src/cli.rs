@@ -6,6 +6,7 @@ use clap::{Args, Subcommand, ValueEnum, ValueHint};
 use trawl_api::{ByteSize, GoDuration};
 
 mod analyze;
+mod backup;
 mod capture;
 mod connect;
 mod mirror;
@@ -14,6 +15,7 @@ mod search;
 mod ui;
 
 pub use analyze::*;
+pub use backup::*;
 pub use capture::*;
 pub use connect::*;
 pub use mirror::*;

@@ -4,6 +4,7 @@
 
 pub mod admission;
 pub mod audit;
+pub mod backup;
 pub mod capture;
 pub mod cli;
 pub mod connect;
@@ -17,6 +18,7 @@ pub mod output;
 pub mod policy;
 pub mod progress;
 pub mod resource;
+pub mod restore;
 pub mod search;
 pub mod tap;
 pub mod trust;

@@ -4,8 +4,8 @@ use std::path::PathBuf;
 
 use clap::{Parser, Subcommand, ValueHint};
 use trawl_client::cli::{
-    AlertsArgs, CaptureCommand, ClusterArgs, ConnectArgs, DoctorArgs, FilterCommand, KeysCommand, LintArgs,
-    MirrorCommand, PolicyCommand, SearchArgs, TapCommand, UiArgs,
+    AlertsArgs, BackupArgs, CaptureCommand, ClusterArgs, ConnectArgs, DoctorArgs, FilterCommand, KeysCommand,
+    LintArgs, MirrorCommand, PolicyCommand, RestoreArgs, SearchArgs, TapCommand, UiArgs,
 };
 
 #[derive(Debug, Parser)]
@@ -80,6 +80,10 @@ Examples:
   trawlctl doctor
   trawlctl doctor -o json | jq '.checks[] | select(.outcome == \"fail\")'")]
     Doctor(DoctorArgs),
+    /// Save Trawl's resources with their rules, Secrets, keys and role bindings to a file
+    Backup(BackupArgs),
+    /// Restore a backup, with the captures and legal holds that are newer than it
+    Restore(Box<RestoreArgs>),
     /// Validate Kubernetes manifests of Trawl's resources. Needs no cluster
     #[command(after_help = "\
 Reads multi-document YAML, JSON, and the lists that kubectl get prints. Documents of other API

@@ -23,7 +23,8 @@ use trawl_client::cli::{
 };
 use trawl_client::tap::mute;
 use trawl_client::{
-    Failure, audit, capture, doctor, download, lint, login, mirror, policy, resource, search, verify, view,
+    Failure, audit, backup, capture, doctor, download, lint, login, mirror, policy, resource, restore,
+    search, verify, view,
 };
 
 /// Parses the arguments, runs the command and reports its failure. Exit codes: 0 done, 1 failed, 2 wrong usage.
@@ -91,6 +92,8 @@ async fn run(cli: Cli) -> Result<(), Failure> {
         Command::Connect(args) => login::run(cluster_args, &args).await,
         Command::Ui(args) => trawl_ui::run(cluster_args, *args).await,
         Command::Doctor(args) => doctor::run(cluster_args, &args).await,
+        Command::Backup(args) => backup::run(cluster_args, &args).await,
+        Command::Restore(args) => restore::run(cluster_args, &args).await,
         Command::Lint(args) => lint::run(cluster_args, args),
         Command::Filter(FilterCommand::Explain(args)) => filter::explain(&args),
         Command::Filter(FilterCommand::Test(args)) => filter::test(&args),

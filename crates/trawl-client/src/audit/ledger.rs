@@ -1,6 +1,6 @@
 //! Opens the ledger that the arguments name.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use trawl_audit::Bucket;
 use trawl_config::installation::Installation;
@@ -27,6 +27,11 @@ impl LedgerSource {
             let hint = "the directory must contain the files access-key-id and secret-access-key of an identity that may read the bucket";
             return Err(Failure::usage("a bucket needs --credentials-dir").hint(hint));
         };
+        Self::in_bucket(s3, credentials)
+    }
+
+    /// The ledger in a bucket.
+    pub fn in_bucket(s3: S3Config, credentials: &Path) -> Result<Self, Failure> {
         let config = StoreConfig {
             profile: "audit".into(),
             backend: StoreBackend::S3(s3),

@@ -1,6 +1,7 @@
 //! `trawlctl capture adopt`: creates CaptureJobs from the signed manifests in the store.
 
 use std::collections::HashSet;
+use std::path::Path;
 
 use jiff::Timestamp;
 use kube::api::PostParams;
@@ -28,11 +29,15 @@ const HEADER_BYTES: u64 = 64 << 10;
 /// Adopts what can be adopted, and names the rest. Running it again continues.
 pub async fn adopt(cluster_args: &ClusterArgs, args: &AdoptArgs) -> Result<(), Failure> {
     let Connected { client, namespace } = connect(cluster_args).await?;
-    let mut captures = StoredCaptures::open(args, &namespace)?;
-    if captures.config.signing.generate {
-        let keys = trust::installation_keys(&client, &namespace).await;
-        captures.keys = keys.map_err(Failure::new)?;
-    }
+    let config = Installation::load(&args.config).map_err(|error| Failure::usage(causes(&error)))?;
+    let keys = if config.signing.generate {
+        trust::installation_keys(&client, &namespace)
+            .await
+            .map_err(Failure::new)?
+    } else {
+        TrustedKeys::parse(&config.signing.public_keys).map_err(|error| Failure::usage(error.to_string()))?
+    };
+    let captures = StoredCaptures::open(config, args.credentials_dir.as_deref(), &namespace, keys)?;
     let existing = resource::all::<CaptureJob>(&client, &namespace).await;
     let existing = existing.map_err(|error| api_failure("cannot list captures", &namespace, &error))?;
     let claimed: HashSet<_> = existing.iter().map(|job| capture_uid(&job.metadata)).collect();
@@ -49,6 +54,11 @@ pub async fn adopt(cluster_args: &ClusterArgs, args: &AdoptArgs) -> Result<(), F
         .iter()
         .filter(|uid| !claimed.contains(uid.as_str()))
         .collect();
+    if !unclaimed.is_empty() {
+        output::warn([
+            "adopted captures have no legal hold; `trawlctl restore` recovers holds from the audit ledger",
+        ]);
+    }
     for uid in &unclaimed {
         let outcome = match captures.job(uid).await {
             Ok(Adoption { job, .. }) if !args.names.is_empty() && !not_found.remove(&job.name_any()) => {
@@ -58,7 +68,7 @@ pub async fn adopt(cluster_args: &ClusterArgs, args: &AdoptArgs) -> Result<(), F
                 printed.push(job);
                 continue;
             }
-            Ok(Adoption { job, deadline }) => create(&api, &job, deadline).await,
+            Ok(Adoption { job, deadline, .. }) => create(&api, &job, deadline).await,
             Err(problem) => Err(problem),
         };
         if let Err(problem) = outcome {
@@ -101,14 +111,15 @@ async fn create(api: &Api<CaptureJob>, job: &CaptureJob, deadline: Timestamp) ->
 }
 
 /// A CaptureJob for a stored capture.
-struct Adoption {
-    job: CaptureJob,
+pub struct Adoption {
+    pub job: CaptureJob,
+    pub ended_at: Timestamp,
     /// When its retention ends.
     deadline: Timestamp,
 }
 
 /// The captures of one namespace in the store.
-struct StoredCaptures<'a> {
+pub struct StoredCaptures<'a> {
     store: Store,
     namespace: &'a str,
     config: Installation,
@@ -116,24 +127,27 @@ struct StoredCaptures<'a> {
 }
 
 impl<'a> StoredCaptures<'a> {
-    fn open(args: &AdoptArgs, namespace: &'a str) -> Result<Self, Failure> {
-        let config = Installation::load(&args.config).map_err(|error| Failure::usage(causes(&error)))?;
-        if matches!(config.store.backend, StoreBackend::S3(_)) && args.credentials_dir.is_none() {
+    pub fn open(
+        config: Installation,
+        credentials: Option<&Path>,
+        namespace: &'a str,
+        keys: TrustedKeys,
+    ) -> Result<Self, Failure> {
+        if matches!(config.store.backend, StoreBackend::S3(_)) && credentials.is_none() {
             return Err(Failure::usage("a bucket needs --credentials-dir")
                 .hint("the credential of the gateway suffices"));
         }
-        let store = Store::open(&config.store, &args.credentials_dir.clone().unwrap_or_default());
+        let store = Store::open(&config.store, credentials.unwrap_or(Path::new("")));
         Ok(Self {
             store: store.map_err(|error| Failure::usage(error.to_string()))?,
-            keys: TrustedKeys::parse(&config.signing.public_keys)
-                .map_err(|error| Failure::usage(error.to_string()))?,
+            keys,
             namespace,
             config,
         })
     }
 
     /// The UIDs of the captures that have a manifest.
-    async fn uids(&self) -> Result<Vec<String>, StoreError> {
+    pub async fn uids(&self) -> Result<Vec<String>, StoreError> {
         let objects = self.store.list(&format!("captures/{}", self.namespace)).await?;
         let uids = objects.iter().filter_map(|object| {
             uid_in(&object.key, self.namespace).filter(|uid| object.key == manifest_key(self.namespace, uid))
@@ -142,7 +156,7 @@ impl<'a> StoredCaptures<'a> {
     }
 
     /// The CaptureJob that adopts a capture with the longest retention that the installation allows.
-    async fn job(&self, uid: &str) -> Result<Adoption, String> {
+    pub async fn job(&self, uid: &str) -> Result<Adoption, String> {
         let read = async {
             self.store
                 .get(&manifest_key(self.namespace, uid))
@@ -166,7 +180,11 @@ impl<'a> StoredCaptures<'a> {
             .ended_at
             .checked_add(retention.ceiling())
             .unwrap_or(Timestamp::MAX);
-        Ok(Adoption { job, deadline })
+        Ok(Adoption {
+            job,
+            ended_at: manifest.ended_at,
+            deadline,
+        })
     }
 
     /// From the comments of the file, whose hash the operator then verifies.

@@ -148,8 +148,8 @@ Reads the store directly, and creates a CaptureJob for each manifest that is sig
 the configuration. No packets are captured; the operator verifies each stored file again.
 Retention counts from the end of the capture, and captures whose retention has ended are skipped.
 
-If you have a backup of the CaptureJobs, restore it first. A manifest does not contain the
-retention, the legal hold or the policy.
+A manifest does not contain the retention, the legal hold or the policy. Prefer `trawlctl restore`,
+which takes them from a backup and the audit ledger.
 
 Examples:
   trawlctl capture adopt --config trawl.yaml --credentials-dir credentials/gateway
@@ -417,7 +417,7 @@ pub struct DeleteArgs {
     pub timeout: GoDuration,
 }
 
-fn time_with_zone(text: &str) -> Result<Timestamp, &'static str> {
+pub(super) fn time_with_zone(text: &str) -> Result<Timestamp, &'static str> {
     text.parse()
         .map_err(|_| "write a date, a time and its zone, such as 2030-01-01T00:00:00Z")
 }

@@ -1,4 +1,6 @@
 //! The audit record of an admission decision.
+//!
+//! `trawlctl restore` parses the messages about legal holds, retention and adoption, so their wording must not change.
 
 use serde_json::Value;
 use sha2::{Digest, Sha256};

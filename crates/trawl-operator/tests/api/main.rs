@@ -4,6 +4,7 @@
 mod adoption;
 mod annex;
 mod backlog;
+mod backup;
 mod captures;
 mod crashes;
 mod faults;

@@ -134,6 +134,23 @@ impl TestCluster {
         cluster
     }
 
+    /// Waits until the deleted namespace has ended, and creates it again with the operator's rights.
+    pub async fn recreate_namespace(&mut self) {
+        let namespaces: Api<Namespace> = Api::all(self.client.clone());
+        for name in [self.namespace.clone(), format!("{}-outside", self.namespace)] {
+            let read = async || namespaces.get_opt(&name).await.expect("an answer");
+            let wait = wait::Wait::new("the namespace to end").within(std::time::Duration::from_secs(180));
+            wait.until(read, Option::is_none).await.expect("it ends");
+        }
+        let object =
+            serde_json::from_value(json!({"metadata": {"name": self.namespace}})).expect("a namespace");
+        namespaces
+            .create(&PostParams::default(), &object)
+            .await
+            .expect("a namespace can be made");
+        self.operator_client = operator_client(&self.client, kubeconfig().await, &self.namespace).await;
+    }
+
     pub fn start_operator(&mut self) {
         let ledger = trawl_operator::audit::ledger::open_local(&self.config);
         let mut ctx = self.parts().context(ledger);

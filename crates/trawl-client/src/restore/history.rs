@@ -1,0 +1,129 @@
+//! Replays the audit ledger, to find the last legal hold and retention of each capture.
+//!
+//! Records state both only in their message. Ledgers cannot be rewritten, so the wording that is parsed here is a stored
+//! format, which `webhook/audit_entry.rs` of the operator writes.
+
+use std::collections::{BTreeMap, HashMap, HashSet};
+
+use jiff::Timestamp;
+use trawl_api::{GoDuration, LegalHold};
+use trawl_audit::{Action, Decision, Entry};
+
+const UNPROVEN: &str = "unproven caller: ";
+const ADOPTION: &str = "this CaptureJob may adopt the stored capture of the CaptureJob ";
+const RETENTION: &str = "the retention of this CaptureJob may change from ";
+const HOLD: &str = "it may be under a legal hold until ";
+const LIFT: &str = "its legal hold may be lifted";
+const FAILED_ADOPTION: &str = "-> Failed: this CaptureJob was restored";
+
+/// What the ledger says about one capture, through all the CaptureJobs that it has had.
+#[derive(Debug, Default)]
+pub struct CaptureHistory {
+    pub name: String,
+    pub first_record_at: Timestamp,
+    pub hold: Option<LegalHold>,
+    /// When a user last placed, changed or lifted the hold.
+    pub hold_changed_at: Option<Timestamp>,
+    /// Whether the last record of a hold cannot be parsed.
+    pub is_unreadable: bool,
+    /// The last change of the retention.
+    pub retention: Option<(Timestamp, GoDuration)>,
+    pub is_deleted: bool,
+}
+
+#[derive(Debug, Default)]
+pub struct History {
+    namespace: String,
+    /// By the UID under which the capture is stored.
+    pub captures: BTreeMap<String, CaptureHistory>,
+    pub ends_at: Option<Timestamp>,
+    /// The UID of each restored job, with the UID of its capture.
+    adopters: HashMap<String, String>,
+    failed_adopters: HashSet<String>,
+}
+
+impl History {
+    pub fn new(namespace: &str) -> Self {
+        Self {
+            namespace: namespace.into(),
+            ..Self::default()
+        }
+    }
+
+    /// Adds the next entry of the ledger.
+    pub fn add(&mut self, entry: &Entry) {
+        let (job, time) = (&entry.resource, entry.recorded_at);
+        self.ends_at = self.ends_at.max(Some(time));
+        let has_effect = matches!(entry.decision, Decision::Allowed | Decision::Succeeded);
+        if job.kind != "CaptureJob" || job.namespace != self.namespace || job.uid.is_empty() || !has_effect {
+            return;
+        }
+        let message = entry.message.trim_start_matches(UNPROVEN);
+        // The reason of a hold is free text, so only the text before it is searched.
+        let (head, hold) = message
+            .split_once(HOLD)
+            .map_or((message, None), |(head, hold)| (head, Some(hold)));
+        let first_clause = head.split(';').next().unwrap_or_default();
+        if let Some(uid) = first_clause.strip_prefix(ADOPTION) {
+            self.adopters.insert(job.uid.clone(), uid.into());
+        }
+        let uid = self.adopters.get(&job.uid).unwrap_or(&job.uid);
+        let capture = self
+            .captures
+            .entry(uid.clone())
+            .or_insert_with(|| CaptureHistory {
+                name: job.name.clone(),
+                first_record_at: time,
+                ..CaptureHistory::default()
+            });
+        // The hold of a job that could not adopt is lifted to delete the job, and not to release the capture.
+        let may_shorten = !entry.message.starts_with(UNPROVEN) && !self.failed_adopters.contains(&job.uid);
+        match entry.action {
+            Action::CaptureJobTransition if head.contains(FAILED_ADOPTION) => {
+                self.failed_adopters.insert(job.uid.clone());
+            }
+            Action::ArtifactExpire if may_shorten && entry.decision == Decision::Succeeded => {
+                capture.is_deleted = true
+            }
+            Action::RetentionChange if may_shorten => {
+                let retention = parse_retention(first_clause).map(|retention| (time, retention));
+                if hold.is_some() || head.ends_with(LIFT) {
+                    capture.hold = hold.and_then(|text| parse_hold(text, entry));
+                    capture.hold_changed_at = Some(time);
+                    capture.is_unreadable = hold.is_some() && capture.hold.is_none();
+                } else {
+                    capture.is_unreadable |= !head.starts_with(RETENTION);
+                }
+                capture.retention = retention.or(capture.retention.take());
+            }
+            // A job that was restored from an old backup lifts no hold by lacking it.
+            Action::RetentionChange | Action::CaptureJobManualCreate | Action::CaptureJobPolicyCreate => {
+                let parsed = hold.and_then(|text| parse_hold(text, entry));
+                capture.is_unreadable |= hold.is_some() && parsed.is_none();
+                capture.hold = longer(capture.hold.take(), parsed);
+            }
+            _ => {}
+        }
+    }
+}
+
+/// The hold that ends later, or the first of two that end together.
+pub fn longer(first: Option<LegalHold>, second: Option<LegalHold>) -> Option<LegalHold> {
+    [second, first]
+        .into_iter()
+        .flatten()
+        .max_by_key(|hold| hold.until)
+}
+
+fn parse_hold(text: &str, entry: &Entry) -> Option<LegalHold> {
+    let (until, reason) = text.split_once(": ")?;
+    Some(LegalHold {
+        by: entry.actor.username.clone(),
+        reason: reason.into(),
+        until: until.parse().ok()?,
+    })
+}
+
+fn parse_retention(clause: &str) -> Option<GoDuration> {
+    GoDuration::parse(clause.strip_prefix(RETENTION)?.split_once(" to ")?.1).ok()
+}
