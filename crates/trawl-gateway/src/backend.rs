@@ -138,11 +138,7 @@ impl Services {
     }
 
     pub async fn check_store(&self) -> Result<(), String> {
-        let probe = async {
-            let found = self.store.head("captures/readiness-probe").await;
-            is_reachable(found.map(drop))
-        };
-        with_timeout("store", probe).await
+        with_timeout("store", self.store.check_credential()).await
     }
 
     pub async fn check_ledger(&self) -> Result<(), String> {
@@ -181,15 +177,6 @@ fn if_found<T>(found: Result<T, StoreError>) -> Result<Option<T>, StoreError> {
     }
 }
 
-/// A store that denies access is reachable: many answer so for an absent object to a credential that may not list, and
-/// still serve the objects that exist.
-fn is_reachable(found: Result<(), StoreError>) -> Result<(), StoreError> {
-    match found {
-        Err(StoreError::NotFound { .. } | StoreError::Denied { .. }) => Ok(()),
-        found => found,
-    }
-}
-
 pub(crate) async fn with_timeout<T, E: Display>(
     what: &str,
     request: impl Future<Output = Result<T, E>>,
@@ -197,33 +184,5 @@ pub(crate) async fn with_timeout<T, E: Display>(
     match tokio::time::timeout(TIMEOUT, request).await {
         Ok(answer) => answer.map_err(|error| format!("{what}: {error}")),
         Err(_) => Err(format!("{what}: timed out after {} s", TIMEOUT.as_secs())),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_store_that_denies_access_is_reachable() {
-        let what = || "captures/readiness-probe".to_owned();
-        for answered in [
-            Ok(()),
-            Err(StoreError::NotFound { key: what() }),
-            Err(StoreError::Denied { what: what() }),
-        ] {
-            assert_eq!(is_reachable(answered), Ok(()));
-        }
-        for outage in [
-            StoreError::Unreachable {
-                problem: "no answer in time".into(),
-            },
-            StoreError::Invalid {
-                what: "bucket".into(),
-                problem: "does not exist".into(),
-            },
-        ] {
-            assert_eq!(is_reachable(Err(outage.clone())), Err(outage));
-        }
     }
 }

@@ -201,6 +201,22 @@ impl Store {
         Ok(Object { info, range, stream })
     }
 
+    /// Checks that the store answers and knows the credential. A missing permission is no error: many stores answer so for an
+    /// absent object to a credential that may not list, and still serve the objects that exist.
+    pub async fn check_credential(&self) -> Result<(), StoreError> {
+        let key = Key::parse("captures/readiness-probe")?;
+        // The response to a HEAD would have no error code.
+        let Err(cause) = self.objects().get_opts(&key.path(), GetOptions::default()).await else {
+            return Ok(());
+        };
+        let is_known = error::refusal(&cause).is_some_and(|refusal| !refusal.is_unauthenticated());
+        match error::from(&key, &cause) {
+            StoreError::NotFound { .. } => Ok(()),
+            StoreError::Denied { .. } if is_known || self.s3().is_none() => Ok(()),
+            error => Err(error),
+        }
+    }
+
     /// Size and identifiers of the object.
     pub async fn head(&self, key: &str) -> Result<ObjectInfo, StoreError> {
         self.head_version(key, None).await

@@ -37,6 +37,8 @@ const DAMAGED: [&str; 4] = [
 ];
 /// Codes of a temporary credential that must be renewed.
 const EXPIRED: [&str; 3] = ["ExpiredToken", "InvalidToken", "TokenRefreshRequired"];
+/// Codes of a credential that the server does not know.
+const UNKNOWN: [&str; 2] = ["InvalidAccessKeyId", "SignatureDoesNotMatch"];
 
 /// An error response. Of the server's text it keeps only the code and the region, and only if they are plain words.
 #[derive(Clone, Debug)]
@@ -70,6 +72,11 @@ impl Refusal {
 
     pub(crate) fn is_expired(&self) -> bool {
         self.has_code(&EXPIRED)
+    }
+
+    /// Whether the credential itself is refused, whatever its permissions.
+    pub(crate) fn is_unauthenticated(&self) -> bool {
+        self.is_expired() || self.has_code(&UNKNOWN) || self.status == StatusCode::UNAUTHORIZED
     }
 
     pub(crate) fn is_denied(&self) -> bool {

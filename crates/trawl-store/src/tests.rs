@@ -52,6 +52,23 @@ async fn expired_token_is_a_refused_credential() {
 }
 
 #[tokio::test]
+async fn check_of_the_credential_forgives_only_a_missing_permission() {
+    for (status, code, passes) in [
+        (404, "NoSuchKey", true),
+        (403, "AccessDenied", true),
+        (400, "ExpiredToken", false),
+        (403, "InvalidAccessKeyId", false),
+        (403, "SignatureDoesNotMatch", false),
+        (404, "NoSuchBucket", false),
+        (400, "RequestTimeout", false),
+    ] {
+        let server = Server::start(move |_, _| (status, error(code))).await;
+        let checked = server.store.check_credential().await;
+        assert_eq!(checked.is_ok(), passes, "{code}: {checked:?}");
+    }
+}
+
+#[tokio::test]
 async fn wrong_region_names_the_region_of_the_bucket() {
     for (status, code) in [(301, "PermanentRedirect"), (400, "AuthorizationHeaderMalformed")] {
         for error in errors(status, code).await {
