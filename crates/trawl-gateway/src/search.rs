@@ -78,11 +78,10 @@ impl SearchContext<'_> {
 /// The ledger outlives the observations and cannot be changed, so it gets no addresses and no names. The hash lets an
 /// auditor confirm a query that is known from elsewhere.
 fn describe(request: &Request) -> String {
-    let query = request.query();
     let (mut period, mut parameters) = (String::new(), Vec::new());
-    for (name, value) in query.split('&').filter_map(|pair| pair.split_once('=')) {
+    for (name, value) in request.parameters() {
         match name {
-            "since" | "until" => period += &format!(" {name} {}", value.replace("%3A", ":")),
+            "since" | "until" => period += &format!(" {name} {value}"),
             "limit" | "cursor" => {}
             _ => parameters.push(name),
         }
@@ -92,7 +91,7 @@ fn describe(request: &Request) -> String {
         true => String::new(),
         false => format!(" by {}", parameters.join(", ")),
     };
-    let hash = trawl_text::hex(&Sha256::digest(&query));
+    let hash = trawl_text::hex(&Sha256::digest(request.query()));
     format!(
         "search of kind {}{by}{period} (SHA-256 of the query {hash})",
         request.kind()

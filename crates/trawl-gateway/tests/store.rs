@@ -24,6 +24,20 @@ fn expires(url: &reqwest::Url) -> u64 {
     pair.1.parse().expect("seconds")
 }
 
+/// Completes the capture `good` with the bytes `verified`, and then stores a newer version of its object.
+async fn store_and_replace(s3: &S3, site: &Site) {
+    let uid = s3.ready(site, "good", b"verified").await;
+    let key = trawl_artifact::keys::capture_key(&site.namespace, &uid);
+    let store = trawl_store::Store::open(&s3.config, &s3.credentials("operator")).expect("store");
+    let version = store.head(&key).await.expect("object").version_id;
+    let mut status = site.completed(&uid, b"verified");
+    status["artifact"]["versionID"] = json!(version.expect("a bucket with versioning"));
+    site.status("good", status).await;
+    // Whoever may create may also send no condition, and the newest version is another.
+    s3.replace(&key, "forged, and longer");
+    assert_eq!(store.head(&key).await.expect("object").size, 18);
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn a_download_is_a_short_lived_link_without_the_token() {
     let s3 = S3::from_env(None);
@@ -154,16 +168,7 @@ async fn a_link_names_the_verified_version() {
     let site = s3.site(GATEWAY).await;
     site.analyst("ana").await;
     let ana = site.token("ana").await;
-    let uid = s3.ready(&site, "good", b"verified").await;
-    let key = trawl_artifact::keys::capture_key(&site.namespace, &uid);
-    let store = trawl_store::Store::open(&s3.config, &s3.credentials("operator")).expect("store");
-    let version = store.head(&key).await.expect("object").version_id;
-    let mut status = site.completed(&uid, b"verified");
-    status["artifact"]["versionID"] = json!(version.expect("a bucket with versioning"));
-    site.status("good", status).await;
-    // Whoever may create may also send no condition, and the newest version is another.
-    s3.replace(&key, "forged, and longer");
-    assert_eq!(store.head(&key).await.expect("object").size, 18);
+    store_and_replace(&s3, &site).await;
 
     let link = location(&site.ask("good", &ana).await);
     let fetched = site.http().get(link.clone()).send().await.expect("answer");
@@ -183,14 +188,7 @@ async fn streams_the_verified_version_on_request() {
     site.analyst("ana").await;
     site.stranger("eve").await;
     let (ana, eve) = (site.token("ana").await, site.token("eve").await);
-    let uid = s3.ready(&site, "good", b"verified").await;
-    let key = trawl_artifact::keys::capture_key(&site.namespace, &uid);
-    let store = trawl_store::Store::open(&s3.config, &s3.credentials("operator")).expect("store");
-    let version = store.head(&key).await.expect("object").version_id;
-    let mut status = site.completed(&uid, b"verified");
-    status["artifact"]["versionID"] = json!(version.expect("a bucket with versioning"));
-    site.status("good", status).await;
-    s3.replace(&key, "replaced, and longer");
+    store_and_replace(&s3, &site).await;
 
     let ask = |token| {
         site.http()

@@ -127,7 +127,14 @@ impl Request {
 
     /// The query of the URL.
     pub fn query(&self) -> String {
-        let mut query = Query(form_urlencoded::Serializer::new(String::new()));
+        form_urlencoded::Serializer::new(String::new())
+            .extend_pairs(self.parameters())
+            .finish()
+    }
+
+    /// The names and values in the query, not encoded.
+    pub fn parameters(&self) -> Vec<(&'static str, String)> {
+        let mut query = Query(Vec::new());
         match self {
             Self::Records { filter, limit } => query.filter(filter).add("limit", [limit]),
             Self::Alerts { filter } => query.filter(filter),
@@ -141,18 +148,17 @@ impl Request {
                 .add("since", since)
                 .add("until", until),
             Self::Follow { filter, cursor } => query.filter(filter).add("cursor", cursor),
-        }
-        .0
-        .finish()
+        };
+        query.0
     }
 }
 
-struct Query(form_urlencoded::Serializer<'static, String>);
+struct Query(Vec<(&'static str, String)>);
 
 impl Query {
-    fn add(&mut self, name: &str, values: impl IntoIterator<Item = impl Display>) -> &mut Self {
+    fn add(&mut self, name: &'static str, values: impl IntoIterator<Item = impl Display>) -> &mut Self {
         for value in values {
-            self.0.append_pair(name, &value.to_string());
+            self.0.push((name, value.to_string()));
         }
         self
     }
