@@ -12,6 +12,8 @@ if [ ! -d "$keys" ]; then
   openssl genpkey -algorithm ed25519 -out "$keys.new/private-key.pem"
   openssl req -x509 "${new_key[@]}" -subj /CN=trawl-gateway-ca -addext keyUsage=critical,keyCertSign \
     -keyout "$keys.new/ca.key" -out "$keys.new/ca.crt"
+  # Marks a new installation. It is among the keys so that a backup has it.
+  touch "$keys.new/gateway-by-role"
   sync "$keys.new"/*
   mv "$keys.new" "$keys"
   sync "$STATE_DIRECTORY"
@@ -22,6 +24,8 @@ trap 'rm -rf "$work"' EXIT
 cp -r --no-preserve=mode "$DEPLOYMENT/deploy" "$DEPLOYMENT/crds" "$work/"
 cd "$work/deploy/overlays/directory"
 cp "$keys/ca.crt" "$keys/private-key.pem" ../embedded/network.yaml .
+# k3s deletes what has left its file, and the site's own roles in an older installation may rely on the binding to all users.
+[ -e "$keys/gateway-by-role" ] || sed -i '\|/components/gateway-by-role|d' kustomization.yaml
 
 case $name in
   *:*) subject=IP:$name host="[$name]" ;;

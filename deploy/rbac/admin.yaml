@@ -37,3 +37,11 @@ rules:
     resources: [configmaps]
     resourceNames: [trawl-notification-state]
     verbs: [get]
+  # The way to the gateway: a ticket proves who asks, and the API server passes the request on.
+  - apiGroups: [gateway.trawl.cloud]
+    resources: [downloadtickets]
+    verbs: [create]
+  - apiGroups: [""]
+    resources: [services/proxy]
+    resourceNames: ["https:trawl-gateway:https"]
+    verbs: [get]

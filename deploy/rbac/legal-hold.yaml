@@ -13,3 +13,11 @@ rules:
   - apiGroups: [trawl.cloud]
     resources: [capturejobs/legalhold]
     verbs: [update]
+  # The way to the gateway, which refuses this role and records the attempt in the audit ledger.
+  - apiGroups: [gateway.trawl.cloud]
+    resources: [downloadtickets]
+    verbs: [create]
+  - apiGroups: [""]
+    resources: [services/proxy]
+    resourceNames: ["https:trawl-gateway:https"]
+    verbs: [get]

@@ -18,3 +18,11 @@ rules:
     resources: [configmaps]
     resourceNames: [trawl-notification-state]
     verbs: [get]
+  # The way to the gateway, which refuses this role and records the attempt in the audit ledger.
+  - apiGroups: [gateway.trawl.cloud]
+    resources: [downloadtickets]
+    verbs: [create]
+  - apiGroups: [""]
+    resources: [services/proxy]
+    resourceNames: ["https:trawl-gateway:https"]
+    verbs: [get]

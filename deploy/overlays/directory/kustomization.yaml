@@ -13,6 +13,7 @@ resources:
   - ../../base
 components:
   - ../../rbac
+  - ../../components/gateway-by-role
   # - ../../components/audit-volume # when the cluster provides volumes; without it the ledger ends with the pod
 transformers:
   - ../../components/cert-manager/names # does nothing without that component

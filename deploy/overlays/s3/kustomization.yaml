@@ -21,6 +21,7 @@ resources:
   - disruption.yaml
 components:
   - ../../rbac
+  - ../../components/gateway-by-role
 transformers:
   - ../../components/cert-manager/names # does nothing without that component
 generatorOptions:

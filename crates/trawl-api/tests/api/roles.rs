@@ -199,6 +199,29 @@ async fn roles_for_people_grant_neither_status_writes_nor_foreign_resources() {
 }
 
 #[tokio::test]
+async fn roles_reach_the_gateway_and_no_other_service() {
+    in_namespace(|api| async move {
+        install(&api).await;
+        let tickets = ("gateway.trawl.cloud", "downloadtickets", "", "");
+        let proxy = |name| ("", "services", "proxy", name);
+        for (file, role, _) in ROLES {
+            for verb in VERBS {
+                let may = async |target| allowed(&api, role, verb, target).await;
+                let is = |wanted| verb == wanted && !file.starts_with("port-mirror/");
+                assert_eq!(may(tickets).await, is("create"), "{role} {verb}");
+                assert_eq!(
+                    may(proxy("https:trawl-gateway:https")).await,
+                    is("get"),
+                    "{role} {verb}"
+                );
+                assert!(!may(proxy("trawl-search")).await, "{role} {verb}");
+            }
+        }
+    })
+    .await;
+}
+
+#[tokio::test]
 async fn download_roles_can_read_gateway_address_and_trusted_keys() {
     in_namespace(|api| async move {
         install(&api).await;

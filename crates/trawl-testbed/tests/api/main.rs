@@ -222,6 +222,10 @@ fn namespace_of_the_overlay_is_written_everywhere() -> Result<()> {
             left.is_empty() && rendered.contains("trawl-webhook.sensors.svc"),
             "{overlay}: {left:?}"
         );
+        ensure!(
+            !rendered.contains("system:authenticated"),
+            "{overlay} binds a role to all users"
+        );
         for object in documents(&rendered)? {
             let deletes_records = object["kind"] == "Namespace"
                 || object["kind"] == "CustomResourceDefinition"

@@ -42,6 +42,7 @@ async fn users_capture_and_download_under_their_own_names() -> Result<()> {
     let token = shell(&format!(
         "{KUBECTL} create serviceaccount {name} >&2
         {KUBECTL} create rolebinding {name} --role=trawl-analyst --user=carol --user={account} >&2
+        {KUBECTL} create rolebinding {name}-readers --role=trawl-download-tickets --group=test-readers >&2
         {KUBECTL} create token {name}"
     ))
     .await?;
