@@ -87,6 +87,7 @@ spec:
     - expression: >-
         variables.user.username == request.userInfo.username
         && variables.user.?uid.orValue("") == request.userInfo.?uid.orValue("")
+        && size(variables.user.?groups.orValue([])) <= size(request.userInfo.?groups.orValue([]))
         && sets.equivalent(variables.user.?groups.orValue([]), request.userInfo.?groups.orValue([]))
         && size(variables.extra) == size(variables.extraKeys)
         && variables.extraKeys.all(k, k in variables.extra && variables.extra[k] == request.userInfo.extra[k])
@@ -114,6 +115,10 @@ spec:
     - expression: size(dyn(object).metadata.?finalizers.orValue([])) == 0
       message: a ticket cannot have finalizers, because the gateway deletes it when it is used
       reason: Forbidden
+    # The printed form covers every field, also managedFields. There is room for labels that other tools add.
+    - expression: size(bytes("%s".format([dyn(object).metadata]))) <= 4096
+      message: the metadata of a ticket cannot be larger than 4 KiB
+      reason: Forbidden
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding
@@ -123,8 +128,47 @@ spec:
   policyName: trawl-download-tickets
   validationActions: [Deny]
 ---
-# A ticket grants nothing by itself, and the policy above decides who gets one. So a role for downloads needs only `get` on
-# capturejobs/download, and one for searches only `list` on observations.
+# Limits the tickets of each user. A policy cannot count, so the gateway labels the tickets beyond the limit. The API server
+# evaluates this policy once for each stored ticket.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: trawl-unused-tickets
+spec:
+  # After an installation, the API server needs up to 30 s to find the kind of the parameters.
+  failurePolicy: Ignore
+  paramKind: {apiVersion: gateway.trawl.cloud/v1alpha1, kind: DownloadTicket}
+  matchConstraints:
+    resourceRules:
+      - apiGroups: [gateway.trawl.cloud]
+        apiVersions: ["*"]
+        resources: [downloadtickets]
+        operations: [CREATE]
+  matchConditions:
+    # The probes of the policy above are dry runs, and must get its answer.
+    - name: same-user
+      expression: '!request.dryRun && dyn(params).spec.user.username == request.userInfo.username'
+  validations:
+    - expression: '!("gateway.trawl.cloud/over-limit" in dyn(params).metadata.?labels.orValue({}))'
+      message: you have too many unused tickets
+      reason: Forbidden
+    # Nobody counts while no gateway runs. One that runs deletes a ticket within two minutes.
+    - expression: >-
+        timestamp(dyn(object).metadata.creationTimestamp) - timestamp(dyn(params).metadata.creationTimestamp) < duration("3m")
+      message: the gateway has not deleted your expired tickets
+      reason: Forbidden
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: trawl-unused-tickets
+spec:
+  policyName: trawl-unused-tickets
+  paramRef: {selector: {}, parameterNotFoundAction: Allow}
+  validationActions: [Deny]
+---
+# What the holders of a site's own roles need to use the gateway. The roles in deploy/rbac include it. A ticket grants nothing
+# by itself.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
@@ -139,6 +183,7 @@ rules:
     resourceNames: ["https:trawl-gateway:https"]
     verbs: [get]
 ---
+# Installations may have roles of their own that rely on this binding. New ones leave it out, with components/gateway-by-role.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
 metadata:

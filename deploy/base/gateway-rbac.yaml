@@ -38,10 +38,11 @@ rules:
   - apiGroups: [trawl.cloud]
     resources: [capturejobs]
     verbs: [get]
-  # It deletes a ticket when it is used or has expired. It creates one only as a dry run, to probe the admission policy.
+  # It deletes a ticket when it is used or has expired, and labels those beyond the limit of their user. It creates one only
+  # as a dry run, to probe the admission policy.
   - apiGroups: [gateway.trawl.cloud]
     resources: [downloadtickets]
-    verbs: [create, get, list, delete]
+    verbs: [create, get, list, watch, patch, delete]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding

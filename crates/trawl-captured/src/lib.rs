@@ -16,7 +16,6 @@ mod attachment;
 mod cli;
 mod commands;
 mod daemon;
-mod file_limit;
 mod filter;
 mod output;
 mod privileges;
@@ -53,7 +52,8 @@ impl std::error::Error for WrongUsage {}
 /// # Errors
 /// What made the command fail, as a message for the terminal.
 pub fn run(cli: Cli) -> anyhow::Result<ExitCode> {
-    file_limit::raise();
+    // An interface with 64 queues opens 200 files.
+    trawl_serve::file_limit::raise();
     trawl_filter::decode::configure_ports(&cli.tunnel_ports);
     if let Some((ring, socket)) = cli.command.ring() {
         settings_directory::choose(socket);

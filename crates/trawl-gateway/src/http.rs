@@ -19,10 +19,10 @@ use tokio::sync::{Semaphore, watch};
 use trawl_artifact::range::Selection;
 use trawl_search::request::NO_SUCH_PATH;
 use trawl_search_engine::Engine;
+use trawl_serve::connections::Source;
 
 use crate::authorize::{Backend, Grant, authorize};
 use crate::checks::{Artifact, Trust};
-use crate::connections::Source;
 use crate::error::{ApiError, ErrorCode};
 use crate::metrics::GatewayMetrics;
 use crate::range::requested;

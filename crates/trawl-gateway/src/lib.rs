@@ -8,7 +8,6 @@ pub mod audit;
 pub mod authorize;
 pub mod backend;
 pub mod checks;
-mod connections;
 pub mod decision_log;
 pub mod error;
 pub mod http;
@@ -19,7 +18,6 @@ pub mod request;
 pub mod request_id;
 pub mod run;
 pub mod search;
-mod slots;
 pub mod tickets;
 
 pub use trawl_serve::tls;

@@ -13,6 +13,7 @@ use trawl_config::installation::{ConfigError, Installation};
 use trawl_config::signing::Signing;
 use trawl_kube::client::{self, ClientError};
 use trawl_search_engine::{Engine, EngineArgs};
+use trawl_serve::connections::{self, Limits};
 use trawl_serve::health::{self, Readiness};
 use trawl_serve::metrics::Metrics;
 use trawl_serve::signals::ShutdownSignals;
@@ -21,7 +22,6 @@ use trawl_store::{Store, StoreError};
 
 use crate::backend::Services;
 use crate::checks::Trust;
-use crate::connections::{self, MAX_CONNECTIONS, MAX_PER_SOURCE};
 use crate::http::App;
 use crate::metrics::GatewayMetrics;
 use crate::tickets::Tickets;
@@ -67,6 +67,11 @@ pub enum RunError {
     },
 }
 
+const CONNECTIONS: Limits = Limits {
+    total: 1024,
+    per_source: 128,
+    source: connections::by_network,
+};
 /// Time for open downloads after SIGTERM: less than the 30 s after which the kubelet kills a pod.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(25);
 /// Time for a client to send a request, and longest idle time of a connection.
@@ -91,6 +96,7 @@ pub async fn run(options: Options) -> Result<(), RunError> {
     let tls = tls::load(options.tls, tls::HTTP1).await?;
     let tickets = Tickets::new(client.clone(), &installation.namespace);
     tokio::spawn(tickets.clone().sweep_forever());
+    tokio::spawn(tickets.clone().limit_forever());
     let services = Services {
         tickets,
         client,
@@ -190,11 +196,7 @@ pub async fn serve(
         .max_buf_size(MAX_HEAD_BYTES)
         .header_read_timeout(REQUEST_TIMEOUT);
     server
-        .serve(connections::limited(
-            app.router(),
-            MAX_CONNECTIONS,
-            MAX_PER_SOURCE,
-        ))
+        .serve(connections::limited(app.router(), CONNECTIONS))
         .await
         .map_err(failed)
 }

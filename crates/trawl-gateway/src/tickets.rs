@@ -1,4 +1,4 @@
-//! Redeems download tickets, and deletes those that have expired.
+//! Redeems download tickets, limits their number, and deletes those that have expired.
 //!
 //! The user in a ticket is genuine only if the admission policy was enforced when the ticket was created, and a missing
 //! policy admits everything. So the gateway probes it: it creates a ticket for another user as a dry run, which must be
@@ -6,28 +6,36 @@
 //!
 //! All times are those of the API server, so the clock of this node does not matter.
 
+mod limit;
+
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::{StreamExt, future};
 use http::{StatusCode, header};
 use k8s_openapi::jiff::Timestamp;
 use k8s_openapi::jiff::fmt::rfc2822::DateTimeParser;
-use kube::api::{DeleteParams, ListParams, PostParams, Preconditions};
+use kube::api::{DeleteParams, ListParams, Patch, PatchParams, PostParams, Preconditions};
 use kube::core::Request;
+use kube::runtime::watcher;
 use kube::{Api, Client, ResourceExt};
 use parking_lot::Mutex;
-use trawl_ticket::{DownloadTicket, MAX_EXPIRATION_SECONDS, WRONG_USER_MESSAGE};
+use serde_json::json;
+use trawl_ticket::{DownloadTicket, MAX_EXPIRATION_SECONDS, OVER_LIMIT_LABEL, WRONG_USER_MESSAGE};
 
 use crate::backend::with_timeout;
 use crate::checks::{self, Identity};
 use crate::error::{ApiError, ErrorCode};
 use crate::request::Access;
+use limit::UnusedTickets;
 
 const SWEEP_INTERVAL: Duration = Duration::from_secs(60);
 /// Pause after a sweep that failed, as it does while the manifests are still being applied.
 const SWEEP_RETRY: Duration = Duration::from_secs(5);
-/// Tickets per list request. Their annotations can make each 256 KiB large.
-const SWEEP_LIMIT: u32 = 50;
+/// Tickets per list request. Those of a user with many groups are large.
+const PAGE_SIZE: u32 = 50;
+/// Tickets that are labelled at once, so that the excess of one user does not delay the limit of the next.
+const LABELS_AT_ONCE: usize = 16;
 /// `Retry-After` for a ticket that is not younger than the first probe. Timestamps have whole seconds.
 const NEW_TICKET_RETRY: Duration = Duration::from_secs(1);
 
@@ -96,10 +104,32 @@ impl Tickets {
         }
     }
 
+    /// Labels the tickets beyond the limit of their user, until the future is dropped.
+    pub async fn limit_forever(self) {
+        let mut unused = UnusedTickets::default();
+        trawl_kube::watch::events(self.api.clone(), watcher::Config::default().page_size(PAGE_SIZE))
+            .filter_map(|event| future::ready(unused.update(event)))
+            .for_each_concurrent(LABELS_AT_ONCE, |name| self.label(name))
+            .await;
+    }
+
+    /// A failure needs no retry, because the user's next ticket is beyond the limit too.
+    async fn label(&self, name: String) {
+        let patch = Patch::Merge(json!({"metadata": {"labels": {OVER_LIMIT_LABEL: "true"}}}));
+        let params = PatchParams::default();
+        match with_timeout("patch downloadticket", self.api.patch(&name, &params, &patch)).await {
+            Ok(ticket) => tracing::warn!(
+                user = ticket.spec.user.username,
+                "a user has too many unused tickets"
+            ),
+            Err(cause) => tracing::warn!(cause, "cannot label a ticket beyond the limit of its user"),
+        }
+    }
+
     /// Probes the policy, and deletes expired tickets.
     pub async fn sweep(&self) -> Result<(), String> {
         let probe = self.probe().await?;
-        let mut page = ListParams::default().limit(SWEEP_LIMIT);
+        let mut page = ListParams::default().limit(PAGE_SIZE);
         loop {
             let tickets = with_timeout("list downloadtickets", self.api.list(&page)).await?;
             for ticket in tickets.iter().filter(|ticket| is_expired(ticket, probe.now)) {

@@ -4,9 +4,12 @@
 //! |---|---|---|
 //! | [`logs`] | JSON lines on standard error, `--log-level` | always there |
 //! | [`signals`] | SIGTERM, SIGINT and SIGHUP ask for a graceful stop | always there |
+//! | [`file_limit`] | raises the limit on open files | always there |
 //! | [`tasks`] | runs tasks until a signal arrives or one of them ends | `server` |
 //! | [`health`] | `/healthz`, `/readyz` and `/metrics` | `server` |
 //! | [`metrics`] | the registry behind `/metrics` | `server` |
+//! | [`shares`] | a limit of which each caller gets only a share | `server` |
+//! | [`connections`] | such a limit on open connections | `server` |
 //! | [`listen`] | a TCP listener for both IPv4 and IPv6 | `server` or `tls` |
 //! | [`tls`] | an HTTPS server that reloads its certificate and stops gracefully | `tls` |
 //!
@@ -58,12 +61,17 @@
 #![forbid(unsafe_code)]
 
 #[cfg(feature = "server")]
+pub mod connections;
+pub mod file_limit;
+#[cfg(feature = "server")]
 pub mod health;
 #[cfg(any(feature = "server", feature = "tls"))]
 pub mod listen;
 pub mod logs;
 #[cfg(feature = "server")]
 pub mod metrics;
+#[cfg(feature = "server")]
+pub mod shares;
 pub mod signals;
 #[cfg(feature = "server")]
 pub mod tasks;

@@ -10,9 +10,14 @@ use k8s_openapi::api::authentication::v1::UserInfo;
 use kube::CustomResource;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
+use trawl_text::hex;
 
 /// Longest and default validity of a ticket.
 pub const MAX_EXPIRATION_SECONDS: u32 = 60;
+/// How many tickets a user may have at a time. The gateway gives further ones [`OVER_LIMIT_LABEL`].
+pub const MAX_UNUSED: usize = 100;
+/// While a user has a ticket with this label, the admission policy `trawl-unused-tickets` admits no other.
+pub const OVER_LIMIT_LABEL: &str = "gateway.trawl.cloud/over-limit";
 /// What the admission policy answers to a ticket that names another user.
 pub const WRONG_USER_MESSAGE: &str = "spec.user must be the user who creates the ticket";
 /// How a gateway refuses a ticket that is older than its first check of the admission policy. Clients
@@ -89,10 +94,6 @@ pub fn name_of(token: &str) -> Option<String> {
     token
         .starts_with(TOKEN_PREFIX)
         .then(|| hex(&Sha256::digest(token)))
-}
-
-fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
 #[cfg(test)]

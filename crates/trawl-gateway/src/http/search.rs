@@ -20,15 +20,15 @@ use trawl_search::answer::Update;
 use trawl_search::request::Kind;
 use trawl_search_engine::Engine;
 use trawl_search_engine::search::{Follower, Search};
+use trawl_serve::connections::Source;
+use trawl_serve::shares::{Permit, Shares};
 
 use super::{App, Delivery, finish};
 use crate::authorize::{authenticate, check_identity};
 use crate::checks::Identity;
-use crate::connections::Source;
 use crate::error::{ApiError, ErrorCode};
 use crate::request::{self, Access, BearerToken};
 use crate::search::{self, SearchContext};
-use crate::slots::{Slot, Slots};
 use crate::{decision_log, request_id};
 
 /// Searches at a time, from their first query until their answer is sent. The largest takes about 45 MiB.
@@ -47,8 +47,8 @@ const CHUNK_BYTES: usize = 32 << 10;
 /// The engine, and the limits on its use.
 pub(super) struct Searches {
     pub engine: Option<Engine>,
-    running: Slots,
-    followers: Slots,
+    running: Shares<String>,
+    followers: Shares<String>,
     polls: Semaphore,
     /// Ends the followers, which would delay the shutdown.
     pub is_stopping: watch::Sender<bool>,
@@ -58,8 +58,8 @@ impl Default for Searches {
     fn default() -> Self {
         Self {
             engine: None,
-            running: Slots::new(MAX_SEARCHES),
-            followers: Slots::new(MAX_FOLLOWERS),
+            running: Shares::new(MAX_SEARCHES, MAX_SEARCHES / 2),
+            followers: Shares::new(MAX_FOLLOWERS, MAX_FOLLOWERS / 2),
             polls: Semaphore::new(MAX_POLLS),
             is_stopping: watch::Sender::new(false),
         }
@@ -157,7 +157,7 @@ async fn answer<B: Delivery>(
         Request::Follow { .. } => &app.searches.followers,
         _ => &app.searches.running,
     };
-    let slot = timeout(QUEUE_TIMEOUT, slots.acquire(&caller.username)).await;
+    let slot = timeout(QUEUE_TIMEOUT, slots.acquire(caller.username.clone(), 1)).await;
     let busy = || ApiError::rate_limited("this gateway is running too many searches", QUEUE_TIMEOUT);
     let slot = slot.ok().ok_or_else(busy)?;
     let search = Search::new(engine, now);
@@ -217,7 +217,7 @@ struct Following<B> {
     follower: Follower,
     ends_at: Instant,
     reviewed_at: Instant,
-    _slot: Slot,
+    _slot: Permit,
 }
 
 impl<B: Delivery> Following<B> {

@@ -12,7 +12,7 @@ use trawl_gateway::tickets::Tickets;
 use trawl_testbed::gateway::Site;
 use trawl_testbed::gateway::tickets::{create, new_ticket};
 use trawl_testbed::users;
-use trawl_ticket::{DownloadTicket, WRONG_USER_MESSAGE};
+use trawl_ticket::{DownloadTicket, MAX_UNUSED, WRONG_USER_MESSAGE};
 
 use crate::{GATEWAY, api_error};
 
@@ -137,7 +137,7 @@ async fn expired_tickets_are_refused_and_deleted() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn api_server_admits_a_ticket_only_in_its_creators_name() {
+async fn api_server_admits_only_a_small_ticket_in_its_creators_name() {
     let (site, ana) = site().await;
     let (genuine, _) = new_ticket(&ana, "good").await;
     let with = |pointer: &str, value| {
@@ -146,7 +146,24 @@ async fn api_server_admits_a_ticket_only_in_its_creators_name() {
         ticket.pointer_mut(parent).expect("parent")[key] = value;
         serde_json::from_value::<DownloadTicket>(ticket).expect("ticket")
     };
+    let (groups, long) = (
+        genuine.spec.user.groups.clone().expect("groups"),
+        "x".repeat(5000),
+    );
+    let labels = (0..500).map(|n| (format!("label-{n}"), json!("x"))).collect();
+    let owner = json!({"apiVersion": "v1", "kind": "Pod", "name": long, "uid": "u"});
+    let managed = json!({"manager": "m", "operation": "Update", "apiVersion": "gateway.trawl.cloud/v1alpha1",
+        "fieldsType": "FieldsV1", "fieldsV1": {"f:a": {format!("f:{long}"): {}}}});
     for (pointer, value, words) in [
+        (
+            "/spec/user/groups",
+            json!([groups.clone(), groups].concat()),
+            WRONG_USER_MESSAGE,
+        ),
+        ("/metadata/labels", serde_json::Value::Object(labels), "4 KiB"),
+        ("/metadata/annotations", json!({"a": long}), "4 KiB"),
+        ("/metadata/ownerReferences", json!([owner]), "4 KiB"),
+        ("/metadata/managedFields", json!([managed]), "4 KiB"),
         ("/spec/user/username", json!("admin"), WRONG_USER_MESSAGE),
         ("/spec/user/uid", json!("other"), WRONG_USER_MESSAGE),
         ("/spec/user/groups", json!(["system:masters"]), WRONG_USER_MESSAGE),
@@ -263,4 +280,29 @@ async fn no_ticket_counts_that_the_policy_did_not_check() {
             .await
             .contains("trawl-download-tickets is not enforced")
     );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn user_with_too_many_tickets_is_refused_and_others_are_not() {
+    let (site, ana) = site().await;
+    site.analyst("bob").await;
+    let bob = site.client_of("bob").await;
+    let secrets = join_all((0..MAX_UNUSED).map(|_| ticket(&site, &ana, "good"))).await;
+    assert_eq!(site.ask("good", &secrets[0]).await.status(), 200);
+    let one_more = async || create(&ana, &site.namespace, &new_ticket(&ana, "good").await.0).await;
+    let error = wait::until_some("a refusal", async || one_more().await.err()).await;
+    assert!(error.to_string().contains("too many unused tickets"), "{error}");
+    assert_eq!(
+        site.ask("good", &ticket(&site, &bob, "good").await)
+            .await
+            .status(),
+        200
+    );
+
+    stored(&site)
+        .delete_collection(&Default::default(), &Default::default())
+        .await
+        .expect("delete");
+    wait::until_true("ana gets tickets again", async || one_more().await.is_ok()).await;
+    assert!(site.end().await.contains("a user has too many unused tickets"));
 }

@@ -51,6 +51,13 @@ impl Site {
         binding["spec"]["matchResources"] =
             json!({"namespaceSelector": {"matchLabels": {"kubernetes.io/metadata.name": namespace}}});
         apply::<ValidatingAdmissionPolicyBinding>(Api::all(admin()), binding).await;
+        let limit = |kind| shipped(kind, "trawl-unused-tickets");
+        apply::<ValidatingAdmissionPolicy>(Api::all(admin()), limit("ValidatingAdmissionPolicy")).await;
+        apply::<ValidatingAdmissionPolicyBinding>(
+            Api::all(admin()),
+            limit("ValidatingAdmissionPolicyBinding"),
+        )
+        .await;
         let mut of_gateway = shipped("RoleBinding", "trawl-gateway");
         of_gateway["subjects"][0]["name"] = json!("gateway");
         for (name, binding) in [

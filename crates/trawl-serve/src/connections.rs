@@ -1,6 +1,5 @@
-//! Limits on open connections. They bound the memory that clients without a token can take.
+//! Limits on open connections. They bound the memory that unauthenticated clients can take.
 
-use std::collections::HashMap;
 use std::convert::Infallible;
 use std::future::{Ready, ready};
 use std::io;
@@ -13,20 +12,24 @@ use axum::Router;
 use axum::extract::Request;
 use axum::response::Response;
 use axum::routing::RouterIntoService;
-use parking_lot::Mutex;
 use tokio::net::TcpListener;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tower::Service;
 
-/// Open connections. One takes about 50 KiB with its TLS buffers.
-pub const MAX_CONNECTIONS: usize = 1024;
-/// Open connections of one source address.
-pub const MAX_PER_SOURCE: usize = 128;
+use crate::shares::{Permit, Shares};
+
+/// How many connections may be open. One takes about 50 KiB with its TLS buffers.
+#[derive(Clone, Copy, Debug)]
+pub struct Limits {
+    pub total: usize,
+    pub per_source: usize,
+    /// The source that a peer counts for: [`by_address`] or [`by_network`].
+    pub source: fn(SocketAddr) -> IpAddr,
+}
 
 /// Listens on `address`. Closes connections whose client reads nothing for `write_timeout`: no timeout of HTTP applies
 /// while a response waits to be written.
 pub async fn listen(address: SocketAddr, write_timeout: Duration) -> io::Result<TcpListener> {
-    let listener = trawl_serve::listen::bind(address).await?;
+    let listener = crate::listen::bind(address).await?;
     let write_timeout = u32::try_from(write_timeout.as_millis()).unwrap_or(u32::MAX);
     // Connections inherit it from the listener. It applies to a closed receive window as well (tcp(7)).
     rustix::net::sockopt::set_tcp_user_timeout(&listener, write_timeout)?;
@@ -45,70 +48,40 @@ pub fn is_limit(error: &io::Error) -> bool {
         .is_some_and(<dyn std::error::Error + Send + Sync + 'static>::is::<TooManyConnections>)
 }
 
-/// Serves `router` on at most `max` open connections, and `per_source` of one source. Others are closed at once.
-pub fn limited(router: Router, max: usize, per_source: usize) -> LimitedRouter {
+/// Serves `router` within `limits`. Further connections are closed at once.
+pub fn limited(router: Router, limits: Limits) -> LimitedRouter {
+    // With the usual soft limit of 1,024 files, connections could leave the program none for its other work.
+    crate::file_limit::raise();
     LimitedRouter {
         router: router.into_service(),
-        slots: Arc::new(Semaphore::new(max)),
-        sources: Arc::default(),
-        per_source,
+        open: Shares::new(limits.total, limits.per_source),
+        source: limits.source,
     }
 }
 
 /// Creates the service of each connection.
 pub struct LimitedRouter {
     router: RouterIntoService<axum::body::Body>,
-    slots: Arc<Semaphore>,
-    sources: Arc<Mutex<HashMap<IpAddr, usize>>>,
-    per_source: usize,
+    open: Shares<IpAddr>,
+    source: fn(SocketAddr) -> IpAddr,
 }
 
-impl LimitedRouter {
-    fn open(&self, peer: SocketAddr) -> Option<ConnectionSlot> {
-        let permit = self.slots.clone().try_acquire_owned().ok()?;
-        let source = source(peer);
-        let mut open = self.sources.lock();
-        let count = open.entry(source).or_default();
-        if *count >= self.per_source {
-            return None;
-        }
-        *count += 1;
-        Some(ConnectionSlot {
-            source,
-            sources: self.sources.clone(),
-            _permit: permit,
-        })
-    }
+/// Makes each address a source. This suits clients in the cluster, where the pods of a node share an IPv6 /64 network.
+pub fn by_address(peer: SocketAddr) -> IpAddr {
+    peer.ip().to_canonical()
 }
 
-/// The source that a limit applies to: an IPv4 address, or an IPv6 /64 network, whose addresses one client can all use.
-fn source(peer: SocketAddr) -> IpAddr {
-    match peer.ip().to_canonical() {
+/// Makes a source of each IPv4 address, and of each IPv6 /64 network, whose addresses one client can all use.
+pub fn by_network(peer: SocketAddr) -> IpAddr {
+    match by_address(peer) {
         IpAddr::V6(ip) => Ipv6Addr::from_bits(ip.to_bits() >> 64 << 64).into(),
         v4 => v4,
     }
 }
 
-/// Extension of a request: the [`source`] of its connection.
+/// Extension of a request: the source of its connection.
 #[derive(Clone, Copy, Debug)]
 pub struct Source(pub IpAddr);
-
-/// Counts one open connection until it is dropped.
-struct ConnectionSlot {
-    source: IpAddr,
-    sources: Arc<Mutex<HashMap<IpAddr, usize>>>,
-    _permit: OwnedSemaphorePermit,
-}
-
-impl Drop for ConnectionSlot {
-    fn drop(&mut self) {
-        let mut open = self.sources.lock();
-        match open.get_mut(&self.source) {
-            Some(count @ 2..) => *count -= 1,
-            _ => drop(open.remove(&self.source)),
-        }
-    }
-}
 
 impl Service<SocketAddr> for LimitedRouter {
     type Response = Connection;
@@ -120,26 +93,25 @@ impl Service<SocketAddr> for LimitedRouter {
     }
 
     fn call(&mut self, peer: SocketAddr) -> Self::Future {
-        let router = self.router.clone();
-        ready(
-            self.open(peer)
-                .map(|slot| Connection {
-                    router,
-                    slot: Arc::new(slot),
-                })
-                .ok_or(TooManyConnections),
-        )
+        let source = (self.source)(peer);
+        let connection = self.open.try_acquire(source).map(|permit| Connection {
+            router: self.router.clone(),
+            source,
+            _permit: Arc::new(permit),
+        });
+        ready(connection.ok_or(TooManyConnections))
     }
 }
 
-/// The service of one connection. It keeps its slot until the last clone is dropped.
+/// The service of one connection. It keeps its permit until the last clone is dropped.
 #[derive(Clone)]
 pub struct Connection {
     router: RouterIntoService<axum::body::Body>,
-    slot: Arc<ConnectionSlot>,
+    source: IpAddr,
+    _permit: Arc<Permit>,
 }
 
-impl<B> Service<http::Request<B>> for Connection
+impl<B> Service<Request<B>> for Connection
 where
     B: axum::body::HttpBody<Data = axum::body::Bytes> + Send + 'static,
     B::Error: Into<axum::BoxError>,
@@ -152,8 +124,8 @@ where
         Service::<Request>::poll_ready(&mut self.router, cx)
     }
 
-    fn call(&mut self, mut request: http::Request<B>) -> Self::Future {
-        request.extensions_mut().insert(Source(self.slot.source));
+    fn call(&mut self, mut request: Request<B>) -> Self::Future {
+        request.extensions_mut().insert(Source(self.source));
         self.router.call(request.map(axum::body::Body::new))
     }
 }
@@ -199,7 +171,12 @@ mod tests {
                 count.fetch_add(u32::from(is_limit(error)), Ordering::SeqCst);
             });
         let router = Router::new().route("/", axum::routing::get(|| async { "here" }));
-        tokio::spawn(server.serve(limited(router, 3, 2)));
+        let limits = Limits {
+            total: 3,
+            per_source: 2,
+            source: by_address,
+        };
+        tokio::spawn(server.serve(limited(router, limits)));
         let address = handle.listening().await.expect("address");
 
         let ask_from = async |source: u8| {
@@ -237,7 +214,7 @@ mod tests {
 
     #[test]
     fn one_ipv6_network_or_ipv4_address_is_one_source() {
-        let of = |text: &str| source(SocketAddr::new(text.parse().expect("address"), 1));
+        let of = |text: &str| by_network(SocketAddr::new(text.parse().expect("address"), 1));
         assert_eq!(of("2001:db8:0:1::1"), of("2001:db8:0:1:ffff::2"));
         assert_ne!(of("2001:db8:0:1::1"), of("2001:db8:0:2::1"));
         assert_eq!(of("::ffff:192.0.2.1"), of("192.0.2.1"));
