@@ -49,6 +49,7 @@ pub async fn check_all(client: Client, namespace: String, proxies: Proxies) -> V
         checks.extend(cluster::check_configuration(&context).await);
         checks.extend(gateway::check_all(&context, &proxies).await);
         checks.push(tickets::check(&context).await);
+        checks.push(tickets::check_access(&context).await);
         checks.extend(objects::check_all(&context).await);
         checks.push(mirrors::check(&context).await);
         checks.extend(notifications::check(&context).await);

@@ -18,6 +18,7 @@ use trawl_ticket::AUTHORIZATION_HEADER;
 
 use super::https::{Https, READ_TIMEOUT};
 use super::response::{self, REQUEST_ID, TransferError};
+use super::ticket::ROLE_HINT;
 use super::token::Token;
 use crate::Failure;
 use crate::connect::{NoRetry, causes};
@@ -155,10 +156,7 @@ fn not_reached(
     ));
     let hint = match status.map(|status| status.as_u16()) {
         Some(401) => "the API server did not accept your credentials; check the kubeconfig",
-        Some(403) => {
-            "check the namespace (-n), and ask the administrator whether the Role and RoleBinding trawl-download-tickets \
-             are of this version; until then give --gateway URL and --gateway-ca FILE"
-        }
+        Some(403) => &format!("{ROLE_HINT}; until then give --gateway URL and --gateway-ca FILE"),
         Some(404) => "check that Trawl is installed in this namespace, or choose another with -n NAME",
         _ => {
             let hint = "check that the gateway is ready, and that the API server may connect to port 8443 of its pods; \

@@ -12,6 +12,10 @@ use crate::Failure;
 use crate::connect::api_failure;
 use crate::search::PERMISSION_HINT;
 
+/// Advice for a user whom RBAC keeps from tickets or from the service proxy.
+pub const ROLE_HINT: &str = "check the namespace (-n), and ask the administrator for the role trawl-download-tickets, \
+                             or for one that includes it, such as trawl-analyst";
+
 /// What a ticket is good for.
 pub enum Purpose {
     /// A file of the capture with this name.
@@ -21,7 +25,7 @@ pub enum Purpose {
 
 /// Why the API server did not store a ticket.
 ///
-/// The admission policy in `deploy/base/download-tickets.yaml` gives all its denials the same reason, so only their
+/// The admission policies in `deploy/base/download-tickets.yaml` give all their denials the same reason, so only their
 /// messages tell them apart. They are matched here alone.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Rejection {
@@ -29,6 +33,10 @@ pub enum Rejection {
     WrongUser,
     DownloadForbidden,
     SearchForbidden,
+    TooLarge,
+    TooMany,
+    /// The user has a ticket that a running gateway would have deleted.
+    NotDeleted,
     /// The CRD of an older release drops `search`, and then misses the name of a capture.
     CaptureJobMissing,
 }
@@ -41,6 +49,9 @@ impl Rejection {
             403 if mentions(WRONG_USER_MESSAGE) => Some(Self::WrongUser),
             403 if mentions("capturejobs/download") => Some(Self::DownloadForbidden),
             403 if mentions("list on observations") => Some(Self::SearchForbidden),
+            403 if mentions("metadata of a ticket") => Some(Self::TooLarge),
+            403 if mentions("too many unused tickets") => Some(Self::TooMany),
+            403 if mentions("your expired tickets") => Some(Self::NotDeleted),
             422 if mentions("spec.captureJob") => Some(Self::CaptureJobMissing),
             _ => None,
         }
@@ -98,6 +109,13 @@ pub async fn explain(
             .hint("ask the administrator for the verb get on capturejobs/download in this namespace")
             .into(),
         (_, Some(Rejection::SearchForbidden)) => failure.hint(PERMISSION_HINT).into(),
+        (_, Some(Rejection::TooLarge)) => failure
+            .hint("ask the administrator which admission webhook adds labels or annotations to DownloadTickets")
+            .into(),
+        (_, Some(Rejection::TooMany)) => retry(failure.hint(
+            "they are deleted within two minutes; stop any program that creates tickets in your name and does not use them",
+        )),
+        (_, Some(Rejection::NotDeleted)) => retry(failure.hint("check that the gateway runs: trawlctl doctor")),
         (_, Some(Rejection::CaptureJobMissing)) if matches!(purpose, Purpose::Search) => {
             Failure::new("this installation of Trawl is older than trawlctl and has no tickets for searches")
                 .hint("ask the administrator to upgrade it, with its CRDs")
@@ -109,11 +127,7 @@ pub async fn explain(
                 .hint(format!("ask the administrator to upgrade it; until then give a token, {ADVICE}"))
                 .into()
         }
-        (403, _) => failure
-            .hint(format!(
-                "check that Trawl is installed in the namespace {namespace}, with the RoleBinding trawl-download-tickets"
-            ))
-            .into(),
+        (403, _) => failure.hint(ROLE_HINT).into(),
         _ => failure.into(),
     }
 }
@@ -147,6 +161,9 @@ mod tests {
                 Some(Rejection::SearchForbidden),
                 // trawlctl never sets finalizers.
                 None,
+                Some(Rejection::TooLarge),
+                Some(Rejection::TooMany),
+                Some(Rejection::NotDeleted),
             ]
         );
     }

@@ -2,6 +2,7 @@
 
 mod issuer;
 mod kubeconfig;
+mod limits;
 mod pod;
 mod routes;
 
