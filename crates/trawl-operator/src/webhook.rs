@@ -153,7 +153,7 @@ pub async fn serve(
     let stop = stop.shared();
     let (tls, certificate) = match certificates {
         Certificates::Files(directory) => {
-            let tls = tls::load(tls::Files::in_directory(&directory), tls::HTTP2).await?;
+            let tls = tls::load(tls::Files::in_directory(&directory), tls::HTTP1).await?;
             readiness.set(READY_CERTIFICATE, Ok(()));
             (tls, None)
         }

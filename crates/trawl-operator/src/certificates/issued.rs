@@ -112,7 +112,7 @@ impl IssuedCertificate {
     /// TLS configuration of a server with this certificate.
     pub fn server_config(&self) -> Result<Arc<rustls::ServerConfig>, CertificateError> {
         let (certificate, key) = (self.certificate.as_bytes(), self.key.as_bytes());
-        Ok(tls::server_config(certificate, key, tls::HTTP2)?)
+        Ok(tls::server_config(certificate, key, tls::HTTP1)?)
     }
 
     /// Whether the certificate is valid for a server with all of these names.

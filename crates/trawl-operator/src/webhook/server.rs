@@ -1,22 +1,25 @@
 //! The HTTPS server of the webhooks.
 
 use std::future::Future;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use axum::extract::{ConnectInfo, Path, Request};
-use axum::http::{Extensions, HeaderValue, StatusCode, Version, header};
-use axum::middleware::{self, Next};
+use axum::extract::{Path, Request};
+use axum::http::{Extensions, HeaderValue, StatusCode, header};
+use axum::middleware;
 use axum::response::{IntoResponse, Response};
 use axum::routing::post;
-use axum::{Json, Router};
+use axum::{Extension, Json, Router};
 use serde_json::json;
 use trawl_api::webhooks::{HOOKED, Hooked, Purpose};
+use trawl_serve::connections::{self, Limits, Source};
+use trawl_serve::shares::Shares;
 use trawl_serve::tls::{self, RustlsConfig, TlsInfo};
 
 use super::audit_entry::UNPROVEN;
-use super::budget::{BodyBudget, Rejection};
+use super::budget::{BodyBudget, MAX_BODY_BYTES, Rejection, hold_until_sent};
 use super::decide::Webhooks;
 use super::proof::{Fingerprint, Origin, PROOF_ROUTE, Proofs};
 
@@ -24,8 +27,17 @@ use super::proof::{Fingerprint, Origin, PROOF_ROUTE, Proofs};
 const PARSED_PERMIT_BYTES: usize = 64 << 10;
 /// The same while it is only hashed, or waits for its proof.
 const RAW_PERMIT_BYTES: usize = 8 << 10;
-/// Requests at once on one HTTP/2 connection; the API server queues the rest.
-const MAX_STREAMS: u32 = 256;
+/// By default an API server handles 600 requests at once, and each makes two calls with a connection each. The total leaves
+/// room beside a pod that has an IPv4 and an IPv6 address.
+const CONNECTIONS: Limits = Limits {
+    total: 3072,
+    per_source: 1280,
+    source: connections::by_address,
+};
+/// What a connection may buffer outside the budgets, and so the longest head of a request.
+const MAX_BUFFER_BYTES: usize = 16 << 10;
+/// Closes connections whose client reads nothing for this long. The API server has given up by then.
+const WRITE_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long requests may continue after the operator was asked to stop.
 const STOP_TIMEOUT: Duration = Duration::from_secs(8);
 
@@ -36,19 +48,22 @@ const NO_PROOF: &str =
 /// What the handlers share.
 struct State {
     webhooks: Arc<Webhooks>,
+    /// Every call to a mutating or validating path, from its head to its response. Any pod can hold its share for seconds.
+    calls: BodyBudget,
+    /// Parsed JSON takes up to sixteen times as much memory as its body. No caller can prolong this step.
     deciding: BodyBudget,
-    /// Calls that wait for a proof. They must block neither proofs nor decisions, so each has a budget.
-    waiting: BodyBudget,
+    /// Calls with the secret path. They must not queue behind the calls that wait for them.
     proving: BodyBudget,
 }
 
 /// Routes for every path of the two webhook configurations. `proofs` is `None` when TLS authenticates the callers.
 pub fn router(webhooks: Arc<Webhooks>, proofs: Option<Arc<Proofs>>) -> Router {
+    let largest_bodies = |total, per_source| Shares::new(total * MAX_BODY_BYTES, per_source * MAX_BODY_BYTES);
     let state = Arc::new(State {
         webhooks,
-        deciding: BodyBudget::new(PARSED_PERMIT_BYTES),
-        waiting: BodyBudget::new(RAW_PERMIT_BYTES),
-        proving: BodyBudget::new(RAW_PERMIT_BYTES),
+        calls: BodyBudget::new(largest_bodies(4, 1), RAW_PERMIT_BYTES),
+        deciding: BodyBudget::new(largest_bodies(2, 2), PARSED_PERMIT_BYTES),
+        proving: BodyBudget::new(largest_bodies(2, 2), RAW_PERMIT_BYTES),
     });
     let mut router = Router::new();
     for hooked in &HOOKED {
@@ -57,42 +72,38 @@ pub fn router(webhooks: Arc<Webhooks>, proofs: Option<Arc<Proofs>>) -> Router {
                 let state = state.clone();
                 // A mutating webhook records nothing, so it needs no proof.
                 let proofs = proofs.clone().filter(|_| purpose == Purpose::Validate);
-                let handler = move |request| handle(state, proofs, hooked, purpose, request);
+                let handler =
+                    move |Extension(source), request| handle(state, proofs, hooked, purpose, source, request);
                 router = router.route(&hooked.path(purpose), post(handler));
             }
         }
     }
     if let Some(proofs) = proofs {
-        let handler = move |Path(token), request| handle_proof(state, proofs, token, request);
+        let handler = move |Path(token), Extension(source), request| {
+            handle_proof(state, proofs, token, source, request)
+        };
         router = router.route(PROOF_ROUTE, post(handler));
     }
-    router.layer(middleware::from_fn(close_connection))
+    router.layer(middleware::map_response(close_connection))
 }
 
 /// Makes the API server choose a replica for each request. It never retries a webhook, and would send requests over idle
-/// connections to a replica that is frozen or ends just then. To Services it speaks HTTP/1.1.
-async fn close_connection(request: Request, next: Next) -> Response {
-    let is_http1 = request.version() < Version::HTTP_2;
-    let mut response = next.run(request).await;
-    if is_http1 {
-        response
-            .headers_mut()
-            .insert(header::CONNECTION, HeaderValue::from_static("close"));
-    }
+/// connections to a replica that is frozen or ends just then.
+async fn close_connection(mut response: Response) -> Response {
+    response
+        .headers_mut()
+        .insert(header::CONNECTION, HeaderValue::from_static("close"));
     response
 }
 
 /// The address of the client, and the subject of its certificate if one is required.
-fn peer(connection: &Extensions) -> String {
-    let address = connection
-        .get::<ConnectInfo<SocketAddr>>()
-        .map(|info| info.ip().to_canonical().to_string());
+fn peer(source: IpAddr, connection: &Extensions) -> String {
     let certificate = connection
         .get::<Arc<TlsInfo>>()
         .and_then(|info| info.peer_certificates.first());
     let parsed = certificate.and_then(|der| x509_parser::parse_x509_certificate(der).ok());
     let subject = parsed.map(|(_, certificate)| trawl_api::clean(&certificate.subject().to_string(), 256));
-    Vec::from_iter(address.into_iter().chain(subject)).join(" ")
+    subject.map_or_else(|| source.to_string(), |subject| format!("{source} {subject}"))
 }
 
 async fn handle(
@@ -100,30 +111,30 @@ async fn handle(
     proofs: Option<Arc<Proofs>>,
     hooked: &'static Hooked,
     purpose: Purpose,
+    Source(source): Source,
     request: Request,
 ) -> Result<Response, Rejection> {
-    let mut peer = peer(request.extensions());
-    let (body, _permits) = match proofs {
-        None => state.deciding.read(request).await?,
-        Some(proofs) => {
-            let (body, _waiting) = state.waiting.read(request).await?;
-            match proofs.origin(&body).await {
-                Origin::ApiServer => {}
-                Origin::UnprovenDuringUpgrade => peer = format!("{UNPROVEN}{peer}"),
-                Origin::Unproven => {
-                    tracing::warn!(
-                        peer,
-                        "refused a call without proof that it came from the API server"
-                    );
-                    return Err((StatusCode::FORBIDDEN, NO_PROOF));
-                }
+    let mut peer = peer(source, request.extensions());
+    let (body, permit) = state.calls.read(source, request).await?;
+    if let Some(proofs) = proofs {
+        match proofs.origin(&body).await {
+            Origin::ApiServer => {}
+            Origin::UnprovenDuringUpgrade => peer = format!("{UNPROVEN}{peer}"),
+            Origin::Unproven => {
+                tracing::warn!(
+                    peer,
+                    "refused a call without proof that it came from the API server"
+                );
+                return Err((StatusCode::FORBIDDEN, NO_PROOF));
             }
-            let permits = state.deciding.reserve(body.len()).await?;
-            (body, permits)
         }
-    };
+    }
+    let _deciding = state.deciding.reserve(source, body.len()).await?;
     Ok(match state.webhooks.review(hooked, purpose, &body, &peer).await {
-        Ok(review) => Json(review).into_response(),
+        Ok(review) => {
+            let body = hold_until_sent(review.to_string(), permit);
+            ([(header::CONTENT_TYPE, "application/json")], body).into_response()
+        }
         Err(malformed) => (StatusCode::BAD_REQUEST, malformed.to_string()).into_response(),
     })
 }
@@ -133,12 +144,13 @@ async fn handle_proof(
     state: Arc<State>,
     proofs: Arc<Proofs>,
     token: String,
+    Source(source): Source,
     request: Request,
 ) -> Result<Response, Rejection> {
     if !proofs.accepts_token(&token).await {
         return Err((StatusCode::FORBIDDEN, NO_PROOF));
     }
-    let (body, _permits) = state.proving.read(request).await?;
+    let (body, _permit) = state.proving.read(source, request).await?;
     let request = Fingerprint::of(&body).ok_or((StatusCode::BAD_REQUEST, "request.uid is missing"))?;
     proofs.add(&request);
     let response = json!({"uid": request.uid, "allowed": true});
@@ -159,11 +171,20 @@ pub async fn serve(
     listening: impl FnOnce(SocketAddr) + Send + 'static,
     stop: impl Future<Output = ()> + Send + 'static,
 ) -> std::io::Result<()> {
-    let listener = trawl_serve::listen::bind(listen).await?;
+    let listener = connections::listen(listen, WRITE_TIMEOUT).await?;
     listening(listener.local_addr()?);
-    let mut server = tls::server(listener, certificate, STOP_TIMEOUT, stop);
-    server.http_builder().http2().max_concurrent_streams(MAX_STREAMS);
+    let refused = AtomicU64::new(0);
+    // With HTTP/2, each connection could buffer many bodies outside the budgets.
+    let mut server = tls::server(listener, certificate, STOP_TIMEOUT, stop)
+        .http1_only()
+        .accept_error_handler(move |peer, error| {
+            // A line for each would let the caller flood the log.
+            if connections::is_limit(error) && refused.fetch_add(1, Ordering::Relaxed).is_multiple_of(1000) {
+                tracing::warn!(peer = peer.map(ToString::to_string), %error, "refusing connections to the webhooks");
+            }
+        });
+    server.http_builder().http1().max_buf_size(MAX_BUFFER_BYTES);
     server
-        .serve(router(webhooks, proofs).into_make_service_with_connect_info::<SocketAddr>())
+        .serve(connections::limited(router(webhooks, proofs), CONNECTIONS))
         .await
 }

@@ -1,5 +1,6 @@
 use std::sync::Arc;
 
+use axum::body::Body;
 use base64::Engine as _;
 use proptest::prelude::*;
 use serde_json::{Value, json};
@@ -7,7 +8,9 @@ use trawl_admission::review::{AdmissionRequest, AdmissionResponse};
 use trawl_api::FieldProblem;
 use trawl_api::webhooks::{HOOKED, Purpose};
 use trawl_audit::LedgerError;
+use trawl_serve::connections::Source;
 
+use super::budget::MAX_BODY_BYTES;
 use super::denial;
 
 fn review(change: impl FnOnce(&mut Value)) -> Vec<u8> {
@@ -250,39 +253,48 @@ async fn invalid_names_of_taps_are_not_looked_up() {
     );
 }
 
-async fn posted(router: &axum::Router, length: Option<usize>, body: axum::body::Body) -> u16 {
-    let path = HOOKED[0].path(Purpose::Validate);
-    let mut request = http::Request::post(path);
+/// Calls a mutating webhook from the address 192.0.2.`host`.
+async fn post(router: &axum::Router, host: u8, length: Option<usize>, body: Body) -> http::Response<Body> {
+    let mut request =
+        http::Request::post(HOOKED[0].path(Purpose::Mutate)).extension(Source([192, 0, 2, host].into()));
     if let Some(length) = length {
         request = request.header("content-length", length);
     }
-    let answer = tower::ServiceExt::oneshot(router.clone(), request.body(body).unwrap());
-    answer.await.unwrap().status().as_u16()
+    tower::ServiceExt::oneshot(router.clone(), request.body(body).unwrap())
+        .await
+        .unwrap()
 }
 
 #[tokio::test]
-async fn large_and_slow_bodies_do_not_block_other_requests() {
+async fn large_and_slow_bodies_block_only_their_own_source() {
     let router = super::server::router(Arc::new(webhooks()), None);
-    let never =
-        || axum::body::Body::from_stream(futures::stream::pending::<Result<Vec<u8>, std::io::Error>>());
-    let large = 6 << 20;
-    assert_eq!(posted(&router, Some(large + 1), never()).await, 413);
+    let never = || Body::from_stream(futures::stream::pending::<std::io::Result<Vec<u8>>>());
+    let status = async |host, length, body| post(&router, host, length, body).await.status().as_u16();
+    assert_eq!(status(1, Some(MAX_BODY_BYTES + 1), never()).await, 413);
+    assert_eq!(status(1, None, never()).await, 411);
     assert_eq!(
-        posted(&router, Some(10), vec![b'x'; 70_000].into()).await,
+        status(1, Some(10), review(|_| ()).into()).await,
         400,
         "longer than said"
     );
-    // Two that never end hold all the room; the third is served when they are let go.
-    let third = async {
-        tokio::time::sleep(std::time::Duration::from_millis(200)).await;
-        posted(&router, None, review(|_| ()).into()).await
-    };
-    let (one, two, third) = tokio::join!(
-        posted(&router, None, never()),
-        posted(&router, None, never()),
-        third
+    // The two addresses of a dual-stack pod ask for more than the whole budget.
+    let slow = (0..20).map(|n| status(n % 2, Some(MAX_BODY_BYTES), never()));
+    let body = review(|_| ());
+    let (slow, other) = tokio::join!(
+        futures::future::join_all(slow),
+        status(2, Some(body.len()), body.into())
     );
-    assert_eq!((one, two, third), (408, 408, 200));
+    assert_eq!((slow[0], slow[19], other), (408, 503, 200));
+}
+
+#[tokio::test]
+async fn unread_response_counts_against_its_source() {
+    let router = super::server::router(Arc::new(webhooks()), None);
+    let call = || post(&router, 1, Some(MAX_BODY_BYTES), review(|_| ()).into());
+    let unread = call().await;
+    assert_eq!(call().await.status(), 503);
+    drop(unread);
+    assert_eq!(call().await.status(), 200);
 }
 
 #[tokio::test]
