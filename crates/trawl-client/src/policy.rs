@@ -214,7 +214,7 @@ fn trigger(description: &mut Description, policy: &CapturePolicy) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::resource::{WARNING_COLUMN, tests::assert_columns};
+    use crate::resource::tests::assert_columns;
 
     #[test]
     fn archive_warns_unless_it_is_known_to_keep_every_flow() {

@@ -10,7 +10,7 @@ use k8s_openapi::ByteString;
 use k8s_openapi::api::core::v1::{ConfigMap, Secret};
 use kube::{Api, Client, ResourceExt};
 use trawl_artifact::signature::{SigningKey, TrustedKeys};
-use trawl_config::installation::Installation;
+use trawl_config::installation::{CONFIG_MAP, Installation};
 use trawl_config::signing::{GENERATED_KEYS_FILE, PRIVATE_KEY_FILE};
 use trawl_kube::watch::ObjectWatch;
 use trawl_serve::health::Readiness;
@@ -20,7 +20,6 @@ use crate::config_map;
 use crate::error::{Error, Step as _};
 
 const READY_KEY: &str = "signing key";
-const CONFIG_MAP: &str = "trawl-config";
 /// Annotation with a copy of the public keys. The chart puts it on the ConfigMap while the Secret does not have it yet.
 const KEYS_ANNOTATION: &str = "trawl.cloud/public-keys";
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);

@@ -42,7 +42,7 @@ const CAPTURE_JOB: &str = "\
   [configuration](configuration.md)).
 - Admission sets the annotation `trawl.cloud/requester` to the authenticated user name. It is immutable.
 - A job that is created with the annotation `trawl.cloud/capture-uid` is [restored](backup.md), and never captures.
-- The annotation `trawl.cloud/legal-hold` [keeps its capture](evidence.md) beyond the retention.
+- The annotation `trawl.cloud/legal-hold` [keeps its capture](evidence.md#legal-holds) beyond the retention.
 - Owner references are refused: the garbage collector would delete the capture together with its owner.
 - `retention` can be changed only by members of a retention administrators' group, before `status.retentionDeadline`, and
   not in the phase `Expired`. The deadline becomes `completedAt` plus the new retention; the change is recorded in the

@@ -208,7 +208,7 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::resource::{WARNING_COLUMN, tests::assert_columns};
+    use crate::resource::tests::assert_columns;
 
     #[test]
     fn capture_without_status_shows_dashes() {

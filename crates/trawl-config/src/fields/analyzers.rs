@@ -118,7 +118,7 @@ pub const ANALYZERS: Field = with_default(
         ),
     ]),
     "",
-    "The defaults suit `jasonish/suricata`, `zeek/zeek`, and any image that has the program in its `PATH`.",
+    "The defaults suit `docker.io/jasonish/suricata`, `docker.io/zeek/zeek`, and any image that has the program in its `PATH`.",
 );
 
 pub const CONTENT: Field = with_default(
