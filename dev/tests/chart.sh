@@ -29,7 +29,8 @@ render
 equal "the chart renders the same each time, so it holds no secret of its own" "$(template | sha256sum)" "$(template | sha256sum)"
 equal "the operator fills the certificate, and no replacement can reach its key" "$(generated_secrets)" '["trawl-gateway-issued-tls"]'
 check "the analyzers have images and rules" 'suricata:image:docker.io/jasonish.*suricataUpdate.*zeek:image:docker.io/zeek' analyzers
-images=$(grep -rhoP --exclude-dir=templates '\b(image|newName): "?\K[\w.:/-]+' "$DEV_DIR/../deploy")
+# The chart's value or a transformer replaces the image of engine.yaml; dev/tests/publish.sh renders the latter.
+images=$(grep -rhoP --exclude-dir=templates --exclude=engine.yaml '\b(image|newName): "?\K[\w.:/-]+' "$DEV_DIR/../deploy")
 empty "every image in deploy/ names its registry, as CRI-O demands" "$(grep -vE '^(localhost|[^/]+\.[^/]+)/' <<<"$images")"
 state() { echo "$(sed -n 's/^  stateDirectory: //p' "$WORK/trawl.yaml") $(pod DaemonSet captured '[.initContainers[]?.args[] | select(test("sensor|own"))]')"; }
 equal "a new pod has the last good rules" "$(state)" '/var/lib/trawl/sensor ["/var/lib/trawl/sensor"]'

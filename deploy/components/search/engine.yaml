@@ -57,7 +57,8 @@ spec:
         seccompProfile: {type: RuntimeDefault}
       containers:
         - name: search
-          image: docker.io/victoriametrics/victoria-logs:v1.52.0
+          # The transformer in image-name/ adds the registry.
+          image: victoriametrics/victoria-logs:v1.52.0
           imagePullPolicy: IfNotPresent
           env:
             # A number without a unit means months.

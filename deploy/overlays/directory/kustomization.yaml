@@ -16,6 +16,7 @@ components:
   - ../../components/gateway-by-role
   # - ../../components/audit-volume # when the cluster provides volumes; without it the ledger ends with the pod
 transformers:
+  - ../../components/search/image-name # does nothing without that component
   - ../../components/cert-manager/names # does nothing without that component
 generatorOptions:
   disableNameSuffixHash: true

@@ -23,6 +23,7 @@ components:
   - ../../rbac
   - ../../components/gateway-by-role
 transformers:
+  - ../../components/search/image-name # does nothing without that component
   - ../../components/cert-manager/names # does nothing without that component
 generatorOptions:
   disableNameSuffixHash: true
