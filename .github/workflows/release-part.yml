@@ -53,6 +53,7 @@ jobs:
       - if: inputs.builds == 'appliance'
         uses: ./.github/actions/nix
       - name: nixpkgs and the analyzers are patched
+        id: lock
         if: inputs.builds == 'appliance'
         run: images/lock check
         continue-on-error: ${{ github.event_name != 'push' }}
@@ -68,6 +69,9 @@ jobs:
           path: release
           compression-level: 0
           if-no-files-found: error
+      - name: A tag would publish no appliance with this lock
+        if: steps.lock.outcome == 'failure'
+        run: exit 1
 
   # The runner has gh, helm and skopeo.
   publish:

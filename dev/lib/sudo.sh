@@ -8,7 +8,7 @@ become_root() {
   exec sudo --preserve-env --set-home env -u CARGO_HOME -u XDG_CACHE_HOME -u XDG_RUNTIME_DIR "PATH=$PATH:/usr/sbin:/sbin" "$0" "$@"
 }
 
-# return_build_to_user: cargo could not build for the user in a target directory that belongs to root.
+# return_build_to_user: cargo cannot build for the user in a target directory that belongs to root.
 return_build_to_user() {
   local directory
   [ -n "${SUDO_UID:-}" ] && [ "$(stat -c %u "$DEV_DIR")" = "$SUDO_UID" ] || return 0

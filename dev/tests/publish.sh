@@ -29,6 +29,24 @@ start_registry() {
   wait_for 30 "the registry" registry on_node curl -f --noproxy '*' "http://${REGISTRY%%/*}/v2/"
 }
 
+# search_image [IMAGES]: in a shipped overlay with the search engine and with these entries of its own.
+search_image() (
+  cd "$(mktemp -d -p "$WORK")" && cp -r "$DEV_DIR/../deploy" . && cd deploy/overlays/directory
+  touch trawl.yaml url ca.crt private-key.pem tls.{crt,key}
+  sed -i -e '/path: network.yaml/d' -e 's|^components:|&\n  - ../../components/search|' -e "\$a images: [${1:-}]" kustomization.yaml
+  "$TRAWL_KUBECTL" kustomize . | sed -n 's/.* image: \(.*victoria-logs\):.*/\1/p'
+)
+
+test_files() {
+  skopeo copy --quiet oci-archive:release/captured.tar oci:layout:captured && umoci raw unpack --image layout:captured captured
+  succeeds "an image has the licences of its crates and libraries" ls captured/usr/share/doc/{trawl/licenses.txt,libc6/copyright}
+  succeeds "install.yaml keeps the binding to all users" grep 'name: system:authenticated' release/install.yaml
+  equal "install-by-role.yaml lacks it" "$(grep -c 'name: system:authenticated' release/install-by-role.yaml)" 0
+  equal "an overlay qualifies the search engine's image" "$(search_image)" docker.io/victoriametrics/victoria-logs
+  equal "unless it has an entry for the short name" \
+    "$(search_image '{name: victoriametrics/victoria-logs, newName: mirror.example/victoria-logs}')" mirror.example/victoria-logs
+}
+
 test_signature() {
   offline cosign generate-key-pair
   check "unsigned files are not uploaded" 'is not signed' offline "$DEV_DIR/publish" github release
@@ -71,10 +89,11 @@ test_installation() {
     'captured gateway operator reporter runner sensor worker'
 }
 
-"$DEV_DIR/../images/pack" --out images --binaries "$PROGRAMS" --analyzers >/dev/null
+"$DEV_DIR/../images/pack" --out images --binaries "$PROGRAMS" --licenses --analyzers >/dev/null
 # shellcheck source=/dev/null
 . images/images.env
 "$DEV_DIR/release" --cluster --images images --registry $REGISTRY --out release
+test_files
 test_signature
 test_push
 test_installation
