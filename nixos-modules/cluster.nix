@@ -189,7 +189,7 @@ let
       description = "Check that k3s applies NetworkPolicies";
       path = [ pkgs.iptables ];
       # Only pods on the bridge of k3s' own network get these rules.
-      script = "[[ -z $(ls /sys/class/net/cni0/brif) || $(iptables --wait --list-rules) == *KUBE-POD-FW-* ]]";
+      script = "[[ ! -d /sys/class/net/cni0 || -z $(ls /sys/class/net/cni0/brif) || $(iptables --wait --list-rules) == *KUBE-POD-FW-* ]]";
       serviceConfig.Type = "oneshot";
     };
     systemd.timers.trawl-check-network-policies = {

@@ -435,11 +435,11 @@ notices_missing_rules() {
 test_isolation() {
   check_isolation
   POLL_SECONDS=3 wait_for 60 "the check to miss the rules of the pods" "$SENSOR" notices_missing_rules
-  wait_for_status_line 'k3s applies no NetworkPolicy'
+  wait_for_status_line 'found no rules of NetworkPolicies'
   # Any change of a policy makes k3s write all rules.
   kube annotate networkpolicy --all test=isolation
   POLL_SECONDS=3 wait_for 330 "the rules to return" "$SENSOR" check_isolation
-  ! status_has 'applies no NetworkPolicy' || die "the status still reports the missing rules"
+  ! status_has 'found no rules of NetworkPolicies' || die "the status still reports the missing rules"
 }
 
 on_exit() {

@@ -113,7 +113,7 @@ fn evaluate(settings: &Settings, facts: &Facts, monitors: &mut LinkMonitors) -> 
     ];
     let check = |(name, outcome): (_, Option<Outcome>)| {
         outcome.map(|outcome| Check {
-            // A receiver's outage must not roll an update back. Nor must a fault that older versions did not look for.
+            // These roll no update back: a receiver can be down, and older versions did not check the isolation.
             is_advisory: [NOTIFY, ISOLATION].contains(&name),
             warning: upkeep::clock_warning(facts).filter(|_| name == CLOCK),
             is_idle: name == TAPS && facts.attachments.as_ref().is_ok_and(Vec::is_empty),
@@ -135,7 +135,7 @@ fn evaluate(settings: &Settings, facts: &Facts, monitors: &mut LinkMonitors) -> 
 }
 
 fn isolation(facts: &Facts) -> Option<Outcome> {
-    let problem = "k3s applies no NetworkPolicy, so pods can reach any address; see journalctl -u k3s";
+    let problem = "found no rules of NetworkPolicies, so pods may reach any address; see journalctl -u k3s -u trawl-check-network-policies";
     facts.are_network_policies_unapplied.then(|| Err(problem.into()))
 }
 

@@ -123,7 +123,9 @@ fn unapplied_network_policies_are_a_problem() {
     };
     assert_eq!(
         problems(&settings(), &facts),
-        ["isolation: k3s applies no NetworkPolicy, so pods can reach any address; see journalctl -u k3s"]
+        [
+            "isolation: found no rules of NetworkPolicies, so pods may reach any address; see journalctl -u k3s -u trawl-check-network-policies"
+        ]
     );
 }
 
