@@ -83,7 +83,7 @@ impl History {
                 self.failed_adopters.insert(job.uid.clone());
             }
             Action::ArtifactExpire if may_shorten && entry.decision == Decision::Succeeded => {
-                capture.is_deleted = true
+                capture.is_deleted = true;
             }
             Action::RetentionChange if may_shorten => {
                 let retention = parse_retention(first_clause).map(|retention| (time, retention));

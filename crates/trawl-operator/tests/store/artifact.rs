@@ -112,9 +112,7 @@ fn large(size: u64) -> (tempfile::NamedTempFile, Manifest, CaptureJob) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn one_gigabyte_is_verified_in_constant_memory() {
-    if !alone("artifact::one_gigabyte_is_verified_in_constant_memory") {
-        return;
-    }
+    // The measurement needs a process of its own, which nextest gives to each test.
     let (file, claims, job) = large(1 << 30);
     let uid = job.metadata.uid.clone().unwrap();
     let (runner, operator) = (
@@ -334,9 +332,7 @@ fn hostile(size: usize) -> Vec<(&'static str, Vec<u8>)> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn hostile_object_costs_little_memory_and_time() {
-    if !alone("artifact::hostile_object_costs_little_memory_and_time") {
-        return;
-    }
+    // The measurement needs a process of its own, which nextest gives to each test.
     let size = 16 << 20;
     for (what, file) in hostile(size) {
         let job = job("some-uid", "1Gi");
