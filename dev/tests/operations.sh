@@ -44,6 +44,8 @@ installation() {
   check "the pod policy holds there" "ValidatingAdmissionPolicy 'trawl-pods'" kube run root --image=localhost/x --privileged --dry-run=server \
     --overrides='{"spec": {"serviceAccountName": "trawl-gateway"}}'
   succeeds "a tap works" create_tap
+  # The link of this test is silent for minutes.
+  kube patch networktap/mirror --type merge --patch '{"spec": {"maxSilence": "24h"}}'
   succeeds "with a history on disk" kube wait networktap/mirror --for='jsonpath={.status.targets[0].diskHistory.limitBytes}=134217728' --timeout=90s
   sed -e "s/trawl-system/$NAMESPACE/" -e s/north-south-mirror/mirror/ "$DEV_DIR/../deploy/samples/capturepolicy-suricata.yaml" | kube apply -f -
 }
