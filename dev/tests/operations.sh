@@ -205,7 +205,7 @@ namespace_deleted() {
   equal "a deleted namespace deletes no stored capture" "$(stored)" 3
   succeeds "the remaining objects are saved" trawlctl backup "$WORK/left.json"
   kube delete mutatingwebhookconfiguration,validatingwebhookconfiguration trawl-cloud
-  kube get capturejobs,capturepolicies -o name | xargs -r -n1 "$TRAWL_KUBECTL" -n $NAMESPACE patch --type=merge -p '{"metadata":{"finalizers":null}}'
+  kube get capturejobs,portmirrors -o name | xargs -r -n1 "$TRAWL_KUBECTL" -n $NAMESPACE patch --type=merge -p '{"metadata":{"finalizers":null}}'
   succeeds "the namespace ends" kube wait namespace/$NAMESPACE --for=delete --timeout=180s
 
   succeeds "Trawl is installed again" install_chart
