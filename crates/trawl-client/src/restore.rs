@@ -65,6 +65,9 @@ pub async fn run(cluster_args: &ClusterArgs, args: &RestoreArgs) -> Result<(), F
             .await?;
         saved.remove(&change.id);
     }
+    if let Some(id) = &keys.revoked {
+        saved.remove(id);
+    }
     // The configuration comes from the new installation, and was saved only for its public keys.
     saved.remove(&config_map_id());
     // The operator may need a Secret to start, and its webhooks must admit Trawl's own kinds.

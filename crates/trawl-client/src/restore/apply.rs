@@ -39,6 +39,11 @@ impl<'a> Applier<'a> {
     pub async fn create_if_missing(&mut self, saved: &Object) {
         let id = saved.id();
         match self.live.objects.get(&id) {
+            Some(live) if live.metadata.deletion_timestamp.is_some() => {
+                self.problem(&format!(
+                    "{id} is being deleted, and can be restored when it is gone"
+                ));
+            }
             Some(live) if live.content() == saved.content() => {}
             Some(_) => output::warn([format!("{id} differs from the backup, and is left as it is")]),
             None => {

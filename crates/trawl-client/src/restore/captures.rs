@@ -9,7 +9,7 @@ use trawl_api::names::LEGAL_HOLD_ANNOTATION;
 
 use super::apply::Applier;
 use super::plan::Step;
-use crate::backup::object::{Kind, ObjectId};
+use crate::backup::object::{Kind, Object, ObjectId};
 use crate::connect::api_failure;
 use crate::{Failure, output};
 
@@ -20,6 +20,7 @@ pub async fn restore(applier: &mut Applier<'_>, steps: Vec<(ObjectId, Step)>) {
     let mut adopting = Vec::new();
     let (mut unknown, mut without_capture) = (0, 0);
     for (id, step) in steps {
+        let adopts = applier.live.objects.get(&id).is_none_or(Object::adopts);
         let result = match step {
             Step::Create(_) if applier.live.objects.contains_key(&id) => Err(Failure::new(format!(
                 "{id} was not created: the job of another capture has this name"
@@ -52,6 +53,10 @@ pub async fn restore(applier: &mut Applier<'_>, steps: Vec<(ObjectId, Step)>) {
                 )]);
                 continue;
             }
+            Step::Warning(warning) => {
+                output::warn([format!("{id} {warning}")]);
+                continue;
+            }
             Step::HoldUnknown => {
                 unknown += 1;
                 Err(Failure::new(format!(
@@ -61,7 +66,7 @@ pub async fn restore(applier: &mut Applier<'_>, steps: Vec<(ObjectId, Step)>) {
             Step::Problem(problem) => Err(Failure::new(format!("{id} {problem}"))),
         };
         match result {
-            Ok(()) => adopting.push(id),
+            Ok(()) => adopting.extend(adopts.then_some(id)),
             Err(failure) => applier.problem(&failure.to_string()),
         }
     }

@@ -3,10 +3,10 @@
 //! Records state both only in their message. Ledgers cannot be rewritten, so the wording that is parsed here is a stored
 //! format, which `webhook/audit_entry.rs` of the operator writes.
 
-use std::collections::{BTreeMap, HashMap, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 
 use jiff::Timestamp;
-use trawl_api::{GoDuration, LegalHold};
+use trawl_api::{GoDuration, LegalHold, clean};
 use trawl_audit::{Action, Decision, Entry};
 
 const UNPROVEN: &str = "unproven caller: ";
@@ -15,6 +15,9 @@ const RETENTION: &str = "the retention of this CaptureJob may change from ";
 const HOLD: &str = "it may be under a legal hold until ";
 const LIFT: &str = "its legal hold may be lifted";
 const FAILED_ADOPTION: &str = "-> Failed: this CaptureJob was restored";
+const COMPLETION: &str = "-> Completed";
+/// The longest reason of a hold that admission accepts.
+const MAX_REASON_BYTES: usize = 256;
 
 /// What the ledger says about one capture, through all the CaptureJobs that it has had.
 #[derive(Debug, Default)]
@@ -28,6 +31,8 @@ pub struct CaptureHistory {
     pub is_unreadable: bool,
     /// The last change of the retention.
     pub retention: Option<(Timestamp, GoDuration)>,
+    /// When the operator first verified the stored capture.
+    pub completed_at: Option<Timestamp>,
     pub is_deleted: bool,
 }
 
@@ -36,7 +41,10 @@ pub struct History {
     namespace: String,
     /// By the UID under which the capture is stored.
     pub captures: BTreeMap<String, CaptureHistory>,
-    pub ends_at: Option<Timestamp>,
+    /// The times of all records.
+    pub times: BTreeSet<Timestamp>,
+    /// The UIDs of the jobs that have a record.
+    pub jobs: HashSet<String>,
     /// The UID of each restored job, with the UID of its capture.
     adopters: HashMap<String, String>,
     failed_adopters: HashSet<String>,
@@ -53,11 +61,12 @@ impl History {
     /// Adds the next entry of the ledger.
     pub fn add(&mut self, entry: &Entry) {
         let (job, time) = (&entry.resource, entry.recorded_at);
-        self.ends_at = self.ends_at.max(Some(time));
+        self.times.insert(time);
         let has_effect = matches!(entry.decision, Decision::Allowed | Decision::Succeeded);
         if job.kind != "CaptureJob" || job.namespace != self.namespace || job.uid.is_empty() || !has_effect {
             return;
         }
+        self.jobs.insert(job.uid.clone());
         let message = entry.message.trim_start_matches(UNPROVEN);
         // The reason of a hold is free text, so only the text before it is searched.
         let (head, hold) = message
@@ -82,6 +91,10 @@ impl History {
             Action::CaptureJobTransition if head.contains(FAILED_ADOPTION) => {
                 self.failed_adopters.insert(job.uid.clone());
             }
+            Action::CaptureJobTransition if head.contains(COMPLETION) => {
+                capture.completed_at.get_or_insert(time);
+                capture.is_deleted = false;
+            }
             Action::ArtifactExpire if may_shorten && entry.decision == Decision::Succeeded => {
                 capture.is_deleted = true;
             }
@@ -101,6 +114,10 @@ impl History {
                 let parsed = hold.and_then(|text| parse_hold(text, entry));
                 capture.is_unreadable |= hold.is_some() && parsed.is_none();
                 capture.hold = longer(capture.hold.take(), parsed);
+                // With the earliest time, this retention counts only if it is longer than the saved one.
+                let retention = parse_retention(first_clause).map(|retention| (Timestamp::MIN, retention));
+                let retentions = retention.into_iter().chain(capture.retention.take());
+                capture.retention = retentions.max_by_key(|(_, retention)| retention.get());
             }
             _ => {}
         }
@@ -117,9 +134,14 @@ pub fn longer(first: Option<LegalHold>, second: Option<LegalHold>) -> Option<Leg
 
 fn parse_hold(text: &str, entry: &Entry) -> Option<LegalHold> {
     let (until, reason) = text.split_once(": ")?;
+    // The ledger redacts text, which can leave a reason too long or blank.
+    let mut reason = clean(reason, MAX_REASON_BYTES);
+    if reason.trim().is_empty() {
+        reason = "[redacted]".into();
+    }
     Some(LegalHold {
         by: entry.actor.username.clone(),
-        reason: reason.into(),
+        reason,
         until: until.parse().ok()?,
     })
 }

@@ -15,6 +15,8 @@ use crate::backup::object::{Kind, Object, ObjectId};
 
 /// Kubernetes rounds its times down to whole seconds.
 const TIME_RESOLUTION: SignedDuration = SignedDuration::from_secs(1);
+const UNKNOWN_HOLD: &str = "restored while its legal hold was unknown";
+const NOT_IN_STORE: &str = "is not in the store, and no record shows its deletion";
 
 /// The captures in the store by UID, or why one cannot be adopted.
 pub type StoreListing = BTreeMap<String, Result<StoredCapture, String>>;
@@ -36,12 +38,13 @@ pub struct Sources<'a> {
 #[derive(Debug)]
 pub enum Step {
     Create(Box<Object>),
-    /// The job was restored before, and lacks this hold if there is one.
+    /// The job exists, and lacks this hold if there is one.
     Check(Option<LegalHold>),
     /// The job has no capture, or no longer has one.
     NoCapture,
     RetentionOver,
     HoldUnknown,
+    Warning(String),
     Problem(String),
 }
 
@@ -54,50 +57,51 @@ struct SavedJob<'a> {
     is_final: bool,
 }
 
-/// The step for each capture. Held captures come first, so that they get a name that two captures have had.
+/// The steps for each capture. Held captures come first, so that they get a name that two captures have had.
 pub fn plan<'a>(sources: &Sources<'a>, live: impl Iterator<Item = &'a Object>) -> Vec<(ObjectId, Step)> {
     let live: BTreeMap<_, _> = live.filter_map(|job| Some((job.capture_uid()?, job))).collect();
     let saved = saved_jobs(sources);
-    let is_ledger_current = is_ledger_current(sources, &live);
+    let complete_since = ledger_complete_since(sources, &live);
     let others = sources
         .stored
         .into_iter()
         .flat_map(BTreeMap::keys)
         .chain(sources.history.captures.keys());
-    let uids: BTreeSet<_> = saved.keys().copied().chain(others.map(String::as_str)).collect();
-    let steps = uids.into_iter().filter_map(|uid| {
+    let uids: BTreeSet<_> = saved
+        .keys()
+        .chain(live.keys())
+        .copied()
+        .chain(others.map(String::as_str))
+        .collect();
+    let mut steps = Vec::new();
+    for uid in uids {
         let (saved, history) = (saved.get(uid).copied(), sources.history.captures.get(uid));
-        let name = saved
-            .map(|saved| saved.job.name())
+        let is_hold_known = is_hold_known(sources.history, complete_since, uid, saved);
+        let job = live.get(uid).copied();
+        let stored = sources
+            .stored
+            .and_then(|stored| stored.get(uid))
+            .map(Result::as_ref)
+            .transpose();
+        let (step, remark) = match (job, stored, saved) {
+            (Some(job), ..) => (
+                existing(sources, job, saved, history, is_hold_known),
+                lost_retention(job, history),
+            ),
+            (None, Err(problem), _) => (Some(Step::Problem(format!("cannot be adopted: {problem}"))), None),
+            (None, Ok(stored), Some(saved)) => (
+                Some(lost(sources, saved, history, stored, is_hold_known)),
+                shortened_hold(saved, history, sources.now),
+            ),
+            (None, Ok(_), None) => (history.and_then(|history| only_recorded(sources, history)), None),
+        };
+        let name = job
+            .or(saved.map(|saved| saved.job))
+            .map(Object::name)
             .or(history.map(|history| &*history.name));
         let id = ObjectId::new(Kind::CaptureJob, name.unwrap_or(uid));
-        if let Some(job) = live.get(uid) {
-            return Some((job.id(), existing(sources, job, saved, history)?));
-        }
-        let step = match (sources.stored.and_then(|stored| stored.get(uid)), saved) {
-            (Some(Err(problem)), _) => Step::Problem(format!("cannot be adopted: {problem}")),
-            (stored, Some(saved)) => lost(
-                sources,
-                saved,
-                history,
-                stored.and_then(|stored| stored.as_ref().ok()),
-                saved.is_final || (is_ledger_current && ledger_knows_hold(saved, history)),
-            ),
-            (_, None) => {
-                let hold = history?.hold.as_ref().filter(|hold| sources.now < hold.until)?;
-                let remedy = match sources.stored {
-                    Some(_) => "the store does not have it",
-                    None => "restoring it needs --credentials-dir or --store-dir",
-                };
-                Step::Problem(format!(
-                    "is held until {:.0} and is in no backup; {remedy}",
-                    hold.until
-                ))
-            }
-        };
-        Some((id, step))
-    });
-    let mut steps: Vec<_> = steps.collect();
+        steps.extend(step.into_iter().chain(remark).map(|step| (id.clone(), step)));
+    }
     steps.sort_by_cached_key(|(id, step)| {
         (
             Reverse(matches!(step, Step::Create(job) if job.hold().is_some())),
@@ -134,29 +138,75 @@ fn saved_jobs<'a>(sources: &Sources<'a>) -> BTreeMap<&'a str, SavedJob<'a>> {
     newest
 }
 
-/// A job that exists keeps its state, but gets back a hold that an earlier restore has lost.
+/// A job that exists keeps its state, but gets back a hold that an earlier restore or a snapshot of etcd has lost.
 fn existing(
     sources: &Sources<'_>,
     job: &Object,
     saved: Option<SavedJob<'_>>,
     history: Option<&CaptureHistory>,
+    is_hold_known: bool,
 ) -> Option<Step> {
-    if !job.adopts() {
-        return None;
-    }
     let is_lacking =
         |hold: &LegalHold| sources.now < hold.until && job.hold().is_none_or(|held| held.until < hold.until);
-    let hold = match saved {
-        Some(saved) => last_hold(saved, history),
-        None => history?.hold.clone(),
-    };
+    let recorded = history.and_then(|history| history.hold.clone());
+    if !job.adopts() {
+        return recorded.filter(is_lacking).map(|hold| Step::Check(Some(hold)));
+    }
+    let hold = saved.map_or(recorded, |saved| last_hold(saved, history));
+    let may_lack_hold = !is_hold_known
+        && saved.is_none_or(|saved| saved.job.metadata.uid != job.metadata.uid)
+        && job.hold().is_none_or(|held| held.until <= sources.now)
+        && job.fields["status"]["phase"] != "Expired";
     Some(match (hold.filter(is_lacking), history) {
         (Some(hold), None) => Step::Problem(format!(
             "exists without its saved hold until {:.0}, and only the audit ledger shows whether that was lifted",
             hold.until
         )),
+        (None, _) if may_lack_hold => match sources.hold_until {
+            Some(until) => Step::Check(Some(LegalHold { by: String::new(), reason: UNKNOWN_HOLD.into(), until })),
+            None => Step::Problem(
+                "exists and can expire, but its legal hold is unknown; name the lost installation's audit ledger, or use --hold-until".into(),
+            ),
+        },
         (hold, _) => Step::Check(hold),
     })
+}
+
+/// This is only reported, because a change of the retention needs a retention administrator.
+fn lost_retention(job: &Object, history: Option<&CaptureHistory>) -> Option<Step> {
+    let (_, recorded) = history?.retention.as_ref()?;
+    let is_lost = recorded.get() > retention(job) && job.fields["status"]["phase"] != "Expired";
+    is_lost.then(|| {
+        Step::Problem(format!(
+            "exists with a shorter retention than the {recorded} in the audit ledger; extend it again"
+        ))
+    })
+}
+
+/// The ledger records that a change was allowed, and the API server may still have failed to store it.
+fn shortened_hold(saved: SavedJob<'_>, history: Option<&CaptureHistory>, now: Timestamp) -> Option<Step> {
+    let (until, changed_at) = (saved.job.hold()?.until, history?.hold_changed_at?);
+    let is_shortened = now < until && last_hold(saved, history).is_none_or(|hold| hold.until < until);
+    is_shortened.then(|| Step::Warning(format!(
+        "was saved with a hold until {until:.0}, which the audit ledger shows as lifted or shortened at {changed_at:.0}"
+    )))
+}
+
+/// Reports a capture that only the ledger knows, if it should still exist.
+fn only_recorded(sources: &Sources<'_>, history: &CaptureHistory) -> Option<Step> {
+    if let Some(hold) = history.hold.as_ref().filter(|hold| sources.now < hold.until) {
+        let remedy = match sources.stored {
+            Some(_) => "the store does not have it",
+            None => "restoring it needs --credentials-dir or --store-dir",
+        };
+        return Some(Step::Problem(format!(
+            "is held until {:.0} and is in no backup; {remedy}",
+            hold.until
+        )));
+    }
+    let latest_end = deadline(history.completed_at?, limits::RETENTION.max, None)?;
+    let is_missing = sources.stored.is_some() && !history.is_deleted && sources.now < latest_end;
+    is_missing.then(|| Step::Problem(NOT_IN_STORE.into()))
 }
 
 fn lost(
@@ -174,30 +224,36 @@ fn lost(
         job.fields["spec"]["retention"] = json!(changed);
     }
     let status = &saved.job.fields["status"];
-    let has_artifact = status["artifact"].is_object();
+    let has_artifact =
+        status["artifact"].is_object() || history.is_some_and(|history| history.completed_at.is_some());
     let ended_at = stored
         .map(|stored| stored.ended_at)
-        .or_else(|| status["completedAt"].as_str()?.parse().ok());
+        .or_else(|| status["completedAt"].as_str()?.parse().ok())
+        .or_else(|| history?.completed_at);
     let held_until = hold.as_ref().map(|hold| hold.until);
     let is_over = ended_at
         .and_then(|end| deadline(end, retention(&job), held_until))
         .is_some_and(|end| end <= sources.now);
+    let is_held = held_until > Some(sources.now);
+    let is_deleted = history.is_some_and(|history| history.is_deleted);
 
     if stored.is_none() {
         let has_failed = status["phase"] == "Failed" && !has_artifact && !job.adopts();
-        if has_failed || status["phase"] == "Expired" || history.is_some_and(|history| history.is_deleted) {
+        if has_failed || status["phase"] == "Expired" || is_deleted {
             return Step::NoCapture;
         }
         match sources.stored {
-            Some(_) if has_artifact && !is_over => {
-                return Step::Problem("is not in the store, and no record shows its deletion".into());
-            }
+            Some(_) if is_held || (has_artifact && !is_over) => return Step::Problem(NOT_IN_STORE.into()),
             Some(_) => return Step::NoCapture,
             None => {}
         }
+    } else if is_deleted && !is_held {
+        return Step::Warning(
+            "was deleted, and is not restored although the store has a copy; `trawlctl capture adopt` restores it".into(),
+        );
     }
     let obstacle = if !is_hold_known {
-        Some((Step::HoldUnknown, "restored while its legal hold was unknown"))
+        Some((Step::HoldUnknown, UNKNOWN_HOLD))
     } else {
         is_over.then_some((Step::RetentionOver, "restored after its retention"))
     };
@@ -232,22 +288,58 @@ fn last_hold(saved: SavedJob<'_>, history: Option<&CaptureHistory>) -> Option<Le
     }
 }
 
-/// A lost capture that is newer than the whole ledger shows that the ledger is an outdated copy.
-fn is_ledger_current(sources: &Sources<'_>, live: &BTreeMap<&str, &Object>) -> bool {
-    sources.stored.into_iter().flatten().all(|(uid, stored)| {
-        let is_newer = stored
-            .as_ref()
-            .is_ok_and(|stored| Some(stored.ended_at) > sources.history.ends_at);
-        !is_newer || live.contains_key(uid.as_str()) || sources.history.captures.contains_key(uid)
-    })
+/// The end of the last known gap in the ledger. A lost job without any record shows that the ledger is an outdated copy,
+/// even if a new installation has continued it. The gap lasts until the next record.
+fn ledger_complete_since(sources: &Sources<'_>, live: &BTreeMap<&str, &Object>) -> Timestamp {
+    let live: BTreeSet<_> = live
+        .values()
+        .filter_map(|job| job.metadata.uid.as_ref())
+        .collect();
+    let stored = sources
+        .stored
+        .into_iter()
+        .flatten()
+        .filter_map(|(uid, stored)| Some((uid, stored.as_ref().ok()?.ended_at)));
+    let items = sources.backups.iter().flat_map(|backup| &backup.items);
+    let saved = items
+        .filter(|item| item.kind == Kind::CaptureJob)
+        .filter_map(|job| {
+            let created_by = job.revision().0?.checked_add(TIME_RESOLUTION).ok()?;
+            Some((job.metadata.uid.as_ref()?, created_by))
+        });
+    let unrecorded = stored
+        .chain(saved)
+        .filter(|(uid, _)| !live.contains(uid) && !sources.history.jobs.contains(*uid));
+    match unrecorded.map(|(_, time)| time).max() {
+        Some(time) => sources
+            .history
+            .times
+            .range(time..)
+            .next()
+            .copied()
+            .unwrap_or(Timestamp::MAX),
+        None => Timestamp::MIN,
+    }
 }
 
-/// The silence of a ledger proves something only if the ledger reaches back to the saved state. A new installation's
-/// ledger is valid too, but knows no earlier hold.
-fn ledger_knows_hold(saved: SavedJob<'_>, history: Option<&CaptureHistory>) -> bool {
-    history.is_some_and(|history| {
-        let reaches_back = history.first_record_at.duration_since(saved.saved_at) <= TIME_RESOLUTION;
-        !history.is_unreadable && (reaches_back || history.hold_changed_at.is_some())
+/// The silence of a ledger proves something only if the ledger reaches back to the saved state, or else to the first job
+/// of the capture. A new installation's ledger is valid too, but knows no earlier hold.
+fn is_hold_known(
+    ledger: &History,
+    complete_since: Timestamp,
+    uid: &str,
+    saved: Option<SavedJob<'_>>,
+) -> bool {
+    if saved.is_some_and(|saved| saved.is_final) {
+        return true;
+    }
+    ledger.captures.get(uid).is_some_and(|history| {
+        let begins_at = history.first_record_at.max(complete_since);
+        let reaches_back = match saved {
+            Some(saved) => begins_at.duration_since(saved.saved_at) <= TIME_RESOLUTION,
+            None => ledger.jobs.contains(uid) && complete_since <= history.first_record_at,
+        };
+        !history.is_unreadable && (reaches_back || history.hold_changed_at >= Some(complete_since))
     })
 }
 

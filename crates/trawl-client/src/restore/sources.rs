@@ -51,7 +51,7 @@ pub async fn history(args: &RestoreArgs, config: &Installation) -> Result<Histor
         ))
         .hint("nothing was changed; to restore without the ledger, leave out its flag and use --hold-until")
     })?;
-    if let Some(time) = history.ends_at {
+    if let Some(time) = history.times.last() {
         output::note(&format!(
             "The audit ledger ends at {time:.0}. A hold that was placed later cannot be restored."
         ));
@@ -64,7 +64,12 @@ async fn read_ledger(source: LedgerSource, history: &mut History) -> Result<(), 
     match source {
         LedgerSource::File(path) => {
             let file = File::open(&path).map_err(|error| format!("{}: {error}", path.display()))?;
-            trawl_audit::read_records(BufReader::new(file), &mut |record| history.add(&record.entry))?;
+            let report =
+                trawl_audit::read_records(BufReader::new(file), &mut |record| history.add(&record.entry))?;
+            if report.unfinished > 0 {
+                let line = report.records + 1;
+                return Err(format!("line {line} is truncated; copy the ledger again, and if the original ends there too, remove that line from the copy").into());
+            }
         }
         LedgerSource::Bucket(bucket) => {
             let problems = bucket.verify(Timestamp::now()).await?.found;
@@ -120,4 +125,27 @@ pub async fn stored(
     };
     let captures = futures::stream::iter(uids).map(&read).buffered(PARALLEL_READS);
     Ok(Some(captures.collect().await))
+}
+
+#[cfg(test)]
+mod tests {
+    use trawl_fixtures::stored;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn ledger_that_ends_within_a_record_is_refused() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let read = async |text: &str| {
+            std::fs::write(&file, text).unwrap();
+            read_ledger(LedgerSource::File(file.path().into()), &mut History::default()).await
+        };
+        for text in ["105d3af/ledger.jsonl", "b9d0b08/ledger.jsonl"].map(stored::text) {
+            read(&text).await.unwrap();
+            for missing in [1, 30] {
+                let error = read(&text[..text.len() - missing]).await.unwrap_err();
+                assert!(error.to_string().contains("is truncated"), "{error}");
+            }
+        }
+    }
 }

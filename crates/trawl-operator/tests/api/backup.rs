@@ -461,6 +461,12 @@ async fn rules_secrets_and_bindings_return_and_newer_objects_stay() {
         site.get(Kind::ConfigMap, "rules").await["data"]["site.rules"],
         "new"
     );
+    let finalizer = json!({"metadata": {"finalizers": ["example.com/test"]}});
+    site.patch(Kind::ConfigMap, "rules", finalizer).await;
+    let api = Kind::ConfigMap.api(&site.connected);
+    api.delete("rules", &DeleteParams::default()).await.unwrap();
+    let restored = site.restore(site.sources(&["backup"])).await;
+    assert_fails(restored, "ConfigMap/rules is being deleted");
     site.lose(&ids).await;
     site.end().await;
 }
