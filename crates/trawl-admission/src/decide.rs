@@ -50,6 +50,13 @@ pub fn compiles(request: &Request) -> bool {
         (Kind::CapturePolicy, Operation::Update, Some(object), Some(old)) => {
             !is_untouched(request.kind, object, old) && !capture_policy::is_disarming(object, old)
         }
+        (Kind::NetworkTap, Operation::Create | Operation::Update, Some(object), old) => {
+            let has_filter = |analyzer| object["spec"]["analyzers"][analyzer]["filter"].is_string();
+            (has_filter("suricata") || has_filter("zeek"))
+                && old
+                    .as_ref()
+                    .is_none_or(|old| !is_untouched(request.kind, object, old))
+        }
         _ => false,
     }
 }

@@ -16,6 +16,7 @@ mod decide;
 mod findings;
 mod legal_hold;
 pub mod lint;
+pub mod memory;
 mod metadata;
 mod mutate;
 mod network_tap;

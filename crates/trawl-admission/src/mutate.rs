@@ -11,6 +11,9 @@ use crate::metadata::{REQUESTER, annotation};
 use crate::patch::PatchOperation;
 use crate::{Kind, Mutation, Operation, Request, Rules, adoption, capture_policy, legal_hold};
 
+/// Most finalizers that a patch repeats. Any pod can ask for a patch, and building one copies them several times.
+const MAX_FINALIZERS: usize = 256;
+
 /// The mutation in the form of the API server.
 pub fn mutation(rules: &Rules, request: &Request) -> Mutation {
     let Changes { operations, warnings } = changes(rules, request);
@@ -128,11 +131,13 @@ fn tap(object: &Value) -> Vec<PatchOperation> {
 fn finalizers_after_replace(job: &Value, old: &Value) -> Option<PatchOperation> {
     let is_replaced =
         annotation(job, REQUESTER_ANNOTATION).is_none() && annotation(old, REQUESTER_ANNOTATION).is_some();
+    let finalizers = old["metadata"]["finalizers"].as_array()?.iter();
+    let finalizers = finalizers.filter_map(Value::as_str).take(MAX_FINALIZERS);
     (is_replaced
         && job["metadata"].is_object()
         && adoption::has_finalizer(old)
         && !adoption::has_finalizer(job))
-    .then(|| PatchOperation::set(&["metadata", "finalizers"], old["metadata"]["finalizers"].clone()))
+    .then(|| PatchOperation::set(&["metadata", "finalizers"], finalizers.collect::<Value>()))
 }
 
 /// Sets annotations to the given values. Skips those that are `None` or already set.

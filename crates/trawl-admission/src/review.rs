@@ -88,7 +88,7 @@ pub struct UserInfo {
 pub struct Malformed(String);
 
 impl AdmissionRequest {
-    /// Reads a body.
+    /// Reads a body. Drops the fields that grow with the nodes of a tap, because no decision uses them.
     ///
     /// # Errors
     /// It is not an AdmissionReview of version 1 with a request.
@@ -100,10 +100,17 @@ impl AdmissionRequest {
         if review.api_version != API_VERSION || review.kind != KIND {
             return Err(malformed("apiVersion or kind differs"));
         }
-        let request = review.request.ok_or_else(|| malformed("request is missing"))?;
+        let mut request = review.request.ok_or_else(|| malformed("request is missing"))?;
         let plain = |b: u8| b.is_ascii_alphanumeric() || b == b'-';
         if request.uid.is_empty() || request.uid.len() > MAX_UID_BYTES || !request.uid.bytes().all(plain) {
             return Err(malformed("request.uid must be 1 to 128 letters, digits and '-'"));
+        }
+        for object in request.object.iter_mut().chain(&mut request.old_object) {
+            for field in ["/metadata/managedFields", "/status/targets"] {
+                if let Some(value) = object.pointer_mut(field) {
+                    *value = Value::Null;
+                }
+            }
         }
         Ok(request)
     }

@@ -6,6 +6,7 @@
 
 mod audit_entry;
 mod budget;
+mod compile_queue;
 mod decide;
 mod denial;
 mod metrics;

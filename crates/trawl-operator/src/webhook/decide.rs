@@ -3,15 +3,17 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use axum::body::Bytes;
 use jiff::Timestamp;
 use serde_json::Value;
-use tokio::sync::Semaphore;
 use tokio::time::{Instant, timeout_at};
 use trawl_admission::review::{AdmissionRequest, AdmissionResponse, Malformed};
 use trawl_admission::{Caller, Operation, Request, Rules, TapReference};
 use trawl_api::webhooks::{Hooked, Purpose};
 use trawl_audit::{Ledger, LedgerError};
 
+use super::budget::Reservation;
+use super::compile_queue::CompileQueue;
 use super::permissions::Permissions;
 use super::taps::Taps;
 use super::{audit_entry, denial};
@@ -27,9 +29,7 @@ pub struct Webhooks {
     ledger: Arc<dyn Ledger>,
     taps: Taps,
     permissions: Permissions,
-    /// Limits requests that compile filters, which takes a whole processor. Others need no permit, so that filters
-    /// never delay disarming, deletions or finalizers.
-    pub(super) compile_permits: Arc<Semaphore>,
+    pub(super) compile_queue: CompileQueue,
     now: fn() -> Timestamp,
 }
 
@@ -48,7 +48,7 @@ impl Webhooks {
             ledger,
             taps,
             permissions,
-            compile_permits: Arc::new(Semaphore::new(2 * processors)),
+            compile_queue: CompileQueue::new(processors),
             now,
         }
     }
@@ -61,14 +61,20 @@ impl Webhooks {
         &self,
         hooked: &Hooked,
         purpose: Purpose,
-        body: &[u8],
+        body: Bytes,
         peer: &str,
+        memory: &mut Reservation,
     ) -> Result<Value, Malformed> {
-        let mut admission = AdmissionRequest::read(body)?;
+        let mut admission = AdmissionRequest::read(&body)?;
+        // The compile queue does not count the body.
+        drop(body);
         let start = Instant::now();
         let response = match admission.check_path(hooked, purpose) {
             Some(why) => AdmissionResponse::Denied(denial::wrong_path(why)),
-            None => self.decide(hooked, purpose, &mut admission, peer, start).await,
+            None => {
+                self.decide(hooked, purpose, &mut admission, peer, start, memory)
+                    .await
+            }
         };
         if let AdmissionResponse::Denied(denial) = &response {
             tracing::info!(
@@ -89,6 +95,7 @@ impl Webhooks {
         admission: &mut AdmissionRequest,
         peer: &str,
         start: Instant,
+        memory: &mut Reservation,
     ) -> AdmissionResponse {
         let request = match self.request(hooked, purpose, admission).await {
             Ok(request) => Arc::new(request),
@@ -97,7 +104,7 @@ impl Webhooks {
         let until = start + DECISION_TIMEOUT;
         match purpose {
             Purpose::Mutate => match self
-                .on_blocking_thread(&request, until, false, trawl_admission::mutate)
+                .on_blocking_thread(&request, until, false, memory, trawl_admission::mutate)
                 .await
             {
                 Ok(mutation) => AdmissionResponse::Allowed {
@@ -108,7 +115,8 @@ impl Webhooks {
             },
             Purpose::Validate => {
                 let compiles = trawl_admission::compiles(&request);
-                let verdict = self.on_blocking_thread(&request, until, compiles, trawl_admission::validate);
+                let verdict =
+                    self.on_blocking_thread(&request, until, compiles, memory, trawl_admission::validate);
                 match verdict.await {
                     Ok(verdict) => {
                         self.record(hooked, admission, &request, verdict, peer, start)
@@ -163,17 +171,13 @@ impl Webhooks {
         request: &Arc<Request>,
         until: Instant,
         compiles: bool,
+        memory: &mut Reservation,
         decide: fn(&Rules, &Request) -> T,
     ) -> Result<T, &'static str> {
-        let (rules, request, permits) = (self.rules.clone(), request.clone(), self.compile_permits.clone());
+        let (rules, request) = (self.rules.clone(), request.clone());
         let work = async move {
             let permit = match compiles {
-                true => Some(
-                    permits
-                        .acquire_owned()
-                        .await
-                        .map_err(|_| "the operator is stopping")?,
-                ),
+                true => Some(self.compile_queue.wait(&request, memory).await?),
                 false => None,
             };
             let decided = tokio::task::spawn_blocking(move || {

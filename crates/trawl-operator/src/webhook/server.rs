@@ -14,26 +14,18 @@ use axum::routing::post;
 use axum::{Extension, Json, Router};
 use serde_json::json;
 use trawl_api::webhooks::{HOOKED, Hooked, Purpose};
-use trawl_serve::connections::{self, Limits, Source};
+use trawl_serve::connections::{self, Source};
 use trawl_serve::shares::Shares;
 use trawl_serve::tls::{self, RustlsConfig, TlsInfo};
 
 use super::audit_entry::UNPROVEN;
-use super::budget::{BodyBudget, MAX_BODY_BYTES, Rejection, hold_until_sent};
+use super::budget::{
+    BodyBudget, CALLS_BYTES, CONNECTIONS, DECIDING_BYTES, MAX_BODY_BYTES, MIN_PARSED_BYTES, MIN_RAW_BYTES,
+    PROVING_BYTES, Rejection, Reservation, TOO_COMPLEX, hold_until_sent,
+};
 use super::decide::Webhooks;
 use super::proof::{Fingerprint, Origin, PROOF_ROUTE, Proofs};
 
-/// Least memory that a body counts for while it is decided; most bodies are smaller.
-const PARSED_PERMIT_BYTES: usize = 64 << 10;
-/// The same while it is only hashed, or waits for its proof.
-const RAW_PERMIT_BYTES: usize = 8 << 10;
-/// By default an API server handles 600 requests at once, and each makes two calls with a connection each. The total leaves
-/// room beside a pod that has an IPv4 and an IPv6 address.
-const CONNECTIONS: Limits = Limits {
-    total: 3072,
-    per_source: 1280,
-    source: connections::by_address,
-};
 /// What a connection may buffer outside the budgets, and so the longest head of a request.
 const MAX_BUFFER_BYTES: usize = 16 << 10;
 /// Closes connections whose client reads nothing for this long. The API server has given up by then.
@@ -50,7 +42,7 @@ struct State {
     webhooks: Arc<Webhooks>,
     /// Every call to a mutating or validating path, from its head to its response. Any pod can hold its share for seconds.
     calls: BodyBudget,
-    /// Parsed JSON takes up to sixteen times as much memory as its body. No caller can prolong this step.
+    /// Parsed bodies. A request with filters to compile leaves this budget and `calls` for the queue of its user.
     deciding: BodyBudget,
     /// Calls with the secret path. They must not queue behind the calls that wait for them.
     proving: BodyBudget,
@@ -58,12 +50,11 @@ struct State {
 
 /// Routes for every path of the two webhook configurations. `proofs` is `None` when TLS authenticates the callers.
 pub fn router(webhooks: Arc<Webhooks>, proofs: Option<Arc<Proofs>>) -> Router {
-    let largest_bodies = |total, per_source| Shares::new(total * MAX_BODY_BYTES, per_source * MAX_BODY_BYTES);
     let state = Arc::new(State {
         webhooks,
-        calls: BodyBudget::new(largest_bodies(4, 1), RAW_PERMIT_BYTES),
-        deciding: BodyBudget::new(largest_bodies(2, 2), PARSED_PERMIT_BYTES),
-        proving: BodyBudget::new(largest_bodies(2, 2), RAW_PERMIT_BYTES),
+        calls: BodyBudget::new(Shares::new(CALLS_BYTES, MAX_BODY_BYTES), MIN_RAW_BYTES),
+        deciding: BodyBudget::new(Shares::new(DECIDING_BYTES, DECIDING_BYTES), MIN_PARSED_BYTES),
+        proving: BodyBudget::new(Shares::new(PROVING_BYTES, PROVING_BYTES), MIN_RAW_BYTES),
     });
     let mut router = Router::new();
     for hooked in &HOOKED {
@@ -129,10 +120,18 @@ async fn handle(
             }
         }
     }
-    let _deciding = state.deciding.reserve(source, body.len()).await?;
-    Ok(match state.webhooks.review(hooked, purpose, &body, &peer).await {
+    let parsed_bytes = trawl_admission::memory::estimate(&body);
+    if parsed_bytes > DECIDING_BYTES {
+        return Err(TOO_COMPLEX);
+    }
+    let mut memory = Reservation {
+        until_sent: permit,
+        until_decided: Some(state.deciding.reserve(source, parsed_bytes).await?),
+    };
+    let review = state.webhooks.review(hooked, purpose, body, &peer, &mut memory);
+    Ok(match review.await {
         Ok(review) => {
-            let body = hold_until_sent(review.to_string(), permit);
+            let body = hold_until_sent(review.to_string(), memory.until_sent);
             ([(header::CONTENT_TYPE, "application/json")], body).into_response()
         }
         Err(malformed) => (StatusCode::BAD_REQUEST, malformed.to_string()).into_response(),

@@ -4,13 +4,14 @@ use axum::body::Body;
 use base64::Engine as _;
 use proptest::prelude::*;
 use serde_json::{Value, json};
-use trawl_admission::review::{AdmissionRequest, AdmissionResponse};
+use trawl_admission::review::{AdmissionRequest, AdmissionResponse, Malformed};
 use trawl_api::FieldProblem;
-use trawl_api::webhooks::{HOOKED, Purpose};
+use trawl_api::webhooks::{HOOKED, Hooked, Purpose};
 use trawl_audit::LedgerError;
 use trawl_serve::connections::Source;
+use trawl_serve::shares::{Permit, Shares};
 
-use super::budget::MAX_BODY_BYTES;
+use super::budget::{MAX_BODY_BYTES, Reservation};
 use super::denial;
 
 fn review(change: impl FnOnce(&mut Value)) -> Vec<u8> {
@@ -179,11 +180,25 @@ fn webhooks() -> super::Webhooks {
     )
 }
 
+async fn answer(
+    webhooks: &super::Webhooks,
+    hooked: &Hooked,
+    purpose: Purpose,
+    body: &[u8],
+) -> Result<Value, Malformed> {
+    let mut memory = Reservation {
+        until_sent: Shares::new(1, 1).try_acquire(()).unwrap(),
+        until_decided: None,
+    };
+    webhooks
+        .review(hooked, purpose, body.to_vec().into(), "", &mut memory)
+        .await
+}
+
 #[tokio::test]
 async fn a_request_to_the_wrong_path_is_denied_without_a_record() {
     let body = review(|_| ());
-    let told = webhooks()
-        .review(&HOOKED[3], Purpose::Validate, &body, "")
+    let told = answer(&webhooks(), &HOOKED[3], Purpose::Validate, &body)
         .await
         .unwrap();
     assert_eq!(told["response"]["allowed"], false);
@@ -199,8 +214,7 @@ async fn without_a_ledger_allowed_requests_are_denied() {
         })
     };
     let told = async |body: Vec<u8>| {
-        webhooks()
-            .review(&HOOKED[0], Purpose::Validate, &body, "")
+        answer(&webhooks(), &HOOKED[0], Purpose::Validate, &body)
             .await
             .unwrap()
     };
@@ -297,16 +311,114 @@ async fn unread_response_counts_against_its_source() {
     assert_eq!(call().await.status(), 200);
 }
 
+/// Calls a webhook of taps from one address, and returns the response or the status of the rejection.
+async fn call(router: &axum::Router, purpose: Purpose, body: Vec<u8>) -> Result<Value, u16> {
+    let request = http::Request::post(HOOKED[0].path(purpose))
+        .extension(Source([192, 0, 2, 1].into()))
+        .header("content-length", body.len());
+    let response = tower::ServiceExt::oneshot(router.clone(), request.body(Body::from(body)).unwrap());
+    let (head, body) = response.await.unwrap().into_parts();
+    let body = axum::body::to_bytes(body, usize::MAX).await.unwrap();
+    let review = serde_json::from_slice::<Value>(&body).map_err(|_| head.status.as_u16());
+    Ok(review?["response"].take())
+}
+
+#[tokio::test]
+async fn body_that_grows_too_much_when_parsed_is_refused() {
+    let router = super::server::router(Arc::new(webhooks()), None);
+    for item in [r#"{"":0},"#, "[[0]],", "0,", r#""\"",{"":0},"#] {
+        let body = format!(
+            r#"{{"request":{{"object":[{}0]}}}}"#,
+            item.repeat((3 << 20) / item.len())
+        );
+        assert_eq!(
+            call(&router, Purpose::Mutate, body.into()).await,
+            Err(413),
+            "{item}"
+        );
+    }
+}
+
+fn tap_with_filter(filter: &str) -> Value {
+    let tap = include_str!("../../../trawl-api/tests/fixtures/v1alpha1/networktap-full-analyzers.json");
+    let mut tap: Value = serde_json::from_str(tap).unwrap();
+    tap["spec"]["analyzers"]["zeek"]["filter"] = filter.into();
+    tap
+}
+
+#[tokio::test]
+async fn largest_tap_that_etcd_stores_can_be_changed() {
+    fn fields(value: &Value) -> Value {
+        let members = value.as_object().into_iter().flatten();
+        let items = value.as_array().into_iter().flatten();
+        let members = members.map(|(name, value)| (format!("f:{name}"), fields(value)));
+        let items = items.map(|item| (format!("k:{}", json!({"name": item["name"]})), fields(item)));
+        members.chain(items).collect()
+    }
+    let [old, new] = ["tcp", "udp"].map(|filter| {
+        let mut tap = tap_with_filter(filter);
+        let target = tap["status"]["targets"][0].take();
+        let manager = json!({"manager": "trawl-sensor", "operation": "Apply", "subresource": "status",
+            "apiVersion": "trawl.cloud/v1alpha1", "time": "2026-01-01T00:00:00Z", "fieldsType": "FieldsV1",
+            "fieldsV1": fields(&json!({"status": {"targets": [target]}}))});
+        let nodes = (1536 << 10) / format!("{target}{manager}").len();
+        assert!(nodes >= 500, "{nodes}");
+        tap["status"]["targets"] = vec![target; nodes].into();
+        tap["metadata"]["managedFields"] = vec![manager; nodes].into();
+        tap
+    });
+    let body = review(|r| {
+        r["request"]["operation"] = "UPDATE".into();
+        r["request"]["dryRun"] = true.into();
+        (r["request"]["oldObject"], r["request"]["object"]) = (old, new);
+    });
+    let router = super::server::router(Arc::new(webhooks()), None);
+    for purpose in [Purpose::Mutate, Purpose::Validate] {
+        let response = call(&router, purpose, body.clone()).await.unwrap();
+        assert_eq!(response["allowed"], true, "{response}");
+    }
+}
+
+/// Makes every filter wait until the result is dropped.
+fn occupy_processors(webhooks: &super::Webhooks) -> Vec<Permit> {
+    let threads = &webhooks.compile_queue.threads;
+    (0..u16::MAX)
+        .map_while(|user| threads.try_acquire(user.to_string()))
+        .collect()
+}
+
+#[tokio::test]
+async fn waiting_filters_of_one_user_leave_room_for_others() {
+    let webhooks = webhooks();
+    let processors = occupy_processors(&webhooks);
+    let router = super::server::router(Arc::new(webhooks), None);
+    let send = |user: &str, operation: &str| {
+        let body = review(|r| {
+            r["request"]["userInfo"]["username"] = user.into();
+            r["request"]["operation"] = operation.into();
+            r["request"]["dryRun"] = true.into();
+            r["request"]["object"] = tap_with_filter("tcp");
+            r["request"]["object"]["metadata"]["annotations"] = json!({"a": "a".repeat(200 << 10)});
+        });
+        Box::pin(call(&router, Purpose::Validate, body))
+    };
+    let (excess, _, waiting) = futures::future::select_all((0..10).map(|_| send("eve", "CREATE"))).await;
+    let excess = excess.unwrap().to_string();
+    assert!(excess.contains("too many requests with filters"), "{excess}");
+    // A call that needs the whole share of the address shows that the waiting ones hold none of it.
+    let largest = post(&router, 1, Some(MAX_BODY_BYTES), review(|_| ()).into());
+    assert_eq!(largest.await.status(), 200);
+    assert_eq!(send("eve", "DELETE").await.unwrap()["allowed"], true);
+    let mut other = send("alice", "CREATE");
+    assert!(futures::poll!(&mut other).is_pending());
+    drop((waiting, processors));
+    assert_eq!(other.await.unwrap()["allowed"], true);
+}
+
 #[tokio::test]
 async fn requests_without_filters_do_not_wait_for_filters() {
     let webhooks = webhooks();
-    let every = webhooks.compile_permits.available_permits() as u32;
-    let _compiling = webhooks
-        .compile_permits
-        .clone()
-        .acquire_many_owned(every)
-        .await
-        .unwrap();
+    let _processors = occupy_processors(&webhooks);
     let about = |n: usize, operation: &str, old: Value, new: Value| {
         let hooked = &HOOKED[n];
         review(|r| {
@@ -329,18 +441,17 @@ async fn requests_without_filters_do_not_wait_for_filters() {
         about(policy, "DELETE", armed(true), Value::Null),
     ];
     for body in quick {
-        let told = webhooks.review(&HOOKED[policy], Purpose::Validate, &body, "");
+        let told = answer(&webhooks, &HOOKED[policy], Purpose::Validate, &body);
         let told = tokio::time::timeout(std::time::Duration::from_secs(2), told);
         let told = told.await.expect("it waits for no place").unwrap();
         assert_eq!(told["response"]["allowed"], true, "{told}");
     }
     let slow = about(policy, "CREATE", Value::Null, armed(false));
-    let told = webhooks
-        .review(&HOOKED[policy], Purpose::Mutate, &slow, "")
+    let told = answer(&webhooks, &HOOKED[policy], Purpose::Mutate, &slow)
         .await
         .unwrap();
     assert_eq!(told["response"]["allowed"], true, "{told}");
-    let told = webhooks.review(&HOOKED[policy], Purpose::Validate, &slow, "");
+    let told = answer(&webhooks, &HOOKED[policy], Purpose::Validate, &slow);
     let told = tokio::time::timeout(std::time::Duration::from_millis(200), told);
     told.await.expect_err("it waits for a place");
 }
@@ -358,7 +469,7 @@ proptest! {
             let webhooks = webhooks();
             for body in [&body[..], &body[..cut], &noise[..]] {
                 for purpose in [Purpose::Mutate, Purpose::Validate] {
-                    if let Ok(told) = webhooks.review(&HOOKED[0], purpose, body, "").await {
+                    if let Ok(told) = answer(&webhooks, &HOOKED[0], purpose, body).await {
                         assert!(told["response"]["allowed"].is_boolean());
                         let message = told["response"]["status"]["message"].as_str().unwrap_or_default();
                         assert!(!message.contains("the decision failed"), "{message}");

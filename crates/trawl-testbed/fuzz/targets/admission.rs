@@ -11,6 +11,7 @@ use trawl_admission::{Caller, Kind, Operation, Request, Rules, TapReference, mut
 use trawl_api::MirrorProvider;
 
 fuzz_target!(|body: &[u8]| {
+    assert!(trawl_admission::memory::estimate(body) <= 1024 * body.len());
     let Ok(received) = AdmissionRequest::read(body) else {
         return;
     };
