@@ -36,6 +36,9 @@ const SWEEP_RETRY: Duration = Duration::from_secs(5);
 const PAGE_SIZE: u32 = 50;
 /// Tickets that are labelled at once, so that the excess of one user does not delay the limit of the next.
 const LABELS_AT_ONCE: usize = 16;
+/// A label can change a ticket after it was read. Deleting it regardless would miss a new finalizer, with which several
+/// replicas could delete it.
+const REDEEM_ATTEMPTS: usize = 3;
 /// `Retry-After` for a ticket that is not younger than the first probe. Timestamps have whole seconds.
 const NEW_TICKET_RETRY: Duration = Duration::from_secs(1);
 
@@ -75,13 +78,15 @@ impl Tickets {
     /// Deletes the ticket `name`, and returns its user if it was valid for `access`.
     pub async fn redeem(&self, name: &str, access: Access<'_>) -> Result<Identity, ApiError> {
         let outage = |cause| ApiError::unavailable("the API server", cause);
-        let ticket = with_timeout("get downloadticket", self.api.get_opt(name)).await;
-        let ticket = ticket.map_err(outage)?.ok_or_else(unknown)?;
-        let probe = self.probe().await.map_err(outage)?;
-        if !self.delete(&ticket).await.map_err(outage)? {
-            return Err(unknown());
+        for _ in 0..REDEEM_ATTEMPTS {
+            let ticket = with_timeout("get downloadticket", self.api.get_opt(name)).await;
+            let ticket = ticket.map_err(outage)?.ok_or_else(unknown)?;
+            let probe = self.probe().await.map_err(outage)?;
+            if self.delete(&ticket).await.map_err(outage)? {
+                return check(ticket, access, probe);
+            }
         }
-        check(ticket, access, probe)
+        Err(unknown())
     }
 
     /// Deletes expired tickets until the future is dropped. Logs each new problem once.

@@ -87,7 +87,7 @@ async fn ticket_allows_one_request_for_one_capture() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn one_of_many_replicas_redeems_a_ticket() {
+async fn one_of_many_replicas_redeems_a_ticket_while_it_is_labelled() {
     let (site, ana) = site().await;
     let client = site.client_of("gateway").await;
     let replicas = [(); 4].map(|()| Tickets::new(client.clone(), &site.namespace));
@@ -100,12 +100,13 @@ async fn one_of_many_replicas_redeems_a_ticket() {
     let target = Target::parse(&site.namespace, &site.namespace, "good", Part::Capture).expect("target");
     for _ in 0..10 {
         let name = trawl_ticket::name_of(&ticket(&site, &ana, "good").await).expect("name");
-        let results = join_all(
-            replicas
-                .iter()
-                .map(|replica| replica.redeem(&name, Access::Download(&target))),
-        )
-        .await;
+        let redeem = replicas
+            .iter()
+            .map(|replica| replica.redeem(&name, Access::Download(&target)));
+        // The label usually lands after the replicas have read the ticket, and before they delete it.
+        let label = Patch::Merge(json!({"metadata": {"labels": {"example.org/seen": "true"}}}));
+        let (api, params) = (stored(&site), PatchParams::default());
+        let (results, _) = tokio::join!(join_all(redeem), api.patch(&name, &params, &label));
         assert_eq!(results.iter().flatten().count(), 1, "{results:?}");
     }
     site.end().await;
