@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use crate::names::LEGAL_HOLD_ANNOTATION;
 
 /// Longest reason, in bytes. It must fit into the message of an audit record.
-const MAX_REASON_BYTES: usize = 256;
+pub const MAX_HOLD_REASON_BYTES: usize = 256;
 
 /// The value of the annotation `trawl.cloud/legal-hold`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -29,7 +29,7 @@ pub enum LegalHoldError {
     #[error(r#"must be JSON such as {{"reason": "case 17", "until": "2030-01-01T00:00:00Z"}}, without other fields"#)]
     Form,
     /// An empty or a long reason.
-    #[error("reason must have 1 to {MAX_REASON_BYTES} bytes, and no control character")]
+    #[error("reason must have 1 to {MAX_HOLD_REASON_BYTES} bytes, and no control character")]
     Reason,
 }
 
@@ -38,7 +38,10 @@ impl LegalHold {
     pub fn parse(text: &str) -> Result<Self, LegalHoldError> {
         let hold: Self = serde_json::from_str(text).map_err(|_| LegalHoldError::Form)?;
         let reason = &hold.reason;
-        if reason.trim().is_empty() || reason.len() > MAX_REASON_BYTES || reason.contains(char::is_control) {
+        if reason.trim().is_empty()
+            || reason.len() > MAX_HOLD_REASON_BYTES
+            || reason.contains(char::is_control)
+        {
             return Err(LegalHoldError::Reason);
         }
         Ok(hold)

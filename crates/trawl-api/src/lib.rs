@@ -38,7 +38,7 @@ pub use capture_policy::*;
 pub use common::*;
 pub use conditions::{ConditionType, Reason};
 pub use kind::Kind;
-pub use legal_hold::{LegalHold, LegalHoldError};
+pub use legal_hold::{LegalHold, LegalHoldError, MAX_HOLD_REASON_BYTES};
 pub use mute::*;
 pub use network::Network;
 pub use network_tap::*;

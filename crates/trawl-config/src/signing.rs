@@ -11,6 +11,8 @@ pub const PRIVATE_KEY_FILE: &str = "private-key.pem";
 /// Entry of the ConfigMap `trawl-config`, and so a file beside `trawl.yaml`, in which the operator lists the keys that it
 /// has generated: one public key on each line, the current one first.
 pub const GENERATED_KEYS_FILE: &str = "public-keys";
+/// Annotation of the key's Secret with a copy of those keys. Until it is there, the chart puts it on the ConfigMap.
+pub const KEYS_ANNOTATION: &str = "trawl.cloud/public-keys";
 /// Most public keys: the others are trusted while keys are rotated.
 const MAX_KEYS: usize = 4;
 

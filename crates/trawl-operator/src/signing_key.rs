@@ -11,7 +11,7 @@ use k8s_openapi::api::core::v1::{ConfigMap, Secret};
 use kube::{Api, Client, ResourceExt};
 use trawl_artifact::signature::{SigningKey, TrustedKeys};
 use trawl_config::installation::{CONFIG_MAP, Installation};
-use trawl_config::signing::{GENERATED_KEYS_FILE, PRIVATE_KEY_FILE};
+use trawl_config::signing::{GENERATED_KEYS_FILE, KEYS_ANNOTATION, PRIVATE_KEY_FILE};
 use trawl_kube::watch::ObjectWatch;
 use trawl_serve::health::Readiness;
 
@@ -20,8 +20,6 @@ use crate::config_map;
 use crate::error::{Error, Step as _};
 
 const READY_KEY: &str = "signing key";
-/// Annotation with a copy of the public keys. The chart puts it on the ConfigMap while the Secret does not have it yet.
-const KEYS_ANNOTATION: &str = "trawl.cloud/public-keys";
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 const CHECK_INTERVAL: Duration = Duration::from_secs(300);
 

@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 
 use jiff::Timestamp;
-use trawl_api::{GoDuration, LegalHold, clean};
+use trawl_api::{GoDuration, LegalHold, MAX_HOLD_REASON_BYTES, clean};
 use trawl_audit::{Action, Decision, Entry};
 
 const UNPROVEN: &str = "unproven caller: ";
@@ -16,8 +16,6 @@ const HOLD: &str = "it may be under a legal hold until ";
 const LIFT: &str = "its legal hold may be lifted";
 const FAILED_ADOPTION: &str = "-> Failed: this CaptureJob was restored";
 const COMPLETION: &str = "-> Completed";
-/// The longest reason of a hold that admission accepts.
-const MAX_REASON_BYTES: usize = 256;
 
 /// What the ledger says about one capture, through all the CaptureJobs that it has had.
 #[derive(Debug, Default)]
@@ -135,7 +133,7 @@ pub fn longer(first: Option<LegalHold>, second: Option<LegalHold>) -> Option<Leg
 fn parse_hold(text: &str, entry: &Entry) -> Option<LegalHold> {
     let (until, reason) = text.split_once(": ")?;
     // The ledger redacts text, which can leave a reason too long or blank.
-    let mut reason = clean(reason, MAX_REASON_BYTES);
+    let mut reason = clean(reason, MAX_HOLD_REASON_BYTES);
     if reason.trim().is_empty() {
         reason = "[redacted]".into();
     }

@@ -4,16 +4,13 @@ use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
 use trawl_artifact::signature::TrustedKeys;
-use trawl_config::signing::{GENERATED_KEYS_FILE, PRIVATE_KEY_FILE};
+use trawl_config::signing::{GENERATED_KEYS_FILE, KEYS_ANNOTATION, PRIVATE_KEY_FILE};
 
 use super::restart::RESTORED_AT;
 use crate::Failure;
 use crate::backup::object::{Kind, Object, ObjectId, elements};
 use crate::backup::select::signing_secret;
 use crate::backup::snapshot::{Snapshot, config_in, config_map_id};
-
-/// Where the operator and the chart keep a copy of the generated public keys.
-const KEYS_ANNOTATION: &str = "trawl.cloud/public-keys";
 
 /// New entries for an existing ConfigMap or Secret.
 pub struct DataChange {
