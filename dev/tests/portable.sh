@@ -20,7 +20,8 @@ in_root() {
 }
 
 "$DEV_DIR/release" --trawlctl --profile "${1:-dev}" --out "$WORK/release"
-mkdir -p "$ROOT/etc"
+# Fedora keeps its CAs there.
+install -D /etc/ssl/certs/ca-certificates.crt "$ROOT/etc/pki/tls/certs/ca-bundle.crt"
 tar -xf "$WORK"/release/trawlctl-*-linux.tar.gz -C "$ROOT"
 printf '%s\n' 'hosts: myhostname resolve [!UNAVAIL=return] files dns' 'passwd: sss files' 'services: sss files' >"$ROOT/etc/nsswitch.conf"
 echo 'nameserver 127.0.0.1' >"$ROOT/etc/resolv.conf"
@@ -29,7 +30,7 @@ cp "$DEV_DIR/../deploy/samples/capturepolicy-suricata.yaml" "$ROOT/policy.yaml"
 
 check "trawlctl starts" "^trawlctl $("$DEV_DIR/release" --version)" in_root /trawlctl --version
 succeeds "it compiles the filter of a policy" in_root /trawlctl lint /policy.yaml
-refuses "it finds no API server" in_root /trawlctl tap list
+check "it finds no API server" '[Cc]onnection refused' in_root /trawlctl tap list
 check "but has resolved its name" '6443.*127\.0\.0\.9' cat "$WORK/calls"
 empty "without looking for a library" "$(sed -n '/kubeconfig/,$p' "$WORK/calls" | grep -F .so)"
 succeeds "trawl-appliance starts" in_root /trawl-appliance check --help
