@@ -8,11 +8,14 @@ become_root() {
   exec sudo --preserve-env --set-home env -u CARGO_HOME -u XDG_CACHE_HOME -u XDG_RUNTIME_DIR "PATH=$PATH:/usr/sbin:/sbin" "$0" "$@"
 }
 
-# return_build_to_user: cargo cannot build for the user in a target directory that belongs to root.
+is_owned_by_sudo_user() { [ -d "$1" ] && [ "$(stat -c %u "$1")" = "${SUDO_UID:-}" ]; }
+
+# return_build_to_user: the user's cargo and rustup cannot write into the directories that root has made for them.
 return_build_to_user() {
-  local directory
-  [ -n "${SUDO_UID:-}" ] && [ "$(stat -c %u "$DEV_DIR")" = "$SUDO_UID" ] || return 0
-  for directory in "$DEV_DIR/../target" ${CARGO_TARGET_DIR:+"$CARGO_TARGET_DIR"}; do
+  local directory directories=()
+  ! is_owned_by_sudo_user "$DEV_DIR" || directories+=("$DEV_DIR/../target" "${CARGO_TARGET_DIR:-}")
+  ! is_owned_by_sudo_user "${RUSTUP_HOME:-}" || directories+=("$RUSTUP_HOME")
+  for directory in "${directories[@]}"; do
     [ ! -d "$directory" ] || chown --recursive --no-dereference --from=0 "$SUDO_UID:$SUDO_GID" "$directory" || true
   done
 }
