@@ -29,10 +29,11 @@ blank_overlay() (
   sed -i -e '/^  - path: network.yaml/d' -e '\|components/gateway-by-role|d' kustomization.yaml
 )
 
-# render RESOURCES COMPONENTS [PATCHES]: each a list in YAML's flow style, with paths below deploy/.
+# render RESOURCES COMPONENTS [PATCHES [TRANSFORMERS]]: each a list in YAML's flow style, with paths below deploy/.
 render() {
   mkdir -p "$work/deploy/variant"
-  printf '%s\n' 'namespace: trawl-system' "resources: [$1]" "components: [$2]" "patches: [${3:-}]" >"$work/deploy/variant/kustomization.yaml"
+  printf '%s\n' 'namespace: trawl-system' "resources: [$1]" "components: [$2]" "patches: [${3:-}]" "transformers: [${4:-}]" \
+    >"$work/deploy/variant/kustomization.yaml"
   "$kubectl" kustomize "$work/deploy/variant"
 }
 
@@ -63,7 +64,7 @@ make_chart() {
   render '' ../components/monitoring >"$chart/manifests/monitoring.yaml"
   render '' ../components/openshift >"$chart/manifests/openshift.yaml"
   render '' ../components/pod-names >"$chart/manifests/pod-names.yaml"
-  render '' ../components/search >"$chart/manifests/search.yaml"
+  render '' ../components/search '' ../components/search/image-name >"$chart/manifests/search.yaml"
   render ../../crds '' >"$chart/manifests/crds.yaml"
   sed -i -e '/^#/d' -e "s/0\.0\.0/$version/" "$chart/Chart.yaml"
   sed -i "s|registry: localhost/trawl|registry: $registry|" "$chart/values.yaml"

@@ -19,7 +19,8 @@ to_objects() { "$KUBECTL" patch --local -f - --type merge -p '{}' -o json | jq -
 render() { template "$@" | to_objects; }
 # kustomize COMPONENT...
 kustomize() {
-  jq -n '{namespace: "sensors", resources: ["../base"], components: ($ARGS.positional | map("../components/" + .))}' --args "$@" \
+  jq -n '{namespace: "sensors", resources: ["../base"], transformers: ["../components/search/image-name"],
+    components: ($ARGS.positional | map("../components/" + .))}' --args "$@" \
     >"$WORK/deploy/site/kustomization.yaml"
   "$KUBECTL" kustomize "$WORK/deploy/site" | to_objects
 }
