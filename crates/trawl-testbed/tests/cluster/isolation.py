@@ -16,6 +16,16 @@ def is_token(path):
     return os.path.isfile(path) and open(path, "rb").read(3) == b"eyJ"
 
 
+def process_users():
+    """Leaves out runc, which is root for a moment when it starts the kubelet's probe."""
+    for pid in filter(str.isdigit, os.listdir("/proc")):
+        try:
+            if not open(f"/proc/{pid}/comm").read().startswith("runc:["):
+                yield os.stat(f"/proc/{pid}").st_uid
+        except (FileNotFoundError, ProcessLookupError):
+            continue
+
+
 paths = []
 for directory, subdirectories, files in os.walk("/"):
     if directory == "/":
@@ -27,7 +37,7 @@ status = dict(line.split(":\t", 1) for line in open("/proc/self/status").read().
 print(json.dumps({
     "capabilities": [int(status[name], 16) for name in ("CapEff", "CapBnd")],
     "interfaces": sorted(line.split(":")[0].strip() for line in open("/proc/net/dev") if ":" in line),
-    "users": list({os.stat(f"/proc/{pid}").st_uid for pid in os.listdir("/proc") if pid.isdigit()}),
+    "users": list(set(process_users())),
     "secrets": [path for path in paths if path.endswith(("captured.sock", "cursors.json")) or is_token(path)],
     "feeds": [path for path in paths if path.endswith(".feed.sock")],
     "writable": sorted(path for path, _, options in mounts if options.startswith("rw") and not path.startswith(("/proc", "/dev"))),
