@@ -10,7 +10,7 @@ become_root() {
 
 is_owned_by_sudo_user() { [ -d "$1" ] && [ "$(stat -c %u "$1")" = "${SUDO_UID:-}" ]; }
 
-# return_build_to_user: the user's cargo and rustup cannot write into the directories that root has made for them.
+# return_build_to_user: makes the sudo user the owner of root's files in the directories of cargo and rustup. Call it on exit.
 return_build_to_user() {
   local directory directories=()
   ! is_owned_by_sudo_user "$DEV_DIR" || directories+=("$DEV_DIR/../target" "${CARGO_TARGET_DIR:-}")
