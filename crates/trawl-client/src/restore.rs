@@ -18,6 +18,7 @@ use jiff::Timestamp;
 
 use crate::backup::file::Backup;
 use crate::backup::object::{Kind, Object, ObjectId};
+use crate::backup::select::signing_secret;
 use crate::backup::snapshot::{Snapshot, config_map_id};
 use crate::cli::{ClusterArgs, RestoreArgs};
 use crate::connect::connect;
@@ -45,6 +46,7 @@ pub async fn run(cluster_args: &ClusterArgs, args: &RestoreArgs) -> Result<(), F
     }
     let mut saved = newest_objects(&backups);
     let keys = keys::plan(&saved, &live)?;
+    let signing_key = signing_secret(&live.config()?);
     let config = sources::config(args, &live)?;
     let history = sources::history(args, &config).await?;
     let stored = sources::stored(args, config, &keys.trusted).await?;
@@ -72,12 +74,14 @@ pub async fn run(cluster_args: &ClusterArgs, args: &RestoreArgs) -> Result<(), F
     saved.remove(&config_map_id());
     // The operator may need a Secret to start, and its webhooks must admit Trawl's own kinds.
     let resources = saved.split_off(&ObjectId::new(Kind::NetworkTap, ""));
-    for object in saved.values() {
-        applier.create_if_missing(object).await;
+    for (id, object) in &saved {
+        // A newer signing key stays in use, because saved captures need only the old public key.
+        let may_differ = args.keep_existing || *id == signing_key;
+        applier.create_if_missing(object, may_differ).await;
     }
     restart::restart_workloads(&mut applier).await?;
     for object in resources.values() {
-        applier.create_if_missing(object).await;
+        applier.create_if_missing(object, args.keep_existing).await;
     }
     let sources = plan::Sources {
         backups: &backups,

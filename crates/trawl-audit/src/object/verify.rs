@@ -93,6 +93,18 @@ impl Bucket {
     /// # Errors
     /// A request to the store failed.
     pub async fn verify(&self, now: Timestamp) -> Result<BucketReport, StoreError> {
+        self.verify_and_read(now, |_| {}).await
+    }
+
+    /// Like [`Self::verify`], and passes each record to `on_record` in the order of their claims.
+    ///
+    /// # Errors
+    /// A request to the store failed.
+    pub async fn verify_and_read(
+        &self,
+        now: Timestamp,
+        mut on_record: impl FnMut(&Record),
+    ) -> Result<BucketReport, StoreError> {
         let mut state = Verification::default();
         let keys = self.list_existing(keys::RECORDS, &mut state.report).await?;
         for key in &keys {
@@ -106,6 +118,7 @@ impl Bucket {
         while let Some((read, key)) = records.next().await {
             match read {
                 Ok(((record, bytes), lock)) => {
+                    on_record(&record);
                     state.add_record(record, &bytes);
                     state.report.add_lock(key, lock, now);
                 }

@@ -59,6 +59,9 @@ pub struct RestoreArgs {
     /// Also restore the captures whose hold is unknown or whose retention is over, and hold them until this time
     #[arg(long, value_name = "TIME", value_parser = time_with_zone)]
     pub hold_until: Option<Timestamp>,
+    /// Succeed even if an existing object differs from the backup. Such an object is never overwritten
+    #[arg(long)]
+    pub keep_existing: bool,
     /// Print what would be restored, and change nothing
     #[arg(long)]
     pub dry_run: bool,

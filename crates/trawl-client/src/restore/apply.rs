@@ -36,7 +36,8 @@ impl<'a> Applier<'a> {
         }
     }
 
-    pub async fn create_if_missing(&mut self, saved: &Object) {
+    /// An existing object is never changed. If it differs, the restore is incomplete unless `may_differ` is set.
+    pub async fn create_if_missing(&mut self, saved: &Object, may_differ: bool) {
         let id = saved.id();
         match self.live.objects.get(&id) {
             Some(live) if live.metadata.deletion_timestamp.is_some() => {
@@ -45,7 +46,8 @@ impl<'a> Applier<'a> {
                 ));
             }
             Some(live) if live.content() == saved.content() => {}
-            Some(_) => output::warn([format!("{id} differs from the backup, and is left as it is")]),
+            Some(_) if may_differ => output::warn([format!("{id} differs from the backup, and is kept")]),
+            Some(_) => self.problem(&format!("{id} differs from the backup; delete it to get the saved copy, or accept it with --keep-existing")),
             None => {
                 if let Err(failure) = self.create(saved.clone(), "created").await {
                     self.problem(&failure.to_string());

@@ -3,7 +3,7 @@
 use std::fs::File;
 use std::io::BufReader;
 
-use futures::{StreamExt as _, TryStreamExt as _};
+use futures::StreamExt as _;
 use jiff::Timestamp;
 use trawl_artifact::signature::TrustedKeys;
 use trawl_config::installation::Installation;
@@ -72,15 +72,12 @@ async fn read_ledger(source: LedgerSource, history: &mut History) -> Result<(), 
             }
         }
         LedgerSource::Bucket(bucket) => {
-            let problems = bucket.verify(Timestamp::now()).await?.found;
+            let report = bucket.verify_and_read(Timestamp::now(), |record| history.add(&record.entry));
+            let problems = report.await?.found;
             if problems > 0 {
                 return Err(
                     format!("it has {problems} problems, which `trawlctl audit verify` lists").into(),
                 );
-            }
-            let mut records = bucket.records(None)?;
-            while let Some(record) = records.try_next().await? {
-                history.add(&record.entry);
             }
         }
     }

@@ -456,7 +456,13 @@ async fn rules_secrets_and_bindings_return_and_newer_objects_stay() {
     }
     site.patch(Kind::ConfigMap, "rules", json!({"data": {"site.rules": "new"}}))
         .await;
-    site.restore(site.sources(&["backup"])).await.unwrap();
+    let restored = site.restore(site.sources(&["backup"])).await;
+    assert_fails(restored, "ConfigMap/rules differs from the backup");
+    let keep_existing = RestoreArgs {
+        keep_existing: true,
+        ..site.sources(&["backup"])
+    };
+    site.restore(keep_existing).await.unwrap();
     assert_eq!(
         site.get(Kind::ConfigMap, "rules").await["data"]["site.rules"],
         "new"
