@@ -28,6 +28,11 @@ jobs:
   all:
     runs-on: ubuntu-latest
     timeout-minutes: ${{ (github.event_name == 'push' || github.event_name == 'pull_request') && 90 || 360 }}
+    # A job may take six hours, which is too little for all of 'full'.
+    strategy:
+      fail-fast: false
+      matrix:
+        shard: ${{ fromJSON((github.event_name == 'push' || github.event_name == 'pull_request') && '[1]' || '[1, 2, 3, 4, 5, 6]') }}
     container:
       image: debian:12
       # containerd lays its images over each other, which a container's own root does not allow.
@@ -67,13 +72,16 @@ jobs:
           path: |
             ~/.cache/trawl/*
             !~/.cache/trawl/ci
-          key: tools-${{ env.TIER }}-${{ hashFiles('dev/toolchain/**', 'dev/lib/tools.sh', 'dev/lib/prebuilt.sh') }}
-      - run: bash .ci/run "$TIER"
+          key: tools-${{ env.TIER }}-${{ matrix.shard }}-${{ hashFiles('dev/toolchain/**', 'dev/lib/tools.sh', 'dev/lib/prebuilt.sh') }}
+      - if: env.TIER == 'full'
+        run: bash .ci/run full --shard ${{ matrix.shard }}/${{ strategy.job-total }}
+      - if: env.TIER == 'ci'
+        run: bash .ci/run ci
       # A hosted runner compiles everything, which leaves 'ci' no time for the areas that are due.
       - if: env.TIER == 'ci'
         run: bash .ci/run due
       - if: failure()
         uses: actions/upload-artifact@v4
         with:
-          name: results
+          name: results-${{ matrix.shard }}
           path: ~/.cache/trawl/ci/target/dev-test

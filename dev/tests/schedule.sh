@@ -3,7 +3,7 @@
 # shellcheck disable=SC2016 # the scripts in single quotes are for the inner shell
 set -euo pipefail
 PROGRAM=dev/tests/schedule.sh
-for lib in ../lib/common ../schedule/{plan,inputs} checks; do
+for lib in ../lib/common ../schedule/{plan,inputs,shards} checks; do
   # shellcheck disable=SC1090 # our own libraries
   . "$(dirname "${BASH_SOURCE[0]}")/$lib.sh"
 done
@@ -40,6 +40,18 @@ budgets() {
     "$(for area in "${SCHEDULED[@]}"; do [ "${BUDGET[$area]:-$RUN_LIMIT}" -le $((RUN_LIMIT - core)) ] || echo "$area"; done)"
   areas=$(sed -nE 's/^area_([a-z_]+)\(\).*/\1/p' dev/lib/areas.sh | tr _ - | sort)
   equal "every area has a budget" "$(printf '%s\n' "${!BUDGET[@]}" "${!WHOLE_BUDGET[@]}" | sort -u)" "$areas"
+}
+
+shards() {
+  local count shard area seconds areas
+  mapfile -t areas < <(printf '%s\n' "${!BUDGET[@]}" "${!WHOLE_BUDGET[@]}" | sort -u)
+  count=$(grep -oP "'\K\[1,[0-9, ]+]" .github/workflows/tests.yml | jq length)
+  equal "each area is in one shard" "$(for shard in $(seq "$count"); do shard_areas "$shard" "$count" "${areas[@]}"; done | sort | xargs)" "${areas[*]}"
+  for shard in $(seq "$count"); do
+    seconds=0
+    for area in $(shard_areas "$shard" "$count" "${areas[@]}"); do seconds=$((seconds + ${WHOLE_BUDGET[$area]:-${BUDGET[$area]}})); done
+    succeeds "weekly shard $shard leaves half of its six hours for compiling" test "$seconds" -le $((3 * 3600))
+  done
 }
 
 inputs() {
@@ -111,6 +123,7 @@ decisions() {
 }
 
 budgets
+shards
 inputs
 decisions
 echo "$PASSED passed, $FAILED failed"
