@@ -1,7 +1,7 @@
 # shellcheck shell=bash
 # Makes the Helm chart and the plain manifests of a release with kustomize, so that deploy/ and crds/ are their only source.
 
-RELEASED_IMAGES=(captured operator gateway worker mirror runner reporter sensor)
+. "$DEV_DIR/../images/parts.sh"
 
 copy_sources() {
   git ls-files -z --cached --others --exclude-standard deploy crds | xargs -0 cp --parents -t "$work"

@@ -167,3 +167,6 @@ require_node() {
 
 # target_directory: where cargo puts what it builds.
 target_directory() { (cd "$DEV_DIR/.." && cargo metadata --format-version 1 --no-deps --locked | jq -r .target_directory); }
+
+# profile_directory PROFILE: the name of that profile's directory in the target directory.
+profile_directory() { if [ "$1" = dev ]; then echo debug; else echo "$1"; fi; }

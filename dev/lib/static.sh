@@ -28,5 +28,5 @@ build_static() {
   static_support "$directory/libpcap" >&2 || die "Debian's libpcap.a is missing or not as expected; run 'sudo dev/packages build'"
   LIBPCAP_LIBDIR=$directory/libpcap CARGO_ENCODED_RUSTFLAGS=$'-Ctarget-feature=+crt-static\x1f'-Clink-arg=$directory/libpcap/support.o \
     cargo build --profile "$1" --locked --target "$target" "${selection[@]}" >&2 || die "the static programs were not built; cargo's message is above"
-  echo "$directory/${1/#dev/debug}"
+  echo "$directory/$(profile_directory "$1")"
 }
