@@ -351,7 +351,7 @@ spec:
                   reason: FieldValueForbidden
                   rule: self.source == 'HubbleDrop' || !has(self.hubble)
               fromArchive:
-                description: "Whether the capture is the flow of forEvent from the archive of the node. Its window is then that of the flow, and duration and preTrigger have no effect. It needs requestType Manual, and forEvent with both addresses. Absent: false. Immutable."
+                description: "If true, the job reads the flow of forEvent from the node's archive. The capture spans that flow, so duration and preTrigger have no effect. It needs requestType Manual, and forEvent with both addresses. Absent: false. Immutable."
                 type: boolean
               maxSize:
                 anyOf:

@@ -152,7 +152,7 @@ spec:
     - expression: '!("gateway.trawl.cloud/over-limit" in dyn(params).metadata.?labels.orValue({}))'
       message: you have too many unused tickets
       reason: Forbidden
-    # Nobody counts while no gateway runs. One that runs deletes a ticket within two minutes.
+    # The gateway deletes a ticket within two minutes. An older ticket means that no gateway is enforcing the limit.
     - expression: >-
         timestamp(dyn(object).metadata.creationTimestamp) - timestamp(dyn(params).metadata.creationTimestamp) < duration("3m")
       message: the gateway has not deleted your expired tickets

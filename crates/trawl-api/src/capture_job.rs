@@ -97,9 +97,8 @@ pub struct CaptureJobSpec {
     /// Immutable.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub for_event: Option<Box<TriggerSnapshot>>,
-    /// Whether the capture is the flow of forEvent from the archive of the node. Its window is then that of the flow, and
-    /// duration and preTrigger have no effect. It needs requestType Manual, and forEvent with both addresses. Absent: false.
-    /// Immutable.
+    /// If true, the job reads the flow of forEvent from the node's archive. The capture spans that flow, so duration and
+    /// preTrigger have no effect. It needs requestType Manual, and forEvent with both addresses. Absent: false. Immutable.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub from_archive: Option<bool>,
     /// Key that identifies duplicate requests for the same evidence, as sha256:<64 lower-case hex digits>. Required

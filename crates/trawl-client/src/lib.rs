@@ -21,6 +21,7 @@ pub mod resource;
 pub mod restore;
 pub mod search;
 pub mod tap;
+pub mod text_file;
 pub mod trust;
 pub mod verify;
 pub mod view;

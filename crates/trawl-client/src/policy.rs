@@ -2,7 +2,6 @@
 
 pub mod drill;
 pub mod dry_run;
-pub mod log_text;
 
 use k8s_openapi::jiff::Timestamp;
 use kube::api::{Patch, PatchParams};

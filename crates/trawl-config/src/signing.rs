@@ -6,6 +6,8 @@ use trawl_artifact::signature::TrustedKeys;
 use crate::names::is_dns_subdomain;
 use crate::store::Problem;
 
+/// Default of [`Signing::secret`].
+pub const DEFAULT_SECRET: &str = "trawl-manifest-key";
 /// File name of the private key (Ed25519, PKCS #8 in PEM) inside the Secret.
 pub const PRIVATE_KEY_FILE: &str = "private-key.pem";
 /// Entry of the ConfigMap `trawl-config`, and so a file beside `trawl.yaml`, in which the operator lists the keys that it
@@ -70,7 +72,7 @@ impl Signing {
 }
 
 fn default_secret() -> String {
-    "trawl-manifest-key".into()
+    DEFAULT_SECRET.into()
 }
 
 #[cfg(test)]

@@ -33,7 +33,7 @@ async fn store_and_replace(s3: &S3, site: &Site) {
     let mut status = site.completed(&uid, b"verified");
     status["artifact"]["versionID"] = json!(version.expect("a bucket with versioning"));
     site.status("good", status).await;
-    // Whoever may create may also send no condition, and the newest version is another.
+    // A credential that may create an object can also overwrite it, which adds a newer version.
     s3.replace(&key, "forged, and longer");
     assert_eq!(store.head(&key).await.expect("object").size, 18);
 }

@@ -29,7 +29,7 @@ impl<K: Eq + Hash> Shares<K> {
         }
     }
 
-    /// Waits until `caller` can have `count` units. What exceeds its share waits in a queue of its own, and so delays nobody else.
+    /// Waits until `caller` can have `count` units. A caller over its share waits in its own queue, without blocking others.
     pub async fn acquire(&self, caller: K, count: u32) -> Permit {
         let share = take(self.share_of(caller), count).await;
         Permit {

@@ -12,7 +12,7 @@ use trawl_api::names::LEGAL_HOLD_ANNOTATION;
 
 use super::object::{Kind, Object, elements};
 use crate::Failure;
-use crate::policy::log_text;
+use crate::text_file;
 
 const SCHEMA: &str = "trawl.cluster-backup/v1";
 const MAX_BYTES: usize = 1 << 30;
@@ -55,7 +55,7 @@ impl Backup {
     pub fn read(path: &Path) -> Result<Self, Failure> {
         let mut text = String::new();
         let read = File::open(path)
-            .and_then(log_text::open)
+            .and_then(text_file::open)
             .and_then(|file| file.take(MAX_BYTES as u64 + 1).read_to_string(&mut text));
         let parsed = match read {
             Ok(..=MAX_BYTES) => Self::parse(&text),

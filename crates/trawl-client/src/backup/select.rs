@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use serde_json::Value;
 use trawl_api::names::GROUP;
+use trawl_config::signing::DEFAULT_SECRET;
 
 use super::object::{Kind, Object, ObjectId, elements};
 use super::snapshot::{Snapshot, config_map_id, is_dependent};
@@ -35,7 +36,7 @@ pub fn select(snapshot: &Snapshot, config: &Value) -> Selection {
             .workloads()
             .flat_map(|workload| references(&workload.fields["spec"])),
     );
-    optional.extend(access(snapshot));
+    optional.extend(rbac_objects(snapshot));
 
     let selected = snapshot
         .objects
@@ -60,11 +61,7 @@ pub fn select(snapshot: &Snapshot, config: &Value) -> Selection {
 
 /// The Secret with the private signing key.
 pub fn signing_secret(config: &Value) -> ObjectId {
-    secret(
-        config["signing"]["secret"]
-            .as_str()
-            .unwrap_or("trawl-manifest-key"),
-    )
+    secret(config["signing"]["secret"].as_str().unwrap_or(DEFAULT_SECRET))
 }
 
 fn secret(name: &str) -> ObjectId {
@@ -92,7 +89,7 @@ pub fn references(spec: &Value) -> Vec<ObjectId> {
 }
 
 /// The roles of the namespace, the ClusterRoles for Trawl's API, their bindings, and what those bindings name.
-fn access(snapshot: &Snapshot) -> BTreeSet<ObjectId> {
+fn rbac_objects(snapshot: &Snapshot) -> BTreeSet<ObjectId> {
     let is_for_trawl = |role: &&Object| {
         let mut groups = elements(&role.fields["rules"]).flat_map(|rule| elements(&rule["apiGroups"]));
         !is_built_in(role) && groups.any(|group| group == GROUP)

@@ -10,7 +10,7 @@ use trawl_search::answer::{Context, Coverage};
 use trawl_search::filter::Id;
 
 use crate::Failure;
-use crate::policy::log_text::{self, MAX_LINE_BYTES};
+use crate::text_file::{self, MAX_LINE_BYTES};
 
 pub fn is_stdin(path: &Path) -> bool {
     path == Path::new("-")
@@ -45,7 +45,7 @@ pub fn context(path: &Path, id: Id) -> Result<Context, Failure> {
 
 /// Reads to the end, so that the program that writes into a pipe does not fail.
 fn find(log: impl Read, id: Id) -> io::Result<Option<Observation>> {
-    let (mut log, id) = (log_text::open(log)?, id.to_string());
+    let (mut log, id) = (text_file::open(log)?, id.to_string());
     let (mut line, mut found) = (Vec::new(), None);
     while (&mut log).take(MAX_LINE_BYTES).read_until(b'\n', &mut line)? > 0 {
         if line.len() as u64 == MAX_LINE_BYTES && !line.ends_with(b"\n") {

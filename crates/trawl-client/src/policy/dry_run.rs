@@ -19,8 +19,8 @@ use trawl_events::{
 };
 use trawl_policy::{Engine, Outcome, Policy, ResolvedTap, archive, file};
 
-use super::log_text::{self, MAX_LINE_BYTES};
 use crate::cli::DryRunArgs;
+use crate::text_file::{self, MAX_LINE_BYTES};
 use crate::{Failure, output};
 
 /// All events count as those of one tap on one node, both with this name.
@@ -156,7 +156,7 @@ impl Policies {
             now: Timestamp::UNIX_EPOCH,
             totals: Totals::default(),
         };
-        let (mut events, mut line) = (log_text::open(events).map_err(&unreadable)?, Vec::new());
+        let (mut events, mut line) = (text_file::open(events).map_err(&unreadable)?, Vec::new());
         while (&mut events)
             .take(MAX_LINE_BYTES)
             .read_until(b'\n', &mut line)

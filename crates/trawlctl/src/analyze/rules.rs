@@ -7,8 +7,8 @@ use std::path::{Path, PathBuf};
 
 use super::unreadable;
 use trawl_client::Failure;
-use trawl_client::policy::log_text;
 use trawl_client::search::describe::visible;
+use trawl_client::text_file;
 
 /// Several times the largest public rule set.
 const MAX_FILE_BYTES: u64 = 512 << 20;
@@ -65,7 +65,7 @@ fn collect(path: &Path, visited: &mut HashSet<PathBuf>, found: &mut Vec<PathBuf>
 
 fn read(number: usize, path: &Path) -> io::Result<RuleFile> {
     let stored = read_bounded(fs::File::open(path)?)?;
-    let decoded = read_bounded(log_text::open(&stored[..])?)?;
+    let decoded = read_bounded(text_file::open(&stored[..])?)?;
     if decoded.contains(&0) {
         return Err(io::Error::other("it is not text; unpack an archive first"));
     }

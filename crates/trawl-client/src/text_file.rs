@@ -1,4 +1,4 @@
-//! Reads a log as UTF-8, whether it is compressed or was saved as UTF-16.
+//! Reads a file as UTF-8, whether it is compressed or was saved as UTF-16.
 
 use std::io::{self, BufRead, BufReader, Read};
 
@@ -9,11 +9,11 @@ use trawl_decompress::Decompressor;
 /// Readers skip longer lines.
 pub const MAX_LINE_BYTES: u64 = 1 << 20;
 
-/// The text of `log`. Its memory does not grow with the size of the log.
-pub fn open(log: impl Read) -> io::Result<impl BufRead> {
-    let (mut bytes, mut head) = (Decompressor::new(log)?, Vec::new());
+/// Streams the text of `file`, in constant memory.
+pub fn open(file: impl Read) -> io::Result<impl BufRead> {
+    let (mut bytes, mut head) = (Decompressor::new(file)?, Vec::new());
     (&mut bytes).take(4).read_to_end(&mut head)?;
-    // A byte order mark decides by itself. Without one, a log begins with ASCII, whose other byte is 0 in UTF-16.
+    // A byte order mark decides by itself. Without one, the text begins with ASCII, whose other byte is 0 in UTF-16.
     let encoding = match head[..] {
         [0xff, 0xfe, 0, 0] | [0, 0, 0xfe, 0xff] => {
             return Err(io::Error::new(
