@@ -52,6 +52,7 @@ in
         cp -r --no-preserve=mode ${flake.packages.x86_64-linux.manifests} $out
         sed -i /portmirrors/d $out/crds/kustomization.yaml
         rm -r $out/deploy/components/search
+        sed -i '\|/components/search/|d' $out/deploy/overlays/*/kustomization.yaml
         grep -rlw trawl-viewer $out/deploy | xargs sed -i s/trawl-viewer/trawl-older-viewer/
       '';
     };
