@@ -65,7 +65,6 @@ async fn accept(listener: UnixListener, rules: Arc<Rules>, daemon: PathBuf) {
 
 async fn session(client: UnixStream, rules: &Rules, daemon: &Path) -> Result<()> {
     let mut client = Connection::new(client);
-    let mut daemon = Connection::of_client(UnixStream::connect(daemon).await?);
     let request: Request = client.receive().await?.context("no request")?;
     let told = serde_json::to_vec(&request)?;
     let fds = client.take_fds();
@@ -78,6 +77,8 @@ async fn session(client: UnixStream, rules: &Rules, daemon: &Path) -> Result<()>
             _ => {}
         }
     }
+    // The daemon closes a connection on which no request arrives in time, so this follows the delay.
+    let mut daemon = Connection::of_client(UnixStream::connect(daemon).await?);
     daemon.send_with_fds(&request, &borrowed(&fds)).await?;
     drop(fds);
     let mut open = true;
