@@ -32,6 +32,8 @@ upgrade() {
     kube rollout status deployment --timeout=180s
 }
 
+has_no_old_operator() { [ -z "$(kube get pods -l 'app.kubernetes.io/name=trawl-operator,!trawl.cloud/webhook-proofs' -o name || echo unanswered)" ]; }
+
 install_old
 succeeds "a tap works in 0.1.0" create_tap
 start_capture before 3s >/dev/null
@@ -40,8 +42,12 @@ succeeds "and a capture" download before "$WORK/before.pcapng"
 start_capture during 100s >/dev/null
 start_admission_load
 succeeds "the new version is applied" upgrade
+eventually 60 has_no_old_operator || fail "the old operators end" "they still run"
+upgraded_at=$(now_ms)
 sleep 10
-none_refused "no change is refused meanwhile"
+none_refused "no change is refused after it" "$upgraded_at"
+# This old operator closes its port at once, while calls are still sent to it.
+succeeds "fewer than 5% are refused during it" test $((20 * $(grep -vc ' 200$' "$WORK/load"))) -lt "$(wc -l <"$WORK/load")"
 equal "the capture still runs" "$(kube get capturejob during -o 'jsonpath={.status.phase}')" Capturing
 send_packets 1 >/dev/null
 succeeds "it has the packets from before the upgrade" download during "$WORK/during.pcapng"
