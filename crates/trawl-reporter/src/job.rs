@@ -1,5 +1,6 @@
 //! The two requests that the reporter's Role allows: get the status of its CaptureJob, and apply its own fields there.
 
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::Client;
 use kube::api::{Api, Patch, PatchParams};
 use kube::core::Status;
@@ -19,6 +20,8 @@ pub enum ReportError {
         expected: String,
         found: String,
     },
+    #[error("another pod has already started the capture of CaptureJob {name}; its status is not changed")]
+    OtherPod { name: String },
     #[error("CaptureJob {name} not found")]
     NotFound { name: String },
     #[error("cannot apply the status: {0}")]
@@ -56,6 +59,7 @@ fn is_field_conflict(answer: &Status) -> bool {
 pub(crate) struct JobVersion {
     pub(crate) generation: i64,
     resource_version: String,
+    started_at: Option<Time>,
 }
 
 /// The CaptureJob that the reporter may change.
@@ -89,12 +93,21 @@ impl JobClient {
         Ok(JobVersion {
             generation: job.metadata.generation.unwrap_or_default(),
             resource_version: job.metadata.resource_version.unwrap_or_default(),
+            started_at: job.status.and_then(|status| status.started_at),
         })
     }
 
     /// Applies the owned fields without force, so that a field of another owner is an error. The resource version
     /// excludes a re-created job: in a patch of a custom resource's status the API server ignores the UID.
     pub(crate) async fn apply(&self, status: &OwnedStatus, version: &JobVersion) -> Result<(), ReportError> {
+        // Kubernetes can run a Job's pod twice. The second runner cannot replace the stored capture, and its failure
+        // would make the operator delete that capture.
+        let seconds = |time: &Option<Time>| time.as_ref().map(|time| time.0.as_second());
+        if version.started_at.is_some() && seconds(&version.started_at) != seconds(&status.started_at) {
+            return Err(ReportError::OtherPod {
+                name: self.name.clone(),
+            });
+        }
         let patch = serde_json::json!({
             "apiVersion": format!("{}/{}", trawl_api::names::GROUP, trawl_api::names::VERSION),
             "kind": "CaptureJob",

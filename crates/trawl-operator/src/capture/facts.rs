@@ -177,11 +177,20 @@ fn is_lost(ctx: &Context, pod: &Pod, now: Timestamp) -> bool {
     deadline.is_some_and(|deadline| now.duration_since(deadline.0) >= grace)
 }
 
-/// State of the runner container in the newest pod.
+/// State of the runner that has succeeded, or else of the newest. Kubernetes can repeat a pod that has succeeded.
 fn runner(pods: &[Pod]) -> RunnerFact {
-    let Some(pod) = pods.iter().max_by_key(|p| p.creation_timestamp()) else {
-        return RunnerFact::Unknown;
-    };
+    pods.iter()
+        .map(|pod| (runner_of(pod), pod.creation_timestamp()))
+        .max_by_key(|(runner, created)| {
+            (
+                matches!(runner, RunnerFact::Exited { code: 0, .. }),
+                created.clone(),
+            )
+        })
+        .map_or(RunnerFact::Unknown, |(runner, _)| runner)
+}
+
+fn runner_of(pod: &Pod) -> RunnerFact {
     let Some(status) = &pod.status else {
         return RunnerFact::Unknown;
     };
@@ -199,5 +208,27 @@ fn runner(pods: &[Pod]) -> RunnerFact {
         },
         Some(ContainerState { running: Some(_), .. }) => RunnerFact::Running,
         _ => RunnerFact::Waiting(waiting_reason(pod)),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    fn ended_pod(minute: u8, code: i32) -> Pod {
+        let container = json!({"name": RUNNER, "state": {"terminated": {"exitCode": code}}});
+        let metadata = json!({"creationTimestamp": format!("2026-01-01T00:0{minute}:00Z")});
+        serde_json::from_value(json!({"metadata": metadata, "status": {"containerStatuses": [container]}}))
+            .unwrap()
+    }
+
+    #[test]
+    fn repeated_pod_does_not_hide_the_one_that_succeeded() {
+        for (first, second, code) in [(0, 13, 0), (137, 13, 13), (137, 0, 0)] {
+            let pods = [ended_pod(2, second), ended_pod(1, first)];
+            assert_eq!(runner(&pods), RunnerFact::Exited { code, reason: None });
+        }
     }
 }

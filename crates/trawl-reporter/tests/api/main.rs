@@ -205,6 +205,26 @@ async fn a_restarted_reporter_applies_nothing_new() {
 }
 
 #[tokio::test]
+async fn a_second_pod_does_not_replace_the_report_of_the_first() {
+    let cluster = TestCluster::new("twice").await;
+    for (name, is_finished) in [("finished", true), ("started", false)] {
+        let job = cluster.job(name).await;
+        let client = cluster.reporter_client(name).await;
+        let first = records(&job, is_finished);
+        report_once(client.clone(), &cluster.arguments(&job, first.path()))
+            .await
+            .unwrap();
+        let before = cluster.status(name).await;
+        // The status has whole seconds.
+        tokio::time::sleep(Duration::from_millis(1_100)).await;
+        let second = records(&job, !is_finished);
+        let outcome = report_once(client, &cluster.arguments(&job, second.path())).await;
+        assert_eq!(cluster.status(name).await, before);
+        assert!(outcome.unwrap_err().to_string().contains("another pod"));
+    }
+}
+
+#[tokio::test]
 async fn retries_while_the_api_server_is_unavailable() {
     let cluster = TestCluster::new("away").await;
     let job = cluster.job("mine").await;

@@ -15,7 +15,7 @@ use trawl_testbed::objects::{self, NAMESPACE};
 
 use crate::installation::Installation;
 use crate::run::{Subject, brief};
-use crate::table::{Fault, Row, Special};
+use crate::table::{Component, Fault, Row, Special};
 
 /// For removals in the background.
 const SOON: Duration = Duration::from_secs(60);
@@ -38,7 +38,12 @@ pub async fn check_ended(
         history.jobs.len() <= 1,
         format!("{} Kubernetes Jobs", history.jobs.len()),
     );
-    check(history.pods.len() <= 1, format!("{} pods", history.pods.len()));
+    // After an outage, the Job controller's cache can be stale. It then replaces a pod that has succeeded.
+    let may_repeat = matches!(row.component, Component::ApiServer | Component::Etcd) && row.alone;
+    check(
+        history.pods.len() <= 1 || may_repeat,
+        format!("{} pods", history.pods.len()),
+    );
     let Some(job) = job else {
         return Ok(violations);
     };
