@@ -50,6 +50,8 @@ up_twice() {
   before=$(pids_of $A)
   succeeds "up is idempotent" "$DEV/cluster" up --name $A
   equal "a second up keeps every process" "$(pids_of $A)" "$before"
+  check "its name is refused in another state root" 'another cluster has the name' env TRAWL_DEV_STATE="$WORK/state" "$DEV/cluster" up --name $A
+  TRAWL_DEV_STATE=$WORK/state "$DEV/cluster" down --name $A
   succeeds "status of a whole cluster is zero" "$DEV/cluster" status --name $A
   check "the node is Ready and labelled for sensors" 'True true' kube $A get node node-$A \
     -o 'jsonpath={.status.conditions[?(@.type=="Ready")].status} {.metadata.labels.trawl\.cloud/sensor}'
