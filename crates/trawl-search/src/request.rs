@@ -277,7 +277,8 @@ impl Parameters {
 
 /// A `+` that was pasted into a URL arrives as a space, and would silently match nothing.
 fn community_id(text: &str) -> Result<Word, ValueError> {
-    text.replace(' ', "+").parse()
+    // Parsing turns control characters into spaces too, so it comes first.
+    text.parse::<Word>()?.as_str().replace(' ', "+").parse()
 }
 
 fn limit(text: &str) -> Result<usize, String> {
@@ -347,6 +348,12 @@ mod tests {
             Request::parse(Kind::Context, "").unwrap_err().to_string(),
             "id: required"
         );
+    }
+
+    #[test]
+    fn community_id_with_a_control_character_survives_a_second_parse() {
+        let request = Request::parse(Kind::Alerts, "community_id=1:a%00b=").unwrap();
+        assert_eq!(Request::parse(Kind::Alerts, &request.query()), Ok(request));
     }
 
     #[test]
