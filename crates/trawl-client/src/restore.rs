@@ -18,7 +18,6 @@ use jiff::Timestamp;
 
 use crate::backup::file::Backup;
 use crate::backup::object::{Kind, Object, ObjectId};
-use crate::backup::select::signing_secret;
 use crate::backup::snapshot::{Snapshot, config_map_id};
 use crate::cli::{ClusterArgs, RestoreArgs};
 use crate::connect::connect;
@@ -46,7 +45,6 @@ pub async fn run(cluster_args: &ClusterArgs, args: &RestoreArgs) -> Result<(), F
     }
     let mut saved = newest_objects(&backups);
     let keys = keys::plan(&saved, &live)?;
-    let signing_key = signing_secret(&live.config()?);
     let config = sources::config(args, &live)?;
     let history = sources::history(args, &config).await?;
     let stored = sources::stored(args, config, &keys.trusted).await?;
@@ -67,8 +65,8 @@ pub async fn run(cluster_args: &ClusterArgs, args: &RestoreArgs) -> Result<(), F
             .await?;
         saved.remove(&change.id);
     }
-    if let Some(id) = &keys.revoked {
-        saved.remove(id);
+    if keys.is_revoked {
+        saved.remove(&keys.secret);
     }
     // The configuration comes from the new installation, and was saved only for its public keys.
     saved.remove(&config_map_id());
@@ -76,7 +74,7 @@ pub async fn run(cluster_args: &ClusterArgs, args: &RestoreArgs) -> Result<(), F
     let resources = saved.split_off(&ObjectId::new(Kind::NetworkTap, ""));
     for (id, object) in &saved {
         // A newer signing key stays in use, because saved captures need only the old public key.
-        let may_differ = args.keep_existing || *id == signing_key;
+        let may_differ = args.keep_existing || *id == keys.secret;
         applier.create_if_missing(object, may_differ).await;
     }
     restart::restart_workloads(&mut applier).await?;

@@ -36,7 +36,7 @@ impl<'a> Applier<'a> {
         }
     }
 
-    /// An existing object is never changed. If it differs, the restore is incomplete unless `may_differ` is set.
+    /// Creates the object, or compares it with the existing one. A difference fails the restore unless `may_differ` is set.
     pub async fn create_if_missing(&mut self, saved: &Object, may_differ: bool) {
         let id = saved.id();
         match self.live.objects.get(&id) {

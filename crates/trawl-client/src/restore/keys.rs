@@ -23,8 +23,10 @@ pub struct KeyPlan {
     pub changes: Vec<DataChange>,
     /// The public keys that the operator trusts after the changes.
     pub trusted: Vec<String>,
-    /// A saved Secret that must not be created, because the operator would trust its key again.
-    pub revoked: Option<ObjectId>,
+    /// The Secret with which this installation signs.
+    pub secret: ObjectId,
+    /// Its saved copy must not be created, because the operator would trust that key again.
+    pub is_revoked: bool,
     pub warnings: Vec<String>,
 }
 
@@ -35,7 +37,8 @@ pub fn plan(saved: &BTreeMap<ObjectId, &Object>, live: &Snapshot) -> Result<KeyP
     let mut plan = KeyPlan {
         changes: Vec::new(),
         trusted: public_keys(live_map, &live_keys),
-        revoked: None,
+        secret: secret_id,
+        is_revoked: false,
         warnings: Vec::new(),
     };
     let Some(saved_map) = saved.get(&config_map_id()) else {
@@ -49,9 +52,9 @@ pub fn plan(saved: &BTreeMap<ObjectId, &Object>, live: &Snapshot) -> Result<KeyP
     // A key that is gone from a list that once had it may have been revoked.
     let may_be_revoked = !live_keys.is_empty()
         && (saved_map.metadata.uid == live_map.metadata.uid || live_map.annotation(RESTORED_AT).is_some());
-    if generates && let Some(secret) = saved.get(&secret_id) {
+    if generates && let Some(secret) = saved.get(&plan.secret) {
         if may_be_revoked && saved_keys.first().is_some_and(|key| added.contains(key)) {
-            plan.revoked = Some(secret_id);
+            plan.is_revoked = true;
         } else {
             plan.changes.extend(private_key(secret, live));
         }
@@ -155,7 +158,8 @@ mod tests {
         for live in [same, restored] {
             let plan = plan_for(&saved, &live);
             assert_eq!((plan.changes.len(), plan.warnings.len()), (0, 1));
-            assert_eq!(plan_for(&saved, &live[1..]).revoked, Some(saved[0].id()));
+            let plan = plan_for(&saved, &live[1..]);
+            assert_eq!((plan.is_revoked, plan.secret), (true, saved[0].id()));
         }
     }
 
