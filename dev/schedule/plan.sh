@@ -26,6 +26,9 @@ declare -A WHOLE_BUDGET=(
   [debian-upgrade]=300 [portable]=120 [macos]=60 [clean-root]=7200
 )
 
+# whole_budget AREA: prints the seconds that the area may take with its slow parts.
+whole_budget() { echo "${WHOLE_BUDGET[$1]:-${BUDGET[$1]:-0}}"; }
+
 # The inputs of a scheduled area are Git pathspecs, and these selectors:
 #   bin:NAME       the crate of this program and the crates that it depends on; bin:* stands for all programs
 #   test:NAME      the integration tests of this name in every crate, and the crates that they depend on

@@ -49,7 +49,7 @@ shards() {
   equal "each area is in one shard" "$(for shard in $(seq "$count"); do shard_areas "$shard" "$count" "${areas[@]}"; done | sort | xargs)" "${areas[*]}"
   for shard in $(seq "$count"); do
     seconds=0
-    for area in $(shard_areas "$shard" "$count" "${areas[@]}"); do seconds=$((seconds + ${WHOLE_BUDGET[$area]:-${BUDGET[$area]}})); done
+    for area in $(shard_areas "$shard" "$count" "${areas[@]}"); do seconds=$((seconds + $(whole_budget "$area"))); done
     succeeds "weekly shard $shard leaves half of its six hours for compiling" test "$seconds" -le $((3 * 3600))
   done
 }
