@@ -47,7 +47,8 @@ upgraded_at=$(now_ms)
 sleep 10
 none_refused "no change is refused after it" "$upgraded_at"
 # This old operator closes its port at once, while calls are still sent to it.
-succeeds "fewer than 5% are refused during it" test $((20 * $(grep -vc ' 200$' "$WORK/load"))) -lt "$(wc -l <"$WORK/load")"
+awk -v end="$upgraded_at" '$1 <= end' "$WORK/load" >"$WORK/rollout"
+succeeds "fewer than 5% are refused during it" test $((20 * $(grep -vc ' 200$' "$WORK/rollout"))) -lt "$(wc -l <"$WORK/rollout")"
 equal "the capture still runs" "$(kube get capturejob during -o 'jsonpath={.status.phase}')" Capturing
 send_packets 1 >/dev/null
 succeeds "it has the packets from before the upgrade" download during "$WORK/during.pcapng"
