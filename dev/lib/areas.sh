@@ -4,7 +4,7 @@
 # Rows of the fault table that run with the area 'cluster': the first list also with 'cluster-faults'.
 SHORT_FAULTS=('runner killed while it captures' 'stored and changed before' 'operator killed before Storing' 'tap: sensor killed'
   'policy: worker killed after the job of a drop' 'store killed before the upload' 'ledger acknowledges a record')
-FAULTS=("${SHORT_FAULTS[@]}" 'runner killed between two parts' 'stored and gone before' 'job deleted while Capturing'
+FAULTS=("${SHORT_FAULTS[@]}" 'runner killed between two parts' 'stored and gone before' 'pod runs twice' 'job deleted while Capturing'
   'captured killed while it captures' 'operator killed before Capturing' 'gateway killed before'
   'tap: Suricata stopped' 'tap: interface removed' 'tap: log volume of Zeek' 'tap: image without' 'tap: name of a feed'
   'tap: upstream rules' 'policy: ledger refuses')

@@ -15,7 +15,7 @@ use trawl_testbed::objects::{self, NAMESPACE};
 
 use crate::installation::Installation;
 use crate::run::{Subject, brief};
-use crate::table::{Component, Fault, Row, Special};
+use crate::table::{Fault, Row, Special};
 
 /// For removals in the background.
 const SOON: Duration = Duration::from_secs(60);
@@ -38,10 +38,8 @@ pub async fn check_ended(
         history.jobs.len() <= 1,
         format!("{} Kubernetes Jobs", history.jobs.len()),
     );
-    // After an outage, the Job controller's cache can be stale. It then replaces a pod that has succeeded.
-    let may_repeat = matches!(row.component, Component::ApiServer | Component::Etcd) && row.alone;
     check(
-        history.pods.len() <= 1 || may_repeat,
+        history.pods.len() <= row.max_pods(),
         format!("{} pods", history.pods.len()),
     );
     let Some(job) = job else {

@@ -5,12 +5,13 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
 use k8s_openapi::api::batch::v1::Job;
-use kube::Api;
+use k8s_openapi::api::core::v1::Pod;
 use kube::api::{DeleteParams, PostParams};
+use kube::{Api, Resource, ResourceExt};
 use serde_json::json;
 use trawl_fixtures::wait::Wait;
 use trawl_testbed::interpose::{Action, Side, Verdict};
-use trawl_testbed::objects::NAMESPACE;
+use trawl_testbed::objects::{NAMESPACE, wait_until};
 
 use crate::installation::{ActiveRule, Installation};
 use crate::invariants;
@@ -23,6 +24,7 @@ pub fn exchange(special: Special) -> Option<(Exchange, Action, u64)> {
     match special {
         Special::ForeignJob => Some((JOB_MADE, Action::Stall(Side::Before), 1)),
         Special::Vanished | Special::Tampered => Some((MANIFEST_READ, Action::Stall(Side::Before), 1)),
+        Special::RepeatedPod => Some((MANIFEST_READ, Action::Refuse(503), u64::MAX)),
         Special::FullDisk | Special::NodeGone => None,
     }
 }
@@ -34,7 +36,7 @@ pub async fn inject(
     early_rule: Option<ActiveRule>,
 ) -> Result<String> {
     match special {
-        Special::ForeignJob | Special::Vanished | Special::Tampered => {
+        Special::ForeignJob | Special::RepeatedPod | Special::Vanished | Special::Tampered => {
             let rule_in_force = match (early_rule, exchange(special)) {
                 (Some(rule_in_force), _) => rule_in_force,
                 (None, Some((exchange, action, limit))) => {
@@ -68,6 +70,7 @@ pub async fn inject(
 async fn meanwhile(installation: &Installation, special: Special, target: &Subject) -> Result<String> {
     let folder = invariants::folder(installation, &target.uid);
     match special {
+        Special::RepeatedPod => repeat_pod(installation, target).await,
         Special::Vanished => {
             for name in ["capture.pcapng", "manifest.json"] {
                 std::fs::remove_file(folder.join(name)).with_context(|| format!("{name} was not stored"))?;
@@ -89,7 +92,9 @@ async fn meanwhile(installation: &Installation, special: Special, target: &Subje
                 "spec": {"suspend": true, "template": {"spec": {"restartPolicy": "Never",
                     "containers": [{"name": "x", "image": "localhost/none"}]}}},
             }))?;
-            let made = foreign(installation).create(&PostParams::default(), &job).await?;
+            let made = batch_jobs(installation)
+                .create(&PostParams::default(), &job)
+                .await?;
             Ok(format!(
                 "Job {} created by another client first",
                 made.metadata.uid.unwrap_or_default()
@@ -98,7 +103,37 @@ async fn meanwhile(installation: &Installation, special: Special, target: &Subje
     }
 }
 
-fn foreign(installation: &Installation) -> Api<Job> {
+/// Runs a copy of the capture's pod to its end. It lacks the Job's labels, because the Job controller would remove it.
+async fn repeat_pod(installation: &Installation, target: &Subject) -> Result<String> {
+    let job = batch_jobs(installation).get(&job_name(target)).await?;
+    let owner = job.owner_ref(&());
+    let template = job.spec.context("the Job has no spec")?.template;
+    let mut pod = Pod {
+        metadata: template.metadata.unwrap_or_default(),
+        spec: template.spec,
+        status: None,
+    };
+    let name = format!("{}-again", job_name(target));
+    pod.metadata.name = Some(name.clone());
+    pod.labels_mut().retain(|key, _| !key.ends_with("controller-uid"));
+    pod.owner_references_mut().extend(owner);
+    let pods: Api<Pod> = Api::namespaced(installation.cluster.client.clone(), NAMESPACE);
+    pods.create(&PostParams::default(), &pod).await?;
+    let status = async || Ok(pods.get(&name).await?.status.unwrap_or_default());
+    let status = wait_until(
+        "the second pod ends",
+        Duration::from_secs(120),
+        status,
+        |status| matches!(status.phase.as_deref(), Some("Succeeded" | "Failed")),
+    )
+    .await?;
+    let mut containers = status.container_statuses.into_iter().flatten();
+    let runner = containers.find_map(|container| container.state?.terminated);
+    let code = runner.context("the second runner never started")?.exit_code;
+    Ok(format!("a second runner exited with {code}"))
+}
+
+fn batch_jobs(installation: &Installation) -> Api<Job> {
     Api::namespaced(installation.cluster.client.clone(), NAMESPACE)
 }
 
@@ -171,14 +206,14 @@ pub async fn clear(installation: &Installation, row: &Row, target: &Subject) -> 
             Ok(())
         }
         Fault::Special(Special::ForeignJob) => {
-            let job = foreign(installation)
+            let job = batch_jobs(installation)
                 .get(&job_name(target))
                 .await
                 .context("the foreign Job was taken away")?;
             if job.metadata.owner_references.is_some() {
                 bail!("the foreign Job was adopted");
             }
-            foreign(installation)
+            batch_jobs(installation)
                 .delete(&job_name(target), &DeleteParams::default())
                 .await?;
             Ok(())

@@ -95,6 +95,8 @@ pub enum Special {
     NodeGone,
     /// A Job of the name that the operator will use is there already.
     ForeignJob,
+    /// A copy of the pod runs after the first has stored the capture, and before the operator has read it back.
+    RepeatedPod,
     /// Stored, and gone from the disk of the server before it was read back.
     Vanished,
     /// A byte of the stored file changes before it is read back.
@@ -130,6 +132,14 @@ pub struct Row {
 }
 
 impl Row {
+    /// How many pods a capture may have. After an outage, the Job controller's stale cache can make it repeat one.
+    pub fn max_pods(&self) -> usize {
+        match (self.component, self.fault) {
+            (ApiServer | Etcd, KillAt(_) | KillCapturing | Stop(_)) | (_, Special(Special::RepeatedPod)) => 2,
+            _ => 1,
+        }
+    }
+
     /// Seconds that the fault itself lasts.
     pub fn duration(&self) -> u64 {
         match self.fault {
@@ -251,6 +261,7 @@ pub const ROWS: &[Row] = &[
     parts("store joins the parts and its answer is lost", Store, Interfere(PARTS_JOINED, Action::Stall(After), 1, Until::After(1)), Completed),
     // Things that are in the way, or go away.
     isolated("a foreign Job has the name", Job, Special(Special::ForeignJob), Failed(&[Why::InternalError])),
+    isolated("the pod runs twice", Job, Special(Special::RepeatedPod), Completed),
     isolated("the work volume is full", Node, Special(Special::FullDisk), Failed(&[Why::CaptureFailed])),
     isolated("job deleted before its Job is made", Job, DeleteAt(Point(JOB_MADE, Before)), Gone),
     isolated("job deleted when its Job is made", Job, DeleteAt(Point(JOB_MADE, After)), Gone),
