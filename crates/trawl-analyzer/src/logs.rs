@@ -65,6 +65,13 @@ pub struct LogState {
     pub problem: Option<String>,
 }
 
+impl LogState {
+    /// The time from a last sign of life until the logs were last read to their end. Newer signs may still be unread.
+    pub(crate) fn silence_since(&self, alive: Instant) -> Duration {
+        self.caught_up_at.map_or(Duration::ZERO, |at| at - alive)
+    }
+}
+
 /// Reads the logs of one analyzer.
 pub struct LogReader<W> {
     /// One for each process. All are on the same volume.

@@ -172,8 +172,7 @@ impl Monitor {
         let alive = reported
             .max(self.backlog.worked_at)
             .map_or(started, |at| at.max(started));
-        // By the clock of the log reader: while that is behind, statistics may be waiting.
-        if f.logs.caught_up_at.is_some_and(|at| at - alive > limit) {
+        if f.logs.silence_since(alive) > limit {
             return self.record_failure(format!("wrote no statistics for {} s", limit.as_secs()), f.now);
         }
         if self.counts_every_packet && self.losses.is_stalled(f) {

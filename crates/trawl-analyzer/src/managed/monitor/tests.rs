@@ -158,6 +158,16 @@ fn silent_analyzer_is_restarted_unless_the_reader_is_behind() {
 }
 
 #[test]
+fn statistics_that_wait_behind_a_storm_are_no_fault_of_the_analyzer() {
+    let mut f = Fixture::new();
+    let stalled = f.run(5, |_| {}).facts.logs.caught_up_at;
+    f.run(18, |f| f.logs.caught_up_at = stalled)
+        .expect(true, Running, "");
+    f.run(3, |f| f.logs.caught_up_at = stalled)
+        .expect(false, Degraded, "the sensor is behind");
+}
+
+#[test]
 fn deaf_analyzer_is_restarted_and_a_quiet_one_is_not() {
     let mut f = Fixture::new();
     // captured reports packets that the analyzer has counted already.
