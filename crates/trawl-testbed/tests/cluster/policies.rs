@@ -329,6 +329,14 @@ async fn storm_of_equal_alerts_makes_one_capture_and_no_backlog() -> Result<()> 
         .append(true)
         .open(tap.volume("suricata-logs/files/eve.json")?)?
         .write_all(lines.as_bytes())?;
+    // The timeout is for a stall. The whole storm can take minutes in a debug build.
+    for share in (0..ALERTS).step_by(20_000) {
+        let acknowledged = async || tap.metric("alerts_acknowledged_total").await;
+        wait_until("more alerts", TRUE_WITHIN, acknowledged, |count| {
+            *count > share as f64
+        })
+        .await?;
+    }
     wait_metric(&tap, "alerts_acknowledged_total", ALERTS as f64).await?;
     println!("{ALERTS} alerts were decided after {:.1?}", began.elapsed());
     ensure!(tap.metric("spool_bytes").await? == 0.0);
