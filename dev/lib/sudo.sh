@@ -10,12 +10,13 @@ become_root() {
 
 is_owned_by_sudo_user() { [ -d "$1" ] && [ "$(stat -c %u "$1")" = "${SUDO_UID:-}" ]; }
 
-# return_build_to_user: makes the sudo user the owner of root's files in the directories of cargo and rustup. Call it on exit.
+# return_build_to_user: makes the sudo user the owner of root's files in the directories of cargo and rustup, and of
+# Git's index, which 'git describe' and 'git status' write anew. Call it on exit.
 return_build_to_user() {
-  local directory directories=()
-  ! is_owned_by_sudo_user "$DEV_DIR" || directories+=("$DEV_DIR/../target" "${CARGO_TARGET_DIR:-}")
-  ! is_owned_by_sudo_user "${RUSTUP_HOME:-}" || directories+=("$RUSTUP_HOME")
-  for directory in "${directories[@]}"; do
-    [ ! -d "$directory" ] || chown --recursive --no-dereference --from=0 "$SUDO_UID:$SUDO_GID" "$directory" || true
+  local path paths=()
+  ! is_owned_by_sudo_user "$DEV_DIR" || paths+=("$DEV_DIR"/../{target,.git/index} "${CARGO_TARGET_DIR:-}")
+  ! is_owned_by_sudo_user "${RUSTUP_HOME:-}" || paths+=("$RUSTUP_HOME")
+  for path in "${paths[@]}"; do
+    [ ! -e "$path" ] || chown --recursive --no-dereference --from=0 "$SUDO_UID:$SUDO_GID" "$path" || true
   done
 }
