@@ -159,8 +159,13 @@ fn not_reached(
         Some(403) => &format!("{ROLE_HINT}; until then give --gateway URL and --gateway-ca FILE"),
         Some(404) => "check that Trawl is installed in this namespace, or choose another with -n NAME",
         _ => {
-            let hint = "check that the gateway is ready, and that the API server may connect to port 8443 of its pods; \
-                        or give --gateway URL and --gateway-ca FILE";
+            // Kubernetes 1.37 says this also of a Service that does not exist, which most users may not look up.
+            let hint = if problem.starts_with("no endpoints") {
+                "check that Trawl is installed in this namespace (-n NAME), and that its gateway is ready"
+            } else {
+                "check that the gateway is ready, and that the API server may connect to port 8443 of its pods; \
+                 or give --gateway URL and --gateway-ca FILE"
+            };
             return TransferError::Retryable {
                 failure: failure.hint(hint),
                 wait,

@@ -299,6 +299,10 @@ async fn doctor_reports_missing_parts_of_an_installation() {
     };
     let (code, bare) = report().await;
     assert_eq!(code, 1);
+    // A newer API server does not tell a missing Service from a gateway that is down.
+    let route = check(&bare, "gateway URL").to_string();
+    assert!(route.contains("check that Trawl is installed"), "{route}");
+    let seems_down = route.contains("no endpoints");
     for (name, outcome) in [
         ("API server", "ok"),
         ("clock", "ok"),
@@ -308,7 +312,7 @@ async fn doctor_reports_missing_parts_of_an_installation() {
         ("gateway", "fail"),
         ("captured", "warn"),
         ("configuration", "warn"),
-        ("gateway URL", "warn"),
+        ("gateway URL", if seems_down { "fail" } else { "warn" }),
         ("taps", "warn"),
         ("captures", "ok"),
         ("retention", "ok"),
