@@ -153,8 +153,7 @@ impl TestCluster {
 
     pub fn start_operator(&mut self) {
         let ledger = trawl_operator::audit::ledger::open_local(&self.config);
-        let mut ctx = self.parts().context(ledger);
-        ctx.expiry_clock.take_if(|_| !self.clock_jumps);
+        let ctx = self.context(self.operator_client.clone(), ledger);
         let stop = CancellationToken::new();
         let stopped = stop.clone();
         let task = tokio::spawn(run(Arc::new(ctx), Readiness::default(), async move {
@@ -165,11 +164,13 @@ impl TestCluster {
 
     /// The context of an operator in this cluster.
     pub fn context(&self, client: Client, ledger: Arc<dyn Ledger>) -> Context {
-        Parts {
+        let parts = Parts {
             client,
             ..self.parts()
-        }
-        .context(ledger)
+        };
+        let mut ctx = parts.context(ledger);
+        ctx.expiry_clock.take_if(|_| !self.clock_jumps);
+        ctx
     }
 
     /// The same, for several contexts.
