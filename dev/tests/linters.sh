@@ -13,7 +13,7 @@ printf 'def double(n: int) -> int:\n    return 2 * n\n' >source.py
 printf 'def double(n):\n    return 2 * n\n' >tests/untyped.py
 printf 'console.log(1);\n' >script.js
 printf 'package main\n\nfunc main() {}\n' >program/main.go
-install -D /dev/stdin vm-tests/stand-in/machine.py <<<'import os'
+install -D /dev/stdin "$(grep -m 1 '\.py$' "$DEV_DIR/linters/exempt")" <<<'import os'
 succeeds "good files, untyped tests and exempt files pass" "$DEV_DIR/lint" .
 
 # rejects LAW FILE CONTENT PATTERN
