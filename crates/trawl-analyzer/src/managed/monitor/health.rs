@@ -120,16 +120,10 @@ impl Monitor {
             (None, 0) => (Starting, "starting".into()),
             (None, 1) => (Failed, format!("restarting: it {cause}")),
             (None, _) => (Failed, repeated),
-            _ if f
-                .logs
-                .silence_since(f.logs.statistics_at.max(self.backlog.worked_at)?)
-                > MAX_DELAY =>
-            {
-                (
-                    Failed,
-                    "it has stopped writing statistics; restarting it soon".into(),
-                )
-            }
+            _ if is_silent(f.logs.statistics_at.max(self.backlog.worked_at)?, f) => (
+                Failed,
+                "it has stopped writing statistics; restarting it soon".into(),
+            ),
             (_, 2..) => (Degraded, repeated),
             _ => return None,
         })
@@ -258,11 +252,7 @@ impl Monitor {
                 format!("restarted in the last 10 minutes: it {}", failure.cause),
             ));
         }
-        let reason = if f
-            .logs
-            .statistics_at
-            .is_some_and(|at| f.logs.silence_since(at) > MAX_DELAY)
-        {
+        let reason = if f.logs.statistics_at.is_some_and(|at| is_silent(at, f)) {
             "it is behind with the packets of its feed, so its records are late; if this lasts, raise its CPU limit".into()
         } else if f.content.is_checking_site {
             "checking and loading new settings of the tap".into()
@@ -295,6 +285,10 @@ impl Monitor {
     fn if_suricata<'a>(&self, problem: &'a Option<TimedMessage>) -> Option<&'a TimedMessage> {
         problem.as_ref().filter(|_| self.analyzer == Analyzer::Suricata)
     }
+}
+
+fn is_silent(since: Instant, f: &Facts) -> bool {
+    f.logs.silence_since(since) > MAX_DELAY
 }
 
 fn recent<'a>(f: &Facts, event: &'a Option<TimedMessage>) -> Option<&'a str> {
