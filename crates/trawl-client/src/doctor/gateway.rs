@@ -7,6 +7,7 @@ use reqwest::{Response, StatusCode};
 use super::CheckContext;
 use super::check::Check;
 use crate::connect::Proxies;
+use crate::download::ticket::ROLE_HINT;
 use crate::download::{Route, Routes, TransferError, discover};
 
 const ADDRESS: &str = "gateway URL";
@@ -64,10 +65,10 @@ async fn check_without_url(route: &Route) -> Check {
     };
     let found = format!("no URL is published, and {}", error.failure());
     let advice = error.failure().advice().unwrap_or_default();
-    match error {
-        // The API server refuses the route. Users of such an installation may be giving --gateway.
-        TransferError::Final(_) => Check::warn(ADDRESS, found, advice),
-        TransferError::Retryable { .. } => Check::fail(ADDRESS, found, advice),
+    // A user who lacks the role for this route may be giving --gateway.
+    match advice.starts_with(ROLE_HINT) {
+        true => Check::warn(ADDRESS, found, advice),
+        false => Check::fail(ADDRESS, found, advice),
     }
 }
 

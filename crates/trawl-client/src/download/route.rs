@@ -159,7 +159,7 @@ fn not_reached(
         Some(403) => &format!("{ROLE_HINT}; until then give --gateway URL and --gateway-ca FILE"),
         Some(404) => "check that Trawl is installed in this namespace, or choose another with -n NAME",
         _ => {
-            // Kubernetes 1.37 says this also of a Service that does not exist, which most users may not look up.
+            // Kubernetes 1.37 says "no endpoints" also of a missing Service, which most users may not look up.
             let hint = if problem.starts_with("no endpoints") {
                 "check that Trawl is installed in this namespace (-n NAME), and that its gateway is ready"
             } else {

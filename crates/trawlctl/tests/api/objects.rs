@@ -299,10 +299,8 @@ async fn doctor_reports_missing_parts_of_an_installation() {
     };
     let (code, bare) = report().await;
     assert_eq!(code, 1);
-    // A newer API server does not tell a missing Service from a gateway that is down.
     let route = check(&bare, "gateway URL").to_string();
     assert!(route.contains("check that Trawl is installed"), "{route}");
-    let seems_down = route.contains("no endpoints");
     for (name, outcome) in [
         ("API server", "ok"),
         ("clock", "ok"),
@@ -312,7 +310,7 @@ async fn doctor_reports_missing_parts_of_an_installation() {
         ("gateway", "fail"),
         ("captured", "warn"),
         ("configuration", "warn"),
-        ("gateway URL", if seems_down { "fail" } else { "warn" }),
+        ("gateway URL", "fail"),
         ("taps", "warn"),
         ("captures", "ok"),
         ("retention", "ok"),
@@ -401,6 +399,7 @@ async fn doctor_skips_checks_without_permission() {
         ("operator", "skip"),
         ("captured", "skip"),
         ("webhooks", "skip"),
+        ("gateway URL", "warn"),
         ("captures", "ok"),
     ] {
         assert_eq!(check(&report, name)["outcome"], outcome, "{report}");
