@@ -66,7 +66,7 @@ pub async fn run(cluster_args: &ClusterArgs, args: &RestoreArgs) -> Result<(), F
         saved.remove(&change.id);
     }
     if keys.is_revoked {
-        saved.remove(&keys.secret);
+        saved.remove(&keys.signing_secret);
     }
     // The configuration comes from the new installation, and was saved only for its public keys.
     saved.remove(&config_map_id());
@@ -74,7 +74,7 @@ pub async fn run(cluster_args: &ClusterArgs, args: &RestoreArgs) -> Result<(), F
     let resources = saved.split_off(&ObjectId::new(Kind::NetworkTap, ""));
     for (id, object) in &saved {
         // A newer signing key stays in use, because saved captures need only the old public key.
-        let may_differ = args.keep_existing || *id == keys.secret;
+        let may_differ = args.keep_existing || *id == keys.signing_secret;
         applier.create_if_missing(object, may_differ).await;
     }
     restart::restart_workloads(&mut applier).await?;

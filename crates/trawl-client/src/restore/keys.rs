@@ -24,7 +24,7 @@ pub struct KeyPlan {
     /// The public keys that the operator trusts after the changes.
     pub trusted: Vec<String>,
     /// The Secret with which this installation signs.
-    pub secret: ObjectId,
+    pub signing_secret: ObjectId,
     /// Its saved copy must not be created, because the operator would trust that key again.
     pub is_revoked: bool,
     pub warnings: Vec<String>,
@@ -37,7 +37,7 @@ pub fn plan(saved: &BTreeMap<ObjectId, &Object>, live: &Snapshot) -> Result<KeyP
     let mut plan = KeyPlan {
         changes: Vec::new(),
         trusted: public_keys(live_map, &live_keys),
-        secret: secret_id,
+        signing_secret: secret_id,
         is_revoked: false,
         warnings: Vec::new(),
     };
@@ -52,7 +52,7 @@ pub fn plan(saved: &BTreeMap<ObjectId, &Object>, live: &Snapshot) -> Result<KeyP
     // A key that is gone from a list that once had it may have been revoked.
     let may_be_revoked = !live_keys.is_empty()
         && (saved_map.metadata.uid == live_map.metadata.uid || live_map.annotation(RESTORED_AT).is_some());
-    if generates && let Some(secret) = saved.get(&plan.secret) {
+    if generates && let Some(secret) = saved.get(&plan.signing_secret) {
         if may_be_revoked && saved_keys.first().is_some_and(|key| added.contains(key)) {
             plan.is_revoked = true;
         } else {
@@ -159,7 +159,7 @@ mod tests {
             let plan = plan_for(&saved, &live);
             assert_eq!((plan.changes.len(), plan.warnings.len()), (0, 1));
             let plan = plan_for(&saved, &live[1..]);
-            assert_eq!((plan.is_revoked, plan.secret), (true, saved[0].id()));
+            assert_eq!((plan.is_revoked, plan.signing_secret), (true, saved[0].id()));
         }
     }
 
