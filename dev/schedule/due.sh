@@ -105,7 +105,7 @@ print_due() {
 # report_time NAME SECONDS [BUDGET]: the default is the budget of the area with this name.
 report_time() {
   local budget=${3:-${BUDGET[$1]:-0}}
-  [ -n "${3:-}$SHORT" ] || budget=$(whole_budget "$1")
+  [ -n "${3:-}$SHORT" ] || budget=${WHOLE_BUDGET[$1]:-$budget}
   printf '%s\t%d\t%d\n' "$1" "$2" "$budget" >>"$RESULTS/times"
 }
 

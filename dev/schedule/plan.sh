@@ -27,7 +27,7 @@ declare -A WHOLE_BUDGET=(
 )
 
 # whole_budget AREA: prints the seconds that the area may take with its slow parts.
-whole_budget() { echo "${WHOLE_BUDGET[$1]:-${BUDGET[$1]:-0}}"; }
+whole_budget() { echo "${WHOLE_BUDGET[$1]:-${BUDGET[$1]}}"; }
 
 # The inputs of a scheduled area are Git pathspecs, and these selectors:
 #   bin:NAME       the crate of this program and the crates that it depends on; bin:* stands for all programs
