@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::fs;
-use std::ops::Range;
+use std::ops::{Range, RangeBounds};
 use std::path::{Path, PathBuf};
 use std::sync::mpsc::{RecvTimeoutError, channel};
 use std::time::Duration;
@@ -240,6 +240,13 @@ impl<'a> TestTap<'a> {
             .lines()
             .find_map(|line| line.strip_prefix("trawl_sensor_")?.strip_prefix(sample));
         Ok(value.with_context(|| format!("no {sample}"))?.trim().parse()?)
+    }
+
+    /// Waits until a sample of [`Self::metric`] is in a range.
+    pub async fn wait_metric(&self, sample: &str, wanted: impl RangeBounds<f64>) -> Result<()> {
+        let read = async || self.metric(sample).await;
+        wait_until(sample, TRUE_WITHIN, read, |found| wanted.contains(found)).await?;
+        Ok(())
     }
 
     /// The observations of one type on standard output, with the time at which the runtime read each. Needs no API server.

@@ -16,10 +16,6 @@ after(stopAll);
 
 test("an alert leads to its host, to a connection that raised none, and to its packets", async (t) => {
   const page = await openAlerts(t, link);
-  // Other tests of this installation leave alerts, whose hosts would fill the list.
-  await page.getByLabel("Tap", { exact: true }).fill("office-mirror");
-  await page.getByRole("button", { name: "Search" }).click();
-  await page.waitForURL(/tap=office-mirror/);
   const rule = await reloadUntil(page, section(page, "By rule").getByRole("row", { name: LOG4J }));
   for (const words of ["beacon to a listed", "remote login ports"]) await see(section(page, "By rule"), words);
   await see(section(page, "Top hosts"), "203.0.113.66");

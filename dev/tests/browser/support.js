@@ -87,6 +87,8 @@ async function openAlerts(t, link, options) {
   const page = await open(t, link, options);
   await go(page, "Alerts");
   await page.getByLabel("Period").selectOption("15m");
+  // Other tests of this installation leave alerts, whose hosts would fill the lists.
+  await page.getByLabel("Tap", { exact: true }).fill("office-mirror");
   await page.getByRole("button", { name: "Search" }).click();
   await page.waitForURL(/period=15m/);
   return page;

@@ -22,17 +22,6 @@ use crate::search::{trawlctl, wait_found};
 
 const ANALYZERS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../dev/analyzers");
 
-async fn wait_metric(tap: &TestTap<'_>, sample: &str, value: f64) -> Result<()> {
-    wait_until(
-        sample,
-        TRUE_WITHIN,
-        async || tap.metric(sample).await,
-        |found| *found >= value,
-    )
-    .await
-    .map(drop)
-}
-
 /// Downloads the flow of the one event that `search` finds, and returns the id of that event.
 async fn export(cluster: &Cluster, search: &str, name: &str, file: &Path) -> Result<String> {
     let event = wait_found(cluster, search, 1).await?.remove(0);
@@ -99,7 +88,7 @@ async fn rate_limited_alert_outlives_history_daemon_policy_and_link() -> Result<
     on_alerts.trigger_after(4102, 2..9).await?;
     on_drops.trigger(4103, 10).await?;
     let sent = Instant::now();
-    wait_metric(&tap, "archive_events", 3.0).await?;
+    tap.wait_metric("archive_events", 3.0..).await?;
     ensure!(tap.metric("archive_healthy").await? == 1.0 && on_drops.jobs().await?.is_empty());
 
     let reaches_back = async || {

@@ -56,16 +56,6 @@ async fn node_tap(cluster: &Cluster) -> Result<TestTap<'_>> {
     TestTap::create(cluster, "cluster-nodes", on_nodes).await
 }
 
-async fn wait_metric(tap: &TestTap<'_>, name: &str, value: f64) -> Result<f64> {
-    wait_until(
-        name,
-        TRUE_WITHIN,
-        async || tap.metric(name).await,
-        |found| *found == value,
-    )
-    .await
-}
-
 #[tokio::test]
 async fn sample_policy_captures_ten_seconds_before_an_alert() -> Result<()> {
     let (cluster, directory) = (Cluster::from_env().await?, tempfile::tempdir()?);
@@ -86,7 +76,7 @@ async fn sample_policy_captures_ten_seconds_before_an_alert() -> Result<()> {
             .comment
             .contains("matched by the headers")
     );
-    wait_metric(&tap, "holds_claimed_total", 1.0).await?;
+    tap.wait_metric("holds_claimed_total", 1.0..=1.0).await?;
     let expected = Decisions {
         matched: 1,
         duplicate: 9,
@@ -134,7 +124,7 @@ async fn sample_policy_captures_all_drops_of_its_threshold() -> Result<()> {
         policy.trigger(1, number).await?;
     }
     begins_before(&completed_file(&fill(&policy).await?)?, 0..54).await?;
-    wait_metric(&tap, "holds_claimed_total", 1.0).await?;
+    tap.wait_metric("holds_claimed_total", 1.0..=1.0).await?;
     Ok(())
 }
 
@@ -330,14 +320,10 @@ async fn storm_of_equal_alerts_makes_one_capture_and_no_backlog() -> Result<()> 
         .open(tap.volume("suricata-logs/files/eve.json")?)?
         .write_all(lines.as_bytes())?;
     // The timeout is for a stall. The whole storm can take minutes in a debug build.
-    for share in (0..ALERTS).step_by(20_000) {
-        let acknowledged = async || tap.metric("alerts_acknowledged_total").await;
-        wait_until("more alerts", TRUE_WITHIN, acknowledged, |count| {
-            *count > share as f64
-        })
-        .await?;
+    for count in (1..ALERTS).step_by(20_000).chain([ALERTS]) {
+        tap.wait_metric("alerts_acknowledged_total", count as f64..=ALERTS as f64)
+            .await?;
     }
-    wait_metric(&tap, "alerts_acknowledged_total", ALERTS as f64).await?;
     println!("{ALERTS} alerts were decided after {:.1?}", began.elapsed());
     ensure!(tap.metric("spool_bytes").await? == 0.0);
     policy

@@ -25,6 +25,7 @@ pub async fn check_ended(
     installation: &Installation,
     row: &Row,
     subject: &Subject,
+    is_target: bool,
     job: Option<&CaptureJob>,
 ) -> Result<Vec<String>> {
     let mut violations = Vec::new();
@@ -39,7 +40,7 @@ pub async fn check_ended(
         format!("{} Kubernetes Jobs", history.jobs.len()),
     );
     check(
-        history.pods.len() <= row.max_pods(),
+        history.pods.len() <= row.max_pods(is_target),
         format!("{} pods", history.pods.len()),
     );
     let Some(job) = job else {

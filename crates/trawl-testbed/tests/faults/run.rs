@@ -96,8 +96,8 @@ async fn run_steps(
             .violations
             .push(format!("beside: ended as {}", describe(other.as_ref())));
     }
-    for (subject, job) in [(&target, &job), (&beside, &other)] {
-        let found = invariants::check_ended(installation, row, subject, job.as_ref()).await?;
+    for (subject, is_target, job) in [(&target, true, &job), (&beside, false, &other)] {
+        let found = invariants::check_ended(installation, row, subject, is_target, job.as_ref()).await?;
         outcome.violations.extend(
             found
                 .into_iter()

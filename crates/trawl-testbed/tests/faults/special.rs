@@ -103,7 +103,7 @@ async fn meanwhile(installation: &Installation, special: Special, target: &Subje
     }
 }
 
-/// Runs a copy of the capture's pod to its end. It lacks the Job's labels, because the Job controller would remove it.
+/// Runs a copy of the capture's pod to its end. With its `controller-uid` labels, the Job controller would remove it.
 async fn repeat_pod(installation: &Installation, target: &Subject) -> Result<String> {
     let job = batch_jobs(installation).get(&job_name(target)).await?;
     let owner = job.owner_ref(&());

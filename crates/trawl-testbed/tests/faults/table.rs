@@ -133,9 +133,10 @@ pub struct Row {
 
 impl Row {
     /// How many pods a capture may have. After an outage, the Job controller's stale cache can make it repeat one.
-    pub fn max_pods(&self) -> usize {
+    pub fn max_pods(&self, is_target: bool) -> usize {
         match (self.component, self.fault) {
-            (ApiServer | Etcd, KillAt(_) | KillCapturing | Stop(_)) | (_, Special(Special::RepeatedPod)) => 2,
+            (ApiServer | Etcd, KillAt(_) | KillCapturing | Stop(_)) => 2,
+            (_, Special(Special::RepeatedPod)) if is_target => 2,
             _ => 1,
         }
     }

@@ -64,6 +64,7 @@ pub struct Parts {
     config: Installation,
     timing: Timing,
     clock: Arc<AtomicI64>,
+    clock_jumps: bool,
     metrics: Metrics,
 }
 
@@ -72,7 +73,7 @@ impl Parts {
         let ahead = self.clock.clone();
         let now = move || Timestamp::now() + SignedDuration::from_secs(ahead.load(Ordering::SeqCst));
         let store = Store::open(&self.config.store, &PathBuf::from("/nonexistent")).expect("a store");
-        Context::new(
+        let mut ctx = Context::new(
             self.client.clone(),
             self.config.clone(),
             store,
@@ -80,7 +81,9 @@ impl Parts {
             self.timing,
         )
         .with_clock(Arc::new(now))
-        .with_metrics(self.metrics.clone())
+        .with_metrics(self.metrics.clone());
+        ctx.expiry_clock.take_if(|_| !self.clock_jumps);
+        ctx
     }
 }
 
@@ -168,9 +171,7 @@ impl TestCluster {
             client,
             ..self.parts()
         };
-        let mut ctx = parts.context(ledger);
-        ctx.expiry_clock.take_if(|_| !self.clock_jumps);
-        ctx
+        parts.context(ledger)
     }
 
     /// The same, for several contexts.
@@ -180,6 +181,7 @@ impl TestCluster {
             config: self.config.clone(),
             timing: self.timing,
             clock: self.clock.clone(),
+            clock_jumps: self.clock_jumps,
             metrics: self.metrics.clone(),
         }
     }
