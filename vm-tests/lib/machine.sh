@@ -84,6 +84,9 @@ wait_for_power_off() {
 # lines_of NAME TOPIC: the rest of the lines that begin with 'vm: NAME TOPIC'.
 lines_of() { sed -n "s/^vm: $1 $2 //p" "$WORK/said"; }
 
+# satisfies FILTER: tests the JSON on standard input. Without 'input', jq 1.6 would pass an empty one.
+satisfies() { jq -en "input | $1" >/dev/null; }
+
 # check WHAT COMMAND...
 check() {
   local what=$1; shift
