@@ -3,6 +3,7 @@
 use std::io::Write;
 
 use trawl_fixtures::observations::{CLIENT, SERVER, alert};
+use trawl_fixtures::wait;
 use trawl_testbed::gateway::TestEngine;
 use trawl_testbed::gateway::search::client_of;
 
@@ -27,13 +28,14 @@ fn bare_rows(fields: &str, minutes: std::ops::Range<i64>, now: Timestamp) -> Vec
 }
 
 fn restart(engine: &mut TestEngine, flag: &str) {
-    // A snapshot writes the rows in memory to the disk.
-    engine
-        .process
-        .request("POST", "/internal/partition/snapshot/create")
-        .unwrap();
+    // Only a shutdown writes all rows to the disk. A snapshot skips those that are being merged.
+    engine.process.signal("TERM");
+    let status = format!("/proc/{}/status", engine.process.pid());
+    wait::blocking::until_true("the engine has ended", || {
+        std::fs::read_to_string(&status).unwrap().contains("zombie")
+    });
     engine.process.restart(&[flag]);
-    // The old client still has connections to the killed process.
+    // The old client still has connections to the old process.
     engine.client = client_of(&engine.process.url());
 }
 
