@@ -36,6 +36,10 @@ async fn interrupted_upload(
         ..s3_config()
     };
     let store = s3_store(config, credentials_of("runner"));
+    // MinIO may close the connection after it has refused the probe, so that the next request fails. The runner retries too.
+    if store.multipart_obstacle().await != Ok(None) {
+        assert_eq!(store.multipart_obstacle().await, Ok(None));
+    }
     let (file, hash, bytes) = file(33 * MIB);
     let key = stores.key("capture.pcapng");
     let mut upload = store
@@ -43,7 +47,7 @@ async fn interrupted_upload(
         .unwrap();
     let first = upload.attempt().await;
     assert!(
-        first.as_ref().is_err_and(StoreError::is_retryable),
+        first.as_ref().is_err_and(StoreError::is_retryable) && proxy.cut.load(Ordering::Relaxed) > 0,
         "was not cut: {first:?}"
     );
     (upload, proxy, bytes, file)
