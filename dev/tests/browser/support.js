@@ -91,6 +91,7 @@ async function openAlerts(t, link, options) {
   await page.getByLabel("Tap", { exact: true }).fill("office-mirror");
   await page.getByRole("button", { name: "Search" }).click();
   await page.waitForURL(/period=15m/);
+  await page.waitForURL(/tap=office-mirror/);
   return page;
 }
 
