@@ -19,7 +19,7 @@ use crate::points::{Exchange, Point};
 use crate::report::Outcome;
 use crate::retention;
 use crate::special;
-use crate::table::{Component, End, Fault, Row, Until};
+use crate::table::{Component, End, Fault, MANY, Row, Until};
 
 /// Duration of each capture.
 const DURATION: &str = "4s";
@@ -134,6 +134,10 @@ pub fn brief(error: &anyhow::Error) -> String {
 /// The rule that must be in force before the job is created, if any.
 fn early_rule(row: &Row) -> Option<(Exchange, Action, u64)> {
     let (exchange, action, limit) = match row.fault {
+        // At SIGTERM the reporter abandons its request and sends another, which must be stalled too.
+        Fault::KillAt(Point(exchange, side)) if row.component == Component::Reporter => {
+            (exchange, Action::Stall(side), MANY)
+        }
         Fault::KillAt(Point(exchange, side)) | Fault::DeleteAt(Point(exchange, side)) => {
             (exchange, Action::Stall(side), 1)
         }

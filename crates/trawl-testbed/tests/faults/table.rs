@@ -158,7 +158,7 @@ impl Row {
 }
 
 const FIVE: Action = Action::Delay(Duration::from_secs(5));
-const MANY: u64 = u64::MAX;
+pub const MANY: u64 = u64::MAX;
 
 /// A fault that touches one capture only.
 const fn isolated(name: &'static str, component: Component, fault: Fault, end: End) -> Row {
@@ -228,7 +228,7 @@ pub const ROWS: &[Row] = &[
     isolated("reporter's API server answers after 5 s", Reporter, Interfere(REPORTER_ASKS, FIVE, MANY, Until::TheEnd), Completed),
     isolated("reporter refused with 503 for 15 s", Reporter, Interfere(REPORTER_ASKS, Action::Refuse(503), MANY, Until::After(15)), Completed),
     isolated("reporter's connections reset for 15 s", Reporter, Interfere(REPORTER_ASKS, Action::Reset, MANY, Until::After(15)), Completed),
-    isolated("reporter tells another size than the file has", Reporter, Interfere(RESULT_REPORTED, Action::Edit("\"sizeBytes\":", "\"sizeBytes\":9"), 1, Until::TheEnd),
+    isolated("reporter tells another size than the file has", Reporter, Interfere(RESULT_REPORTED, Action::Edit("\"sizeBytes\":", "\"sizeBytes\":9"), MANY, Until::TheEnd),
         Failed(&[Why::ArtifactMismatch]),
     ),
     isolated("the result is acknowledged and not kept", ApiServer, Interfere(RESULT_REPORTED, Action::Pretend, 1, Until::TheEnd), Completed),
