@@ -72,7 +72,7 @@ const ALL: &[Program] = &[Sensor, Suricata, Zeek];
 
 #[rustfmt::skip]
 pub const TAP_ROWS: &[TapRow] = &[
-    row("tap: Suricata crash-looping", CrashLoop(Suricata), (Degraded, "AnalyzerFailed", "Suricata: failed 3 times in a row"), &[Sensor, Zeek]),
+    row("tap: Suricata crash-looping", CrashLoop(Suricata), (Degraded, "AnalyzerFailed", "times in a row; the last time it was killed"), &[Sensor, Zeek]),
     row("tap: log volume of Suricata full", LogVolumeFull(Suricata), (Degraded, "AnalyzerDegraded", "Suricata: its log volume was full"), ALL),
     row("tap: log volume of Zeek full", LogVolumeFull(Zeek), (Degraded, "AnalyzerDegraded", "Zeek: its log volume was full"), &[Sensor, Suricata]),
     row("tap: disk of the spool full", StateVolumeFull, (Degraded, "AnalyzerDegraded", "No space left on device"), ALL),
