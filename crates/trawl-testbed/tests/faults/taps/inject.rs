@@ -78,7 +78,13 @@ pub async fn with_fault(
         TapFault::Signal(program, signal) => {
             between(format!("kill -{signal} {}", tap.pid(program)?), shown, "").await?;
         }
-        TapFault::CrashLoop(program) => kill_repeatedly(|| tap.pid(program), shown).await?,
+        TapFault::CrashLoop(program) => {
+            let shown = async {
+                wait_for_third_failure(tap, program).await?;
+                shown.await
+            };
+            kill_repeatedly(|| tap.pid(program), shown).await?;
+        }
         TapFault::ContainerSignal(signal) => {
             node::signal(
                 node::parent(tap.pid(Program::Suricata)?).context("no supervisor")?,
@@ -230,6 +236,19 @@ async fn kill_repeatedly(
             return result;
         }
     }
+}
+
+/// Accepts a higher count too, because the status may skip one.
+async fn wait_for_third_failure(tap: &TestTap<'_>, program: Program) -> Result<()> {
+    let failures = |message: &str| {
+        let (_, rest) = message.split_once(&format!("{program:?}: failed "))?;
+        rest.split_once(" times in a row")?.0.parse::<u32>().ok()
+    };
+    tap.wait("three failures in a row", |status| {
+        status.conditions.iter().any(|c| failures(&c.message) >= Some(3))
+    })
+    .await
+    .map(drop)
 }
 
 async fn capture_starts(tap: &TestTap<'_>) -> Result<()> {
