@@ -134,13 +134,9 @@ pub fn brief(error: &anyhow::Error) -> String {
 /// The rule that must be in force before the job is created, if any.
 fn early_rule(row: &Row) -> Option<(Exchange, Action, u64)> {
     let (exchange, action, limit) = match row.fault {
-        // At SIGTERM the reporter abandons its request and sends another, which must be stalled too.
-        Fault::KillAt(Point(exchange, side)) if row.component == Component::Reporter => {
-            (exchange, Action::Stall(side), MANY)
-        }
-        Fault::KillAt(Point(exchange, side)) | Fault::DeleteAt(Point(exchange, side)) => {
-            (exchange, Action::Stall(side), 1)
-        }
+        // A caller can abandon its request and send another, which must be stalled too.
+        Fault::KillAt(Point(exchange, side)) => (exchange, Action::Stall(side), MANY),
+        Fault::DeleteAt(Point(exchange, side)) => (exchange, Action::Stall(side), 1),
         Fault::Interfere(exchange, action, limit, _) => (exchange, action, limit),
         Fault::Special(special) => special::exchange(special)?,
         // Placed when the capture is complete.
@@ -190,7 +186,7 @@ async fn inject(
     };
     match row.fault {
         Fault::KillAt(Point(exchange, side)) => {
-            let rule_in_force = add_rule(&exchange, Action::Stall(side), 1)?;
+            let rule_in_force = add_rule(&exchange, Action::Stall(side), MANY)?;
             let killed = kill_stalled(installation, row.component, target, &rule_in_force).await?;
             Ok(format!("{killed}; {} stalled {side:?}", what(&exchange)))
         }
