@@ -36,7 +36,8 @@ async fn interrupted_upload(
         ..s3_config()
     };
     let store = s3_store(config, credentials_of("runner"));
-    // MinIO may close the connection after it has refused the probe, so that the next request fails. The runner retries too.
+    // Probes the store before the upload, with one retry: MinIO may close the connection after it has refused the probe,
+    // so that the next request fails. The runner retries too.
     if store.multipart_obstacle().await != Ok(None) {
         assert_eq!(store.multipart_obstacle().await, Ok(None));
     }
