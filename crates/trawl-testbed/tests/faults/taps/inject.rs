@@ -79,10 +79,7 @@ pub async fn with_fault(
             between(format!("kill -{signal} {}", tap.pid(program)?), shown, "").await?;
         }
         TapFault::CrashLoop(program) => {
-            let shown = async {
-                wait_for_third_failure(tap, program).await?;
-                shown.await
-            };
+            let shown = async { tokio::try_join!(wait_for_third_failure(tap, program), shown).map(drop) };
             kill_repeatedly(|| tap.pid(program), shown).await?;
         }
         TapFault::ContainerSignal(signal) => {
@@ -238,7 +235,7 @@ async fn kill_repeatedly(
     }
 }
 
-/// Accepts a higher count too, because the status may skip one.
+/// Waits until the status reports at least three failures of `program` in a row. The status may skip a count.
 async fn wait_for_third_failure(tap: &TestTap<'_>, program: Program) -> Result<()> {
     let failures = |message: &str| {
         let (_, rest) = message.split_once(&format!("{program:?}: failed "))?;
