@@ -9,16 +9,11 @@ use crate::list::{self, Entries};
 use crate::source;
 
 /// The newest release. `released/` has its lists, which continue those of the releases before it.
-const RELEASE: &str = "801334b0";
+const RELEASE: &str = "d7bf8c57";
 /// What `cat released/*.txt | sha256sum` prints in the locale C. It changes only with [`RELEASE`].
-const SHA256: &str = "fe13e21c2034755207d8017abe67e8c1b7606b6c63d1132ad67eb4e1b48c6add";
+const SHA256: &str = "1c0735c6700825857c8912a2fe34fa4ad55ecb864e7e3bf3f0678aa71c87e299";
 /// Released lines on which no user can depend, each below a comment with the reason.
-const WITHDRAWN: &[&str] = &[
-    // The defaults are the same images, with the registry that was implied.
-    r#".analyzers.suricata.image: default "jasonish/suricata:8.0""#,
-    r#".analyzers.zeek.image: default "zeek/zeek:8.0""#,
-    r#".search.image: default "victoriametrics/victoria-logs:v1.52.0""#,
-];
+const WITHDRAWN: &[&str] = &[];
 
 /// The name and the text of each released list, in the order of the file names.
 fn released_lists() -> Result<Vec<(String, String)>> {
