@@ -114,7 +114,7 @@ demo() {
 # The next three take the function that runs a step, since they are also the gate of every tier.
 lint_steps() {
   "$1" "lint: format" cargo fmt --all --check
-  "$1" "lint: format of the fuzz targets" cargo fmt --manifest-path crates/trawl-testbed/fuzz/Cargo.toml --check
+  "$1" "lint: format of the fuzz targets" cargo fmt --manifest-path crates/testing/testbed/fuzz/Cargo.toml --check
   "$1" "lint: shell" "$DEV_DIR/tests/shellcheck.sh"
   "$1" "lint: Python, JavaScript, Go" "$DEV_DIR/lint" ${LINT_OPTION:+"$LINT_OPTION"}
   "$1" "lint: clippy" cargo clippy --workspace --all-targets --locked -- -D warnings

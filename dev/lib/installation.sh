@@ -60,7 +60,7 @@ install_trawl() {
   "$DEV_DIR/manifests" --cluster "$CLUSTER_NAME" --images "$IMAGES_DIR" --store "$TRAWL_STORE" "$@"
 }
 
-# export_test_environment BINARIES: exports what crates/trawl-testbed needs besides.
+# export_test_environment BINARIES: exports what crates/testing/testbed needs besides.
 export_test_environment() {
   local address
   TRAWL_KUBECTL=$("$DEV_DIR/tool" kubectl)

@@ -38,7 +38,7 @@ tail_row() {
 }
 
 bench_tail() {
-  local program data=crates/trawl-events/tests/data log
+  local program data=crates/formats/events/tests/data log
   type -P fluent-bit >/dev/null || say "fluent-bit is not in PATH, and Debian has no package of it: measuring the sensor alone"
   cargo build --release -p trawl-sensor --example tail --locked
   program=$(target_directory)/release/examples/tail

@@ -80,16 +80,27 @@ let
     };
   });
 
-  # Each crate with a main.rs, as a package that has this program only.
-  programs =
-    lib.genAttrs
-      (builtins.filter (name: builtins.pathExists (../../crates + "/${name}/src/main.rs")) (
-        builtins.attrNames (builtins.readDir ../../crates)
-      ))
-      (
-        name:
-        pkgs.runCommand name { meta.mainProgram = name; } "install -D -t $out/bin ${trawl}/bin/${name}"
-      );
+  entriesOf = directory: builtins.attrNames (builtins.readDir directory);
+  # The crates of a folder of crates/ that have a main.rs.
+  programsIn =
+    folder:
+    map (name: "trawl-${name}") (
+      builtins.filter (name: builtins.pathExists (../../crates + "/${folder}/${name}/src/main.rs")) (
+        entriesOf (../../crates + "/${folder}")
+      )
+    );
+  programNames = [
+    "trawlctl"
+  ]
+  ++ builtins.concatMap programsIn (
+    builtins.filter (folder: folder != "trawlctl") (entriesOf ../../crates)
+  );
+
+  # Each program as a package that has this program only.
+  programs = lib.genAttrs programNames (
+    name:
+    pkgs.runCommand name { meta.mainProgram = name; } "install -D -t $out/bin ${trawl}/bin/${name}"
+  );
 in
 {
   # For a machine that cannot capture, such as a Mac.

@@ -36,7 +36,7 @@ whole_budget() { echo "${WHOLE_BUDGET[$1]:-${BUDGET[$1]}}"; }
 # The manifest of any crate can turn on a feature for all.
 COMMON_INPUTS='Cargo.lock *Cargo.toml rust-toolchain.toml .config dev/lib dev/test dev/tool dev/toolchain dev/tests/checks.sh'
 # What the crates include or read from outside their own directories.
-INCLUDED='crds deploy/base deploy/samples images/examples crates/trawl-analyzer/config'
+INCLUDED='crds deploy/base deploy/samples images/examples crates/adapters/analyzer/config'
 INSTALLATION="bin:* $INCLUDED deploy images dev/analyzers dev/cluster"
 CLUSTER_INPUTS="$INSTALLATION :!deploy/chart test:cluster dev/manifests dev/s3 dev/hubble docs/metrics.md"
 RELEASE='dev/release images/parts.sh dev/sbom dev/licenses dev/licenses.d'
@@ -54,7 +54,7 @@ declare -A INPUTS=(
   [vm]='bin:trawl-captured bin:trawl-traffic vm-tests/attach vm-tests/lib vm-tests/nics vm-tests/run vm-tests/zero-copy'
   [nix]="$INSTALLATION :!deploy/chart *.nix flake.lock nixos-modules dev/nix dev/nix-check dev/tests/lock.sh .github dev/sbom deny.toml docs/nixos-options.md"
   [search]="test:search $INCLUDED deploy/components/search images/oci.sh dev/tests/search-engine.sh"
-  [siem]='deploy/logging crates/trawl-fixtures/stored docs/observation.schema.json dev/tests/siem*'
+  [siem]='deploy/logging crates/testing/fixtures/stored docs/observation.schema.json dev/tests/siem*'
   [notify]="test:notify $INCLUDED"
   [debian]="bin:trawl-captured bin:trawl-notify bin:trawl-standalone bin:trawl-traffic bin:trawlctl $INCLUDED deploy/debian deploy/systemd dev/analyzers
     $RELEASE dev/tests/debian.sh dev/tests/one-machine.sh docs/one-machine.md CHANGELOG.md"

@@ -11,7 +11,7 @@ cd "$DEV_DIR/.."
 work=$(mktemp -d); trap 'jobs -p | xargs -r kill; wait; rm -rf "$work"' EXIT
 pod=$work/log/pods/trawl-system_trawl-tap-1_2
 mkdir -p "$pod"/{sensor,zeek} "$work/lib/fluent-bit"
-cp -r crates/trawl-events/tests/data/zeek/rotated "$work/zeek"
+cp -r crates/formats/events/tests/data/zeek/rotated "$work/zeek"
 cargo build --workspace --example tail
 "$(target_directory)/debug/examples/tail" Zeek "$work/zeek" "$work/state" >"$work/observations"
 now=$(date -u +%FT%T.%NZ)

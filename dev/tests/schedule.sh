@@ -18,7 +18,7 @@ areas_with() { (cd "$WORK/inputs" && grep -lxF "$1" -- * | xargs) || true; }
 undeclared_files() {
   local match file
   {
-    grep -E '^(dev/tests/|crates/[^/]+/tests/.*\.rs$)' "$WORK/inputs/$1" | xargs grep -hvE '^ *(#|//)' |
+    grep -E '^(dev/tests/|crates/[^/]+(/[^/]+)?/tests/.*\.rs$)' "$WORK/inputs/$1" | xargs grep -hvE '^ *(#|//)' |
       grep -oE '(crds|deploy|docs)/[a-zA-Z0-9_/.@-]+' || true
     grep '\.rs$' "$WORK/inputs/$1" | grep -vE '/src/(.*/)?tests(/|\.rs$)' | xargs -r grep -oHE 'include_(str|bytes)!\("[^"]+' |
       while read -r match; do file=${match%%:*}; echo "${file%/*}/${match#*\"}"; done | xargs -r realpath -m --relative-to=. || true
@@ -64,9 +64,9 @@ inputs() {
   equal "a page of the manual makes only the areas due that run its commands" "$(areas_with docs/install.md)" 'helm helm-tunnel'
   empty "most pages make no area due" "$(areas_with docs/policies.md)"
   empty "no page makes the virtual machines due" "$(grep '^docs/' "$WORK/inputs/vm" || true)"
-  check "a crate makes the areas of its dependents due" '\bvm\b' areas_with crates/trawl-pcapng/src/lib.rs
-  refuses "but not the others" grep -q '^crates/trawl-operator/src/' "$WORK/inputs/vm"
-  equal "a test makes only its own area due" "$(areas_with crates/trawl-testbed/tests/faults/main.rs)" cluster-faults
+  check "a crate makes the areas of its dependents due" '\bvm\b' areas_with crates/formats/pcapng/src/lib.rs
+  refuses "but not the others" grep -q '^crates/cluster/operator/src/' "$WORK/inputs/vm"
+  equal "a test makes only its own area due" "$(areas_with crates/testing/testbed/tests/faults/main.rs)" cluster-faults
   check "a selector without a target is an error" 'no crate has test:none' crate_pathspecs test:none
 }
 

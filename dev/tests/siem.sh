@@ -58,7 +58,7 @@ jq -c -f dev/tests/siem-examples.jq docs/observation.schema.json >"$work/example
 variant() { jq -c "select(.observation_type == \"$2\") | .id = \"$1\" | $3" "$work/examples"; }
 hostile='{{{trawl.id}}} <b>"\ {"index":{}} 2026-01-01'
 {
-  cat crates/trawl-fixtures/stored/b9d0b08/observations.jsonl "$work/examples"
+  cat crates/testing/fixtures/stored/b9d0b08/observations.jsonl "$work/examples"
   variant hostile dns ".details.dns.query = $(jq -n --arg text "$hostile" '$text')"
   variant huge file '.details.file.total_bytes = "SIZE"' | sed 's/"SIZE"/18446744073709551615/'
   variant other-types log '.details.log.fields = {key: {nested: 1}}'

@@ -124,7 +124,7 @@ def test_image(name: str) -> None:
         expect("a pod of flannel", link, TCP, 6443, 10250)
         expect("a pod of flannel", link, UDP, 53)
 
-    rules = Path("crates/trawl-appliance/tests/data/ports.rules").read_text()
+    rules = Path("crates/node/appliance/tests/data/ports.rules").read_text()
     for program in ("iptables", "ip6tables"):
         on_sensor(f"{program}-restore --wait --noflush", rules)
     for what in ("trawl.json", "trawl.json after a reload"):

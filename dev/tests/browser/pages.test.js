@@ -7,7 +7,7 @@ const { after, before, test } = require("node:test");
 const { LEDGER, as, checkLooks, go, open, save, section, see, serve, startBrowser, stopAll, trawlctl, violations } = require("./support.js");
 
 const { CAPTURE, WORK } = process.env;
-const EVENTS = `${__dirname}/../../../crates/trawl-events/tests/data/eve/eve.json`;
+const EVENTS = `${__dirname}/../../../crates/formats/events/tests/data/eve/eve.json`;
 const FILE = `${WORK}/evidence.pcapng`;
 let link, status;
 

@@ -1,4 +1,4 @@
-//! What earlier versions have stored opens whole. The files are in `trawl-fixtures/stored`.
+//! What earlier versions have stored opens whole. The files are in `testing/fixtures/stored`.
 
 mod bucket;
 mod captures;

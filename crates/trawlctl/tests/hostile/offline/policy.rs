@@ -2,7 +2,7 @@
 
 use super::*;
 
-const DATA: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../trawl-events/tests/data");
+const DATA: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../formats/events/tests/data");
 
 async fn dry_run(sample: &str, events: &str, args: &[&str]) -> Finished {
     let mut command = trawlctl();

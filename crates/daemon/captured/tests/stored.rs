@@ -1,0 +1,180 @@
+//! The rings that earlier versions have written open whole, and are continued. The files are in `testing/fixtures/stored`.
+
+use std::fs::{self, File};
+use std::ops::ControlFlow;
+use std::path::{Path, PathBuf};
+use std::process::{Command, Output};
+use std::time::Duration;
+
+use pcap_file::pcapng::PcapNgReader;
+use serde_json::Value;
+use trawl_fixtures::stored::{self, assert_whole};
+use trawl_history::{
+    Directory, EncryptionKey, Reader, RingAndNic, RingOwner, Run, RunLimits, Settings, Snapshot, StoredRing,
+    Writer,
+};
+
+/// Each ring, and the number of its frames.
+const RINGS: [(&str, u32); 3] = [
+    ("b9d0b08/history", 20),
+    ("b9d0b08/history-encrypted", 10),
+    ("801334b0/history", 20),
+];
+const SECOND_NS: u64 = 1_000_000_000;
+
+/// A copy of a stored history, with what the program that wrote it listed and exported.
+struct History {
+    directory: tempfile::TempDir,
+    segments: Value,
+}
+
+impl History {
+    fn copy(fixture: &str) -> Self {
+        let directory = tempfile::tempdir().unwrap();
+        stored::copy(fixture, directory.path());
+        let segments: Value = serde_json::from_str(&stored::text(&format!("{fixture}/list.json"))).unwrap();
+        let mut files = stored::files(directory.path());
+        files.retain(|file| file.extension().is_some_and(|extension| extension == "segment"));
+        // An open segment is stored without the zeros at its end.
+        for (file, segment) in files.iter().zip(segments.as_array().unwrap()) {
+            let file = File::options().write(true).open(directory.path().join(file));
+            file.unwrap().set_len(segment["bytes"].as_u64().unwrap()).unwrap();
+        }
+        Self { directory, segments }
+    }
+
+    fn list(&self) -> Output {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_trawl-captured"));
+        command.args("history list --segments --json --dir . --key test.key".split(' '));
+        command.current_dir(&self.directory).output().unwrap()
+    }
+
+    fn owner_file(&self) -> PathBuf {
+        let files = stored::files(self.directory.path());
+        let owner = files.iter().find(|file| file.ends_with("tap.json")).unwrap();
+        self.directory.path().join(owner)
+    }
+
+    fn key(&self) -> Option<EncryptionKey> {
+        EncryptionKey::read(&self.directory.path().join("test.key")).ok()
+    }
+
+    /// Reads as `history export` does, which would end the window at the time of this machine's clock.
+    fn read(&self, filter: &str) -> Vec<(Duration, Vec<u8>)> {
+        let ring = StoredRing::list(self.directory.path()).unwrap().remove(0);
+        let snapshot = ring.snapshot(self.key(), &Snapshot::default()).unwrap();
+        let from_ns = snapshot.covered_from_ns(0..u64::MAX).unwrap();
+        let (mut reader, mut packets) = (
+            Reader::new(trawl_filter::compile(filter).unwrap(), from_ns),
+            Vec::new(),
+        );
+        reader.extend(&snapshot, snapshot.until_ns().unwrap());
+        while reader.step(&mut |packet| {
+            assert_eq!(packet.wire_length as usize, packet.bytes.len());
+            packets.push((Duration::from_nanos(packet.stamp_ns), packet.bytes.to_vec()));
+            ControlFlow::Continue(())
+        }) {}
+        packets
+    }
+
+    fn exported_by_its_writer(&self) -> Vec<(Duration, Vec<u8>)> {
+        packets(&self.directory.path().join("export.pcapng"))
+    }
+
+    /// Records one frame a second after the last segment, as a daemon that starts then. Returns its time.
+    fn append(&self, frame: &[u8]) -> Duration {
+        let settings = Settings {
+            bytes: Settings::MIN_BYTES,
+            max_age: Duration::from_secs(86_400),
+            keep_free_bytes: 0,
+            max_rate: None,
+            max_cpu_percent: 100,
+            cut_off_bytes: None,
+            cut_encrypted: false,
+            key: self.key(),
+        };
+        let last = self.segments.as_array().unwrap().last().unwrap();
+        let stamp_ns = last["untilNs"].as_u64().unwrap() + SECOND_NS;
+        let directory = Directory::open(self.directory.path(), settings).unwrap();
+        directory.expire(stamp_ns);
+        let ring = directory.ring(RingOwner {
+            interface: "mirror0".into(),
+            namespace: "trawl-system".into(),
+            name: "north-south".into(),
+        });
+        let mut run = Run::default();
+        run.add_copy(stamp_ns, frame, 60, u16::MAX);
+        run.end_piece();
+        let mut writer = Writer::new(&ring, RingAndNic::default(), RunLimits::new(&ring, 1, 64 << 20));
+        writer.start_at(stamp_ns);
+        writer.add(0, &run);
+        writer.finish();
+        Duration::from_nanos(stamp_ns)
+    }
+}
+
+fn packets(file: &Path) -> Vec<(Duration, Vec<u8>)> {
+    let (mut reader, mut packets) = (PcapNgReader::new(File::open(file).unwrap()).unwrap(), Vec::new());
+    while let Some(block) = reader.next_block() {
+        let packet = block.unwrap().into_enhanced_packet();
+        packets.extend(packet.map(|packet| (packet.timestamp, packet.data.into_owned())));
+    }
+    packets
+}
+
+#[test]
+fn rings_have_every_segment_and_packet() {
+    for (fixture, frames) in RINGS {
+        let history = History::copy(fixture);
+        let output = history.list();
+        assert!(output.status.success(), "{output:?}");
+        assert_whole(
+            &serde_json::from_slice(&output.stdout).unwrap(),
+            &history.segments,
+        );
+        let read = history.read("");
+        assert_eq!(read, history.exported_by_its_writer());
+        assert!(
+            read.into_iter()
+                .map(|(_, frame)| frame)
+                .eq((0..frames).map(stored::frame))
+        );
+    }
+}
+
+#[test]
+fn stored_index_finds_hosts_ports_and_protocols() {
+    for (fixture, frames) in RINGS {
+        let history = History::copy(fixture);
+        for filter in ["udp", "port 53", "host 10.9.0.1"] {
+            assert_eq!(history.read(filter).len(), frames as usize, "{filter}");
+        }
+    }
+}
+
+#[test]
+fn rings_are_continued_and_keep_their_packets() {
+    for (fixture, frames) in RINGS {
+        let (history, frame) = (History::copy(fixture), stored::frame(frames));
+        let mut expected = history.exported_by_its_writer();
+        expected.push((history.append(&frame), frame));
+        assert_eq!(history.read(""), expected);
+        let stated = fs::read_to_string(history.owner_file()).unwrap();
+        assert!(
+            stated.contains(r#""version":2"#),
+            "an earlier release must not read it"
+        );
+    }
+}
+
+#[test]
+fn ring_of_an_unknown_version_is_refused_by_name() {
+    let history = History::copy(RINGS[0].0);
+    fs::write(history.owner_file(), r#"{"version":3}"#).unwrap();
+    let output = history.list();
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    assert!(
+        !output.status.success() && stderr.contains("has format version 3"),
+        "{stderr}"
+    );
+}

@@ -1,0 +1,166 @@
+//! The directories that earlier versions have left open whole. The files are in `testing/fixtures/stored`.
+
+use std::fs;
+use std::os::unix::fs::MetadataExt;
+use std::time::Duration;
+
+use serde_json::{Value, json};
+use tempfile::TempDir;
+use trawl_artifact::manifest::Manifest;
+use trawl_artifact::signature::TrustedKeys;
+use trawl_fixtures::capture::PUBLIC_KEY;
+use trawl_fixtures::stored::{self, assert_whole};
+
+use super::*;
+use trawl_api::CaptureJob;
+use trawl_events::event::Event;
+use trawl_policy::Outcome;
+
+const VERSIONS: [&str; 2] = ["b9d0b08", "801334b0"];
+
+/// A copy of the directory, its finished job, and the job that `kill -9` has interrupted.
+fn open(version: &str) -> (TempDir, Directory, [CaptureJob; 2]) {
+    let root = tempfile::tempdir().unwrap();
+    stored::copy(&format!("{version}/standalone"), root.path());
+    let directory = Directory::open(root.path()).unwrap();
+    let mut jobs: Vec<_> = directory.jobs().unwrap().collect();
+    jobs.sort_by_key(|job| job.status.is_none());
+    (root, directory, jobs.try_into().unwrap())
+}
+
+/// The alerts that are read from the log after a restart.
+fn unread_alerts(root: &TempDir, directory: &Directory) -> Vec<Event> {
+    let origin = Origin::local("mirror0", "sensor-1");
+    let mut log = EveLog::open(
+        &root.path().join("eve.json"),
+        false,
+        directory.cursor_file(),
+        origin,
+    )
+    .unwrap();
+    let mut alerts = Vec::new();
+    while log.read(std::time::Instant::now(), |alert| alerts.push(alert)) {}
+    alerts
+}
+
+fn read_json(root: &TempDir, name: &str) -> Value {
+    serde_json::from_slice(&fs::read(root.path().join(name)).unwrap()).unwrap()
+}
+
+#[test]
+fn key_jobs_and_capture_are_read_whole() {
+    for version in VERSIONS {
+        let (root, _directory, jobs) = open(version);
+        assert_eq!(
+            fs::read_to_string(root.path().join("public-key")).unwrap().trim(),
+            PUBLIC_KEY
+        );
+        for job in &jobs {
+            assert_whole(
+                &json!(job),
+                &read_json(&root, &format!(".state/jobs/{}.json", directory::name(job))),
+            );
+        }
+        let file = root.path().join(format!("{}.pcapng", directory::name(&jobs[0])));
+        let manifest =
+            Manifest::from_json(&fs::read(file.with_extension("pcapng.manifest.json")).unwrap()).unwrap();
+        TrustedKeys::parse(&[PUBLIC_KEY])
+            .unwrap()
+            .check(&manifest)
+            .unwrap();
+        let mut verifier = trawl_artifact::Verifier::new();
+        verifier.push(&fs::read(&file).unwrap());
+        trawl_artifact::verify::compare(&manifest, verifier.measure()).unwrap();
+        assert_eq!(
+            trawl_testbed::capture_files::packets(&file).unwrap(),
+            Vec::from_iter((0..10).map(stored::frame))
+        );
+    }
+}
+
+#[test]
+fn log_is_continued_at_the_stored_cursor() {
+    for version in VERSIONS {
+        let (root, directory, _) = open(version);
+        let log = root.path().join("eve.json");
+        // A copy has another inode.
+        let mut cursors = read_json(&root, ".state/cursor.json");
+        cursors[0]["inode"] = json!(log.metadata().unwrap().ino());
+        fs::write(directory.cursor_file(), cursors.to_string()).unwrap();
+        let text = fs::read_to_string(&log).unwrap();
+        let new = text
+            .lines()
+            .next()
+            .unwrap()
+            .replace("\"src_port\": 4000", "\"src_port\": 4002");
+        fs::write(&log, format!("{text}{new}\n")).unwrap();
+        let flows = unread_alerts(&root, &directory)
+            .into_iter()
+            .map(|alert| alert.flow.unwrap().to_string());
+        assert_eq!(Vec::from_iter(flows), ["udp 10.9.0.1:4002 -> 10.9.0.2:53"]);
+    }
+}
+
+#[test]
+fn stored_jobs_keep_their_cooldown() {
+    for version in VERSIONS {
+        let (root, directory, jobs) = open(version);
+        let policy = root.path().join("policy.yaml");
+        let (mut engine, _) = policies::load(&policy, &ResolvedTap::on_node("mirror0", "sensor-1")).unwrap();
+        let now = jobs[1].metadata.creation_timestamp.as_ref().unwrap().0;
+        jobs.iter().for_each(|job| engine.add_job(job, now));
+        fs::write(directory.cursor_file(), "[]").unwrap();
+        let alerts = unread_alerts(&root, &directory);
+        assert_eq!(alerts.len(), jobs.len());
+        for (alert, job) in alerts.iter().zip(&jobs) {
+            let (_, outcome) = engine.evaluate_all(alert, now).unwrap().remove(0);
+            assert!(
+                matches!(&outcome, Outcome::Duplicate { job: name, .. } if name == directory::name(job)),
+                "{outcome}"
+            );
+        }
+    }
+}
+
+#[test]
+fn captures_are_deleted_after_their_retention_and_not_before() {
+    for version in VERSIONS {
+        let (root, directory, jobs) = open(version);
+        let (before, created) = (
+            stored::files(root.path()),
+            jobs[0].metadata.creation_timestamp.as_ref().unwrap().0,
+        );
+        let after_days = |days: u64| {
+            directory
+                .delete_expired(created + Duration::from_secs(days * 86_400))
+                .unwrap();
+            let mut files = stored::files(root.path());
+            files.retain(|file| !file.ends_with(trawl_clock::FILE));
+            files
+        };
+        assert_eq!(after_days(29), before);
+        assert_eq!(after_days(4000), before, "the clock has jumped");
+        fs::remove_file(root.path().join(".state/clock.json")).unwrap();
+        let kept = [
+            ".state/cursor.json",
+            ".state/private-key.pem",
+            "eve.json",
+            "policy.yaml",
+            "public-key",
+        ];
+        assert_eq!(after_days(31), kept.map(std::path::PathBuf::from));
+    }
+}
+
+#[test]
+fn saved_clock_is_read_whole() {
+    let clock = trawl_clock::ClockFile::new(&stored::path("clock-v1")).read();
+    assert_whole(
+        &json!(clock),
+        &stored::documents(&stored::text("clock-v1/clock.json"))[0],
+    );
+    assert_eq!(
+        clock.skipped_since(std::time::UNIX_EPOCH),
+        Duration::from_secs(86_400)
+    );
+}

@@ -1,0 +1,161 @@
+//! From an alert that started no capture to its packets, when only the archive still has them.
+
+use std::path::Path;
+use std::time::Instant;
+
+use anyhow::{Context, Result, ensure};
+use kube::ResourceExt;
+use serde_json::{Value, json};
+use trawl_api::TriggerType::{HubbleDrop, SuricataAlert};
+use trawl_api::conditions::find;
+use trawl_api::{CaptureJob, ConditionType, TapPhase};
+use trawl_testbed::capture_files::numbers;
+use trawl_testbed::cluster::Cluster;
+use trawl_testbed::command::{KUBECTL, shell};
+use trawl_testbed::node;
+use trawl_testbed::objects::{self, NAMESPACE, wait_until};
+use trawl_testbed::policy::{TestPolicy, trigger_packet};
+use trawl_testbed::tap::{TRUE_WITHIN, TestTap};
+
+use crate::disk_history::displace_memory;
+use crate::search::{trawlctl, wait_found};
+
+const ANALYZERS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../dev/analyzers");
+
+/// Downloads the flow of the one event that `search` finds, and returns the id of that event.
+async fn export(cluster: &Cluster, search: &str, name: &str, file: &Path) -> Result<String> {
+    let event = wait_found(cluster, search, 1).await?.remove(0);
+    let id = event["id"].as_str().context("id")?;
+    trawlctl(
+        cluster,
+        &format!("capture create {name} --for {id} --download {}", file.display()),
+    )
+    .await?;
+    Ok(id.into())
+}
+
+/// A viewer sees the job, but can neither download it nor create another.
+async fn viewer_gets_no_packet(cluster: &Cluster, job: &CaptureJob, file: &Path) -> Result<()> {
+    let (name, account) = (job.name_any(), format!("viewer-{}", job.uid().context("UID")?));
+    let as_viewer = format!("{KUBECTL} --as system:serviceaccount:{NAMESPACE}:{account}");
+    shell(&format!(
+        "{KUBECTL} create serviceaccount {account}
+        {KUBECTL} create role {account} --verb get,list,watch --resource capturejobs
+        {KUBECTL} create rolebinding {account} --role {account} --serviceaccount {NAMESPACE}:{account}
+        {as_viewer} get capturejob {name}"
+    ))
+    .await?;
+    let token = format!("{KUBECTL} create token {account} --audience trawl-artifact-gateway");
+    let download = format!(
+        "capture download {name} -o {} --token-stdin < <({token})",
+        file.display()
+    );
+    let error = trawlctl(cluster, &download)
+        .await
+        .err()
+        .context("a viewer downloads")?;
+    ensure!(
+        error.to_string().contains("capturejobs/download") && !file.exists(),
+        "{error}"
+    );
+    let copy = json!(CaptureJob::new("by-viewer", job.spec.clone()));
+    let error = shell(&format!("{as_viewer} create -f - <<<'{copy}'"))
+        .await
+        .err()
+        .context("a viewer exports")?;
+    ensure!(error.to_string().contains("Forbidden"), "{error}");
+    Ok(())
+}
+
+#[tokio::test]
+async fn rate_limited_alert_outlives_history_daemon_policy_and_link() -> Result<()> {
+    let cluster = Cluster::from_env().await?;
+    let tap = TestTap::start(&cluster, "archived").await?;
+    let on_alerts = TestPolicy::sample(&tap, SuricataAlert, |spec| {
+        (spec["tapRef"]["name"], spec["capture"]["duration"]) = ("archived".into(), "1s".into());
+        spec["rateLimit"] = json!({"maxCapturesPerHour": 1, "cooldown": "1m"});
+    })
+    .await?;
+    let on_drops = TestPolicy::sample(&tap, HubbleDrop, |spec| {
+        spec["tapRef"]["name"] = "archived".into();
+        (spec["archiveFlows"], spec["createJobs"]) = (true.into(), false.into());
+        spec["trigger"]["hubbleDrop"]["threshold"] = Value::Null;
+    })
+    .await?;
+    on_alerts.wait_condition("FlowsArchived", "").await?;
+    on_alerts.trigger(4101, 1).await?;
+    on_alerts.wait_jobs(1).await?;
+    on_alerts.trigger_after(4102, 2..9).await?;
+    on_drops.trigger(4103, 10).await?;
+    let sent = Instant::now();
+    tap.wait_metric("archive_events", 3.0..).await?;
+    ensure!(tap.metric("archive_healthy").await? == 1.0 && on_drops.jobs().await?.is_empty());
+
+    let reaches_back = async || {
+        displace_memory(&tap)?;
+        Ok(sent.elapsed().as_secs_f64() < tap.metric("history_seconds").await?)
+    };
+    wait_until("the history is overwritten", TRUE_WITHIN, reaches_back, |yes| {
+        !yes
+    })
+    .await?;
+    drop((on_alerts, on_drops));
+    let daemons = node::processes_of_pods("trawl-captured", "serve", &cluster.node_netns);
+    node::signal(daemons.first().context("no capture daemon")?.pid, "KILL")?;
+    shell(&format!("ip link del {}", tap.peer())).await?;
+    tap.wait_condition(TapPhase::Degraded, "InterfaceMissing", "")
+        .await?;
+
+    let directory = tempfile::tempdir()?;
+    let [of_alert, of_drop, of_viewer] = ["alert", "drop", "viewer"].map(|name| directory.path().join(name));
+    let (id, _) = tokio::try_join!(
+        export(
+            &cluster,
+            "alerts --tap archived --port 4102",
+            "archived-alert",
+            &of_alert
+        ),
+        export(
+            &cluster,
+            "search --type cluster_flow --port 4103",
+            "archived-drop",
+            &of_drop
+        ),
+    )?;
+    let decision = trawlctl(&cluster, &format!("search --id {id}")).await?;
+    ensure!(decision.contains("RateLimited"), "{decision}");
+    ensure!(numbers(&of_alert)?.numbers == [9] && numbers(&of_drop)?.numbers == [10]);
+    ensure!(
+        trigger_packet(&of_alert)
+            .await?
+            .comment
+            .contains("matched by the headers")
+    );
+    let fired = shell(&format!(
+        "cd {}; suricata -r alert -k none --runmode single -l . -c {ANALYZERS}/suricata.yaml -S {ANALYZERS}/local.rules >&2
+        jq .alert.signature_id eve.json",
+        directory.path().display()
+    ))
+    .await?;
+    ensure!(fired == "1000002", "{fired}");
+
+    let job = objects::jobs(&cluster.client).get("archived-alert").await?;
+    let conditions = &job.status.as_ref().context("status")?.conditions;
+    // The daemon was killed before the flow had timed out.
+    let states = [
+        ConditionType::ArtifactVerified,
+        ConditionType::EventCaptured,
+        ConditionType::WindowCovered,
+    ]
+    .map(|type_| find(conditions, type_).map_or("", |found| &found.status));
+    ensure!(
+        job.spec.is_from_archive() && states == ["True", "True", "False"],
+        "{conditions:?}"
+    );
+    viewer_gets_no_packet(&cluster, &job, &of_viewer).await?;
+    shell(&format!(
+        "{KUBECTL} delete capturejob archived-alert archived-drop --wait=false"
+    ))
+    .await
+    .map(drop)
+}
