@@ -35,8 +35,8 @@ unit CRATE:
 
 # Write CRDs and generated documentation anew, and record additions to the public surface
 generate:
-    cargo run -p trawl-api --bin crdgen -- crds --webhooks deploy/base/webhooks.yaml --reference docs/api.md --conditions docs/conditions.md
-    cargo run -p trawl-operator -- config reference >docs/configuration.md
+    cargo run -p trawl-api --bin crdgen -- crds --webhooks deploy/base/webhooks.yaml --reference docs/reference/api.md --conditions docs/reference/conditions.md
+    cargo run -p trawl-operator -- config reference >docs/reference/configuration.md
     cargo run -p trawl-events --example schema >docs/observation.schema.json
     dev/nix-check --write
     cargo build --workspace --bins

@@ -1,4 +1,4 @@
-# Your settings for `nix build .#sensor-image` and its siblings: see README.md here, and docs/nixos-options.md.
+# Your settings for `nix build .#sensor-image` and its siblings: see README.md here, and docs/reference/nixos-options.md.
 {
   # system.image.version = "0.3.0-2";
   # services.trawl.update = {

@@ -1,4 +1,4 @@
-# docs/nixos-options.md is generated from this file by `dev/nix-check --write`.
+# docs/reference/nixos-options.md is generated from this file by `dev/nix-check --write`.
 { lib, ... }:
 let
   inherit (lib)
@@ -16,7 +16,7 @@ let
       type = types.package;
       defaultText = literalExpression "the package ${name} of the flake's nixpkgs";
       example = literalExpression "pkgs.callPackage ./${name}.nix { }";
-      description = "The ${title} in the preloaded container image. In `images/site.nix` it also [changes the outputs](../images/README.md#replace-an-analyzer) `oci-${name}` and `manifests`.";
+      description = "The ${title} in the preloaded container image. In `images/site.nix` it also [changes the outputs](../../images/README.md#replace-an-analyzer) `oci-${name}` and `manifests`.";
     };
 in
 {
@@ -133,7 +133,7 @@ in
           type = diskSpace;
           default = "10%";
           example = "100Gi";
-          description = "Maximum size of the [archive of alert flows](archive.md) in `/var/lib/trawl/archive`, for all taps: 16Mi or more, or a percentage of the file system. It stays empty until a policy sets `archiveFlows`.";
+          description = "Maximum size of the [archive of alert flows](../investigate/archive.md) in `/var/lib/trawl/archive`, for all taps: 16Mi or more, or a percentage of the file system. It stays empty until a policy sets `archiveFlows`.";
         };
         keepFree = mkOption {
           type = diskSpace;
@@ -182,7 +182,7 @@ in
         type = types.nullOr (types.ints.between 1 64);
         default = null;
         example = 2;
-        description = "Receive queues of each mirror interface. With `null` the driver chooses, and [automatic sizing](appliance-sizing.md) may lower that number.";
+        description = "Receive queues of each mirror interface. With `null` the driver chooses, and [automatic sizing](../install/appliance-sizing.md) may lower that number.";
       };
       mtu = mkOption {
         type = types.ints.between 1500 9702;
@@ -237,13 +237,13 @@ in
         type = types.strMatching "(/[A-Za-z0-9_.-]+)+";
         default = "/etc/trawl/trawl.json";
         example = "/config/trawl.json";
-        description = "The path of [`trawl.json`](appliance.md#trawljson). The systemd credential `trawl.config` takes precedence.";
+        description = "The path of [`trawl.json`](../install/appliance.md#trawljson). The systemd credential `trawl.config` takes precedence.";
       };
       acceptUsb = mkOption {
         type = types.bool;
         default = true;
         example = false;
-        description = "Whether an image takes a corrected `trawl.json` [from a USB stick](appliance.md#correct-trawljson) when it boots.";
+        description = "Whether an image takes a corrected `trawl.json` [from a USB stick](../install/appliance.md#correct-trawljson) when it boots.";
       };
       minDiskGiB = mkOption {
         type = types.nullOr (types.ints.between 1 65536);

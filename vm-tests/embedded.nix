@@ -3,7 +3,7 @@
 let
   commands = builtins.filter (
     line: builtins.isString line && builtins.substring 0 9 line == "trawlctl "
-  ) (builtins.split "\n" (builtins.readFile ../docs/appliance.md));
+  ) (builtins.split "\n" (builtins.readFile ../docs/install/appliance.md));
 in
 {
   nodes.sensor = {

@@ -73,7 +73,7 @@ spec:
             periodSeconds: 5
             timeoutSeconds: 5
           resources:
-            # For 150,000 packets/s, all of them captured, on a node whose CPUs are all busy; docs/requirements.md has other
+            # For 150,000 packets/s, all of them captured, on a node whose CPUs are all busy; docs/install/requirements.md has other
             # rates. Memory as measured with two taps that see little traffic: 116Mi.
             requests: {cpu: "1", memory: 128Mi}
             # For each tap on the node its history, and 32Mi for each interface that the kernel receives into (64Mi with many
@@ -96,6 +96,6 @@ spec:
       volumes:
         - name: socket
           hostPath: {path: /run/trawl, type: DirectoryOrCreate}
-        # Stays empty until a policy sets archiveFlows: docs/archive.md.
+        # Stays empty until a policy sets archiveFlows: docs/investigate/archive.md.
         - name: archive
           hostPath: {path: /var/lib/trawl/archive, type: DirectoryOrCreate}

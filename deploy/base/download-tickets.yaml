@@ -1,4 +1,4 @@
-# How a user of the API server proves their identity to the gateway: docs/download.md. A ticket lasts a minute at most, so
+# How a user of the API server proves their identity to the gateway: docs/investigate/download.md. A ticket lasts a minute at most, so
 # deleting this definition loses nothing.
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition

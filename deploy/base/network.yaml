@@ -1,6 +1,6 @@
 # What may talk to what. Nothing may that is not listed here, in either direction. Four of the policies have no peers
 # yet: network.yaml of the overlay or the values of the chart give them, and until then they allow nothing. A rule that is added
-# here would widen every installation that has narrowed its policies. See docs/network.md.
+# here would widen every installation that has narrowed its policies. See docs/install/network.md.
 #
 # captured uses the node's network, so no NetworkPolicy reaches it. It opens no network socket: a Unix socket is the
 # only way to it. Containers of one pod share one network: runner and reporter may both reach the store and the API

@@ -14,7 +14,7 @@ spec:
       labels:
         app.kubernetes.io/name: trawl-operator
         sidecar.istio.io/inject: "false"
-        # The operator refuses direct calls to the webhooks once all of its pods have this label: docs/webhooks.md.
+        # The operator refuses direct calls to the webhooks once all of its pods have this label: docs/operate/webhooks.md.
         trawl.cloud/webhook-proofs: "true"
       annotations: {linkerd.io/inject: disabled}
     spec:

@@ -1,4 +1,4 @@
-# One sensor node needs no values: docs/install.md.
+# One sensor node needs no values: docs/install/install.md.
 # Credentials, a private key or a certificate can also be a Secret that you create yourself, under the name in the comment.
 
 # The namespace of the release when empty.
@@ -16,9 +16,9 @@ dataDirectory: /var/lib/trawl
 store:
   # A name for status.artifact.profile.
   profile: evidence
-  # {endpoint, bucket, region}: docs/stores.md. Without it, captures are kept in dataDirectory, and only one node can be a sensor.
+  # {endpoint, bucket, region}: docs/install/stores.md. Without it, captures are kept in dataDirectory, and only one node can be a sensor.
   s3: {}
-  # Each {access-key-id, secret-access-key}, or what docs/stores.md describes.
+  # Each {access-key-id, secret-access-key}, or what docs/install/stores.md describes.
   credentials:
     runner: {} # trawl-store-runner
     operator: {} # trawl-store-operator
@@ -54,7 +54,7 @@ gateway:
   certificate: "" # trawl-gateway-tls
   privateKey: ""
   # true lets all authenticated users reach the gateway through the API server, which only roles of your own may need:
-  # docs/download.md. With auto, a new installation does not, and an upgrade changes nothing. Argo CD and `helm template` cannot
+  # docs/investigate/download.md. With auto, a new installation does not, and an upgrade changes nothing. Argo CD and `helm template` cannot
   # tell the two apart, so there auto means true.
   allowAllAuthenticated: auto
 
@@ -64,7 +64,7 @@ analyzers:
   suricata: {image: "docker.io/jasonish/suricata:8.0"}
   zeek: {image: "docker.io/zeek/zeek:8.0"}
 
-# What the NetworkPolicies allow: docs/network.md. An empty list gets a default that needs no addresses. Entries replace it:
+# What the NetworkPolicies allow: docs/install/network.md. An empty list gets a default that needs no addresses. Entries replace it:
 # {cidr, port}, {namespaceSelector, podSelector, port}, {port} for any address, `default` to keep the default too, or `none`.
 network:
   # With a cidr here, an empty store or content allows nothing, and an empty webhooks allows only these addresses.
@@ -84,7 +84,7 @@ network:
   # Allows Cilium's entity kube-apiserver, by a CiliumNetworkPolicy, in place of the default of apiServer.
   cilium: false
 
-# Messages about finished captures and blind sensors: docs/notifications.md.
+# Messages about finished captures and blind sensors: docs/detect/notifications.md.
 notifications:
   # The name of this installation in messages. Empty: the namespace.
   installation: ""
@@ -99,7 +99,7 @@ notifications:
 monitoring:
   enabled: false
 
-# The last packets of each tap in memory: docs/history.md.
+# The last packets of each tap in memory: docs/investigate/history.md.
 history:
   # Memory for each tap, up to 4Gi, or auto for a share of memoryLimit. Empty: 64Mi, or auto with a time. The capture
   # daemon requests memory for one such tap.
@@ -109,20 +109,20 @@ history:
   flowsSize: ""
   # How long packets stay, such as 30s, as far as the size allows. Empty: as long as there is room.
   time: ""
-  # The memory limit of the capture daemon. docs/requirements.md has the sum, which exceeds twice the size for each tap. Empty: 896Mi.
+  # The memory limit of the capture daemon. docs/install/requirements.md has the sum, which exceeds twice the size for each tap. Empty: 896Mi.
   memoryLimit: ""
 
-# The capture daemon: docs/requirements.md.
+# The capture daemon: docs/install/requirements.md.
 captured:
   # The CPU that its pod requests, such as 2 or 500m. Empty: 1.
   cpuRequest: ""
   # With 1 to 1000, it polls mirror interfaces for so many microseconds at a time, and takes a whole CPU for each receive thread.
   busyPollMicroseconds: 0
 
-# Further UDP ports on which the capture daemon decodes VXLAN, Geneve and TZSP, such as [10800]: docs/remote-mirrors.md.
+# Further UDP ports on which the capture daemon decodes VXLAN, Geneve and TZSP, such as [10800]: docs/detect/remote-mirrors.md.
 tunnelPorts: []
 
-# With a size, such as 100Gi or 25%, every packet of each tap is kept on the disk of its node: docs/history.md.
+# With a size, such as 100Gi or 25%, every packet of each tap is kept on the disk of its node: docs/investigate/history.md.
 diskHistory:
   size: ""
   keepFree: 20%
@@ -137,7 +137,7 @@ diskHistory:
   # With a key that a reboot forgets.
   encrypted: false
 
-# The archive of alert flows on each sensor node. It stays empty until a policy sets archiveFlows: docs/archive.md.
+# The archive of alert flows on each sensor node. It stays empty until a policy sets archiveFlows: docs/investigate/archive.md.
 archive:
   # For all taps of the node, such as 50Gi or 25%. "0" stores nothing. Empty: 10% of the file system.
   size: ""
@@ -148,7 +148,7 @@ archive:
   # Empty: `archive` in dataDirectory, or /var/lib/trawl/archive with store.s3 and a dataDirectory in /var/mnt. Flows do not move.
   directory: ""
 
-# Keeps observations in VictoriaLogs, for `trawlctl alerts` and `trawlctl search`: docs/search-engine.md.
+# Keeps observations in VictoriaLogs, for `trawlctl alerts` and `trawlctl search`: docs/install/search-engine.md.
 search:
   enabled: false
   # 1.49 or newer. Pin it by digest for production.
@@ -179,11 +179,11 @@ search:
   # The only authorities to trust for it. Empty: the public ones.
   caPem: "" # ca.crt in trawl-search
 
-# Pod names in the records and captures of node taps. The worker may then read the pods of all namespaces: docs/pods.md.
+# Pod names in the records and captures of node taps. The worker may then read the pods of all namespaces: docs/detect/pods.md.
 podNames:
   enabled: false
 
-# Captures of the flows that Cilium denies: docs/hubble.md.
+# Captures of the flows that Cilium denies: docs/detect/hubble.md.
 hubble:
   enabled: false
   # Empty: https://hubble-relay.kube-system.svc:443, which needs the Secret trawl-hubble-tls. Cilium's own default is a Relay
@@ -195,7 +195,7 @@ hubble:
   cluster: ""
 
 seLinux:
-  # For nodes that enforce SELinux: the type of the pods that mount directories of the node, such as spc_t. docs/platforms.md.
+  # For nodes that enforce SELinux: the type of the pods that mount directories of the node, such as spc_t. docs/install/platforms.md.
   type: ""
 
 openshift:
@@ -203,10 +203,10 @@ openshift:
   enabled: false
 
 portMirror:
-  # Names of the Secrets of your switches. With at least one, trawl-mirror is installed: docs/port-mirror.md.
+  # Names of the Secrets of your switches. With at least one, trawl-mirror is installed: docs/detect/port-mirror.md.
   secrets: []
 
-# More of trawl.yaml, such as `sensor` or `content`: docs/configuration.md. sensor.stateDirectory is `sensor` in dataDirectory unless
+# More of trawl.yaml, such as `sensor` or `content`: docs/reference/configuration.md. sensor.stateDirectory is `sensor` in dataDirectory unless
 # you set it, or use store.s3 with a dataDirectory in /var/mnt. With "", the last good rules and the spools are lost with the pod of a tap.
 config: {}
 

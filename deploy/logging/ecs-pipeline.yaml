@@ -1,5 +1,5 @@
 ---
-# An ingest pipeline of OpenSearch or Elasticsearch. docs/observations.md says how to install it. The server needs the first line.
+# An ingest pipeline of OpenSearch or Elasticsearch. docs/detect/observations.md says how to install it. The server needs the first line.
 description: Maps Trawl's observations to the Elastic Common Schema. Fields without a name there stay under trawl.
 processors:
   - rename: {field: schema_version, target_field: trawl.schema_version}

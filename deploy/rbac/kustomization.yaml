@@ -1,5 +1,5 @@
 # Roles for people, each a step up from the one before: viewer, analyst, operator, admin; and one for legal holds. Trawl
-# itself needs none of them and binds none: bind those that your installation wants (docs/refusals/rbac.md has the whole table). Who may
+# itself needs none of them and binds none: bind those that your installation wants (docs/install/roles.md has the whole table). Who may
 # reconfigure a switch is a decision of its own, so those roles are in a component of their own: port-mirror/.
 #
 # They are Roles and not ClusterRoles: Trawl accepts its resources in one namespace only, and a Role cannot be bound

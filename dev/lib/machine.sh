@@ -1,8 +1,8 @@
 # shellcheck shell=bash
-# A user's Debian machine, as a container with systemd, on which tests follow docs/one-machine.md. Its only links lead to a
+# A user's Debian machine, as a container with systemd, on which tests follow docs/install/one-machine.md. Its only links lead to a
 # network namespace inside it. Callers have loaded process.sh, node.sh and tests/checks.sh, and have filled $S/home.
 
-MANUAL=$DEV_DIR/../docs/one-machine.md
+MANUAL=$DEV_DIR/../docs/install/one-machine.md
 MACHINE_CGROUP=$(findmnt -n -o TARGET -t cgroup2 | head -n 1)$(sed -n 's/^0:://p' /proc/self/cgroup)/trawl-machine-$$
 
 # on_machine COMMAND...: as root, in /root.

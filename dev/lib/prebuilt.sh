@@ -2,7 +2,7 @@
 # Programs that conda-forge has built, installed with micromamba into the cache of the dev scripts.
 
 TOOL_CACHE=${XDG_CACHE_HOME:-$HOME/.cache}/trawl
-# The oldest minor version that docs/install.md claims.
+# The oldest minor version that docs/install/install.md claims.
 PREBUILT_KUBERNETES=1.33.4
 COREDNS_VERSION=1.8.4
 NEXTEST_VERSION=0.9.132

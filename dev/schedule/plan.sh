@@ -38,9 +38,9 @@ COMMON_INPUTS='Cargo.lock *Cargo.toml rust-toolchain.toml .config dev/lib dev/te
 # What the crates include or read from outside their own directories.
 INCLUDED='crds deploy/base deploy/samples images/examples crates/adapters/analyzer/config'
 INSTALLATION="bin:* $INCLUDED deploy images dev/analyzers dev/cluster"
-CLUSTER_INPUTS="$INSTALLATION :!deploy/chart test:cluster dev/manifests dev/s3 dev/hubble docs/metrics.md"
+CLUSTER_INPUTS="$INSTALLATION :!deploy/chart test:cluster dev/manifests dev/s3 dev/hubble docs/reference/metrics.md"
 RELEASE='dev/release images/parts.sh dev/sbom dev/licenses dev/licenses.d'
-HELM_INPUTS="$INSTALLATION $RELEASE dev/tests/helm.sh dev/tests/helm-pods.sh docs/install.md docs/upgrade.md docs/troubleshooting.md docs/notifications.md"
+HELM_INPUTS="$INSTALLATION $RELEASE dev/tests/helm.sh dev/tests/helm-pods.sh docs/install/install.md docs/install/upgrade.md docs/operate/troubleshooting.md docs/detect/notifications.md"
 declare -A INPUTS=(
   [cluster]=$CLUSTER_INPUTS
   [cluster-faults]="$CLUSTER_INPUTS test:faults"
@@ -50,15 +50,15 @@ declare -A INPUTS=(
   [evidence]="test:evidence bin:trawl-captured $INCLUDED images"
   [hostile]="test:hostile $INCLUDED dev/analyzers"
   [kernel-load]="test:kernel $INCLUDED deploy/systemd deploy/captured-seccomp.json dev/analyzers"
-  [api-tools]="test:api $INCLUDED deploy :!deploy/chart dev/control-plane docs/audit.md"
+  [api-tools]="test:api $INCLUDED deploy :!deploy/chart dev/control-plane docs/operate/audit.md"
   [vm]='bin:trawl-captured bin:trawl-traffic vm-tests/attach vm-tests/lib vm-tests/nics vm-tests/run vm-tests/zero-copy'
-  [nix]="$INSTALLATION :!deploy/chart *.nix flake.lock nixos-modules dev/nix dev/nix-check dev/tests/lock.sh .github dev/sbom deny.toml docs/nixos-options.md"
+  [nix]="$INSTALLATION :!deploy/chart *.nix flake.lock nixos-modules dev/nix dev/nix-check dev/tests/lock.sh .github dev/sbom deny.toml docs/reference/nixos-options.md"
   [search]="test:search $INCLUDED deploy/components/search images/oci.sh dev/tests/search-engine.sh"
   [siem]='deploy/logging crates/testing/fixtures/stored docs/observation.schema.json dev/tests/siem*'
   [notify]="test:notify $INCLUDED"
   [debian]="bin:trawl-captured bin:trawl-notify bin:trawl-standalone bin:trawl-traffic bin:trawlctl $INCLUDED deploy/debian deploy/systemd dev/analyzers
-    $RELEASE dev/tests/debian.sh dev/tests/one-machine.sh docs/one-machine.md CHANGELOG.md"
-  [store]="bin:* test:store $INCLUDED deploy/overlays/s3 dev/control-plane dev/s3 dev/tests/stores.sh docs/stores.md"
+    $RELEASE dev/tests/debian.sh dev/tests/one-machine.sh docs/install/one-machine.md CHANGELOG.md"
+  [store]="bin:* test:store $INCLUDED deploy/overlays/s3 dev/control-plane dev/s3 dev/tests/stores.sh docs/install/stores.md"
   [switch]="test:switch $INCLUDED dev/tests/routeros-*"
   [hubble]="test:hubble $INCLUDED dev/hubble"
   [dev]="bin:trawl-captured bin:trawl-standalone example:view $INCLUDED deploy/components/monitoring dev/analyzers dev/demo

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Builds the Debian packages from compiled programs, and follows docs/one-machine.md with them in a container with systemd.
+# Builds the Debian packages from compiled programs, and follows docs/install/one-machine.md with them in a container with systemd.
 # TRAWL_PROGRAMS names the directory of the programs; the default is target/debug.
 #   usage: dev/tests/debian.sh [--short]   (without lintian and the second build)
 set -euo pipefail

@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# A part of helm.sh: docs/pods.md and docs/notifications.md. The pod is the cluster's CoreDNS, which the test queries through
+# A part of helm.sh: docs/detect/pods.md and docs/detect/notifications.md. The pod is the cluster's CoreDNS, which the test queries through
 # the node's uplink. It needs IPv4 and the search engine.
 
 NODE_TAP=cluster-nodes POD_CAPTURE=of-a-pod RECEIVER_PORT=18099 RECEIVER_PATH=/hook/secret-word
@@ -47,7 +47,7 @@ YAML
 
 # The lower request fits beside the mirror tap on a node with two CPUs.
 apply_node_tap() { sed 's/cpu: 250m/cpu: 10m/' "$DEV_DIR/../deploy/samples/networktap-nodes.yaml" | kube apply -f -; }
-send_test_message() { grep -m 1 '^kubectl .* test-notifications$' "$DEV_DIR/../docs/notifications.md" >commands && bash -e commands; }
+send_test_message() { grep -m 1 '^kubectl .* test-notifications$' "$DEV_DIR/../docs/detect/notifications.md" >commands && bash -e commands; }
 dns_query() { printf '\0\1\1\0\0\1\0\0\0\0\0\0\6marker\4test\0\0\1\0\1'; }
 
 # capture_pod POD ADDRESS: all queries use one socket, so the file has one flow.

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# The commands of docs/install.md as they are printed, from the Helm command to a verified download, and a search. The arguments
-# name the functions of further checks, one of which runs the commands of docs/troubleshooting.md. 'dev/test helm' starts a
+# The commands of docs/install/install.md as they are printed, from the Helm command to a verified download, and a search. The arguments
+# name the functions of further checks, one of which runs the commands of docs/operate/troubleshooting.md. 'dev/test helm' starts a
 # cluster with DNS, loads the images and makes the chart.
 set -euo pipefail
 PROGRAM=helm
@@ -24,16 +24,16 @@ cd "$WORK"
 # as_printed HEADING [NUMBER]: runs the first, or another, block of commands below this heading of the manual.
 as_printed() {
   awk -v heading="## $1" -v wanted="${2:-1}" '/^## / { here = $0 == heading } here && /^```/ { inside = $0 == "```sh" && ++block == wanted; next } inside' \
-    "$DEV_DIR/../docs/install.md" | sed -e "s|\bNODE\b|$NODE_NAME|" -e "s|\bCHART\b|$TRAWL_CHART --set images.registry=$REGISTRY|" >"$WORK/commands"
+    "$DEV_DIR/../docs/install/install.md" | sed -e "s|\bNODE\b|$NODE_NAME|" -e "s|\bCHART\b|$TRAWL_CHART --set images.registry=$REGISTRY|" >"$WORK/commands"
   [ -s "$WORK/commands" ] && bash -e "$WORK/commands"
 }
 
-upgrade_as_printed() { grep -m 1 '^helm upgrade' "$DEV_DIR/../docs/upgrade.md" | sed "s|\bCHART\b|$TRAWL_CHART|" | bash -e; }
+upgrade_as_printed() { grep -m 1 '^helm upgrade' "$DEV_DIR/../docs/install/upgrade.md" | sed "s|\bCHART\b|$TRAWL_CHART|" | bash -e; }
 
 # step_as_printed HEADING WORDS: runs the first command with these words among the numbered steps below this heading.
 step_as_printed() {
   awk -F '`' -v heading="## $1" -v words="$2" '/^## / { here = $0 == heading }
-    here && /^[0-9]+\. / { for (i = 2; i < NF; i += 2) if (index($i, words)) { print $i; exit } }' "$DEV_DIR/../docs/install.md" >"$WORK/commands"
+    here && /^[0-9]+\. / { for (i = 2; i < NF; i += 2) if (index($i, words)) { print $i; exit } }' "$DEV_DIR/../docs/install/install.md" >"$WORK/commands"
   [ -s "$WORK/commands" ] && bash -e "$WORK/commands"
 }
 
@@ -172,7 +172,7 @@ policy_and_troubleshooting() {
 sends_and_archives() { sends_and_alerts && kube get networktap $TAP -o json | jq -e '.status.targets[0].archive | debug | .events > 0 and .encrypted'; }
 delete_policy() { kube delete capturepolicies --all && kube delete capturejobs -l trawl.cloud/policy-uid --timeout=60s; }
 
-# Runs each block of docs/troubleshooting.md, without the commands that start a capture or need a machine without a cluster.
+# Runs each block of docs/operate/troubleshooting.md, without the commands that start a capture or need a machine without a cluster.
 troubleshooting() {
   local alert pod request block
   alert=$(alerts | sed -n 1p) || true
@@ -182,7 +182,7 @@ troubleshooting() {
   sed -E -e '/^(trawlctl (capture create|policy drill)|journalctl) /d' -e '\|^trawlctl .*/var/log/|d' \
     -e 's/\bview FILE\b/view first.pcapng/; s/\ball\.pcapng\b/first.pcapng/; s/\bFILE\b/policy.yaml/' \
     -e "s/\bTAP\b/$TAP/; s/\bPOLICY\b/$POLICY/; s/\bNAME\b/$(first_job)/; s/\bPOD\b/$pod/" \
-    -e "s/\bSID\b/$HOME_RULE/; s/\bID\b/$alert/; s/\bREQUEST_ID\b/${request:-no-request}/" "$DEV_DIR/../docs/troubleshooting.md" |
+    -e "s/\bSID\b/$HOME_RULE/; s/\bID\b/$alert/; s/\bREQUEST_ID\b/${request:-no-request}/" "$DEV_DIR/../docs/operate/troubleshooting.md" |
     awk '/^```/ { inside = $0 == "```sh"; file = sprintf("blocks/%02d", block += inside); next } inside { print >file }'
   for block in blocks/*; do succeeds "troubleshooting: $(head -n 1 "$block")" bash -e -o pipefail "$block"; done
   succeeds "that page has at least 10 such blocks" test "$(find blocks -type f | wc -l)" -ge 10

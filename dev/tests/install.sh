@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Installs the last commit with the manual's 'cargo install --git', and follows docs/one-machine.md with those programs in a
+# Installs the last commit with the manual's 'cargo install --git', and follows docs/install/one-machine.md with those programs in a
 # container with systemd. Cargo compiles in release mode, and keeps its work in install/ of CARGO_TARGET_DIR or target/.
 #   usage: dev/tests/install.sh [--binaries DIR]   (takes the programs from DIR instead)
 set -euo pipefail

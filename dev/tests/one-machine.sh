@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# The ways of docs/one-machine.md from an alert to a capture, however the programs were installed. Callers have loaded machine.sh.
+# The ways of docs/install/one-machine.md from an alert to a capture, however the programs were installed. Callers have loaded machine.sh.
 
 SERVICE=trawl-standalone@enp5s0 SERVICE_OUTPUT=/var/lib/trawl/enp5s0
 

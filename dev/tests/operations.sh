@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # A release in another namespace than trawl-system: Helm installs it, operators fail, and it comes back from disasters as
-# docs/backup.md says. 'dev/test operations' starts cluster and store, and loads the images.
+# docs/operate/backup.md says. 'dev/test operations' starts cluster and store, and loads the images.
 set -euo pipefail
 PROGRAM=operations
 for lib in ../lib/common ../lib/prebuilt ../lib/overlay ../lib/analyst ../lib/operations checks; do

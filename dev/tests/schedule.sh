@@ -61,8 +61,8 @@ inputs() {
   empty "every declared input exists" "$(unmatched_pathspecs)"
   empty "what an area reads is among its inputs" "$(for area in "${SCHEDULED[@]}"; do undeclared_files "$area"; done)"
   equal "a change to the chart makes the Helm areas due" "$(areas_with deploy/chart/values.yaml)" 'helm helm-tunnel publish'
-  equal "a page of the manual makes only the areas due that run its commands" "$(areas_with docs/install.md)" 'helm helm-tunnel'
-  empty "most pages make no area due" "$(areas_with docs/policies.md)"
+  equal "a page of the manual makes only the areas due that run its commands" "$(areas_with docs/install/install.md)" 'helm helm-tunnel'
+  empty "most pages make no area due" "$(areas_with docs/detect/policies.md)"
   empty "no page makes the virtual machines due" "$(grep '^docs/' "$WORK/inputs/vm" || true)"
   check "a crate makes the areas of its dependents due" '\bvm\b' areas_with crates/formats/pcapng/src/lib.rs
   refuses "but not the others" grep -q '^crates/cluster/operator/src/' "$WORK/inputs/vm"

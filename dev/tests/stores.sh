@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Runs the commands of docs/stores.md against the server that the variables of 'dev/s3 env' name. For Garage it tests the refusal,
+# Runs the commands of docs/install/stores.md against the server that the variables of 'dev/s3 env' name. For Garage it tests the refusal,
 # with an operator on the API server of TRAWL_TEST_KUBECONFIG.
 set -euo pipefail
 PROGRAM=dev/tests/stores.sh
@@ -8,7 +8,7 @@ for lib in lib/common lib/process lib/packages lib/tools lib/prebuilt lib/steps 
   . "$(dirname "${BASH_SOURCE[0]}")/../$lib.sh"
 done
 
-MANUAL=$DEV_DIR/../docs/stores.md POLICIES=$DEV_DIR/../deploy/overlays/s3/policies
+MANUAL=$DEV_DIR/../docs/install/stores.md POLICIES=$DEV_DIR/../deploy/overlays/s3/policies
 PROGRAMS=${TRAWL_PROGRAMS:-$(target_directory)/debug}
 S=${S3_CREDENTIALS%/s3/credentials} PKI=$S/pki
 s3_files

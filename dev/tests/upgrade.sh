@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# An upgrade from 0.1.0 as docs/upgrade.md describes it, while a capture runs and changes are made. 'dev/test upgrade' starts
+# An upgrade from 0.1.0 as docs/install/upgrade.md describes it, while a capture runs and changes are made. 'dev/test upgrade' starts
 # cluster and store, and loads the images. The old version comes from the history of the repository.
 set -euo pipefail
 PROGRAM=upgrade

@@ -1,5 +1,5 @@
 {{/*
-The rules of the NetworkPolicies: docs/network.md. Unless its comment says otherwise, a template prints items of a YAML list of rules.
+The rules of the NetworkPolicies: docs/install/network.md. Unless its comment says otherwise, a template prints items of a YAML list of rules.
 
 A default names ports and no addresses wherever it can, because addresses do not hold: Cilium's ipBlock matches no node and no
 pod, and tunnels change the source of the API server's calls.

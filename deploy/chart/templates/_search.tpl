@@ -1,4 +1,4 @@
-{{/* The search engine: docs/search-engine.md. What the values lack, as after `--reuse-values`, stays as manifests/search.yaml has it. */}}
+{{/* The search engine: docs/install/search-engine.md. What the values lack, as after `--reuse-values`, stays as manifests/search.yaml has it. */}}
 
 {{/* Where observations are kept: `directory`, `volume`, `external`, or empty without search. */}}
 {{- define "trawl.search.place" }}

@@ -1,4 +1,4 @@
-# Alerts. docs/runbook.md has an entry for each, under its name; docs/metrics.md explains what they are made of.
+# Alerts. docs/operate/runbook.md has an entry for each, under its name; docs/reference/metrics.md explains what they are made of.
 apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule
 metadata:

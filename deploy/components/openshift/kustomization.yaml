@@ -1,5 +1,5 @@
 # Lets OpenShift admit the pods of Trawl. List this directory and ../selinux under `components:` in your overlay:
-# docs/platforms.md.
+# docs/install/platforms.md.
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
 resources:

@@ -1,5 +1,5 @@
 # For nodes that enforce SELinux. List this directory under `components:` in your overlay, with the directory store also
-# its subdirectory, and set `pods: {seLinuxType: spc_t}` in trawl.yaml: docs/platforms.md.
+# its subdirectory, and set `pods: {seLinuxType: spc_t}` in trawl.yaml: docs/install/platforms.md.
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
 patches:

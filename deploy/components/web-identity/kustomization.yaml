@@ -1,5 +1,5 @@
 # Gives operator and gateway a ServiceAccount token that they exchange for a temporary credential of the store. List this
-# directory under `components:` in your overlay: docs/stores.md.
+# directory under `components:` in your overlay: docs/install/stores.md.
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
 patches:

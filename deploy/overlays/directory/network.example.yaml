@@ -1,5 +1,5 @@
 # What the programs may reach outside Trawl. Copy this file to network.yaml: it works unedited, because it names ports and
-# no addresses of your cluster. docs/network.md says how to narrow each rule. A policy that you leave out keeps the rules of
+# no addresses of your cluster. docs/install/network.md says how to narrow each rule. A policy that you leave out keeps the rules of
 # base/network.yaml, which are none except for DNS.
 #
 # The API server. Add its port if this prints another:

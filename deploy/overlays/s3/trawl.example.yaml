@@ -28,7 +28,7 @@ secrets:
 signing:
   publicKeys: # of manifests; the line that `trawlctl keys generate` prints
     - ...
-analyzers: # docs/analyzers.md
+analyzers: # docs/detect/analyzers.md
   suricata:
     image: docker.io/jasonish/suricata@sha256:...
     upstream: {suricataUpdate: {}} # ET Open; needs trawl-content in network.yaml

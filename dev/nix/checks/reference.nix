@@ -1,4 +1,4 @@
-# docs/nixos-options.md. It fails for an option without a description or an example.
+# docs/reference/nixos-options.md. It fails for an option without a description or an example.
 lib:
 let
   inherit (import ../../../nixos-modules/options.nix { inherit lib; }) options;
@@ -33,7 +33,7 @@ in
 
   <!-- Made by `dev/nix-check --write` from nixos-modules/options.nix. -->
 
-  All are below `services.trawl`. For the [image](../images/README.md), set them in `images/site.nix`. On a NixOS machine of your own, import
+  All are below `services.trawl`. For the [image](../../images/README.md), set them in `images/site.nix`. On a NixOS machine of your own, import
   `nixosModules.default` of the flake, or a module that also enables its part: `captured`, `cluster`, `firstBoot`, `testbed`. `nixosModules.sensor` is the whole image.
 
   | option | meaning | type | default | example |

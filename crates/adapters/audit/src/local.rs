@@ -45,7 +45,7 @@ impl LocalLedger {
         let (writer, report) = Writer::open(file, path.clone()).map_err(|error| match error {
             VerifyError::Read(error) => failed(error.to_string()),
             other => failed(format!(
-                "{other}; see docs/audit.md before you move the file aside"
+                "{other}; see docs/operate/audit.md before you move the file aside"
             )),
         })?;
         let (requests, queue) = mpsc::channel(MAX_QUEUED);

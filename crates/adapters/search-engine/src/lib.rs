@@ -1,4 +1,4 @@
-//! VictoriaLogs as the search engine: `docs/adr/0030-victorialogs-behind-worker-and-gateway.md`.
+//! VictoriaLogs as the search engine: `docs/contributing/adr/0030-victorialogs-behind-worker-and-gateway.md`.
 //!
 //! ```text
 //! sensor: Outbox ──► worker: Engine::forward, Engine::check ──► VictoriaLogs ◄── gateway: search ◄── trawlctl

@@ -1,4 +1,4 @@
-//! Credentials from a mounted Secret, whose files say where they come from (`docs/stores.md`).
+//! Credentials from a mounted Secret, whose files say where they come from (`docs/install/stores.md`).
 //!
 //! Keys in the Secret are read for every request, so that rotation needs no restart. Temporary credentials are
 //! requested and renewed by object_store.

@@ -170,7 +170,7 @@ Exit codes: 0 ended by Ctrl-C or --for, 1 failed, 2 wrong usage.")]
     #[command(after_help = "\
 Each line shows a setting, the right value, and what the difference does to captures. The daemon corrects the settings of a \
 mirror interface when it attaches it, and reverts them when it detaches it; it never changes a node's own interface. \
-docs/nic-check.md lists each setting and the command that changes it.
+docs/operate/nic-check.md lists each setting and the command that changes it.
 
 Examples:
   trawl-captured check eth1
@@ -186,7 +186,7 @@ daemon does. Then it overloads the receiver, and searches for the highest lossle
 unchanged, or counted as lost. The report has no addresses and no host names, so it can be attached to an issue.
 
 It FLOODS THE LINK of --send, and refuses ports that this machine uses. It reverts the NIC settings that it changes, also \
-after Ctrl-C. docs/nic-check.md explains the steps and the report.
+after Ctrl-C. docs/operate/nic-check.md explains the steps and the report.
 
 Examples:
   trawl-captured selftest --send eth2 --receive eth1

@@ -4,7 +4,7 @@
 //! period it covers, what was lost, and in a Bloom filter which addresses, ports and protocols it has. A [`Reader`]
 //! reads a [`Snapshot`] of the ring, and skips the segments and blocks that its filter cannot match.
 //! The [`archive`] keeps the flows of alerts in the same segments.
-//! `docs/contributing/history.md` describes the files. Times are nanoseconds since the epoch.
+//! `docs/contributing/daemon/history.md` describes the files. Times are nanoseconds since the epoch.
 #![forbid(unsafe_code)]
 
 pub mod archive;

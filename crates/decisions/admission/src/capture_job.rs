@@ -100,7 +100,7 @@ fn filter(rules: &Rules, new: &CaptureJobSpec, findings: &mut Findings) {
     }
 }
 
-/// Only the retention of a CaptureJob can change (`docs/api.md`), even if newer rules would refuse the rest.
+/// Only the retention of a CaptureJob can change (`docs/reference/api.md`), even if newer rules would refuse the rest.
 fn change(
     rules: &Rules,
     request: &Request,

@@ -27,7 +27,7 @@ mod reason;
 pub use reason::Reason;
 
 words! {
-    /// Condition types of all kinds. `docs/conditions.md` is generated from these texts.
+    /// Condition types of all kinds. `docs/reference/conditions.md` is generated from these texts.
     ConditionType:
     /// The spec is valid and in the right namespace. All kinds.
     Accepted

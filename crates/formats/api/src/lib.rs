@@ -1,6 +1,6 @@
 //! The four Trawl resources: types, closed enums, conditions, validation and CRD generation.
 //!
-//! `docs/api.md` is generated from this crate and specifies the API.
+//! `docs/reference/api.md` is generated from this crate and specifies the API.
 #![forbid(unsafe_code)]
 #![warn(missing_docs)]
 

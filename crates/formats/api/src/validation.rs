@@ -1,4 +1,4 @@
-//! The rules of `docs/api.md` as pure functions, for objects that are already stored.
+//! The rules of `docs/reference/api.md` as pure functions, for objects that are already stored.
 //!
 //! The API server refuses the same things at the door. An object that was stored under older rules, or restored from
 //! a backup, still reaches a reconciler; it checks again and reports every problem by field.

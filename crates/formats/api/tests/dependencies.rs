@@ -1,5 +1,5 @@
 //! Borders between crates and choices about third parties, proved on the resolved dependency graph. They are
-//! recorded in `docs/adr/0001-crate-borders.md`.
+//! recorded in `docs/contributing/adr/0001-crate-borders.md`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::process::Command;

@@ -25,7 +25,7 @@ trawl_text::wire_names!(Outcome: Succeeded Failed);
 
 /// Why a CaptureJob failed. Closed: existing values are never repurposed.
 ///
-/// Each text says what the reason means, where to look, and what to do: `docs/conditions.md` is generated from them.
+/// Each text says what the reason means, where to look, and what to do: `docs/reference/conditions.md` is generated from them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 pub enum FailureReason {
     /// The duration, size or snaplen is outside the limits of `trawl-captured`. Look: the message names the field. Do:

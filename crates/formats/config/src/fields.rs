@@ -1,5 +1,5 @@
 //! The schema of the configuration file: type, default or example, and description of every field.
-//! `docs/configuration.md` is generated from it.
+//! `docs/reference/configuration.md` is generated from it.
 
 mod analyzers;
 pub(crate) mod notifications;
@@ -128,7 +128,7 @@ pub(crate) const INSTALLATION: &[Field] = &[
             "seLinuxType",
             ValueType::String,
             r#""spc_t""#,
-            "The SELinux type of these pods, for [nodes that enforce SELinux](platforms.md#selinux).",
+            "The SELinux type of these pods, for [nodes that enforce SELinux](../install/platforms.md#selinux).",
         )]),
         "",
         "The pods of taps and captures.",
@@ -146,7 +146,7 @@ pub(crate) const INSTALLATION: &[Field] = &[
                 "dropDuplicates",
                 ValueType::Bool,
                 "false",
-                "Whether frames that arrive twice within 5 ms are stored once, for switches that mirror both directions of their ports; see [duplicate frames](network-taps.md#duplicate-frames). The manifest counts the dropped duplicates.",
+                "Whether frames that arrive twice within 5 ms are stored once, for switches that mirror both directions of their ports; see [duplicate frames](../detect/network-taps.md#duplicate-frames). The manifest counts the dropped duplicates.",
             ),
         ]),
         "",
@@ -166,7 +166,7 @@ pub(crate) const INSTALLATION: &[Field] = &[
                 "webIdentityAudience",
                 ValueType::String,
                 r#""sts.amazonaws.com""#,
-                "Gives runners a ServiceAccount token of this audience, for [temporary credentials](stores.md#credentials-of-the-store).",
+                "Gives runners a ServiceAccount token of this audience, for [temporary credentials](../install/stores.md#credentials-of-the-store).",
             ),
         ]),
         "",
@@ -191,7 +191,7 @@ pub(crate) const INSTALLATION: &[Field] = &[
                 "generate",
                 ValueType::Bool,
                 "false",
-                "Whether the operator [generates the key](install.md#the-signing-key) into that Secret, and publishes its public key. The chart sets it.",
+                "Whether the operator [generates the key](../install/install.md#the-signing-key) into that Secret, and publishes its public key. The chart sets it.",
             ),
         ]),
         "",
@@ -247,7 +247,7 @@ pub(crate) const INSTALLATION: &[Field] = &[
             "clientCaPem",
             ValueType::String,
             r#""-----BEGIN CERTIFICATE-----""#,
-            "PEM bundle of CAs. If it is set, a [client of the webhooks](webhooks.md#who-may-call-them) must present a certificate from one of them.",
+            "PEM bundle of CAs. If it is set, a [client of the webhooks](../operate/webhooks.md#who-may-call-them) must present a certificate from one of them.",
         )]),
         "",
         "The admission webhooks.",
@@ -258,7 +258,7 @@ pub(crate) const INSTALLATION: &[Field] = &[
             "issueCertificate",
             ValueType::Bool,
             "false",
-            "Whether the operator issues and renews the [gateway's certificate](install.md#an-address-for-the-gateway). The chart sets it.",
+            "Whether the operator issues and renews the [gateway's certificate](../install/install.md#an-address-for-the-gateway). The chart sets it.",
         )]),
         "",
         "The gateway that serves downloads.",

@@ -1,4 +1,4 @@
-//! Generates `docs/configuration.md` from the schema of the configuration file.
+//! Generates `docs/reference/configuration.md` from the schema of the configuration file.
 
 use std::fmt::Write as _;
 
@@ -80,12 +80,15 @@ mod tests {
 
     #[test]
     fn documentation_is_up_to_date() {
-        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../docs/configuration.md");
-        let current = std::fs::read_to_string(path).expect("docs/configuration.md is there");
+        let path = concat!(
+            env!("CARGO_MANIFEST_DIR"),
+            "/../../../docs/reference/configuration.md"
+        );
+        let current = std::fs::read_to_string(path).expect("docs/reference/configuration.md is there");
         assert_eq!(
             current,
             page(),
-            "run: trawl-operator config reference > docs/configuration.md"
+            "run: trawl-operator config reference > docs/reference/configuration.md"
         );
     }
 

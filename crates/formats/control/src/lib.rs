@@ -2,7 +2,7 @@
 //!
 //! One Unix stream socket, one request per connection. Each message is a 4-byte big-endian length
 //! followed by that many bytes of JSON (at most [`MAX_MESSAGE_BYTES`], in replies [`MAX_REPLY_BYTES`]). The client sends one [`Request`];
-//! the daemon answers with one or more [`Reply`] messages. `docs/contributing/protocol.md` describes the whole exchange.
+//! the daemon answers with one or more [`Reply`] messages. `docs/contributing/formats/protocol.md` describes the whole exchange.
 //! The socket needs Linux. On other systems, trawlctl uses the messages alone.
 #![forbid(unsafe_code)]
 

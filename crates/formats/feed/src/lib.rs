@@ -1,5 +1,5 @@
 //! Feeds through shared memory: the capture daemon writes one ring for each thread of an analyzer, and a preloaded library
-//! reads it in place of libpcap's live capture. `docs/adr/0026-feeds-through-shared-memory.md` has the reasons.
+//! reads it in place of libpcap's live capture. `docs/contributing/adr/0026-feeds-through-shared-memory.md` has the reasons.
 //!
 //! | process | uses |
 //! |---|---|

@@ -1,4 +1,4 @@
-//! Copies the worker's table: `docs/contributing/sensor-worker.md`.
+//! Copies the worker's table: `docs/contributing/cluster/sensor-worker.md`.
 
 use std::ops::Bound::{Excluded, Unbounded};
 use std::ops::RangeInclusive;

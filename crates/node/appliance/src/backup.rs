@@ -37,7 +37,7 @@ const DATABASE: &str = "state.db";
 pub fn run(settings: &Settings, to: &Path) -> Result<()> {
     ensure!(
         settings.is_embedded(),
-        "this sensor joins a cluster, and that cluster stores its captures; see docs/backup.md"
+        "this sensor joins a cluster, and that cluster stores its captures; see docs/operate/backup.md"
     );
     let is_stream = to == Path::new("-");
     ensure!(

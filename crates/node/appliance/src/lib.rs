@@ -65,7 +65,7 @@ pub use crate::observations::StoredDays;
 pub use crate::restore::unpack as unpack_backup;
 use crate::settings::Settings;
 
-/// Configure, update and back up a Trawl appliance, and show its status. See docs/appliance.md
+/// Configure, update and back up a Trawl appliance, and show its status. See docs/install/appliance.md
 #[derive(Debug, Parser)]
 #[command(name = "trawl-appliance", version)]
 pub enum Cli {

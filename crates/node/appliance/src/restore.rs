@@ -31,7 +31,7 @@ const NODE_FILES: &str = "rancher/k3s/agent";
 pub fn run(settings: &Settings, from: &Path, replaces_captures: bool) -> Result<()> {
     ensure!(
         settings.is_embedded(),
-        "this sensor joins a cluster, and that cluster stores its captures; see docs/backup.md"
+        "this sensor joins a cluster, and that cluster stores its captures; see docs/operate/backup.md"
     );
     let count =
         stage(Path::new(ROOT), files::open(from)?, replaces_captures).context("nothing was restored")?;

@@ -39,8 +39,9 @@ pub async fn run(cluster_args: &ClusterArgs, args: &RestoreArgs) -> Result<(), F
     let live = Snapshot::read(&cluster).await?;
     if live.is_terminating {
         return Err(
-            Failure::new(format!("the namespace {} is being deleted", live.namespace))
-                .hint("save its remaining objects and let the deletion finish, as docs/backup.md describes"),
+            Failure::new(format!("the namespace {} is being deleted", live.namespace)).hint(
+                "save its remaining objects and let the deletion finish, as docs/operate/backup.md describes",
+            ),
         );
     }
     let mut saved = newest_objects(&backups);

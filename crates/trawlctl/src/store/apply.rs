@@ -46,7 +46,7 @@ async fn create(store: &Store, purpose: Purpose, name: &str) -> Result<(), Failu
         ),
         (Purpose::Ledger, BucketLock::Unsupported) => (
             "the server has no object lock, so records could be deleted",
-            "docs/stores.md lists the servers that work",
+            "docs/install/stores.md lists the servers that work",
         ),
         (Purpose::Ledger, BucketLock::Disabled) => (
             "the bucket has no object lock, so records could be deleted",

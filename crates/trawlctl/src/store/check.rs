@@ -48,7 +48,7 @@ pub async fn run(args: &CheckArgs) -> Result<(), Failure> {
         (0, _) => Err(Failure::usage("--credentials-dir has none of these directories")),
         (_, 0) => Ok(()),
         _ => Err(Failure::new(format!("{failed} of the checks failed"))
-            .hint("docs/stores.md lists what each user needs")),
+            .hint("docs/install/stores.md lists what each user needs")),
     }
 }
 

@@ -60,7 +60,9 @@ impl CheckedLedger {
         let why = match &*outcome.borrow() {
             Some(Ok(LockCheck::Passed | LockCheck::Incomplete(_) | LockCheck::Denied(_))) => return Ok(()),
             Some(Ok(LockCheck::Failed(why))) => {
-                format!("{why}; use a server with object lock and conditional writes (docs/stores.md)")
+                format!(
+                    "{why}; use a server with object lock and conditional writes (docs/install/stores.md)"
+                )
             }
             Some(Err(why)) => why.clone(),
             None => "the check of its object lock has not finished".into(),

@@ -75,7 +75,7 @@ pub fn not_recorded(error: &LedgerError) -> Denial {
         "InternalError",
         format!(
             "{reason}: {why}. Nothing is changed without an audit record. Check the volume or the bucket of the \
-             audit ledger (docs/audit.md), then try again"
+             audit ledger (docs/operate/audit.md), then try again"
         ),
     )
 }

@@ -4,7 +4,7 @@
 //! a webhook. But it prints the URL of a failed call to the requester, unless the `failurePolicy` is `Ignore`. So the
 //! operator adds a webhook with that policy and a secret path. The API server sends each request to it and to the
 //! validating webhook at the same time, and the validating webhook decides only on a request that arrived both ways.
-//! See docs/adr/0028-proof-of-the-caller.md.
+//! See docs/contributing/adr/0028-proof-of-the-caller.md.
 
 mod fingerprint;
 mod registration;

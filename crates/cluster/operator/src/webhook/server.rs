@@ -35,7 +35,7 @@ const STOP_TIMEOUT: Duration = Duration::from_secs(8);
 
 /// Body of the response to a call without proof. The API server reports it as a failed call, which clients retry.
 const NO_PROOF: &str =
-    "no proof that this call came from the API server; try again, and see docs/webhooks.md";
+    "no proof that this call came from the API server; try again, and see docs/operate/webhooks.md";
 
 /// What the handlers share.
 struct State {

@@ -140,7 +140,11 @@ fn an_unavailable_ledger_is_reported_with_a_remedy_and_without_secrets() {
         "{}",
         denial.message
     );
-    assert!(denial.message.contains("docs/audit.md"), "{}", denial.message);
+    assert!(
+        denial.message.contains("docs/operate/audit.md"),
+        "{}",
+        denial.message
+    );
     assert!(!denial.message.contains("hunter2"), "{}", denial.message);
 }
 

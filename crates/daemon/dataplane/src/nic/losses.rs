@@ -29,7 +29,8 @@ pub fn loss_verdict(name: &InterfaceName, purpose: Purpose) -> NicVerdict {
 fn verdict(coverage: Result<Coverage, NotMeasured>) -> NicVerdict {
     let (found, state, consequence) = match coverage {
         Ok(coverage) => {
-            let consequence = "frames that the NIC loses are counted; docs/nic-check.md names the counters";
+            let consequence =
+                "frames that the NIC loses are counted; docs/operate/nic-check.md names the counters";
             (Some(causes(&coverage)), NicState::Good, consequence.into())
         }
         Err(why) => (

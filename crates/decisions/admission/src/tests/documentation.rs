@@ -1,4 +1,4 @@
-//! Every refusal that is Trawl's own is explained in docs/refusals, word for word.
+//! Every refusal that is Trawl's own is explained in docs/reference, word for word.
 
 use std::fs;
 use std::path::PathBuf;
@@ -12,7 +12,7 @@ use crate::*;
 
 /// The messages of a page as patterns: what stands in backquotes in the first column, `<...>` for anything.
 fn explained(page: &str) -> Vec<Regex> {
-    let path = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join(format!("../../../docs/refusals/{page}.md"));
+    let path = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join(format!("../../../docs/reference/{page}.md"));
     let text = fs::read_to_string(&path).unwrap_or_else(|e| panic!("{}: {e}", path.display()));
     let messages = text
         .lines()
@@ -113,7 +113,7 @@ fn every_refusal_of_admission_is_explained() {
     );
     messages.extend(lint.problems.iter().map(ToString::to_string));
     assert!(messages.len() >= 18, "{messages:?}");
-    all_explained("admission", &messages);
+    all_explained("refusals/admission", &messages);
 }
 
 #[test]
@@ -150,5 +150,5 @@ fn every_refusal_of_a_template_is_explained() {
         })
         .collect();
     assert_eq!(messages.len(), 10);
-    all_explained("templates", &messages);
+    all_explained("placeholders", &messages);
 }

@@ -22,7 +22,7 @@ pub(super) fn check_same_device(f: &MirrorFacts) -> Result<(), Problem> {
                 [configured, &found].map(|device| device.serial_number.as_deref().unwrap_or("none"));
             let message = format!(
                 "the Secret points to a different device (serial number {found}) than the one that was configured \
-                 ({configured}), which may still be mirroring; restore the address, or see \"A switch that is gone\" in docs/port-mirror.md"
+                 ({configured}), which may still be mirroring; restore the address, or see \"A switch that is gone\" in docs/detect/port-mirror.md"
             );
             Err(Problem::new(Reason::DeviceUntrusted, message))
         }

@@ -32,7 +32,7 @@ pub enum Placeholder {
 }
 
 impl Placeholder {
-    /// All placeholders, in the order of `docs/api.md`.
+    /// All placeholders, in the order of `docs/reference/api.md`.
     pub const ALL: [Self; 11] = [
         Self::SourceIp,
         Self::SourcePort,

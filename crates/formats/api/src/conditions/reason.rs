@@ -4,7 +4,7 @@ use schemars::JsonSchema;
 
 words! {
     /// Why a condition has its status. Each text says what the reason means, where to look, and what to do:
-    /// `docs/conditions.md` is generated from them.
+    /// `docs/reference/conditions.md` is generated from them.
     Reason:
     /// The object is valid. Do: nothing.
     Accepted
@@ -16,7 +16,7 @@ words! {
     /// create the object in that namespace.
     WrongNamespace
     /// The audit ledger is unavailable, so every action that needs an audit record is blocked. Running captures
-    /// continue. Look: `/readyz` of the operator; docs/audit.md. Do: restore the ledger; the blocked actions then
+    /// continue. Look: `/readyz` of the operator; docs/operate/audit.md. Do: restore the ledger; the blocked actions then
     /// continue.
     AuditUnavailable
     /// The API server, the store or `trawl-captured` is unavailable; the operator retries. Look: the message names
@@ -63,11 +63,11 @@ words! {
     /// `interface`.
     InterfaceMissing
     /// Rules or scripts could not be fetched, or the analyzer refused them. If the condition is True, the analyzer runs
-    /// with the last good content. If it is False, some content is missing. Look: the message; docs/content.md. Do:
+    /// with the last good content. If it is False, some content is missing. Look: the message; docs/detect/content.md. Do:
     /// correct the file or the source that it names.
     ContentStale
     /// The mirror interface receives packets in a slower mode than AF_XDP zero-copy. Look: the message says why each
-    /// faster mode was refused; docs/nic-check.md. Do: change the driver, queues or MTU that the message names.
+    /// faster mode was refused; docs/operate/nic-check.md. Do: change the driver, queues or MTU that the message names.
     CaptureModeDegraded
     /// The NetworkTap exists. Do: nothing.
     TapResolved
@@ -118,7 +118,7 @@ words! {
     /// The archive works on every node of the tap. Do: nothing.
     FlowsArchived
     /// The archive works, but flows have left it before their retention. Look: the message;
-    /// `status.targets[].archive.losses` of the tap. Do: silence noisy rules, or enlarge the archive: docs/archive.md.
+    /// `status.targets[].archive.losses` of the tap. Do: silence noisy rules, or enlarge the archive: docs/investigate/archive.md.
     FlowsLost
     /// The flow of an event of the last 15 minutes was not archived. Look: the message names the node and the cause.
     /// Do: raise `--history`; for drops, make sure that a current sensor of the tap runs on that node.
@@ -157,7 +157,7 @@ words! {
     ChecksumMismatch
     /// The store refused a request or is unavailable; the operator retries.
     /// Look: `/readyz` of the operator; the log of the store.
-    /// Do: check credential, bucket policy, quota and [network policies](architecture.md#network-connections).
+    /// Do: check credential, bucket policy, quota and [network policies](../contributing/architecture.md#network-connections).
     StorageFailure
     /// The artifact can be downloaded. Do: nothing.
     Downloadable
@@ -181,7 +181,7 @@ words! {
     /// message gives the percentage of lost frames. Do: mirror fewer ports or one direction, or use a faster target
     /// port.
     MirrorOversubscribed
-    /// The counters of the switch do not show whether it lost frames. Look: the message says why; docs/port-mirror.md.
+    /// The counters of the switch do not show whether it lost frames. Look: the message says why; docs/detect/port-mirror.md.
     /// Do: do not assume that the capture is complete.
     NotMeasured
     /// The packet that caused the event is in the file, marked with a pcapng comment. Do: nothing.
@@ -192,14 +192,14 @@ words! {
     /// Do: look for the flow with `trawlctl capture view`.
     NotChecked
     /// The history did not reach back to the event or the window of a capture, or is shorter than the `preTrigger` of a
-    /// policy. Look: the message; `trawlctl tap describe`. Do: raise `--history`, or keep the history on disk: docs/history.md.
+    /// policy. Look: the message; `trawlctl tap describe`. Do: raise `--history`, or keep the history on disk: docs/investigate/history.md.
     HistoryTooShort
     /// `maxSize` left no room for a part of the event's flow, or was reached before the pod of a manual capture had
     /// started. An archived flow is also cut at the policy's `maxFlowSize`.
     /// Look: the message. Do: raise that limit, narrow the filter, or shorten `preTrigger`.
     SizeLimitReached
     /// Packets were lost in the window of the capture. Look: the losses by stage in `trawlctl capture view`.
-    /// Do: for losses in the history, raise `--history` or narrow the filter; for the others, see docs/nic-check.md.
+    /// Do: for losses in the history, raise `--history` or narrow the filter; for the others, see docs/operate/nic-check.md.
     PacketsLost
     /// The link, or one NIC of a network TAP, was down or silent for a part of the capture's window. Look: the periods in
     /// `trawlctl capture view`. Do: check the cable and the port; do not read these periods as an absence of traffic.
@@ -231,7 +231,7 @@ words! {
     DeviceUnsupported
     /// The certificate or host key of the device is not the pinned one, or the device that responds is not the one that
     /// was configured. Look: the message; whether the device was replaced. Do: if it was replaced, see
-    /// docs/port-mirror.md; otherwise treat it as a security incident.
+    /// docs/detect/port-mirror.md; otherwise treat it as a security incident.
     DeviceUntrusted
     /// The device refused the login or a command. Look: the message quotes the device.
     /// Do: check the rights of the account and the limits of the switch chip.

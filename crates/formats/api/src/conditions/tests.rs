@@ -89,9 +89,9 @@ fn words_survive_the_way_to_the_wire_and_back() {
 fn documented(heading: &str) -> Vec<String> {
     let text = std::fs::read_to_string(concat!(
         env!("CARGO_MANIFEST_DIR"),
-        "/../../../docs/conditions.md"
+        "/../../../docs/reference/conditions.md"
     ))
-    .expect("docs/conditions.md is there");
+    .expect("docs/reference/conditions.md is there");
     let section = text
         .split(&format!("\n## {heading}\n"))
         .nth(1)

@@ -18,10 +18,10 @@ fn text() -> String {
 
 #[test]
 fn the_reference_is_what_the_definitions_and_the_samples_say() {
-    let on_disk = fs::read_to_string(repository().join("docs/api.md")).unwrap_or_default();
+    let on_disk = fs::read_to_string(repository().join("docs/reference/api.md")).unwrap_or_default();
     assert!(
         on_disk == text(),
-        "docs/api.md drifted: run `cargo run -p trawl-api --bin crdgen -- crds/ --reference docs/api.md`"
+        "docs/reference/api.md drifted: run `cargo run -p trawl-api --bin crdgen -- crds/ --reference docs/reference/api.md`"
     );
 }
 
@@ -98,7 +98,7 @@ fn stem(message: &str) -> String {
 
 #[test]
 fn every_rule_on_a_spec_is_explained_among_the_refusals() {
-    let page = fs::read_to_string(repository().join("docs/refusals/schema.md")).expect("the page");
+    let page = fs::read_to_string(repository().join("docs/reference/refusals/schema.md")).expect("the page");
     let (mut names, mut messages) = (BTreeSet::new(), BTreeSet::new());
     for definition in crds::all().expect("definitions") {
         collect(
@@ -111,7 +111,7 @@ fn every_rule_on_a_spec_is_explained_among_the_refusals() {
     for message in messages {
         assert!(
             page.contains(&stem(&message)),
-            "docs/refusals/schema.md: {message}"
+            "docs/reference/refusals/schema.md: {message}"
         );
     }
 }

@@ -24,7 +24,7 @@ const ALL: &str = "get list watch create update patch delete";
 const ASK: &str = "get list watch create";
 const NONE: &str = "";
 
-/// The roles of `docs/refusals/rbac.md`: file, role, and the verbs on taps, policies, jobs, `capturejobs/download`, mirrors.
+/// The roles of `docs/install/roles.md`: file, role, and the verbs on taps, policies, jobs, `capturejobs/download`, mirrors.
 const ROLES: [(&str, &str, [&str; 5]); 9] = [
     ("viewer", "trawl-viewer", [READ, READ, NONE, NONE, NONE]),
     ("analyst", "trawl-analyst", [READ, READ, ASK, "get", NONE]),
@@ -295,7 +295,7 @@ fn only_the_component_ships_port_mirror_roles() {
     for overlay in fs::read_dir(directory().join("overlays")).expect("overlays") {
         let name = overlay.expect("an overlay").file_name();
         let name = format!("overlays/{}", name.to_string_lossy());
-        // The appliance's own installation is `directory` with the component, as docs/appliance.md says.
+        // The appliance's own installation is `directory` with the component, as docs/install/appliance.md says.
         if name == "overlays/embedded" {
             assert_eq!(
                 listed(&name, "resources"),

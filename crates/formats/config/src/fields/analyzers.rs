@@ -79,19 +79,19 @@ const fn analyzer([command, config, logs]: [&'static str; 3], sources: &'static 
             "upstream",
             OneOf(sources),
             "",
-            "Rules or scripts for all taps; see [content.md](content.md).",
+            "Rules or scripts for all taps; see [content.md](../detect/content.md).",
         ),
         with_default(
             "feed",
             String,
             "\"auto\"",
-            "`auto`: shared memory, or a [veth](feeds.md#the-veth-feed) if the analyzer cannot use shared memory. `sharedMemory` never gives the analyzer root and NET_RAW; `veth` always does.",
+            "`auto`: shared memory, or a [veth](../detect/feeds.md#the-veth-feed) if the analyzer cannot use shared memory. `sharedMemory` never gives the analyzer root and NET_RAW; `veth` always does.",
         ),
         optional(
             "ringMiB",
             Integer,
             "128",
-            "Memory for the [ring](feeds.md#shared-memory) of each thread, from 1 to 512. Packets wait there while the analyzer is behind or restarts. Absent: 32, and less with more than 8 threads.",
+            "Memory for the [ring](../detect/feeds.md#shared-memory) of each thread, from 1 to 512. Packets wait there while the analyzer is behind or restarts. Absent: 32, and less with more than 8 threads.",
         ),
     ]
 }
@@ -198,7 +198,7 @@ pub const SENSOR: Field = with_default(
             "searchSpoolMiB",
             Integer,
             "256",
-            "Disk space for observations that the [search engine](search-engine.md) has not stored yet.",
+            "Disk space for observations that the [search engine](../install/search-engine.md) has not stored yet.",
         ),
         optional(
             "stateDirectory",

@@ -76,5 +76,5 @@ pub(crate) const NOTIFICATIONS: Field = with_default(
         ),
     ]),
     "",
-    "[Notifications](notifications.md) of finished captures and blind sensors.",
+    "[Notifications](../detect/notifications.md) of finished captures and blind sensors.",
 );

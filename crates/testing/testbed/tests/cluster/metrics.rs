@@ -42,7 +42,10 @@ fn families(page: &str) -> Result<Families> {
 
 /// What the page says of one program.
 fn documented(program: &str) -> Result<Families> {
-    let page = fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../../../docs/metrics.md"))?;
+    let page = fs::read_to_string(concat!(
+        env!("CARGO_MANIFEST_DIR"),
+        "/../../../docs/reference/metrics.md"
+    ))?;
     let rows = page.lines().filter(|l| l.starts_with("| `trawl_"));
     let rows = rows.map(|l| {
         l.trim_matches('|')

@@ -10,7 +10,7 @@ const CAPTURE: &str = "store/captures/trawl-system/22222222-2222-4222-8222-22222
 
 /// Runs the first block of commands below the heading, with `key` in place of its example.
 fn verifies(file: &[u8], manifest: &str, key: &str) -> bool {
-    let page = crate::read("docs/evidence.md");
+    let page = crate::read("docs/investigate/evidence.md");
     let (_, section) = page.split_once("## Verify without Trawl").expect("the heading");
     let block = section.split("```").nth(1).expect("the commands");
     let commands = block.lines().skip(1).filter(|line| !line.starts_with("KEY="));

@@ -45,7 +45,7 @@ fn column(rows: &[Vec<String>], n: usize) -> Vec<String> {
 
 #[test]
 fn every_reason_has_an_explanation_and_an_action() {
-    let rows = table("docs/conditions.md", "Reasons");
+    let rows = table("docs/reference/conditions.md", "Reasons");
     let words: Vec<_> = Reason::ALL.iter().map(|r| r.as_str().to_owned()).collect();
     assert_eq!(column(&rows, 0), words);
     for row in &rows {
@@ -56,7 +56,7 @@ fn every_reason_has_an_explanation_and_an_action() {
 
 #[test]
 fn every_kind_of_problem_is_explained_with_its_severity() {
-    let rows = table("docs/coverage.md", "Problems").into_iter();
+    let rows = table("docs/operate/health.md", "Problems").into_iter();
     let kinds = trawl_coverage::Kind::ALL.iter();
     assert_eq!(
         Vec::from_iter(rows.map(|row| row[..2].join(" "))),
@@ -66,7 +66,7 @@ fn every_kind_of_problem_is_explained_with_its_severity() {
 
 #[test]
 fn every_failure_reason_has_the_exit_code_of_the_runner() {
-    let rows = table("docs/conditions.md", "Failure reasons");
+    let rows = table("docs/reference/conditions.md", "Failure reasons");
     // The schema lists every value of the enum.
     let schema = serde_json::to_value(schemars::schema_for!(FailureReason)).expect("a schema");
     let values = schema["oneOf"].as_array().expect("a closed enum").iter();
@@ -100,7 +100,7 @@ fn alerts() -> Vec<(String, String)> {
 fn runbook_lists_exactly_the_existing_alerts() {
     let names: Vec<_> = alerts().into_iter().map(|(name, _)| name).collect();
     assert!(!names.is_empty());
-    assert_eq!(column(&table("docs/runbook.md", "Alerts"), 0), names);
+    assert_eq!(column(&table("docs/operate/runbook.md", "Alerts"), 0), names);
 }
 
 /// Name and expression of each panel of a dashboard.
@@ -122,7 +122,7 @@ fn panels(dashboard: &str) -> Vec<(String, String)> {
 
 /// Every name under which a documented family can be read.
 fn readable_names() -> BTreeSet<String> {
-    let page = read("docs/metrics.md");
+    let page = read("docs/reference/metrics.md");
     let mut known = BTreeSet::new();
     for row in page.lines().filter(|l| l.starts_with("| `trawl_")) {
         let cells: Vec<_> = row.trim_matches('|').split('|').map(str::trim).collect();

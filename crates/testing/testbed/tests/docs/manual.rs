@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use anyhow::Result;
 
 /// Pages that record the past, whose examples need not work today.
-const HISTORY: [&str; 2] = ["CHANGELOG.md", "docs/adr"];
+const HISTORY: [&str; 2] = ["CHANGELOG.md", "docs/contributing/adr"];
 
 /// The language of code within a sentence or a table.
 pub const INLINE: &str = "inline";

@@ -57,7 +57,7 @@ fn compare(kind: &str, recorded: &Entries, found: &Entries, is_recording: bool) 
     if !gone.is_empty() {
         bail!(
             "entries of {kind}.txt are gone or have changed:\n{gone}{new}\
-             Restore them, or keep the old name as an alias: docs/compatibility.md"
+             Restore them, or keep the old name as an alias: docs/reference/compatibility.md"
         );
     }
     if new.is_empty() {

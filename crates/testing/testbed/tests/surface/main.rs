@@ -1,4 +1,4 @@
-//! Compares the public surface of Trawl with the lists in `recorded/`, and those with `released/`: docs/compatibility.md.
+//! Compares the public surface of Trawl with the lists in `recorded/`, and those with `released/`: docs/reference/compatibility.md.
 
 mod commands;
 mod json_output;

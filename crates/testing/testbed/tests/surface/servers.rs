@@ -7,12 +7,12 @@ use crate::list::Entries;
 use crate::source::{self, items, regex};
 use crate::tables::rows;
 
-/// The rows of `docs/metrics.md`. Fails unless the source of the program has each name and label.
+/// The rows of `docs/reference/metrics.md`. Fails unless the source of the program has each name and label.
 ///
 /// The test `cluster` compares that page with the running programs. This one notices a removal without a cluster.
 pub fn metrics() -> Result<Entries> {
     let mut entries = Entries::new();
-    for [family, kind, labels, program, _] in rows(&source::read("docs/metrics.md")?)? {
+    for [family, kind, labels, program, _] in rows(&source::read("docs/reference/metrics.md")?)? {
         let subject = format!("trawl-{program} {family}");
         let code = registering_code(&program, &family)?;
         entries.insert(format!("{subject}: {kind}"));

@@ -43,10 +43,10 @@ pub fn trawl_yaml() -> Result<Entries> {
     Ok(entries)
 }
 
-/// The rows of `docs/nixos-options.md`, which `dev/nix-check` keeps equal to the modules.
+/// The rows of `docs/reference/nixos-options.md`, which `dev/nix-check` keeps equal to the modules.
 pub fn nixos_options() -> Result<Entries> {
     let mut entries = Entries::new();
-    for [name, _, kind, default, _] in rows(&source::read("docs/nixos-options.md")?)? {
+    for [name, _, kind, default, _] in rows(&source::read("docs/reference/nixos-options.md")?)? {
         let option = format!("services.trawl.{name}");
         entries.insert(format!("{option}: default {default}"));
         match kind.strip_prefix("one of ") {

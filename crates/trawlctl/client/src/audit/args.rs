@@ -95,5 +95,5 @@ pub struct VerifyArgs {
 
 fn action(text: &str) -> Result<trawl_audit::Action, String> {
     serde_json::from_value(text.into())
-        .map_err(|_| "unknown action; docs/audit.md lists the actions".to_owned())
+        .map_err(|_| "unknown action; docs/operate/audit.md lists the actions".to_owned())
 }

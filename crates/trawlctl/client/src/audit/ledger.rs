@@ -45,7 +45,7 @@ fn bucket(args: &LedgerArgs) -> Result<S3Config, Failure> {
     if let Some(path) = &args.config {
         let config = Installation::load(path).map_err(|e| Failure::usage(crate::connect::causes(&e)))?;
         return config.audit.s3.ok_or_else(|| {
-            let hint = "its ledger is a file: see docs/audit.md, and use --file";
+            let hint = "its ledger is a file: see docs/operate/audit.md, and use --file";
             Failure::usage(format!("{}: it has no audit.s3", path.display())).hint(hint)
         });
     }

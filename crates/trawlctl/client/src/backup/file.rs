@@ -1,4 +1,4 @@
-//! The file of a backup, in the format `trawl.cluster-backup/v1`: `docs/formats.md`.
+//! The file of a backup, in the format `trawl.cluster-backup/v1`: `docs/reference/formats.md`.
 
 use std::fs::File;
 use std::io::{self, BufWriter, Read, Write};

@@ -209,7 +209,7 @@ async fn plan_for(
         Reach::Whole => output::note(&plan.verdict),
         Reach::Gone if !args.force && !plan.job.spec.is_from_archive() => {
             return Err(Failure::new(format!("no capture was created: {}", plan.verdict))
-                .hint("--force captures anyway, for a flow that may still go on; --source archive, without --duration, asks the archive; docs/history.md says how to keep more"));
+                .hint("--force captures anyway, for a flow that may still go on; --source archive, without --duration, asks the archive; docs/investigate/history.md says how to keep more"));
         }
         Reach::Part | Reach::Gone | Reach::Unknown => {}
     }

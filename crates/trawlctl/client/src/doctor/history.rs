@@ -26,7 +26,7 @@ pub fn summary(taps: &[NetworkTap], now: Timestamp) -> Option<Check> {
             )
         }));
     }
-    let advice = "see trawlctl tap describe NAME, and docs/history.md";
+    let advice = "see trawlctl tap describe NAME, and docs/investigate/history.md";
     let reach = |target: &TargetStatus| {
         target
             .history_from

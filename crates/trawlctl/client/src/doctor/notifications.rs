@@ -31,7 +31,11 @@ pub async fn check(context: &CheckContext) -> Option<Check> {
     Some(
         match State::check(stored.as_ref().map(String::as_bytes), Timestamp::now()) {
             Ok(found) => Check::ok(NAME, found),
-            Err(found) => Check::fail(NAME, found, "see the operator's log, and docs/notifications.md"),
+            Err(found) => Check::fail(
+                NAME,
+                found,
+                "see the operator's log, and docs/detect/notifications.md",
+            ),
         },
     )
 }

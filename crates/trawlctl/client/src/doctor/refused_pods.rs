@@ -56,12 +56,12 @@ pub fn check(name: &'static str, namespace: &str, message: &str) -> Check {
             )
         }
         Refuser::PriorityClassQuota => {
-            let advice = "the cluster admits this priority class only with a ResourceQuota for it: docs/platforms.md#gke";
+            let advice = "the cluster admits this priority class only with a ResourceQuota for it: docs/install/platforms.md#gke";
             ("the quota for priority classes", advice.into())
         }
         Refuser::Other => (
             "the API server",
-            "change the policy or quota that the message names: docs/platforms.md".into(),
+            "change the policy or quota that the message names: docs/install/platforms.md".into(),
         ),
     };
     Check::fail(name, format!("{refuser} refuses its pods: {message}"), advice)

@@ -71,7 +71,7 @@ pub fn summary(taps: &[NetworkTap], has_engine: Option<bool>, now: Timestamp) ->
                 "searches miss observations of {} of {count} sensors; {first}",
                 problems.len()
             ),
-            "see trawlctl tap describe NAME, the logs of trawl-worker, and docs/search-engine.md",
+            "see trawlctl tap describe NAME, the logs of trawl-worker, and docs/install/search-engine.md",
         ),
     })
 }

@@ -51,7 +51,7 @@ fn decide(nodes: &[String], configuration: Option<&str>) -> Check {
                 nodes.join(", ")
             ),
             format!(
-                "use an S3 store (docs/stores.md), or keep one sensor: kubectl label node NODE {SENSOR_LABEL}-"
+                "use an S3 store (docs/install/stores.md), or keep one sensor: kubectl label node NODE {SENSOR_LABEL}-"
             ),
         ),
         (count @ 2.., None) => Check::skip(

@@ -90,7 +90,7 @@ async fn check_bindings(context: &CheckContext) -> Check {
                 "the RoleBinding {} lets all authenticated users reach the gateway",
                 binding.name_any()
             ),
-            "Trawl's own roles do not need it; to remove it, see docs/download.md#permissions",
+            "Trawl's own roles do not need it; to remove it, see docs/investigate/download.md#permissions",
         ),
         None => Check::ok(
             ACCESS,

@@ -199,7 +199,7 @@ fn explain(refusal: Refusal) -> TransferError {
         StatusCode::NOT_FOUND => "check the namespace (-n) and the URL of the gateway",
         StatusCode::TOO_MANY_REQUESTS => "wait a minute: 120 searches a minute and 30 at once are allowed",
         StatusCode::NOT_IMPLEMENTED => {
-            "this installation has no search engine; ask the administrator to add one, see docs/search-engine.md; \
+            "this installation has no search engine; ask the administrator to add one, see docs/install/search-engine.md; \
              trawlctl capture create --for ID --observations FILE works without one"
         }
         StatusCode::GATEWAY_TIMEOUT => "search a shorter period, or name a tap, a type or an address",

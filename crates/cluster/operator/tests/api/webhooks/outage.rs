@@ -80,7 +80,7 @@ async fn full_ledger_denies_requests_and_nothing_is_created() {
         }
     };
     assert_eq!(refusal.code, 500, "{refusal:?}");
-    for words in ["AuditUnavailable", "No space left", "docs/audit.md"] {
+    for words in ["AuditUnavailable", "No space left", "docs/operate/audit.md"] {
         assert!(refusal.message.contains(words), "{}", refusal.message);
     }
     let object = tap("full");

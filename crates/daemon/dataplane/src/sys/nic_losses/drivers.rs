@@ -1,4 +1,4 @@
-//! Where each driver counts the frames that it loses. `docs/nic-check.md` is this table for users.
+//! Where each driver counts the frames that it loses. `docs/operate/nic-check.md` is this table for users.
 //!
 //! Derived from the sources of Linux 6.1, 6.12 and 7.3. A row is chosen by the counters that the driver has, not by the
 //! kernel's version: stable and vendor kernels take changes over, and drivers are also built out of tree.

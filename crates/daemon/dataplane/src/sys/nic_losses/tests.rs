@@ -311,7 +311,7 @@ fn the_thread_refreshes_the_reading_and_ends_with_its_owner() {
 
 #[test]
 fn the_manual_has_each_row_with_its_counters() {
-    let page = include_str!("../../../../../../docs/nic-check.md");
+    let page = include_str!("../../../../../../docs/operate/nic-check.md");
     let table = page
         .lines()
         .skip_while(|line| !line.starts_with("| driver | kernels"));

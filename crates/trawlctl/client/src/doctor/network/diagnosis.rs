@@ -16,7 +16,7 @@ const ADMISSION: &str = "admission";
 /// Time in which a new operator takes over the Lease of one that has died.
 const START_TIME: SignedDuration = SignedDuration::from_secs(30);
 const AS_ADMINISTRATOR: &str = "run this as an administrator to have it checked";
-const OPEN_WEBHOOKS: &str = "set the Helm value network.webhooks to [default], or remove `from` of the NetworkPolicy trawl-webhooks in your overlay: docs/network.md";
+const OPEN_WEBHOOKS: &str = "set the Helm value network.webhooks to [default], or remove `from` of the NetworkPolicy trawl-webhooks in your overlay: docs/install/network.md";
 
 /// What is known of the cluster's network. `None` stands for what the user may not read.
 #[derive(Default)]
@@ -169,18 +169,18 @@ fn egress_cause(pods: &OperatorPods, network: &Network) -> Diagnosis {
     if !blocked.is_empty() {
         return Diagnosis::new(
             format!("no NetworkPolicy allows its endpoint {}", blocked.join(", ")),
-            "correct or empty the Helm value network.apiServer, or the NetworkPolicy trawl-api-server of your overlay: docs/network.md",
+            "correct or empty the Helm value network.apiServer, or the NetworkPolicy trawl-api-server of your overlay: docs/install/network.md",
         );
     }
     if network.has_cilium && servers.iter().any(|server| allowed(server) != Allowed::All) {
         return Diagnosis::new(
             "the NetworkPolicies allow it by address, and on Cilium an address does not select a node",
-            "empty the Helm value network.apiServer, and set network.cilium to true; an overlay needs the component cilium: docs/network.md#cilium",
+            "empty the Helm value network.apiServer, and set network.cilium to true; an overlay needs the component cilium: docs/install/network.md#cilium",
         );
     }
     Diagnosis::new(
         "the NetworkPolicies allow its endpoints",
-        "read the log of the operator; check firewalls, cluster-wide policies, and that network.apiServer also has the address of the Service default/kubernetes: docs/network.md#troubleshooting",
+        "read the log of the operator; check firewalls, cluster-wide policies, and that network.apiServer also has the address of the Service default/kubernetes: docs/install/network.md#troubleshooting",
     )
 }
 
@@ -214,11 +214,11 @@ fn failed_call_cause(kind: CallFailure, pods: Option<&OperatorPods>, network: &N
     match (kind, pods) {
         (CallFailure::UntrustedCertificate, _) => Diagnosis::new(
             "the API server does not trust the certificate of the operator",
-            "a running operator repairs that within seconds: docs/webhooks.md#when-the-webhooks-are-unavailable",
+            "a running operator repairs that within seconds: docs/operate/webhooks.md#when-the-webhooks-are-unavailable",
         ),
         (CallFailure::NoProof, _) => Diagnosis::new(
             "the operator gets no proof that calls come from the API server",
-            "read the log of the operator, and apply the manifests of its version again: docs/webhooks.md#who-may-call-them",
+            "read the log of the operator, and apply the manifests of its version again: docs/operate/webhooks.md#who-may-call-them",
         ),
         (CallFailure::Other, None) => Diagnosis::new(
             "the API server cannot call the webhooks; the cause was not checked, because you may not read the pods",
@@ -247,11 +247,11 @@ fn ingress_cause(pods: &OperatorPods, network: &Network) -> Diagnosis {
     match policies::webhook_ingress(policies, &pods.labels) {
         Allowed::All if network.has_konnectivity => Diagnosis::new(
             open,
-            "check the konnectivity agents in kube-system, which carry these calls: docs/network.md#troubleshooting",
+            "check the konnectivity agents in kube-system, which carry these calls: docs/install/network.md#troubleshooting",
         ),
         Allowed::All => Diagnosis::new(
             open,
-            "open that port from the control plane to the pods in your firewall, as private GKE clusters need; the control plane of EKS cannot reach an overlay network: docs/network.md#troubleshooting",
+            "open that port from the control plane to the pods in your firewall, as private GKE clusters need; the control plane of EKS cannot reach an overlay network: docs/install/network.md#troubleshooting",
         ),
         Allowed::Only(peers) if peers.is_empty() => Diagnosis::new(
             format!("no NetworkPolicy allows port {WEBHOOK_PORT}"),
