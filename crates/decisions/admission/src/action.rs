@@ -1,7 +1,7 @@
 //! The audit action of a request, whether it is admitted or denied.
 
 use serde_json::Value;
-use trawl_audit::Action;
+use trawl_artifact::audit_action::Action;
 
 use crate::capture_job::{changes_retention, has_artifact};
 use crate::capture_policy::is_armed;

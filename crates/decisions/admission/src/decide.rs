@@ -38,7 +38,6 @@ pub fn verdict(rules: &Rules, request: &Request) -> Verdict {
     Verdict {
         problems,
         warnings,
-        #[cfg(feature = "audit")]
         action: crate::action::of(rules, request),
     }
 }

@@ -6,7 +6,6 @@
 #![forbid(unsafe_code)]
 #![warn(missing_docs)]
 
-#[cfg(feature = "audit")]
 mod action;
 mod adoption;
 mod capture_job;
@@ -35,8 +34,7 @@ use jiff::Timestamp;
 use serde_json::Value;
 pub use trawl_api::Kind;
 use trawl_api::{FieldProblem, MirrorProvider};
-#[cfg(feature = "audit")]
-use trawl_audit::Action;
+use trawl_artifact::audit_action::Action;
 
 pub use adoption::adopted_uid;
 pub use legal_hold::text as legal_hold_text;
@@ -150,7 +148,6 @@ pub struct Verdict {
     pub warnings: Vec<String>,
     /// What is recorded before the answer is given, whether it is admitted or refused; `None` when nothing that
     /// Trawl acts on would change.
-    #[cfg(feature = "audit")]
     pub action: Option<Action>,
 }
 

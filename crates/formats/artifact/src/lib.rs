@@ -3,6 +3,7 @@
 
 pub mod annex;
 pub mod archive;
+pub mod audit_action;
 pub mod join;
 pub mod keys;
 pub mod manifest;

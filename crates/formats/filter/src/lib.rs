@@ -28,6 +28,7 @@ mod libpcap;
 mod parser;
 mod program;
 mod selection;
+pub mod summary;
 mod syntax_tree;
 #[cfg(test)]
 mod test_support;

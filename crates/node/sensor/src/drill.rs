@@ -117,7 +117,7 @@ fn newest_match(packets: &[Packet], policy: &Policy, alert: Option<&Signature>) 
 }
 
 fn flow_of(frame: &[u8]) -> Option<Flow> {
-    let (key, sender) = trawl_view::flow::decode(frame).flow?;
+    let (key, sender) = trawl_filter::summary::decode(frame).flow?;
     let [source, destination] =
         [sender, key.peer(sender)].map(|(ip, port)| Endpoint::new(ip.into(), Some(port)));
     Some(Flow::new(

@@ -1,5 +1,5 @@
 use serde_json::{Value, json};
-use trawl_audit::Action;
+use trawl_artifact::audit_action::Action;
 
 use super::common::*;
 use crate::*;

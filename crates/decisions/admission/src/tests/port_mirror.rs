@@ -1,6 +1,6 @@
 use serde_json::{Value, json};
 use trawl_api::MirrorProvider;
-use trawl_audit::Action;
+use trawl_artifact::audit_action::Action;
 
 use super::common::*;
 use crate::*;
