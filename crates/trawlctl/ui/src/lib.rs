@@ -21,8 +21,6 @@ mod connection;
 mod cut;
 mod decisions;
 mod download;
-#[cfg(test)]
-mod fault_table;
 mod file;
 mod guard;
 mod html;
@@ -33,6 +31,8 @@ mod rates;
 pub mod report;
 mod search_form;
 mod server;
+#[doc(hidden)]
+pub mod status_pages;
 mod watch;
 
 use std::net::Ipv4Addr;

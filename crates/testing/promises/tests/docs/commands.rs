@@ -94,7 +94,7 @@ fn compile_filters(matches: &ArgMatches) -> Result<()> {
 
 /// For the other programs, compares the subcommand and the long flags with the recorded surface.
 fn is_recorded(name: &str, arguments: &[String]) -> Result<()> {
-    let recorded = source::read("crates/testing/testbed/tests/surface/recorded/commands.txt")?;
+    let recorded = source::read("crates/testing/promises/tests/surface/recorded/commands.txt")?;
     let subcommand = arguments.first().filter(|word| !word.starts_with('-'));
     let command = subcommand.map_or(name.to_owned(), |word| format!("{name} {word}"));
     ensure!(

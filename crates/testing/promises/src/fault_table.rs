@@ -3,9 +3,6 @@
 
 mod site;
 
-use std::sync::Arc;
-
-use jiff::Timestamp;
 use serde_json::{Value, json};
 use trawl_api::{PolicyPhase, TapPhase};
 use trawl_coverage::disk::{Space, of_space};
@@ -13,10 +10,8 @@ use trawl_coverage::{Area, Kind, Problem, Severity};
 use trawl_search::Filter;
 use trawl_search::answer::Coverage;
 use trawl_standalone::views as one_machine;
+use trawl_ui::status_pages::StatusPages;
 
-use super::connection::NoData;
-use super::pages::{now, policies};
-use super::watch::{CacheEntry, Listing, Snapshot};
 use site::{Facts, Site};
 use trawl_client::doctor::coverage::{check_policies, check_taps};
 use trawl_client::doctor::{Check, Outcome};
@@ -95,13 +90,6 @@ fn inject(kind: Kind, f: &mut Facts) {
     }
 }
 
-fn snapshot<T: CacheEntry>(object: &T::Object, now: Timestamp) -> Snapshot<T> {
-    Ok(Listing {
-        items: vec![Arc::new(T::new(object.clone(), None, now))],
-        total_while_loading: None,
-    })
-}
-
 fn doctor(site: &Site) -> Vec<Check> {
     let mut checks = check_taps(&site.taps, Some(true), site.now);
     checks.push(check_policies(&site.policies));
@@ -118,12 +106,7 @@ fn views(site: &Site, kind: Kind) -> Vec<(&'static str, bool, String)> {
     );
     let is_outage = area == Area::Link && kind.severity() > Severity::Warning;
     let of_one_machine = !matches!(area, Area::Sensor | Area::Search);
-    let objects = now::Objects {
-        taps: snapshot(tap, now),
-        policies: snapshot(policy, now),
-        mirrors: Err(NoData::Loading),
-        captures: Err(NoData::Loading),
-    };
+    let pages = StatusPages::of(tap, policy, now);
     let search = SearchOutcome {
         filter: &Filter::default(),
         coverage: &Coverage::default(),
@@ -131,7 +114,6 @@ fn views(site: &Site, kind: Kind) -> Vec<(&'static str, bool, String)> {
         is_empty: true,
         now,
     };
-    let policy_page = policies::content(&objects.policies, &objects.captures, now).0;
     let status = tap.status.as_ref().unwrap();
     vec![
         (
@@ -167,11 +149,11 @@ fn views(site: &Site, kind: Kind) -> Vec<(&'static str, bool, String)> {
                 .unwrap()
                 .into(),
         ),
-        ("page Now", of_cluster, now::content(&objects, now).0),
+        ("page Now", of_cluster, pages.now),
         (
             "page Policies",
             of_policy || is_outage,
-            policy_page.split("<details").next().unwrap().into(),
+            pages.policies.split("<details").next().unwrap().into(),
         ),
         (
             "search",

@@ -41,7 +41,7 @@ pub fn files(directory: &str, ending: &str) -> Result<Vec<String>> {
     Ok(found)
 }
 
-/// The directory of each crate, by its name.
+/// The directory of each crate that has a library or a program, by its name.
 pub fn crates() -> Result<BTreeMap<String, String>> {
     let mut crates = BTreeMap::from([("trawlctl".into(), "crates/trawlctl".into())]);
     for folder in fs::read_dir(root().join("crates"))? {
@@ -49,7 +49,7 @@ pub fn crates() -> Result<BTreeMap<String, String>> {
         for entry in fs::read_dir(folder.path())? {
             let name = entry?.file_name().display().to_string();
             let directory = format!("crates/{}/{name}", folder.file_name().display());
-            if root().join(&directory).join("Cargo.toml").exists() {
+            if root().join(&directory).join("src").is_dir() {
                 crates.insert(format!("trawl-{name}"), directory);
             }
         }

@@ -15,7 +15,7 @@ const RECORD: &str = "TRAWL_RECORD_SURFACE=1 cargo test --workspace --test surfa
 
 fn path(kind: &str) -> PathBuf {
     source::root().join(format!(
-        "crates/testing/testbed/tests/surface/recorded/{kind}.txt"
+        "crates/testing/promises/tests/surface/recorded/{kind}.txt"
     ))
 }
 

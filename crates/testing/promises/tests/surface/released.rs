@@ -17,7 +17,7 @@ const WITHDRAWN: &[&str] = &[];
 
 /// The name and the text of each released list, in the order of the file names.
 fn released_lists() -> Result<Vec<(String, String)>> {
-    let directory = source::root().join("crates/testing/testbed/tests/surface/released");
+    let directory = source::root().join("crates/testing/promises/tests/surface/released");
     let mut lists = Vec::new();
     for entry in fs::read_dir(directory)? {
         let entry = entry?;
