@@ -199,8 +199,10 @@ fn put_udp(out: &mut Vec<u8>, size: usize, source: u16, target: u16) {
 
 fn ipv4_checksum(header: &[u8]) -> u16 {
     let sum: u32 = header
-        .chunks_exact(2)
-        .map(|w| u32::from(u16::from_be_bytes([w[0], w[1]])))
+        .as_chunks::<2>()
+        .0
+        .iter()
+        .map(|word| u32::from(u16::from_be_bytes(*word)))
         .sum();
     let folded = (sum & 0xffff) + (sum >> 16);
     !((folded & 0xffff) as u16 + (folded >> 16) as u16)

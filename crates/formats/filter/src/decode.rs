@@ -171,7 +171,9 @@ pub fn vlans(frame: &[u8]) -> impl Iterator<Item = u16> {
         .unwrap_or(frame)
         .get(12..)
         .unwrap_or_default();
-    tags.chunks_exact(4)
+    tags.as_chunks::<4>()
+        .0
+        .iter()
         .map_while(|tag| is_tag(be16(tag, 0)?).then_some(be16(tag, 2)? & 0xfff))
 }
 

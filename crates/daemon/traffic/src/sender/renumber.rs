@@ -254,9 +254,9 @@ fn link_header(template: &Template) -> Vec<Insn> {
     if tags == 0 || tags > 8 {
         return vec![];
     }
-    let words = template.bytes[..12 + tags].chunks_exact(2).enumerate();
+    let words = template.bytes[..12 + tags].as_chunks::<2>().0.iter().enumerate();
     words
-        .map(|(i, bytes)| store_bytes(2 * i as i16, [bytes[0], bytes[1]]))
+        .map(|(i, bytes)| store_bytes(2 * i as i16, *bytes))
         .collect()
 }
 

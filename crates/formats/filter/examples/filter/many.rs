@@ -40,14 +40,15 @@ pub fn measure() -> Vec<Row> {
                 let judge_each = |frame: &[u8]| all.iter().filter(|f| f.matches(frame, 1000)).count();
                 let each = time(&ring, &mut each_times, judge_each);
                 // The daemon looks up every frame, whether or not a capture runs.
-                let slot_of = |frame| {
+                let slot_of = |frame: &[u8; FRAME_BYTES]| {
                     table.prepare(TrackingOptions {
                         verdicts: set.uses_cache(),
                         ..TrackingOptions::default()
                     });
                     table.track(&table.decode(frame, 1000, 1), 0).slot
                 };
-                let mut slots = Vec::from_iter(ring.chunks_exact(FRAME_BYTES).map(slot_of)).into_iter();
+                let mut slots =
+                    Vec::from_iter(ring.as_chunks::<FRAME_BYTES>().0.iter().map(slot_of)).into_iter();
                 let set = time(&ring, &mut set_times, |frame| {
                     set.matches(frame, 1000, slots.next().and_then(|slot| table.verdicts(slot)))
                         .count()
@@ -72,11 +73,11 @@ fn median(mut times: Vec<f64>) -> f64 {
 
 /// Adds the nanoseconds per frame of each slice. Returns how many verdicts were positive.
 fn time(ring: &[u8], times: &mut Vec<f64>, mut judge: impl FnMut(&[u8]) -> usize) -> usize {
-    let slices = ring.chunks_exact(SLICE_FRAMES * FRAME_BYTES);
+    let slices = ring.as_chunks::<{ SLICE_FRAMES * FRAME_BYTES }>().0.iter();
     slices
         .map(|slice| {
             let began = Instant::now();
-            let frames = slice.chunks_exact(FRAME_BYTES);
+            let frames = slice.as_chunks::<FRAME_BYTES>().0.iter();
             let kept: usize = frames.map(|frame| judge(black_box(frame))).sum();
             times.push(began.elapsed().as_nanos() as f64 / SLICE_FRAMES as f64);
             kept
@@ -97,7 +98,7 @@ fn needle(n: usize) -> Filter {
 
 /// Fills the ring with frames of flows in no order: every other flow has a VLAN tag, one in eight is IPv6.
 fn fill(ring: &mut [u8], flows: Option<u32>, random: &mut u64) {
-    for frame in ring.chunks_exact_mut(FRAME_BYTES) {
+    for frame in ring.as_chunks_mut::<FRAME_BYTES>().0 {
         *random = random.wrapping_mul(0x5851_f42d_4c95_7f2d).wrapping_add(1);
         let drawn = (*random >> 32) as u32;
         let flow = flows.map_or(drawn, |flows| drawn % flows);

@@ -161,7 +161,8 @@ mod tests {
         for number in 0..2 {
             frames.write(number, &mut frame);
             assert_eq!(frame[..6], frame[6..12]);
-            assert!(frame.chunks_exact(128).all(|part| parts.insert(part.to_vec())));
+            let (chunks, _) = frame.as_chunks::<128>();
+            assert!(chunks.iter().all(|part| parts.insert(part.to_vec())));
         }
     }
 }
