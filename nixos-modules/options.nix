@@ -182,7 +182,7 @@ in
         type = types.nullOr (types.ints.between 1 64);
         default = null;
         example = 2;
-        description = "Receive queues of each mirror interface. With `null` the driver chooses, and [automatic sizing](../install/appliance-sizing.md) may lower that number.";
+        description = "Receive queues of each mirror interface. With `null` the driver chooses, and [automatic sizing](../install/requirements.md#sizing-of-the-appliance) may lower that number.";
       };
       mtu = mkOption {
         type = types.ints.between 1500 9702;

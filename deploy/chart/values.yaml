@@ -119,7 +119,7 @@ captured:
   # With 1 to 1000, it polls mirror interfaces for so many microseconds at a time, and takes a whole CPU for each receive thread.
   busyPollMicroseconds: 0
 
-# Further UDP ports on which the capture daemon decodes VXLAN, Geneve and TZSP, such as [10800]: docs/detect/remote-mirrors.md.
+# Further UDP ports on which the capture daemon decodes VXLAN, Geneve and TZSP, such as [10800]: docs/detect/network-taps.md#remote-mirrors.
 tunnelPorts: []
 
 # With a size, such as 100Gi or 25%, every packet of each tap is kept on the disk of its node: docs/investigate/history.md.
@@ -179,7 +179,7 @@ search:
   # The only authorities to trust for it. Empty: the public ones.
   caPem: "" # ca.crt in trawl-search
 
-# Pod names in the records and captures of node taps. The worker may then read the pods of all namespaces: docs/detect/pods.md.
+# Pod names in the records and captures of node taps. The worker may then read the pods of all namespaces: docs/detect/hubble.md#pod-names.
 podNames:
   enabled: false
 

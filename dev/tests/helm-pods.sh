@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# A part of helm.sh: docs/detect/pods.md and docs/detect/notifications.md. The pod is the cluster's CoreDNS, which the test queries through
+# A part of helm.sh: docs/detect/hubble.md#pod-names and docs/detect/notifications.md. The pod is the cluster's CoreDNS, which the test queries through
 # the node's uplink. It needs IPv4 and the search engine.
 
 NODE_TAP=cluster-nodes POD_CAPTURE=of-a-pod RECEIVER_PORT=18099 RECEIVER_PATH=/hook/secret-word

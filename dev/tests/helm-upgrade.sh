@@ -82,7 +82,7 @@ has_connections() { local found; found=$(connections) && ! grep -vxF "$found" "$
 
 # The role for downloads from the manual of 801334b0, which has no rule for tickets.
 create_site_user() {
-  awk '/^```/ { if (inside) exit; inside = $0 == "```yaml"; next } inside' "$WORK/801334b0/docs/investigate/download.md" | kube create -f - &&
+  awk '/^```/ { if (inside) exit; inside = $0 == "```yaml"; next } inside' "$WORK/801334b0/docs/download.md" | kube create -f - &&
     S=$WORK user_kubeconfig site trawl-download >"$WORK/site.kubeconfig"
 }
 

@@ -1,5 +1,5 @@
 # Names pods in the records and captures of node taps. It lets the worker read the pods of all namespaces. List this
-# directory under `components:` in your overlay: docs/detect/pods.md.
+# directory under `components:` in your overlay: docs/detect/hubble.md#pod-names.
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
 resources:

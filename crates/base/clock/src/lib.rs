@@ -1,4 +1,4 @@
-//! The clock by which stored data expires: `docs/operate/clock.md`.
+//! The clock by which stored data expires: `docs/operate/troubleshooting.md#a-wrong-clock`.
 //!
 //! By the machine's clock, one jump forward would delete everything. A program cannot tell such a jump from a time in which
 //! it did not run, and data must expire after that too. So the program reads the clock regularly, and a long time between

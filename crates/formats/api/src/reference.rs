@@ -82,7 +82,7 @@ error. The webhooks of Trawl enforce those under *Rules beyond the schema*; thei
 
 ## Permissions
 
-[refusals/rbac.md](../install/roles.md#roles) has the roles for people. A download needs the verb `get` on the subresource
+[roles.md](../install/roles.md#roles) has the roles for people. A download needs the verb `get` on the subresource
 `capturejobs/download`, which the gateway checks. No role for people can write a status.
 
 ## Compatibility

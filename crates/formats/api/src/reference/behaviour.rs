@@ -29,7 +29,7 @@ An armed policy creates a CaptureJob for each event that it selects: [policies.m
 
 - Placeholders in `filterTemplate` are replaced by typed values: addresses, ports, protocols and numbers. There are no
   functions, conditions, loops or environment variables. The result is compiled as a filter before a capture starts;
-  [refusals/templates.md](placeholders.md) has the rules.
+  [placeholders.md](placeholders.md) has the rules.
 - The event worker writes the status. Only when its heartbeat is stale does the operator write `SourceConnected=False` with
   reason `WorkerStale`, `Ready=False` and the phase `Degraded`. Counters, `resolvedTapUID` and `observedGeneration` then stay
   as the worker wrote them.

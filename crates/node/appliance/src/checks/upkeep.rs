@@ -16,7 +16,9 @@ pub fn clock(facts: &Facts) -> Outcome {
     let objects = facts.objects.as_ref().ok();
     let notice = objects.and_then(|objects| objects.expiry_clock.as_ref()?.notice());
     let notes = [
-        notice.map(|notice| format!("; {notice}; to end that, see docs/operate/clock.md")),
+        notice.map(|notice| {
+            format!("; {notice}; to end that, see docs/operate/troubleshooting.md#a-wrong-clock")
+        }),
         facts.has_protection_failed.then(|| {
             "; a clock jump would delete observations, see journalctl -u trawl-protect-observations".into()
         }),

@@ -47,7 +47,7 @@ fn cpus(machine: Machine, fields: Value) -> Vec<u64> {
 
 #[test]
 fn examples_of_the_manual_are_what_it_decides() {
-    let manual = include_str!("../../../../../docs/install/appliance-sizing.md");
+    let manual = include_str!("../../../../../docs/install/requirements.md");
     let rows = [(2, 5, 1), (4, 8, 1), (8, 16, 1), (32, 64, 1), (32, 64, 10)].map(|(cpus, gib, gbps)| {
         let machine = Machine {
             nic_mbps: Some(gbps * 1000),

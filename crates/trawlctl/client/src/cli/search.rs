@@ -106,7 +106,7 @@ pub struct QueryArgs {
     /// DNS query, TLS server name (SNI) or HTTP host, including its subdomains; may be repeated
     #[arg(long, value_name = "NAME")]
     pub name: Vec<Name>,
-    /// Pod at either end, in Hubble's drops and the records of node taps (docs/detect/pods.md)
+    /// Pod at either end, in Hubble's drops and the records of node taps (docs/detect/hubble.md#pod-names)
     #[arg(long, value_name = "NAMESPACE/NAME", value_delimiter = ',')]
     pub pod: Vec<Pod>,
     /// Community ID of the flow

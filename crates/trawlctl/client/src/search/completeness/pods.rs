@@ -22,7 +22,7 @@ pub(super) fn warnings(outcome: &SearchOutcome<'_>) -> Vec<String> {
     let sentences = unnamed.map(|own| {
         let (origin, cause) = match own.tap.as_str() {
             "" => ("Hubble".into(), "they were stored without pod names"),
-            tap => (format!("tap {tap}"), "pod names were off or unknown (docs/detect/pods.md)"),
+            tap => (format!("tap {tap}"), "pod names were off or unknown (docs/detect/hubble.md#pod-names)"),
         };
         format!(
             "{} records of {origin} between {:.0} and {:.0} may belong to the pod, but {cause}; search by address too",
