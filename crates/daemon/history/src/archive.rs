@@ -25,7 +25,7 @@ use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use parking_lot::{Condvar, Mutex};
-use trawl_control::{ArchiveOutcome, ArchiveStatus, Receipt};
+use trawl_control::{ArchiveCause, ArchiveOutcome, ArchiveStatus, Receipt};
 
 use crate::segment::SegmentName;
 use crate::{DiskSpace, EncryptionKey};
@@ -178,6 +178,15 @@ impl Archive {
         let unreadable = (unreadable > 0).then(|| {
             format!("{unreadable} files in {directory} cannot be read; check --archive-key and the disk, and restart trawl-captured")
         });
+        let cause = if stalled.is_some() || unreadable.is_some() {
+            ArchiveCause::Unreadable
+        } else {
+            ArchiveCause::Other
+        };
+        let problem = [stalled.or(overflowed), unreadable, state.problem.clone()]
+            .into_iter()
+            .flatten()
+            .reduce(|all, next| all + "; " + &next);
         ArchiveStatus {
             is_open: state.is_open,
             bytes: state.bytes(),
@@ -190,10 +199,8 @@ impl Archive {
                 .min(),
             is_encrypted: self.settings.key().is_some(),
             losses: state.saved.losses.of(tap),
-            problem: [stalled.or(overflowed), unreadable, state.problem.clone()]
-                .into_iter()
-                .flatten()
-                .reduce(|all, next| all + "; " + &next),
+            problem_cause: problem.is_some().then_some(cause),
+            problem,
         }
     }
 }

@@ -4,10 +4,9 @@ use std::time::Duration;
 
 use trawl_api::conditions::ConditionStatus::{False, True, Unknown};
 use trawl_api::conditions::{ConditionStatus, ObservedCondition, find};
-use trawl_api::{ConditionType, FlowArchiveLoss, Reason, TargetStatus, TriggerType};
+use trawl_api::{ConditionType, FlowArchiveCause, FlowArchiveLoss, Reason, TargetStatus, TriggerType};
 use trawl_coverage::storage::describe_loss;
 
-use crate::archive::HISTORY_MISS;
 use crate::status::PolicyFacts;
 
 /// How long the sensors may take to learn of a policy and to report their archives.
@@ -53,7 +52,7 @@ fn observe(f: &PolicyFacts<'_>) -> (ConditionStatus, Reason, String) {
     let problem = |is_miss: bool| {
         archives().find_map(|(node, archive)| {
             let problem = archive.problem.as_ref()?;
-            (problem.starts_with(HISTORY_MISS) == is_miss)
+            ((archive.cause()? == FlowArchiveCause::HistoryMiss) == is_miss)
                 .then(|| format!("the archive on node {node}: {problem}"))
         })
     };

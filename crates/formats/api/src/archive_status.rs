@@ -31,7 +31,42 @@ pub struct FlowArchive {
     /// What keeps it from storing, reading or deleting flows, at most 256 characters. Absent: nothing.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub problem: Option<String>,
+    /// Cause of the problem. Unreadable: stored flows may not be readable. HistoryMiss: the history lacked the packets of a
+    /// recent event. NotStored: the flow of a recent event was not stored. AlertsSkipped: alerts arrived before the
+    /// policies. Other: any other problem. Later versions may add causes. Absent: no problem, or a sensor of 0.3.0.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub problem_cause: Option<String>,
 }
+
+impl FlowArchive {
+    /// The cause of the problem, if there is one. A cause of a later version counts as the worst one.
+    #[must_use]
+    pub fn cause(&self) -> Option<FlowArchiveCause> {
+        let problem = self.problem.as_deref()?;
+        let Some(name) = &self.problem_cause else {
+            return Some(crate::legacy_text::archive_cause(problem));
+        };
+        let known = FlowArchiveCause::ALL.iter().find(|cause| cause.as_str() == name);
+        Some(known.copied().unwrap_or(FlowArchiveCause::Unreadable))
+    }
+}
+
+/// The values of [`FlowArchive::problem_cause`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum FlowArchiveCause {
+    /// Files cannot be read, or their disk hangs.
+    Unreadable,
+    /// The archive works, but the history lacked the packets of a recent event.
+    HistoryMiss,
+    /// The flow of a recent event did not reach the disk.
+    NotStored,
+    /// Too many alerts arrived before the sensor knew its policies.
+    AlertsSkipped,
+    /// Any other problem. It does not affect the flows that an open archive has stored.
+    Other,
+}
+
+trawl_text::wire_names!(FlowArchiveCause: Unreadable HistoryMiss NotStored AlertsSkipped Other);
 
 /// Archived flows that are gone.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]

@@ -245,7 +245,7 @@ impl Heartbeat {
         let archive = |target: &TargetStatus| {
             let archive = target.archive.as_ref()?;
             Some((
-                archive.problem.is_some(),
+                archive.cause(),
                 archive.events.map(|events| events > 0),
                 archive.losses.is_empty(),
             ))

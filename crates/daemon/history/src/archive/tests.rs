@@ -543,6 +543,7 @@ fn wrong_key_hides_flows_and_deletes_none() {
         node.restart();
         assert_eq!(node.find(2), Err(LookupError::Unreadable));
         assert!(node.problem().contains("cannot be read"));
+        assert_eq!(node.status().problem_cause, Some(ArchiveCause::Unreadable));
     }
     assert_eq!(node.store(SEVERE, 3..4, 60), ArchiveOutcome::NotStored);
     node.settings.key = right;

@@ -340,6 +340,14 @@ fn policy_shows_what_its_archive_misses_and_loses() {
             "Armed False FlowsMissed",
         ),
         (
+            json!({"problem": "reworded", "problemCause": "HistoryMiss"}),
+            "Armed False FlowsMissed",
+        ),
+        (
+            json!({"problem": crate::archive::HISTORY_MISS, "problemCause": "OfALaterVersion"}),
+            "Degraded False ArchiveFailing",
+        ),
+        (
             json!({"problem": "full"}),
             "Degraded False ArchiveFailing: the archive on node sensor-1: full",
         ),

@@ -249,6 +249,7 @@ fn status(status: &mut SchemaNode<'_>) {
     target.at("archive.losses").items(0, 8).is_atomic();
     target.at("problems").items(0, limits::MAX_PROBLEMS).is_atomic();
     target.at("problems.[].kind").length(1, 64);
+    target.at("archive.problemCause").length(1, 64);
     for text in [
         "problems.[].message",
         "diskHistory.problem",

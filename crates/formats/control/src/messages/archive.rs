@@ -161,10 +161,23 @@ pub struct ArchiveStatus {
     pub losses: Vec<ArchiveLoss>,
     /// What keeps it from storing flows, from reaching its size, or from reading or deleting them.
     pub problem: Option<String>,
+    /// Present with a problem, except from a daemon of 0.3.0.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub problem_cause: Option<ArchiveCause>,
 }
 
 impl ArchiveStatus {
     pub const MAX_LOSSES: usize = 8;
+}
+
+/// The worst cause among the problems of an archive.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum ArchiveCause {
+    /// It does not affect the flows that an open archive has stored.
+    Other,
+    /// Files cannot be read, or their disk hangs. Also stands for a cause of a later version.
+    #[serde(other)]
+    Unreadable,
 }
 
 /// Archived flows that are gone.

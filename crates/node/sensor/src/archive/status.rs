@@ -2,8 +2,8 @@
 
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
-use trawl_api::FlowArchive;
-use trawl_control::{ArchiveStatus, Feature};
+use trawl_api::{FlowArchive, FlowArchiveCause, legacy_text};
+use trawl_control::{ArchiveCause, ArchiveStatus, Feature};
 use trawl_coverage::storage::reported_loss;
 use trawl_policy::archive::HISTORY_MISS;
 use trawl_policy::orders::ArchiveSettings;
@@ -14,9 +14,6 @@ use crate::interface::InterfaceState;
 use crate::report::counter;
 
 const SECOND_NS: u64 = 1_000_000_000;
-const SKIPPED: &str = "alerts were not archived while the sensor waited for its policies from the API server";
-const NOT_STORED: &str =
-    "the flow of a recent event was not stored; check the disk and the log of trawl-captured";
 
 /// What the sensor knows of the policies of its tap.
 #[derive(Clone, Copy, Debug, Default)]
@@ -40,10 +37,10 @@ pub struct ArchiveState {
 impl ArchiveState {
     /// Continues the miss that an earlier sensor has reported. The report has no time of the miss, so its own counts.
     pub fn resume(&mut self, previous: &FlowArchive, reported: Timestamp) {
-        let last = match previous.problem.as_deref() {
-            Some(SKIPPED) => &mut self.policies.last_skip,
-            Some(NOT_STORED) => &mut self.delivery.last_not_stored,
-            Some(problem) if problem.starts_with(HISTORY_MISS) => &mut self.delivery.last_missing,
+        let last = match previous.cause() {
+            Some(FlowArchiveCause::AlertsSkipped) => &mut self.policies.last_skip,
+            Some(FlowArchiveCause::NotStored) => &mut self.delivery.last_not_stored,
+            Some(FlowArchiveCause::HistoryMiss) => &mut self.delivery.last_missing,
             _ => return,
         };
         last.get_or_insert(reported);
@@ -64,11 +61,10 @@ impl ArchiveState {
         };
         let is_wanted =
             self.policies.settings.is_some() || (!self.policies.is_known && self.policies.skipped > 0);
-        let problem = match interface.has(Feature::Archive) {
-            Some(false) => Some(NO_ARCHIVE.into()),
-            _ => self.delivery.problem.clone().or_else(|| self.own_problem(now)),
-        };
-        let problem = daemon.and_then(|status| status.problem.clone()).or(problem);
+        let problem = daemon
+            .and_then(daemon_problem)
+            .or_else(|| self.own_problem(interface.has(Feature::Archive), now));
+        let (cause, problem) = problem.unzip();
         let losses = open.into_iter().flat_map(|status| &status.losses);
         (is_wanted || has_flows).then(|| FlowArchive {
             bytes: open.map(|status| counter(status.bytes)),
@@ -82,30 +78,65 @@ impl ArchiveState {
                 .take(ArchiveStatus::MAX_LOSSES)
                 .collect(),
             problem: problem.map(|problem| trawl_api::clean(&problem, 256)),
+            problem_cause: cause.map(|cause| cause.as_str().into()),
         })
     }
 
     /// The texts have no counts or times of events, so that a storm does not change the report.
-    fn own_problem(&self, now: Timestamp) -> Option<String> {
+    fn own_problem(&self, is_supported: Option<bool>, now: Timestamp) -> Option<(FlowArchiveCause, String)> {
+        use FlowArchiveCause::{AlertsSkipped, HistoryMiss, NotStored, Other};
         let is_recent = |at: Timestamp| now.duration_since(at).unsigned_abs() < SHOWN_FOR;
         let omitted = self
             .policies
             .settings
             .map_or(0, |settings| settings.omitted_policies);
-        Some(if self.policies.is_unreadable {
-            "the sensor cannot read all policies; operator and sensor must have the same version".into()
+        Some(if is_supported == Some(false) {
+            (Other, NO_ARCHIVE.into())
+        } else if let Some(problem) = &self.delivery.problem {
+            (Other, problem.clone())
+        } else if self.policies.is_unreadable {
+            (
+                Other,
+                "the sensor cannot read all policies; operator and sensor must have the same version".into(),
+            )
         } else if omitted > 0 {
-            format!("the tap has too many archiving policies, and the sensor lacks {omitted}; merge some")
+            (
+                Other,
+                format!(
+                    "the tap has too many archiving policies, and the sensor lacks {omitted}; merge some"
+                ),
+            )
         } else if self.policies.last_skip.is_some_and(is_recent) {
-            SKIPPED.into()
+            (
+                AlertsSkipped,
+                "alerts were not archived while the sensor waited for its policies from the API server"
+                    .into(),
+            )
         } else if self.delivery.last_not_stored.is_some_and(is_recent) {
-            NOT_STORED.into()
+            (
+                NotStored,
+                "the flow of a recent event was not stored; check the disk and the log of trawl-captured"
+                    .into(),
+            )
         } else if self.delivery.last_missing.is_some_and(is_recent) {
-            format!("{HISTORY_MISS}; check the delay of the event source, or raise --history")
+            (
+                HistoryMiss,
+                format!("{HISTORY_MISS}; check the delay of the event source, or raise --history"),
+            )
         } else {
             return None;
         })
     }
+}
+
+fn daemon_problem(status: &ArchiveStatus) -> Option<(FlowArchiveCause, String)> {
+    let problem = status.problem.clone()?;
+    let cause = match status.problem_cause {
+        Some(ArchiveCause::Unreadable) => FlowArchiveCause::Unreadable,
+        Some(ArchiveCause::Other) => FlowArchiveCause::Other,
+        None => legacy_text::archive_cause(&problem),
+    };
+    Some((cause, problem))
 }
 
 fn time(second: u64) -> Option<Time> {

@@ -2,7 +2,7 @@
 
 use jiff::Timestamp;
 use kube::ResourceExt;
-use trawl_api::{FlowArchive, FlowArchiveLossCause, NetworkTap, TargetStatus};
+use trawl_api::{FlowArchive, FlowArchiveCause, FlowArchiveLossCause, NetworkTap, TargetStatus};
 use trawl_artifact::archive::ArchiveOutcome;
 use trawl_coverage::is_stale;
 use trawl_events::Observation;
@@ -126,8 +126,7 @@ fn by_report(record: &Observation, archived: &Archived, report: &TargetStatus) -
 /// The problem, if it puts stored flows in doubt. Most problems concern only new flows.
 fn reading_problem(archive: &FlowArchive) -> Option<&str> {
     let problem = archive.problem.as_deref()?;
-    (archive.events.is_none() || problem.contains("cannot be read") || problem.contains("hangs"))
-        .then_some(problem)
+    (archive.events.is_none() || archive.cause()? == FlowArchiveCause::Unreadable).then_some(problem)
 }
 
 /// Whether the report must know of the event. Otherwise the stored outcome is the more recent statement.

@@ -43,6 +43,18 @@ fn status_of_the_archive_overrules_the_stored_outcome() {
         (json!({"problem": "/a is locked", "events": null}), Unknown),
         (json!({"problem": "the disk is nearly full"}), Archived),
         (json!({"problem": trawl_policy::archive::HISTORY_MISS}), Archived),
+        (
+            json!({"problem": "reworded", "problemCause": "Unreadable"}),
+            Unknown,
+        ),
+        (
+            json!({"problem": "reworded", "problemCause": "OfALaterVersion"}),
+            Unknown,
+        ),
+        (
+            json!({"problem": "/srv/changsha is nearly full", "problemCause": "Other"}),
+            Archived,
+        ),
     ] {
         let taps = [tap(archive(changes.clone()))];
         assert_eq!(
