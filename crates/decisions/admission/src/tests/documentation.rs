@@ -150,5 +150,5 @@ fn every_refusal_of_a_template_is_explained() {
         })
         .collect();
     assert_eq!(messages.len(), 10);
-    all_explained("placeholders", &messages);
+    all_explained("refusals/admission", &messages);
 }
