@@ -25,8 +25,8 @@ check:
 
 # Format Rust, then show what clippy and shellcheck find
 lint:
-    cargo fmt --all
-    cargo clippy --workspace --all-targets -- -D warnings
+    dev/lint-rust --available fmt --all
+    dev/lint-rust --available clippy --workspace --all-targets
     dev/tests/shellcheck.sh
 
 # The tests inside one crate: just unit trawl-filter

@@ -55,6 +55,8 @@ jobs:
       - uses: dtolnay/rust-toolchain@stable
         with:
           components: clippy, rustfmt
+      # The newest stable Rust builds and tests, and a pinned one lints.
+      - run: dev/lint-rust install
       - uses: mamba-org/setup-micromamba@v2
         with:
           init-shell: none

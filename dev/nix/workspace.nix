@@ -70,6 +70,13 @@ let
 
   check = args: withDependencies (args // { inherit src; });
 
+  # Each new Rust brings new warnings, which must not fail an update of flake.lock.
+  lintLevel =
+    if "${pkgs.rustc.version}\n" == builtins.readFile ../linters/rust-version then
+      "--deny warnings"
+    else
+      "--cap-lints warn";
+
   trawl = craneLib.buildPackage (withDependencies {
     # The tests have a check of their own, below.
     doCheck = false;
@@ -132,7 +139,7 @@ in
 
   checks = {
     clippy = craneLib.cargoClippy (check {
-      cargoClippyExtraArgs = "--all-targets -- --deny warnings";
+      cargoClippyExtraArgs = "--all-targets -- ${lintLevel}";
     });
     crds-drift = pkgs.runCommand "crds-drift" { } ''
       ${trawl}/bin/crdgen $out
@@ -143,7 +150,7 @@ in
       inherit src;
     };
     doc = craneLib.cargoDoc (withDependencies {
-      env.RUSTDOCFLAGS = "--deny warnings";
+      env.RUSTDOCFLAGS = lintLevel;
     });
     fmt = craneLib.cargoFmt {
       inherit (commonArgs) pname version;

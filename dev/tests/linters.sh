@@ -30,5 +30,21 @@ rejects "an undefined name in JavaScript fails" new.js 'missing();\n' no-undef
 rejects "Go that is not formatted fails" program/new.go 'package  main\n' 'not formatted'
 rejects "a wrong format string in Go fails" program/new.go 'package main\n\nimport "fmt"\n\nfunc f() { fmt.Printf("%d", "") }\n' 'wrong type'
 rejects "a work tree whose files cannot be listed fails" .git/index junk 'cannot list'
+
+# lint_rust ACTIVE INSTALLED ARGUMENT...: with these versions of Rust in PATH and in rustup. Prints the command that it runs.
+lint_rust() {
+  mkdir -p "$work/bin"
+  printf '#!/bin/sh\n%s\n' "echo rustc $1 -" >"$work/bin/rustc"
+  printf '#!/bin/sh\n%s\n' 'echo cargo "$@"' >"$work/bin/cargo"
+  printf '#!/bin/sh\n%s\n' "[ \$2 = $2 ] && echo rustup \$*" >"$work/bin/rustup"
+  chmod +x "$work"/bin/*
+  PATH=$work/bin:$PATH "$DEV_DIR/lint-rust" "${@:3}"
+}
+pinned=$(<"$DEV_DIR/linters/rust-version")
+equal "the pinned Rust in PATH needs no rustup" "$(lint_rust "$pinned" none clippy)" 'cargo clippy -- -D warnings'
+equal "a newer Rust does not lint" "$(lint_rust 9.0.0 "$pinned" clippy)" "rustup run $pinned cargo clippy -- -D warnings"
+refuses "the lint fails without the pinned Rust" lint_rust 9.0.0 none clippy
+check "and says how to install it" 'dev/lint-rust install' lint_rust 9.0.0 none fmt
+check "with --available, another clippy only warns" '^cargo clippy -- --cap-lints warn$' lint_rust 9.0.0 none --available clippy
 echo "$PASSED passed, $FAILED failed"
 [ "$FAILED" = 0 ]

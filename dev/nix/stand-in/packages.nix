@@ -106,6 +106,7 @@ let
     }
     // {
       inherit isBootable lib withAllPrograms;
+      rustc.version = "1";
       stdenv.hostPlatform = {
         inherit system;
         efiArch =
