@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# Debian packages per area, and the checks for Rust, Go and Node.js, which are expected to be there already.
+# The lists of Debian packages that scripts and areas share, and the checks for Rust, Go and Node.js, which are expected to be there already.
 
 RUST_NEEDED=1.92
 GO_NEEDED=1.26
@@ -9,6 +9,7 @@ NODE_NEEDED=20.19
 PACKAGES_base=(ca-certificates curl iproute2 jq openssl procps util-linux)
 # What the workspace compiles against: xsk-rs and libxdp-sys (bindgen, clang's BPF target, m4), libpcap.
 PACKAGES_build=(build-essential clang libclang-dev libelf-dev libpcap-dev llvm m4 pkg-config zlib1g-dev)
+# Filters are compared with tcpdump, and captures with tshark and capinfos.
 PACKAGES_kernel=(bpftool e2fsprogs ethtool kmod strace tcpdump tshark wireshark-common)
 # The office of the demo: a web server, a name server, and a program that sends a file over TCP.
 PACKAGES_office=(busybox-static dnsmasq-base ethtool socat tcpdump)
@@ -21,58 +22,52 @@ PACKAGES_vm=(busybox-static cpio debian-archive-keyring ethtool qemu-system-x86)
 PACKAGES_node=(busybox-static conntrack containerd containernetworking-plugins ethtool ipset iptables nftables runc umoci)
 # What the image of Suricata 8 is downloaded with, what the stand-in for Zeek runs on, and a clock for one process.
 PACKAGES_analyzers=(debian-archive-keyring libfaketime python3)
-# Where their content comes from, and what it passes on its way.
-PACKAGES_content=(docker-registry minisign suricata-update tinyproxy-bin umoci)
 # Real clients for the RouterOS stand-in, which makes its keys with ssh-keygen.
 PACKAGES_switch=(openssh-client python3-paramiko python3-pip)
 # Nix itself, and what its stand-in for nixpkgs is downloaded with.
 PACKAGES_nix=(busybox-static debian-archive-keyring git nix-bin perl python3 umoci)
-# UEFI firmware, and what signs an image and copies files to it.
-PACKAGES_appliance=(fdisk kmod mtools ovmf python3 qemu-utils sbsigntool)
 PACKAGES_browser=(chromium fonts-dejavu-core fonts-liberation)
 # What the container of the Debian packages runs, and their linter.
 PACKAGES_debian=(ethtool git lintian man-db suricata systemd tcpdump)
 PACKAGES_lint=(git shellcheck)
+PACKAGES_release=(@base @build git skopeo umoci)
+PACKAGES_installation=(@base @build @kernel @node @analyzers @office @switch suricata)
 
-# packages_of AREA...: the lists that an area needs.
+# expand_packages WORD...: @NAME stands for the list PACKAGES_NAME.
+expand_packages() {
+  local word list
+  for word; do
+    [[ $word == @* ]] || { echo "$word"; continue; }
+    list="PACKAGES_${word#@}[@]"
+    [[ -v PACKAGES_${word#@} ]] || die "no list of packages '$word'"
+    expand_packages "${!list}"
+  done
+}
+
+# area_packages AREA: the packages that its file names.
+area_packages() (
+  [ -f "$DEV_DIR/areas/$1.sh" ] || die "no package area '$1'"
+  # shellcheck disable=SC1090 # our own areas
+  . "$DEV_DIR/areas/$1.sh"
+  # shellcheck disable=SC2086 # a list of words
+  expand_packages $packages
+)
+
+# packages_of NAME...: what a script needs, or else the area of dev/test with this name. areas/NAME always means the area.
 packages_of() {
-  local area
-  for area; do
-    case $area in
-      control-plane | s3) printf '%s\n' "${PACKAGES_base[@]}" ;;
-      cluster) printf '%s\n' "${PACKAGES_base[@]}" "${PACKAGES_node[@]}" ;;
-      build | macos) printf '%s\n' "${PACKAGES_base[@]}" "${PACKAGES_build[@]}" ;;
-      release) printf '%s\n' git skopeo umoci; packages_of build ;;
-      publish) printf '%s\n' docker-registry; packages_of release test-cluster ;;
-      portable) printf '%s\n' dnsmasq-base strace; packages_of release ;;
-      clean-root) printf '%s\n' git mmdebstrap ;;
-      unit) printf '%s\n' "${PACKAGES_base[@]}" "${PACKAGES_build[@]}" "${PACKAGES_lint[@]}" ;;
-      debian | install) printf '%s\n' "${PACKAGES_base[@]}" "${PACKAGES_build[@]}" "${PACKAGES_debian[@]}" ;;
-      evidence) printf '%s\n' "${PACKAGES_analyzers[@]}" umoci; packages_of kernel ;;
-      same-hash) printf '%s\n' e2fsprogs kmod; packages_of nix ;;
-      python) printf '%s\n' python3-pip ;;
-      siem) printf '%s\n' "${PACKAGES_base[@]}" rsyslog rsyslog-elasticsearch ;;
-      notify) printf '%s\n' "${PACKAGES_base[@]}" "${PACKAGES_build[@]}" prometheus-alertmanager ;;
-      browser) printf '%s\n' "${PACKAGES_browser[@]}" ;;
-      nix | appliance | embedded) printf '%s\n' "${PACKAGES_nix[@]}" ;;&
-      appliance | embedded | store) echo tinyproxy-bin ;;&
-      embedded) echo minisign; packages_of test-cluster ;;
-      appliance) printf '%s\n' "${PACKAGES_appliance[@]}" "${PACKAGES_vm[@]}"; packages_of test-cluster ;;
-      switch | api | test-cluster | all) printf '%s\n' "${PACKAGES_switch[@]}" ;;&
-      switch | api | store | hubble | nix | logging) printf '%s\n' "${PACKAGES_base[@]}" "${PACKAGES_build[@]}" ;;
-      # Filters are compared with tcpdump and captures with tshark and capinfos.
-      hostile) printf '%s\n' "${PACKAGES_content[@]}" bsdutils openssh-client openssh-server suricata ;;&
-      cilium) echo clang-19 ;;&
-      kernel | test-cluster | all) echo suricata ;;&
-      kernel | hostile | cilium) printf '%s\n' "${PACKAGES_base[@]}" "${PACKAGES_build[@]}" "${PACKAGES_kernel[@]}" ;;
-      bench) printf '%s\n' "${PACKAGES_base[@]}" "${PACKAGES_build[@]}" "${PACKAGES_kernel[@]}" "${PACKAGES_peers[@]}" python3 suricata ;;
-      bench-link) printf '%s\n' "${PACKAGES_link[@]}"; packages_of bench ;;
-      vm) printf '%s\n' "${PACKAGES_base[@]}" "${PACKAGES_build[@]}" "${PACKAGES_vm[@]}" kmod ;;
-      dev) printf '%s\n' "${PACKAGES_base[@]}" "${PACKAGES_build[@]}" "${PACKAGES_node[@]}" "${PACKAGES_lint[@]}" ;;
-      demo) printf '%s\n' "${PACKAGES_base[@]}" "${PACKAGES_build[@]}" "${PACKAGES_office[@]}" suricata ;;
-      test-cluster | all)
-        printf '%s\n' "${PACKAGES_base[@]}" "${PACKAGES_build[@]}" "${PACKAGES_kernel[@]}" "${PACKAGES_node[@]}" "${PACKAGES_analyzers[@]}" "${PACKAGES_office[@]}" ;;
-      *) die "no package area '$area'" ;;
+  local name
+  for name; do
+    case $name in
+      control-plane | s3) expand_packages @base ;;
+      cluster) expand_packages @base @node ;;
+      build) expand_packages @base @build ;;
+      release | browser) expand_packages "@$name" ;;
+      python) echo python3-pip ;;
+      bench) expand_packages @base @build @kernel @peers python3 suricata ;;
+      bench-link) expand_packages @link; packages_of bench ;;
+      demo) expand_packages @base @build @office suricata ;;
+      test-cluster | all) expand_packages @installation ;;
+      *) area_packages "${name#areas/}" || exit ;;
     esac
   done | sort -u
 }

@@ -51,6 +51,28 @@ gate_step() {
   [ "$FAILED" = "$before" ] || exit 1
 }
 
+# gate_area AREA: its function NAME_steps takes the function that runs a step.
+gate_area() {
+  local start=$SECONDS
+  load_libraries "$1"
+  "$1_steps" gate_step
+  report_time "$1" $((SECONDS - start))
+}
+
+run_gate() {
+  local area
+  for area in "${GATE[@]}"; do gate_area "$area"; done
+}
+
+# load_libraries AREA: an area gets only the libraries that it names, so it cannot use one that is missing from its inputs.
+load_libraries() {
+  local library
+  for library in ${LIBRARIES[$1]:-}; do
+    # shellcheck disable=SC1090 # our own libraries
+    . "$DEV_DIR/lib/$library.sh"
+  done
+}
+
 # set_up LABEL COMMAND...: a timed step that runs in this shell and may leave servers running. Its failure ends the area.
 set_up() {
   local start; start=$(now_ms)
@@ -142,6 +164,7 @@ run_area() {
   trap 'exit 129' HUP
   trap 'exit 130' INT
   trap 'exit 143' TERM
+  load_libraries "$AREA"
   "area_${AREA//-/_}"
   FINISHED=1
   [ "$FAILED" != 0 ] || echo "$AREA $REVISION, $(date +%F)" >>"$PASSED_AREAS"

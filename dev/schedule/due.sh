@@ -24,7 +24,8 @@ why_due() {
 
 # due_areas: lines of area and reason, the longest overdue first. Among equals, the area with the oldest pass is first.
 due_areas() {
-  local area reason since passed now
+  local area reason since passed now CRATE_GRAPH LIBRARY_GRAPH
+  cache_graphs
   now=$(date +%s)
   for area in "${SCHEDULED[@]}"; do
     reason=$(why_due "$area")

@@ -3,7 +3,7 @@
 # shellcheck disable=SC2016 # the scripts in single quotes are for the inner shell
 set -euo pipefail
 PROGRAM=dev/tests/schedule.sh
-for lib in ../lib/common ../schedule/{plan,inputs,shards} checks; do
+for lib in ../lib/{common,packages} ../schedule/{plan,inputs,shards} checks; do
   # shellcheck disable=SC1090 # our own libraries
   . "$(dirname "${BASH_SOURCE[0]}")/$lib.sh"
 done
@@ -14,6 +14,12 @@ cd "$TRAWL_REPO"
 # areas_with FILE: those that a change to this file makes due.
 areas_with() { (cd "$WORK/inputs" && grep -lxF "$1" -- * | xargs) || true; }
 
+# not_among_inputs AREA <WORDS: the words that name a file which is no input of the area.
+not_among_inputs() {
+  local file
+  sort -u | { grep -vxFf "$WORK/inputs/$1" || true; } | while read -r file; do [ ! -f "$file" ] || echo "$1: $file"; done
+}
+
 # undeclared_files AREA: the pages and manifests that its tests name, and the files that its crates include, unless they are inputs.
 undeclared_files() {
   local match file
@@ -22,13 +28,43 @@ undeclared_files() {
       grep -oE '(crds|deploy|docs)/[a-zA-Z0-9_/.@-]+' || true
     grep '\.rs$' "$WORK/inputs/$1" | grep -vE '/src/(.*/)?tests(/|\.rs$)' | xargs -r grep -oHE 'include_(str|bytes)!\("[^"]+' |
       while read -r match; do file=${match%%:*}; echo "${file%/*}/${match#*\"}"; done | xargs -r realpath -m --relative-to=. || true
-  } | sort -u | while read -r file; do [ ! -f "$file" ] || grep -qxF "$file" "$WORK/inputs/$1" || echo "$1: $file"; done
+  } | not_among_inputs "$1"
 }
 
 unmatched_pathspecs() {
-  local word
-  (set -f; echo "$COMMON_INPUTS ${INPUTS[*]}" | xargs -n 1 | grep -vE '^(bin|test|example):' | sort -u) |
+  local word selectors=() pathspecs=()
+  parse_inputs "$COMMON_INPUTS ${INPUTS[*]}"
+  printf '%s\n' "${pathspecs[@]}" | sort -u |
     while read -r word; do [ -n "$(git ls-files --cached --others --exclude-standard -- "${word#:!}")" ] || echo "$word"; done
+}
+
+# undeclared_scripts AREA: the scripts that its steps run in 'ci', unless they are inputs.
+undeclared_scripts() (
+  SHORT=1
+  eval 'run_step() { printf "%s\n" "${@#"$TRAWL_REPO/"}"; }; set_up() { :; }; run_faults() { :; }; down_all() { :; }'
+  set +u
+  "area_${1//-/_}" | not_among_inputs "$1"
+)
+
+# uses_without CRATE-DIRECTORY PATTERN: the tests that match, in the areas that do not have this crate as an input.
+uses_without() {
+  grep -LxF "$1/src/lib.rs" "$WORK"/inputs/* | xargs grep -hE '^(dev/tests/|crates/testing/|crates/.*/tests/).*\.(rs|sh)$' | sort -u |
+    xargs grep -E "$2" | grep -vE '^[^:]*: *(#|//)' || true
+}
+
+# is_due_after AREA FILTER: whether this change to the graph of the crates changes the inputs of the area.
+is_due_after() {
+  local before CRATE_GRAPH=$CRATE_GRAPH
+  before=$(input_checksums "$1")
+  CRATE_GRAPH=$(jq -c "$2" <<<"$CRATE_GRAPH")
+  [ "$(input_checksums "$1")" != "$before" ]
+}
+
+definitions() {
+  equal "every area is in a tier" "$(printf '%s\n' "${AREAS[@]}" | sort)" "$(printf '%s\n' "${!ABOUT[@]}" | sort)"
+  empty "dev/test knows every need" "$(xargs -n 1 <<<"${NEEDS[*]}" | grep -vxE 'root|go|node|helm|fluent-bit' || true)"
+  succeeds "every list of packages exists" packages_of "${AREAS[@]/#/areas/}"
+  empty "no two areas define the same name" "$(grep -ohE '^([a-z0-9_]+\(\)|[A-Z0-9_]+=)' dev/areas/*.sh | sort | uniq -d)"
 }
 
 budgets() {
@@ -38,7 +74,7 @@ budgets() {
   equal "a run has 30 minutes" "$RUN_LIMIT" 1800
   empty "every scheduled area fits beside the core" \
     "$(for area in "${SCHEDULED[@]}"; do [ "${BUDGET[$area]:-$RUN_LIMIT}" -le $((RUN_LIMIT - core)) ] || echo "$area"; done)"
-  areas=$(sed -nE 's/^area_([a-z_]+)\(\).*/\1/p' dev/lib/areas.sh | tr _ - | sort)
+  areas=$(sed -nE 's/^area_([a-z_]+)\(\).*/\1/p' dev/areas/*.sh | tr _ - | sort)
   equal "every area has a budget" "$(printf '%s\n' "${!BUDGET[@]}" "${!WHOLE_BUDGET[@]}" | sort -u)" "$areas"
 }
 
@@ -57,6 +93,7 @@ shards() {
 inputs() {
   local area
   mkdir "$WORK/inputs"
+  cache_graphs
   for area in "${SCHEDULED[@]}"; do input_files "$area" | tr '\0' '\n' >"$WORK/inputs/$area"; done
   empty "every declared input exists" "$(unmatched_pathspecs)"
   empty "what an area reads is among its inputs" "$(for area in "${SCHEDULED[@]}"; do undeclared_files "$area"; done)"
@@ -70,6 +107,34 @@ inputs() {
   check "a selector without a target is an error" 'no crate has test:none' crate_pathspecs test:none
 }
 
+crate_inputs() {
+  local feature='with_entries(if .key | startswith("kube@") then .value.build += ["feature"] else . end)'
+  equal "trawl-standalone makes no VM, Helm or cluster area due" "$(areas_with crates/node/standalone/src/main.rs)" 'debian dev evidence nix'
+  equal "nor does a web page" "$(areas_with crates/trawlctl/ui/src/live.js)" 'api-tools debian hostile nix store'
+  empty "the other areas open no page" "$(uses_without crates/trawlctl/ui '"ui"|TestUi::|(trawlctl|TRAWLCTL).* ui\b|capture(", "| )report\b')"
+  empty "an area without trawl-appliance does not call it" "$(uses_without crates/node/appliance trawl_appliance)"
+  check "the other crates inside trawlctl make Helm due" '\bhelm helm-tunnel\b' areas_with crates/trawlctl/client/src/lib.rs
+  check "such a crate counts without trawlctl" '\bdev\b' areas_with crates/trawlctl/view/src/lib.rs
+  equal "of the benchmarks and the tests of promises, only Nix reads the manifests" \
+    "$(cd "$WORK/inputs" && grep -E '^crates/testing/(bench|promises)/' -- * | xargs)" "$(echo nix:crates/testing/{bench,promises}/Cargo.toml)"
+  empty "Nix has every program as an input" "$(git ls-files 'crates/*/src/main.rs' | grep -vxFf "$WORK/inputs/nix" || true)"
+  equal "only Nix reads all of Cargo.lock" "$(areas_with Cargo.lock)" nix
+  succeeds "a new feature of a dependency makes an area due that links it" is_due_after notify "$feature"
+  refuses "but no other area" is_due_after vm "$feature"
+}
+
+script_inputs() {
+  local area
+  empty "the file of an area makes only that area due" \
+    "$(for area in "${SCHEDULED[@]}"; do [ "$(grep '^dev/areas/' "$WORK/inputs/$area")" = "dev/areas/$area.sh" ] || echo "$area"; done)"
+  empty "the scripts of its steps are among its inputs" "$(for area in "${SCHEDULED[@]}"; do undeclared_scripts "$area"; done)"
+  equal "a library makes the areas due that load it, also through another" "$(areas_with dev/lib/container-root.sh)" debian
+  equal "a toolchain makes the areas due that run it" "$(areas_with dev/toolchain/hubble/go.mod)" 'cluster cluster-faults hubble'
+  empty "scripts load their libraries in a form that the schedule follows" \
+    "$(sort -u "$WORK"/inputs/* | grep -E '^(dev|images|vm-tests)/' | grep -v '^dev/schedule/' | xargs grep -E '^ *(\.|source) .*\.sh"?$' |
+      grep -vE '\. "(\$DEV_DIR|\$\(dirname "\$\{BASH_SOURCE\[0\]\}"\))/' || true)"
+}
+
 # run SCRIPT: a new run in the checkout $REPO, which has the areas a, b and c, each with the file of its name as input.
 # Prints the results of its steps, and the areas that are still due. An area fails when its file says so.
 run() {
@@ -78,6 +143,7 @@ run() {
     for lib in lib/{common,testing,faults} schedule/{plan,inputs,due}; do . "$DEV_DIR/$lib.sh"; done
     RESULTS=$WORK/results PASSED_AREAS=$WORK/passed TRAWL_DEV_STATE=$WORK/state REVISION=abc RESUME="" SHORT=1
     SCHEDULED=(a b c) COMMON_INPUTS="" INPUTS=([a]=a [b]="b b.d" [c]=c) BUDGET=([a]=100 [b]=500 [c]=100)
+    cargo() { false; }
     rustc() { echo "${COMPILER:-1}"; }
     for area in a b c; do eval "area_$area() { \${HOOK:-:}; grep -qv fails \$TRAWL_REPO/$area; report_step $area passed -; }"; done
     '"${1:-}"'
@@ -122,9 +188,12 @@ decisions() {
   equal "only an overrun is marked" "$(grep OVER "$WORK/output" | xargs)" 'a 130 s 100 s OVER BUDGET by 30 s'
 }
 
+definitions
 budgets
 shards
 inputs
+crate_inputs
+script_inputs
 decisions
 echo "$PASSED passed, $FAILED failed"
 [ "$FAILED" = 0 ]

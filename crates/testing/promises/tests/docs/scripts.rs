@@ -45,7 +45,7 @@ fn check_paths(example: &Example) -> Result<usize> {
     })
 }
 
-/// The script has the long flags, and the words before them, somewhere in its text.
+/// The script has the long flags, and the words before them, somewhere in its text. An area has a file instead.
 fn check_arguments(script: &str, arguments: &[String]) -> Result<()> {
     // `dev/demo cluster` hands its flags to `dev/demo-cluster`.
     let delegate = source::read(format!("{script}-{}", arguments[0])).unwrap_or_default();
@@ -62,7 +62,9 @@ fn check_arguments(script: &str, arguments: &[String]) -> Result<()> {
         .filter(|word| word.chars().all(is_letter))
     {
         let is_known = text.split(|c| !is_letter(c)).any(|known| known == word);
-        ensure!(is_known, "{script} has no {word}");
+        let is_area = matches!(script, "dev/test" | "dev/packages")
+            && source::root().join(format!("dev/areas/{word}.sh")).exists();
+        ensure!(is_known || is_area, "{script} has no {word}");
     }
     Ok(())
 }

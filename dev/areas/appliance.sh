@@ -1,0 +1,9 @@
+# shellcheck shell=bash
+about="a stand-in of the disk image in QEMU: the six NixOS tests, bad input, disks, power cuts and wrong clocks"
+tiers='full:110'
+whole_budget=7800
+needs='root go'
+# UEFI firmware, and what signs an image and copies files to it.
+packages='@installation @nix @vm fdisk kmod mtools ovmf qemu-utils sbsigntool tinyproxy-bin'
+
+area_appliance() { run_step appliance vm-tests/appliance; }

@@ -1,0 +1,7 @@
+# shellcheck shell=bash
+# For the areas that run a demo.
+
+# demo [cluster | embedded]: with the programs that the tests have compiled.
+demo() {
+  cargo build --workspace --bins --example view && dev/demo "$@" --binaries "$(target_directory)/debug"
+}
