@@ -19,7 +19,7 @@ untested_sources() {
 unselected_targets() {
   local option
   jq -r '.packages[].targets[] | select(.test and .kind[0] != "lib") | "--\(.kind[0]) \(.name)"' <<<"$METADATA" | sort -u |
-    while read -r option; do grep -qE -- "(nextest|nextest_of|cargo test) .*$option( |;|$)" dev/areas/*.sh || echo "$option"; done
+    while read -r option; do grep -qE -- "(nextest|nextest_of|cargo test) .*$option( |;|$)" dev/areas/*.sh dev/lib/*-tests.sh || echo "$option"; done
 }
 
 succeeds "nextest lists the tests" jq -e 'map(.testcases | length) | add > 0' <<<"$SUITES"
