@@ -21,11 +21,14 @@ pub struct Queue {
     wake: OwnedFd,
 }
 
-impl Ring for Arc<Queue> {
+#[derive(Debug)]
+struct SharedQueue(Arc<Queue>);
+
+impl Ring for SharedQueue {
     fn receive(&mut self, history: &mut QueueHistory) -> io::Result<ReceivedTotals> {
-        let _ = rustix::io::read(&self.wake, &mut [0; 8]);
+        let _ = rustix::io::read(&self.0.wake, &mut [0; 8]);
         let mut arrived = ReceivedTotals::default();
-        for (stamp_ns, bytes) in std::iter::from_fn(|| self.frames.lock().pop_front()).take(64) {
+        for (stamp_ns, bytes) in std::iter::from_fn(|| self.0.frames.lock().pop_front()).take(64) {
             let wire_length = bytes.len() as u32;
             arrived.add(
                 &Frame {
@@ -41,7 +44,7 @@ impl Ring for Arc<Queue> {
     }
 
     fn opened_ns(&self) -> u64 {
-        self.opened_ns
+        self.0.opened_ns
     }
 
     fn buffer_bytes(&self) -> u64 {
@@ -50,13 +53,13 @@ impl Ring for Arc<Queue> {
 
     fn losses(&mut self) -> io::Result<Losses> {
         Ok(Losses {
-            ring: Some(self.lost.load(Ordering::Relaxed)),
+            ring: Some(self.0.lost.load(Ordering::Relaxed)),
             ..Losses::default()
         })
     }
 
     fn poll_fd(&self) -> BorrowedFd<'_> {
-        self.wake.as_fd()
+        self.0.wake.as_fd()
     }
 
     fn clock_source(&self) -> &'static str {
@@ -109,7 +112,10 @@ impl Sensor {
             })
         });
         let rings = OpenRings {
-            queues: queues.iter().map(|queue| Box::new(queue.clone()) as _).collect(),
+            queues: queues
+                .iter()
+                .map(|queue| Box::new(SharedQueue(queue.clone())) as _)
+                .collect(),
             ..opened(&[])
         };
         let mut history = History::of_blocks(256, 4096).unwrap();

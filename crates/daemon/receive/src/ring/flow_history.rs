@@ -1,0 +1,268 @@
+//! The flow history: second copies of the frames that start a flow or belong to a slow one. They are a small part of the
+//! bytes, so they stay long after the complete history has been overwritten.
+//!
+//! Each queue fills chunks, and the oldest chunk of any queue gives way. Its queue then keeps the frames of the flows that
+//! are still open, in a quarter of the memory. The memory is only borrowed: the history shrinks when the process needs it.
+
+mod chunk;
+#[cfg(test)]
+mod tests;
+
+use std::collections::VecDeque;
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use parking_lot::{Condvar, Mutex};
+use trawl_control::FlowHistoryStatus;
+
+pub use chunk::{Chunk, Record, whole_second};
+
+use crate::sys::{available_memory, heap};
+
+/// Memory that stays free for captures and further taps, beside that for the tap's reservations.
+const KEPT_FREE: u64 = 256 << 20;
+const OPEN_FLOWS_SHARE: u64 = 4;
+/// Chunks that are reduced at a time. After the budget has shrunk, all of them would hold up the receive thread.
+const MAX_REDUCED: usize = 4;
+
+/// The flow history of a tap.
+#[derive(Debug, Default)]
+pub struct FlowHistory {
+    /// 0 turns it off.
+    max_bytes: u64,
+    max_age: Option<Duration>,
+    state: Mutex<State>,
+    progressed: Condvar,
+}
+
+#[derive(Debug, Default)]
+struct State {
+    /// `max_bytes`, or less while memory is short.
+    budget_bytes: u64,
+    all_flows: Tier,
+    open_flows: Tier,
+    /// For each queue, the time until which it has added its frames.
+    complete_until_ns: Vec<u64>,
+    /// See [`Snapshot::sure_from_ns`].
+    sure_from_ns: u64,
+}
+
+/// Chunks that give way in the order of their time.
+#[derive(Debug, Default)]
+struct Tier {
+    /// For each queue, the oldest first.
+    queues: Vec<VecDeque<Arc<Chunk>>>,
+    bytes: u64,
+    /// No chunk with a frame since this time has given way.
+    from_ns: u64,
+}
+
+/// The chunks of a period, which the history may give up while they are read.
+#[derive(Debug)]
+pub struct Snapshot {
+    /// For each queue, the oldest first.
+    pub queues: Vec<Vec<Weak<Chunk>>>,
+    /// When its first frames may be from.
+    pub from_ns: u64,
+    /// From this time on, it has every frame within the allowance of its flow, and nothing was lost.
+    pub sure_from_ns: u64,
+}
+
+impl Tier {
+    fn push(&mut self, queue: usize, chunk: Arc<Chunk>) {
+        self.bytes += chunk.size();
+        self.queues[queue].push_back(chunk);
+    }
+
+    /// The queue with the oldest chunk, and the time of its last frame.
+    fn oldest(&self) -> Option<(u64, usize)> {
+        let fronts = self.queues.iter().enumerate();
+        fronts
+            .filter_map(|(queue, chunks)| Some((chunks.front()?.last_ns, queue)))
+            .min()
+    }
+
+    /// Takes out the oldest chunk if the tier is too large, or the chunk is too old.
+    fn evict(&mut self, max_bytes: u64, oldest_ns: u64) -> Option<(usize, Arc<Chunk>)> {
+        let (last_ns, queue) = self
+            .oldest()
+            .filter(|(last_ns, _)| self.bytes > max_bytes || *last_ns < oldest_ns)?;
+        let chunk = self.queues[queue].pop_front()?;
+        self.bytes -= chunk.size();
+        self.from_ns = self.from_ns.max(last_ns + 1);
+        Some((queue, chunk))
+    }
+
+    fn reset(&mut self, queue: usize, now_ns: u64) {
+        self.bytes -= self.queues[queue]
+            .drain(..)
+            .map(|chunk| chunk.size())
+            .sum::<u64>();
+        self.from_ns = now_ns;
+    }
+}
+
+impl State {
+    fn used_bytes(&self) -> u64 {
+        self.all_flows.bytes + self.open_flows.bytes
+    }
+
+    fn evict(&mut self, oldest_ns: u64) {
+        let open_bytes = self.budget_bytes / OPEN_FLOWS_SHARE;
+        while let Some((queue, chunk)) = self.all_flows.evict(self.budget_bytes - open_bytes, oldest_ns) {
+            // A mark of bulk in the chunk stands for the rest of its second.
+            self.sure_from_ns = self.sure_from_ns.max(whole_second(chunk.last_ns).end);
+            self.open_flows.push(queue, chunk);
+        }
+        while self.open_flows.evict(open_bytes, oldest_ns).is_some() {}
+    }
+}
+
+impl FlowHistory {
+    pub fn new(max_bytes: u64, max_age: Option<Duration>) -> Self {
+        Self {
+            max_bytes,
+            max_age,
+            state: Mutex::new(State {
+                budget_bytes: max_bytes,
+                ..State::default()
+            }),
+            progressed: Condvar::new(),
+        }
+    }
+
+    #[inline]
+    pub fn is_on(&self) -> bool {
+        self.max_bytes > 0
+    }
+
+    /// Returns the number of a new queue, which receives since this time.
+    pub fn add_queue(&self, opened_ns: u64) -> usize {
+        let state = &mut *self.state.lock();
+        for tier in [&mut state.all_flows, &mut state.open_flows] {
+            tier.queues.push(VecDeque::new());
+            tier.from_ns = tier.from_ns.max(opened_ns);
+        }
+        state.sure_from_ns = state.sure_from_ns.max(opened_ns);
+        state.complete_until_ns.push(0);
+        state.complete_until_ns.len() - 1
+    }
+
+    /// Adds the next frames of a queue.
+    pub fn add(&self, queue: usize, chunk: Chunk) {
+        if !chunk.is_empty() {
+            let chunk = Arc::new(chunk.compact());
+            let mut state = self.state.lock();
+            state.all_flows.push(queue, chunk);
+            state.evict(0);
+        }
+    }
+
+    /// Notes that a queue has added its frames and its losses until a time, and discards frames that are too old.
+    pub fn complete_until(&self, queue: usize, until_ns: u64) {
+        let age_ns = self.max_age.map_or(u64::MAX, |age| age.as_nanos() as u64);
+        let mut state = self.state.lock();
+        state.complete_until_ns[queue] = until_ns;
+        state.evict(until_ns.saturating_sub(age_ns));
+        self.progressed.notify_all();
+    }
+
+    /// Reduces the next chunks of a queue that have given way to the frames of the flows that are open.
+    pub fn retain_open_flows(&self, queue: usize, is_open: impl Fn(u64) -> bool) {
+        let is_done = |chunk: &Arc<Chunk>| chunk.has_only_open_flows;
+        for _ in 0..MAX_REDUCED {
+            let state = self.state.lock();
+            let chunks = &state.open_flows.queues[queue];
+            let Some(whole) = chunks.get(chunks.partition_point(is_done)).cloned() else {
+                return;
+            };
+            drop(state);
+            let part = whole.of_open_flows(&is_open);
+            let tier = &mut self.state.lock().open_flows;
+            let chunks = &mut tier.queues[queue];
+            let place = chunks.partition_point(is_done);
+            // Another queue may have evicted it meanwhile.
+            if chunks.get(place).is_some_and(|chunk| Arc::ptr_eq(chunk, &whole)) {
+                tier.bytes -= whole.size();
+                if part.is_empty() {
+                    chunks.remove(place);
+                } else {
+                    tier.bytes += part.size();
+                    chunks[place] = Arc::new(part);
+                }
+            }
+        }
+    }
+
+    /// Notes that frames from before this time are missing.
+    pub fn note_loss(&self, now_ns: u64) {
+        let mut state = self.state.lock();
+        state.sure_from_ns = state.sure_from_ns.max(now_ns);
+    }
+
+    /// Discards the frames of a queue, because the clock was set back to this time.
+    pub fn reset(&self, queue: usize, now_ns: u64) {
+        let mut state = self.state.lock();
+        state.all_flows.reset(queue, now_ns);
+        state.open_flows.reset(queue, now_ns);
+        (state.complete_until_ns[queue], state.sure_from_ns) = (0, now_ns);
+    }
+
+    /// Adapts its size to the memory that is free beyond `reserved_bytes`. Call it once a second.
+    pub fn fit_into_memory(&self, reserved_bytes: u64) {
+        let limits = [available_memory::in_cgroup(), available_memory::on_machine()];
+        let free = limits.into_iter().flatten().map(|free| free.bytes).min();
+        if self.fit(free.unwrap_or(u64::MAX), KEPT_FREE + reserved_bytes) {
+            heap::release_freed_memory();
+        }
+    }
+
+    /// Returns whether it has freed memory.
+    fn fit(&self, free_bytes: u64, kept_free: u64) -> bool {
+        let mut state = self.state.lock();
+        let before = state.used_bytes();
+        state.budget_bytes = before
+            .saturating_add(free_bytes)
+            .saturating_sub(kept_free)
+            .min(self.max_bytes);
+        state.evict(0);
+        state.used_bytes() < before
+    }
+
+    /// The chunks that may have frames of a period. Waits up to `timeout` for queues that have not come to its end.
+    pub fn snapshot(&self, from_ns: u64, until_ns: u64, timeout: Duration) -> Snapshot {
+        let is_behind = |state: &mut State| state.complete_until_ns.iter().any(|ns| *ns < until_ns);
+        let mut state = self.state.lock();
+        let timed_out = self
+            .progressed
+            .wait_while_for(&mut state, is_behind, timeout)
+            .timed_out();
+        let tiers = state.open_flows.queues.iter().zip(&state.all_flows.queues);
+        let queues = tiers.map(|(older, newer)| {
+            let chunks = older.iter().chain(newer);
+            let wanted = chunks.filter(|chunk| chunk.last_ns >= from_ns && chunk.first_ns < until_ns);
+            wanted.map(Arc::downgrade).collect()
+        });
+        Snapshot {
+            queues: queues.collect(),
+            from_ns: state.open_flows.from_ns,
+            sure_from_ns: if timed_out { until_ns } else { state.sure_from_ns },
+        }
+    }
+
+    /// See [`Snapshot::sure_from_ns`].
+    pub fn sure_from_ns(&self) -> u64 {
+        self.state.lock().sure_from_ns
+    }
+
+    /// `None` when it is turned off.
+    pub fn status(&self) -> Option<FlowHistoryStatus> {
+        let state = self.state.lock();
+        self.is_on().then(|| FlowHistoryStatus {
+            from_ns: state.all_flows.from_ns,
+            open_flows_from_ns: state.open_flows.from_ns,
+            used_bytes: state.used_bytes(),
+            budget_bytes: state.budget_bytes,
+        })
+    }
+}

@@ -1,0 +1,128 @@
+//! Consecutive frames of one queue in the flow history.
+
+use std::ops::Range;
+
+use crate::ring::queue::Frame;
+
+/// A chunk is passed on when it has so many bytes.
+const FULL_BYTES: usize = 60 << 10;
+/// Stamp, length on the wire, and length with flag.
+const HEADER_BYTES: usize = 16;
+const BULK_FLAG: u32 = 1 << 31;
+/// Enough for the headers of a frame in tunnels.
+const BULK_HEAD_BYTES: usize = 256;
+/// What a chunk takes beside its frames.
+const OVERHEAD_BYTES: u64 = 128;
+
+/// The second of the clock that has this time.
+#[inline]
+pub fn whole_second(ns: u64) -> Range<u64> {
+    const SECOND_NS: u64 = 1_000_000_000;
+    let start = ns - ns % SECOND_NS;
+    start..start + SECOND_NS
+}
+
+/// A frame in a chunk.
+#[derive(Clone, Copy, Debug)]
+pub struct Record<'a> {
+    /// Of its flow, as the flow tables have it.
+    pub hash: u64,
+    pub frame: Frame<'a>,
+    /// It has only its headers, and says that its flow lacks frames from here to the end of the second.
+    pub marks_bulk: bool,
+}
+
+#[derive(Debug, Default)]
+pub struct Chunk {
+    bytes: Vec<u8>,
+    /// Apart from the frames, so that a search for a flow reads little memory.
+    hashes: Vec<u64>,
+    pub first_ns: u64,
+    pub last_ns: u64,
+    pub has_only_open_flows: bool,
+}
+
+impl Chunk {
+    #[inline]
+    pub fn push(
+        &mut self,
+        Record {
+            hash,
+            frame,
+            marks_bulk,
+        }: &Record<'_>,
+    ) {
+        if self.bytes.is_empty() {
+            self.bytes.reserve(FULL_BYTES + (2 << 10));
+            self.hashes.reserve(FULL_BYTES / 256);
+            self.first_ns = frame.stamp_ns;
+        }
+        self.last_ns = frame.stamp_ns;
+        let (length, flag) = match marks_bulk {
+            true => (frame.bytes.len().min(BULK_HEAD_BYTES), BULK_FLAG),
+            false => (frame.bytes.len(), 0),
+        };
+        let lengths = u64::from(frame.wire_length) << 32 | u64::from(length as u32 | flag);
+        let header = [frame.stamp_ns.to_ne_bytes(), lengths.to_ne_bytes()];
+        self.hashes.push(*hash);
+        self.bytes.extend_from_slice(header.as_flattened());
+        self.bytes.extend_from_slice(&frame.bytes[..length]);
+    }
+
+    #[inline]
+    pub fn records(&self) -> impl Iterator<Item = Record<'_>> {
+        let mut rest = &self.bytes[..];
+        self.hashes.iter().map_while(move |&hash| {
+            let words = rest.split_off(..HEADER_BYTES)?.as_chunks().0;
+            let [stamp_ns, lengths] = [0, 1].map(|word| u64::from_ne_bytes(words[word]));
+            let frame = Frame {
+                bytes: rest.split_off(..(lengths as u32 & !BULK_FLAG) as usize)?,
+                wire_length: (lengths >> 32) as u32,
+                stamp_ns,
+                unfinished_checksum: false,
+            };
+            Some(Record {
+                hash,
+                frame,
+                marks_bulk: lengths as u32 & BULK_FLAG != 0,
+            })
+        })
+    }
+
+    pub fn hashes(&self) -> &[u64] {
+        &self.hashes
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.bytes.is_empty()
+    }
+
+    #[inline]
+    pub fn is_full(&self) -> bool {
+        self.bytes.len() >= FULL_BYTES
+    }
+
+    /// The memory that it takes.
+    pub fn size(&self) -> u64 {
+        (self.bytes.capacity() + self.hashes.capacity() * size_of::<u64>()) as u64 + OVERHEAD_BYTES
+    }
+
+    /// Frees the room of a chunk that is not full. Full chunks keep one size, so that each reuses the memory of another.
+    pub(super) fn compact(mut self) -> Self {
+        if !self.is_full() {
+            (self.bytes, self.hashes) = (self.bytes.clone(), self.hashes.clone());
+        }
+        self
+    }
+
+    pub(super) fn of_open_flows(&self, is_open: impl Fn(u64) -> bool) -> Self {
+        let mut part = Self {
+            has_only_open_flows: true,
+            ..Self::default()
+        };
+        for record in self.records().filter(|record| is_open(record.hash)) {
+            part.push(&record);
+        }
+        part.compact()
+    }
+}
