@@ -7,11 +7,12 @@ use trawl_analyzer::logs::Sink;
 use trawl_events::Observation;
 use trawl_events::details::ObservationType;
 use trawl_events::event::Event;
+use trawl_policy::archive::{ArchiveOutcome, ArchiveRequest};
 use trawl_search::row;
 use trawl_search_engine::outbox::Outbox;
+use trawl_tap::Archiver;
 
 use crate::alerts::AlertQueue;
-use crate::archive::Archiver;
 use crate::pods::PodNames;
 use crate::reservations::Reservations;
 
@@ -78,5 +79,18 @@ impl Sink for Destinations {
         }
         self.outbox.add(&self.rows);
         self.rows.clear();
+    }
+}
+
+/// Passes on to the search engine what became of the requests to the archive.
+pub fn record_outcomes(outbox: Arc<Outbox>) -> impl Fn(&[(ArchiveRequest, ArchiveOutcome)]) {
+    move |outcomes| {
+        if outbox.may_have_engine() {
+            let mut rows = Vec::new();
+            for (request, outcome) in outcomes {
+                row::write_archived(request, *outcome, &mut rows);
+            }
+            outbox.add(&rows);
+        }
     }
 }

@@ -57,10 +57,7 @@ impl Health {
 
     /// The state when captured has no attachment for this tap any more.
     pub fn detached() -> Self {
-        Self::failed(
-            SensorProblemKind::Other,
-            "trawl-captured has detached the interface; attaching it again",
-        )
+        Self::failed(SensorProblemKind::Other, trawl_tap::DETACHED)
     }
 
     fn failed(kind: SensorProblemKind, message: &str) -> Self {

@@ -139,7 +139,7 @@ impl Heartbeat {
                 previous.heartbeat_time.0 + self.clock_skew.unwrap_or_default(),
             );
         }
-        state.status(interface, was_reported, Timestamp::now())
+        state.status(interface.archive(), was_reported, Timestamp::now())
     }
 
     /// Returns `None` when the request has failed.

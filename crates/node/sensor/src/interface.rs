@@ -1,18 +1,17 @@
-//! Keeps the interface attached, and polls captured for its state and counters.
+//! Runs the [`Tap`], and publishes its state and counters to the other tasks.
 
 use std::time::{Duration, Instant};
 
 use jiff::Timestamp;
 use tokio::sync::{oneshot, watch};
-use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 use trawl_api::TargetStatus;
-use trawl_control::client::{Attachment, ClientError};
 use trawl_control::{AttachmentStatus, Feature};
-use trawl_coverage::{DEFAULT_MAX_SILENCE, LinkMonitor, Problem, of_report};
+use trawl_coverage::{Problem, of_report};
+use trawl_tap::{DaemonArchive, Tap, TapStatus};
 
 use crate::context::{READY, Sensor};
-use crate::health::{Health, attach_request, identity};
+use crate::health::{Health, attach_request};
 use crate::totals::{CounterEpoch, RunningTotals, Totals};
 
 /// The result of the last poll.
@@ -37,6 +36,13 @@ impl InterfaceState {
     pub fn has(&self, feature: Feature) -> Option<bool> {
         self.polled_at.map(|_| self.features.contains(&feature))
     }
+
+    pub fn archive(&self) -> DaemonArchive<'_> {
+        DaemonArchive {
+            is_supported: self.has(Feature::Archive),
+            status: self.attachment.as_ref().and_then(|own| own.archive.as_ref()),
+        }
+    }
 }
 
 pub struct Interface<'a> {
@@ -46,9 +52,7 @@ pub struct Interface<'a> {
     /// The entry of this node in the status, once the API server has answered.
     previous: oneshot::Receiver<Option<TargetStatus>>,
     totals: RunningTotals,
-    link: LinkMonitor,
-    /// captured keeps the interface attached while this connection is open.
-    connection: Option<Attachment>,
+    tap: Tap,
 }
 
 impl<'a> Interface<'a> {
@@ -63,77 +67,49 @@ impl<'a> Interface<'a> {
             state: InterfaceState::default(),
             previous,
             totals: RunningTotals::default(),
-            link: LinkMonitor::new(
-                sensor
-                    .spec
-                    .max_silence_seconds
-                    .map_or(DEFAULT_MAX_SILENCE, Duration::from_secs),
+            tap: Tap::new(
+                sensor.captured.clone(),
+                attach_request(&sensor.spec),
+                sensor.spec.max_silence_seconds.map(Duration::from_secs),
             ),
-            connection: None,
         }
     }
 
     /// Runs until `stop`. Then polls once more, and detaches the interface unless a capture is running.
     pub async fn run(mut self, stop: &CancellationToken) {
         self.update().await;
-        while stop.run_until_cancelled(self.pause()).await.is_some() {
-            self.update().await;
-        }
-        if self.connection.is_some() {
-            self.update().await;
-        }
-        drop(self.connection);
-        if self.state.attachment.is_some_and(|own| own.active_captures > 0) {
-            // Detaching would end it. captured keeps the interface for a while for the next sensor of the tap.
-            return;
-        }
-        if let Err(error) = self.sensor.captured.detach(identity(&self.sensor.spec)).await {
-            tracing::warn!(%error, "cannot detach the interface; trawl-captured detaches it after a timeout");
-        }
-    }
-
-    /// Waits for the next poll, or until captured closes the connection.
-    async fn pause(&mut self) {
         let interval = self.sensor.timing.interface_poll;
-        let Some(connection) = &mut self.connection else {
-            return sleep(interval).await;
-        };
-        if let Ok(error) = timeout(interval, connection.closed()).await {
-            tracing::warn!(%error, "trawl-captured closed the attachment; attaching again");
-            self.connection = None;
-            // A restarted daemon is not available at once.
-            sleep(Duration::from_millis(200)).await;
+        while stop.run_until_cancelled(self.tap.pause(interval)).await.is_some() {
+            self.update().await;
+        }
+        if self.tap.is_attached() && self.state.attachment.is_some() {
+            self.update().await;
+        }
+        if self.state.attachment.is_none_or(|own| own.active_captures == 0) {
+            self.tap.detach().await;
         }
     }
 
     async fn update(&mut self) {
-        self.state.attachment = None;
-        let health = self.poll().await.unwrap_or_else(|error| {
-            self.connection = None;
-            Health::from_error(&error)
-        });
+        let polled = self.tap.poll().await;
+        let health = polled
+            .as_ref()
+            .map_or_else(Health::from_error, |status| self.record(status));
         if health != self.state.health {
             tracing::info!(%health, "the state of the interface changed");
         }
         self.sensor.readiness.set(READY, health.readiness());
-        let cause = health.to_string();
-        self.state.problems = self
-            .link
-            .observe(self.state.attachment.as_ref().ok_or(&cause), Timestamp::now());
+        self.state.problems = self.tap.link_problems(&polled, Timestamp::now());
+        self.state.attachment = polled.ok().and_then(|status| status.attachment);
         self.state.health = health;
         self.published.send_replace(self.state.clone());
     }
 
-    /// Once attached, only reads: captured itself opens an interface again that has a problem.
-    async fn poll(&mut self) -> Result<Health, ClientError> {
-        let Sensor { captured, spec, .. } = self.sensor;
-        if self.connection.is_none() {
-            self.connection = Some(captured.attach(attach_request(spec)).await?);
-        }
-        let daemon = captured.status().await?;
-        (self.state.polled_at, self.state.features) = (Some(Instant::now()), daemon.features);
-        let Some(own) = daemon.attachments.into_iter().find(|a| a.tap.uid == spec.tap.uid) else {
-            return Ok(Health::detached());
+    /// Adds an answer of captured to the state.
+    fn record(&mut self, status: &TapStatus) -> Health {
+        (self.state.polled_at, self.state.features) = (Some(Instant::now()), status.features.clone());
+        let Some(own) = &status.attachment else {
+            return Health::detached();
         };
         if let Ok(previous) = self.previous.try_recv() {
             self.totals = RunningTotals::resume(previous.as_ref());
@@ -141,14 +117,14 @@ impl<'a> Interface<'a> {
                 .as_ref()
                 .and_then(|report| report.last_packet_time.as_ref());
             self.state.last_packet = self.state.last_packet.or(reported.map(|time| time.0));
-            self.link.resume(
+            self.tap.resume(
                 &previous.as_ref().map(of_report).unwrap_or_default(),
                 self.state.last_packet,
             );
             self.state.is_resumed = true;
         }
         let epoch = CounterEpoch {
-            daemon_started_ns: daemon.started_at_ns,
+            daemon_started_ns: status.daemon_started_ns,
             attached_ns: own.attached_at_ns,
         };
         self.state.totals = self.totals.observe(epoch, &own.counters_by_interface());
@@ -156,6 +132,6 @@ impl<'a> Interface<'a> {
             .last_packet_ns
             .and_then(|ns| Timestamp::from_nanosecond(ns.into()).ok());
         self.state.last_packet = last_packet.or(self.state.last_packet);
-        Ok(Health::from_status(self.state.attachment.insert(own)))
+        Health::from_status(own)
     }
 }

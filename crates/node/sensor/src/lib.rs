@@ -11,7 +11,7 @@
 //! | [`search`] | delivers observations from their spool to the search engine |
 //! | `blind_periods` | adds the periods in which traffic was missed to that spool |
 //! | `policies` | follows the armed policies of the tap, and stores them for a restart |
-//! | `archive` | passes the events whose flows are archived to the capture daemon |
+//! | [`trawl_tap::Archiver`] | passes the events whose flows are archived to the capture daemon |
 //! | `reservations` | places reservations at the capture daemon, for captures whose pods have not started |
 //! | `orders` | asks the worker for reservations, drills and the drops to archive |
 //! | `pods` | copies the worker's table of pods, for the records of a node tap |
@@ -20,7 +20,6 @@
 
 pub mod alerts;
 mod analyzer;
-mod archive;
 mod blind_periods;
 pub mod cli;
 mod context;

@@ -330,15 +330,15 @@ impl Exporter<'_, '_> {
 mod tests {
     use tokio::sync::watch;
     use trawl_config::pods::Analyzer;
+    use trawl_tap::Archiver;
 
     use super::*;
     use crate::analyzer::AnalyzerReport;
-    use crate::archive::Archiver;
     use crate::interface::InterfaceState;
 
     fn archiver() -> Archiver {
         let tap = serde_json::from_value(serde_json::json!(attachment().tap)).unwrap();
-        Archiver::new(trawl_control::Client::new("unused"), &tap, None).0
+        Archiver::new(trawl_control::Client::new("unused"), &tap, |_| {}).0
     }
 
     fn attachment() -> AttachmentStatus {

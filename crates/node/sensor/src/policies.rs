@@ -10,9 +10,9 @@ use kube::runtime::watcher::Event;
 use trawl_config::pods::tap_objects_name;
 use trawl_policy::orders::{ArmedPolicies, POLICIES_KEY};
 use trawl_policy::{Policy, ResolvedTap};
+use trawl_tap::Archiver;
 use trawl_util::{Flush, replace_file};
 
-use crate::archive::Archiver;
 use crate::context::Sensor;
 use crate::reservations::Reservations;
 

@@ -11,12 +11,12 @@ use tokio_util::sync::CancellationToken;
 use trawl_analyzer::managed::state::state_directory;
 use trawl_analyzer::managed::tasks::{on_thread, then_cancel};
 use trawl_search_engine::outbox::Outbox;
+use trawl_tap::Archiver;
 
 use crate::alerts::AlertQueue;
 use crate::analyzer::{self, AnalyzerReport};
-use crate::archive::Archiver;
 pub use crate::context::{READY, Sensor};
-use crate::destinations::Destinations;
+use crate::destinations::{Destinations, record_outcomes};
 use crate::heartbeat::Heartbeat;
 use crate::interface::{Interface, InterfaceState};
 use crate::reservations::Reservations;
@@ -41,7 +41,11 @@ impl Sensor {
             .iter()
             .map(|a| watch::Sender::new(AnalyzerReport::new(a.name)))
             .collect();
-        let (archiver, archive) = Archiver::new(self.captured.clone(), &self.spec.tap, Some(outbox.clone()));
+        let (archiver, archive) = Archiver::new(
+            self.captured.clone(),
+            &self.spec.tap,
+            record_outcomes(outbox.clone()),
+        );
         let states = States {
             pods: Default::default(),
             archiver,

@@ -8,10 +8,10 @@ use tokio::sync::{oneshot, watch};
 use tokio_util::sync::CancellationToken;
 use trawl_api::{AnalyzerState, AnalyzerStatus, FeedKind};
 use trawl_config::pods::Analyzer;
+use trawl_tap::Archiver;
 
 use crate::alerts::AlertQueue;
 use crate::analyzer::AnalyzerReport;
-use crate::archive::Archiver;
 use crate::context::Sensor;
 use crate::health::Health;
 use crate::heartbeat::Heartbeat;
@@ -30,7 +30,7 @@ impl Sensor {
         let states = States {
             pods: Default::default(),
             outbox: None,
-            archiver: Archiver::new(self.captured.clone(), &self.spec.tap, None).0,
+            archiver: Archiver::new(self.captured.clone(), &self.spec.tap, |_| {}).0,
             interface: interface.subscribe(),
             analyzers: vec![analyzer.subscribe()],
             alerts: alerts.subscribe(),

@@ -6,8 +6,8 @@ use tokio::sync::watch;
 use trawl_analyzer::managed::{AlertState, AnalyzerReport};
 use trawl_coverage::{Problem, of_analyzer};
 use trawl_search_engine::outbox::Outbox;
+use trawl_tap::Archiver;
 
-use crate::archive::Archiver;
 use crate::interface::InterfaceState;
 use crate::pods::PodNames;
 

@@ -6,16 +6,16 @@
 use std::time::{Duration, Instant};
 
 use anyhow::Context as _;
-use jiff::Timestamp;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::JoinHandle;
 use trawl_config::pods::ObjectIdentity;
 use trawl_control::Client;
 use trawl_events::event::Event;
-use trawl_policy::archive::{self, ArchiveOutcome, ArchiveRequest};
+use trawl_policy::archive::{ArchiveOutcome, ArchiveRequest};
 use trawl_policy::{Engine, Policy};
-use trawl_recorder::archive::{ArchiveDelivery, ArchiveQueue};
+use trawl_recorder::archive::ArchiveDelivery;
 use trawl_tail::Cursor;
+use trawl_tap::Archiver;
 
 use crate::eve_log::EveLog;
 use crate::health::{CHECK_INTERVAL, Part, Reports};
@@ -53,16 +53,15 @@ impl AlertReader {
         suricata: SuricataMonitor,
         reports: Reports,
     ) -> (Self, mpsc::Receiver<LogEntry>) {
-        let mut engine = Engine::default();
-        engine.set_policies(policies.policies().iter().map(|policy| Policy::clone(policy)));
+        let policies = Vec::from_iter(policies.policies().iter().map(|policy| Policy::clone(policy)));
         let ((stop, stopped), (entries, inbox)) = (oneshot::channel(), mpsc::channel(MAX_UNDECIDED));
-        let (queue, deliver) = ArchiveQueue::new(daemon, tap, log_outcomes);
-        let delivery = queue.subscribe();
+        let (archiver, deliver) = Archiver::new(daemon, tap, log_outcomes);
+        archiver.set_policies(&policies, None);
+        let delivery = archiver.subscribe();
         let reader = ReaderThread {
             log,
-            engine,
             other_interfaces: OtherInterfaces::new(interfaces.to_vec()),
-            queue,
+            archiver,
             entries,
             suricata,
             reports,
@@ -98,9 +97,8 @@ impl AlertReader {
 
 struct ReaderThread {
     log: EveLog,
-    engine: Engine,
     other_interfaces: OtherInterfaces,
-    queue: ArchiveQueue,
+    archiver: Archiver,
     entries: mpsc::Sender<LogEntry>,
     suricata: SuricataMonitor,
     reports: Reports,
@@ -131,16 +129,7 @@ impl ReaderThread {
         while self.read().await && began.elapsed() < DRAIN_TIMEOUT {
             tokio::task::yield_now().await;
         }
-        self.queue.drain(DRAIN_TIMEOUT).await;
-        let delivery = self.queue.subscribe().borrow().clone();
-        let (missed, unconfirmed) = (delivery.missed(), delivery.pending);
-        if missed + unconfirmed > 0 {
-            tracing::warn!(
-                missed,
-                unconfirmed,
-                "flows of alerts were not archived in this run"
-            );
-        }
+        self.archiver.drain(DRAIN_TIMEOUT).await;
     }
 
     /// Returns whether more lines are waiting.
@@ -167,15 +156,9 @@ impl ReaderThread {
 
     /// Returns whether a policy wants the flow archived.
     fn archive(&mut self, event: &Event) -> bool {
-        self.other_interfaces.refresh(&mut self.engine);
-        let selected = self.engine.select(event).unwrap_or_default();
-        let requests = archive::requests(event, &selected, &self.engine.history);
-        if !requests.is_empty() {
-            self.engine.finish(event, &[], Timestamp::now());
-        }
-        let has_flow = requests.iter().any(|request| request.flow.is_some());
-        requests.into_iter().for_each(|request| self.queue.add(request));
-        has_flow
+        self.other_interfaces
+            .refresh(|names| self.archiver.set_other_interfaces(names));
+        self.archiver.add_alert(event)
     }
 }
 

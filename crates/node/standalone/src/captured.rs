@@ -6,15 +6,13 @@ use std::time::Duration;
 use anyhow::{Context as _, anyhow, ensure};
 use jiff::Timestamp;
 use tokio::sync::watch;
-use tokio::time::{sleep, timeout};
 use trawl_config::pods::ObjectIdentity;
-use trawl_control::{Attach, Attachment, AttachmentStatus, Client, DEFAULT_SOCKET, InterfaceSpec, Source};
-use trawl_coverage::{Kind, LinkMonitor, Problem, storage};
-use trawl_recorder::archive::ArchiveDelivery;
+use trawl_control::{Attach, AttachmentStatus, Client, DEFAULT_SOCKET, InterfaceSpec, Source};
+use trawl_coverage::{Kind, Problem, storage};
 use trawl_recorder::request::tap_identity;
+use trawl_tap::Tap;
 
 use crate::Args;
-use crate::archive_facts::archive_facts;
 use crate::directory::STATE;
 use crate::health::{CHECK_INTERVAL, Part, Reports, saved_problems};
 use crate::misses::MissRecord;
@@ -31,10 +29,7 @@ pub struct TapFacts {
 }
 
 pub struct Captured {
-    client: Client,
-    request: Attach,
-    attachment: Attachment,
-    link: LinkMonitor,
+    tap: Tap,
     facts: watch::Sender<TapFacts>,
     starts_feed: bool,
     daemon: Option<OwnDaemon>,
@@ -63,17 +58,13 @@ impl Captured {
                 },
             )
         };
-        let attachment = client
-            .attach(request.clone())
+        let mut tap = Tap::new(client, request, args.max_silence).with_status_timeout(STATUS_TIMEOUT);
+        tap.attach()
             .await
             .with_context(|| format!("cannot attach {}", args.interfaces.join("+")))?;
-        let mut link = LinkMonitor::new(args.max_silence.unwrap_or(trawl_coverage::DEFAULT_MAX_SILENCE));
-        link.resume(&saved_problems(&args.output), None);
+        tap.resume(&saved_problems(&args.output), None);
         Ok(Self {
-            client,
-            request,
-            attachment,
-            link,
+            tap,
             facts: watch::Sender::default(),
             starts_feed: !args.feed.program.is_empty(),
             daemon,
@@ -81,7 +72,7 @@ impl Captured {
     }
 
     pub fn socket(&self) -> &Path {
-        self.client.socket()
+        self.tap.daemon().socket()
     }
 
     /// `None` when the daemon runs separately.
@@ -97,59 +88,28 @@ impl Captured {
     /// `archive` is `None` unless a policy archives flows.
     pub async fn supervise(&mut self, archive: Option<&MissRecord>, reports: &Reports) -> anyhow::Error {
         loop {
-            let mut refusal = None;
-            if timeout(CHECK_INTERVAL, self.attachment.closed()).await.is_ok() {
-                if self.daemon.is_some() {
-                    return anyhow!("trawl-captured has ended");
-                }
-                match self.client.attach(self.request.clone()).await {
-                    Ok(attachment) => self.attachment = attachment,
-                    Err(error) => {
-                        refusal = Some(error.into());
-                        sleep(CHECK_INTERVAL).await;
-                    }
-                }
+            self.tap.pause(CHECK_INTERVAL).await;
+            if self.daemon.is_some() && !self.tap.is_attached() {
+                return anyhow!("trawl-captured has ended");
             }
-            let status = refusal
-                .map_or(self.status().await, Err)
-                .map_err(|error| format!("{error}; retrying"));
-            let delivery = archive.map(MissRecord::delivery);
-            reports.set(
-                Part::Daemon,
-                self.observe(status.as_ref().map_err(String::as_str), delivery),
-            );
+            reports.set(Part::Daemon, self.poll(archive).await);
         }
     }
 
-    async fn status(&self) -> anyhow::Result<AttachmentStatus> {
-        let client = self.client.clone().with_answer_timeout(STATUS_TIMEOUT);
-        let mut attachments = client.status().await?.attachments.into_iter();
-        attachments
-            .find(|other| other.tap == self.request.tap)
-            .context("the interface is not attached")
-    }
-
-    fn observe(
-        &mut self,
-        status: Result<&AttachmentStatus, &str>,
-        delivery: Option<ArchiveDelivery>,
-    ) -> Vec<Problem> {
-        let now = Timestamp::now();
-        let mut problems = self.link.observe(status, now);
+    async fn poll(&mut self, archive: Option<&MissRecord>) -> Vec<Problem> {
+        let (polled, now) = (self.tap.poll().await, Timestamp::now());
+        let mut problems = self.tap.link_problems(&polled, now);
+        let status = polled.as_ref().ok().and_then(|status| status.attachment.as_ref());
         self.facts
             .send_replace(status.map(|own| self.facts_of(own, now)).unwrap_or_default());
-        let Ok(own) = status else { return problems };
+        let Some(own) = status else { return problems };
         problems.extend(
             own.disk_history
                 .as_ref()
                 .and_then(|disk| storage::of_history(disk.problem.as_deref())),
         );
-        if let Some(delivery) = delivery {
-            problems.extend(storage::of_archive(&archive_facts(
-                own.archive.as_ref(),
-                &delivery,
-                now,
-            )));
+        if let Some(misses) = archive {
+            problems.extend(storage::of_archive(&misses.judge(own.archive.as_ref(), now)));
         }
         if matches!(own.source, Source::MirrorInterface(_)) && own.feeds.is_empty() && !self.starts_feed {
             let message = "with --mirror, Suricata gets packets only from a feed; put its command after --";
@@ -160,7 +120,11 @@ impl Captured {
 
     fn facts_of(&self, own: &AttachmentStatus, now: Timestamp) -> TapFacts {
         let of_full = own.history_reach_ns(now.as_nanosecond().try_into().unwrap_or_default());
-        let by_time = self.request.history_ms.filter(|_| own.disk_history.is_none());
+        let by_time = self
+            .tap
+            .request()
+            .history_ms
+            .filter(|_| own.disk_history.is_none());
         TapFacts {
             packets: Some(own.counters.packets),
             history_reach: [

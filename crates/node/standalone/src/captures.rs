@@ -161,7 +161,8 @@ impl Captures {
     /// Returns whether a capture has the alert, which a restart should then not read again.
     async fn process(&mut self, event: &Event, goes_to_archive: bool) -> bool {
         self.collect_ended();
-        self.other_interfaces.refresh(&mut self.engine);
+        self.other_interfaces
+            .refresh(|names| self.engine.set_other_interfaces(names));
         let Some(selected) = self.engine.select(event) else {
             return false;
         };

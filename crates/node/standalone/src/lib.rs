@@ -3,7 +3,6 @@
 
 mod alert_reader;
 mod analyzer;
-mod archive_facts;
 mod captured;
 mod captures;
 mod cli;

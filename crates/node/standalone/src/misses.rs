@@ -12,8 +12,11 @@ use jiff::Timestamp;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
+use trawl_api::FlowArchive;
 use trawl_clock::ClockFile;
+use trawl_control::ArchiveStatus;
 use trawl_recorder::archive::ArchiveDelivery;
+use trawl_tap::{ArchiveState, DaemonArchive};
 
 use crate::directory::STATE;
 
@@ -110,6 +113,21 @@ impl MissRecord {
         delivery
     }
 
+    /// Judges the archive with these misses. `status` is `None` for a daemon without an archive.
+    pub fn judge(&self, status: Option<&ArchiveStatus>, now: Timestamp) -> FlowArchive {
+        let mut delivery = self.delivery();
+        // Setting the clock back must not hide a miss.
+        for time in [&mut delivery.last_missing, &mut delivery.last_not_stored] {
+            *time = (*time).min(Some(now));
+        }
+        let state = ArchiveState {
+            delivery,
+            ..ArchiveState::default()
+        };
+        let is_supported = Some(status.is_some());
+        state.judge(DaemonArchive { is_supported, status }, now)
+    }
+
     /// Saves each change until it is dropped.
     pub async fn save_on_change(&self) {
         let mut delivery = self.delivery.clone();
@@ -160,10 +178,7 @@ impl MissRecord {
 
 #[cfg(test)]
 mod tests {
-    use trawl_control::ArchiveStatus;
-
     use super::*;
-    use crate::archive_facts::archive_facts;
 
     const MINUTE: Duration = Duration::from_secs(60);
 
@@ -189,9 +204,9 @@ mod tests {
                 ..ArchiveDelivery::default()
             });
             let status = ArchiveStatus::default();
-            let after =
-                |minutes: u32| archive_facts(Some(&status), &record.delivery(), now + minutes * MINUTE);
+            let after = |minutes: u32| record.judge(Some(&status), now + minutes * MINUTE);
             assert!(after(14).problem.is_some() && after(15).problem.is_none());
+            assert!(record.judge(Some(&status), now - 60 * MINUTE).problem.is_some());
         }
     }
 

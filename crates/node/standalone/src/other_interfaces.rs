@@ -9,7 +9,7 @@ use std::fs;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use trawl_policy::{Engine, Mismatch, Outcome};
+use trawl_policy::{Mismatch, Outcome};
 
 /// Not netlink, which the systemd unit does not allow.
 const SYSFS: &str = "/sys/class/net";
@@ -36,14 +36,14 @@ impl OtherInterfaces {
         }
     }
 
-    /// Tells the engine of the interfaces as they are now.
-    pub fn refresh(&mut self, engine: &mut Engine) {
+    /// Passes the other interfaces to `apply`, unless it has just done so.
+    pub fn refresh(&mut self, apply: impl FnOnce(BTreeSet<String>)) {
         if self
             .refreshed_at
             .is_none_or(|at| at.elapsed() >= REFRESH_INTERVAL)
         {
             self.refreshed_at = Some(Instant::now());
-            engine.set_other_interfaces(others(&read_links(SYSFS.as_ref()), &self.tapped));
+            apply(others(&read_links(SYSFS.as_ref()), &self.tapped));
         }
     }
 

@@ -6,14 +6,14 @@ use jiff::Timestamp;
 use trawl_policy::archive::ArchiveOutcome;
 use trawl_serve::metrics::encoding::NoLabelSet;
 use trawl_serve::metrics::metrics::MetricType;
+use trawl_tap::ArchiveState;
 
 use super::Exporter;
-use crate::archive::ArchiveState;
 use crate::interface::InterfaceState;
 
 impl Exporter<'_, '_> {
     pub(super) fn archive(&mut self, state: &ArchiveState, interface: &InterfaceState) -> fmt::Result {
-        let Some(status) = state.status(interface, false, Timestamp::now()) else {
+        let Some(status) = state.status(interface.archive(), false, Timestamp::now()) else {
             return Ok(());
         };
         let help = "Events whose flows were to be archived, by what was stored";

@@ -1,17 +1,14 @@
-//! The field `archive` of the sensor's report.
+//! Judges the archive by the daemon's status and by what became of the tap's requests.
 
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use trawl_api::{FlowArchive, FlowArchiveCause, legacy_text};
-use trawl_control::{ArchiveCause, ArchiveStatus, Feature};
+use trawl_control::{ArchiveCause, ArchiveStatus};
 use trawl_coverage::storage::reported_loss;
 use trawl_policy::archive::HISTORY_MISS;
 use trawl_policy::orders::ArchiveSettings;
 use trawl_policy::sources::SHOWN_FOR;
 use trawl_recorder::archive::{ArchiveDelivery, NO_ARCHIVE};
-
-use crate::interface::InterfaceState;
-use crate::report::counter;
 
 const SECOND_NS: u64 = 1_000_000_000;
 
@@ -20,11 +17,20 @@ const SECOND_NS: u64 = 1_000_000_000;
 pub struct PolicyState {
     pub is_known: bool,
     pub is_unreadable: bool,
-    /// Present while a policy archives flows.
+    /// What the operator sends while a policy archives flows.
     pub settings: Option<ArchiveSettings>,
     /// Alerts that could not wait until the policies were known.
     pub skipped: u64,
     pub last_skip: Option<Timestamp>,
+}
+
+/// The daemon's side of the archive.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct DaemonArchive<'a> {
+    /// Whether this version of the daemon has an archive. `None` until it has answered.
+    pub is_supported: Option<bool>,
+    /// `None` also while the tap is not attached.
+    pub status: Option<&'a ArchiveStatus>,
 }
 
 /// The sensor's side of the archive.
@@ -46,40 +52,53 @@ impl ArchiveState {
         last.get_or_insert(reported);
     }
 
-    /// `None` where nothing is archived or wanted. An archive that `was_reported` stays until the daemon says that it is empty.
+    /// The field `archive` of a sensor's report, or `None` where nothing is archived or wanted. An archive that
+    /// `was_reported` stays until the daemon says that it is empty.
     pub fn status(
         &self,
-        interface: &InterfaceState,
+        daemon: DaemonArchive<'_>,
         was_reported: bool,
         now: Timestamp,
     ) -> Option<FlowArchive> {
-        let daemon = interface.attachment.as_ref().and_then(|own| own.archive.as_ref());
-        let open = daemon.filter(|status| status.is_open);
+        let open = daemon.status.filter(|status| status.is_open);
         let has_flows = match open {
             Some(status) => status.events > 0 || !status.losses.is_empty(),
-            None => was_reported && interface.has(Feature::Archive) != Some(false),
+            None => was_reported && daemon.is_supported != Some(false),
         };
         let is_wanted =
             self.policies.settings.is_some() || (!self.policies.is_known && self.policies.skipped > 0);
+        (is_wanted || has_flows).then(|| {
+            let mut archive = self.judge(daemon, now);
+            archive.problem = archive.problem.map(|problem| trawl_api::clean(&problem, 256));
+            archive
+        })
+    }
+
+    /// What the archive has, and its worst problem.
+    pub fn judge(&self, daemon: DaemonArchive<'_>, now: Timestamp) -> FlowArchive {
+        let open = daemon.status.filter(|status| status.is_open);
         let problem = daemon
+            .status
             .and_then(daemon_problem)
-            .or_else(|| self.own_problem(interface.has(Feature::Archive), now));
+            .or_else(|| self.own_problem(daemon.is_supported, now));
         let (cause, problem) = problem.unzip();
         let losses = open.into_iter().flat_map(|status| &status.losses);
-        (is_wanted || has_flows).then(|| FlowArchive {
+        FlowArchive {
             bytes: open.map(|status| counter(status.bytes)),
             limit_bytes: open.map(|status| counter(status.budget_bytes)),
             events: open.map(|status| counter(status.events)),
             oldest_event_time: open.and_then(|status| time(status.oldest_ns? / SECOND_NS)),
-            encrypted: daemon.and_then(|status| status.is_encrypted.then_some(true)),
+            encrypted: daemon
+                .status
+                .and_then(|status| status.is_encrypted.then_some(true)),
             missed_events: counter(self.delivery.missed() + self.policies.skipped),
             losses: losses
                 .map(reported_loss)
                 .take(ArchiveStatus::MAX_LOSSES)
                 .collect(),
-            problem: problem.map(|problem| trawl_api::clean(&problem, 256)),
+            problem,
             problem_cause: cause.map(|cause| cause.as_str().into()),
-        })
+        }
     }
 
     /// The texts have no counts or times of events, so that a storm does not change the report.
@@ -121,7 +140,9 @@ impl ArchiveState {
         } else if self.delivery.last_missing.is_some_and(is_recent) {
             (
                 HistoryMiss,
-                format!("{HISTORY_MISS}; check the delay of the event source, or raise --history"),
+                format!(
+                    "{HISTORY_MISS}; check the interface and the delay of the event source, or raise --history"
+                ),
             )
         } else {
             return None;
@@ -141,4 +162,8 @@ fn daemon_problem(status: &ArchiveStatus) -> Option<(FlowArchiveCause, String)> 
 
 fn time(second: u64) -> Option<Time> {
     Timestamp::from_second(counter(second)).ok().map(Time)
+}
+
+fn counter(value: u64) -> i64 {
+    value.try_into().unwrap_or(i64::MAX)
 }

@@ -4,22 +4,22 @@ mod status;
 #[cfg(test)]
 mod tests;
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
 use jiff::Timestamp;
 use parking_lot::Mutex;
+use tokio::sync::watch;
 use trawl_config::pods::ObjectIdentity;
 use trawl_control::Client;
 use trawl_events::event::Event;
 use trawl_policy::archive::{ArchiveOutcome, ArchiveRequest, requests};
 use trawl_policy::orders::ArchiveSettings;
 use trawl_policy::{Engine, Policy};
-use trawl_recorder::archive::ArchiveQueue;
-use trawl_search_engine::outbox::Outbox;
+use trawl_recorder::archive::{ArchiveDelivery, ArchiveQueue};
 
-pub use status::{ArchiveState, PolicyState};
+pub use status::{ArchiveState, DaemonArchive, PolicyState};
 
 /// Alerts that may wait until the policies are known.
 const MAX_BACKLOG: usize = 4096;
@@ -40,21 +40,12 @@ struct Selector {
 }
 
 impl Archiver {
-    /// The task delivers the requests, and writes their outcomes to `outbox`, until it is dropped.
-    pub fn new(
+    /// The task delivers the requests, and passes their outcomes to `report`, until it is dropped.
+    pub fn new<R: FnMut(&[(ArchiveRequest, ArchiveOutcome)])>(
         daemon: Client,
         tap: &ObjectIdentity,
-        outbox: Option<Arc<Outbox>>,
-    ) -> (Self, impl Future<Output = ()> + use<>) {
-        let report = move |outcomes: &[(ArchiveRequest, ArchiveOutcome)]| {
-            if let Some(outbox) = outbox.as_ref().filter(|outbox| outbox.may_have_engine()) {
-                let mut rows = Vec::new();
-                for (request, outcome) in outcomes {
-                    trawl_search::row::write_archived(request, *outcome, &mut rows);
-                }
-                outbox.add(&rows);
-            }
-        };
+        report: R,
+    ) -> (Self, impl Future<Output = ()> + use<R>) {
         let (queue, deliver) = ArchiveQueue::new(daemon, tap, report);
         (
             Self {
@@ -65,7 +56,8 @@ impl Archiver {
         )
     }
 
-    pub fn add_alert(&self, event: &Event) {
+    /// Returns whether its flow goes to the archive now. A repeat of an archived alert is skipped.
+    pub fn add_alert(&self, event: &Event) -> bool {
         let mut selector = self.selector.lock();
         if !selector.state.is_known {
             if selector.backlog.len() == MAX_BACKLOG {
@@ -73,14 +65,20 @@ impl Archiver {
                 selector.state.skipped += 1;
                 selector.state.last_skip = Some(Timestamp::now());
             }
-            return selector.backlog.push_back(event.clone());
+            selector.backlog.push_back(event.clone());
+            return false;
         }
         let selected = selector.engine.select(event).unwrap_or_default();
         let wanted = requests(event, &selected, &selector.engine.history);
+        if !wanted.is_empty() {
+            selector.engine.finish(event, &[], Timestamp::now());
+        }
         drop(selector);
+        let has_flow = wanted.iter().any(|request| request.flow.is_some());
         for request in wanted {
             self.add_request(request);
         }
+        has_flow
     }
 
     pub fn add_request(&self, mut request: ArchiveRequest) {
@@ -116,9 +114,18 @@ impl Archiver {
         }
     }
 
+    /// Skips the alerts of these interfaces, until the next [`Self::set_policies`].
+    pub fn set_other_interfaces(&self, names: BTreeSet<String>) {
+        self.selector.lock().engine.set_other_interfaces(names);
+    }
+
     /// Reports a problem until the next [`Self::set_policies`].
     pub fn report_unreadable_policies(&self) {
         self.selector.lock().state.is_unreadable = true;
+    }
+
+    pub fn subscribe(&self) -> watch::Receiver<ArchiveDelivery> {
+        self.queue.subscribe()
     }
 
     pub fn state(&self) -> ArchiveState {
@@ -132,13 +139,15 @@ impl Archiver {
     /// Waits until the flows of the last events are on disk, at most for `limit`.
     pub async fn drain(&self, limit: Duration) {
         self.queue.drain(limit).await;
-        let unconfirmed = self.state().delivery.pending;
+        let delivery = self.state().delivery;
+        let (missed, unconfirmed) = (delivery.missed(), delivery.pending);
         let without_policies = self.selector.lock().backlog.len();
-        if unconfirmed > 0 || without_policies > 0 {
+        if missed + unconfirmed > 0 || without_policies > 0 {
             tracing::warn!(
+                missed,
                 unconfirmed,
                 without_policies,
-                "stopping with events whose flows may not be archived"
+                "flows of alerts were not archived in this run"
             );
         }
     }

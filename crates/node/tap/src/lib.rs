@@ -1,0 +1,16 @@
+//! What `trawl-sensor` and `trawl-standalone` both do for a tap at the capture daemon.
+//!
+//! | type | job |
+//! |---|---|
+//! | [`Tap`] | keeps the interfaces attached, and finds the problems of the link |
+//! | [`Archiver`] | selects the alerts whose flows are archived, and passes them to the daemon |
+//! | [`ArchiveState`] | judges the archive |
+//!
+//! Each program supplies the settings and the policies, stores what outlasts a restart, and shows the results.
+#![forbid(unsafe_code)]
+
+mod archive;
+mod attachment;
+
+pub use archive::{ArchiveState, Archiver, DaemonArchive, PolicyState};
+pub use attachment::{DETACHED, Tap, TapStatus};
