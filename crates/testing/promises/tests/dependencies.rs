@@ -26,6 +26,7 @@ const WITHOUT_KUBERNETES: &[&str] = &[
     "trawl-hubble",
     "trawl-pcapng",
     "trawl-pods",
+    "trawl-receive",
     "trawl-recorder",
     "trawl-runner",
     "trawl-search",
@@ -44,7 +45,11 @@ const WITHOUT_KUBERNETES: &[&str] = &[
 ];
 
 /// Crates that only tests and measurements use.
-const FOR_TESTS: &[&str] = &["trawl-fixtures", "trawl-testbed"];
+const FOR_TESTS: &[&str] = &["trawl-bench", "trawl-fixtures", "trawl-promises", "trawl-testbed"];
+
+/// The folders of libraries, the lowest first.
+const LAYERS: [&str; 4] = ["base", "formats", "decisions", "adapters"];
+const PROGRAM_FOLDERS: [&str; 4] = ["daemon", "node", "cluster", "trawlctl"];
 
 /// TLS and cryptography other than rustls with ring.
 const FOREIGN_TLS: &[&str] = &[
@@ -77,6 +82,8 @@ const PLATFORMS: &[&str] = &["x86_64-unknown-linux-gnu", "aarch64-unknown-linux-
 struct Graph {
     packages: BTreeSet<String>,
     shipped: BTreeMap<String, BTreeSet<String>>,
+    /// The folder below `crates/` of each crate of the workspace.
+    folders: BTreeMap<String, String>,
 }
 
 impl Graph {
@@ -102,7 +109,15 @@ impl Graph {
         let names: BTreeMap<&str, &str> = array(&metadata["packages"])
             .map(|package| (text(&package["id"]), text(&package["name"])))
             .collect();
+        let crates = format!("{}/crates/", text(&metadata["workspace_root"]));
+        let folders = array(&metadata["packages"]).filter_map(|package| {
+            let (folder, _) = text(&package["manifest_path"])
+                .strip_prefix(&crates)?
+                .split_once('/')?;
+            Some((text(&package["name"]).to_owned(), folder.to_owned()))
+        });
         let mut graph = Self {
+            folders: folders.collect(),
             packages: BTreeSet::new(),
             shipped: BTreeMap::new(),
         };
@@ -161,6 +176,55 @@ fn graphs() -> &'static [Graph] {
 
 fn speaks_kubernetes(name: &str) -> bool {
     name == "kube" || name.starts_with("kube-") || name == "k8s-openapi" || name == "trawl-api"
+}
+
+/// Fails if a crate of `folder` reaches a crate of another folder than these.
+fn assert_uses_only(folder: &str, allowed: &[&str]) {
+    for graph in graphs() {
+        let is_forbidden = |name: &str| {
+            graph
+                .folders
+                .get(name)
+                .is_some_and(|other| other != folder && !allowed.contains(&other.as_str()))
+        };
+        for (from, _) in graph.folders.iter().filter(|(_, own)| *own == folder) {
+            if let Some(path) = graph.path(from, is_forbidden) {
+                panic!("{folder}/ may use only {allowed:?}: {}", path.join(" -> "));
+            }
+        }
+    }
+}
+
+#[test]
+fn every_crate_is_in_a_folder_with_a_rule() {
+    let found = BTreeSet::from_iter(graphs()[0].folders.values().map(String::as_str));
+    let known = LAYERS.into_iter().chain(PROGRAM_FOLDERS).chain(["testing"]);
+    assert_eq!(found, known.collect());
+}
+
+#[test]
+fn each_layer_uses_only_lower_layers() {
+    for (level, folder) in LAYERS.iter().enumerate() {
+        assert_uses_only(folder, &LAYERS[..level]);
+    }
+}
+
+#[test]
+fn program_folders_never_use_each_other() {
+    for folder in PROGRAM_FOLDERS {
+        assert_uses_only(folder, &LAYERS);
+    }
+}
+
+#[test]
+fn daemon_uses_only_base_and_formats() {
+    assert_uses_only("daemon", &["base", "formats"]);
+}
+
+#[test]
+#[should_panic(expected = "trawl-captured -> trawl-control")]
+fn broken_folder_rule_names_the_dependency() {
+    assert_uses_only("daemon", &["base"]);
 }
 
 #[test]
