@@ -27,8 +27,6 @@ pub use text::{Rule, filter, signature_id};
 /// Stands for the rules that `suricata-update` could not parse, with an indented line for each.
 pub const DROPPED_FILE: &str = "suricata-update-dropped.rules";
 
-const NO_SID: &str = "no sid";
-
 /// A rule of the content that Suricata does not load.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SkippedRule {
@@ -48,6 +46,7 @@ enum Cause {
     Invalid(String),
     /// Its addresses exclude each other, with the networks of this tap.
     NoAddresses,
+    NoSid,
     Duplicate,
     /// Suricata has not said why, and its check has failed.
     Refused,
@@ -64,6 +63,7 @@ impl Cause {
         match self {
             Self::Invalid(text) => text,
             Self::NoAddresses => "negates all addresses",
+            Self::NoSid => "no sid",
             Self::Duplicate => "duplicate sid",
             Self::Refused => "invalid",
             Self::Ignored(text) => text,

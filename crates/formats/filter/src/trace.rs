@@ -11,6 +11,8 @@ use crate::syntax_tree::{Polarity, Test, TestKind};
 use crate::view::{IP4, IP6, Layers, be16};
 use crate::{Filter, FilterError, compile_with, deadline, lexer, libpcap};
 
+const ARP: u16 = 0x0806;
+
 /// One test of a filter on one frame.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TracedTest {
@@ -136,6 +138,10 @@ fn describe(frame: &[u8], outer: Option<Layers>, inner: &[Packet<'_>]) -> String
         return "too short for an Ethernet frame".into();
     };
     let mut parts = layers(frame, &outer);
+    // The outer headers end with the EtherType of what is named next.
+    if !inner.is_empty() && !matches!(outer.ethertype, IP4 | IP6 | ARP) {
+        parts.pop();
+    }
     for packet in inner {
         let ethernet = packet
             .ethernet()
@@ -150,8 +156,6 @@ fn describe(frame: &[u8], outer: Option<Layers>, inner: &[Packet<'_>]) -> String
             .encapsulation()
             .or_else(|| Some(decode::mirror::locate(frame)?.0.name()))
             .unwrap_or("further tags");
-        // The outer headers end with the EtherType of what is now named.
-        parts.pop_if(|last| last.starts_with("EtherType") || last == "MPLS");
         parts.push(format!("{name} with {}", inside.join(", ")));
     }
     parts.join(", ")
@@ -189,7 +193,7 @@ fn layers(frame: &[u8], layers: &Layers) -> Vec<String> {
                 None => (ip[6], at + 40),
             }
         }),
-        0x0806 => {
+        ARP => {
             parts.push("ARP".into());
             None
         }

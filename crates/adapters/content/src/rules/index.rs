@@ -5,7 +5,7 @@ use std::fs::File;
 use std::io::{self, BufRead, BufReader};
 use std::path::{Path, PathBuf};
 
-use super::{Cause, CheckLog, DROPPED_FILE, NO_SID, SkippedRule, filter};
+use super::{Cause, CheckLog, DROPPED_FILE, SkippedRule, filter};
 use crate::Origins;
 
 /// So many invalid rules of a layer are always skipped, unless none of its rules is loaded.
@@ -136,7 +136,7 @@ impl Index {
         let is_invalid = |position: &Position| {
             matches!(
                 self.skipped.get(position),
-                Some(Cause::Invalid(_) | Cause::Refused)
+                Some(Cause::Invalid(_) | Cause::NoSid | Cause::Refused)
             )
         };
         let mut layers: Vec<_> = origins.values().collect();
@@ -185,7 +185,7 @@ impl Index {
     fn describe(&self, position: Position) -> Option<SkippedRule> {
         let (cause, sid) = (self.skipped.get(&position)?, self.entry(position)?.sid);
         // A typo before the sid hides it from Suricata.
-        let is_typo = sid.is_some() && cause.text() == NO_SID;
+        let is_typo = sid.is_some() && *cause == Cause::NoSid;
         Some(SkippedRule {
             file: self.files[position.0 as usize].clone(),
             line: position.1,

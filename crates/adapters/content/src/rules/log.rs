@@ -77,13 +77,14 @@ fn cause(error: &str) -> Option<Cause> {
     };
     let phrases = [
         ("pcre", "invalid pcre"),
-        ("Signature missing required value \"sid\"", super::NO_SID),
         ("rule is not valid UTF-8", "not UTF-8"),
         ("failed to set up dataset", "unusable dataset"),
         ("protocol \"", "unknown or disabled protocol"),
     ];
     if error.starts_with("Duplicate signature") {
         Some(Cause::Duplicate)
+    } else if error.starts_with("Signature missing required value \"sid\"") {
+        Some(Cause::NoSid)
     } else if error.starts_with("Complete IP space negated") {
         Some(Cause::NoAddresses)
     } else if let Some(keyword) = name("unknown rule keyword '") {

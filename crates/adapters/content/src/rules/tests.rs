@@ -136,7 +136,7 @@ fn rule_whose_typo_hides_its_sid_is_called_invalid() {
     let mut index = index(&[("a.rules", format!("{RULE} (msg:\"a\" sid:8;)\n").as_bytes())]);
     let mut log = CheckLog::default();
     log.skipped
-        .extend([(("/staged/a.rules".into(), 1), Cause::Invalid(NO_SID.into()))]);
+        .extend([(("/staged/a.rules".into(), 1), Cause::NoSid)]);
     index.add_log(&log, "/staged", false);
     assert_eq!(names(&index), ["sid 8 in a.rules line 1 (invalid)"]);
 }
