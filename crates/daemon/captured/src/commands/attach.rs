@@ -11,7 +11,7 @@ use crate::attachment::interfaces::{Interfaces, label};
 use crate::cli::AttachArgs;
 use crate::commands::other_readers::{OtherReaders, hides_frames};
 use crate::commands::record::print_notes;
-use crate::output::message;
+use crate::output::{message, warning};
 use crate::quantity::format_bytes;
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -84,7 +84,7 @@ async fn keep_attached(
 
 fn print_attached(status: &AttachmentStatus) {
     if let Some(problem) = status.problem.as_ref().filter(|_| status.closed) {
-        return message!("warning: {problem}");
+        return warning!("{problem}");
     }
     let interface = &status.source.spec().interface;
     let history = status.history.map(|h| format_bytes(h.budget_bytes));
@@ -125,13 +125,13 @@ async fn report_changes(
             print_attached(&now);
         } else if now.problem != last.problem {
             match &now.problem {
-                Some(problem) => message!("warning: {problem}"),
+                Some(problem) => warning!("{problem}"),
                 None => message!("{} has recovered", now.tap.name),
             }
         }
         let disk_problem = |status: &AttachmentStatus| status.disk_history.as_ref()?.problem.clone();
         match (disk_problem(&last), disk_problem(&now)) {
-            (None, Some(problem)) => message!("warning: history on disk: {problem}"),
+            (None, Some(problem)) => warning!("history on disk: {problem}"),
             (Some(_), None) => message!("the history on disk has recovered"),
             _ => {}
         }

@@ -20,7 +20,7 @@ use trawl_serve::signals::ShutdownSignals;
 
 use crate::cli::feed::FeedArgs;
 use crate::commands::local_daemon::LocalDaemon;
-use crate::output::message;
+use crate::output::{message, warning};
 use report::Report;
 use tap::Tap;
 
@@ -62,7 +62,7 @@ pub(crate) async fn run(args: FeedArgs, daemon: LocalDaemon) -> anyhow::Result<E
         };
         let status = stop(&mut program).await?;
         if !feeder.update_counts(LAST_ANSWER_TIMEOUT).await && guard.is_some() {
-            message!("warning: the daemon did not report its final counts, so these counts may be too low");
+            warning!("the daemon did not report its final counts, so these counts may be too low");
         }
         message!("{}", feeder.report);
         failure.map_or(Ok(()), Err)?;
@@ -115,8 +115,8 @@ impl Feeder<'_> {
         let features = self.tap.client().status().await?.features;
         let is_supported = features.contains(&Feature::CutEncrypted);
         if !is_supported {
-            message!(
-                "warning: the running trawl-captured is too old for --cut-encrypted, so the program gets encrypted bulk; update and restart the daemon"
+            warning!(
+                "the running trawl-captured is too old for --cut-encrypted, so the program gets encrypted bulk; update and restart the daemon"
             );
         }
         Ok(is_supported)
@@ -147,7 +147,7 @@ impl Feeder<'_> {
             match guard {
                 Some(open) => {
                     if let Ok(error) = timeout(CHECK_INTERVAL, open.closed()).await {
-                        message!("warning: the program gets no packets: {error}");
+                        warning!("the program gets no packets: {error}");
                         self.report.end_feed();
                         *guard = None;
                     }
@@ -173,7 +173,7 @@ impl Feeder<'_> {
                 warned_at = Instant::now();
                 let unread_rings = self.args.threads.saturating_sub(self.relay.readers() as u32);
                 for change in self.report.changes(unread_rings, clock::realtime_ns()) {
-                    message!("{change}");
+                    change.print();
                 }
             }
         }
@@ -186,7 +186,7 @@ impl Feeder<'_> {
         for tap in taps.unwrap_or_default() {
             if let Some(feed) = tap.feeds.iter().find(|feed| feed.interface == self.name) {
                 if let Some(change) = self.report.update(&tap, feed) {
-                    message!("{change}");
+                    change.print();
                 }
                 return true;
             }

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use trawl_control::{AttachmentStatus, CaptureMode};
 
 use crate::attachment::interfaces::Interfaces;
-use crate::output::message;
+use crate::output::{message, warning};
 use sockets::{PacketSocket, Process};
 
 const WARNING_INTERVAL: Duration = Duration::from_secs(60);
@@ -44,8 +44,8 @@ impl OtherReaders {
             owners: HashMap::new(),
         };
         if let Err(error) = new.sockets() {
-            message!(
-                "warning: cannot read /proc to find other programs that read {interfaces}: {error}; if one does, use --node"
+            warning!(
+                "cannot read /proc to find other programs that read {interfaces}: {error}; if one does, use --node"
             );
         }
         new
@@ -93,8 +93,8 @@ impl OtherReaders {
             && let Some(names) = self.names(Some(status))
         {
             self.warned_at = Some(Instant::now());
-            message!(
-                "warning: no frame of {} reaches {names}; to share the interface, use --node",
+            warning!(
+                "no frame of {} reaches {names}; to share the interface, use --node",
                 self.interfaces
             );
         }

@@ -22,7 +22,7 @@ use crate::attachment::interfaces::Interfaces;
 use crate::cli::RecordArgs;
 use crate::commands::local_daemon::LocalDaemon;
 use crate::commands::other_readers::OtherReaders;
-use crate::output::message;
+use crate::output::{message, warning};
 use crate::{WrongUsage, filter, privileges};
 
 /// What `prepare` has checked and created.
@@ -69,7 +69,7 @@ pub(crate) fn prepare(args: RecordArgs) -> anyhow::Result<Prepared> {
         message!("filter: {sentence}");
     }
     for warning in &compiled.warnings {
-        message!("warning: {warning}");
+        warning!("{warning}");
     }
     let created = File::options().write(true).create_new(true).open(&args.output);
     let file = created.with_context(|| {

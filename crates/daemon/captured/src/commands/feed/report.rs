@@ -3,6 +3,8 @@
 use trawl_control::{AttachmentStatus, FeedStatus};
 use trawl_feed::INTERFACE;
 
+use crate::output::Line;
+
 /// A packet that has waited so long in a ring is reported.
 const MAX_WAIT_NS: u64 = 5_000_000_000;
 
@@ -37,7 +39,7 @@ pub(super) struct Report {
 
 impl Report {
     /// Returns a message when the interface has got or lost a problem.
-    pub fn update(&mut self, tap: &AttachmentStatus, feed: &FeedStatus) -> Option<String> {
+    pub fn update(&mut self, tap: &AttachmentStatus, feed: &FeedStatus) -> Option<Line> {
         let interfaces = tap.counters_by_interface();
         let losses = interfaces.iter().flat_map(|c| [c.dropped_ring, c.dropped_nic]);
         let lost = losses.flatten().sum();
@@ -56,10 +58,10 @@ impl Report {
         let before = std::mem::replace(&mut self.problem, tap.problem.clone());
         (before != self.problem).then(|| match &self.problem {
             Some(problem) if tap.is_partial() => {
-                format!("warning: a part of the traffic is missing: {problem}")
+                Line::Warning(format!("a part of the traffic is missing: {problem}"))
             }
-            Some(problem) => format!("warning: no packets arrive: {problem}"),
-            None => "the interface works again".into(),
+            Some(problem) => Line::Warning(format!("no packets arrive: {problem}")),
+            None => Line::Info("the interface works again".into()),
         })
     }
 
@@ -72,7 +74,7 @@ impl Report {
     }
 
     /// Messages about what has changed since the last call: the condition of the program, and the losses.
-    pub fn changes(&mut self, unread_rings: u32, now_ns: u64) -> Vec<String> {
+    pub fn changes(&mut self, unread_rings: u32, now_ns: u64) -> Vec<Line> {
         let is_late = |stamp_ns: u64| now_ns.saturating_sub(stamp_ns) > MAX_WAIT_NS;
         let condition = if unread_rings > 0 {
             Some(format!(
@@ -101,12 +103,14 @@ impl Report {
         ];
         let losses = losses.into_iter().filter(|(count, _)| *count > 0);
         let change = (condition != reported).then(|| match condition {
-            Some(condition) => format!("warning: {condition}"),
-            None => "the program reads all its rings now".into(),
+            Some(condition) => Line::Warning(condition),
+            None => Line::Info("the program reads all its rings now".into()),
         });
         change
             .into_iter()
-            .chain(losses.map(|(count, cause)| format!("warning: {count} more packets were lost {cause}")))
+            .chain(
+                losses.map(|(count, cause)| Line::Warning(format!("{count} more packets were lost {cause}"))),
+            )
             .collect()
     }
 
@@ -150,6 +154,14 @@ impl std::fmt::Display for Report {
 mod tests {
     use super::*;
 
+    fn changes(report: &mut Report, unread_rings: u32) -> Vec<String> {
+        report
+            .changes(unread_rings, 0)
+            .iter()
+            .map(Line::to_string)
+            .collect()
+    }
+
     #[test]
     fn encrypted_bulk_is_summed_over_feeds_and_is_no_loss() {
         let mut report = Report::default();
@@ -157,7 +169,7 @@ mod tests {
         report.current.encrypted = 3;
         report.end_feed();
         report.current.encrypted = 4;
-        assert_eq!(report.changes(0, 0), [""; 0]);
+        assert_eq!(changes(&mut report, 0), [""; 0]);
         assert!(report.to_string().contains("0 cut off, 7 cut as encrypted"));
     }
 
@@ -165,17 +177,24 @@ mod tests {
     fn each_loss_and_each_condition_is_reported_once() {
         let mut report = Report::default();
         (report.current.dropped, report.current.lost_before) = (3, 4);
-        let first = report.changes(2, 0);
+        let first = changes(&mut report, 2);
         assert!(first[0].contains("rings without a reader: 2;"), "{first:?}");
         assert!(
             first[1].contains(" 3 more") && first[2].contains(" 4 more"),
             "{first:?}"
         );
-        assert_eq!(report.changes(2, 0), [""; 0]);
+        assert_eq!(changes(&mut report, 2), [""; 0]);
         report.end_feed();
         report.current.dropped = 1;
-        let second = report.changes(0, 0);
+        let second = changes(&mut report, 0);
         assert_eq!(second[0], "the program reads all its rings now");
         assert!(second.len() == 2 && second[1].contains(" 1 more"), "{second:?}");
+    }
+
+    #[test]
+    fn a_condition_is_a_warning_and_its_end_is_not() {
+        let mut report = Report::default();
+        assert!(matches!(report.changes(1, 0)[..], [Line::Warning(_)]));
+        assert!(matches!(report.changes(0, 0)[..], [Line::Info(_)]));
     }
 }

@@ -11,7 +11,7 @@ use trawl_history::{LOSS_DELAY_NS, Snapshot, StoredRing};
 
 use crate::attachment::interfaces;
 use crate::cli::history::QueryArgs;
-use crate::output::{self, message};
+use crate::output::{self, message, warning};
 use crate::quantity::{format_period, format_time};
 use crate::{WrongUsage, filter};
 
@@ -36,7 +36,7 @@ impl Query {
         let compiled = filter::compile(args.filter.as_deref().unwrap_or_default(), args.tunnels);
         let compiled = compiled.context(WrongUsage("--filter"))?;
         for warning in &compiled.warnings {
-            message!("warning: {warning}");
+            warning!("{warning}");
         }
         let rings = super::rings(&args.ring)?;
         let [ring] = &rings[..] else {
@@ -87,7 +87,7 @@ impl Query {
 /// The gaps of a window lack short outages, and the ends of longer ones.
 fn warn_of_outages(ring: &StoredRing, window: &Range<u64>) {
     let outages = ring.outages(window).unwrap_or_else(|error| {
-        message!("warning: cannot read when the link was down: {error}");
+        warning!("cannot read when the link was down: {error}");
         Vec::new()
     });
     for outage in outages {
@@ -95,7 +95,7 @@ fn warn_of_outages(ring: &StoredRing, window: &Range<u64>) {
             outage.interface.unwrap_or_default(),
             format_period(outage.from_ns, outage.until_ns),
         );
-        message!("warning: {interface} was down or silent from {period}");
+        warning!("{interface} was down or silent from {period}");
     }
 }
 
