@@ -6,6 +6,8 @@ use axum::Json;
 use axum::response::{IntoResponse, Response};
 use http::{HeaderValue, StatusCode, header};
 use serde::Serialize;
+use trawl_api::gateway::{REASON_HEADER, RefusalReason};
+use trawl_search::request::InvalidRequest;
 
 /// The closed set of error codes of the API.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize)]
@@ -95,6 +97,7 @@ const UNAVAILABLE_RETRY: Duration = Duration::from_secs(5);
 #[error("{message}")]
 pub struct ApiError {
     pub code: ErrorCode,
+    pub reason: Option<RefusalReason>,
     pub message: String,
     pub retry_after: Option<Duration>,
     pub cause: Option<String>,
@@ -104,6 +107,7 @@ impl ApiError {
     pub fn new(code: ErrorCode, message: impl Into<String>) -> Self {
         Self {
             code,
+            reason: None,
             message: message.into(),
             retry_after: None,
             cause: None,
@@ -142,10 +146,22 @@ impl ApiError {
             let seconds = (wait.as_secs() + u64::from(wait.subsec_nanos() > 0)).max(1);
             headers.insert(header::RETRY_AFTER, HeaderValue::from(seconds));
         }
+        if let Some(reason) = self.reason {
+            headers.insert(REASON_HEADER, HeaderValue::from_static(reason.as_str()));
+        }
         if self.code == ErrorCode::Unauthenticated {
             headers.insert(header::WWW_AUTHENTICATE, HeaderValue::from_static("Bearer"));
         }
         response
+    }
+}
+
+impl From<InvalidRequest> for ApiError {
+    fn from(error: InvalidRequest) -> Self {
+        Self {
+            reason: error.is_unknown.then_some(RefusalReason::UnknownParameter),
+            ..Self::new(ErrorCode::BadRequest, error.to_string())
+        }
     }
 }
 
@@ -185,5 +201,15 @@ mod tests {
         let error = ApiError::unavailable("the API server", "connect 10.0.0.1:6443 refused");
         assert!(!error.message.contains("10.0.0.1"));
         assert!(error.response("r").headers().contains_key(header::RETRY_AFTER));
+    }
+
+    #[test]
+    fn only_an_unknown_parameter_has_the_reason_header() {
+        use trawl_search::request::{Kind, Request};
+        for (query, reason) in [("later=1", Some("UnknownParameter")), ("limit=x", None)] {
+            let response = ApiError::from(Request::parse(Kind::Records, query).unwrap_err()).response("r");
+            let header = response.headers().get("x-trawl-reason");
+            assert_eq!(header.map(|value| value.to_str().unwrap()), reason);
+        }
     }
 }

@@ -16,6 +16,7 @@ use futures::stream::{BoxStream, StreamExt};
 use http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode, Uri, header};
 use parking_lot::Mutex;
 use tokio::sync::{Semaphore, watch};
+use trawl_api::gateway::RefusalReason;
 use trawl_artifact::range::Selection;
 use trawl_search::request::NO_SUCH_PATH;
 use trawl_search_engine::Engine;
@@ -120,7 +121,10 @@ impl<B: Delivery> App<B> {
             .fallback(async || {
                 finish(
                     &request_id::next(),
-                    Err(ApiError::new(ErrorCode::NotFound, NO_SUCH_PATH)),
+                    Err(ApiError {
+                        reason: Some(RefusalReason::UnknownPath),
+                        ..ApiError::new(ErrorCode::NotFound, NO_SUCH_PATH)
+                    }),
                 )
             })
             .method_not_allowed_fallback(method_not_allowed)

@@ -21,6 +21,7 @@ use kube::runtime::watcher;
 use kube::{Api, Client, ResourceExt};
 use parking_lot::Mutex;
 use serde_json::json;
+use trawl_api::gateway::RefusalReason;
 use trawl_ticket::{DownloadTicket, MAX_EXPIRATION_SECONDS, OVER_LIMIT_LABEL, WRONG_USER_MESSAGE};
 
 use crate::backend::with_timeout;
@@ -245,6 +246,7 @@ fn check(ticket: DownloadTicket, access: Access<'_>, probe: Probe) -> Result<Ide
     {
         let message = trawl_ticket::EARLY_TICKET_MESSAGE;
         return Err(ApiError {
+            reason: Some(RefusalReason::EarlyTicket),
             retry_after: Some(NEW_TICKET_RETRY),
             ..ApiError::new(ErrorCode::Unavailable, message)
         });
@@ -331,5 +333,18 @@ mod tests {
         assert!(!is_refused_by_policy(StatusCode::CREATED, &by_policy));
         let by_rbac = r#"User "a" cannot create resource "downloadtickets""#;
         assert!(!is_refused_by_policy(StatusCode::FORBIDDEN, by_rbac));
+    }
+
+    #[test]
+    fn early_ticket_is_refused_with_its_reason() {
+        let probe = Probe {
+            now: at(1001),
+            enforced_since: Some(at(1000)),
+        };
+        let refusal = check(ticket(), Access::Search { namespace: "ns" }, probe).err();
+        assert_eq!(
+            refusal.and_then(|error| error.reason),
+            Some(RefusalReason::EarlyTicket)
+        );
     }
 }

@@ -8,6 +8,7 @@ pub mod common;
 pub mod conditions;
 pub mod crds;
 pub mod drill;
+pub mod gateway;
 pub mod legacy_text;
 pub mod limits;
 pub mod names;

@@ -11,9 +11,9 @@ use crate::filter::{Exclusions, Filter, Id, MAX_EXCLUDED_RULES, MAX_VALUES, Valu
 
 /// The segment of the path between the namespace and the [`Kind`].
 pub const PATH_SEGMENT: &str = "search";
-/// How a gateway answers a path that it does not know. Gateways that cannot search send this text, so it must not change.
+/// How a gateway answers a path that it does not know. Clients up to 0.3.0 recognize this text, so it must not change.
 pub const NO_SUCH_PATH: &str = "path not found";
-/// How a gateway refuses a parameter that it does not know. Released gateways send this text too.
+/// How a gateway refuses a parameter that it does not know. Clients up to 0.3.0 recognize this text too.
 pub const NO_SUCH_PARAMETER: &str = "not a parameter of";
 /// Records in an answer when the request names no limit.
 pub const DEFAULT_LIMIT: usize = 100;
@@ -62,12 +62,15 @@ pub enum Request {
 pub struct InvalidRequest {
     pub parameter: String,
     pub problem: String,
+    /// Whether the request has no parameter with this name.
+    pub is_unknown: bool,
 }
 
 fn invalid(parameter: &str, problem: impl Display) -> InvalidRequest {
     InvalidRequest {
         parameter: trawl_text::clean(parameter, 32),
         problem: problem.to_string(),
+        is_unknown: false,
     }
 }
 
@@ -114,7 +117,10 @@ impl Request {
             },
         };
         if let Some((name, _)) = parameters.0.first() {
-            return Err(invalid(name, format_args!("{NO_SUCH_PARAMETER} {kind}")));
+            return Err(InvalidRequest {
+                is_unknown: true,
+                ..invalid(name, format_args!("{NO_SUCH_PARAMETER} {kind}"))
+            });
         }
         match request.query().len() <= MAX_QUERY_BYTES {
             true => Ok(request),

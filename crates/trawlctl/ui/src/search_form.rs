@@ -297,6 +297,7 @@ fn invalid(parameter: &str, problem: &str) -> InvalidRequest {
     InvalidRequest {
         parameter: trawl_text::clean(parameter, 32),
         problem: problem.into(),
+        is_unknown: false,
     }
 }
 

@@ -109,8 +109,7 @@ fn handler<B: Delivery>(kind: Kind) -> MethodRouter<Arc<App<B>>> {
             );
             let identified = async {
                 request::check_namespace(&app.namespace, &namespace)?;
-                let request = Request::parse(kind, uri.query().unwrap_or_default())
-                    .map_err(|error| ApiError::new(ErrorCode::BadRequest, error.to_string()))?;
+                let request = Request::parse(kind, uri.query().unwrap_or_default())?;
                 let (access, token) = (
                     Access::Search {
                         namespace: &namespace,

@@ -4,6 +4,8 @@ use std::time::Duration;
 
 use reqwest::{Response, StatusCode, Url, header};
 use serde::Deserialize;
+use trawl_api::gateway::{REASON_HEADER, RefusalReason};
+use trawl_api::legacy_text;
 use trawl_text::{clean, is_sha256};
 
 use super::https::describe_error;
@@ -148,6 +150,7 @@ pub async fn error_body(mut response: Response) -> reqwest::Result<Vec<u8>> {
 /// An error response of the gateway.
 pub struct Refusal {
     pub status: StatusCode,
+    pub reason: Option<RefusalReason>,
     pub body: ErrorBody,
     pub request_id: Option<String>,
     pub wait: Option<Duration>,
@@ -161,15 +164,22 @@ impl Refusal {
             .get(REQUEST_ID)
             .and_then(|v| v.to_str().ok())
             .map(|id| clean(id, 64));
+        let stated_reason = response.headers().get(REASON_HEADER).cloned();
         let body = error_body(response).await.map_err(|error| {
             TransferError::retryable(format!(
                 "the response of the gateway was interrupted: {}",
                 describe_error(error)
             ))
         })?;
+        let body: ErrorBody = serde_json::from_slice(&body).unwrap_or_default();
+        let reason = match stated_reason {
+            Some(name) => name.to_str().ok().and_then(RefusalReason::from_wire),
+            None => legacy_text::refusal_reason(&body.message),
+        };
         Ok(Self {
             status,
-            body: serde_json::from_slice(&body).unwrap_or_default(),
+            reason,
+            body,
             request_id,
             wait,
         })
@@ -255,6 +265,7 @@ mod tests {
             };
             let refusal = Refusal {
                 status,
+                reason: None,
                 body,
                 request_id: Some("r-1".into()),
                 wait: None,

@@ -8,12 +8,12 @@ use jiff::Timestamp;
 use reqwest::Response;
 use serde::de::DeserializeOwned;
 use tokio::time::{sleep, timeout};
+use trawl_api::gateway::RefusalReason;
 use trawl_search::answer::{AlertSummary, Context, HostSummary, Records, Update};
 use trawl_search::filter::Id;
-use trawl_search::request::{NO_SUCH_PARAMETER, NO_SUCH_PATH, PATH_SEGMENT};
+use trawl_search::request::PATH_SEGMENT;
 use trawl_search::{Filter, Request};
 use trawl_text::clean;
-use trawl_ticket::EARLY_TICKET_MESSAGE;
 
 use super::describe::visible;
 use crate::Failure;
@@ -161,7 +161,7 @@ pub fn unknown_id(id: Id) -> Failure {
         .hint("it may be older than the engine's retention, or not delivered yet; trawlctl search lists ids")
 }
 
-/// Refusals that share their error code with others. Released gateways tell them apart only by the message.
+/// Refusals that share their error code with others.
 #[derive(Debug, PartialEq, Eq)]
 enum Cause {
     /// The ticket is older than the gateway's first check of the admission policy.
@@ -174,9 +174,9 @@ enum Cause {
 
 impl Cause {
     fn of(refusal: &Refusal) -> Self {
-        match (refusal.body.code.as_str(), refusal.body.message.as_str()) {
-            (_, EARLY_TICKET_MESSAGE) => Self::EarlyTicket,
-            (_, NO_SUCH_PATH) => Self::NoSuchPath,
+        match (refusal.body.code.as_str(), refusal.reason) {
+            (_, Some(RefusalReason::EarlyTicket)) => Self::EarlyTicket,
+            (_, Some(RefusalReason::UnknownPath)) => Self::NoSuchPath,
             ("NotFound", _) => Self::NoSuchRecord,
             _ => Self::Other,
         }
@@ -185,7 +185,7 @@ impl Cause {
 
 fn explain(refusal: Refusal) -> TransferError {
     let advice = match refusal.status {
-        StatusCode::BAD_REQUEST if refusal.body.message.contains(NO_SUCH_PARAMETER) => {
+        StatusCode::BAD_REQUEST if refusal.reason == Some(RefusalReason::UnknownParameter) => {
             "this gateway is older than trawlctl and lacks that filter; leave it out, or ask the administrator to upgrade"
         }
         StatusCode::BAD_REQUEST => "check the values of the search; the gateway may be older than trawlctl",
@@ -301,6 +301,8 @@ impl Updates {
 #[cfg(test)]
 mod tests {
     use serde_json::json;
+    use trawl_search::request::{NO_SUCH_PARAMETER, NO_SUCH_PATH};
+    use trawl_ticket::EARLY_TICKET_MESSAGE;
 
     use super::*;
 
@@ -369,8 +371,8 @@ mod tests {
         assert!(failure.to_string().contains("more than 64 MiB"), "{failure}");
     }
 
-    #[test]
-    fn refusals_with_the_same_code_are_told_apart() {
+    #[tokio::test]
+    async fn refusals_with_the_same_code_are_told_apart() {
         for (code, message, cause) in [
             ("NotFound", NO_SUCH_PATH, Cause::NoSuchPath),
             ("NotFound", "no observation has this id", Cause::NoSuchRecord),
@@ -378,13 +380,30 @@ mod tests {
             ("Unauthorized", "the ticket has expired", Cause::Other),
         ] {
             let body = serde_json::json!({"code": code, "message": message});
-            let refusal = Refusal {
-                status: StatusCode::BAD_REQUEST,
-                body: serde_json::from_value(body).unwrap(),
-                request_id: None,
-                wait: None,
-            };
+            let refusal = Refusal::read(response(400, vec![body.to_string().into()]))
+                .await
+                .unwrap();
             assert_eq!(Cause::of(&refusal), cause, "{message}");
+        }
+    }
+
+    #[tokio::test]
+    async fn reason_of_a_refusal_does_not_depend_on_its_message() {
+        use RefusalReason::{EarlyTicket, UnknownParameter, UnknownPath};
+        for (header, message, reason) in [
+            (Some("EarlyTicket"), "other words", Some(EarlyTicket)),
+            (Some("UnknownPath"), "other words", Some(UnknownPath)),
+            (Some("UnknownParameter"), NO_SUCH_PATH, Some(UnknownParameter)),
+            (Some("OfALaterRelease"), NO_SUCH_PATH, None),
+            (None, NO_SUCH_PARAMETER, Some(UnknownParameter)),
+        ] {
+            let mut response = response(400, vec![json!({"message": message}).to_string().into()]);
+            if let Some(header) = header {
+                response
+                    .headers_mut()
+                    .insert("x-trawl-reason", header.parse().unwrap());
+            }
+            assert_eq!(Refusal::read(response).await.unwrap().reason, reason);
         }
     }
 }

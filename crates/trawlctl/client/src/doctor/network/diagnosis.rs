@@ -106,7 +106,7 @@ impl CallFailure {
     fn of(reason: &str) -> Self {
         if reason.contains("x509") {
             Self::UntrustedCertificate
-        } else if reason.contains("no proof") {
+        } else if trawl_api::legacy_text::lacks_proof(reason) {
             Self::NoProof
         } else {
             Self::Other
