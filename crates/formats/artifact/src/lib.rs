@@ -4,6 +4,8 @@
 pub mod annex;
 pub mod archive;
 pub mod audit_action;
+pub mod audit_message;
+pub mod event_comment;
 pub mod join;
 pub mod keys;
 pub mod manifest;

@@ -14,6 +14,31 @@ pub const COMMENT: &str = "trawl trigger packet";
 /// In the section header until the packet is found, whose comment then takes its bytes.
 pub const NOT_FOUND: &str = "trawl trigger packet not found: it was filtered, lost, or not in the window";
 
+/// How the marked packet was identified. The comment that states it is a stored format, so its words must not change.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum MatchedBy {
+    Digest,
+    Time,
+}
+
+impl MatchedBy {
+    /// The comment of the packet.
+    pub fn to_comment(self) -> String {
+        match self {
+            Self::Digest => format!("{COMMENT}: matched by the headers in the alert"),
+            Self::Time => format!("{COMMENT}: the last of its flow before the event"),
+        }
+    }
+
+    /// Parses the comment of a marked packet, with or without [`COMMENT`].
+    pub fn of_comment(comment: &str) -> Self {
+        match comment.contains("the last of its flow") {
+            true => Self::Time,
+            false => Self::Digest,
+        }
+    }
+}
+
 const VLAN_TYPES: [[u8; 2]; 2] = [[0x81, 0x00], [0x88, 0xa8]];
 /// Enough for the headers of IPv6 and TCP, whose sequence number and checksum tell packets apart.
 const DIGEST_BYTES: usize = 64;
@@ -26,4 +51,26 @@ pub fn digest(frame: &[u8]) -> String {
         packet = &packet[4..];
     }
     short_digest(&packet[..packet.len().min(DIGEST_BYTES)])
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn released_marks_are_written_and_parsed() {
+        for (how, released) in [
+            (
+                MatchedBy::Digest,
+                "trawl trigger packet: matched by the headers in the alert",
+            ),
+            (
+                MatchedBy::Time,
+                "trawl trigger packet: the last of its flow before the event",
+            ),
+        ] {
+            assert_eq!(how.to_comment(), released);
+            assert_eq!(MatchedBy::of_comment(released), how);
+        }
+    }
 }

@@ -12,6 +12,7 @@ use std::fmt;
 
 pub use judge::{FlowContents, Search, TriggerMatch};
 
+use crate::event_comment::StatedEvent;
 use crate::manifest::Manifest;
 use crate::trigger_packet::NOT_FOUND;
 use trawl_text::clean;
@@ -20,8 +21,8 @@ use trawl_text::clean;
 pub const COMMENT_PREFIX: &str = "trawl verdict ";
 /// Length of the comment. It is padded with spaces, so that it can be replaced in a finished file.
 const COMMENT_BYTES: usize = 400;
-/// Beginning of the comments that describe an event.
-const EVENT_PREFIX: &str = "trawl trigger ";
+/// Precedes each remark in a stored verdict. The message of a success must not contain it elsewhere.
+const REMARK_SEPARATOR: &str = "; ";
 
 /// What the search for the packets of an event found. The names are the reasons of the condition `EventCaptured`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -99,6 +100,12 @@ impl Verdict {
         Self::new(Finding::PacketsLost, format!("{what}: {problem}"))
     }
 
+    /// Adds a remark, which leaves the finding as it is.
+    #[must_use]
+    pub fn with_remark(self, remark: &str) -> Self {
+        Self::new(self.finding, [&self.message, REMARK_SEPARATOR, remark].concat())
+    }
+
     /// The comment for the section header. Its length is always the same.
     pub fn to_comment(&self) -> String {
         let text = clean(&format!("{COMMENT_PREFIX}{self}"), COMMENT_BYTES);
@@ -113,7 +120,7 @@ impl Verdict {
         if let Some(stored) = comments.iter().find_map(|comment| Self::from_comment(comment)) {
             return Some(stored);
         }
-        comments.iter().find(|text| text.starts_with(EVENT_PREFIX))?;
+        StatedEvent::of_file(comments)?;
         if packets > 0 && !comments.iter().any(|text| text == NOT_FOUND) {
             let message =
                 "the release that wrote the file did not record whether it contains the packets of the event";
@@ -139,7 +146,7 @@ impl Verdict {
 
     /// Whether the packets of the event are in the file, and the message says more than that.
     pub fn has_remarks(&self) -> bool {
-        self.finding.is_captured() == Some(true) && self.message.contains("; ")
+        self.finding.is_captured() == Some(true) && self.message.contains(REMARK_SEPARATOR)
     }
 
     /// What a person must be told. `None` when the packets of the event are in the file.

@@ -1,7 +1,7 @@
 //! Turns a recording's spec into the request to captured.
 
-use trawl_artifact::trigger_packet;
 use trawl_artifact::verdict::Verdict;
+use trawl_artifact::{event_comment, trigger_packet};
 use trawl_config::pods::{ObjectIdentity, RecordingSpec};
 use trawl_control::validation::{self, MAX_COMMENT_BYTES, SHORT_PRE_TRIGGER_MS, TOP_PRIORITY};
 use trawl_control::{Capture, ChecksumAlgorithm, ClientError, DaemonStatus, EventFlow, Feature, TapIdentity};
@@ -46,9 +46,13 @@ pub fn request(spec: &RecordingSpec, now_ns: u64) -> Capture {
     comments.extend(
         spec.requester
             .as_ref()
-            .map(|user| format!("trawl requester {user}")),
+            .map(|user| [event_comment::REQUESTER, user].concat()),
     );
-    comments.extend(spec.trigger.iter().map(|line| format!("trawl trigger {line}")));
+    comments.extend(
+        spec.trigger
+            .iter()
+            .map(|line| [event_comment::PREFIX, line].concat()),
+    );
     comments.extend(
         spec.trigger_packet
             .iter()

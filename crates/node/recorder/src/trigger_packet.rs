@@ -10,7 +10,7 @@ use std::io::{self, BufReader, Seek};
 
 use trawl_artifact::manifest::Manifest;
 use trawl_artifact::omission::OmissionCause;
-use trawl_artifact::trigger_packet::{COMMENT, EVENT_DELAY, NOT_FOUND, digest};
+use trawl_artifact::trigger_packet::{EVENT_DELAY, MatchedBy, NOT_FOUND, digest};
 use trawl_artifact::verdict::{FlowContents, Search, TriggerMatch, Verdict};
 use trawl_artifact::verify::timestamp;
 use trawl_config::pods::{FlowDetails, RecordingSpec, TriggerPacket};
@@ -21,8 +21,6 @@ use trawl_pcapng::{Packet, PacketReader, comment};
 use fragments::Fragments;
 use probe::Rejected;
 
-const BY_DIGEST: &str = "matched by the headers in the alert";
-const BY_TIME: &str = "the last of its flow before the event";
 const ONLY_LATER: &str = "all packets came after the event, and may belong to a later connection";
 /// How far from its event a packet is searched for, unless the alert is late.
 const SEARCH_NS: u64 = 2_000_000_000;
@@ -85,14 +83,14 @@ pub(crate) fn judge(
     let is_trigger = trigger != TriggerMatch::ByTime || verdict.finding.is_captured() != Some(false);
     let has_mark = mark.is_some();
     if let Some(Mark { end, how }) = mark.filter(|_| is_trigger) {
-        comment::move_to_packet(file, NOT_FOUND, end, &format!("{COMMENT}: {how}"))?;
+        comment::move_to_packet(file, NOT_FOUND, end, &how.to_comment())?;
     }
     let mut verdict = interface_problem
         .into_iter()
         .fold(verdict, Verdict::with_failed_interface);
     // A file from the archive claims to be the event's flow, and only addresses and ports tie these packets to it.
     if manifest.archive.is_some() && found.has_flow && found.wire_bytes == 0 && !has_mark {
-        verdict = Verdict::new(verdict.finding, format!("{}; {ONLY_LATER}", verdict.message));
+        verdict = verdict.with_remark(ONLY_LATER);
     }
     comment::replace(file, &Verdict::placeholder().to_comment(), &verdict.to_comment())
 }
@@ -112,7 +110,7 @@ struct Mark {
     /// The offset where its block ends.
     end: u64,
     /// How it was recognised.
-    how: &'static str,
+    how: MatchedBy,
 }
 
 /// The packets of a file that may have caused an event, each as the offset where its block ends.
@@ -252,12 +250,28 @@ impl Candidates {
         let digest_decides =
             wanted.digest.is_some() && !wanted.details.is_late && !self.is_cut && !drops_duplicates;
         match (self.by_digest, self.by_stamp, self.by_time) {
-            (Some(end), ..) => (TriggerMatch::Exact, Some(Mark { end, how: BY_DIGEST })),
+            (Some(end), ..) => (
+                TriggerMatch::Exact,
+                Some(Mark {
+                    end,
+                    how: MatchedBy::Digest,
+                }),
+            ),
             // A neighbour of a lost packet has nearly the same time.
-            (_, Some(end), _) if !(digest_decides && has_losses) => {
-                (TriggerMatch::ByStamp, Some(Mark { end, how: BY_TIME }))
-            }
-            (.., Some(end)) if !digest_decides => (TriggerMatch::ByTime, Some(Mark { end, how: BY_TIME })),
+            (_, Some(end), _) if !(digest_decides && has_losses) => (
+                TriggerMatch::ByStamp,
+                Some(Mark {
+                    end,
+                    how: MatchedBy::Time,
+                }),
+            ),
+            (.., Some(end)) if !digest_decides => (
+                TriggerMatch::ByTime,
+                Some(Mark {
+                    end,
+                    how: MatchedBy::Time,
+                }),
+            ),
             _ if self.has_cut_headers && !self.has_flow => {
                 (TriggerMatch::NotSearched("snaplen has cut their headers"), None)
             }

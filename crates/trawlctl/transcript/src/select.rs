@@ -3,6 +3,8 @@
 use std::ops::ControlFlow;
 
 use jiff::Timestamp;
+use trawl_artifact::event_comment::StatedEvent;
+use trawl_artifact::trigger_packet::MatchedBy;
 use trawl_pcapng::ReadError;
 use trawl_view::flow::{Endpoint, FlowKey, Vlans};
 
@@ -66,25 +68,16 @@ struct Wanted<'a> {
 
 impl<'a> Wanted<'a> {
     fn new(event: Option<&'a Event>, comments: &[String]) -> Self {
-        let stated = |words: &str| {
-            comments
-                .iter()
-                .find_map(|text| text.strip_prefix("trawl trigger ")?.strip_prefix(words))
-        };
-        let own = stated("SuricataAlert at ").or(stated("HubbleDrop at "));
-        let time = event
-            .map(|event| event.time)
-            .or_else(|| own?.split(',').next()?.parse().ok());
-        let stated_flow = stated("flow ").and_then(|text| {
-            let text = text.split(',').next()?;
+        let stated = StatedEvent::of_file(comments).unwrap_or_default();
+        let time = event.map(|event| event.time).or(stated.time);
+        let stated_flow = stated.flow.and_then(|text| {
             // Analyzers have names for more protocols than a pattern knows.
             text.parse().ok().or_else(|| text.split_once(' ')?.1.parse().ok())
         });
-        let fingerprint = own.and_then(|text| Some(text.split_once("fingerprint ")?.1));
         Self {
             time_ns: time.and_then(|time| time.as_nanosecond().try_into().ok()),
             digest: event.and_then(|event| event.digest.as_deref()),
-            trusts_mark: event.is_none_or(|event| fingerprint == Some(&event.fingerprint)),
+            trusts_mark: event.is_none_or(|event| stated.fingerprint == Some(&event.fingerprint)),
             stated_flow,
         }
     }
@@ -154,10 +147,7 @@ impl Candidate {
             self.trigger = (rank < Rank::Time(0)).then(|| Trigger {
                 packet: packet.frame.number,
                 is_by_time: rank == Rank::Marked
-                    && packet
-                        .frame
-                        .mark
-                        .is_some_and(|how| how.contains("the last of its flow")),
+                    && packet.frame.mark.map(MatchedBy::of_comment) == Some(MatchedBy::Time),
             });
         }
     }

@@ -2,6 +2,7 @@
 
 use jiff::Timestamp;
 use trawl_artifact::archive::ArchivePart;
+use trawl_artifact::event_comment::StatedEvent;
 use trawl_artifact::manifest::{LossBalance, Manifest};
 use trawl_artifact::verify::timestamp;
 use trawl_artifact::{join, omission};
@@ -81,7 +82,7 @@ pub fn event_time_ns(view: &View) -> Option<u64> {
     let manifest = &view.claim.as_ref()?.manifest;
     let from = u64::try_from(manifest.requested_from.as_nanosecond()).ok()?;
     // The lead of an event lies before it, that of a request after it.
-    let lead_ms = trawl_comment(view, "trigger").map_or(0, |_| manifest.bounds.lead_ms);
+    let lead_ms = stated_event(view).map_or(0, |_| manifest.bounds.lead_ms);
     from.checked_add(
         manifest
             .bounds
@@ -91,15 +92,17 @@ pub fn event_time_ns(view: &View) -> Option<u64> {
     )
 }
 
+fn stated_event(view: &View) -> Option<StatedEvent<'_>> {
+    StatedEvent::of_file(&view.measured.salvageable.comments)
+}
+
 /// The window of such a capture counts from the request, so the manifest does not give the time of the event.
 fn is_requested_for_event(view: &View) -> bool {
-    trawl_comment(view, "trigger").is_some_and(|origin| origin == "as stated by the requester")
+    stated_event(view).is_some_and(|event| event.is_by_requester)
 }
 
 fn stated_event_time(view: &View) -> Option<Timestamp> {
-    let text = trawl_comment(view, "trigger SuricataAlert at")
-        .or_else(|| trawl_comment(view, "trigger HubbleDrop at"))?;
-    text.split(',').next()?.parse().ok()
+    stated_event(view)?.time
 }
 
 /// When the other flows begin, if the file has only the event's flow before that.
@@ -366,7 +369,7 @@ fn reasons(fields: &mut Vec<Field>, view: &View) {
         );
         name = "";
     }
-    if name == "Why" {
+    if !name.is_empty() {
         let words = match view.claim {
             Some(_) => "on request; no event",
             None => "not in the file",

@@ -8,6 +8,7 @@ use sha2::{Digest, Sha256};
 use trawl_api::conditions::Reason;
 use trawl_api::names::{GROUP, OPERATOR_FIELD_MANAGER};
 use trawl_api::{CaptureJob, CaptureJobStatus, JobPhase};
+use trawl_artifact::audit_message;
 use trawl_audit::{Action, Actor, Decision, Entry, Ledger, LedgerError, Record, Resource};
 use trawl_text::hex;
 
@@ -53,10 +54,7 @@ impl Act {
                 None => (text(Reason::Accepted), String::new()),
             },
         };
-        let mut message = format!("{} -> {}", phase(from), phase(to.phase));
-        if !detail.is_empty() {
-            message = format!("{message}: {detail}");
-        }
+        let message = audit_message::transition(phase(from), phase(to.phase), &detail);
         Self {
             action: Action::CaptureJobTransition,
             decision: Decision::Allowed,

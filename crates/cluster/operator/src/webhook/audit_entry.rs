@@ -1,6 +1,6 @@
 //! The audit record of an admission decision.
-//!
-//! `trawlctl restore` parses the messages about legal holds, retention and adoption, so their wording must not change.
+
+use std::fmt;
 
 use serde_json::Value;
 use sha2::{Digest, Sha256};
@@ -10,12 +10,25 @@ use trawl_api::LegalHold;
 use trawl_api::names::GROUP;
 use trawl_api::validation::summary;
 use trawl_api::webhooks::Hooked;
+use trawl_artifact::audit_message::{self, SEPARATOR, UNPROVEN};
 use trawl_audit::{Action, Actor, Admission, Decision, Entry, Resource};
 
 use super::{denial, silenced_rules};
 
-/// Begins the peer and the message in the record of a call that may not have come from the API server.
-pub const UNPROVEN: &str = "unproven caller: ";
+/// The caller of a webhook.
+#[derive(Default)]
+pub struct Peer {
+    pub name: String,
+    /// Whether the call may not have come from the API server.
+    pub is_unproven: bool,
+}
+
+impl fmt::Display for Peer {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let mark = if self.is_unproven { UNPROVEN } else { "" };
+        write!(f, "{mark}{}", self.name)
+    }
+}
 
 /// The entry for a verdict.
 pub fn entry(
@@ -25,7 +38,7 @@ pub fn entry(
     verdict: &Verdict,
     action: Action,
     forbidden: bool,
-    peer: &str,
+    peer: &Peer,
 ) -> Entry {
     let (decision, reason, message) = if verdict.problems.is_empty() {
         (
@@ -37,7 +50,7 @@ pub fn entry(
         let reason = denial::reason(&verdict.problems, forbidden);
         (Decision::Denied, reason, summary(&verdict.problems))
     };
-    let message = match peer.starts_with(UNPROVEN) {
+    let message = match peer.is_unproven {
         true => trawl_api::clean(&format!("{UNPROVEN}{message}"), trawl_api::MAX_MESSAGE_BYTES),
         false => message,
     };
@@ -72,7 +85,7 @@ pub fn entry(
         stable_key: format!("admission/{}", admission.uid),
         initiated_by: trawl_api::names::OPERATOR_FIELD_MANAGER.into(),
         admission: known.map(|object| Admission {
-            peer: peer.into(),
+            peer: peer.to_string(),
             generation: object["metadata"]["generation"].as_i64(),
             spec_sha256: sha256(object["spec"].clone()),
         }),
@@ -88,18 +101,15 @@ fn sha256(mut value: Value) -> String {
 fn retention_change(request: &Request) -> String {
     let [old, new] = [&request.old, &request.object].map(|job| job.as_ref().unwrap_or(&Value::Null));
     let [from, to] = [old, new].map(|job| job["spec"]["retention"].as_str().unwrap_or("none"));
-    let retention =
-        (from != to).then(|| format!("the retention of this CaptureJob may change from {from} to {to}"));
-    Vec::from_iter(retention.into_iter().chain(legal_hold_change(request))).join("; ")
+    let retention = (from != to).then(|| audit_message::retention(from, to));
+    Vec::from_iter(retention.into_iter().chain(legal_hold_change(request))).join(SEPARATOR)
 }
 
 fn legal_hold_change(request: &Request) -> Option<String> {
     let [old, new] = [&request.old, &request.object].map(|job| job.as_ref().and_then(legal_hold_text));
     (old != new).then(|| match new.and_then(|text| LegalHold::parse(text).ok()) {
-        Some(LegalHold { until, reason, .. }) => {
-            format!("it may be under a legal hold until {until:.0}: {reason}")
-        }
-        None => "its legal hold may be lifted".into(),
+        Some(LegalHold { until, reason, .. }) => audit_message::hold(until, &reason),
+        None => audit_message::LIFT.into(),
     })
 }
 
@@ -117,9 +127,9 @@ fn allowed_message(
     }
     let hold = legal_hold_change(request)
         .filter(|_| kind == Kind::CaptureJob && request.operation == Operation::Create);
-    let hold = hold.map(|hold| format!("; {hold}")).unwrap_or_default();
+    let hold = hold.map(|hold| format!("{SEPARATOR}{hold}")).unwrap_or_default();
     if let Some(uid) = trawl_admission::adopted_uid(request) {
-        return format!("this {kind} may adopt the stored capture of the {kind} {uid}{hold}");
+        return audit_message::adoption(uid) + &hold;
     }
     if action == Action::ArtifactExpire {
         return format!("this {kind} may be deleted, and with it what is stored of it");

@@ -62,7 +62,7 @@ impl Webhooks {
         hooked: &Hooked,
         purpose: Purpose,
         body: Bytes,
-        peer: &str,
+        peer: &audit_entry::Peer,
         memory: &mut Reservation,
     ) -> Result<Value, Malformed> {
         let mut admission = AdmissionRequest::read(&body)?;
@@ -93,7 +93,7 @@ impl Webhooks {
         hooked: &Hooked,
         purpose: Purpose,
         admission: &mut AdmissionRequest,
-        peer: &str,
+        peer: &audit_entry::Peer,
         start: Instant,
         memory: &mut Reservation,
     ) -> AdmissionResponse {
@@ -135,7 +135,7 @@ impl Webhooks {
         admission: &AdmissionRequest,
         request: &Request,
         verdict: trawl_admission::Verdict,
-        peer: &str,
+        peer: &audit_entry::Peer,
         start: Instant,
     ) -> AdmissionResponse {
         let forbidden = denial::is_forbidden(&self.rules, request, &verdict.problems);

@@ -18,7 +18,7 @@ use trawl_serve::connections::{self, Source};
 use trawl_serve::shares::Shares;
 use trawl_serve::tls::{self, RustlsConfig, TlsInfo};
 
-use super::audit_entry::UNPROVEN;
+use super::audit_entry::Peer;
 use super::budget::{
     BodyBudget, CALLS_BYTES, CONNECTIONS, DECIDING_BYTES, MAX_BODY_BYTES, MIN_PARSED_BYTES, MIN_RAW_BYTES,
     PROVING_BYTES, Rejection, Reservation, TOO_COMPLEX, hold_until_sent,
@@ -105,15 +105,18 @@ async fn handle(
     Source(source): Source,
     request: Request,
 ) -> Result<Response, Rejection> {
-    let mut peer = peer(source, request.extensions());
+    let mut peer = Peer {
+        name: peer(source, request.extensions()),
+        is_unproven: false,
+    };
     let (body, permit) = state.calls.read(source, request).await?;
     if let Some(proofs) = proofs {
         match proofs.origin(&body).await {
             Origin::ApiServer => {}
-            Origin::UnprovenDuringUpgrade => peer = format!("{UNPROVEN}{peer}"),
+            Origin::UnprovenDuringUpgrade => peer.is_unproven = true,
             Origin::Unproven => {
                 tracing::warn!(
-                    peer,
+                    peer = peer.name,
                     "refused a call without proof that it came from the API server"
                 );
                 return Err((StatusCode::FORBIDDEN, NO_PROOF));
@@ -186,4 +189,14 @@ pub async fn serve(
     server
         .serve(connections::limited(router(webhooks, proofs), CONNECTIONS))
         .await
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn doctor_recognizes_the_refusal_without_proof() {
+        assert!(trawl_api::legacy_text::lacks_proof(NO_PROOF));
+    }
 }

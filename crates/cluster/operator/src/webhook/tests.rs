@@ -195,7 +195,13 @@ async fn answer(
         until_decided: None,
     };
     webhooks
-        .review(hooked, purpose, body.to_vec().into(), "", &mut memory)
+        .review(
+            hooked,
+            purpose,
+            body.to_vec().into(),
+            &super::audit_entry::Peer::default(),
+            &mut memory,
+        )
         .await
 }
 

@@ -3,6 +3,7 @@
 
 use trawl_api::FailureReason;
 use trawl_api::conditions::{ConditionStatus, ConditionType, Reason};
+use trawl_artifact::audit_message::NOT_ADOPTED;
 
 use super::decide::{verified, verify, wait_for_store};
 use super::decision::Decision;
@@ -46,8 +47,7 @@ fn refuse(f: &CaptureFacts<'_>, failure: FailureReason, reason: Reason, found: &
         reason,
         found,
     );
-    let message =
-        format!("this CaptureJob was restored, and is not run a second time; it cannot be adopted: {found}");
+    let message = format!("{NOT_ADOPTED}, and is not run a second time; it cannot be adopted: {found}");
     status.fail(failure, &message);
     Decision::end(status.build())
 }

@@ -2,6 +2,7 @@
 
 use k8s_openapi::jiff::Timestamp;
 use trawl_api::{CaptureJob, DropPoint, FlowSnapshot, HubbleSnapshot, SuricataSnapshot, TriggerSnapshot};
+use trawl_artifact::event_comment::{BY_REQUESTER, event_line, flow_line};
 use trawl_artifact::manifest::DiskPart;
 use trawl_artifact::omission;
 
@@ -11,11 +12,7 @@ use trawl_policy::drill::is_drill;
 /// Names the policy, and says when the event was made up or only stated by a person.
 pub fn origin_line(job: &CaptureJob) -> Option<String> {
     let Some(policy) = &job.spec.policy_ref else {
-        return job
-            .spec
-            .for_event
-            .as_ref()
-            .map(|_| "as stated by the requester".into());
+        return job.spec.for_event.as_ref().map(|_| BY_REQUESTER.into());
     };
     let drill = if is_drill(job) {
         "; a drill, not a detection"
@@ -92,9 +89,11 @@ pub(super) fn losses(artifact: &VerifiedArtifact) -> impl Iterator<Item = String
 
 /// One line each for the event, its flow, its rule or drop reason, and its message.
 pub fn lines(trigger: &TriggerSnapshot) -> Vec<String> {
-    let mut lines = vec![format!(
-        "{} at {}, seen at {}, fingerprint {}",
-        trigger.source, trigger.event_time.0, trigger.observed_at.0, trigger.fingerprint
+    let mut lines = vec![event_line(
+        trigger.source.as_str(),
+        trigger.event_time.0,
+        trigger.observed_at.0,
+        &trigger.fingerprint,
     )];
     lines.extend(trigger.flow.as_ref().map(flow));
     if let Some(alert) = &trigger.suricata {
@@ -115,16 +114,11 @@ fn flow(flow: &FlowSnapshot) -> String {
             None => address.to_owned(),
         }
     };
-    let community = flow
-        .community_id
-        .as_ref()
-        .map(|id| format!(", community ID {id}"));
-    format!(
-        "flow {} {} -> {}{}",
+    flow_line(
         flow.protocol.as_deref().unwrap_or("unknown"),
-        end(&flow.source_ip, flow.source_port),
-        end(&flow.destination_ip, flow.destination_port),
-        community.unwrap_or_default()
+        &end(&flow.source_ip, flow.source_port),
+        &end(&flow.destination_ip, flow.destination_port),
+        flow.community_id.as_deref(),
     )
 }
 

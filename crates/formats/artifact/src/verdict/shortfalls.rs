@@ -8,7 +8,7 @@ use std::time::Duration;
 use jiff::Timestamp;
 
 use super::judge::{Cause, Search, seconds};
-use super::{Finding, Verdict};
+use super::{Finding, REMARK_SEPARATOR, Verdict};
 use crate::archive::ArchivePart;
 use crate::manifest::{DiskPart, Manifest};
 use crate::omission::{self, Omission, OmissionCause};
@@ -93,7 +93,7 @@ impl Search {
         facts
             .chain(of_archive)
             .chain(omissions)
-            .map(|text| format!("; {text}"))
+            .map(|text| format!("{REMARK_SEPARATOR}{text}"))
             .collect()
     }
 

@@ -134,8 +134,8 @@ impl Case {
     }
 }
 
-fn marked(finding: Finding, number: usize, how: &str) -> (Finding, Option<(usize, String)>) {
-    (finding, Some((number, format!("{COMMENT}: {how}"))))
+fn marked(finding: Finding, number: usize, how: MatchedBy) -> (Finding, Option<(usize, String)>) {
+    (finding, Some((number, how.to_comment())))
 }
 
 #[test]
@@ -145,7 +145,7 @@ fn finds_the_logged_packet_in_every_encapsulation() {
         let found = Case::new(nesting).with_digest().judge();
         assert_eq!(
             found,
-            marked(TriggerPacketFound, REQUEST, BY_DIGEST),
+            marked(TriggerPacketFound, REQUEST, MatchedBy::Digest),
             "{nesting:?}"
         );
     }
@@ -157,7 +157,10 @@ fn finds_a_logged_frame_whatever_addresses_the_alert_names() {
         let mut case = Case::new(&[Encapsulation::Pppoe]);
         case.alert().digest = Some(digest(&case.frames[number]));
         (case.queue, case.alert().filter) = (queue, "host 10.9.9.9".into());
-        assert_eq!(case.judge(), marked(TriggerPacketFound, number, BY_DIGEST));
+        assert_eq!(
+            case.judge(),
+            marked(TriggerPacketFound, number, MatchedBy::Digest)
+        );
     }
 }
 
@@ -172,7 +175,7 @@ fn other_packets_of_the_flow_do_not_pass_for_the_logged_one() {
 fn packet_with_the_time_of_the_alert_needs_no_equal_bytes() {
     let mut case = Case::new(&[]);
     (case.alert().digest, case.event_ns) = (Some("other".into()), 3 * MS);
-    assert_eq!(case.judge(), marked(TriggerPacketFound, REQUEST, BY_TIME));
+    assert_eq!(case.judge(), marked(TriggerPacketFound, REQUEST, MatchedBy::Time));
     case.lost = 1;
     assert_eq!(
         case.judge(),
@@ -185,10 +188,10 @@ fn packet_with_the_time_of_the_alert_needs_no_equal_bytes() {
 fn without_a_usable_digest_the_last_packet_before_the_event_counts() {
     let mut case = Case::new(&[Encapsulation::Gre]);
     case.event_ns = 9 * MS / 2;
-    assert_eq!(case.judge(), marked(TriggerPacketFound, REQUEST, BY_TIME));
+    assert_eq!(case.judge(), marked(TriggerPacketFound, REQUEST, MatchedBy::Time));
     let mut case = case.with_digest();
     case.snaplen = 84;
-    assert_eq!(case.judge(), marked(TriggerPacketFound, REQUEST, BY_TIME));
+    assert_eq!(case.judge(), marked(TriggerPacketFound, REQUEST, MatchedBy::Time));
 }
 
 #[test]
@@ -199,7 +202,7 @@ fn only_a_late_alert_is_matched_with_old_packets() {
     assert_eq!(case.judge(), (TriggerPacketMissing, None));
     case.alert().details.is_late = true;
     case.alert().details.flow_start_ns = Some(FIRST_PACKET_NS);
-    assert_eq!(case.judge(), marked(FlowFound, 4, BY_TIME));
+    assert_eq!(case.judge(), marked(FlowFound, 4, MatchedBy::Time));
 }
 
 #[test]
@@ -231,12 +234,12 @@ fn finds_the_flow_on_a_tunnel_port_that_the_alert_lacks() {
         case.event_ns = 9 * MS / 2;
         assert_eq!(
             case.judge(),
-            marked(TriggerPacketFound, REQUEST, BY_TIME),
+            marked(TriggerPacketFound, REQUEST, MatchedBy::Time),
             "{tunnel:?}"
         );
         assert_eq!(
             case.with_digest().judge(),
-            marked(TriggerPacketFound, REQUEST, BY_DIGEST),
+            marked(TriggerPacketFound, REQUEST, MatchedBy::Digest),
             "{tunnel:?}"
         );
     }
@@ -246,7 +249,7 @@ fn finds_the_flow_on_a_tunnel_port_that_the_alert_lacks() {
 fn alert_on_the_outer_flow_of_such_a_tunnel_finds_it() {
     let mut case = Case::new(&[Encapsulation::Vxlan]).on_other_port();
     (case.alert().filter, case.event_ns) = (format!("udp dst port {OTHER_PORT}"), 3 * MS);
-    assert_eq!(case.judge(), marked(TriggerPacketFound, REQUEST, BY_TIME));
+    assert_eq!(case.judge(), marked(TriggerPacketFound, REQUEST, MatchedBy::Time));
 }
 
 #[test]
@@ -329,7 +332,10 @@ fn missing_handshake_is_named_when_the_alert_has_no_flow_start() {
 fn equal_packet_long_after_the_event_is_not_its_trigger() {
     let mut case = Case::new(&[]).with_digest();
     case.delay_ns = 1000 * MS;
-    assert_eq!(case.judge(), marked(TriggerPacketFound, REQUEST, BY_DIGEST));
+    assert_eq!(
+        case.judge(),
+        marked(TriggerPacketFound, REQUEST, MatchedBy::Digest)
+    );
     case.delay_ns = 17_000 * MS;
     let (finding, mark) = case.judge();
     assert_eq!((finding.is_captured(), mark), (Some(false), None));

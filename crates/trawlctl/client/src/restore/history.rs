@@ -1,21 +1,11 @@
 //! Replays the audit ledger, to find the last legal hold and retention of each capture.
-//!
-//! Records state both only in their message. Ledgers cannot be rewritten, so the wording that is parsed here is a stored
-//! format, which `webhook/audit_entry.rs` of the operator writes.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 
 use jiff::Timestamp;
-use trawl_api::{GoDuration, LegalHold, MAX_HOLD_REASON_BYTES, clean};
+use trawl_api::{GoDuration, JobPhase, LegalHold, MAX_HOLD_REASON_BYTES, clean};
+use trawl_artifact::audit_message::{AuditMessage, HoldChange};
 use trawl_audit::{Action, Decision, Entry};
-
-const UNPROVEN: &str = "unproven caller: ";
-const ADOPTION: &str = "this CaptureJob may adopt the stored capture of the CaptureJob ";
-const RETENTION: &str = "the retention of this CaptureJob may change from ";
-const HOLD: &str = "it may be under a legal hold until ";
-const LIFT: &str = "its legal hold may be lifted";
-const FAILED_ADOPTION: &str = "-> Failed: this CaptureJob was restored";
-const COMPLETION: &str = "-> Completed";
 
 /// What the ledger says about one capture, through all the CaptureJobs that it has had.
 #[derive(Debug, Default)]
@@ -65,13 +55,13 @@ impl History {
             return;
         }
         self.jobs.insert(job.uid.clone());
-        let message = entry.message.trim_start_matches(UNPROVEN);
-        // The reason of a hold is free text, so only the text before it is searched.
-        let (head, hold) = message
-            .split_once(HOLD)
-            .map_or((message, None), |(head, hold)| (head, Some(hold)));
-        let first_clause = head.split(';').next().unwrap_or_default();
-        if let Some(uid) = first_clause.strip_prefix(ADOPTION) {
+        let message = AuditMessage::parse(&entry.message);
+        let hold = placed_hold(message.hold, entry);
+        let is_hold_unreadable = message.hold == Some(HoldChange::Unreadable);
+        let retention = message
+            .new_retention
+            .and_then(|text| GoDuration::parse(text).ok());
+        if let Some(uid) = message.adopted_uid {
             self.adopters.insert(job.uid.clone(), uid.into());
         }
         let uid = self.adopters.get(&job.uid).unwrap_or(&job.uid);
@@ -84,12 +74,12 @@ impl History {
                 ..CaptureHistory::default()
             });
         // The hold of a job that could not adopt is lifted to delete the job, and not to release the capture.
-        let may_shorten = !entry.message.starts_with(UNPROVEN) && !self.failed_adopters.contains(&job.uid);
+        let may_shorten = !message.is_unproven && !self.failed_adopters.contains(&job.uid);
         match entry.action {
-            Action::CaptureJobTransition if head.contains(FAILED_ADOPTION) => {
+            Action::CaptureJobTransition if message.is_failed_adoption => {
                 self.failed_adopters.insert(job.uid.clone());
             }
-            Action::CaptureJobTransition if head.contains(COMPLETION) => {
+            Action::CaptureJobTransition if message.new_phase == Some(JobPhase::Completed.as_str()) => {
                 capture.completed_at.get_or_insert(time);
                 capture.is_deleted = false;
             }
@@ -97,23 +87,22 @@ impl History {
                 capture.is_deleted = true;
             }
             Action::RetentionChange if may_shorten => {
-                let retention = parse_retention(first_clause).map(|retention| (time, retention));
-                if hold.is_some() || head.ends_with(LIFT) {
-                    capture.hold = hold.and_then(|text| parse_hold(text, entry));
+                let retention = retention.map(|retention| (time, retention));
+                if message.hold.is_some() {
+                    capture.hold = hold;
                     capture.hold_changed_at = Some(time);
-                    capture.is_unreadable = hold.is_some() && capture.hold.is_none();
+                    capture.is_unreadable = is_hold_unreadable;
                 } else {
-                    capture.is_unreadable |= !head.starts_with(RETENTION);
+                    capture.is_unreadable |= message.new_retention.is_none();
                 }
                 capture.retention = retention.or(capture.retention.take());
             }
             // A job that was restored from an old backup lifts no hold by lacking it.
             Action::RetentionChange | Action::CaptureJobManualCreate | Action::CaptureJobPolicyCreate => {
-                let parsed = hold.and_then(|text| parse_hold(text, entry));
-                capture.is_unreadable |= hold.is_some() && parsed.is_none();
-                capture.hold = longer(capture.hold.take(), parsed);
+                capture.is_unreadable |= is_hold_unreadable;
+                capture.hold = longer(capture.hold.take(), hold);
                 // With the earliest time, this retention counts only if it is longer than the saved one.
-                let retention = parse_retention(first_clause).map(|retention| (Timestamp::MIN, retention));
+                let retention = retention.map(|retention| (Timestamp::MIN, retention));
                 let retentions = retention.into_iter().chain(capture.retention.take());
                 capture.retention = retentions.max_by_key(|(_, retention)| retention.get());
             }
@@ -130,8 +119,10 @@ pub fn longer(first: Option<LegalHold>, second: Option<LegalHold>) -> Option<Leg
         .max_by_key(|hold| hold.until)
 }
 
-fn parse_hold(text: &str, entry: &Entry) -> Option<LegalHold> {
-    let (until, reason) = text.split_once(": ")?;
+fn placed_hold(change: Option<HoldChange<'_>>, entry: &Entry) -> Option<LegalHold> {
+    let HoldChange::Placed { until, reason } = change? else {
+        return None;
+    };
     // The ledger redacts text, which can leave a reason too long or blank.
     let mut reason = clean(reason, MAX_HOLD_REASON_BYTES);
     if reason.trim().is_empty() {
@@ -140,10 +131,6 @@ fn parse_hold(text: &str, entry: &Entry) -> Option<LegalHold> {
     Some(LegalHold {
         by: entry.actor.username.clone(),
         reason,
-        until: until.parse().ok()?,
+        until,
     })
-}
-
-fn parse_retention(clause: &str) -> Option<GoDuration> {
-    GoDuration::parse(clause.strip_prefix(RETENTION)?.split_once(" to ")?.1).ok()
 }
