@@ -1,5 +1,6 @@
 //! The error of a command: what happened, and what to do next.
 
+use std::fmt::Display;
 use std::process::ExitCode;
 
 /// A failure, as the user reads it.
@@ -10,6 +11,15 @@ pub struct Failure {
     hint: Option<String>,
     /// Wrong usage: nothing was attempted.
     usage: bool,
+    cause: Option<Cause>,
+}
+
+/// The causes on which a caller acts.
+#[derive(Clone, Debug, PartialEq, Eq)]
+enum Cause {
+    MissingRole,
+    /// With the name of the input.
+    InvalidInput(String),
 }
 
 impl Failure {
@@ -19,6 +29,7 @@ impl Failure {
             message: message.into(),
             hint: None,
             usage: false,
+            cause: None,
         }
     }
 
@@ -28,6 +39,31 @@ impl Failure {
             usage: true,
             ..Self::new(message)
         }
+    }
+
+    /// A wrong value in the input `name`.
+    pub fn invalid_input(name: &str, problem: impl Display) -> Self {
+        Self {
+            cause: Some(Cause::InvalidInput(name.into())),
+            ..Self::usage(format!("{name}: {problem}"))
+        }
+    }
+
+    /// Whether the input `name` has a wrong value.
+    pub fn is_of_input(&self, name: &str) -> bool {
+        matches!(&self.cause, Some(Cause::InvalidInput(input)) if input == name)
+    }
+
+    /// Records that RBAC has denied the request.
+    pub(crate) fn missing_role(self) -> Self {
+        Self {
+            cause: Some(Cause::MissingRole),
+            ..self
+        }
+    }
+
+    pub(crate) fn is_missing_role(&self) -> bool {
+        self.cause == Some(Cause::MissingRole)
     }
 
     /// Adds what to do next.
@@ -50,5 +86,18 @@ impl Failure {
             eprintln!("  {}", hint.replace('\n', "\n  "));
         }
         ExitCode::from(if self.usage { 2 } else { 1 })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn invalid_input_is_not_read_from_the_message() {
+        let failure = Failure::invalid_input("rule", "too large");
+        assert_eq!(failure.to_string(), "rule: too large");
+        assert!(failure.is_of_input("rule") && !failure.is_of_input("network"));
+        assert!(!Failure::usage("rule: too large").is_of_input("rule"));
     }
 }

@@ -21,9 +21,9 @@ pub async fn silenced<T>(requests: impl Future<Output = T>) -> T {
     without("", requests).await
 }
 
-/// Runs requests, and prints none of their warnings that begin with `prefix`.
-pub async fn without<T>(prefix: &'static str, requests: impl Future<Output = T>) -> T {
-    SILENCED.scope(prefix, requests).await
+/// Runs requests, and prints none of their warnings about `field`, with whose path a warning begins.
+pub async fn without<T>(field: &'static str, requests: impl Future<Output = T>) -> T {
+    SILENCED.scope(field, requests).await
 }
 
 fn is_shown(text: &str) -> bool {

@@ -28,13 +28,13 @@ impl MuteForm {
     /// The rule and the hosts. An error begins with the name of its input.
     pub fn scope(&self) -> Result<Mute, Failure> {
         let rule = self.rule.trim().parse().ok().filter(|id| *id > 0);
-        let rule = rule.ok_or_else(|| Failure::usage("rule: must be from 1 to 4294967295"))?;
+        let rule = rule.ok_or_else(|| Failure::invalid_input("rule", "must be from 1 to 4294967295"))?;
         let network = Some(self.network.trim())
             .filter(|text| !text.is_empty())
             .map(str::parse);
         let network = network
             .transpose()
-            .map_err(|error| Failure::usage(format!("network: {error}")))?;
+            .map_err(|error| Failure::invalid_input("network", error))?;
         Ok(mute::scope(rule, network))
     }
 

@@ -55,7 +55,7 @@ pub async fn create(cluster_args: &ClusterArgs, mut args: CreateArgs) -> Result<
     let creation = retrying(async || jobs.create(&PostParams::default(), &wanted).await);
     let job = match plan {
         // The verdict has said how far the history reaches.
-        Some(_) => warnings::without("spec.preTrigger: a capture reaches back", creation).await,
+        Some(_) => warnings::without("spec.preTrigger", creation).await,
         None => creation.await,
     };
     let job = job.map_err(|error| api_failure("no capture was created", namespace, &error))?;

@@ -6,8 +6,8 @@ use reqwest::{Response, StatusCode};
 
 use super::CheckContext;
 use super::check::Check;
+use crate::Failure;
 use crate::connect::Proxies;
-use crate::download::ticket::ROLE_HINT;
 use crate::download::{Route, Routes, TransferError, discover};
 
 const ADDRESS: &str = "gateway URL";
@@ -63,10 +63,14 @@ async fn check_without_url(route: &Route) -> Check {
             "no URL is published; the gateway answers through the API server",
         );
     };
-    let found = format!("no URL is published, and {}", error.failure());
-    let advice = error.failure().advice().unwrap_or_default();
+    check_unreachable(error.failure())
+}
+
+fn check_unreachable(failure: &Failure) -> Check {
+    let found = format!("no URL is published, and {failure}");
+    let advice = failure.advice().unwrap_or_default();
     // A user who lacks the role for this route may be giving --gateway.
-    match advice.starts_with(ROLE_HINT) {
+    match failure.is_missing_role() {
         true => Check::warn(ADDRESS, found, advice),
         false => Check::fail(ADDRESS, found, advice),
     }
@@ -117,6 +121,7 @@ fn check_expiry(end: Timestamp, now: Timestamp) -> Check {
 mod tests {
     use super::*;
     use crate::doctor::check::Outcome;
+    use crate::download::ticket::ROLE_HINT;
 
     #[test]
     fn a_certificate_is_complained_about_before_it_ends() {
@@ -132,6 +137,15 @@ mod tests {
                 outcome,
                 "{end}"
             );
+        }
+    }
+
+    #[test]
+    fn missing_role_is_a_warning_whatever_the_advice_says() {
+        for advice in [ROLE_HINT, "other words"] {
+            let failure = Failure::new("denied").hint(advice);
+            assert_eq!(check_unreachable(&failure).outcome, Outcome::Fail);
+            assert_eq!(check_unreachable(&failure.missing_role()).outcome, Outcome::Warn);
         }
     }
 }

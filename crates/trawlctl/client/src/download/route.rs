@@ -156,7 +156,10 @@ fn not_reached(
     ));
     let hint = match status.map(|status| status.as_u16()) {
         Some(401) => "the API server did not accept your credentials; check the kubeconfig",
-        Some(403) => &format!("{ROLE_HINT}; until then give --gateway URL and --gateway-ca FILE"),
+        Some(403) => {
+            let hint = format!("{ROLE_HINT}; until then give --gateway URL and --gateway-ca FILE");
+            return failure.missing_role().hint(hint).into();
+        }
         Some(404) => "check that Trawl is installed in this namespace, or choose another with -n NAME",
         _ => {
             // Kubernetes 1.37 says "no endpoints" also of a missing Service, which most users may not look up.
@@ -211,5 +214,13 @@ mod tests {
             url.as_str(),
             "https://g/trawl/capturejobs/a%2F..%2Fb%3Fc/download"
         );
+    }
+
+    #[test]
+    fn only_a_denial_is_a_missing_role() {
+        for code in [401, 403, 404, 503] {
+            let error = not_reached(StatusCode::from_u16(code).ok(), "any words", None);
+            assert_eq!(error.failure().is_missing_role(), code == 403);
+        }
     }
 }

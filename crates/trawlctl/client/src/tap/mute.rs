@@ -51,7 +51,12 @@ pub fn scope(rule: u32, network: Option<Network>) -> Mute {
 
 /// Adds the reason and the duration that a user has typed. An error begins with the name of its input.
 pub fn complete(scope: Mute, reason: &str, duration: &str, now: Timestamp) -> Result<Mute, Failure> {
-    let invalid = || Failure::usage("duration: must be from 1s to 3650d, such as 30m, 12h or 7d, or forever");
+    let invalid = || {
+        Failure::invalid_input(
+            "duration",
+            "must be from 1s to 3650d, such as 30m, 12h or 7d, or forever",
+        )
+    };
     let until = match duration.trim() {
         "forever" => None,
         text => {
@@ -68,7 +73,7 @@ pub fn complete(scope: Mute, reason: &str, duration: &str, now: Timestamp) -> Re
         ..scope
     };
     match mute.problems().first() {
-        Some(problem) => Err(Failure::usage(format!("{}: {}", problem.field, problem.message))),
+        Some(problem) => Err(Failure::invalid_input(&problem.field, &problem.message)),
         None => Ok(mute),
     }
 }

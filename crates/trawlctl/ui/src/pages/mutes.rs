@@ -104,7 +104,7 @@ impl MutePage<'_> {
         let is_invalid = self
             .failure
             .as_ref()
-            .is_some_and(|failure| failure.to_string().starts_with(&format!("{name}:")));
+            .is_some_and(|failure| failure.is_of_input(name));
         html! {
             div {
                 label for=(name) { (label) }
