@@ -43,7 +43,7 @@ impl Deployed {
             }
         }
         let literal = regex(r#""([\w./-]+)""#);
-        for name in source::crates()? {
+        for name in source::crates()?.into_keys() {
             for (_, code) in source::rust_of_crate(&name)? {
                 deployed
                     .names

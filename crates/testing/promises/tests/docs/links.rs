@@ -6,6 +6,9 @@ use std::path::Path;
 
 use crate::manual::{pages, repository};
 
+/// The index lists this folder instead of its pages.
+const DECISION_RECORDS: &str = "contributing/adr";
+
 /// The lines of a page without code blocks.
 fn lines(page: &Path) -> Vec<String> {
     let text = fs::read_to_string(page).unwrap_or_else(|e| panic!("{}: {e}", page.display()));
@@ -62,21 +65,25 @@ fn links(page: &Path) -> Vec<String> {
     links
 }
 
+/// Whether the file and the anchor of a link on `page` exist.
+pub fn resolves(page: &Path, link: &str) -> bool {
+    let (path, anchor) = link.split_once('#').unwrap_or((link, ""));
+    let target = if path.is_empty() {
+        page.to_owned()
+    } else {
+        page.with_file_name("").join(path)
+    };
+    target.exists() && (anchor.is_empty() || anchors(&target).contains(anchor))
+}
+
 #[test]
 fn every_link_and_anchor_in_markdown_files_resolves() {
     let repository = repository();
     let (mut count, mut broken) = (0, vec![]);
     for page in pages(&repository) {
         for link in links(&page) {
-            let (path, anchor) = link.split_once('#').unwrap_or((&link, ""));
-            let target = if path.is_empty() {
-                page.clone()
-            } else {
-                page.with_file_name("").join(path)
-            };
-            let found = target.exists() && (anchor.is_empty() || anchors(&target).contains(anchor));
             count += 1;
-            if !found {
+            if !resolves(&page, &link) {
                 let name = page.strip_prefix(&repository).unwrap_or(&page).display();
                 broken.push(format!("{name}: {link}"));
             }
@@ -96,7 +103,11 @@ fn the_index_lists_every_page_exactly_once() {
             .strip_prefix(&docs)
             .expect("a page of docs")
             .to_string_lossy();
-        let entry = if name.starts_with("adr/") { "adr" } else { &*name };
+        let entry = if name.starts_with(DECISION_RECORDS) {
+            DECISION_RECORDS
+        } else {
+            &*name
+        };
         let times = listed.iter().filter(|link| *link == entry).count();
         assert_eq!(times, 1, "docs/index.md lists {entry} {times} times");
     }

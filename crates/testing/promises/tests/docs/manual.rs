@@ -34,22 +34,29 @@ pub fn repository() -> PathBuf {
     path.canonicalize().expect("the repository exists")
 }
 
-/// The Markdown files below `directory`, without those of build output and hidden directories.
-pub fn pages(directory: &Path) -> Vec<PathBuf> {
-    let mut pages = vec![];
+/// The files below `directory`, without build output and the hidden directories of local tools.
+pub fn files(directory: &Path) -> Vec<PathBuf> {
+    let mut files = vec![];
     for entry in fs::read_dir(directory).expect("a directory") {
-        let path = entry.expect("an entry").path();
-        let name = path
-            .file_name()
-            .unwrap_or_default()
-            .to_string_lossy()
-            .into_owned();
-        if path.is_dir() && (name == ".github" || !name.starts_with('.') && name != "target") {
-            pages.extend(self::pages(&path));
-        } else if name.ends_with(".md") {
-            pages.push(path);
+        let entry = entry.expect("an entry");
+        let (name, kind) = (
+            entry.file_name().display().to_string(),
+            entry.file_type().expect("a file type"),
+        );
+        let is_hidden = name.starts_with('.') && ![".ci", ".config", ".github"].contains(&&*name);
+        if kind.is_file() {
+            files.push(entry.path());
+        } else if kind.is_dir() && !is_hidden && !["target", "release"].contains(&&*name) {
+            files.extend(self::files(&entry.path()));
         }
     }
+    files
+}
+
+/// The Markdown files below `directory`.
+pub fn pages(directory: &Path) -> Vec<PathBuf> {
+    let mut pages = files(directory);
+    pages.retain(|path| path.extension().is_some_and(|extension| extension == "md"));
     pages
 }
 
