@@ -116,3 +116,20 @@ impl Store {
         }
     }
 }
+
+#[cfg(test)]
+mod stored {
+    use serde_json::json;
+    use trawl_fixtures::stored::{assert_whole, document, path};
+
+    use super::*;
+
+    #[test]
+    fn record_of_the_applied_content_is_read_whole() {
+        let (applied, checked) = &Store(path("d7bf8c57/sensor")).load().unwrap();
+        assert_whole(
+            &json!(Record { applied, checked }),
+            &document("d7bf8c57/sensor/applied.json"),
+        );
+    }
+}

@@ -1,4 +1,5 @@
-//! The rings that earlier versions have written open whole, and are continued. The files are in `testing/fixtures/stored`.
+//! The rings that earlier versions have written open whole and are continued, and their archived flows are exported.
+//! The files are in `testing/fixtures/stored`.
 
 use std::fs::{self, File};
 use std::ops::ControlFlow;
@@ -7,18 +8,24 @@ use std::process::{Command, Output};
 use std::time::Duration;
 
 use pcap_file::pcapng::PcapNgReader;
-use serde_json::Value;
+use serde_json::{Value, json};
+use trawl_control::{Client, Reply};
+use trawl_fixtures::process::KillOnDrop;
 use trawl_fixtures::stored::{self, assert_whole};
+use trawl_fixtures::wait;
 use trawl_history::{
     Directory, EncryptionKey, Reader, RingAndNic, RingOwner, Run, RunLimits, Settings, Snapshot, StoredRing,
     Writer,
 };
 
 /// Each ring, and the number of its frames.
-const RINGS: [(&str, u32); 3] = [
+const RINGS: [(&str, u32); 6] = [
     ("b9d0b08/history", 20),
     ("b9d0b08/history-encrypted", 10),
     ("801334b0/history", 20),
+    ("d7bf8c57/history", 20),
+    ("d7bf8c57/history-encrypted", 10),
+    ("d7bf8c57/history-losses", 10),
 ];
 const SECOND_NS: u64 = 1_000_000_000;
 
@@ -177,4 +184,54 @@ fn ring_of_an_unknown_version_is_refused_by_name() {
         !output.status.success() && stderr.contains("has format version 3"),
         "{stderr}"
     );
+}
+
+/// A daemon without a tap needs no privileges.
+async fn serve_archive(directory: &Path) -> (KillOnDrop, Client) {
+    let client = Client::new(directory.join("captured.sock"));
+    let mut command = Command::new(env!("CARGO_BIN_EXE_trawl-captured"));
+    command.args("serve --log-level error --archive-dir . --socket".split(' '));
+    command.arg(client.socket()).current_dir(directory);
+    command.arg(format!("--socket-group={}", rustix::process::getegid().as_raw()));
+    if directory.join("test.key").exists() {
+        command.arg("--archive-key=test.key");
+    }
+    let daemon = KillOnDrop::spawn(&mut command);
+    wait::until_true("the daemon listens", async || client.status().await.is_ok()).await;
+    (daemon, client)
+}
+
+#[tokio::test]
+async fn archived_flow_is_exported_as_by_its_writer() {
+    for fixture in ["d7bf8c57/archive", "d7bf8c57/archive-encrypted"] {
+        let directory = tempfile::tempdir().unwrap();
+        stored::copy(fixture, directory.path());
+        let (_daemon, client) = serve_archive(directory.path()).await;
+        let request = json!({"fingerprint": "event-0", "capture": {
+            "tap": {"namespace": "trawl-system", "name": "north-south", "uid": "1"},
+            "durationMs": 1000, "maxSizeBytes": 1 << 20, "snaplen": 0,
+        }});
+        let file = directory.path().join("today.pcapng");
+        let export = client.export_flow(
+            serde_json::from_value(request).unwrap(),
+            File::create(&file).unwrap(),
+        );
+        let (mut replies, _cancel) = export.await.unwrap();
+        let ended = loop {
+            if let Reply::Ended(ended) = replies.next().await.unwrap().unwrap() {
+                break json!(ended);
+            }
+        };
+        let released = stored::document(&format!("{fixture}/export.json"));
+        for field in ["stopReason", "balance", "notes"] {
+            assert_whole(&ended[field], &released[field]);
+        }
+        let read = packets(&file);
+        assert_eq!(read, packets(&directory.path().join("export.pcapng")));
+        assert!(
+            read.into_iter()
+                .map(|(_, frame)| frame)
+                .eq((0..10).map(stored::frame))
+        );
+    }
 }

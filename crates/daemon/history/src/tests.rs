@@ -5,6 +5,7 @@ mod index;
 mod nic_losses;
 mod queues;
 mod read_ahead;
+mod stored;
 mod version;
 
 use std::ops::{ControlFlow, Range};

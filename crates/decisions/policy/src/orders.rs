@@ -175,3 +175,22 @@ mod tests {
         );
     }
 }
+
+#[cfg(test)]
+mod stored {
+    use serde_json::json;
+    use trawl_fixtures::stored::{assert_whole, document};
+
+    use super::*;
+    use crate::{Policy, ResolvedTap};
+
+    #[test]
+    fn policies_on_a_sensors_disk_stay_whole_and_valid() {
+        let released = document("d7bf8c57/sensor/policies.json");
+        let armed = ArmedPolicies::deserialize(&released).unwrap();
+        assert_whole(&json!(armed), &released);
+        for policy in &armed.policies {
+            assert!(Policy::new(policy, Ok(ResolvedTap::on_node("1", "sensor-1"))).is_ok());
+        }
+    }
+}

@@ -42,3 +42,18 @@ impl RunRecord {
         Ok(serde_json::from_slice(&std::fs::read(run_record_path(capture))?)?)
     }
 }
+
+#[cfg(test)]
+mod stored {
+    use serde_json::json;
+    use trawl_fixtures::stored::{assert_whole, document, path};
+
+    use super::*;
+
+    #[test]
+    fn record_of_an_interrupted_capture_is_read_whole() {
+        let capture = "d7bf8c57/standalone/auto-380b1daeb197f8ed-1798832627.pcapng.part";
+        let record = RunRecord::load(&path(capture)).unwrap();
+        assert_whole(&json!(record), &document(&format!("{capture}.run")));
+    }
+}

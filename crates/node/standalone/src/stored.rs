@@ -16,7 +16,7 @@ use trawl_api::CaptureJob;
 use trawl_events::event::Event;
 use trawl_policy::Outcome;
 
-const VERSIONS: [&str; 2] = ["b9d0b08", "801334b0"];
+const VERSIONS: [&str; 3] = ["b9d0b08", "801334b0", "d7bf8c57"];
 
 /// A copy of the directory, its finished job, and the job that `kill -9` has interrupted.
 fn open(version: &str) -> (TempDir, Directory, [CaptureJob; 2]) {
@@ -126,17 +126,19 @@ fn stored_jobs_keep_their_cooldown() {
 fn captures_are_deleted_after_their_retention_and_not_before() {
     for version in VERSIONS {
         let (root, directory, jobs) = open(version);
-        let (before, created) = (
-            stored::files(root.path()),
-            jobs[0].metadata.creation_timestamp.as_ref().unwrap().0,
-        );
+        let files = || {
+            let mut files = stored::files(root.path());
+            files.retain(|file| !file.ends_with(trawl_clock::FILE));
+            files
+        };
+        // With a saved clock, the first 29 days would be a jump.
+        let _ = fs::remove_file(root.path().join(".state/clock.json"));
+        let (before, created) = (files(), jobs[0].metadata.creation_timestamp.as_ref().unwrap().0);
         let after_days = |days: u64| {
             directory
                 .delete_expired(created + Duration::from_secs(days * 86_400))
                 .unwrap();
-            let mut files = stored::files(root.path());
-            files.retain(|file| !file.ends_with(trawl_clock::FILE));
-            files
+            files()
         };
         assert_eq!(after_days(29), before);
         assert_eq!(after_days(4000), before, "the clock has jumped");
@@ -148,7 +150,21 @@ fn captures_are_deleted_after_their_retention_and_not_before() {
             "policy.yaml",
             "public-key",
         ];
-        assert_eq!(after_days(31), kept.map(std::path::PathBuf::from));
+        // Not every version has these. The daemon expires the archive.
+        let state = [
+            ".state/archive",
+            ".state/misses.json",
+            ".state/problems.json",
+            ".state/source.json",
+        ];
+        let mut kept = Vec::from(kept.map(std::path::PathBuf::from));
+        kept.extend(
+            before
+                .into_iter()
+                .filter(|file| state.iter().any(|name| file.starts_with(name))),
+        );
+        kept.sort();
+        assert_eq!(after_days(31), kept);
     }
 }
 
@@ -163,4 +179,42 @@ fn saved_clock_is_read_whole() {
         clock.skipped_since(std::time::UNIX_EPOCH),
         Duration::from_secs(86_400)
     );
+}
+
+#[test]
+fn misses_problems_and_archive_source_are_read_whole() {
+    let now = "2027-01-02T00:00:00Z".parse().unwrap();
+    for fixture in ["d7bf8c57/standalone", "d7bf8c57/standalone-misses"] {
+        let output = stored::path(fixture);
+        for (name, read) in [
+            ("misses", json!(misses::Misses::load(&output, now))),
+            ("problems", json!(health::saved_problems(&output))),
+            ("source", json!(ArchiveSource::load(&output).unwrap())),
+        ] {
+            assert_whole(&read, &stored::document(&format!("{fixture}/.state/{name}.json")));
+        }
+    }
+}
+
+#[tokio::test]
+async fn interrupted_capture_is_salvaged_with_its_packets() {
+    let (root, _directory, [_, job]) = open("d7bf8c57");
+    let tap = ArchiveSource::load(root.path()).unwrap().tap;
+    let spec = trawl_lifecycle::capture::recording(&job, tap, CaptureDefaults::default());
+    let part = root.path().join(format!("{}.pcapng.part", directory::name(&job)));
+    let recording = trawl_recorder::Recording::salvage(&spec, &part).await.unwrap();
+    assert_eq!(recording.manifest.packet_count, 10);
+    assert_eq!(
+        trawl_testbed::capture_files::packets(&part).unwrap(),
+        Vec::from_iter((10..20).map(stored::frame))
+    );
+}
+
+#[test]
+fn archived_alert_keeps_its_description_and_fingerprint() {
+    let released = stored::document("d7bf8c57/archived-alert.json");
+    let description = released["description"].as_str().unwrap();
+    let alert: trawl_policy::archive::ArchivedEvent = serde_json::from_str(description).unwrap();
+    assert_whole(&json!(alert), &stored::documents(description)[0]);
+    assert_eq!(released["fingerprint"], trawl_policy::fingerprint(&alert.id));
 }

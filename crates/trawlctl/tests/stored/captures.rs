@@ -33,6 +33,7 @@ fn captures_verify_and_have_every_packet() {
         (0..10).collect(),
         (0..18).chain(20..25).collect(),
         (0..10).collect(),
+        (0..20).collect(),
     ];
     for (version, numbers) in VERSIONS.into_iter().zip(frames) {
         let file = object(version, capture_key);
@@ -58,6 +59,22 @@ fn every_field_of_a_manifest_is_read() {
         assert_eq!(manifest.to_json().unwrap(), bytes);
         assert!(manifest.belongs_to(NAMESPACE, UID));
     }
+}
+
+#[test]
+fn flow_from_the_archive_verifies_and_keeps_its_manifest() {
+    let (directory, file) = (
+        "d7bf8c57/standalone",
+        "alert-e59a83f072d492eb5117378974746bbb.pcapng",
+    );
+    let command =
+        format!("capture verify {file} --manifest {file}.manifest.json --manifest-key {PUBLIC_KEY}");
+    let expected = json!({"verified": true, "signatureChecked": true, "packetCount": 10});
+    assert_whole(&trawlctl(&stored::path(directory), &command)[0], &expected);
+    let name = format!("{directory}/{file}.manifest.json");
+    let manifest = Manifest::from_json(stored::text(&name).as_bytes()).unwrap();
+    assert!(manifest.archive.is_some());
+    assert_whole(&json!(manifest), &stored::document(&name));
 }
 
 #[test]

@@ -14,7 +14,7 @@ use trawl_spool::Spool;
 use crate::{VERSIONS, trawlctl};
 
 /// The versions that have left observations and a spool, and the number of their observations.
-const SENSORS: [(&str, usize); 2] = [("b9d0b08", 12), ("801334b0", 15)];
+const SENSORS: [(&str, usize); 3] = [("b9d0b08", 12), ("801334b0", 15), ("d7bf8c57", 4)];
 
 fn read_whole<T: Serialize + DeserializeOwned>(document: &Value) -> T {
     let read = T::deserialize(document).unwrap_or_else(|error| panic!("{error}: {document}"));
@@ -50,7 +50,8 @@ fn assert_spec_is_valid(object: &Value) {
 }
 
 fn check_objects<T: Serialize + DeserializeOwned + CustomResourceExt>(kind: Kind, count: usize) {
-    let texts = ["105d3af", "801334b0"].map(|version| stored::text(&format!("{version}/objects.jsonl")));
+    let texts =
+        ["105d3af", "801334b0", "d7bf8c57"].map(|version| stored::text(&format!("{version}/objects.jsonl")));
     let mut objects = stored::documents(&texts.concat());
     objects.retain(|object| object["kind"] == kind.as_str());
     assert_eq!(objects.len(), count);
@@ -80,9 +81,9 @@ fn check_objects<T: Serialize + DeserializeOwned + CustomResourceExt>(kind: Kind
 
 #[test]
 fn api_objects_keep_every_field_of_spec_and_status() {
-    check_objects::<NetworkTap>(Kind::NetworkTap, 9);
-    check_objects::<CapturePolicy>(Kind::CapturePolicy, 3);
-    check_objects::<CaptureJob>(Kind::CaptureJob, 7);
+    check_objects::<NetworkTap>(Kind::NetworkTap, 13);
+    check_objects::<CapturePolicy>(Kind::CapturePolicy, 5);
+    check_objects::<CaptureJob>(Kind::CaptureJob, 10);
     check_objects::<PortMirror>(Kind::PortMirror, 3);
 }
 

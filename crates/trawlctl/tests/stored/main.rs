@@ -12,7 +12,7 @@ use serde_json::Value;
 use trawl_fixtures::stored;
 
 /// The versions that have left captures and configuration files.
-const VERSIONS: [&str; 3] = ["105d3af", "b9d0b08", "801334b0"];
+const VERSIONS: [&str; 4] = ["105d3af", "b9d0b08", "801334b0", "d7bf8c57"];
 
 /// Runs trawlctl without a cluster. No argument has a space.
 fn run(directory: &Path, arguments: &str) -> Output {

@@ -1,6 +1,6 @@
 use std::sync::LazyLock;
 
-use serde_json::{Value, json};
+use serde_json::json;
 use trawl_coverage::{Kind, Problem};
 
 use super::*;
@@ -141,16 +141,17 @@ fn clock_that_is_set_back_is_reported_and_replays_nothing() {
 }
 
 mod stored {
-    use trawl_fixtures::stored::{assert_whole, text};
+    use trawl_fixtures::stored::{assert_whole, document};
 
     use super::*;
 
     #[test]
     fn state_and_report_are_read_whole() {
-        let [state, report] = ["state", "report"].map(|name| {
-            serde_json::from_str::<Value>(&text(&format!("notifications-v1/{name}.json"))).unwrap()
-        });
-        assert_whole(&json!(State::deserialize(&state).unwrap()), &state);
-        assert_whole(&json!(SensorReport::deserialize(&report).unwrap()), &report);
+        for directory in ["notifications-v1", "d7bf8c57/notifications"] {
+            let [state, report] =
+                ["state", "report"].map(|name| document(&format!("{directory}/{name}.json")));
+            assert_whole(&json!(State::deserialize(&state).unwrap()), &state);
+            assert_whole(&json!(SensorReport::deserialize(&report).unwrap()), &report);
+        }
     }
 }

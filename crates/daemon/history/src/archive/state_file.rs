@@ -46,3 +46,18 @@ impl SavedState {
         )
     }
 }
+
+#[cfg(test)]
+mod stored {
+    use serde_json::json;
+    use trawl_fixtures::stored::{assert_whole, document, path};
+
+    use super::*;
+
+    #[test]
+    fn clock_and_losses_are_read_whole() {
+        let mut read = json!(SavedState::read(&path("d7bf8c57/archive-variants")).unwrap());
+        read["version"] = json!(1);
+        assert_whole(&read, &document("d7bf8c57/archive-variants/archive.json"));
+    }
+}

@@ -5,7 +5,7 @@ use trawl_fixtures::stored;
 use super::*;
 use crate::sizing::tests::{old_machine, sized};
 
-const VERSIONS: [&str; 2] = ["b9d0b08", "801334b0"];
+const VERSIONS: [&str; 3] = ["b9d0b08", "801334b0", "d7bf8c57"];
 
 fn parse(name: &str, mode: Mode) -> Configuration {
     Configuration::parse(stored::text(name).as_bytes(), Some(mode)).unwrap()
@@ -87,6 +87,62 @@ fn settings_of_an_embedded_installation_keep_their_values() {
     for (field, value) in read.as_object().unwrap() {
         stored::assert_whole(value, &written[field]);
     }
+}
+
+#[test]
+fn ports_queues_and_reboot_turn_keep_their_values() {
+    let file = parse("d7bf8c57/trawl-join.json", Mode::Join);
+    let ports = file
+        .firewall
+        .ranges
+        .iter()
+        .map(|range| (range.protocol, range.first, range.last));
+    assert_eq!(
+        Vec::from_iter(ports),
+        [("tcp", 9100, 9100), ("tcp", 9962, 9964), ("udp", 51871, 51871)]
+    );
+    assert_eq!(file.captured.queues, Some(4));
+    assert_eq!(file.captured.busy_poll_microseconds, Some(50));
+    assert_eq!(file.captured.reserved_millicores, Some(500));
+    assert_eq!(file.update.reboot_turn, Some(2));
+}
+
+#[test]
+fn remembered_storage_settings_still_match_their_file() {
+    let released = stored::document("d7bf8c57/appliance-storage.json");
+    let read: usb::Storage = serde_json::from_value(released.clone()).unwrap();
+    stored::assert_whole(&json!(read), &released);
+    let file = parse("d7bf8c57/trawl-join.json", Mode::Join);
+    assert_eq!(json!(usb::Storage::of(&file)), json!(read));
+}
+
+#[test]
+fn sizing_shares_and_receivers_keep_their_values() {
+    let name = "d7bf8c57/trawl-embedded.json";
+    let (file, mut written) = (parse(name, Mode::Embedded), stored::document(name));
+    let (tap, policy, sizing) = (file.tap.unwrap(), file.policy.unwrap(), file.sizing.unwrap());
+    let read = json!({
+        "tap": {"cutEncrypted": tap.cut_encrypted, "maxSilence": tap.max_silence},
+        "policy": {
+            "duration": policy.duration, "archiveFlows": policy.archive_flows,
+            "maxCapturesPerRule": policy.max_captures_per_rule, "maxCapturesPerSource": policy.max_captures_per_source,
+        },
+        "sizing": {
+            "automatic": sizing.automatic, "peakMbps": sizing.peak_mbps,
+            "suricata": {"cpus": sizing.suricata.cpus, "memory": sizing.suricata.memory},
+            "zeek": {"cpus": sizing.zeek.cpus, "memory": sizing.zeek.memory},
+        },
+    });
+    stored::assert_whole(&written, &read);
+    let notifications = file.notifications.unwrap();
+    let secrets = written["notifications"]["secrets"].take();
+    assert!(
+        notifications
+            .secrets
+            .keys()
+            .eq(secrets.as_object().unwrap().keys())
+    );
+    stored::assert_whole(&json!(notifications), &written["notifications"]);
 }
 
 /// An update does not partition the disk again, so it must find the partitions by the same labels and types, and fit.

@@ -218,3 +218,17 @@ async fn downtime_is_spooled_without_the_api_server() {
         );
     }
 }
+
+mod stored {
+    use serde_json::json;
+    use trawl_fixtures::stored::{assert_whole, document};
+
+    use super::*;
+
+    #[test]
+    fn checkpoint_is_read_whole() {
+        let released = document("d7bf8c57/sensor/blind-periods.json");
+        let checkpoint: Checkpoint = serde_json::from_value(released.clone()).unwrap();
+        assert_whole(&json!(checkpoint), &released);
+    }
+}

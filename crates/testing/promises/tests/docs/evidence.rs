@@ -25,7 +25,7 @@ fn verifies(file: &[u8], manifest: &str, key: &str) -> bool {
 
 #[test]
 fn standard_tools_verify_a_capture_and_notice_each_change() {
-    for release in ["105d3af", "b9d0b08", "801334b0"] {
+    for release in ["105d3af", "b9d0b08", "801334b0", "d7bf8c57"] {
         let file = fs::read(stored::path(&format!("{release}/{CAPTURE}/capture.pcapng"))).expect("file");
         let manifest = stored::text(&format!("{release}/{CAPTURE}/manifest.json"));
         assert!(verifies(&file, &manifest, PUBLIC_KEY), "{release}");

@@ -60,3 +60,48 @@ fn rows_of_the_engine_keep_every_field_of_observations_and_decisions() {
         }
     }
 }
+
+/// Flattens a value as the engine does.
+fn add_fields(fields: &mut Fields, name: &str, value: &Value) {
+    if let Value::Object(object) = value {
+        for (key, value) in object {
+            add_fields(fields, format!("{name}.{key}").trim_start_matches('.'), value);
+        }
+    } else {
+        fields.insert(
+            name.into(),
+            value.as_str().map_or_else(|| value.to_string(), String::from),
+        );
+    }
+}
+
+#[tokio::test]
+async fn outbox_keeps_pod_names_archive_outcomes_and_blind_periods() {
+    let directory = tempfile::tempdir().unwrap();
+    stored::copy("d7bf8c57/outbox", directory.path());
+    let observations = documents("d7bf8c57", "observations.jsonl");
+    let checkpoint = stored::document("d7bf8c57/sensor/blind-periods.json");
+    let now = checkpoint["running_at"].as_str().unwrap().parse().unwrap();
+    let (mut read, mut outcomes, mut periods) = (Vec::new(), Vec::new(), Vec::new());
+    for row in drain(&Outbox::open(directory.path(), 16 << 20)).await {
+        // The worker adds the node and the tap.
+        let mut fields = Fields::from([("target.node".into(), "sensor-1".into())]);
+        add_fields(&mut fields, "tap", &observations[0]["tap"]);
+        add_fields(&mut fields, "", &row);
+        match fields["observation_type"].as_str() {
+            row::ARCHIVED => outcomes.push(row::read_archived(&fields).unwrap().outcome),
+            row::BLIND => periods.push(trawl_search::answer::BlindPeriod {
+                tap: "".into(),
+                node: "".into(),
+                ..row::read_blind_period(&fields, now).unwrap()
+            }),
+            _ => read.push(row::read_observation(&fields).unwrap()),
+        }
+    }
+    assert_whole(&json!(read), &json!(observations));
+    assert_eq!(
+        json!(outcomes),
+        json!(["Whole", "Partial", "Missing", "NotStored"])
+    );
+    assert_whole(&json!(periods), &checkpoint["periods"]);
+}

@@ -1,0 +1,172 @@
+//! The segments that earlier versions have written keep their meaning. The files are in `testing/fixtures/stored`.
+//!
+//! Postcard stores fields and variants by position. Swapping two changes the writer and the reader together, so no round trip
+//! notices it. Comparing values misses it too wherever the two are equal, as many are in an archive. These tests therefore
+//! compare names, order and values with the text that the release itself has decoded.
+
+mod decode;
+
+use std::path::Path;
+use std::sync::Arc;
+
+use serde_json::json;
+use trawl_control::{ArchiveRule, ArchiveTerms, FlowIdentity, ListArchive, TapIdentity};
+use trawl_fixtures::stored::{self, assert_whole};
+use trawl_fixtures::wait;
+
+use crate::archive::{Archive, ArchiveSettings, Deposit, FlowKey, FlowPart, StoredEvent};
+use crate::{DiskSpace, EncryptionKey, Packet};
+
+const VARIANTS: &str = "d7bf8c57/archive-variants";
+const ARCHIVES: [&str; 3] = ["d7bf8c57/archive", "d7bf8c57/archive-encrypted", VARIANTS];
+const RINGS: [&str; 3] = [
+    "d7bf8c57/history",
+    "d7bf8c57/history-encrypted",
+    "d7bf8c57/history-losses",
+];
+
+fn tap() -> TapIdentity {
+    TapIdentity {
+        namespace: "trawl-system".into(),
+        name: "north-south".into(),
+        uid: "1".into(),
+    }
+}
+
+/// Nothing expires in the copy at any date, because a long downtime counts only after an hour.
+fn open_copy(fixture: &str, directory: &Path) -> Arc<Archive> {
+    stored::copy(fixture, directory);
+    let settings = ArchiveSettings {
+        directory: directory.into(),
+        size: DiskSpace::Bytes(ArchiveSettings::MIN_BYTES),
+        keep_free: Some(DiskSpace::Bytes(0)),
+        key: Ok(EncryptionKey::read(&directory.join("test.key")).ok()),
+    };
+    Archive::start(settings).unwrap()
+}
+
+fn frames_of(archive: &Archive, fingerprint: &str) -> Vec<Vec<u8>> {
+    let flow = archive.flow_of((&tap()).into(), fingerprint).unwrap();
+    let mut packets = Vec::from_iter(flow.parts.iter().flat_map(|part| part.records.packets()));
+    packets.sort_by_key(|packet| packet.stamp_ns);
+    Vec::from_iter(packets.iter().map(|packet| packet.bytes.to_vec()))
+}
+
+#[test]
+fn fields_and_variants_keep_their_position_and_value() {
+    for fixture in [ARCHIVES, RINGS].concat() {
+        let released = stored::text(&format!("{fixture}/decoded.txt"));
+        let today = decode::lines(&stored::path(fixture));
+        for (today, released) in today.iter().zip(released.lines()) {
+            assert_eq!(today, released, "{fixture}");
+        }
+        assert_eq!(today.len(), released.lines().count(), "{fixture}");
+    }
+}
+
+#[test]
+fn archives_list_every_event_and_loss() {
+    for fixture in ARCHIVES {
+        let directory = tempfile::tempdir().unwrap();
+        let request = ListArchive {
+            tap: tap(),
+            fingerprint: None,
+            since_ns: 0,
+            cursor: 0,
+        };
+        let page = open_copy(fixture, directory.path()).list(&request).unwrap();
+        let mut released = stored::document(&format!("{fixture}/list.json"));
+        // These describe the process and its disk.
+        for field in ["budgetBytes", "indexBytes", "problem"] {
+            released["status"].as_object_mut().unwrap().remove(field);
+        }
+        assert_whole(&json!(page), &released);
+    }
+}
+
+#[test]
+fn new_event_continues_an_archived_flow() {
+    for fixture in ARCHIVES {
+        let directory = tempfile::tempdir().unwrap();
+        let archive = open_copy(fixture, directory.path());
+        let old = archive.flow_of((&tap()).into(), "event-0").unwrap();
+        let stamp_ns = old.parts.iter().map(|part| part.period.end).max().unwrap();
+        let packet = Packet {
+            stamp_ns,
+            wire_length: 60,
+            queue: None,
+            bytes: &stored::frame(10),
+        };
+        let part = FlowPart {
+            flow: old.parts[0].flow,
+            period: stamp_ns..stamp_ns + 1,
+            events: vec![StoredEvent {
+                fingerprint: "new".into(),
+                time_ns: stamp_ns,
+                ..old.event
+            }],
+            event_ns: stamp_ns,
+            records: [packet][..].into(),
+            ..FlowPart::default()
+        };
+        archive.deposit(vec![Deposit {
+            tap: (&tap()).into(),
+            terms: ArchiveTerms {
+                rule: ArchiveRule {
+                    severity: 1,
+                    id: 1_000_001,
+                },
+                retention_seconds: 30 * 86_400,
+                snaplen: 0,
+                max_flow_bytes: 1 << 20,
+            },
+            parts: vec![part],
+            receipts: Vec::new(),
+            has_failed: Arc::default(),
+        }]);
+        archive.flush(wait::TIMEOUT);
+        for fingerprint in ["event-0", "new"] {
+            assert_eq!(
+                frames_of(&archive, fingerprint),
+                Vec::from_iter((0..=10).map(stored::frame))
+            );
+        }
+        // Only the deadline at the end of a directory's name depends on the date.
+        for file in stored::files(directory.path())
+            .iter()
+            .filter(|file| file.components().count() > 1)
+        {
+            let name = file.to_str().unwrap();
+            assert!(name.starts_with("d0e438effd7e232e-1-1000001-2592000-"), "{name}");
+        }
+    }
+}
+
+#[test]
+fn same_flow_gets_the_stored_key() {
+    let directory = tempfile::tempdir().unwrap();
+    let archive = open_copy(VARIANTS, directory.path());
+    let part = archive
+        .flow_of((&tap()).into(), "event-0")
+        .unwrap()
+        .parts
+        .remove(0);
+    let flow = FlowIdentity {
+        addresses: ["2001:db8::2", "2001:db8::1"].map(|address| address.parse().unwrap()),
+        protocol: 6,
+        ports: Some([4000, 443]),
+        vlans: vec![7, 300],
+        start_ns: Some(part.period.start),
+    };
+    assert_eq!(FlowKey::new(&flow, part.event_ns), part.flow);
+}
+
+#[test]
+fn ring_keeps_its_outages() {
+    let ring = stored::path(RINGS[0]).join("1f3833a299cf676354adc211faea0699");
+    let released = std::fs::read_to_string(ring.join("outages.json")).unwrap();
+    assert_whole(
+        &json!(crate::outages::read(&ring).unwrap()),
+        &stored::documents(&released)[0],
+    );
+}

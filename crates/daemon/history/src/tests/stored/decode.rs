@@ -1,0 +1,73 @@
+//! Prints every value in the segments of a ring or an archive. Built into a release, this writes its `decoded.txt`.
+
+use std::path::Path;
+
+use serde::Serialize;
+use trawl_text::hex;
+
+use crate::archive::FlowPart;
+use crate::envelope::Kind;
+use crate::pages::Pages;
+use crate::segment::SegmentName;
+use crate::{EncryptionKey, Packet, Segment, block};
+
+/// One line for each value, in the order of the files.
+pub fn lines(store: &Path) -> Vec<String> {
+    let key = EncryptionKey::read(&store.join("test.key")).ok();
+    let is_archive = store.join("archive.json").exists();
+    let mut entries = Vec::from_iter(store.read_dir().unwrap().map(|entry| entry.unwrap().path()));
+    entries.sort();
+    let mut lines = Vec::new();
+    for directory in entries.iter().filter(|entry| entry.is_dir()) {
+        for name in SegmentName::list(directory).unwrap() {
+            lines.push(line("segment", &(name.sequence, name.salt, name.key_id)));
+            let segment = Segment::load(directory, name, key.as_ref()).unwrap();
+            add_segment(&mut lines, &segment, key.as_ref(), is_archive);
+        }
+    }
+    lines
+}
+
+fn add_segment(lines: &mut Vec<String>, segment: &Segment, key: Option<&EncryptionKey>, is_archive: bool) {
+    if segment.index.is_none() {
+        lines.push(line(
+            "summary",
+            &(&segment.summary, segment.summary.contents.extension),
+        ));
+    }
+    let (file, mut buffer) = (segment.open(false, key).unwrap(), Pages::default());
+    for entry in segment.read_index(&file).unwrap() {
+        let header = &entry.header;
+        lines.push(line("block", &(&*entry, header.contents.extension)));
+        if header.length == 0 {
+            continue;
+        }
+        let payload = file.read(Kind::Packets, entry.offset, header.length, &mut buffer);
+        let payload = payload.unwrap().expect("a valid block");
+        if is_archive {
+            for part in FlowPart::decode(payload, 0).expect("valid parts") {
+                lines.push(line("part", &part));
+                lines.extend(part.records.packets().map(packet_line));
+            }
+        } else {
+            lines.extend(block::packets(&header.contents, payload).map(packet_line));
+        }
+    }
+}
+
+fn packet_line(packet: Packet<'_>) -> String {
+    line(
+        "packet",
+        &(
+            packet.stamp_ns,
+            packet.wire_length,
+            packet.queue,
+            hex(packet.bytes),
+        ),
+    )
+}
+
+/// JSON text names the fields in the order in which postcard stores them. A `serde_json::Value` would ignore that order.
+fn line(kind: &str, value: &impl Serialize) -> String {
+    format!("{kind} {}", serde_json::to_string(value).unwrap())
+}
