@@ -199,7 +199,7 @@ impl<'a> StoredCaptures<'a> {
         let _ = checker.push(&header.into_bytes(HEADER_BYTES).await?);
         let mut comments = checker.summary().comments.iter();
         Ok(comments
-            .find_map(|comment| comment.strip_prefix("trawl requester "))
+            .find_map(|comment| comment.strip_prefix(trawl_artifact::event_comment::REQUESTER))
             .unwrap_or("unknown")
             .into())
     }
