@@ -1,5 +1,6 @@
 //! Compares `docs/` and `deploy/` with the code: reasons, exit codes, alerts, metrics, links and examples.
 
+mod code_map;
 mod commands;
 mod deployed;
 mod documents;
@@ -8,6 +9,7 @@ mod helm;
 mod kubectl;
 mod links;
 mod manual;
+mod page_paths;
 mod resources;
 mod scripts;
 mod shell;
