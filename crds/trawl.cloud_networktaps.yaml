@@ -1244,6 +1244,11 @@ spec:
                           description: "What keeps it from storing, reading or deleting flows, at most 256 characters. Absent: nothing."
                           maxLength: 256
                           type: string
+                        problemCause:
+                          description: "Cause of the problem. Unreadable: stored flows may not be readable. HistoryMiss: the history lacked the packets of a recent event. NotStored: the flow of a recent event was not stored. AlertsSkipped: alerts arrived before the policies. Other: any other problem. Later versions may add causes. Absent: no problem, or a sensor of 0.3.0."
+                          maxLength: 64
+                          minLength: 1
+                          type: string
                       required:
                       - missedEvents
                       type: object
