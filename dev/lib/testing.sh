@@ -64,7 +64,7 @@ run_gate() {
   for area in "${GATE[@]}"; do gate_area "$area"; done
 }
 
-# load_libraries AREA: an area gets only the libraries that it names, so it cannot use one that is missing from its inputs.
+# load_libraries AREA: those that it names, which are also its inputs. The libraries of the gate stay loaded for later areas.
 load_libraries() {
   local library
   for library in ${LIBRARIES[$1]:-}; do

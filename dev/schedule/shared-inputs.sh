@@ -23,6 +23,6 @@ declare -A SHARED_INPUTS=(
   # Of the tests in trawl-testbed, only 'search' calls trawl-appliance.
   [cluster-tests]='@installation :!deploy/chart test:cluster without:trawl-appliance @hubble @s3 @search-engine
     dev/manifests dev/lib/office.sh docs/reference/metrics.md'
-  [helm-tests]='@installation @release @search-engine dev/tests/helm.sh
+  [helm-tests]='@installation @release @search-engine dev/lib/changes.jq dev/tests/helm.sh
     docs/install/install.md docs/install/upgrade.md docs/operate/troubleshooting.md docs/detect/notifications.md'
 )

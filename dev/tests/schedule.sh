@@ -63,6 +63,11 @@ is_due_after() {
 definitions() {
   equal "every area is in a tier" "$(printf '%s\n' "${AREAS[@]}" | sort)" "$(printf '%s\n' "${!ABOUT[@]}" | sort)"
   empty "dev/test knows every need" "$(xargs -n 1 <<<"${NEEDS[*]}" | grep -vxE 'root|go|node|helm|fluent-bit' || true)"
+  empty "dev/test knows every tier" "$(xargs -n 1 <<<"${TIERS[*]}" | grep -vxE '(gate|core|due|all|full|default|part):[0-9]+' || true)"
+  empty "dev/test knows every key" "$(grep -hE '^[a-z_]+=' dev/areas/*.sh | sed "s/['\"].*//" | grep -oE '[a-z_]+=' |
+    grep -vxE '(about|tiers|budget|whole_budget|needs|packages|libraries|inputs)=' || true)"
+  empty "every scheduled area has inputs" "$(for area in "${SCHEDULED[@]}"; do [ -n "${INPUTS[$area]}" ] || echo "$area"; done)"
+  empty "every library exists" "$(xargs -n 1 <<<"${LIBRARIES[*]}" | while read -r name; do [ -f "dev/lib/$name.sh" ] || echo "$name"; done)"
   succeeds "every list of packages exists" packages_of "${AREAS[@]/#/areas/}"
   empty "no two areas define the same name" "$(grep -ohE '^([a-z0-9_]+\(\)|[A-Z0-9_]+=)' dev/areas/*.sh | sort | uniq -d)"
 }
@@ -129,6 +134,7 @@ script_inputs() {
     "$(for area in "${SCHEDULED[@]}"; do [ "$(grep '^dev/areas/' "$WORK/inputs/$area")" = "dev/areas/$area.sh" ] || echo "$area"; done)"
   empty "the scripts of its steps are among its inputs" "$(for area in "${SCHEDULED[@]}"; do undeclared_scripts "$area"; done)"
   equal "a library makes the areas due that load it, also through another" "$(areas_with dev/lib/container-root.sh)" debian
+  equal "the module of jq that builds the chart makes its areas due" "$(areas_with dev/lib/changes.jq)" 'helm helm-tunnel publish'
   equal "a toolchain makes the areas due that run it" "$(areas_with dev/toolchain/hubble/go.mod)" 'cluster cluster-faults hubble'
   empty "scripts load their libraries in a form that the schedule follows" \
     "$(sort -u "$WORK"/inputs/* | grep -E '^(dev|images|vm-tests)/' | grep -v '^dev/schedule/' | xargs grep -E '^ *(\.|source) .*\.sh"?$' |
