@@ -3,7 +3,7 @@ about="a release is signed, pushed to a registry, and installed from there up to
 tiers='due:150'
 budget=240
 needs='root go helm'
-packages='@release dev/lib/changes.jq @installation docker-registry'
+packages='@release @installation docker-registry'
 libraries='installation'
 inputs='@installation @release dev/lib/changes.jq dev/publish dev/tests/publish.sh'
 
