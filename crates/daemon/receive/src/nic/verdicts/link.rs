@@ -113,7 +113,7 @@ pub(super) fn link(facts: &NicFacts) -> NicVerdict {
         "link",
         found.into(),
         Some("up"),
-        good_if(found == "up"),
+        good_if(link.is_up() && link.has_carrier()),
         consequence,
     )
 }
