@@ -32,6 +32,7 @@ pub mod summary;
 mod syntax_tree;
 #[cfg(test)]
 mod test_support;
+pub mod timeouts;
 mod trace;
 mod unwrap;
 mod view;

@@ -26,6 +26,7 @@ const WITHOUT_KUBERNETES: &[&str] = &[
     "trawl-hubble",
     "trawl-pcapng",
     "trawl-pods",
+    "trawl-proof",
     "trawl-receive",
     "trawl-recorder",
     "trawl-runner",

@@ -1,0 +1,192 @@
+//! Follows the TCP connections of one pair of ports, one after the other.
+//!
+//! Anyone can forge a SYN or a reset, and neither must hide the rest of a connection. So a SYN replaces an established
+//! connection only when it is answered, and a reset counts only while no later packet contradicts it.
+
+use std::mem::take;
+use std::ops::Range;
+
+use crate::decode::{FIN, RST, SYN, Segment};
+use crate::sequence::SequenceSpace;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ConnectionState {
+    /// It has at most the first two packets of its handshake.
+    Unestablished,
+    Open,
+    Reset,
+    /// Both sides have sent FIN, and both FINs are acknowledged.
+    Finished,
+}
+
+#[derive(Clone, Debug, Default)]
+pub struct Connection {
+    first: Option<Segment>,
+    /// For each direction.
+    spaces: [Option<SequenceSpace>; 2],
+    has_syn: [bool; 2],
+    resets: [Option<Segment>; 2],
+    is_established: bool,
+    /// A SYN that does not belong to this connection, and has no answer yet.
+    pending: Option<Segment>,
+    holes: Vec<Range<u64>>,
+    last_ns: u64,
+}
+
+impl Connection {
+    pub fn state(&self) -> ConnectionState {
+        if self
+            .spaces
+            .iter()
+            .all(|space| space.as_ref().is_some_and(SequenceSpace::is_finished))
+        {
+            ConnectionState::Finished
+        } else if self.resets.iter().any(Option::is_some) {
+            ConnectionState::Reset
+        } else if self.is_established {
+            ConnectionState::Open
+        } else {
+            ConnectionState::Unestablished
+        }
+    }
+
+    /// Takes the next segment. If that shows a new connection, returns the first SYN or SYN-ACK of that connection.
+    pub fn add(&mut self, segment: Segment) -> Option<Segment> {
+        let is_syn = segment.has(SYN) && !segment.has(RST);
+        let mut begun = self.pending.filter(|syn| self.confirms(segment, *syn));
+        if begun.is_none() && is_syn && !self.owns_syn(segment) {
+            if self.is_established && self.state() != ConnectionState::Finished {
+                self.pending = self
+                    .pending
+                    .filter(|syn| syn.sequence == segment.sequence)
+                    .or(Some(segment));
+                return None;
+            }
+            begun = Some(segment);
+        }
+        if let Some(syn) = begun {
+            let mut holes = self.take_holes();
+            if self.first.is_some() && !syn.is_opening() {
+                holes.push(self.last_ns.min(syn.stamp_ns)..syn.stamp_ns.saturating_add(1));
+            }
+            *self = Self {
+                holes,
+                ..Self::default()
+            };
+            self.count(syn);
+        }
+        self.count(segment);
+        begun
+    }
+
+    /// Whether a SYN or SYN-ACK is part of the handshake of this connection.
+    fn owns_syn(&self, syn: Segment) -> bool {
+        let is_over = self.is_established && self.state() != ConnectionState::Open;
+        let fits = match (
+            &self.spaces[syn.direction],
+            &self.spaces[1 - syn.direction],
+            syn.acknowledgment,
+        ) {
+            // A server with SYN cookies answers each repeated SYN with another number.
+            (_, Some(client), Some(number)) if !self.is_established => client.is_plausible(number),
+            (Some(own), ..) => own.first == syn.sequence,
+            (None, other, _) => other.is_some(),
+        };
+        fits && !is_over
+    }
+
+    /// Whether a segment answers a pending SYN, or continues its numbers.
+    fn confirms(&self, segment: Segment, syn: Segment) -> bool {
+        let number = if segment.direction == syn.direction {
+            Some(segment.sequence)
+        } else {
+            segment.acknowledgment
+        };
+        let follows =
+            number.is_some_and(|number| (1..=syn.length).contains(&number.wrapping_sub(syn.sequence)));
+        follows && (segment.has(SYN) || !self.is_plausible(syn.direction, syn.sequence))
+    }
+
+    fn is_plausible(&self, direction: usize, number: u32) -> bool {
+        self.spaces[direction]
+            .as_ref()
+            .is_none_or(|space| space.is_plausible(number))
+    }
+
+    fn count(&mut self, segment: Segment) {
+        let Segment {
+            direction: own,
+            sequence,
+            acknowledgment,
+            length,
+            stamp_ns,
+            ..
+        } = segment;
+        let (other, first) = (1 - own, *self.first.get_or_insert(segment));
+        let previous_ns = std::mem::replace(&mut self.last_ns, stamp_ns);
+        if segment.has(RST) {
+            if self.is_plausible(own, sequence) {
+                self.resets[own] = Some(segment);
+            }
+            return;
+        }
+        if !self.is_established {
+            if segment.has(SYN) {
+                (self.spaces[own], self.resets) = (None, [None; 2]);
+            } else if length == 0 && acknowledgment.is_some_and(|number| !self.is_plausible(other, number)) {
+                // A server that still has an earlier connection answers a SYN with the numbers of that one.
+                return;
+            } else {
+                self.is_established = true;
+            }
+        }
+        self.has_syn[own] |= segment.has(SYN);
+        // After an opening, a direction that begins without a SYN lacks at least that one number.
+        let begin = |number: u32, is_syn: bool| {
+            SequenceSpace::new(
+                number.wrapping_sub((first.is_opening() && !is_syn).into()),
+                first.stamp_ns,
+            )
+        };
+        let space = self.spaces[own].get_or_insert_with(|| begin(sequence, segment.has(SYN)));
+        if length > 0 && self.has_syn[own] && space.offset(sequence) < 0 {
+            // It is of another connection, whose opening is missing.
+            self.holes
+                .push(previous_ns.min(stamp_ns)..stamp_ns.saturating_add(1));
+            self.holes.extend(space.take_holes());
+            (*space, self.has_syn[own]) = (SequenceSpace::new(sequence, stamp_ns), false);
+        }
+        if space.send(sequence, length, segment.has(FIN), stamp_ns) {
+            (self.resets, self.pending) = ([None; 2], None);
+        }
+        self.resets[own] = None;
+        if let Some(number) = acknowledgment {
+            self.spaces[other]
+                .get_or_insert_with(|| begin(number, false))
+                .acknowledge(number, stamp_ns);
+        }
+    }
+
+    /// The periods in which data was sent that the segments since the last call lack.
+    pub fn take_holes(&mut self) -> Vec<Range<u64>> {
+        let mut holes = take(&mut self.holes);
+        for (direction, space) in self.spaces.iter_mut().enumerate() {
+            let Some(space) = space else { continue };
+            holes.extend(space.take_holes());
+            // On a copy, because a later segment may still contradict a reset.
+            let mut space = space.clone();
+            for reset in self.resets.iter().flatten() {
+                let number = if reset.direction == direction {
+                    Some(reset.sequence)
+                } else {
+                    reset.acknowledgment
+                };
+                if let Some(number) = number.filter(|number| space.is_plausible(*number)) {
+                    space.reach(number, reset.stamp_ns);
+                }
+            }
+            holes.extend(space.take_holes());
+        }
+        holes
+    }
+}

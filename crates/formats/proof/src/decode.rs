@@ -1,0 +1,158 @@
+//! Reads the TCP segments of frames, also from fragments, and finds datagrams that lack a fragment.
+
+use std::collections::HashMap;
+use std::ops::Range;
+
+use trawl_filter::Datagram;
+use trawl_filter::decode::{FragmentPart, Packet, Packets, Payload};
+
+use crate::{Frame, Periods};
+
+pub(crate) const TCP: u8 = 6;
+pub(crate) const FIN: u8 = 0x01;
+pub(crate) const SYN: u8 = 0x02;
+pub(crate) const RST: u8 = 0x04;
+pub(crate) const ACK: u8 = 0x10;
+/// A TCP header up to its flags.
+const HEADER_BYTES: usize = 14;
+/// So much of a datagram is reassembled, which leaves room for extension headers.
+const HEAD_BYTES: usize = 128;
+/// A missing fragment is taken to be sent within this time of the others.
+const FRAGMENT_SPREAD_NS: u64 = 10_000_000;
+/// The id of a datagram is used again no sooner than this. Until then, a further fragment is a duplicate.
+const ID_REUSE_NS: u64 = 1_000_000_000;
+
+/// The numbers and flags of a TCP segment.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Segment {
+    pub stamp_ns: u64,
+    /// 0 or 1.
+    pub(crate) direction: usize,
+    pub(crate) sequence: u32,
+    pub(crate) acknowledgment: Option<u32>,
+    pub(crate) flags: u8,
+    /// The sequence numbers that it takes: its payload, SYN and FIN.
+    pub(crate) length: u32,
+}
+
+impl Segment {
+    fn parse(packet: &Packet<'_>, tcp: Payload<'_>, stamp_ns: u64) -> Option<Self> {
+        let header: &[u8; HEADER_BYTES] = tcp.bytes.first_chunk()?;
+        let ([source, destination], flags) = (packet.addresses()?, header[13]);
+        let word = |at: usize| u32::from_be_bytes(std::array::from_fn(|byte| header[at + byte]));
+        let header_bytes = Some(4 * usize::from(header[12] >> 4)).filter(|bytes| *bytes >= 20)?;
+        Some(Self {
+            stamp_ns,
+            direction: ((source, &header[..2]) > (destination, &header[2..4])).into(),
+            sequence: word(4),
+            acknowledgment: (flags & ACK != 0).then(|| word(8)),
+            flags,
+            length: tcp.length.checked_sub(header_bytes)? as u32 + (flags & (SYN | FIN)).count_ones(),
+        })
+    }
+
+    pub(crate) fn has(self, flag: u8) -> bool {
+        self.flags & flag != 0
+    }
+
+    /// Whether it is the SYN of a client.
+    pub fn is_opening(self) -> bool {
+        self.flags & (SYN | ACK | RST) == SYN
+    }
+}
+
+/// The fragments of one datagram.
+#[derive(Debug)]
+struct Reassembly {
+    period: Range<u64>,
+    /// The offsets that no fragment has had.
+    missing: Vec<Range<u64>>,
+    length: usize,
+    /// `None` where a fragment is absent or cut short.
+    head: [Option<u8>; HEAD_BYTES],
+    tcp_offset: Option<usize>,
+}
+
+impl Reassembly {
+    fn new(stamp_ns: u64) -> Self {
+        Self {
+            period: stamp_ns..stamp_ns,
+            missing: Vec::from_iter(Some(0..u64::MAX)),
+            length: 0,
+            head: [None; HEAD_BYTES],
+            tcp_offset: None,
+        }
+    }
+
+    /// Returns the segment that this fragment completes.
+    fn add(&mut self, packet: &Packet<'_>, part: &FragmentPart<'_>, stamp_ns: u64) -> Option<Segment> {
+        let end = part.offset + part.payload.length;
+        let covered = Periods::from_iter(Some(
+            part.offset as u64..if part.is_last { u64::MAX } else { end as u64 },
+        ));
+        self.missing = self
+            .missing
+            .iter()
+            .flat_map(|offsets| covered.missing_in(offsets))
+            .collect();
+        (self.period.end, self.length) = (stamp_ns, self.length.max(end));
+        for (place, byte) in self.head.iter_mut().skip(part.offset).zip(part.payload.bytes) {
+            *place = Some(*byte);
+        }
+        if let Some(tcp) = tcp_of(packet) {
+            self.tcp_offset = part.payload.length.checked_sub(tcp.length);
+        }
+        let offset = self.tcp_offset.filter(|_| self.missing.is_empty())?;
+        let bytes = Vec::from_iter(self.head.iter().skip(offset).map_while(|byte| *byte));
+        Segment::parse(
+            packet,
+            Payload {
+                bytes: &bytes,
+                length: self.length - offset,
+            },
+            self.period.start,
+        )
+    }
+}
+
+fn tcp_of<'a>(packet: &Packet<'a>) -> Option<Payload<'a>> {
+    packet.payload().filter(|_| packet.protocol() == Some(TCP))
+}
+
+/// Takes the frames of a flow in the order of their stamps.
+#[derive(Debug, Default)]
+pub struct Decoder {
+    datagrams: HashMap<Datagram, Reassembly>,
+}
+
+impl Decoder {
+    /// Returns the segment that the frame has, or completes.
+    pub fn add(&mut self, Frame { stamp_ns, bytes }: Frame<'_>) -> Option<Segment> {
+        Packets::of(bytes).filter(Packet::is_ip).find_map(|packet| {
+            let Some(part) = packet.fragment_part() else {
+                return Segment::parse(&packet, tcp_of(&packet)?, stamp_ns);
+            };
+            let datagram = self
+                .datagrams
+                .entry(part.datagram)
+                .or_insert_with(|| Reassembly::new(stamp_ns));
+            if datagram.missing.is_empty() && stamp_ns.saturating_sub(datagram.period.end) >= ID_REUSE_NS {
+                *datagram = Reassembly::new(stamp_ns);
+            }
+            datagram.add(&packet, &part, stamp_ns)
+        })
+    }
+
+    /// The periods of the datagrams that lack a fragment.
+    pub fn take_holes(&mut self) -> Vec<Range<u64>> {
+        let incomplete = self
+            .datagrams
+            .drain()
+            .filter(|(_, datagram)| !datagram.missing.is_empty());
+        let mut holes = Vec::from_iter(incomplete.map(|(_, Reassembly { period, .. })| {
+            period.start.saturating_sub(FRAGMENT_SPREAD_NS)..period.end.saturating_add(FRAGMENT_SPREAD_NS)
+        }));
+        holes.sort_by_key(|hole| hole.start);
+        holes
+    }
+}

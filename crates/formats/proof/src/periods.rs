@@ -1,0 +1,43 @@
+//! A set of periods, in nanoseconds since the epoch.
+
+use std::ops::Range;
+
+/// Periods that neither overlap nor touch, the oldest first.
+#[derive(Clone, Debug, Default)]
+pub struct Periods(Vec<Range<u64>>);
+
+impl FromIterator<Range<u64>> for Periods {
+    fn from_iter<I: IntoIterator<Item = Range<u64>>>(periods: I) -> Self {
+        let mut periods = Vec::from_iter(periods.into_iter().filter(|period| !period.is_empty()));
+        periods.sort_by_key(|period| period.start);
+        periods.dedup_by(|later, earlier| {
+            let touches = later.start <= earlier.end;
+            if touches {
+                earlier.end = earlier.end.max(later.end);
+            }
+            touches
+        });
+        Self(periods)
+    }
+}
+
+impl Periods {
+    /// The parts of a window that lie outside of them.
+    pub fn missing_in(&self, window: &Range<u64>) -> Vec<Range<u64>> {
+        let (mut missing, mut from_ns) = (Vec::new(), window.start);
+        let first = self.0.partition_point(|period| period.end <= window.start);
+        for period in self.0[first..]
+            .iter()
+            .take_while(|period| period.start < window.end)
+        {
+            missing.push(std::mem::replace(&mut from_ns, period.end)..period.start);
+        }
+        missing.push(from_ns..window.end);
+        missing.retain(|period| !period.is_empty());
+        missing
+    }
+
+    pub fn overlaps(&self, window: &Range<u64>) -> bool {
+        self.missing_in(window).first() != Some(window)
+    }
+}
