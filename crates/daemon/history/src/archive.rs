@@ -100,10 +100,10 @@ impl State {
             (true, false) => ArchiveOutcome::Whole,
         };
         let receipts = self.receipts.entry(deposit.tap).or_default();
-        for Receipt { serial, outcome } in deposit.receipts {
+        for receipt in deposit.receipts {
             receipts.push_back(Receipt {
-                serial,
-                outcome: outcome.max(at_best),
+                outcome: receipt.outcome.max(at_best),
+                ..receipt
             });
         }
         receipts.drain(..receipts.len().saturating_sub(MAX_RECEIPTS));

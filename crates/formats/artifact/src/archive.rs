@@ -48,15 +48,41 @@ pub enum ArchiveOutcome {
 trawl_text::wire_names!(ArchiveOutcome: Whole Partial Missing NotStored);
 
 /// What a file from the archive has of the end of its flow.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ArchivePart {
     /// The end of the file's window.
     pub until: Timestamp,
-    /// Whether the flow was closed or had timed out by then.
+    /// Whether the file has the close of its connection. 0.3.0 also stated this after a timeout.
     pub flow_ended: bool,
     /// At least so many bytes on the wire were left out for a size limit.
     pub cut_bytes: u64,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub unfollowed: Option<Unfollowed>,
+    /// Absent from a daemon of 0.3.0.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub authentication: Option<Authentication>,
+}
+
+/// Why a flow is no longer followed, although its file has no close.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Unfollowed {
+    /// No connection was open, and the flow was silent for longer than Suricata waits.
+    Idle,
+    /// Anything else, such as a connection that was silent for hours, or whose ports were reused.
+    #[serde(other)]
+    Unclosed,
+}
+
+/// Whether the archive's key vouches for the stored packets.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Authentication {
+    Authenticated,
+    /// The archive has no key.
+    NoKey,
+    /// The archive has a key, but some of the flow was stored without it.
+    #[serde(other)]
+    NotAuthenticated,
 }
 
 impl ArchivePart {

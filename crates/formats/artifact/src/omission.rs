@@ -39,8 +39,12 @@ pub enum OmissionCause {
     FlowLimit,
     /// This part of the flow was not stored, has left the archive, or is damaged.
     NotArchived,
-    /// TCP's sequence numbers show data that the sensor never received.
+    /// Sequence numbers or fragment offsets show data that the file lacks.
     SequenceGap,
+    /// The file lacks the opening of its connection. Nothing shows when that was, so the period begins at the epoch.
+    OpeningMissing,
+    /// The sensor did not have the packet of the event, so the file has the copy that the alert logged.
+    OnlyLoggedPacket,
     /// A cause of a later version.
     #[serde(other)]
     Unknown,
@@ -118,6 +122,14 @@ fn describe_kind(periods: &[&Omission]) -> String {
         OmissionCause::NotArchived => format!("the archive lacks the flow for {time}"),
         OmissionCause::SequenceGap => {
             format!("TCP data that the sensor never received is missing within {time}")
+        }
+        OmissionCause::OpeningMissing => format!(
+            "the file lacks the opening of the connection, and whatever was sent before {} UTC",
+            first.until.strftime("%T")
+        ),
+        OmissionCause::OnlyLoggedPacket => {
+            "the packet of the event is the copy that the alert logged, not one that the sensor captured"
+                .into()
         }
         OmissionCause::Unknown => format!("packets are missing for {time}"),
     }

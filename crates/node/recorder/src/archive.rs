@@ -301,6 +301,7 @@ fn event(serial: u64, request: &mut ArchiveRequest) -> Option<ArchiveEvent> {
             max_flow_bytes: request.max_flow_bytes,
         },
         description: std::mem::take(&mut request.description),
+        hints: Default::default(),
     };
     trawl_control::validation::validate_archive_event(&event)
         .ok()

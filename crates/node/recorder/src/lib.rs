@@ -25,6 +25,7 @@ use trawl_artifact::manifest::Manifest;
 use trawl_artifact::progress::ProgressBody;
 use trawl_artifact::verdict::Verdict;
 use trawl_config::pods::RecordingSpec;
+use trawl_control::{Ended, Started};
 use trawl_pods::PodTable;
 
 use capture::{CaptureRun, LastReply};
@@ -106,6 +107,30 @@ impl Recording {
         let run = CaptureRun {
             record,
             last_reply: LastReply::Missing("salvaged after a crash".into()),
+            interface_problem: None,
+        };
+        Self::of_run(spec, &run, path, &|_| {}, None).await
+    }
+
+    /// Checks and judges a file that the caller has had exported without a socket, as a simulation does.
+    ///
+    /// # Errors
+    /// The file does not agree with `ended`.
+    pub async fn of_export(
+        spec: &RecordingSpec,
+        started: Started,
+        ended: Ended,
+        path: &Path,
+    ) -> Result<Self, Failure> {
+        let run = CaptureRun {
+            record: RunRecord {
+                started,
+                captured_version: env!("CARGO_PKG_VERSION").into(),
+                lead_ms: 0,
+                others_pre_trigger_ms: None,
+                notes: ended.notes.clone(),
+            },
+            last_reply: LastReply::Ended(Box::new(ended)),
             interface_problem: None,
         };
         Self::of_run(spec, &run, path, &|_| {}, None).await

@@ -2,7 +2,7 @@
 
 use jiff::Timestamp;
 use trawl_artifact::Measured;
-use trawl_artifact::archive::ArchivePart;
+use trawl_artifact::archive::{ArchivePart, Authentication, Unfollowed};
 use trawl_artifact::manifest::{self, Bounds, FilterExpansion, MANIFEST_SCHEMA, Manifest, Versions};
 use trawl_artifact::omission::{Omission, OmissionCause};
 use trawl_artifact::outcome::{Outcome, StopReason};
@@ -75,11 +75,7 @@ pub(crate) fn build(
             .as_ref()
             .and_then(|summary| summary.disk.as_ref())
             .map(|disk| disk_part(disk, time)),
-        archive: run.notes.archive.map(|part| ArchivePart {
-            until: time(part.until_ns),
-            flow_ended: part.has_ended,
-            cut_bytes: part.cut_bytes,
-        }),
+        archive: run.notes.archive.map(|part| archive_part(part, time)),
         omissions: run
             .notes
             .omissions
@@ -120,6 +116,23 @@ fn expansion(reading: &EffectiveFilter) -> FilterExpansion {
     }
 }
 
+fn archive_part(part: trawl_control::ArchivePart, time: impl Fn(u64) -> Timestamp) -> ArchivePart {
+    ArchivePart {
+        until: time(part.until_ns),
+        flow_ended: part.has_ended,
+        cut_bytes: part.cut_bytes,
+        unfollowed: part.unfollowed.map(|noted| match noted {
+            trawl_control::Unfollowed::Idle => Unfollowed::Idle,
+            trawl_control::Unfollowed::Unclosed => Unfollowed::Unclosed,
+        }),
+        authentication: part.authentication.map(|noted| match noted {
+            trawl_control::Authentication::Authenticated => Authentication::Authenticated,
+            trawl_control::Authentication::NoKey => Authentication::NoKey,
+            trawl_control::Authentication::NotAuthenticated => Authentication::NotAuthenticated,
+        }),
+    }
+}
+
 fn omission(noted: &trawl_control::Omission, time: impl Fn(u64) -> Timestamp) -> Omission {
     use trawl_control::OmissionCause as Noted;
     Omission {
@@ -135,6 +148,8 @@ fn omission(noted: &trawl_control::Omission, time: impl Fn(u64) -> Timestamp) ->
             Noted::FlowLimit => OmissionCause::FlowLimit,
             Noted::NotArchived => OmissionCause::NotArchived,
             Noted::SequenceGap => OmissionCause::SequenceGap,
+            Noted::OpeningMissing => OmissionCause::OpeningMissing,
+            Noted::OnlyLoggedPacket => OmissionCause::OnlyLoggedPacket,
             Noted::Unknown => OmissionCause::Unknown,
         },
         from: time(noted.from_ns),

@@ -575,6 +575,7 @@ mod tests {
                 until: at(7),
                 flow_ended: is_whole,
                 cut_bytes,
+                ..ArchivePart::default()
             });
             let mut fields = Vec::new();
             with_manifest(&mut fields, &with_comments(&[]), &manifest);

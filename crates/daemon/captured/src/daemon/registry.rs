@@ -181,6 +181,7 @@ impl Registry {
                 Feature::CutEncrypted,
                 Feature::Archive,
                 Feature::MaxSilence,
+                Feature::FlowHints,
             ],
         }
     }

@@ -60,6 +60,7 @@ impl<'a> Sensor<'a> {
                 max_flow_bytes: 4 << 20,
             },
             description: String::new(),
+            hints: Default::default(),
         }
     }
 

@@ -105,6 +105,7 @@ pub fn export_flow(flow: &StoredFlow, spec: &CaptureSpec, file: File, now_ns: u6
         until_ns: window.end,
         has_ended,
         cut_bytes,
+        ..ArchivePart::default()
     });
     ended.notes.omissions = omissions(gaps::within(&gaps, &(covered_from_ns..u64::MAX)));
     ExportedFlow {

@@ -54,6 +54,7 @@ fn event(port: u16, rule: u32) -> ArchiveEvent {
             max_flow_bytes: 1 << 20,
         },
         description: String::new(),
+        hints: Default::default(),
     }
 }
 

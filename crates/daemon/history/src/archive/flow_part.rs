@@ -72,6 +72,9 @@ impl From<&[Packet<'_>]> for Records {
 pub struct FlowKey([u8; 16]);
 
 impl FlowKey {
+    const IDENTITY_BYTES: usize = 12;
+    const CONNECTIONLESS: &[u8; 4] = b"\0dgm";
+
     /// A flow that does not state its start is told from others by the time of its first event.
     #[must_use]
     pub fn new(flow: &FlowIdentity, event_ns: u64) -> Self {
@@ -84,6 +87,23 @@ impl FlowKey {
             flow.start_ns.unwrap_or(event_ns),
         );
         Self(digest(&postcard::to_allocvec(&identity).unwrap_or_default()))
+    }
+
+    /// Marks the key of a flow that is no TCP connection. The frames of a tunnel do not show which of their flows is meant.
+    #[must_use]
+    pub fn connectionless(mut self) -> Self {
+        self.0[Self::IDENTITY_BYTES..].copy_from_slice(Self::CONNECTIONLESS);
+        self
+    }
+
+    /// False for every key of 0.3.0, which archived only the innermost flow of a frame.
+    #[must_use]
+    pub fn is_connectionless(self) -> bool {
+        self.0.ends_with(Self::CONNECTIONLESS)
+    }
+
+    pub(super) fn is_same_flow(self, other: Self) -> bool {
+        self.0[..Self::IDENTITY_BYTES] == other.0[..Self::IDENTITY_BYTES]
     }
 
     pub(super) fn index_key(self) -> u64 {
@@ -150,7 +170,7 @@ pub struct FlowPart {
     /// The frames of any flow that were lost in the period. `None`: not measured.
     pub lost_ring: Option<u64>,
     pub lost_nic: Option<u64>,
-    /// Whether the flow was closed, or had timed out, at the end of the period.
+    /// Whether the flow was closed, or no longer followed, at the end of the period. Only its frames prove a close.
     pub has_ended: bool,
     pub events: Vec<StoredEvent>,
     /// The time of the newest event for which it is kept. That event may be in another part.

@@ -210,7 +210,7 @@ impl Archive {
                 search
                     .read(block)
                     .into_iter()
-                    .filter(|part| part.flow == flow)
+                    .filter(|part| part.flow.is_same_flow(flow))
                     .inspect(|part| bytes += part.bytes()),
             );
         }

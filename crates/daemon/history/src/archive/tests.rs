@@ -78,6 +78,7 @@ fn deposit(rule: ArchiveRule, number: u64, bytes: usize) -> Deposit {
         receipts: vec![Receipt {
             serial: number,
             outcome: ArchiveOutcome::Whole,
+            miss: None,
         }],
         has_failed: Arc::default(),
     }

@@ -30,6 +30,28 @@ pub struct ArchiveEvent {
     pub terms: ArchiveTerms,
     /// Any text. The daemon stores it, and returns it in lists.
     pub description: String,
+    /// Only for daemons with [`Feature::FlowHints`](super::Feature::FlowHints).
+    #[serde(default, skip_serializing_if = "FlowHints::is_empty")]
+    pub hints: FlowHints,
+}
+
+/// What helps to find the packets of an event that does not name its flow as the packets do.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default, deny_unknown_fields)]
+pub struct FlowHints {
+    /// For each address of the flow, whether the packets may have another. Both are true for an event without a flow.
+    pub unknown_addresses: [bool; 2],
+    /// The Ethernet frame that the alert logged, or nothing. It is stored if the sensor does not have the event's packet.
+    pub logged_frame: Vec<u8>,
+    /// The length of that frame, if it is cut short.
+    pub logged_length: u32,
+}
+
+impl FlowHints {
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        *self == Self::default()
+    }
 }
 
 /// A flow as an analyzer names it.
@@ -71,6 +93,17 @@ pub struct ArchiveRule {
 pub struct Receipt {
     pub serial: u64,
     pub outcome: ArchiveOutcome,
+    /// Present when the sensor did not have the event's packet. With a logged frame, the outcome is still `Partial`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub miss: Option<MissCause>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum MissCause {
+    /// The time of the event was recorded, and no packet fits the event.
+    NoMatchingPacket,
+    #[serde(other)]
+    NotRecorded,
 }
 
 /// What was archived of a flow from its start up to its event. The best comes first.
@@ -131,15 +164,41 @@ pub struct ListedEvent {
 }
 
 /// What a file from the archive has of the end of its flow.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ArchivePart {
     /// The archive knows the flow until this time.
     pub until_ns: u64,
-    /// Whether the flow was closed or had timed out by then.
+    /// Whether the file has the close of its connection. 0.3.0 also stated this after a timeout.
     pub has_ended: bool,
     /// At least so many bytes on the wire were left out for a size limit.
     pub cut_bytes: u64,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub unfollowed: Option<Unfollowed>,
+    /// Absent from a daemon of 0.3.0.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub authentication: Option<Authentication>,
+}
+
+/// Why a flow is no longer followed, although its file has no close.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Unfollowed {
+    /// No connection was open, and the flow was silent for longer than Suricata waits.
+    Idle,
+    /// Anything else, such as a connection that was silent for hours, or whose ports were reused.
+    #[serde(other)]
+    Unclosed,
+}
+
+/// Whether the archive's key vouches for the stored packets.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Authentication {
+    Authenticated,
+    /// The archive has no key.
+    NoKey,
+    /// The archive has a key, but some of the flow was stored without it.
+    #[serde(other)]
+    NotAuthenticated,
 }
 
 /// The part of the archive that belongs to one tap.

@@ -101,8 +101,12 @@ pub enum OmissionCause {
     FlowLimit,
     /// This part of the flow was not stored, has left the archive, or is damaged.
     NotArchived,
-    /// TCP's sequence numbers show data that the sensor never received.
+    /// Sequence numbers or fragment offsets show data that the file lacks.
     SequenceGap,
+    /// The file lacks the opening of its connection. Nothing shows when that was, so the period begins at the epoch.
+    OpeningMissing,
+    /// The sensor did not have the packet of the event, so the file has the copy that the alert logged.
+    OnlyLoggedPacket,
     /// A cause of a later version.
     #[serde(other)]
     Unknown,

@@ -55,6 +55,8 @@ pub enum Feature {
     Archive,
     /// `maxSilenceMs` in `Attach`.
     MaxSilence,
+    /// `hints` in the events of `ArchiveFlows`.
+    FlowHints,
     /// A feature of a later version.
     #[serde(other)]
     Unknown,

@@ -44,6 +44,7 @@ async fn serve(listener: Listener) {
         let new = Vec::from_iter(flows.events.iter().map(|event| Receipt {
             serial: event.serial,
             outcome,
+            miss: None,
         }));
         let reply = match new.is_empty() || receipts.is_empty() {
             true => Reply::Receipts(std::mem::replace(&mut receipts, new)),

@@ -108,6 +108,7 @@ impl Case {
             until: manifest.ended_at,
             flow_ended: true,
             cut_bytes: 0,
+            ..ArchivePart::default()
         });
         judge(
             &file,

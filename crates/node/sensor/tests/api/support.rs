@@ -103,6 +103,7 @@ fn answer(script: &mut Script, body: RequestBody) -> Reply {
             let receipt = |event: &ArchiveEvent| Receipt {
                 serial: event.serial,
                 outcome: ArchiveOutcome::Whole,
+                miss: None,
             };
             Reply::Receipts(request.events.iter().map(receipt).collect())
         }

@@ -77,6 +77,7 @@ mod tests {
                     until,
                     flow_ended,
                     cut_bytes: 0,
+                    ..ArchivePart::default()
                 }),
                 ..stored.clone()
             }

@@ -466,6 +466,7 @@ mod tests {
                 until,
                 flow_ended,
                 cut_bytes,
+                ..ArchivePart::default()
             });
             let tile = coverage(Some(&manifest)).0;
             assert!(

@@ -142,6 +142,7 @@ impl Follower {
         let receipt = |(event_ns, event): &(u64, ArchiveEvent)| Receipt {
             serial: event.serial,
             outcome: self.outcome(*event_ns, event.is_late, packets, &gaps),
+            miss: None,
         };
         let receipts = Vec::from_iter(due.iter().map(receipt));
         self.add_events(due, &receipts, tap, &mut parts);

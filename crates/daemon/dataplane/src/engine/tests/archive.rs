@@ -51,6 +51,7 @@ fn event(frame: &[u8], start_ns: u64, time_ns: u64) -> ArchiveEvent {
             max_flow_bytes: LIMIT,
         },
         description: String::new(),
+        hints: Default::default(),
     }
 }
 

@@ -85,6 +85,7 @@ fn only_a_whole_ended_flow_covers_its_window() {
             until: at(0),
             flow_ended: true,
             cut_bytes: 0,
+            ..ArchivePart::default()
         });
         change(&mut artifact);
         fixture.artifact = ArtifactFact::Verified(artifact.into());

@@ -205,6 +205,7 @@ fn event(number: u32, frame: &[u8], start_ns: u64, time_ns: u64) -> ArchiveEvent
             max_flow_bytes: 4 << 20,
         },
         description: "x".repeat(DESCRIPTION_BYTES),
+        hints: Default::default(),
     }
 }
 
