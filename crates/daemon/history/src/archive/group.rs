@@ -13,7 +13,7 @@ const GROUPS_PER_RETENTION: u64 = 30;
 
 /// A tap by its namespace and name, so that a tap that is created again finds its flows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
-pub struct TapKey(u64);
+pub struct TapKey(pub(super) u64);
 
 impl From<&TapIdentity> for TapKey {
     fn from(tap: &TapIdentity) -> Self {

@@ -4,7 +4,7 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-use trawl_control::{ArchiveLossCause, ArchivePage, ListArchive, ListedEvent};
+use trawl_control::{ArchiveLossCause, ArchivePage, Authentication, ListArchive, ListedEvent};
 
 use super::flow_part::event_key;
 use super::segment::{FlowSegment, events_in, read_block};
@@ -28,6 +28,8 @@ pub struct StoredFlow {
     pub parts: Vec<FlowPart>,
     /// Whether parts far from the event were not read.
     pub is_cut: bool,
+    /// Of the event, of all parts, and of the blocks that decided where it is cut.
+    pub authentication: Authentication,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -58,6 +60,10 @@ struct Candidate {
 }
 
 impl Candidate {
+    fn is_authenticated(&self) -> bool {
+        self.segment.authenticates(&self.entry.header)
+    }
+
     /// Its place among all blocks.
     fn cursor(&self) -> u64 {
         self.segment.file.sequence() << 32 | self.entry.offset
@@ -181,7 +187,12 @@ impl Archive {
                         .events
                         .into_iter()
                         .find(|event| event.fingerprint == fingerprint)?;
-                    Some((event, part.flow, block.segment.group.rule))
+                    Some((
+                        event,
+                        part.flow,
+                        block.segment.group.rule,
+                        block.is_authenticated(),
+                    ))
                 })
             });
         let error = if search.unreadable > 0 {
@@ -189,7 +200,7 @@ impl Archive {
         } else {
             LookupError::NotFound
         };
-        let (event, flow, rule) = found.ok_or(error)?;
+        let (event, flow, rule, mut is_authenticated) = found.ok_or(error)?;
         let mut blocks = search.with_key(&segments, flow.index_key());
         // The first block has the start of the flow.
         blocks.get_mut(1..).unwrap_or_default().sort_by_key(|block| {
@@ -201,23 +212,30 @@ impl Archive {
                 .max(event.time_ns.saturating_sub(until_ns));
             (block.segment.group.rule != rule, distance)
         });
-        let has_more = blocks.len() > MAX_FLOW_BLOCKS;
-        let (mut blocks, mut parts, mut bytes) = (blocks.iter().take(MAX_FLOW_BLOCKS), Vec::new(), 0);
+        let (mut unread, mut parts, mut bytes) = (blocks.iter().take(MAX_FLOW_BLOCKS), Vec::new(), 0);
         while bytes < MAX_FLOW_BYTES
-            && let Some(block) = blocks.next()
+            && let Some(block) = unread.next()
         {
-            parts.extend(
-                search
-                    .read(block)
-                    .into_iter()
-                    .filter(|part| part.flow.is_same_flow(flow))
-                    .inspect(|part| bytes += part.bytes()),
-            );
+            for part in search.read(block) {
+                if part.flow.is_same_flow(flow) {
+                    is_authenticated &= block.is_authenticated();
+                    bytes += part.bytes();
+                    parts.push(part);
+                }
+            }
         }
+        let is_cut = blocks.len() > MAX_FLOW_BLOCKS || unread.next().is_some();
+        // Blocks without a part of the flow can still crowd out those with one.
+        is_authenticated &= !is_cut || blocks.iter().all(Candidate::is_authenticated);
         Ok(StoredFlow {
             event,
             parts,
-            is_cut: has_more || blocks.next().is_some(),
+            is_cut,
+            authentication: match self.settings.key {
+                Ok(None) => Authentication::NoKey,
+                Ok(Some(_)) if is_authenticated => Authentication::Authenticated,
+                _ => Authentication::NotAuthenticated,
+            },
         })
     }
 

@@ -1,7 +1,7 @@
 //! A segment of the archive. Its file grows with each block.
 //!
 //! The period in the header of a block is that of the events for which its parts are kept, and the header counts events
-//! where a ring counts packets.
+//! where a ring counts packets. In place of a cut-off it has the tap, because no key protects the name of a directory.
 
 use std::fs::File;
 use std::io;
@@ -9,7 +9,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use super::FlowPart;
-use super::group::Group;
+use super::group::{Group, TapKey};
 use super::losses::EventRange;
 use crate::block::{BlockHeader, Contents, IndexEntry};
 use crate::bloom::Bloom;
@@ -45,11 +45,13 @@ impl Block {
     /// Takes parts until it is full. `None` when none is left.
     pub fn fill<'a>(
         parts: &mut impl Iterator<Item = &'a FlowPart>,
+        tap: TapKey,
         expires_at: u64,
     ) -> io::Result<Option<Self>> {
         let (mut keys, mut payload) = (Vec::new(), Vec::new());
         let mut contents = Contents {
             from_ns: u64::MAX,
+            cut_off_bytes: Some(tap.0),
             ..Contents::default()
         };
         while payload.len() < FlowPart::FULL_BYTES
@@ -204,6 +206,12 @@ impl FlowSegment {
     /// A segment from before the archive had a key stays readable.
     pub fn open(&self, to_write: bool, key: Option<&EncryptionKey>) -> io::Result<EnvelopeFile> {
         self.file.open(to_write, self.file.name.key_id.and(key))
+    }
+
+    /// Whether reading this block proves that a holder of the key wrote it for this tap. Blocks of 0.3.0 name no tap.
+    pub fn authenticates(&self, block: &BlockHeader) -> bool {
+        let tap = block.contents.cut_off_bytes.map(TapKey);
+        self.file.name.key_id.is_some() && tap.is_none_or(|tap| tap == self.group.tap)
     }
 
     pub fn is_open(&self) -> bool {

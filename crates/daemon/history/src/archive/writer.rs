@@ -166,7 +166,7 @@ impl Writer {
             .expiry(first.terms.retention_seconds);
         let group = Group::new(first.tap, first.terms, expires_at);
         let (mut parts, mut last_file) = (deposits.iter().flat_map(|deposit| &deposit.parts), None);
-        while let Some(block) = Block::fill(&mut parts, expires_at)? {
+        while let Some(block) = Block::fill(&mut parts, first.tap, expires_at)? {
             self.make_room(group, block.bytes()?, limit_bytes)?;
             let (segment, file) = self.segment_for(group, &block, space::segment_bytes(limit_bytes))?;
             let longer = segment.append(&file, block, &mut self.buffer)?;

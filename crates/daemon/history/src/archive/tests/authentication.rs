@@ -1,0 +1,108 @@
+//! What a writer without the key can do to a flow.
+
+use trawl_control::Authentication::{self, Authenticated, NoKey, NotAuthenticated};
+
+use super::*;
+
+impl Node {
+    fn encrypted() -> Self {
+        let mut node = Self::new();
+        node.settings.key = Ok(Some(EncryptionKey::generate().unwrap()));
+        node.restart();
+        node
+    }
+
+    pub(super) fn store_parts(&mut self, rule: ArchiveRule, parts: Vec<FlowPart>) {
+        self.archive.deposit(vec![Deposit {
+            parts,
+            ..deposit(rule, 0, 0)
+        }]);
+        self.pass(Duration::ZERO);
+    }
+
+    fn store_without_key(&mut self, part: FlowPart) {
+        let key = std::mem::replace(&mut self.settings.key, Ok(None));
+        self.restart();
+        self.store_parts(SEVERE, vec![part]);
+        self.settings.key = key;
+        self.restart();
+    }
+
+    fn authentication(&self, fingerprint: &str) -> Authentication {
+        self.archive.flow_of(key(), fingerprint).unwrap().authentication
+    }
+}
+
+#[test]
+fn flow_from_before_the_key_opens_and_is_not_authenticated() {
+    let mut node = Node::encrypted();
+    node.store_without_key(part(1, 60));
+    node.store(SEVERE, 2..3, 60);
+    for time in [Duration::ZERO, 2 * DAY] {
+        node.pass(time);
+        node.restart();
+        assert_eq!(node.find(1).unwrap(), [part(1, 60)]);
+        assert_eq!(node.authentication("1"), NotAuthenticated);
+        assert_eq!(node.authentication("2"), Authenticated);
+    }
+    for (key, expected) in [(Ok(None), NoKey), (Err("unreadable".into()), NotAuthenticated)] {
+        node.settings.key = key;
+        node.restart();
+        assert_eq!(node.authentication("1"), expected);
+    }
+}
+
+#[test]
+fn one_plain_part_or_event_beside_encrypted_ones_is_noticed() {
+    let flow = part(1, 0).flow;
+    for (added, fingerprint) in [
+        (FlowPart { flow, ..part(2, 60) }, "1"),
+        (FlowPart { flow, ..part(2, 60) }, "2"),
+        (
+            FlowPart {
+                flow,
+                period: 0..9,
+                has_ended: true,
+                ..FlowPart::default()
+            },
+            "1",
+        ),
+    ] {
+        let mut node = Node::encrypted();
+        node.store(SEVERE, 1..2, 60);
+        node.store_without_key(added);
+        node.store_parts(SEVERE, vec![FlowPart { flow, ..part(3, 60) }]);
+        assert_eq!(node.authentication(fingerprint), NotAuthenticated);
+    }
+}
+
+#[test]
+fn plain_replacement_is_noticed_under_any_name() {
+    let mut node = Node::encrypted();
+    node.store(SEVERE, 1..2, 60);
+    fs::remove_file(&node.segments()[0]).unwrap();
+    node.store_without_key(part(1, 66));
+    assert_eq!(node.authentication("1"), NotAuthenticated);
+
+    let plain = node.segments()[0].display().to_string();
+    let with_key = format!("-{:016x}.segment", node.settings.key().unwrap().id());
+    fs::rename(&plain, plain.replace(".segment", &with_key)).unwrap();
+    node.restart();
+    assert!(!node.has(1));
+}
+
+#[test]
+fn segment_that_is_moved_to_another_tap_is_not_authenticated() {
+    let mut node = Node::encrypted();
+    node.store(SEVERE, 1..2, 60);
+    let own = node.archive.state.lock().segments.values().next().unwrap().group;
+    let other = group::Group {
+        tap: TapKey(7),
+        ..own
+    };
+    let [from, to] = [own, other].map(|group| node.settings.directory.join(group.to_string()));
+    fs::rename(from, to).unwrap();
+    node.restart();
+    let moved = node.archive.flow_of(other.tap, "1").unwrap();
+    assert_eq!(moved.authentication, NotAuthenticated);
+}
