@@ -89,12 +89,22 @@ impl ArchivePart {
     /// What the file lacks, as parts of a sentence.
     pub fn shortfalls(&self) -> impl Iterator<Item = String> + use<> {
         let cut = (self.cut_bytes > 0).then(|| format!("at least {} bytes were cut", self.cut_bytes));
-        let open = (!self.flow_ended).then(|| {
-            format!(
-                "the flow had not ended at {} UTC, where the file ends",
-                self.until.strftime("%T")
-            )
-        });
+        let until = self.until.strftime("%T");
+        let open = match (self.flow_ended, self.unfollowed) {
+            (true, _) | (false, Some(Unfollowed::Idle)) => None,
+            (false, Some(Unfollowed::Unclosed)) => Some(format!(
+                "the flow was not followed after {until} UTC, and the file does not show its end"
+            )),
+            (false, None) => Some(format!(
+                "the flow had not ended at {until} UTC, where the file ends"
+            )),
+        };
         cut.into_iter().chain(open)
+    }
+
+    /// Part of a sentence, if the archive's key does not vouch for the packets. The file may still be whole.
+    pub fn authentication_warning(&self) -> Option<String> {
+        (self.authentication == Some(Authentication::NotAuthenticated))
+            .then(|| "the flow is not authenticated, because all or part of it was stored without the archive's key".into())
     }
 }

@@ -121,7 +121,7 @@ fn describe_kind(periods: &[&Omission]) -> String {
         OmissionCause::FlowLimit => format!("a size limit left out packets of the flow for {time}"),
         OmissionCause::NotArchived => format!("the archive lacks the flow for {time}"),
         OmissionCause::SequenceGap => {
-            format!("TCP data that the sensor never received is missing within {time}")
+            format!("TCP data or an IP fragment is missing within {time}")
         }
         OmissionCause::OpeningMissing => format!(
             "the file lacks the opening of the connection, and whatever was sent before {} UTC",

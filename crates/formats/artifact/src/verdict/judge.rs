@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 
-use super::{Finding, Verdict};
+use super::{Finding, REMARK_SEPARATOR, Verdict};
 use crate::manifest::Manifest;
-use crate::omission::{self, OmissionCause};
+use crate::omission::{self, Omission, OmissionCause};
 use crate::outcome::Outcome;
 use crate::trigger_packet::EVENT_DELAY;
 
@@ -82,11 +82,50 @@ impl Search {
 
     /// The verdict on the file that `manifest` describes.
     pub fn judge(&self, manifest: &Manifest) -> Verdict {
-        let verdict = self.judge_packets(manifest);
-        match self.failed_interface(manifest) {
-            Some(problem) => verdict.with_failed_interface(&problem),
-            None => verdict,
+        let logged = logged_packet(manifest);
+        let mut verdict = match logged {
+            Some(_) => self.judge_logged_packet(manifest),
+            None => self.judge_packets(manifest),
+        };
+        if let Some(problem) = self.failed_interface(manifest) {
+            verdict = verdict.with_failed_interface(&problem);
         }
+        let unauthenticated = manifest.archive.and_then(|part| part.authentication_warning());
+        verdict.with_essential_remarks(omission::describe(logged).into_iter().chain(unauthenticated))
+    }
+
+    /// No gap or loss can have taken the logged packet. It has exactly the event's time, but may have other addresses.
+    fn judge_logged_packet(&self, manifest: &Manifest) -> Verdict {
+        let is_found = matches!(self.trigger, TriggerMatch::Exact | TriggerMatch::ByStamp)
+            || [manifest.first_packet, manifest.last_packet].contains(&Some(self.event));
+        let (finding, message) = if !is_found || self.is_late {
+            (
+                Finding::NotChecked,
+                "it is not known whether the packets that matched are in the file",
+            )
+        } else if manifest.packet_count > 1 {
+            let mut verdict = self.found("the trigger packet is in the file", manifest);
+            if verdict.finding.is_captured() == Some(false) {
+                verdict.finding = Finding::NotChecked;
+            }
+            return verdict;
+        } else if self.contents.lacks_payload && self.flow_start < Some(self.event) {
+            (
+                Finding::NotChecked,
+                "only the trigger packet is in the file, and it has no payload",
+            )
+        } else {
+            (
+                Finding::TriggerPacketFound,
+                "only the trigger packet is in the file",
+            )
+        };
+        let cause = self.missing_beginning(manifest).or_else(|| self.hole(manifest));
+        let cause = cause.map(|(_, cause)| format!("{REMARK_SEPARATOR}{cause}"));
+        Verdict::new(
+            finding,
+            [message, &cause.unwrap_or_default(), &self.remarks(manifest)].concat(),
+        )
     }
 
     fn judge_packets(&self, manifest: &Manifest) -> Verdict {
@@ -142,6 +181,9 @@ impl Search {
             ),
             (None, Some((_, lost))) => not_checked(&lost),
             _ if manifest.lost().is_none() => not_checked(UNKNOWN_LOSSES),
+            _ if self.lacks_analyzed_packets(manifest) => {
+                not_checked("the file lacks the opening of the connection")
+            }
             _ if self.flow_start.is_none() => not_checked("the alert does not say when the flow began"),
             _ => Verdict::new(
                 Finding::FlowFound,
@@ -298,6 +340,12 @@ impl Search {
 
 /// A finding, and the part of its message that gives the cause.
 pub(super) type Cause = (Finding, String);
+
+/// The omission that marks a packet of the file as the alert's copy.
+fn logged_packet(manifest: &Manifest) -> Option<&Omission> {
+    let mut omissions = manifest.omissions.iter();
+    omissions.find(|omission| omission.cause == OmissionCause::OnlyLoggedPacket && manifest.packet_count > 0)
+}
 
 fn losses(manifest: &Manifest) -> Option<Cause> {
     let lost = manifest.lost().filter(|lost| *lost > 0)?;

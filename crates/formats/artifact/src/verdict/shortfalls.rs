@@ -16,6 +16,8 @@ use crate::trigger_packet::EVENT_DELAY;
 
 /// The link is polled, so an outage may have ended this much earlier than it says.
 const OUTAGE_PRECISION: Duration = Duration::from_secs(2);
+/// An analyzer's start of a flow precedes the file's stamp of the same packet by less than this.
+const START_PRECISION: Duration = Duration::from_millis(1);
 
 impl Search {
     /// The verdict on a file that has the trigger packet.
@@ -32,7 +34,10 @@ impl Search {
             (beginning.is_some() || contents.last_payload < hole_end) && contents.ends_without_payload;
         let only_headers = "the trigger packet is in the file, but no payload of its flow precedes it";
         let may_have_had_payload = self.flow_start.is_some_and(|start| start < self.event)
-            && (has_losses(manifest) || contents.is_reverse_excluded || contents.is_partly_excluded);
+            && (has_losses(manifest)
+                || self.lacks_analyzed_packets(manifest)
+                || contents.is_reverse_excluded
+                || contents.is_partly_excluded);
         let (finding, message) = match beginning.or_else(|| self.hole(manifest)) {
             Some((finding, cause)) if contents.lacks_payload => (finding, format!("{only_headers}; {cause}")),
             Some((_, cause)) => (
@@ -86,7 +91,8 @@ impl Search {
             .filter(|(holds, _)| *holds)
             .map(|(_, text)| text.to_owned());
         let is_named = |omission: &Omission| {
-            self.missing_beginning(manifest).is_none() && self.first_hole(manifest) == Some(omission)
+            omission.cause == OmissionCause::OnlyLoggedPacket
+                || self.missing_beginning(manifest).is_none() && self.first_hole(manifest) == Some(omission)
         };
         let omissions = omission::describe(manifest.omissions.iter().filter(|omission| !is_named(omission)));
         let of_archive = manifest.archive.iter().flat_map(ArchivePart::shortfalls);
@@ -97,7 +103,19 @@ impl Search {
             .collect()
     }
 
-    fn missing_beginning(&self, manifest: &Manifest) -> Option<Cause> {
+    /// Whether the analyzer saw the connection before the first packet of the file. A missing opening alone does not
+    /// show that, because a probe has none.
+    pub(super) fn lacks_analyzed_packets(&self, manifest: &Manifest) -> bool {
+        let start = self
+            .flow_start
+            .and_then(|start| start.checked_add(START_PRECISION).ok());
+        manifest.omissions.iter().any(|omission| {
+            omission.cause == OmissionCause::OpeningMissing
+                && start.is_some_and(|start| start < omission.until)
+        })
+    }
+
+    pub(super) fn missing_beginning(&self, manifest: &Manifest) -> Option<Cause> {
         let start = self.flow_start.filter(|start| *start < manifest.covered_from)?;
         let missing = seconds(start, manifest.covered_from);
         let limit = match manifest.covered_from > manifest.requested_from {

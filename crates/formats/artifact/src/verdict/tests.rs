@@ -1,3 +1,5 @@
+mod archived;
+
 use jiff::Timestamp;
 
 use super::Finding::*;
@@ -311,7 +313,7 @@ fn gaps_of_an_archived_flow_count_only_before_its_event() {
     check(
         TriggerMatch::ByStamp,
         &[
-            (last_payload_missing, NotChecked, "never received"),
+            (last_payload_missing, NotChecked, "IP fragment"),
             (around_the_event, TriggerPacketFound, "may not fire"),
             (
                 |_, m| omit(m, FlowLimit, 101, 102),
