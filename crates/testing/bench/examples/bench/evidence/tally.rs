@@ -19,7 +19,7 @@ pub struct StoredFlow {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Claim {
     Nothing,
-    /// No gap, but the flow had not ended.
+    /// No gap, but the flow had neither closed nor become idle.
     CompleteSoFar,
     Complete,
 }
@@ -36,6 +36,8 @@ impl Claim {
             || losses.iter().any(|count| count.as_u64() > Some(0));
         match manifest["archive"]["flowEnded"].as_bool() {
             _ if admits_gap => Self::Nothing,
+            // No incident pauses for as long as Suricata waits, so an idle one has sent all its frames.
+            Some(false) if manifest["archive"]["unfollowed"] == "Idle" => Self::Complete,
             Some(false) => Self::CompleteSoFar,
             _ => Self::Complete,
         }
@@ -106,11 +108,15 @@ mod tests {
         let incidents = [Incident::new(Kind::TenthDatagram, 0, 30.0)];
         let [ended, open] =
             [true, false].map(|ended| json!({"archive": {"flowEnded": ended, "cutBytes": 0}}));
+        let [idle, unclosed] =
+            ["Idle", "Unclosed"].map(|why| json!({"archive": {"flowEnded": false, "unfollowed": why}}));
         let with_gap = json!({"omissions": [{}]});
         for (missing, manifest, has_match, false_claims) in [
             (None, &ended, true, 0),
             (Some(13), &ended, true, 1),
             (Some(13), &open, true, 0),
+            (Some(13), &idle, true, 1),
+            (Some(13), &unclosed, true, 0),
             (Some(0), &open, true, 1),
             (Some(9), &with_gap, false, 0),
         ] {
