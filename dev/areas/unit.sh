@@ -2,7 +2,7 @@
 about="the tests inside the crates, and the tests of docs and compatibility"
 tiers='gate:30'
 budget=240 whole_budget=300
-packages='@base @build @lint'
+packages='@base @build @lint python3'
 libraries='nextest installation'
 
 compatibility_tests() { test_programs >/dev/null && nextest --test surface --test stored; }
@@ -12,6 +12,7 @@ unit_steps() {
   "$1" "unit: docs, dependencies, signals" nextest --test docs --test dependencies --test signals
   "$1" "unit: compatibility" compatibility_tests
   "$1" "unit: every test runs" "$DEV_DIR/tests/targets.sh"
+  "$1" "unit: judge of replayed captures" python3 -B "$DEV_DIR/replay/test_judge.py"
   "$1" "unit: schedule" "$DEV_DIR/tests/schedule.sh"
   [ -n "$SHORT" ] || "$1" "unit: examples in comments" cargo test --workspace --locked --doc
 }
