@@ -2,12 +2,13 @@
 
 use std::fs::File;
 use std::io::{self, Read, Seek, SeekFrom};
-use std::os::unix::fs::OpenOptionsExt;
+use std::os::unix::fs::{FileExt, OpenOptionsExt};
 use std::path::Path;
 
 use trawl_artifact::{Measured, Verifier};
 use trawl_control::checksum::Hasher;
 use trawl_control::{Checksum, ChecksumAlgorithm};
+use trawl_pcapng::CheckError;
 
 use crate::Failure;
 
@@ -26,9 +27,8 @@ pub(crate) fn create(path: &Path) -> Result<File, Failure> {
 
 /// Opens the file again. captured writes through a duplicate of the descriptor of [`create`], and duplicates share one file
 /// offset: reading through it would move the place where a daemon that still runs writes.
-pub(crate) fn open(path: &Path) -> Result<File, Failure> {
-    let opened = File::options().read(true).write(true).open(path);
-    opened.map_err(|e| Failure::internal(format!("cannot open the capture file again: {}", e.kind())))
+pub(crate) fn open(path: &Path) -> io::Result<File> {
+    File::options().read(true).write(true).open(path)
 }
 
 /// Measurements of the whole file.
@@ -79,7 +79,7 @@ pub(crate) fn salvage(file: &mut File) -> io::Result<Option<MeasuredFile>> {
     const MAX_CUTS: usize = 3;
     let mut found = measure(file)?;
     for _ in 0..MAX_CUTS {
-        let length = without_filler(file, found.measured.salvageable.whole_bytes)?;
+        let length = without_filler(file, before_damage(file, &found.measured)?)?;
         if length == 0 {
             return Ok(None);
         }
@@ -91,6 +91,18 @@ pub(crate) fn salvage(file: &mut File) -> io::Result<Option<MeasuredFile>> {
         found = measure(file)?;
     }
     Ok(Some(found))
+}
+
+/// The length of the whole blocks. Up to 0.3.0 an interrupted annotation could leave halves of two packets that pass for
+/// one block, so the last one does not count if neither a block nor unwritten space follows it.
+fn before_damage(file: &File, measured: &Measured) -> io::Result<u64> {
+    let (end, mut last) = (measured.salvageable.whole_bytes, [0; 4]);
+    if let Err(CheckError::BadLength { length: 1.., .. } | CheckError::TooLarge { .. }) = measured.contents
+        && measured.salvageable.packets > 0
+    {
+        file.read_exact_at(&mut last, end - 4)?;
+    }
+    Ok(end.saturating_sub(u32::from_le_bytes(last).into()))
 }
 
 /// Shortens a length by the filler that ends there, if one does.

@@ -1,6 +1,8 @@
 //! Checks the capture file after the capture, and salvages what a broken capture left.
 
 use std::fs::File;
+use std::io;
+use std::path::Path;
 
 use jiff::Timestamp;
 use trawl_artifact::Measured;
@@ -13,10 +15,33 @@ use trawl_pcapng::FileSummary;
 use trawl_pods::PodTable;
 use trawl_text::clean;
 
+use crate::annotation::Annotation;
 use crate::capture::{CaptureRun, LastReply};
 use crate::capture_file::MeasuredFile;
 use crate::manifest::CaptureEnd;
 use crate::{Failure, PodSource, Progress, capture_file, join, manifest, pod_names, trigger_packet};
+
+/// A file that captured has written. Each step opens it again, because an annotation may replace it.
+#[derive(Clone, Copy)]
+pub(crate) struct CaptureFile<'a> {
+    pub(crate) path: &'a Path,
+    pub(crate) annotation: Annotation,
+}
+
+impl CaptureFile<'_> {
+    async fn open_for<T: Send + 'static>(self, work: fn(&mut File) -> io::Result<T>) -> Result<T, Failure> {
+        let path = self.path.to_owned();
+        blocking(move || work(&mut capture_file::open(&path)?)).await
+    }
+
+    async fn annotate(
+        self,
+        work: impl Fn(&mut File) -> io::Result<Measured> + Send + 'static,
+    ) -> Result<Measured, Failure> {
+        let (path, annotation) = (self.path.to_owned(), self.annotation);
+        blocking(move || annotation.apply(&path, work)).await
+    }
+}
 
 /// A file that is to be stored.
 pub(crate) struct CheckedFile {
@@ -31,7 +56,7 @@ pub(crate) struct CheckedFile {
 pub(crate) async fn check_file(
     spec: &RecordingSpec,
     run: &CaptureRun,
-    file: &File,
+    file: CaptureFile<'_>,
     progress: Progress<'_>,
     pods: Option<PodSource<'_>>,
 ) -> Result<CheckedFile, Failure> {
@@ -43,7 +68,7 @@ pub(crate) async fn check_file(
                 summary: Some(ended.as_ref().clone()),
                 salvaged: false,
             };
-            let found = blocking(file, capture_file::measure).await?;
+            let found = file.open_for(capture_file::measure).await?;
             let contents = compare(ended, &found);
             let mut measured = match &contents {
                 Ok(_) => judge_event(spec, run, &end, file, found.measured).await?,
@@ -79,13 +104,14 @@ pub(crate) async fn check_file(
 async fn salvage(
     spec: &RecordingSpec,
     run: &CaptureRun,
-    file: &File,
+    file: CaptureFile<'_>,
     progress: Progress<'_>,
     problem: String,
     ended: Option<&trawl_control::Ended>,
 ) -> Result<CheckedFile, Failure> {
     let failure = |why: &str| Failure::new(FailureReason::CaptureFailed, format!("{problem}; {why}"));
-    let found = blocking(file, capture_file::salvage)
+    let found = file
+        .open_for(capture_file::salvage)
         .await?
         .ok_or_else(|| failure("no whole packet could be salvaged"))?;
     let contents = found
@@ -128,7 +154,7 @@ async fn judge_event(
     spec: &RecordingSpec,
     run: &CaptureRun,
     end: &CaptureEnd,
-    file: &File,
+    file: CaptureFile<'_>,
     before: Measured,
 ) -> Result<Measured, Failure> {
     // A file without the placeholder has no room for a verdict, and readers take it for not checked.
@@ -144,19 +170,17 @@ async fn judge_event(
     let mut joined = run.record.notes.joined.clone();
     joined.retain(|comment| !before.salvageable.comments.contains(comment));
     let judge = move |file: &mut File| {
-        // The verdict comes last, so that what a crash leaves is judged again. Both steps move packets within the file,
-        // because the runner's volume has no room for a copy. A crash during a move costs the packets behind that place.
         join::name_in_file(file, &joined)?;
         trigger_packet::judge(file, &spec, event_ns, &manifest, interface_problem.as_deref())?;
         Ok(capture_file::measure(file)?.measured)
     };
-    blocking(file, judge).await
+    file.annotate(judge).await
 }
 
 /// Names the pods in the file, and measures it again.
 async fn name_pods(
     spec: &RecordingSpec,
-    file: &File,
+    file: CaptureFile<'_>,
     table: Result<PodTable, String>,
 ) -> Result<Measured, Failure> {
     let max_size = spec.max_size_bytes;
@@ -168,7 +192,7 @@ async fn name_pods(
         pod_names::add(file, &table, tunnel_port, max_size)?;
         Ok(capture_file::measure(file)?.measured)
     };
-    blocking(file, name).await
+    file.annotate(name).await
 }
 
 fn ended_record(end: &CaptureEnd, packet_count: u64, measured: &Measured) -> ProgressBody {
@@ -221,11 +245,9 @@ fn stop_reason(reason: trawl_control::StopReason) -> StopReason {
 }
 
 async fn blocking<T: Send + 'static>(
-    file: &File,
-    work: impl FnOnce(&mut File) -> std::io::Result<T> + Send + 'static,
+    work: impl FnOnce() -> io::Result<T> + Send + 'static,
 ) -> Result<T, Failure> {
-    let file = file.try_clone();
-    let done = tokio::task::spawn_blocking(move || work(&mut file?)).await;
+    let done = tokio::task::spawn_blocking(work).await;
     let done = done.map_err(|_| Failure::internal("reading the capture file stopped unexpectedly"))?;
     done.map_err(|e| {
         Failure::new(

@@ -3,6 +3,7 @@
 //! The runner uploads the result; on one machine it stays in a directory.
 #![forbid(unsafe_code)]
 
+mod annotation;
 pub mod archive;
 mod capture;
 mod capture_file;
@@ -28,7 +29,10 @@ use trawl_config::pods::RecordingSpec;
 use trawl_control::{Ended, Started};
 use trawl_pods::PodTable;
 
+use annotation::Annotation;
+pub use annotation::annotated_copy_path;
 use capture::{CaptureRun, LastReply};
+use check::CaptureFile;
 pub use failure::Failure;
 pub use join::join;
 use run_record::RunRecord;
@@ -74,10 +78,18 @@ impl Recorder {
         progress: Progress<'_>,
         sigterm: watch::Receiver<SigtermTime>,
     ) -> Result<Recording, Failure> {
-        self.record_with_pods(spec, path, progress, sigterm, None).await
+        request::check(spec)?;
+        let run = capture::capture(spec, self, path, progress, sigterm).await?;
+        // An interrupted export is repeated, not salvaged.
+        let annotation = match run.record.notes.archive {
+            Some(_) => Annotation::InPlace,
+            None => Annotation::OnCopy,
+        };
+        Recording::of_run(spec, &run, path, annotation, progress, None).await
     }
 
-    /// As [`Self::record`], and names the pods in a file that is not partial.
+    /// As [`Self::record`], and names the pods in a file that is not partial. It annotates in place, because the
+    /// runner's volume has no room for a copy, and does not outlive a crash.
     ///
     /// # Errors
     /// As [`Self::record`].
@@ -91,7 +103,7 @@ impl Recorder {
     ) -> Result<Recording, Failure> {
         request::check(spec)?;
         let run = capture::capture(spec, self, path, progress, sigterm).await?;
-        Recording::of_run(spec, &run, path, progress, pods).await
+        Recording::of_run(spec, &run, path, Annotation::InPlace, progress, pods).await
     }
 }
 
@@ -99,7 +111,7 @@ impl Recording {
     /// Cuts the file that a killed recorder has left at `path` to its whole packets, and judges it.
     ///
     /// # Errors
-    /// It has no whole block, or the state of its capture was not saved.
+    /// It has no whole block, the state of its capture was not saved, or it was being annotated in place.
     pub async fn salvage(spec: &RecordingSpec, path: &Path) -> Result<Self, Failure> {
         let record = RunRecord::load(path).map_err(|error| {
             Failure::internal(format!("cannot read the state of the capture: {}", error.kind()))
@@ -109,7 +121,7 @@ impl Recording {
             last_reply: LastReply::Missing("salvaged after a crash".into()),
             interface_problem: None,
         };
-        Self::of_run(spec, &run, path, &|_| {}, None).await
+        Self::of_run(spec, &run, path, Annotation::OnCopy, &|_| {}, None).await
     }
 
     /// Checks and judges a file that the caller has had exported without a socket, as a simulation does.
@@ -133,17 +145,18 @@ impl Recording {
             last_reply: LastReply::Ended(Box::new(ended)),
             interface_problem: None,
         };
-        Self::of_run(spec, &run, path, &|_| {}, None).await
+        Self::of_run(spec, &run, path, Annotation::InPlace, &|_| {}, None).await
     }
 
     async fn of_run(
         spec: &RecordingSpec,
         run: &CaptureRun,
         path: &Path,
+        annotation: Annotation,
         progress: Progress<'_>,
         pods: Option<PodSource<'_>>,
     ) -> Result<Self, Failure> {
-        let checked = check::check_file(spec, run, &capture_file::open(path)?, progress, pods).await?;
+        let checked = check::check_file(spec, run, CaptureFile { path, annotation }, progress, pods).await?;
         let manifest = manifest::build(
             spec,
             &run.record,
