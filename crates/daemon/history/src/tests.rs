@@ -1,5 +1,7 @@
 //! Laws of a ring, on real files and with stamps that the tests choose.
 
+mod encryption;
+mod envelopes;
 mod faults;
 mod index;
 mod nic_losses;

@@ -1,4 +1,6 @@
 mod authentication;
+mod eviction;
+mod large_flows;
 
 use std::fs::{self, File};
 use std::os::unix::fs::FileExt;
@@ -146,6 +148,14 @@ impl Node {
             .unwrap()
     }
 
+    fn store_parts(&mut self, rule: ArchiveRule, parts: Vec<FlowPart>) {
+        self.archive.deposit(vec![Deposit {
+            parts,
+            ..deposit(rule, 0, 0)
+        }]);
+        self.pass(Duration::ZERO);
+    }
+
     fn find(&self, number: u64) -> Result<Vec<FlowPart>, LookupError> {
         self.archive
             .flow_of(key(), &number.to_string())
@@ -228,6 +238,20 @@ fn flows_of_sealed_and_open_segments_survive_restarts() {
         (next, pages) = (page.next, pages + 1);
     }
     assert!(pages > 1 && listed.into_iter().eq(500..8001));
+}
+
+#[test]
+fn flow_is_not_confirmed_unless_it_is_flushed() {
+    let mut node = Node::new();
+    node.store(SEVERE, 1..2, 60);
+    let segment = node.segments().remove(0);
+    fs::write(&segment, []).unwrap();
+    node.restart();
+    // This device takes every write, and refuses a flush.
+    fs::remove_file(&segment).unwrap();
+    std::os::unix::fs::symlink("/dev/null", &segment).unwrap();
+    assert_eq!(node.store(SEVERE, 2..3, 60), ArchiveOutcome::NotStored);
+    assert_eq!(node.status().events, 1, "the block was written");
 }
 
 #[test]

@@ -12,14 +12,6 @@ impl Node {
         node
     }
 
-    pub(super) fn store_parts(&mut self, rule: ArchiveRule, parts: Vec<FlowPart>) {
-        self.archive.deposit(vec![Deposit {
-            parts,
-            ..deposit(rule, 0, 0)
-        }]);
-        self.pass(Duration::ZERO);
-    }
-
     fn store_without_key(&mut self, part: FlowPart) {
         let key = std::mem::replace(&mut self.settings.key, Ok(None));
         self.restart();

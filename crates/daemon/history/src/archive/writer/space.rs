@@ -18,6 +18,7 @@ const MAX_DEFAULT_RESERVE: u64 = 10 << 30;
 const SEAL_BYTES: u64 = 256 << 10;
 
 pub(super) struct Space {
+    budget_bytes: u64,
     /// The size, or less when the disk has no room for that.
     pub limit_bytes: u64,
     pub problem: Option<String>,
@@ -28,17 +29,9 @@ pub(super) fn segment_bytes(limit_bytes: u64) -> u64 {
     (limit_bytes / 64).clamp(512 << 10, 64 << 20)
 }
 
-impl Writer {
-    /// Fails when nothing can be stored.
-    pub(super) fn measure_space(&mut self) -> io::Result<Space> {
-        let settings = &self.archive.settings;
-        let existing = settings
-            .directory
-            .ancestors()
-            .find(|path| path.exists())
-            .unwrap_or(".".as_ref());
-        rustix::fs::access(existing, Access::WRITE_OK)?;
-        let disk = FileSystem::of(existing)?;
+impl Space {
+    /// For an archive that takes `used` bytes, and has taken `peak_bytes`.
+    fn on(disk: FileSystem, settings: &ArchiveSettings, used: u64, peak_bytes: u64) -> io::Result<Self> {
         let size = match settings.size {
             DiskSpace::Bytes(0) | DiskSpace::Percent(0) => {
                 return Err(io::Error::other("--archive-size is 0"));
@@ -52,13 +45,7 @@ impl Writer {
             .map_or((disk.bytes / 10).min(MAX_DEFAULT_RESERVE), |own| {
                 own.bytes(disk.bytes)
             });
-        let mut state = self.archive.state.lock();
-        let used = state.bytes();
-        (state.budget_bytes, self.peak_bytes) = (size, self.peak_bytes.max(used));
-        let limit_bytes = size.min(
-            self.peak_bytes
-                .max(used + disk.free_bytes.saturating_sub(reserve)),
-        );
+        let limit_bytes = size.min(peak_bytes.max(used + disk.free_bytes.saturating_sub(reserve)));
         let directory = settings.directory.display();
         // The free space changes all the time, so it is a problem only when it is about to cost flows.
         let is_short = limit_bytes < size && limit_bytes < used + used / 8 + ArchiveSettings::MIN_BYTES;
@@ -68,10 +55,30 @@ impl Writer {
         let volatile = disk
             .is_in_memory
             .then(|| format!("{directory} is in memory, so a reboot erases it; mount a disk there"));
-        Ok(Space {
+        Ok(Self {
+            budget_bytes: size,
             limit_bytes,
             problem: short.or(volatile),
         })
+    }
+}
+
+impl Writer {
+    /// Fails when nothing can be stored.
+    pub(super) fn measure_space(&mut self) -> io::Result<Space> {
+        let settings = &self.archive.settings;
+        let existing = settings
+            .directory
+            .ancestors()
+            .find(|path| path.exists())
+            .unwrap_or(".".as_ref());
+        rustix::fs::access(existing, Access::WRITE_OK)?;
+        let disk = FileSystem::of(existing)?;
+        let mut state = self.archive.state.lock();
+        let used = state.bytes();
+        let space = Space::on(disk, settings, used, self.peak_bytes)?;
+        (state.budget_bytes, self.peak_bytes) = (space.budget_bytes, self.peak_bytes.max(used));
+        Ok(space)
     }
 
     /// Evicts segments until a block of this size fits.
@@ -110,3 +117,6 @@ impl Writer {
         }
     }
 }
+
+#[cfg(test)]
+mod tests;
