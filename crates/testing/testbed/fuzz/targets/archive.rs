@@ -1,7 +1,7 @@
 //! Any bytes as a block of the archive, and so as the frames of a flow: the export stays within its size, and its counts add up.
 #![no_main]
 
-use trawl_control::ChecksumAlgorithm;
+use trawl_control::{Authentication, ChecksumAlgorithm};
 use trawl_dataplane::{CaptureSpec, export_flow};
 use trawl_filter::Filter;
 use trawl_history::archive::{FlowPart, StoredFlow};
@@ -34,6 +34,7 @@ libfuzzer_sys::fuzz_target!(|block: &[u8]| {
         event,
         parts,
         is_cut: false,
+        authentication: Authentication::NoKey,
     };
     let ended = export_flow(&flow, &spec, tempfile::tempfile().expect("a temporary file"), 1).ended;
     assert!(ended.bytes <= MAX_SIZE && ended.balance.adds_up() && ended.balance.written == ended.packets);
