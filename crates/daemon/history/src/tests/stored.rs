@@ -170,3 +170,18 @@ fn ring_keeps_its_outages() {
         &stored::documents(&released)[0],
     );
 }
+
+/// No fixture has a record with padding.
+#[test]
+fn record_header_keeps_each_bit_in_its_place() {
+    let bytes = [1, 0, 0, 0, 0, 0, 0, 2, 3, 0, 0, 4, 5, 6, 0xf7, 0x89];
+    let header = crate::RecordHeader {
+        stamp_ns: 0x0200_0000_0000_0001,
+        wire_length: 0x0400_0003,
+        length: 0xf7_0605,
+        padding: 9,
+        unfinished_checksum: true,
+    };
+    assert_eq!(crate::RecordHeader::from_bytes(bytes), header);
+    assert_eq!(header.to_bytes(), bytes);
+}
