@@ -34,7 +34,7 @@ impl Annotation {
             match replace_by_copy(path, &annotate) {
                 Ok(result) => return flush_directory(path).map(|()| result),
                 Err(error) => {
-                    tracing::warn!(%error, "cannot annotate a copy of the capture file; annotating it in place")
+                    tracing::warn!(%error, "cannot annotate a copy of the capture file; annotating it in place");
                 }
             }
             let _ = fs::remove_file(annotated_copy_path(path));
