@@ -220,7 +220,7 @@ impl<W: Write> Records<W> {
                 if !observation.is_drill() {
                     self.state.last_record = Some(now);
                 }
-                self.output.write(&observation);
+                self.output.write(&observation, self.normalizer.take_frame());
             }
             Ok(Normalized::Statistics(statistics)) => {
                 self.state.statistics.add(statistics);

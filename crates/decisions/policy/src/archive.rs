@@ -10,6 +10,7 @@ use trawl_artifact::trigger_flow::TriggerFlow;
 use trawl_events::details::Signature;
 use trawl_events::event::{Event, EventKind};
 use trawl_events::observation::Flow;
+use trawl_events::values::Protocol;
 
 use crate::decide::armed_tap;
 use crate::{DecisionHistory, Policy, job};
@@ -76,10 +77,7 @@ fn request(event: &Event, policy: &Policy) -> ArchiveRequest {
     ArchiveRequest {
         time: event.time,
         is_late: alert.is_some_and(|alert| alert.late == Some(true)),
-        flow: event
-            .flow
-            .as_ref()
-            .and_then(|flow| on_the_wire(flow, stored.ipv4_mapped)),
+        flow: event.flow.as_ref().and_then(|flow| on_the_wire(flow, alert)),
         flow_start: alert.and_then(|alert| alert.flow_start),
         vlans: untunneled.into_iter().flat_map(job::vlan_ids).collect(),
         rule_id: alert.map_or(0, |alert| alert.rule_id),
@@ -93,19 +91,18 @@ fn request(event: &Event, policy: &Policy) -> ArchiveRequest {
     }
 }
 
-fn on_the_wire(flow: &Flow, is_mapped: bool) -> Option<TriggerFlow> {
-    let protocol = flow.known_protocol()?;
-    let ports = flow
-        .source
-        .port
-        .zip(flow.destination.port)
-        .filter(|_| protocol.has_ports());
+fn on_the_wire(flow: &Flow, alert: Option<&Signature>) -> Option<TriggerFlow> {
+    // A protocol without a name has no ports either, and the daemon finds such flows by their hosts.
+    let protocol = flow.known_protocol().or(alert.map(|_| Protocol::Other(0)))?;
+    let is_mapped = alert.is_some_and(|alert| alert.ipv4_mapped == Some(true));
+    // Suricata also logs two zeros for a fragment or a broken header, but keeps no flow for those.
+    let zeros = alert.and_then(|alert| alert.flow_start).map(|_| [0, 0]);
     Some(TriggerFlow {
         addresses: [flow.source.ip.get(), flow.destination.ip.get()].map(|address| match address {
             IpAddr::V4(plain) if is_mapped => plain.to_ipv6_mapped().into(),
             _ => address,
         }),
         protocol: protocol.number(),
-        ports: ports.map(|(from, to)| [from.get(), to.get()]),
+        ports: flow.ports().or(zeros).filter(|_| protocol.has_ports()),
     })
 }

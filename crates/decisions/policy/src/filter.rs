@@ -19,13 +19,22 @@ pub fn selects_by_ports(flow: &Flow) -> bool {
 }
 
 /// The filter for both directions of `flow`. Unless [`selects_by_ports`], it selects all packets between the two hosts,
-/// of the flow's protocol if that is known.
+/// of the flow's protocol if that is known. A host that may be forwarded is left out.
 ///
 /// # Errors
 /// The values give no filter, as when the addresses are of two families.
 pub fn flow_filter(flow: &Flow, alert: Option<&Signature>) -> Result<String, Failure> {
     let protocol = flow.known_protocol();
     let has_ports = selects_by_ports(flow);
+    if let Some(client) = alert.and_then(|alert| alert.unverified_ip).filter(|_| !has_ports) {
+        let server = if flow.is_from_client(client) {
+            flow.destination.ip
+        } else {
+            flow.source.ip
+        };
+        let port = flow.source.port.or(flow.destination.port).map(|_| " and port 0");
+        return Ok(format!("host {server}{}", port.unwrap_or_default()));
+    }
     let end = |side: &str, name: &str| match has_ports {
         true => format!("{side} host {{{{{name}.ip}}}} and {side} port {{{{{name}.port}}}}"),
         false => format!("{side} host {{{{{name}.ip}}}}"),
@@ -119,7 +128,7 @@ fn compile(text: String, tunnel_port: Option<u16>) -> Result<RenderedFilter, Fai
 
 /// Selects both directions of `flow` by its ports and the address of its server.
 fn flow_without(flow: &Flow, client: Address) -> Option<String> {
-    let (client, server) = match flow.source.ip == client {
+    let (client, server) = match flow.is_from_client(client) {
         true => (flow.source, flow.destination),
         false => (flow.destination, flow.source),
     };

@@ -159,6 +159,7 @@ fn alert_snapshot(alert: &Signature) -> SuricataSnapshot {
         vlans: vlan_ids(alert).map(i32::from).collect(),
         tunnel_port: alert.tunnel_port.map(i32::from),
         late: alert.late,
+        needs_other_flows: alert.needs_other_flows(),
         unverified_ip: alert.unverified_ip.map(|address| address.to_string()),
     }
 }

@@ -98,7 +98,8 @@ pub struct CaptureJobSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub for_event: Option<Box<TriggerSnapshot>>,
     /// If true, the job reads the flow of forEvent from the node's archive. The capture spans that flow, so duration and
-    /// preTrigger have no effect. It needs requestType Manual, and forEvent with both addresses. Absent: false. Immutable.
+    /// preTrigger have no effect. It needs requestType Manual, and forEvent with both addresses, or with an alert and no
+    /// flow. Absent: false. Immutable.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub from_archive: Option<bool>,
     /// Key that identifies duplicate requests for the same evidence, as sha256:<64 lower-case hex digits>. Required
@@ -267,6 +268,9 @@ pub struct SuricataSnapshot {
     /// UDP port of the tunnel that carries the flow, 0 to 65535. Absent: the alert names no such tunnel.
     #[serde(rename = "tunnelPort", default, skip_serializing_if = "Option::is_none")]
     pub tunnel_port: Option<i32>,
+    /// Whether the rule or its protocol involves other flows, as a threshold or an FTP transfer does. Absent: not known.
+    #[serde(rename = "needsOtherFlows", default, skip_serializing_if = "Option::is_none")]
+    pub needs_other_flows: Option<bool>,
 }
 
 /// One dropped flow.

@@ -18,8 +18,7 @@ pub const ADDRESS: &str =
     "must be an IPv4 or IPv6 address, without a zone, a prefix length or an embedded IPv4 address";
 pub const FLOW_SIZE: &str = "must be a whole number of bytes from 64Ki to 16Mi, for example 4Mi";
 pub const NEEDS_ARCHIVE: &str = "may be false only when archiveFlows is true";
-pub const NEEDS_EVENT: &str =
-    "may be true only when requestType is Manual and forEvent.flow has both addresses";
+pub const NEEDS_EVENT: &str = "may be true only when requestType is Manual and forEvent.flow has both addresses, or is absent from an alert";
 pub const TIME: &str = "must be a time in RFC 3339 form from 1970 to 9998, such as 2026-08-29T19:30:20Z";
 pub const PROTOCOL: &str = "must be the name of a protocol, such as TCP: at most 16 letters, digits and -";
 pub const COMMUNITY_ID: &str =

@@ -24,7 +24,7 @@ pub struct RunnerSpec {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct TriggerPacket {
-    /// Matches the packets of its flow in its direction.
+    /// Matches the packets of its flow in its direction. Empty for an archived alert without addresses.
     pub filter: String,
     /// See [`trawl_artifact::trigger_packet::digest`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -72,6 +72,9 @@ pub struct FlowDetails {
     /// The fingerprint of the event, if its flow is to be taken from the archive.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub archived: Option<String>,
+    /// Whether the rule or its protocol involves other flows. Absent when that is not known.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub needs_other_flows: Option<bool>,
 }
 
 /// What to capture, and what the file says about it.

@@ -38,6 +38,8 @@ pub const MAX_JOINED_BYTES: usize = 252;
 pub const JOINED_ROOM_BYTES: u64 = ((MAX_JOINED + 1) * (MAX_JOINED_BYTES + 4)) as u64;
 /// The priority of the most severe alerts.
 pub const TOP_PRIORITY: u8 = 1;
+/// Most bytes of the frame that an alert logged. A jumbo frame fits.
+pub const MAX_LOGGED_FRAME_BYTES: usize = 10 << 10;
 
 /// Bytes after which a feed may cut off a flow.
 pub const CUT_OFF_BYTES: std::ops::RangeInclusive<u64> = 1 << 10..=1 << 30;
@@ -161,7 +163,12 @@ pub fn validate_archive_event(event: &ArchiveEvent) -> Result<(), ErrorReply> {
     } else {
         terms.snaplen
     };
-    let fields: [(&str, u64, std::ops::RangeInclusive<u64>); 8] = [
+    let logged_bytes = event.hints.logged_frame.len() as u64;
+    let logged_length = match event.hints.logged_length {
+        0 => logged_bytes,
+        length => length.into(),
+    };
+    let fields: [(&str, u64, std::ops::RangeInclusive<u64>); 10] = [
         ("fingerprint.length", event.fingerprint.len() as u64, 1..=128),
         ("description.length", event.description.len() as u64, 0..=8192),
         ("timeNs", event.time_ns, 0..=u64::MAX / 2),
@@ -181,6 +188,16 @@ pub fn validate_archive_event(event: &ArchiveEvent) -> Result<(), ErrorReply> {
             "terms.maxFlowBytes",
             terms.max_flow_bytes.into(),
             64 << 10..=16 << 20,
+        ),
+        (
+            "hints.loggedFrame.length",
+            logged_bytes,
+            0..=MAX_LOGGED_FRAME_BYTES as u64,
+        ),
+        (
+            "hints.loggedLength",
+            logged_length,
+            logged_bytes..=MAX_SNAPLEN.into(),
         ),
     ];
     let wrong = fields

@@ -1,7 +1,7 @@
 //! Alerts about frames without IP addresses, such as STP, ARP or a truncated IPv4 header.
 //!
 //! The schema promises a flow in every `signature`, and no policy could build a filter without one. Such an alert is
-//! therefore a `log` record with the name `alert`, which is not sent to the worker.
+//! therefore a `log` record with the name `alert`, which is not sent to the worker. Its frame can still be archived.
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, json};
@@ -31,7 +31,19 @@ impl AddresslessAlert {
         }
     }
 
-    pub(crate) fn log(alert: Signature, vlan: Option<Vec<u16>>) -> Log {
+    /// What [`Self::log`] has kept of the alert.
+    pub(crate) fn signature(log: &Log) -> Option<Signature> {
+        let field = |name| log.fields.get(name);
+        let alert = field(NAME).filter(|_| log.name.as_str() == NAME)?;
+        let signature = json!({
+            "rule_id": alert["signature_id"], "severity": alert["severity"], "category": alert["category"],
+            "message": alert["signature"], "revision": alert["rev"], "rule": alert["rule"], "rule_truncated": log.truncated,
+            "vlan": field("vlan").unwrap_or(&json!([])), "interface": field("in_iface"), "packet_digest": field("packet_digest"),
+        });
+        serde_json::from_value(signature).ok()
+    }
+
+    pub(crate) fn log(alert: Signature) -> Log {
         let mut body = json!(Self {
             signature_id: alert.rule_id,
             signature: alert.message,
@@ -41,8 +53,17 @@ impl AddresslessAlert {
         if let Some(rule) = &alert.rule {
             body["rule"] = json!(rule);
         }
+        if let Some(revision) = alert.revision {
+            body["rev"] = json!(revision);
+        }
         let mut fields = Map::from_iter([(NAME.into(), body)]);
-        fields.extend(vlan.map(|tags| ("vlan".into(), json!(tags))));
+        fields.extend((!alert.vlan.is_empty()).then(|| ("vlan".into(), json!(alert.vlan))));
+        fields.extend(alert.interface.map(|name| ("in_iface".into(), json!(name))));
+        fields.extend(
+            alert
+                .packet_digest
+                .map(|digest| ("packet_digest".into(), json!(digest))),
+        );
         Log {
             name: NAME.into(),
             fields,

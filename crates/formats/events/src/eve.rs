@@ -10,6 +10,7 @@ use std::borrow::Cow;
 use jiff::Timestamp;
 
 pub use self::blindness::Blindness;
+pub use self::packet::LoggedFrame;
 use crate::details::{Details, Weird};
 use crate::extra_logs::Retained;
 use crate::extra_logs::bounded::LogBuilder;

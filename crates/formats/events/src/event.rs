@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 
-use crate::Observation;
 use crate::details::{ClusterFlow, Details, Signature};
 use crate::observation::{Flow, SchemaVersion, Source, SourceKind, Tap, Target};
 use crate::text::Text;
+use crate::{AddresslessAlert, Observation};
 
 /// How long an event may wait for its decision, in a spool or in Hubble. By then the longest window is over.
 pub const REPLAY_BOUND: Duration = Duration::from_secs(3600);
@@ -113,7 +113,27 @@ impl Event {
         })
     }
 
-    /// `None` for an observation that is invalid, or no alert.
+    /// An alert without addresses, which only the archive takes. `None` for every other observation.
+    pub fn from_addressless(observation: &Observation) -> Option<Self> {
+        let Details::Log(log) = &observation.details else {
+            return None;
+        };
+        let signature = AddresslessAlert::signature(log)?;
+        Some(Self {
+            id: u128::from_str_radix(&observation.id, 16).ok()?,
+            time: observation.event_time,
+            observed_at: observation.observed_at,
+            node: observation.target.node.clone(),
+            flow: None,
+            drill: None,
+            kind: EventKind::Alert {
+                tap: observation.tap.clone(),
+                signature,
+            },
+        })
+    }
+
+    /// `None` for an observation that is invalid, or no alert with addresses.
     pub fn from_observation(observation: Observation) -> Option<Self> {
         observation.validate().ok()?;
         let Details::Signature(mut signature) = observation.details else {

@@ -12,7 +12,7 @@ use crate::observation::{
     Duplication, ID_DIGITS, Observation, SchemaVersion, Source, SourceKind, Tap, Target,
 };
 use crate::record::{Record, Rejection, Statistics};
-use crate::{Diagnostic, eve, zeek};
+use crate::{Diagnostic, LoggedFrame, eve, zeek};
 
 /// The format of one log file.
 #[derive(Clone, Debug)]
@@ -125,6 +125,7 @@ pub struct Normalizer {
     pub counters: Counters,
     duplicates: DuplicateDetector,
     retained: Retained,
+    frame: Option<LoggedFrame>,
 }
 
 impl Normalizer {
@@ -134,6 +135,7 @@ impl Normalizer {
             counters: Counters::default(),
             duplicates: DuplicateDetector::default(),
             retained: Retained::default(),
+            frame: None,
         }
     }
 
@@ -153,6 +155,7 @@ impl Normalizer {
         line: &[u8],
         now: Timestamp,
     ) -> Result<Normalized, Rejection> {
+        self.frame = None;
         // The strict check is several times faster.
         let text = str::from_utf8(line).map_or_else(|_| String::from_utf8_lossy(line), Cow::Borrowed);
         let result = format
@@ -168,6 +171,11 @@ impl Normalizer {
             }
         }
         result
+    }
+
+    /// The frame of the last line, if that was an alert with its packet.
+    pub fn take_frame(&mut self) -> Option<LoggedFrame> {
+        self.frame.take()
     }
 
     /// Counts a line that is too long to be read, or that has no end.
@@ -200,6 +208,15 @@ impl Normalizer {
     fn wrap(&mut self, record: Record, line: &[u8], now: Timestamp) -> Result<Normalized, Rejection> {
         let (event_time, flow, details) = match record {
             Record::Event { time, flow, details } => (time.unwrap_or(now), flow, details),
+            Record::Alert {
+                time,
+                flow,
+                details,
+                frame,
+            } => {
+                self.frame = frame;
+                (time, flow, details)
+            }
             Record::Statistics(statistics) => return Ok(Normalized::Statistics(statistics)),
             Record::CaptureLoss { gaps, acks } => return Ok(Normalized::CaptureLoss { gaps, acks }),
             Record::Diagnostic(diagnostic) => return Ok(Normalized::Diagnostic(diagnostic)),

@@ -139,6 +139,19 @@ impl Flow {
         }
     }
 
+    /// Source and destination, of which one may be 0. Two zeros also stand for ports that the analyzer could not read.
+    pub fn ports(&self) -> Option<[u16; 2]> {
+        Some([self.source.port, self.destination.port].map(|port| port.map_or(0, Port::get)))
+            .filter(|ports| *ports != [0, 0])
+    }
+
+    /// Whether the source is the client with this address. A forwarded address may equal the server's, and then the client
+    /// is taken to have the higher port.
+    pub fn is_from_client(&self, client: Address) -> bool {
+        self.source.ip == client
+            && (self.destination.ip != client || self.source.port >= self.destination.port)
+    }
+
     /// The protocol, if its number is known.
     pub fn known_protocol(&self) -> Option<Protocol> {
         Protocol::parse(self.protocol.as_ref()?.as_str()).ok()

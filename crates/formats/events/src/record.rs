@@ -3,17 +3,22 @@
 use jiff::Timestamp;
 
 use crate::details::Details;
-use crate::eve::Blindness;
+use crate::eve::{Blindness, LoggedFrame};
 use crate::observation::Flow;
 use crate::zeek::reporter::Diagnostic;
 
-#[expect(clippy::large_enum_variant, reason = "nearly every record is an event")]
 pub(crate) enum Record {
     Event {
         /// `None` stands for the time of reading.
         time: Option<Timestamp>,
         flow: Option<Flow>,
         details: Details,
+    },
+    Alert {
+        time: Timestamp,
+        flow: Option<Flow>,
+        details: Details,
+        frame: Option<LoggedFrame>,
     },
     Statistics(Statistics),
     CaptureLoss {

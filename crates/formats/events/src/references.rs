@@ -31,7 +31,7 @@ pub(crate) fn of_alert(alert: &Fields, rule: Option<&str>) -> Option<Vec<Text>> 
 }
 
 /// As in Suricata, quotes do not count: each semicolon ends an option unless a backslash precedes it.
-fn options(rule: &str) -> impl Iterator<Item = &str> {
+pub(crate) fn options(rule: &str) -> impl Iterator<Item = &str> {
     let body = rule.split_once('(').unwrap_or_default().1;
     let mut start = 0;
     body.match_indices(';')

@@ -187,7 +187,7 @@ fn every_recorded_eve_line_has_its_documented_outcome() {
         Ok((
             "/details/log",
             json!({"name": "alert", "fields": {"alert": {
-                "signature_id": 2_100_527, "signature": "same source and destination",
+                "signature_id": 2_100_527, "rev": 8, "signature": "same source and destination",
                 "category": "Potentially Bad Traffic", "severity": 2,
             }}}),
         )),
@@ -268,12 +268,13 @@ fn anomaly_without_addresses_is_a_weird() {
 }
 
 #[test]
-fn records_of_frames_without_addresses_conform_and_are_no_events() {
+fn records_of_frames_without_addresses_conform_and_are_only_archived() {
     let mut alerts = 0;
     for line in [lines("eve/suricata8-stp.json"), lines("eve/damaged-frames.json")].concat() {
         let found: Observation = serde_json::from_value(normalize(&mut Format::Eve, &line).unwrap()).unwrap();
         if AddresslessAlert::of(&found).is_some() {
             alerts += 1;
+            assert_eq!(event::Event::from_addressless(&found).unwrap().flow, None);
             assert_eq!(event::Event::from_observation(found), None);
         }
     }

@@ -2,25 +2,37 @@
 
 #[cfg(test)]
 mod tests;
+mod unmatched;
 
 use std::collections::{BTreeMap, VecDeque};
+use std::net::Ipv4Addr;
 use std::ops::RangeInclusive;
+use std::sync::Arc;
 use std::time::Duration;
 
 use jiff::Timestamp;
-use tokio::sync::{mpsc, watch};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, watch};
 use tokio::time::{Instant, sleep, timeout};
 use trawl_artifact::archive::{ArchiveOutcome, ArchiveRequest};
+use trawl_artifact::trigger_flow::TriggerFlow;
 use trawl_config::pods::ObjectIdentity;
+use trawl_control::validation::{MAX_LOGGED_FRAME_BYTES, validate_archive_event};
 use trawl_control::{
-    ArchiveEvent, ArchiveFlows, ArchiveRule, ArchiveTerms, Client, ClientError, ErrorCode, FlowIdentity,
-    MAX_MESSAGE_BYTES, TapIdentity,
+    ArchiveEvent, ArchiveFlows, ArchiveRule, ArchiveTerms, Client, ClientError, ErrorCode, Feature,
+    FlowHints, FlowIdentity, MAX_MESSAGE_BYTES, TapIdentity,
 };
 
 use crate::request::{now_ns, tap_identity};
+use unmatched::RecentMatches;
 
 /// Events that may wait for the daemon, and as many for their receipts.
 const MAX_WAITING: usize = 16_384;
+/// Memory for the logged frames that wait for the daemon. Further frames keep only their headers.
+const FRAME_BUDGET_BYTES: usize = 4 << 20;
+/// What is kept of a logged frame for which there is no room.
+pub const HEADER_BYTES: usize = 192;
+/// The daemon may be replaced by another version, so it is asked for its features again after this time.
+const FEATURE_INTERVAL: Duration = Duration::from_secs(1);
 /// Lets the events of one read of a log share a request.
 const BATCH_DELAY: Duration = Duration::from_millis(2);
 /// The interval at which receipts are collected, and a failed request is repeated.
@@ -28,8 +40,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// An event without a receipt counts as not stored after this time.
 const RECEIPT_TIMEOUT: Duration = Duration::from_secs(30);
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
-/// More than a tap's name, or an event without its description, takes in a request.
-const OVERHEAD_BYTES: usize = 700;
+/// More than a tap's name, or an event without its description and frame, takes in a request.
+const OVERHEAD_BYTES: usize = 800;
 /// Events that were not stored share a period when they are this close.
 const PERIOD_DISTANCE: Duration = Duration::from_secs(60);
 /// Beyond this, the oldest periods become one.
@@ -41,9 +53,7 @@ pub struct ArchiveDelivery {
     pub outcomes: BTreeMap<ArchiveOutcome, u64>,
     /// Requests that have no outcome yet.
     pub pending: u64,
-    /// The `Missing` requests whose event has no usable addresses or protocol. They are no fault of the sensor.
-    pub without_flow: u64,
-    /// When a request with a flow last ended as `Missing`.
+    /// When the history last lacked the time of an event, or too many events fitted no packet.
     pub last_missing: Option<Timestamp>,
     pub last_not_stored: Option<Timestamp>,
     /// Covers the times of the events that ended as `NotStored`, of which the archive has no trace. The oldest first.
@@ -81,24 +91,28 @@ impl ArchiveDelivery {
     fn count(&mut self, request: &ArchiveRequest, outcome: ArchiveOutcome) {
         self.pending -= 1;
         *self.outcomes.entry(outcome).or_default() += 1;
-        match outcome {
-            ArchiveOutcome::Missing if request.flow.is_none() => self.without_flow += 1,
-            ArchiveOutcome::Missing => self.last_missing = Some(Timestamp::now()),
-            ArchiveOutcome::NotStored => {
-                let now = Timestamp::now();
-                let time = request.time.min(now);
-                self.last_not_stored = Some(now);
-                self.add_not_stored(time..=time);
-            }
-            ArchiveOutcome::Whole | ArchiveOutcome::Partial => {}
+        if outcome == ArchiveOutcome::NotStored {
+            let now = Timestamp::now();
+            let time = request.time.min(now);
+            self.last_not_stored = Some(now);
+            self.add_not_stored(time..=time);
         }
     }
+}
+
+/// A request on its way to the task. The hints stay outside of it, because a request is reported and a frame is payload.
+#[derive(Debug)]
+struct QueuedRequest {
+    request: ArchiveRequest,
+    hints: FlowHints,
+    frame_memory: Option<OwnedSemaphorePermit>,
 }
 
 /// Takes requests from any thread, and never waits. Cheap to clone.
 #[derive(Clone, Debug)]
 pub struct ArchiveQueue {
-    requests: mpsc::Sender<ArchiveRequest>,
+    requests: mpsc::Sender<QueuedRequest>,
+    frame_budget: Arc<Semaphore>,
     delivery: watch::Sender<ArchiveDelivery>,
 }
 
@@ -118,17 +132,43 @@ impl ArchiveQueue {
             pending: BTreeMap::new(),
             unsent: VecDeque::new(),
             finished: Vec::new(),
+            takes_hints: false,
+            features_due: Instant::now(),
+            matches: RecentMatches::default(),
+            last_missing: None,
             delivery: delivery.clone(),
         };
-        (Self { requests, delivery }, sender.run(inbox, report))
+        let frame_budget = Arc::new(Semaphore::new(FRAME_BUDGET_BYTES));
+        (
+            Self {
+                requests,
+                frame_budget,
+                delivery,
+            },
+            sender.run(inbox, report),
+        )
     }
 
     /// A request that finds the queue full counts as not stored, and is not reported.
-    pub fn add(&self, request: ArchiveRequest) {
+    pub fn add(&self, request: ArchiveRequest, mut hints: FlowHints) {
+        hints.cut_frame(match request.snaplen as usize {
+            0 => MAX_LOGGED_FRAME_BYTES,
+            snaplen => snaplen.min(MAX_LOGGED_FRAME_BYTES),
+        });
+        let bytes = hints.logged_frame.len() as u32;
+        let frame_memory = self.frame_budget.clone().try_acquire_many_owned(bytes).ok();
+        if frame_memory.is_none() {
+            hints.cut_frame(HEADER_BYTES);
+        }
+        let queued = QueuedRequest {
+            request,
+            hints,
+            frame_memory,
+        };
         self.delivery.send_modify(|delivery| {
             delivery.pending += 1;
-            if let Err(refused) = self.requests.try_send(request) {
-                delivery.count(&refused.into_inner(), ArchiveOutcome::NotStored);
+            if let Err(refused) = self.requests.try_send(queued) {
+                delivery.count(&refused.into_inner().request, ArchiveOutcome::NotStored);
             }
         });
     }
@@ -149,7 +189,11 @@ struct BatchSender {
     serial: u64,
     /// By serial, with the time at which they came.
     pending: BTreeMap<u64, (Instant, ArchiveRequest)>,
-    unsent: VecDeque<ArchiveEvent>,
+    unsent: VecDeque<(ArchiveEvent, Option<OwnedSemaphorePermit>)>,
+    takes_hints: bool,
+    features_due: Instant,
+    matches: RecentMatches,
+    last_missing: Option<Timestamp>,
     finished: Vec<(ArchiveRequest, ArchiveOutcome)>,
     delivery: watch::Sender<ArchiveDelivery>,
 }
@@ -168,7 +212,7 @@ impl Drop for BatchSender {
 impl BatchSender {
     async fn run(
         mut self,
-        mut inbox: mpsc::Receiver<ArchiveRequest>,
+        mut inbox: mpsc::Receiver<QueuedRequest>,
         mut report: impl FnMut(&[(ArchiveRequest, ArchiveOutcome)]),
     ) {
         loop {
@@ -196,22 +240,25 @@ impl BatchSender {
                 self.finished
                     .drain(..)
                     .for_each(|(request, outcome)| delivery.count(&request, outcome));
+                delivery.last_missing = self.last_missing;
                 if problem.is_some() && problem != delivery.problem {
                     tracing::warn!(problem, "cannot archive the flows of events; retrying");
                 }
                 delivery.problem = problem.clone().filter(|_| !self.pending.is_empty());
             });
             if problem.is_some() {
+                self.features_due = Instant::now();
                 sleep(POLL_INTERVAL).await;
             }
         }
     }
 
-    fn accept(&mut self, mut request: ArchiveRequest) {
+    fn accept(&mut self, queued: QueuedRequest) {
+        let mut request = queued.request;
         self.serial += 1;
-        match event(self.serial, &mut request) {
+        match event(self.serial, &mut request, queued.hints) {
             Some(event) => {
-                self.unsent.push_back(event);
+                self.unsent.push_back((event, queued.frame_memory));
                 self.pending.insert(self.serial, (Instant::now(), request));
             }
             None => self.finished.push((request, ArchiveOutcome::Missing)),
@@ -222,12 +269,24 @@ impl BatchSender {
     async fn exchange(&mut self) -> Result<(), ClientError> {
         let mut bytes = OVERHEAD_BYTES;
         let fits = |event: &&ArchiveEvent| {
-            // A description is JSON already, so escaping at most doubles it.
-            bytes += OVERHEAD_BYTES + 2 * event.description.len();
+            // A description is JSON already, so escaping at most doubles it. A frame is sent in hex.
+            bytes += OVERHEAD_BYTES + 2 * (event.description.len() + event.hints.logged_frame.len());
             bytes <= MAX_MESSAGE_BYTES
         };
-        let events = Vec::from_iter(self.unsent.iter().take_while(fits).cloned());
+        let mut events = Vec::from_iter(
+            self.unsent
+                .iter()
+                .map(|(event, _)| event)
+                .take_while(fits)
+                .cloned(),
+        );
         let count = events.len();
+        if events.iter().any(|event| !event.hints.is_empty()) && !self.takes_hints().await? {
+            // That daemon still lists an event that it cannot find.
+            for event in &mut events {
+                event.hints = FlowHints::default();
+            }
+        }
         let sent = self.send(events).await;
         match sent {
             Ok(()) => drop(self.unsent.drain(..count)),
@@ -236,6 +295,14 @@ impl BatchSender {
             Err(_) => {}
         }
         sent
+    }
+
+    async fn takes_hints(&mut self) -> Result<bool, ClientError> {
+        if Instant::now() >= self.features_due {
+            self.takes_hints = self.daemon.status().await?.features.contains(&Feature::FlowHints);
+            self.features_due = Instant::now() + FEATURE_INTERVAL;
+        }
+        Ok(self.takes_hints)
     }
 
     async fn send(&mut self, events: Vec<ArchiveEvent>) -> Result<(), ClientError> {
@@ -248,11 +315,13 @@ impl BatchSender {
                 trawl_control::ArchiveOutcome::Missing => ArchiveOutcome::Missing,
                 trawl_control::ArchiveOutcome::NotStored => ArchiveOutcome::NotStored,
             };
-            self.finished.extend(
-                self.pending
-                    .remove(&receipt.serial)
-                    .map(|(_, request)| (request, outcome)),
-            );
+            let Some((_, request)) = self.pending.remove(&receipt.serial) else {
+                continue;
+            };
+            if self.matches.shows_fault(&request, receipt) {
+                self.last_missing = Some(Timestamp::now());
+            }
+            self.finished.push((request, outcome));
         }
         Ok(())
     }
@@ -265,7 +334,7 @@ impl BatchSender {
             if self
                 .unsent
                 .front()
-                .is_some_and(|event| event.serial == *oldest.key())
+                .is_some_and(|(event, _)| event.serial == *oldest.key())
             {
                 self.unsent.pop_front();
             }
@@ -276,9 +345,16 @@ impl BatchSender {
 }
 
 /// Takes the description out of the request. `None` for an event that the daemon would refuse, and its batch with it.
-fn event(serial: u64, request: &mut ArchiveRequest) -> Option<ArchiveEvent> {
+fn event(serial: u64, request: &mut ArchiveRequest, hints: FlowHints) -> Option<ArchiveEvent> {
     let nanoseconds = |time: Timestamp| u64::try_from(time.as_nanosecond()).ok();
-    let flow = request.flow?;
+    let no_flow = TriggerFlow {
+        addresses: [Ipv4Addr::UNSPECIFIED.into(); 2],
+        protocol: 0,
+        ports: None,
+    };
+    let flow = request
+        .flow
+        .or((hints.unknown_addresses == [true; 2]).then_some(no_flow))?;
     let event = ArchiveEvent {
         serial,
         fingerprint: request.fingerprint.clone(),
@@ -301,11 +377,9 @@ fn event(serial: u64, request: &mut ArchiveRequest) -> Option<ArchiveEvent> {
             max_flow_bytes: request.max_flow_bytes,
         },
         description: std::mem::take(&mut request.description),
-        hints: Default::default(),
+        hints,
     };
-    trawl_control::validation::validate_archive_event(&event)
-        .ok()
-        .map(|()| event)
+    validate_archive_event(&event).ok().map(|()| event)
 }
 
 fn describe(error: &ClientError) -> String {

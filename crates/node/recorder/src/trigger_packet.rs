@@ -1,6 +1,7 @@
 //! Finds the packet that caused the event in a capture file.
 
 mod fragments;
+mod other_flows;
 mod probe;
 #[cfg(test)]
 mod tests;
@@ -10,7 +11,7 @@ use std::io::{self, BufReader, Seek};
 
 use trawl_artifact::manifest::Manifest;
 use trawl_artifact::omission::OmissionCause;
-use trawl_artifact::trigger_packet::{EVENT_DELAY, MatchedBy, NOT_FOUND, digest};
+use trawl_artifact::trigger_packet::{COMMENT, EVENT_DELAY, MatchedBy, NOT_FOUND, digest};
 use trawl_artifact::verdict::{FlowContents, Search, TriggerMatch, Verdict};
 use trawl_artifact::verify::timestamp;
 use trawl_config::pods::{FlowDetails, RecordingSpec, TriggerPacket};
@@ -22,6 +23,8 @@ use fragments::Fragments;
 use probe::Rejected;
 
 const ONLY_LATER: &str = "all packets came after the event, and may belong to a later connection";
+const LOGGED_COPY: &str = "the copy in the alert, not a captured frame";
+const TCP: u8 = 6;
 /// How far from its event a packet is searched for, unless the alert is late.
 const SEARCH_NS: u64 = 2_000_000_000;
 /// Two stamps of one packet, by captured and by an analyzer with a socket of its own, differ by less than this.
@@ -53,7 +56,20 @@ pub(crate) fn judge(
                     | OmissionCause::NotArchived
             ) && omission.until > event - EVENT_DELAY
         });
+    let has_logged_copy = manifest
+        .omissions
+        .iter()
+        .any(|omission| omission.cause == OmissionCause::OnlyLoggedPacket);
     let (trigger, mark) = match &candidates {
+        Ok((
+            _,
+            Candidates {
+                at_event: Some(end), ..
+            },
+        )) if has_logged_copy => {
+            let comment = format!("{COMMENT}: {LOGGED_COPY}");
+            (TriggerMatch::Exact, Some(Mark { end: *end, comment }))
+        }
         Ok((wanted, candidates)) => candidates.best(wanted, spec.drop_duplicates, has_losses),
         Err(why) => (TriggerMatch::NotSearched(why), None),
     };
@@ -82,8 +98,8 @@ pub(crate) fn judge(
     let verdict = search.judge(manifest);
     let is_trigger = trigger != TriggerMatch::ByTime || verdict.finding.is_captured() != Some(false);
     let has_mark = mark.is_some();
-    if let Some(Mark { end, how }) = mark.filter(|_| is_trigger) {
-        comment::move_to_packet(file, NOT_FOUND, end, &how.to_comment())?;
+    if let Some(Mark { end, comment }) = mark.filter(|_| is_trigger) {
+        comment::move_to_packet(file, NOT_FOUND, end, &comment)?;
     }
     let mut verdict = interface_problem
         .into_iter()
@@ -92,6 +108,7 @@ pub(crate) fn judge(
     if manifest.archive.is_some() && found.has_flow && found.wire_bytes == 0 && !has_mark {
         verdict = verdict.with_remark(ONLY_LATER);
     }
+    let verdict = other_flows::add_to(verdict, &details, manifest);
     comment::replace(file, &Verdict::placeholder().to_comment(), &verdict.to_comment())
 }
 
@@ -110,12 +127,14 @@ struct Mark {
     /// The offset where its block ends.
     end: u64,
     /// How it was recognised.
-    how: MatchedBy,
+    comment: String,
 }
 
 /// The packets of a file that may have caused an event, each as the offset where its block ends.
 #[derive(Default)]
 struct Candidates {
+    /// Has the time of the event to the nanosecond, as the archive stamps the copy that an alert logged.
+    at_event: Option<u64>,
     /// Has the headers that the alert logged.
     by_digest: Option<u64>,
     /// Belongs to the flow, and has the time of the event.
@@ -151,6 +170,10 @@ impl Candidates {
             .map(compile)
             .transpose()?;
         let test_flow = |packet: &Packet| {
+            if wanted.filter.is_empty() {
+                let fits = has_digest(&packet.data, wanted) || may_lack_addresses(packet);
+                return (fits, fits);
+            }
             let matches = |filter: &Filter| filter.matches(&packet.data, packet.wire_length);
             let is_forward = matches(&forward);
             (is_forward || reverse.as_ref().is_some_and(matches), is_forward)
@@ -159,6 +182,9 @@ impl Candidates {
         let mut found = Self::default();
         while let Some(mut packet) = packets.next_packet().map_err(|_| UNREADABLE)? {
             let stamp_ns = packet.time_ns.ok_or(UNREADABLE)?;
+            if stamp_ns == event_ns && (found.at_event.is_none() || has_digest(&packet.data, wanted)) {
+                found.at_event = Some(packets.position());
+            }
             let is_after_event = stamp_ns > event_ns.saturating_add(SAME_STAMP_NS);
             if found.by_digest.is_some() && stamp_ns > event_ns.saturating_add(FRAGMENT_DELAY_NS) {
                 break;
@@ -175,7 +201,11 @@ impl Candidates {
             if !has_alert_vlan && decode::is_in_other_vlan(&packet.data, vlans, *tunnel_port) {
                 continue;
             }
-            let belongs = found.fragments.add(&packet.data, is_of_flow && !is_after_event);
+            let belongs =
+                found
+                    .fragments
+                    .add(&packet.data, wanted.details.flow, is_of_flow && !is_after_event)
+                    || (is_of_flow && is_on_one_packet(&wanted.details));
             if !is_after_event {
                 (is_of_flow, is_forward) = (belongs, is_forward && belongs);
             } else if found.by_digest.is_some() {
@@ -186,7 +216,7 @@ impl Candidates {
             found.has_flow |= is_of_flow;
             found.has_reverse |= is_of_flow && !is_forward;
             if is_of_flow && !is_after_event {
-                found.add_before_event(&packet, is_forward, *tunnel_port);
+                found.add_before_event(&packet, is_forward, &wanted.details);
             }
             found.has_cut_headers |= is_near && !is_of_flow && has_cut_headers(&packet);
             if (is_of_flow && !is_after_event || is_near) && has_digest(&packet.data, wanted) {
@@ -210,11 +240,15 @@ impl Candidates {
         Ok(found)
     }
 
-    fn add_before_event(&mut self, packet: &Packet, is_forward: bool, tunnel_port: Option<u16>) {
+    fn add_before_event(&mut self, packet: &Packet, is_forward: bool, details: &FlowDetails) {
         const SYN: u8 = 2;
+        // To an alert on a tunnel, the TCP inside is payload. A fragment or a broken header is part of no connection.
+        let is_connection =
+            details.flow.is_some_and(|flow| flow.protocol == TCP) && !is_on_one_packet(details);
         let segment = Packets::of(&packet.data)
-            .with_tunnel_port(tunnel_port)
+            .with_tunnel_port(details.tunnel_port)
             .innermost_ip()
+            .filter(|_| is_connection)
             .and_then(|inner| Segment::of(&inner));
         let tcp = segment.and_then(|segment| segment.tcp);
         let empty = segment
@@ -240,7 +274,14 @@ impl Candidates {
         drops_duplicates: bool,
         has_losses: bool,
     ) -> (TriggerMatch, Option<Mark>) {
-        if self.fragments.has_lone_first() {
+        let is_identified = self.by_digest.or(self.by_stamp).is_some();
+        if wanted.filter.is_empty() && !self.has_flow {
+            return (
+                TriggerMatch::NotSearched("the alert has no addresses, so the frame was chosen by its time"),
+                None,
+            );
+        }
+        if self.fragments.has_lone_first() && !(is_identified && is_on_one_packet(&wanted.details)) {
             return (
                 TriggerMatch::NotSearched("a packet of the flow lacks its later fragments"),
                 None,
@@ -254,7 +295,7 @@ impl Candidates {
                 TriggerMatch::Exact,
                 Some(Mark {
                     end,
-                    how: MatchedBy::Digest,
+                    comment: MatchedBy::Digest.to_comment(),
                 }),
             ),
             // A neighbour of a lost packet has nearly the same time.
@@ -262,14 +303,14 @@ impl Candidates {
                 TriggerMatch::ByStamp,
                 Some(Mark {
                     end,
-                    how: MatchedBy::Time,
+                    comment: MatchedBy::Time.to_comment(),
                 }),
             ),
             (.., Some(end)) if !digest_decides => (
                 TriggerMatch::ByTime,
                 Some(Mark {
                     end,
-                    how: MatchedBy::Time,
+                    comment: MatchedBy::Time.to_comment(),
                 }),
             ),
             _ if self.has_cut_headers && !self.has_flow => {
@@ -297,6 +338,21 @@ fn inside_unknown_tunnel(packet: &Packet) -> Option<Packet> {
         comment: None,
         ..*packet
     })
+}
+
+/// Whether the event is an alert for which Suricata had neither ports nor a flow.
+fn is_on_one_packet(details: &FlowDetails) -> bool {
+    details.severity.is_some()
+        && details.flow_start_ns.is_none()
+        && details.flow.is_none_or(|flow| flow.ports.is_none())
+}
+
+/// Whether the frame has no IP packet, or a broken one.
+fn may_lack_addresses(packet: &Packet) -> bool {
+    Packets::of(&packet.data)
+        .last()
+        .is_none_or(|innermost| !innermost.is_ip())
+        || decode::problem(&packet.data, packet.wire_length).is_some()
 }
 
 fn is_cut(packet: &Packet) -> bool {

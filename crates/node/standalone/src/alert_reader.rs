@@ -10,6 +10,7 @@ use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::JoinHandle;
 use trawl_config::pods::ObjectIdentity;
 use trawl_control::Client;
+use trawl_events::LoggedFrame;
 use trawl_events::event::Event;
 use trawl_policy::archive::{ArchiveOutcome, ArchiveRequest};
 use trawl_policy::{Engine, Policy};
@@ -135,12 +136,16 @@ impl ReaderThread {
     /// Returns whether more lines are waiting.
     async fn read(&mut self) -> bool {
         let mut alerts = Vec::new();
-        let has_more = self
-            .log
-            .read(Instant::now(), |alert| alerts.push(Box::new(alert)));
-        let mut entries = Vec::from_iter(alerts.into_iter().map(|event| LogEntry::Alert {
-            goes_to_archive: self.archive(&event),
-            event,
+        let has_more = self.log.read(Instant::now(), |(event, frame)| {
+            alerts.push((Box::new(event), frame));
+        });
+        let mut entries = Vec::from_iter(alerts.into_iter().filter_map(|(event, frame)| {
+            let goes_to_archive = self.archive(&event, frame);
+            // No capture can select the packets of an alert without addresses.
+            event.flow.is_some().then_some(LogEntry::Alert {
+                event,
+                goes_to_archive,
+            })
         }));
         let position = self.log.cursors();
         if self.position.as_ref() != Some(&position) {
@@ -155,10 +160,10 @@ impl ReaderThread {
     }
 
     /// Returns whether a policy wants the flow archived.
-    fn archive(&mut self, event: &Event) -> bool {
+    fn archive(&mut self, event: &Event, frame: Option<LoggedFrame>) -> bool {
         self.other_interfaces
             .refresh(|names| self.archiver.set_other_interfaces(names));
-        self.archiver.add_alert(event)
+        self.archiver.add_alert(event, frame)
     }
 }
 

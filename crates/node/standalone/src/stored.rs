@@ -39,7 +39,7 @@ fn unread_alerts(root: &TempDir, directory: &Directory) -> Vec<Event> {
     )
     .unwrap();
     let mut alerts = Vec::new();
-    while log.read(std::time::Instant::now(), |alert| alerts.push(alert)) {}
+    while log.read(std::time::Instant::now(), |(alert, _)| alerts.push(alert)) {}
     alerts
 }
 

@@ -12,17 +12,20 @@ use jiff::Timestamp;
 use parking_lot::Mutex;
 use tokio::sync::watch;
 use trawl_config::pods::ObjectIdentity;
-use trawl_control::Client;
-use trawl_events::event::Event;
+use trawl_control::{Client, FlowHints};
+use trawl_events::LoggedFrame;
+use trawl_events::event::{Event, EventKind};
 use trawl_policy::archive::{ArchiveOutcome, ArchiveRequest, requests};
 use trawl_policy::orders::ArchiveSettings;
 use trawl_policy::{Engine, Policy};
-use trawl_recorder::archive::{ArchiveDelivery, ArchiveQueue};
+use trawl_recorder::archive::{ArchiveDelivery, ArchiveQueue, HEADER_BYTES};
 
 pub use status::{ArchiveState, DaemonArchive, PolicyState};
 
 /// Alerts that may wait until the policies are known.
 const MAX_BACKLOG: usize = 4096;
+/// So many of them keep their whole frames.
+const MAX_BACKLOG_FRAMES: usize = 64;
 
 /// Takes alerts and orders from any thread, and does no I/O for them. Cheap to clone.
 #[derive(Clone, Debug)]
@@ -35,7 +38,7 @@ pub struct Archiver {
 struct Selector {
     /// Has only the policies that archive flows.
     engine: Engine,
-    backlog: VecDeque<Event>,
+    backlog: VecDeque<(Event, FlowHints)>,
     state: PolicyState,
 }
 
@@ -57,7 +60,16 @@ impl Archiver {
     }
 
     /// Returns whether its flow goes to the archive now. A repeat of an archived alert is skipped.
-    pub fn add_alert(&self, event: &Event) -> bool {
+    pub fn add_alert(&self, event: &Event, frame: Option<LoggedFrame>) -> bool {
+        let hints = FlowHints {
+            unknown_addresses: unknown_addresses(event),
+            logged_frame: frame.map(LoggedFrame::into_bytes).unwrap_or_default(),
+            logged_length: 0,
+        };
+        self.select(event, hints)
+    }
+
+    fn select(&self, event: &Event, mut hints: FlowHints) -> bool {
         let mut selector = self.selector.lock();
         if !selector.state.is_known {
             if selector.backlog.len() == MAX_BACKLOG {
@@ -65,7 +77,10 @@ impl Archiver {
                 selector.state.skipped += 1;
                 selector.state.last_skip = Some(Timestamp::now());
             }
-            selector.backlog.push_back(event.clone());
+            if selector.backlog.len() >= MAX_BACKLOG_FRAMES {
+                hints.cut_frame(HEADER_BYTES);
+            }
+            selector.backlog.push_back((event.clone(), hints));
             return false;
         }
         let selected = selector.engine.select(event).unwrap_or_default();
@@ -74,18 +89,22 @@ impl Archiver {
             selector.engine.finish(event, &[], Timestamp::now());
         }
         drop(selector);
-        let has_flow = wanted.iter().any(|request| request.flow.is_some());
-        for request in wanted {
-            self.add_request(request);
+        let count = wanted.len();
+        for (request, hints) in wanted.into_iter().zip(std::iter::repeat_n(hints, count)) {
+            self.enqueue(request, hints);
         }
-        has_flow
+        count > 0
     }
 
-    pub fn add_request(&self, mut request: ArchiveRequest) {
+    pub fn add_request(&self, request: ArchiveRequest) {
+        self.enqueue(request, FlowHints::default());
+    }
+
+    fn enqueue(&self, mut request: ArchiveRequest, hints: FlowHints) {
         if let Some(settings) = self.selector.lock().state.settings {
             request.retention = request.retention.min(settings.retention_ceiling);
         }
-        self.queue.add(request);
+        self.queue.add(request, hints);
     }
 
     /// Replaces the policies, and applies the first ones to the alerts that have waited for them.
@@ -109,8 +128,8 @@ impl Archiver {
         };
         let backlog = std::mem::take(&mut selector.backlog);
         drop(selector);
-        for event in &backlog {
-            self.add_alert(event);
+        for (event, hints) in backlog {
+            self.select(&event, hints);
         }
     }
 
@@ -149,6 +168,18 @@ impl Archiver {
                 without_policies,
                 "flows of alerts were not archived in this run"
             );
+        }
+    }
+}
+
+/// Whether the packets of an alert may have another source, and another destination.
+fn unknown_addresses(event: &Event) -> [bool; 2] {
+    match (&event.flow, &event.kind) {
+        (_, EventKind::Drop(_)) => [false; 2],
+        (None, _) => [true; 2],
+        (Some(flow), EventKind::Alert { signature, .. }) => {
+            let is_source = signature.unverified_ip.map(|client| flow.is_from_client(client));
+            [is_source == Some(true), is_source == Some(false)]
         }
     }
 }

@@ -4,8 +4,8 @@ use std::cmp::Reverse;
 use std::collections::HashMap;
 
 use jiff::Timestamp;
-use trawl_events::Observation;
-use trawl_events::details::ObservationType::{self, ClusterFlow, Signature};
+use trawl_events::details::ObservationType::{self, ClusterFlow, Log, Signature};
+use trawl_events::{AddresslessAlert, Observation};
 use trawl_search::answer::{Archived, Decision, PacketIndex, PolicyOutcome, StoredPackets};
 use trawl_search::delivery::Span;
 use trawl_search::row::{self, Fields};
@@ -23,9 +23,9 @@ impl Search<'_> {
         matching: &str,
         listed: &[Observation],
     ) -> Result<PacketIndex, EngineError> {
-        let events = listed
-            .iter()
-            .filter(|record| EVENT_TYPES.contains(&record.observation_type));
+        let events = listed.iter().filter(|record| {
+            EVENT_TYPES.contains(&record.observation_type) || AddresslessAlert::of(record).is_some()
+        });
         let Some(span) = events
             .clone()
             .map(|event| Span::at(event.event_time))
@@ -33,12 +33,19 @@ impl Search<'_> {
         else {
             return Ok(PacketIndex::new());
         };
+        let mut types = EVENT_TYPES.to_vec();
+        types.extend(
+            events
+                .clone()
+                .any(|event| event.observation_type == Log)
+                .then_some(Log),
+        );
         // The engine takes 16 KiB in a query, which is fewer than 500 ids. So a subquery selects the events again.
         let query = format!(
             "{}{during} id:in({matching} {}{during} | fields id) \
              | uniq by (id, observation_type, sender, tap.name, tap.uid, target.node, expires_at, _msg)",
             logsql::of_types(&[row::ARCHIVED, row::DECISION]),
-            logsql::of_types(&EVENT_TYPES),
+            logsql::of_types(&types),
             during = logsql::within(span),
         );
         let events = events.map(|event| (event.id.as_str(), event)).collect();

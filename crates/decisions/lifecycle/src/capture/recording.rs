@@ -62,14 +62,20 @@ fn nanoseconds(time: Timestamp) -> Option<u64> {
 
 fn trigger_packet(event: &TriggerSnapshot, spec: &CaptureJobSpec) -> Option<TriggerPacket> {
     let others_pre_trigger = spec.trigger.as_ref().and(spec.other_flows_pre_trigger.as_ref());
-    let (flow, alert) = (event.flow.as_ref()?, event.suricata.as_ref());
+    let no_flow = FlowSnapshot::default();
+    let (flow, alert) = (event.flow.as_ref().unwrap_or(&no_flow), event.suricata.as_ref());
     let address = |text: &Option<String>| text.as_ref()?.parse::<IpAddr>().ok();
-    let addresses = [address(&flow.source_ip)?, address(&flow.destination_ip)?];
+    let addresses = address(&flow.source_ip)
+        .zip(address(&flow.destination_ip))
+        .map(<[IpAddr; 2]>::from);
+    if addresses.is_none() && !spec.is_from_archive() {
+        return None;
+    }
     let unverified = alert.and_then(|alert| address(&alert.unverified_ip));
     let protocol = flow.protocol.as_ref().and_then(|name| Protocol::parse(name).ok());
     let ports = ports(flow, protocol);
     let filter = |sides: [&str; 2]| {
-        let hosts = sides.into_iter().zip(addresses);
+        let hosts = sides.into_iter().zip(addresses.into_iter().flatten());
         let hosts = hosts
             .filter(|(_, address)| Some(*address) != unverified)
             .map(|(side, address)| match address {
@@ -88,12 +94,13 @@ fn trigger_packet(event: &TriggerSnapshot, spec: &CaptureJobSpec) -> Option<Trig
         digest: alert.and_then(|alert| alert.packet_digest.clone()),
         details: FlowDetails {
             reverse_filter: Some(filter(["dst", "src"])),
-            flow: protocol.map(|protocol| TriggerFlow {
+            flow: protocol.zip(addresses).map(|(protocol, addresses)| TriggerFlow {
                 addresses,
                 protocol: protocol.number(),
                 ports,
             }),
             archived: spec.is_from_archive().then(|| event.fingerprint.clone()),
+            needs_other_flows: alert.and_then(|alert| alert.needs_other_flows),
             is_late: alert.is_some_and(|alert| alert.late == Some(true)),
             flow_start_ns: alert.and_then(|alert| nanoseconds(alert.flow_start.as_ref()?.0)),
             event_ns: nanoseconds(event.event_time.0),

@@ -116,3 +116,51 @@ fn sensors_get_archiving_policies_first_and_learn_of_omitted_ones() {
     let cut = publish(vec![&archives; 2000]);
     assert_eq!(cut.policies.len() + cut.archive.unwrap().omitted_policies, 2000);
 }
+
+#[test]
+fn odd_ports_and_protocols_are_named_as_on_the_wire() {
+    for (changes, expected) in [
+        (json!({"src_port": 0}), (6, Some([0, 443]))),
+        (
+            json!({"src_port": 0, "dest_port": 0, "flow": {"start": at(0)}}),
+            (6, Some([0, 0])),
+        ),
+        (json!({"src_port": 0, "dest_port": 0}), (6, None)),
+        (json!({"proto": "ICMP", "flow": {"start": at(0)}}), (1, None)),
+        (json!({"proto": "Any"}), (0, None)),
+    ] {
+        let mut engine = engine_of(&[archiving("p", json!({}))]);
+        let flow = requested(&mut engine, &alert(0, changes))[0].flow.unwrap();
+        assert_eq!((flow.protocol, flow.ports), expected);
+    }
+}
+
+#[test]
+fn export_filter_keeps_the_frames_behind_a_forwarded_address() {
+    for (forwarded, port) in [
+        ("203.0.113.9", 1000),
+        ("203.0.113.9", 0),
+        ("10.0.0.2", 1000),
+        ("2001:db8::9", 1000),
+    ] {
+        let event = alert(
+            0,
+            json!({"src_ip": forwarded, "src_port": port, "http": {"xff": forwarded}}),
+        );
+        let trawl_events::event::EventKind::Alert { signature, .. } = &event.kind else {
+            panic!("no alert")
+        };
+        let text = flow_filter(event.flow.as_ref().unwrap(), Some(signature)).unwrap();
+        let filter = trawl_filter::compile(&text).unwrap();
+        let mut engine = engine_of(&[archiving("p", json!({}))]);
+        let real = requested(&mut engine, &alert(0, json!({"src_port": port})))[0]
+            .flow
+            .unwrap();
+        for frame in [real, real.reversed()]
+            .map(|flow| flow.frames(&[]).unwrap())
+            .concat()
+        {
+            assert!(filter.matches(&frame, frame.len() as u32), "{text}");
+        }
+    }
+}

@@ -38,7 +38,7 @@ pub fn overlay(root: &mut SchemaNode<'_>) {
     }
     spec.rule(
         Rule::new(
-            "!has(self.fromArchive) || !self.fromArchive || (self.requestType == 'Manual' && has(self.forEvent) && has(self.forEvent.flow) && has(self.forEvent.flow.sourceIP) && has(self.forEvent.flow.destinationIP))",
+            "!has(self.fromArchive) || !self.fromArchive || (self.requestType == 'Manual' && has(self.forEvent) && (has(self.forEvent.flow) ? has(self.forEvent.flow.sourceIP) && has(self.forEvent.flow.destinationIP) : has(self.forEvent.suricata)))",
             messages::NEEDS_EVENT,
         )
         .names(".fromArchive"),

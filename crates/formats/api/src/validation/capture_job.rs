@@ -58,11 +58,12 @@ impl CaptureJobSpec {
         ] {
             problems.branch(present, policy, field, "requestType", "Policy");
         }
-        let flow = self.for_event.as_ref().and_then(|event| event.flow.as_ref());
-        let has_addresses =
-            flow.is_some_and(|flow| flow.source_ip.is_some() && flow.destination_ip.is_some());
+        let may_be_archived = self.for_event.as_ref().is_some_and(|event| match &event.flow {
+            Some(flow) => flow.source_ip.is_some() && flow.destination_ip.is_some(),
+            None => event.suricata.is_some(),
+        });
         problems.require(
-            !self.is_from_archive() || (!policy && has_addresses),
+            !self.is_from_archive() || (!policy && may_be_archived),
             "spec.fromArchive",
             messages::NEEDS_EVENT,
         );

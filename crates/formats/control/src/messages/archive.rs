@@ -1,5 +1,7 @@
 //! The archive of alert flows: what clients put into it, and what the daemon reports of it.
 
+mod hex;
+
 use std::fmt;
 use std::net::IpAddr;
 
@@ -36,12 +38,13 @@ pub struct ArchiveEvent {
 }
 
 /// What helps to find the packets of an event that does not name its flow as the packets do.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default, deny_unknown_fields)]
 pub struct FlowHints {
     /// For each address of the flow, whether the packets may have another. Both are true for an event without a flow.
     pub unknown_addresses: [bool; 2],
     /// The Ethernet frame that the alert logged, or nothing. It is stored if the sensor does not have the event's packet.
+    #[serde(with = "hex")]
     pub logged_frame: Vec<u8>,
     /// The length of that frame, if it is cut short.
     pub logged_length: u32,
@@ -51,6 +54,25 @@ impl FlowHints {
     #[must_use]
     pub fn is_empty(&self) -> bool {
         *self == Self::default()
+    }
+
+    /// Cuts the logged frame to at most `bytes`, and frees the rest.
+    pub fn cut_frame(&mut self, bytes: usize) {
+        if self.logged_frame.len() > bytes {
+            self.logged_length = self.logged_length.max(self.logged_frame.len() as u32);
+            self.logged_frame = self.logged_frame[..bytes].to_vec();
+        }
+    }
+}
+
+/// Leaves out the frame, which is payload.
+impl fmt::Debug for FlowHints {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("FlowHints")
+            .field("unknown_addresses", &self.unknown_addresses)
+            .field("logged_bytes", &self.logged_frame.len())
+            .field("logged_length", &self.logged_length)
+            .finish()
     }
 }
 

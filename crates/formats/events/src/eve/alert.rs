@@ -16,20 +16,27 @@ use crate::values::{Protocol, Severity};
 
 pub(super) fn parse(record: &Fields, time: Timestamp) -> Result<Record, Rejection> {
     let mut signature = signature(record, time)?;
-    let Some(mut flow) = super::flow(record)? else {
-        return Ok(Record::Event {
-            time: Some(time),
-            flow: None,
-            details: Details::Log(AddresslessAlert::log(signature, record.if_valid("vlan"))),
-        });
-    };
-    let packet = LoggedPacket::of(record, &flow);
+    let flow = super::flow(record)?;
+    let mut packet = LoggedPacket::of(record, flow.as_ref());
     let source = record.if_valid::<Cow<str>>("pkt_src").unwrap_or_default();
     // "stream (flow timeout)", "capture timeout flush", "detect reload flush" and "shutdown flush".
     let is_late = source.contains("timeout") || source.contains("flush");
-    // Suricata made such a packet up or reassembled it, so no capture has it.
-    let is_synthetic = is_late || source.starts_with("stream") || source == "defrag";
     signature.late = is_late.then_some(true);
+    let is_made_up = is_late || source.starts_with("stream");
+    let mut frame = None;
+    if let Some(packet) = packet.as_mut().filter(|_| !is_made_up) {
+        frame = packet.frame.take();
+        // A reassembled packet has real bytes, but no capture has its headers.
+        signature.packet_digest = (source != "defrag").then(|| packet.digest.clone());
+    }
+    let Some(mut flow) = flow else {
+        return Ok(Record::Alert {
+            time,
+            flow: None,
+            details: Details::Log(AddresslessAlert::log(signature)),
+            frame,
+        });
+    };
     addresses::correct(
         record,
         packet.as_ref().and_then(|packet| packet.addresses),
@@ -41,11 +48,11 @@ pub(super) fn parse(record: &Fields, time: Timestamp) -> Result<Record, Rejectio
     {
         flow.protocol = Some(Protocol::from_number(number).name().into());
     }
-    signature.packet_digest = packet.filter(|_| !is_synthetic).map(|packet| packet.digest);
-    Ok(Record::Event {
-        time: Some(time),
+    Ok(Record::Alert {
+        time,
         flow: Some(flow),
         details: Details::Signature(signature),
+        frame,
     })
 }
 

@@ -4,6 +4,7 @@ use base64::prelude::{BASE64_STANDARD, Engine};
 use trawl_artifact::trigger_packet::digest;
 
 use super::*;
+use crate::details::Details;
 
 fn recorded(name: &str) -> Vec<Value> {
     let parse = |line: &String| serde_json::from_str(line).unwrap();
@@ -179,4 +180,76 @@ fn ambiguous_protocol_name_is_resolved_by_the_packet() {
         record[field] = value.into();
     }
     assert_eq!(observe(&record).0["protocol"], "99");
+}
+
+fn logged_frame(record: &Value) -> Option<Vec<u8>> {
+    let mut normalizer = normalizer();
+    normalizer
+        .normalize(&mut Format::Eve, record.to_string().as_bytes(), NOW)
+        .unwrap();
+    normalizer.take_frame().map(LoggedFrame::into_bytes)
+}
+
+#[test]
+fn logged_frame_is_ethernet_with_or_without_addresses() {
+    let mut record = recorded("xff-overwrite").remove(0);
+    let frame = [packet(&record), vec![7; 9000]].concat();
+    let wrapped = [&[0; 12], &frame[12..]].concat();
+    for source in [record["src_ip"].clone(), json!("")] {
+        record["src_ip"] = source;
+        for (link_type, bytes, expected) in [
+            (1, &frame[..], Some(&frame)),
+            (12, &frame[14..], Some(&wrapped)),
+            (1, &frame[..13], None),
+            (12, &[0xff; 60], None),
+        ] {
+            record["packet"] = BASE64_STANDARD.encode(bytes).into();
+            record["packet_info"]["linktype"] = link_type.into();
+            assert_eq!(logged_frame(&record).as_ref(), expected);
+        }
+    }
+}
+
+#[test]
+fn made_up_packet_is_no_logged_frame() {
+    let mut record = recorded("xff-overwrite").remove(0);
+    for source in ["stream (flow timeout)", "stream (detect/log)", "shutdown flush"] {
+        record["pkt_src"] = source.into();
+        assert_eq!(logged_frame(&record), None, "{source}");
+    }
+}
+
+#[test]
+fn rule_or_protocol_shows_the_need_for_other_flows() {
+    let Details::Signature(mut alert) = alert().details else {
+        panic!("no alert")
+    };
+    for (option, expected) in [
+        ("threshold:type both,track by_dst,count 5,seconds 60", true),
+        (
+            "threshold: count 10, seconds 1, type threshold, track by_rule",
+            true,
+        ),
+        ("detection_filter:track by_src, count 1, seconds 9", true),
+        ("xbits:isset,a,track ip_pair", true),
+        ("hostbits: isset,a", true),
+        ("dataset:isset,seen,type string,state seen.lst", true),
+        ("threshold:type limit,track by_src,count 5,seconds 60", false),
+        ("threshold:type both,track by_src,count 1,seconds 60", false),
+        ("threshold:type both,track by_flow,count 5,seconds 60", false),
+        ("xbits:set,isset,track ip_src", false),
+        ("xbits:isset,a,track tx", false),
+        ("flowbits:isset,a", false),
+        ("dataset:isset,bad,type string,load bad.lst", false),
+        (r#"msg:"a\; xbits:isset,a""#, false),
+    ] {
+        alert.rule = Some(format!("alert ip any any -> any any ({option}; sid:1;)").into());
+        assert_eq!(alert.needs_other_flows(), Some(expected), "{option}");
+    }
+    alert.rule_truncated = Some(true);
+    assert_eq!(alert.needs_other_flows(), None);
+    (alert.rule, alert.rule_truncated) = (None, None);
+    assert_eq!(alert.needs_other_flows(), None);
+    alert.application_protocol = Some("ftp-data".into());
+    assert_eq!(alert.needs_other_flows(), Some(true));
 }

@@ -1,6 +1,5 @@
-use trawl_artifact::trigger_flow::TriggerFlow;
 use trawl_control::server::{Listener, REQUEST_DEADLINE, receive_request};
-use trawl_control::{ErrorReply, Receipt, Reply, RequestBody};
+use trawl_control::{DaemonStatus, ErrorReply, MissCause, Receipt, Reply, RequestBody};
 use trawl_fixtures::wait::TIMEOUT;
 
 use super::*;
@@ -66,11 +65,14 @@ async fn refusals_and_invalid_events_cost_no_other_event() {
     };
     let (queue, deliver) = ArchiveQueue::new(Client::new(socket), &tap, |_| {});
     tokio::spawn(deliver);
-    queue.add(ArchiveRequest {
-        snaplen: 1,
-        ..request()
-    });
-    (0..100).for_each(|_| queue.add(request()));
+    queue.add(
+        ArchiveRequest {
+            snaplen: 1,
+            ..request()
+        },
+        FlowHints::default(),
+    );
+    (0..100).for_each(|_| queue.add(request(), FlowHints::default()));
     queue.drain(TIMEOUT).await;
     let delivery = queue.subscribe().borrow().clone();
     assert_eq!(
@@ -80,21 +82,127 @@ async fn refusals_and_invalid_events_cost_no_other_event() {
     assert_eq!((delivery.missed(), delivery.problem), (1, None));
 }
 
+fn hints() -> FlowHints {
+    FlowHints {
+        unknown_addresses: [true; 2],
+        logged_frame: Vec::from_iter((0..=255).cycle().take(60_000)),
+        logged_length: 0,
+    }
+}
+
+/// Queues all requests at once. Returns what a daemon with these features gets, whose history has none of them.
+async fn deliver(
+    features: Vec<Feature>,
+    requests: Vec<ArchiveRequest>,
+) -> (Vec<ArchiveEvent>, ArchiveDelivery) {
+    let directory = tempfile::tempdir().unwrap();
+    let socket = directory.path().join("socket");
+    let (listener, mut events) = (Listener::bind(&socket, None).unwrap(), Vec::new());
+    let serve = async {
+        loop {
+            let (mut connection, _) = listener.accept().await.unwrap();
+            let reply = match receive_request(&mut connection, REQUEST_DEADLINE)
+                .await
+                .unwrap()
+                .unwrap()
+                .0
+            {
+                RequestBody::ArchiveFlows(flows) => {
+                    events.extend(flows.events.clone());
+                    let receipts = flows
+                        .events
+                        .iter()
+                        .map(|event| receipt(event.serial, Some(MissCause::NotRecorded)));
+                    Reply::Receipts(receipts.collect())
+                }
+                _ => Reply::Status(DaemonStatus {
+                    features: features.clone(),
+                    ..DaemonStatus::default()
+                }),
+            };
+            connection.send(&reply).await.unwrap();
+        }
+    };
+    let tap = ObjectIdentity {
+        namespace: "n".into(),
+        name: "n".into(),
+        uid: "u".into(),
+    };
+    let (queue, task) = ArchiveQueue::new(Client::new(socket), &tap, |_| {});
+    let hints = hints();
+    for request in requests {
+        queue.add(request, hints.clone());
+    }
+    tokio::spawn(task);
+    tokio::select! {
+        () = serve => {}
+        () = queue.drain(TIMEOUT) => {}
+    }
+    assert_eq!(queue.frame_budget.available_permits(), FRAME_BUDGET_BYTES);
+    (events, queue.subscribe().borrow().clone())
+}
+
+fn receipt(serial: u64, miss: Option<MissCause>) -> Receipt {
+    Receipt {
+        serial,
+        outcome: trawl_control::ArchiveOutcome::Partial,
+        miss,
+    }
+}
+
+#[tokio::test]
+async fn logged_frames_are_cut_to_snaplen_message_and_memory() {
+    let mut requests = vec![request(); 500];
+    (requests[0].snaplen, requests[0].flow) = (96, None);
+    requests[1].description = "\"".repeat(8192);
+    let (events, delivery) = deliver(vec![Feature::FlowHints], requests).await;
+    for (number, bytes) in [(0, 96), (1, MAX_LOGGED_FRAME_BYTES), (499, HEADER_BYTES)] {
+        assert_eq!(events[number].hints.logged_frame, hints().logged_frame[..bytes]);
+        assert_eq!(events[number].hints.logged_length, 60_000);
+    }
+    assert!(events[0].flow.addresses[0].is_unspecified());
+    assert!(
+        delivery.last_missing.is_some(),
+        "a stored copy hides no miss of the history"
+    );
+}
+
+#[tokio::test]
+async fn older_daemon_gets_no_hints() {
+    let (events, _) = deliver(vec![Feature::Archive], vec![request()]).await;
+    assert!(events[0].hints.is_empty());
+}
+
 #[test]
-fn causes_of_misses_are_kept_apart() {
-    let mut delivery = ArchiveDelivery {
-        pending: 3,
-        ..ArchiveDelivery::default()
-    };
-    let without_flow = ArchiveRequest {
-        flow: None,
-        ..request()
-    };
-    delivery.count(&without_flow, ArchiveOutcome::Missing);
-    assert_eq!((delivery.without_flow, delivery.last_missing), (1, None));
-    delivery.count(&request(), ArchiveOutcome::NotStored);
-    delivery.count(&request(), ArchiveOutcome::Missing);
-    assert!(delivery.last_not_stored.is_some() && delivery.last_missing.is_some());
+fn invalid_logged_frame_is_refused() {
+    for (bytes, logged_length) in [(MAX_LOGGED_FRAME_BYTES + 1, 0), (60, 59), (60, u32::MAX)] {
+        let hints = FlowHints {
+            logged_frame: vec![0; bytes],
+            logged_length,
+            ..FlowHints::default()
+        };
+        assert_eq!(event(1, &mut request(), hints), None);
+    }
+    for text in ["abc", "+1", "é"] {
+        serde_json::from_value::<FlowHints>(serde_json::json!({"loggedFrame": text})).unwrap_err();
+    }
+}
+
+#[test]
+fn only_a_large_share_of_unmatched_packets_is_a_fault() {
+    // Every `step`th packet fits no frame, and each raises 20 alerts.
+    for (step, first_fault) in [(1, Some(16)), (2, Some(32)), (3, None)] {
+        let mut matches = RecentMatches::default();
+        let found = (1..200).find(|number| {
+            let request = ArchiveRequest {
+                time: Timestamp::from_second(*number).unwrap(),
+                ..request()
+            };
+            let miss = (number % step == 0).then_some(MissCause::NoMatchingPacket);
+            (0..20).any(|serial| matches.shows_fault(&request, receipt(serial, miss)))
+        });
+        assert_eq!(found, first_fault);
+    }
 }
 
 #[tokio::test]
@@ -108,7 +216,7 @@ async fn event_without_a_receipt_at_the_end_is_not_stored() {
     let (queue, deliver) = ArchiveQueue::new(Client::new(directory.path().join("absent")), &tap, |_| {});
     let request = request();
     let time = request.time;
-    queue.add(request);
+    queue.add(request, FlowHints::default());
     timeout(POLL_INTERVAL, deliver).await.unwrap_err();
     assert_eq!(queue.subscribe().borrow().not_stored, [time..=time]);
 }

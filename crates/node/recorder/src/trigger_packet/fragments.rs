@@ -2,6 +2,8 @@
 
 use std::collections::HashSet;
 
+use trawl_config::pods::TriggerFlow;
+use trawl_filter::decode::{Packet, Packets};
 use trawl_filter::{Datagram, Fragment};
 
 /// Bounds the memory for each kind of datagram.
@@ -16,12 +18,15 @@ pub(super) struct Fragments {
 
 impl Fragments {
     /// Returns whether a frame belongs to the flow. `matches` is the verdict of the flow's filter.
-    pub fn add(&mut self, frame: &[u8], matches: bool) -> bool {
+    pub fn add(&mut self, frame: &[u8], flow: Option<TriggerFlow>, matches: bool) -> bool {
         if self.is_full() {
             return matches;
         }
         let mut belongs = matches;
         Fragment::visit(frame, |Fragment { datagram, is_first }| {
+            if flow.is_some_and(|flow| is_payload_of(flow, frame, datagram)) {
+                return;
+            }
             if is_first {
                 self.of_flow.extend(matches.then_some(datagram));
             } else {
@@ -40,4 +45,21 @@ impl Fragments {
     fn is_full(&self) -> bool {
         self.of_flow.len().max(self.with_later_fragment.len()) >= MAX_DATAGRAMS
     }
+}
+
+/// Whether `flow` is a tunnel, and the fragment is inside it.
+fn is_payload_of(flow: TriggerFlow, frame: &[u8], datagram: Datagram) -> bool {
+    let is_named = |packet: &Packet<'_>| {
+        [flow, flow.reversed()].iter().any(|flow| {
+            packet.addresses() == Some(flow.addresses)
+                && packet.protocol() == Some(flow.protocol)
+                && (flow.ports.is_none() || packet.ports() == flow.ports)
+        })
+    };
+    let mut inside = Packets::of(frame).skip_while(|packet| !is_named(packet)).skip(1);
+    inside.any(|packet| {
+        packet
+            .fragment_part()
+            .is_some_and(|part| part.datagram == datagram)
+    })
 }

@@ -1,3 +1,5 @@
+mod odd_alerts;
+
 use std::io::Write;
 
 use serde_json::json;
@@ -23,6 +25,7 @@ struct Case {
     snaplen: usize,
     lost: u64,
     is_archived: bool,
+    omissions: Vec<OmissionCause>,
     delay_ns: u64,
     queue: Option<u32>,
     spec: RecordingSpec,
@@ -56,6 +59,7 @@ impl Case {
             snaplen: usize::MAX,
             lost: 0,
             is_archived: false,
+            omissions: Vec::new(),
             delay_ns: 0,
             queue: None,
             spec,
@@ -110,6 +114,10 @@ impl Case {
             cut_bytes: 0,
             ..ArchivePart::default()
         });
+        for cause in &self.omissions {
+            let omission = json!({"cause": cause, "from": manifest.covered_from, "until": manifest.ended_at});
+            manifest.omissions.push(serde_json::from_value(omission).unwrap());
+        }
         judge(
             &file,
             &self.spec,

@@ -54,7 +54,7 @@ impl Machine {
     fn read(&mut self, log: &mut EveLog) -> Vec<u16> {
         self.now += Duration::from_secs(3600);
         let mut ports = Vec::new();
-        while log.read(self.now, |alert| {
+        while log.read(self.now, |(alert, _)| {
             ports.extend(alert.flow.unwrap().source.port.map(Port::get));
         }) {}
         cursor_file::write(&self.path("cursor"), &log.cursors()).unwrap();
@@ -280,11 +280,18 @@ fn refusal_to_start_names_its_cause() {
 }
 
 #[test]
-fn alerts_without_addresses_are_neither_events_nor_malformed() {
+fn alerts_without_addresses_are_events_without_a_flow() {
+    let mut flows = Vec::new();
     let (mut records, now) = (Records::new(Origin::local("mirror0", "sensor-1")), Instant::now());
     for line in include_str!("../../../../formats/events/tests/data/eve/suricata8-stp.json").lines() {
-        assert_eq!(records.parse(Line::Complete(line.as_bytes()), now), None);
+        flows.extend(
+            records
+                .parse(Line::Complete(line.as_bytes()), now)
+                .map(|(alert, _)| alert.flow),
+        );
     }
+    flows.dedup();
+    assert_eq!(flows, [None]);
     assert_eq!((records.activity.has_record, records.problem(now)), (true, None));
 }
 

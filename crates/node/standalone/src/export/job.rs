@@ -1,6 +1,5 @@
 //! The CaptureJob that exports the flow of an archived alert.
 
-use anyhow::{Context as _, anyhow};
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use serde_json::json;
@@ -20,13 +19,14 @@ pub fn name(alert: &ArchivedEvent) -> String {
 }
 
 pub fn build(alert: &ArchivedEvent, source: &ArchiveSource, now: Timestamp) -> anyhow::Result<CaptureJob> {
-    let flow = flow(alert).context("the alert names no flow")?;
-    let filter = flow_filter(&flow, signature(alert)?.as_ref()).map_err(|failure| anyhow!("{failure}"))?;
+    let signature = signature(alert)?;
+    // Without a filter, the file has all that the archive has stored for the alert.
+    let filter = flow(alert).and_then(|flow| flow_filter(&flow, signature.as_ref()).ok());
     let spec = CaptureJobSpec {
         request_type: RequestType::Manual,
         tap_ref: LocalRef::new(source.tap.name.clone()),
         target_node: Some(source.node.clone()),
-        filter: Some(filter),
+        filter,
         filter_tunnels: Some(true),
         duration: GoDuration::parse("1s")?,
         snaplen: 0,

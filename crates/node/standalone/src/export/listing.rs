@@ -73,7 +73,7 @@ impl Listing {
     /// A line for each alert, which begins with its ID.
     pub fn lines(&self) -> impl Iterator<Item = String> {
         self.alerts.values().map(|alert| {
-            let flow = job::flow(alert).map(|flow| flow.to_string()).unwrap_or_default();
+            let flow = job::flow(alert).map_or_else(|| "no addresses".into(), |flow| flow.to_string());
             let rule = alert.trigger.suricata.as_ref().map(|rule| {
                 let message = rule.message.as_deref().unwrap_or_default();
                 format!("rule {} severity {} {message:?}", rule.rule_id, rule.severity)

@@ -43,7 +43,7 @@ fn repeated_alert_is_archived_once() {
     let ((archiver, _deliver), event) = (archiver(), alert(0));
     archiver.set_policies(&[policy()], SETTINGS);
     assert_eq!(
-        [&event, &event, &alert(1)].map(|event| archiver.add_alert(event)),
+        [&event, &event, &alert(1)].map(|event| archiver.add_alert(event, None)),
         [true, false, true]
     );
     assert_eq!(archiver.state().delivery.pending, 2);
@@ -54,7 +54,7 @@ fn alerts_before_the_first_policies_are_archived_or_counted() {
     for (policies, settings, pending) in [(vec![policy()], SETTINGS, MAX_BACKLOG as u64), (vec![], None, 0)] {
         let (archiver, _deliver) = archiver();
         for port in 0..MAX_BACKLOG + 3 {
-            archiver.add_alert(&alert(port));
+            archiver.add_alert(&alert(port), None);
         }
         archiver.set_policies(&policies, settings);
         assert_eq!(archiver.state().delivery.pending, pending);
@@ -163,4 +163,22 @@ fn cause_of_the_daemon_survives_a_reworded_or_cut_message() {
         assert_eq!(report.cause(), Some(expected), "{problem}");
         assert!(report.problem.unwrap().len() <= 256);
     }
+}
+
+#[test]
+fn forwarded_and_absent_addresses_are_unknown() {
+    let mut event = alert(0);
+    let flow = event.flow.clone().unwrap();
+    for (client, expected) in [
+        (None, [false; 2]),
+        (Some(flow.source.ip), [true, false]),
+        (Some(flow.destination.ip), [false, true]),
+    ] {
+        if let EventKind::Alert { signature, .. } = &mut event.kind {
+            signature.unverified_ip = client;
+        }
+        assert_eq!(unknown_addresses(&event), expected);
+    }
+    event.flow = None;
+    assert_eq!(unknown_addresses(&event), [true; 2]);
 }

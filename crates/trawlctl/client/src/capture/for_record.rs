@@ -14,9 +14,9 @@ use kube::api::ObjectMeta;
 use trawl_api::limits::PRE_TRIGGER;
 use trawl_api::names::OBSERVATION_ANNOTATION;
 use trawl_api::{ByteSize, CaptureJob, CaptureJobSpec, GoDuration, LocalRef, NetworkTap, RequestType};
-use trawl_events::Observation;
 use trawl_events::details::{Connection, Details};
 use trawl_events::observation::Flow;
+use trawl_events::{AddresslessAlert, Observation};
 use trawl_policy::flow_filter;
 use trawl_search::answer::Context;
 use trawl_search::delivery::Span;
@@ -141,8 +141,11 @@ pub fn plan_with(
 ) -> Result<Plan, Failure> {
     let record = &context.observation;
     let node = overrides.node.unwrap_or(record.target.node.as_str());
-    let flow = flow(context)?;
-    let filter = filter(record, &flow)?;
+    let flow = AddresslessAlert::of(record)
+        .is_none()
+        .then(|| flow(context))
+        .transpose()?;
+    let filter = flow.as_ref().map(|flow| filter(record, flow)).transpose()?;
     let times = flow_times(context);
     let size = FlowSize::of(with_connections(context).filter_map(connection));
     let max_size = overrides.max_size.cloned().unwrap_or_else(|| size::limit(size));
@@ -158,14 +161,14 @@ pub fn plan_with(
     let duration =
         |seconds: u64| GoDuration::parse(&format!("{seconds}s")).expect("whole seconds within a day");
     let caveats = [
-        caveats::other_packets(&flow, &times, now),
+        flow.and_then(|flow| caveats::other_packets(&flow, &times, now)),
         caveats::too_large(size, &max_size),
     ];
     let mut spec = CaptureJobSpec {
         request_type: RequestType::Manual,
         tap_ref: LocalRef::new(tap.name_any()),
         target_node: Some(node.into()),
-        filter: Some(filter),
+        filter,
         filter_tunnels: Some(true),
         duration: duration(1),
         snaplen: 0,

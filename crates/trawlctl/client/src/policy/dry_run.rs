@@ -292,7 +292,7 @@ impl DryRun<'_> {
     fn observe(&mut self, observation: Observation) -> Result<(), Failure> {
         if let Some(AddresslessAlert { signature_id, .. }) = AddresslessAlert::of(&observation) {
             let reason = format!(
-                "the alert of rule {signature_id} has no IP addresses, so no filter can select its packets"
+                "the alert of rule {signature_id} has no IP addresses, so it starts no capture, and can only be archived"
             );
             return self.note("Skipped", &reason);
         }

@@ -11,8 +11,8 @@ use std::collections::HashMap;
 
 use jiff::{SignedDuration, Timestamp};
 use trawl_api::{CaptureJobStatus, ConditionType, JobPhase, NetworkTap, conditions};
-use trawl_events::Observation;
 use trawl_events::details::Details;
+use trawl_events::{AddresslessAlert, Observation};
 use trawl_search::answer::{PacketIndex, StoredPackets};
 use trawl_search::join::shift;
 
@@ -96,8 +96,16 @@ pub struct PacketJudge<'a> {
 }
 
 impl PacketJudge<'_> {
-    /// `None` for a record that is neither an alert nor a drop.
+    /// `None` for a record that is neither an alert nor a drop, and for an alert without addresses that was not archived.
     pub fn judge(&self, record: &Observation) -> Option<Judgement> {
+        if AddresslessAlert::of(record).is_some() {
+            return Some(archive::judge(
+                record,
+                self.index.get(&record.id)?,
+                self.taps,
+                self.now,
+            ));
+        }
         if !matches!(record.details, Details::Signature(_) | Details::ClusterFlow(_)) {
             return None;
         }

@@ -43,7 +43,18 @@ pub fn prefer(
     let own_tap = archiving_tap(context).unwrap_or(record.tap.name.as_str());
     let is_own_sensor =
         (own_tap.is_empty() || own_tap == tap.name_any()) && overrides.node.is_none_or(|named| named == node);
-    if !is_own_sensor || history.job.spec.for_event.is_none() {
+    let may_export = is_own_sensor && history.job.spec.for_event.is_some();
+    // Such a job has no filter. An outcome shows that the installation will not take it for a capture of all traffic.
+    let needs_archive = record.flow.is_none();
+    if needs_archive
+        && !(may_export
+            && archiving_tap(context).is_some()
+            && overrides.source != Some(PacketSource::History))
+    {
+        return Err(Failure::new("this alert has no addresses, so its frame can only come from the archive of its own sensor")
+            .hint("a policy with archiveFlows must have matched it; otherwise use --tap NAME --from TIME --filter 'EXPRESSION'"));
+    }
+    if !may_export {
         return match overrides.source {
             Some(PacketSource::Archive) => Err(Failure::usage(
                 "--source archive needs an alert or a drop, on its own tap and node",
@@ -62,10 +73,9 @@ pub fn prefer(
         Reach::Unknown => has_archive && history.reach == Reach::Gone,
         Reach::Gone => false,
     };
-    if overrides
-        .source
-        .map_or(is_better, |source| source == PacketSource::Archive)
-    {
+    if overrides.source.map_or(is_better || needs_archive, |source| {
+        source == PacketSource::Archive
+    }) {
         return Ok(export(history, found, overrides.max_size, size));
     }
     if (has_outcome || has_archive) && history.reach != Reach::Whole {
@@ -158,6 +168,22 @@ mod tests {
             );
             assert_eq!(plan.job.spec.validate(), []);
         }
+    }
+
+    #[test]
+    fn alert_without_addresses_comes_only_from_the_archive() {
+        let planned = |stored| {
+            let mut context = stored_alert(100, stored);
+            let alert = json!({"signature_id": 7, "signature": "", "category": "", "severity": 3});
+            let details = json!({"log": {"name": "alert", "fields": {"alert": alert}}});
+            context.observation.details = serde_json::from_value(details).unwrap();
+            context.observation.flow = None;
+            plan(&context, &tap(archive(json!({}))), ago(0))
+        };
+        let spec = planned(archived("Whole")).unwrap().job.spec;
+        assert!(spec.is_from_archive() && spec.filter.is_none());
+        assert_eq!(spec.validate(), []);
+        assert!(planned(json!({})).is_err());
     }
 
     #[test]

@@ -50,7 +50,7 @@ fn snapshot(record: &Observation) -> Option<TriggerSnapshot> {
             destination: peer(flow.destination_namespace),
             is_egress: false,
         }),
-        _ => return None,
+        _ => Event::from_addressless(record)?.kind,
     };
     let mut snapshot = trigger_snapshot(&Event {
         id: u128::from_str_radix(&record.id, 16).ok()?,

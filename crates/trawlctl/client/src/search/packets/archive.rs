@@ -5,8 +5,8 @@ use kube::ResourceExt;
 use trawl_api::{FlowArchive, FlowArchiveCause, FlowArchiveLossCause, NetworkTap, TargetStatus};
 use trawl_artifact::archive::ArchiveOutcome;
 use trawl_coverage::is_stale;
-use trawl_events::Observation;
 use trawl_events::details::Details;
+use trawl_events::{AddresslessAlert, Observation};
 use trawl_search::answer::{Archived, StoredPackets};
 use trawl_view::table::age;
 
@@ -146,7 +146,7 @@ fn predates_archive(record: &Observation, report: &TargetStatus) -> bool {
 fn loss_around(record: &Observation, archive: &FlowArchive) -> Option<FlowArchiveLossCause> {
     let rule = match &record.details {
         Details::Signature(alert) => alert.rule_id,
-        _ => 0,
+        _ => AddresslessAlert::of(record).map_or(0, |alert| alert.signature_id),
     };
     let mut of_rule = archive
         .losses

@@ -1,0 +1,40 @@
+//! Tells a fault of the sensor from an odd packet.
+//!
+//! Anybody on the link can send a packet whose alert fits no frame, so a few of those mean nothing. An analyzer that watches
+//! another link gives the same receipts, but for a large share of its alerts.
+
+use std::collections::VecDeque;
+
+use jiff::Timestamp;
+use trawl_artifact::archive::ArchiveRequest;
+use trawl_control::{ArchiveOutcome, MissCause, Receipt};
+
+/// It is a fault when half of so many packets fit no frame.
+const WINDOW: usize = 32;
+
+/// The times of the last packets that raised events, each with whether it fitted no frame.
+#[derive(Default)]
+pub(super) struct RecentMatches(VecDeque<(Timestamp, bool)>);
+
+impl RecentMatches {
+    /// Notes a receipt, and returns whether the history is too short or the events are of another link.
+    pub fn shows_fault(&mut self, request: &ArchiveRequest, receipt: Receipt) -> bool {
+        let has_ports = request.flow.is_some_and(|flow| flow.ports.is_some());
+        let is_unmatched = match (receipt.miss, receipt.outcome) {
+            (Some(MissCause::NotRecorded), _) => return true,
+            // A daemon of 0.3.0 states no cause.
+            (None, ArchiveOutcome::Missing) if has_ports => return true,
+            (Some(MissCause::NoMatchingPacket), _) | (None, ArchiveOutcome::Missing) => true,
+            (None, ArchiveOutcome::NotStored) => return false,
+            (None, _) => false,
+        };
+        // One packet can raise many alerts, and an alert without addresses says nothing about the link.
+        let packet = (request.time, is_unmatched);
+        if request.flow.is_none() || self.0.contains(&packet) {
+            return false;
+        }
+        self.0.push_front(packet);
+        self.0.truncate(WINDOW);
+        is_unmatched && self.0.iter().filter(|(_, is_unmatched)| *is_unmatched).count() >= WINDOW / 2
+    }
+}
