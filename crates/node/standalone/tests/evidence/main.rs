@@ -6,6 +6,7 @@ mod disk;
 mod false_alarms;
 mod faults;
 mod http;
+mod odd_alerts;
 mod record;
 mod sensor;
 mod status;

@@ -15,7 +15,7 @@ use crate::sensor::{PROGRAM, SHIPPED_POLICY, Sensor, case};
 
 impl Sensor {
     /// The exit code and the output.
-    fn status(&self, flags: &[&str]) -> (i32, String) {
+    pub fn status(&self, flags: &[&str]) -> (i32, String) {
         let run = Command::new(PROGRAM)
             .args(["status", "-o"])
             .arg(self.path("captures"))
