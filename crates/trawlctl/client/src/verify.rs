@@ -17,6 +17,7 @@ use crate::connect::{Cluster, Connected, connect};
 use crate::progress::Progress;
 use crate::{Failure, output, resource, trust, view};
 use trawl_view::table::{bytes, or_dash};
+use trawl_view::{LoadedManifest, SignatureCheck, View};
 
 /// What a file is compared with.
 enum Reference {
@@ -63,6 +64,13 @@ pub async fn run(cluster_args: &ClusterArgs, mut args: VerifyArgs) -> Result<(),
                 if let Some(warning) = job.status.as_ref().and_then(|status| status.content_warning()) {
                     let text = format!("{}: {}", warning.reason, warning.message);
                     eprintln!("warning: {}", clean(&text, 2048));
+                } else if job.spec.is_from_archive() {
+                    let file = &measured.salvageable;
+                    if let Some(verdict) =
+                        Verdict::of_file(&file.comments, file.packets, None).filter(Verdict::has_remarks)
+                    {
+                        eprintln!("warning: {verdict}");
+                    }
                 }
             }
             Reference::Nothing => {}
@@ -133,8 +141,25 @@ pub fn warn_of_missing_packets(path: &Path, manifest: &Manifest) {
         return;
     }
     verifier.push(&head);
-    for warning in warnings(&verifier.measure().salvageable.comments, manifest) {
+    let stated = warnings(&verifier.measure().salvageable.comments, manifest);
+    for warning in stated.into_iter().chain(claim_warnings(path, manifest)) {
         eprintln!("warning: {warning}");
+    }
+}
+
+/// Reads a file from the archive again, to check the claims of its manifest against its frames.
+fn claim_warnings(path: &Path, manifest: &Manifest) -> Vec<String> {
+    if manifest.archive.is_none() {
+        return Vec::new();
+    }
+    let claim = LoadedManifest {
+        manifest: manifest.clone(),
+        path: PathBuf::new(),
+        signature: SignatureCheck::NotChecked,
+    };
+    match File::open(path).map(|file| View::read(String::new(), file, Some(claim), |_| {})) {
+        Ok(Ok(view)) if view.problems().is_empty() => view.claim_warnings(),
+        _ => vec!["it was not checked whether the flow is whole, because the file cannot be read twice; run trawlctl capture view".into()],
     }
 }
 
@@ -298,6 +323,17 @@ mod tests {
         let beside = crate::download::manifest_path(&args.file);
         std::fs::write(&beside, "").unwrap();
         assert_eq!(manifest_to_check(&args).ok(), Some(Some(beside)));
+    }
+
+    #[test]
+    fn warns_of_an_end_that_the_frames_do_not_prove() {
+        let file =
+            trawl_fixtures::stored::path("d7bf8c57/standalone/alert-e59a83f072d492eb5117378974746bbb.pcapng");
+        let json = std::fs::read(crate::download::manifest_path(&file)).unwrap();
+        let mut manifest = Manifest::from_json(&json).unwrap();
+        assert_eq!(claim_warnings(&file, &manifest), [""; 0]);
+        manifest.archive.as_mut().unwrap().flow_ended = true;
+        assert!(claim_warnings(&file, &manifest)[0].contains("says that the flow had ended"));
     }
 
     #[test]

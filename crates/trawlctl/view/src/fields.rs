@@ -1,7 +1,7 @@
 //! What is known of a capture file, in words: the same for the terminal and the browser.
 
 use jiff::Timestamp;
-use trawl_artifact::archive::ArchivePart;
+use trawl_artifact::archive::{ArchivePart, Authentication, Unfollowed};
 use trawl_artifact::event_comment::StatedEvent;
 use trawl_artifact::manifest::{LossBalance, Manifest};
 use trawl_artifact::verify::timestamp;
@@ -169,8 +169,15 @@ fn with_manifest(fields: &mut Vec<Field>, view: &View, manifest: &Manifest) {
     );
     field(fields, "Filter", filter(manifest));
     if let Some(archive) = manifest.archive {
-        archived_window(fields, manifest, archive);
-        return shortfalls(fields, manifest);
+        archived_window(fields, manifest, archive, view.unproved.is_empty());
+        shortfalls(fields, manifest);
+        list(
+            fields,
+            "Unproved",
+            view.claim_warnings().into_iter(),
+            "the warnings",
+        );
+        return authentication(fields, archive);
     }
     let asked = Timestamp::as_nanosecond(manifest.requested_from);
     let covered = Timestamp::as_nanosecond(manifest.covered_from);
@@ -230,7 +237,7 @@ fn with_manifest(fields: &mut Vec<Field>, view: &View, manifest: &Manifest) {
 }
 
 /// The window of a file from the archive is its flow's, and the times in the bounds mean nothing.
-fn archived_window(fields: &mut Vec<Field>, manifest: &Manifest, archive: ArchivePart) {
+fn archived_window(fields: &mut Vec<Field>, manifest: &Manifest, archive: ArchivePart, is_credible: bool) {
     let (from, until) = (manifest.covered_from, manifest.covered_until());
     let between = |from, until: Timestamp| u64::try_from(until.duration_since(from).as_nanos()).unwrap_or(0);
     field(
@@ -268,12 +275,31 @@ fn archived_window(fields: &mut Vec<Field>, manifest: &Manifest, archive: Archiv
             );
         }
     }
-    if archive.flow_ended && until == archive.until {
-        field(fields, "", "the flow had ended by then");
+    if is_credible && until == archive.until {
+        if archive.flow_ended {
+            field(fields, "", "the flow had ended by then");
+        } else if archive.unfollowed == Some(Unfollowed::Idle) {
+            field(
+                fields,
+                "",
+                "the flow was idle by then, and was no longer followed",
+            );
+        }
     }
     archive
         .shortfalls()
         .for_each(|shortfall| field(fields, "", shortfall));
+}
+
+fn authentication(fields: &mut Vec<Field>, archive: ArchivePart) {
+    let text = match archive.authentication {
+        Some(Authentication::Authenticated) => Some("the flow is authenticated by the archive's key".into()),
+        Some(Authentication::NoKey) => Some("it has no key, so only checksums protected the flow".into()),
+        Some(Authentication::NotAuthenticated) | None => archive.authentication_warning(),
+    };
+    if let Some(text) = text {
+        field(fields, "Archive", text);
+    }
 }
 
 /// What the file lacks within the covered time.
@@ -286,12 +312,11 @@ fn shortfalls(fields: &mut Vec<Field>, manifest: &Manifest) {
         );
     }
     let periods = manifest.omissions.iter().map(|period| {
-        format!(
-            "from {:.3} until {:.3}: {}",
-            period.from,
-            period.until,
-            omission::describe([period]).concat()
-        )
+        let what = omission::describe([period]).concat();
+        match period.cause {
+            omission::OmissionCause::OpeningMissing => format!("before {:.3}: {what}", period.until),
+            _ => format!("from {:.3} until {:.3}: {what}", period.from, period.until),
+        }
     });
     list(fields, "Missing", periods, "the manifest");
     if let Some(disk) = &manifest.disk {

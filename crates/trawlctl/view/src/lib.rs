@@ -3,6 +3,7 @@
 //! [`View::read`] reads the file once in bounded memory, hashes it and compares it with its manifest, if there is one.
 #![forbid(unsafe_code)]
 
+mod claims;
 mod fields;
 pub mod flow;
 mod flow_table;

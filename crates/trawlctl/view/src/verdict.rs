@@ -25,6 +25,7 @@ pub fn content_warnings(verdict: Option<&Verdict>, manifest: Option<&Manifest>) 
         .chain(
             salvaged
                 .into_iter()
+                .chain(archive.and_then(ArchivePart::authentication_warning))
                 .chain(of_archive)
                 .chain(omissions)
                 .filter(is_new),

@@ -12,6 +12,7 @@ use trawl_artifact::{Measured, Verifier};
 use trawl_decompress::{Compression, Decompressor};
 use trawl_pcapng::{PacketReader, ReadError};
 
+use crate::claims::{self, FrameHeaders, Unproved};
 use crate::tally::Tally;
 use crate::{Count, Slices};
 
@@ -66,6 +67,7 @@ pub struct View {
     pub(crate) statistics: Vec<String>,
     /// Differences from the manifest, or why the file could not be read to its end.
     pub(crate) problems: Vec<String>,
+    pub(crate) unproved: Vec<Unproved>,
 }
 
 /// Why there is nothing to show.
@@ -114,11 +116,16 @@ impl View {
         let mut verifier = Verifier::new();
         let mut content =
             BufReader::with_capacity(READ_SIZE, Inspected(content, |bytes: &[u8]| verifier.push(bytes)));
+        let of_archive = claim
+            .as_ref()
+            .map(|claim| &claim.manifest)
+            .filter(|manifest| manifest.archive.is_some());
+        let mut frames = FrameHeaders::default();
         let Contents {
             tally,
             statistics,
             broken,
-        } = match read_packets(&mut content) {
+        } = match read_packets(&mut content, of_archive.and(Some(&mut frames))) {
             Ok(read) => read,
             Err(source) => return Err(Error::Format { file, source }),
         };
@@ -148,6 +155,10 @@ impl View {
         {
             problems.extend(error.mismatches.iter().map(ToString::to_string));
         }
+        let unproved = of_archive
+            .filter(|_| problems.is_empty())
+            .map(|manifest| claims::check(manifest, &measured.salvageable.comments, &frames))
+            .unwrap_or_default();
         Ok(Self {
             file,
             claim,
@@ -157,6 +168,7 @@ impl View {
             tally,
             statistics,
             problems,
+            unproved,
         })
     }
 
@@ -236,11 +248,16 @@ struct Contents {
     broken: Option<ReadError>,
 }
 
-fn read_packets(content: impl Read) -> Result<Contents, ReadError> {
+fn read_packets(content: impl Read, mut frames: Option<&mut FrameHeaders>) -> Result<Contents, ReadError> {
     let (mut packets, mut tally) = (PacketReader::open(content)?, Tally::default());
     let broken = loop {
         match packets.next_packet() {
-            Ok(Some(packet)) => tally.add(&packet),
+            Ok(Some(packet)) => {
+                tally.add(&packet);
+                if let Some(frames) = &mut frames {
+                    frames.add(&packet);
+                }
+            }
             Ok(None) => break None,
             Err(error) => break Some(error),
         }

@@ -14,9 +14,14 @@ impl View {
             .collect()
     }
 
+    /// Where the frames of an archived flow contradict its manifest, or do not prove it.
+    pub fn claim_warnings(&self) -> Vec<String> {
+        self.unproved.iter().map(ToString::to_string).collect()
+    }
+
     /// The warnings without [`crate::content_warnings`].
     pub fn file_warnings(&self) -> Vec<String> {
-        let mut warnings = Vec::new();
+        let mut warnings = self.claim_warnings();
         let untranslated = &self.tally.untranslated;
         if untranslated.total() > 0 {
             warnings.push(format!(

@@ -112,7 +112,9 @@ impl Evidence<'_> {
             dl.tiles {
                 div.card { dt { "Packets" } dd { (number(view.count().packets)) } }
                 div.card { dt { "File" } dd { (bytes(view.measured().size_bytes)) } }
-                div.card { dt { "Covered" } dd { (timeline::coverage(manifest)) } }
+                div.card { dt { "Covered" } dd {
+                    @if view.claim_warnings().is_empty() { (timeline::coverage(manifest)) } @else { (html::badge(Level::Warn, "not proved")) }
+                } }
                 div.card { dt { "Lost on the sensor" } dd { (losses::total(manifest)) } }
             }
             (section("Timeline", timeline::content(view, manifest)))

@@ -68,7 +68,10 @@ fn shortfalls(manifest: &Manifest) -> impl Iterator<Item = String> {
     let uncounted = manifest.omissions.iter().filter(|period| {
         matches!(
             period.cause,
-            OmissionCause::NotArchived | OmissionCause::SequenceGap
+            OmissionCause::NotArchived
+                | OmissionCause::SequenceGap
+                | OmissionCause::OpeningMissing
+                | OmissionCause::OnlyLoggedPacket
         )
     });
     manifest

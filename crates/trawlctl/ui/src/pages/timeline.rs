@@ -6,7 +6,7 @@ use jiff::Timestamp;
 use maud::{Markup, html};
 use trawl_artifact::archive::ArchivePart;
 use trawl_artifact::manifest::Manifest;
-use trawl_artifact::omission::{Omission, OmissionCause};
+use trawl_artifact::omission::{self, Omission, OmissionCause};
 use trawl_view::table::{duration_ns, si};
 use trawl_view::{Slices, View};
 
@@ -64,7 +64,10 @@ impl Window {
         let (blind, partial): (Vec<_>, Vec<_>) = manifest.omissions.iter().partition(|omission| {
             matches!(
                 omission.cause,
-                OmissionCause::LinkDown | OmissionCause::NotArchived | OmissionCause::Unknown
+                OmissionCause::LinkDown
+                    | OmissionCause::NotArchived
+                    | OmissionCause::OpeningMissing
+                    | OmissionCause::Unknown
             )
         });
         let whole = between(manifest.covered_from, manifest.covered_until());
@@ -129,19 +132,29 @@ pub fn coverage(manifest: Option<&Manifest>) -> Markup {
     let is_short = missing >= 1_000_000;
     let has_omissions = manifest.is_some_and(|manifest| !manifest.omissions.is_empty());
     let archive = manifest.and_then(|manifest| manifest.archive);
-    let shortfalls = Vec::from_iter(archive.iter().flat_map(ArchivePart::shortfalls));
-    if covered + partial == 0 {
+    // Their periods do not say how much is missing.
+    let unmeasured = omission::describe(manifest.iter().flat_map(|manifest| &manifest.omissions).filter(
+        |omission| {
+            matches!(
+                omission.cause,
+                OmissionCause::OpeningMissing | OmissionCause::OnlyLoggedPacket
+            )
+        },
+    ));
+    if covered + partial == 0 && unmeasured.is_empty() {
         return badge(Level::Bad, "nothing");
     }
+    let has_known_length = unmeasured.is_empty();
+    let shortfalls = Vec::from_iter(archive.iter().flat_map(ArchivePart::shortfalls).chain(unmeasured));
     html! {
-        @if is_short || has_omissions {
+        @if has_known_length && (is_short || has_omissions) {
             (badge(Level::Warn, html! { (duration(covered)) " of " (duration(requested)) }))
         } @else if !shortfalls.is_empty() {
             (badge(Level::Warn, html! { (duration(covered)) " of the flow" }))
         } @else {
             (badge(Level::Good, html! { "all " (duration(requested)) }))
         }
-        @if is_short { small { (duration(missing)) " missing" } }
+        @if is_short && has_known_length { small { (duration(missing)) " missing" } }
         @if partial > 0 { small { (duration(partial)) " incomplete" } }
         @for shortfall in &shortfalls { small { (shortfall) } }
         @if let Some(part) = &window.one_flow { small { "only the event's flow in the first " (duration(length(part))) } }
@@ -424,6 +437,13 @@ mod tests {
         let view = View::read("f".into(), &pcapng(0)[..], None, |_| {}).unwrap();
         for (cause, until, words, class) in [
             (OmissionCause::LinkDown, 15, "15.0s missing", "unobserved"),
+            (
+                OmissionCause::OpeningMissing,
+                15,
+                "45.0s of the flow",
+                "unobserved",
+            ),
+            (OmissionCause::OnlyLoggedPacket, 60, "the alert logged", "partial"),
             (OmissionCause::InterfaceSilent, 60, "60.0s incomplete", "partial"),
             (
                 OmissionCause::NoRoomForOtherFlows,

@@ -91,6 +91,7 @@ pub fn content(
 /// What the manifest says is missing. A transcript cannot show a lost datagram, or the lost end of a stream.
 fn shortfalls(view: &View) -> Vec<String> {
     let mut all = trawl_view::content_warnings(None, view.manifest());
+    all.extend(view.claim_warnings());
     if let Some(manifest) = view.manifest() {
         all.extend(
             (manifest.outcome == Outcome::Failed)
