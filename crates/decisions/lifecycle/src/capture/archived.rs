@@ -40,14 +40,24 @@ pub(super) fn shortfalls(artifact: &VerifiedArtifact) -> impl Iterator<Item = St
 /// The condition `WindowCovered`, whose window is the flow.
 pub(super) fn window_covered(artifact: &VerifiedArtifact) -> ObservedCondition {
     let condition = |status, reason, message: String| {
+        // It comes first, because a long message is cut.
+        let message = match artifact.archive.and_then(|part| part.authentication_warning()) {
+            Some(warning) => format!("{warning}; {message}"),
+            None => message,
+        };
         ObservedCondition::new(ConditionType::WindowCovered, status, reason, message)
     };
     let parts = Vec::from_iter(shortfalls(artifact));
     if parts.is_empty() {
-        let message = format!(
-            "the file covers the flow from {:.3} to its end",
-            artifact.window.start
-        );
+        let end = match artifact.archive {
+            Some(part) if !part.flow_ended => {
+                format!("until {:.3}, when it was idle and no longer followed", part.until)
+            }
+            Some(part) if part.authentication.is_some() => "to its end".into(),
+            _ => "to its end or a timeout, according to version 0.3.0; check it with trawlctl capture view"
+                .into(),
+        };
+        let message = format!("the file covers the flow from {:.3} {end}", artifact.window.start);
         return condition(ConditionStatus::True, Reason::WindowCovered, message);
     }
     let omits = |test: fn(&Omission) -> bool| artifact.omissions.iter().any(test);
@@ -62,8 +72,10 @@ pub(super) fn window_covered(artifact: &VerifiedArtifact) -> ObservedCondition {
         || omits(|omission| omission.cause == OmissionCause::FlowLimit)
     {
         Reason::SizeLimitReached
-    } else if losses(artifact).next().is_some() {
+    } else if artifact.lost > 0 || omits(|omission| omission.cause != OmissionCause::OpeningMissing) {
         Reason::PacketsLost
+    } else if omits(|omission| omission.cause == OmissionCause::OpeningMissing) {
+        Reason::HistoryTooShort
     } else {
         Reason::FlowNotEnded
     };

@@ -1,6 +1,7 @@
 use serde_json::json;
 use trawl_api::NetworkTapStatus;
 use trawl_api::conditions::find;
+use trawl_artifact::archive::{Authentication, Unfollowed};
 
 use super::*;
 use crate::capture::decision::Before;
@@ -42,9 +43,43 @@ fn export_needs_its_tap_and_node_but_no_sensor() {
 }
 
 #[test]
-fn only_a_whole_ended_flow_covers_its_window() {
+fn only_a_whole_ended_or_idle_flow_covers_its_window() {
     type Change = fn(&mut VerifiedArtifact);
-    let table: [(Change, &str, &str); 9] = [
+    fn unfollow(artifact: &mut VerifiedArtifact, why: Unfollowed) {
+        let part = artifact.archive.as_mut().unwrap();
+        (part.flow_ended, part.unfollowed) = (false, Some(why));
+    }
+    let table: [(Change, &str, &str); 15] = [
+        (
+            |a| unfollow(a, Unfollowed::Idle),
+            "Completed True WindowCovered",
+            "idle",
+        ),
+        (
+            |a| unfollow(a, Unfollowed::Unclosed),
+            "Completed False FlowNotEnded",
+            "not followed",
+        ),
+        (
+            |a| a.archive.as_mut().unwrap().authentication = None,
+            "Completed True WindowCovered",
+            "or a timeout",
+        ),
+        (
+            |a| a.archive.as_mut().unwrap().authentication = Some(Authentication::NotAuthenticated),
+            "Completed True WindowCovered",
+            "not authenticated",
+        ),
+        (
+            |a| a.omissions.push(gap(OmissionCause::OpeningMissing)),
+            "Completed False HistoryTooShort",
+            "opening",
+        ),
+        (
+            |a| a.omissions.push(gap(OmissionCause::OnlyLoggedPacket)),
+            "Completed False PacketsLost",
+            "logged",
+        ),
         (|_| {}, "Completed True WindowCovered", "to its end"),
         (
             |a| a.archive.as_mut().unwrap().flow_ended = false,
@@ -84,7 +119,7 @@ fn only_a_whole_ended_flow_covers_its_window() {
         artifact.archive = Some(ArchivePart {
             until: at(0),
             flow_ended: true,
-            cut_bytes: 0,
+            authentication: Some(Authentication::NoKey),
             ..ArchivePart::default()
         });
         change(&mut artifact);
