@@ -1,8 +1,21 @@
 //! Whether a repeated export replaces the earlier file. A flow grows while it is open, and loses parts when they give way.
+//!
+//! A gap that only the new manifest states can be a loss since the earlier export, or one that the earlier manifest failed
+//! to state. Only the packets tell these apart.
 
+use std::io::{BufReader, Read};
+
+use trawl_artifact::archive::Authentication;
 use trawl_artifact::manifest::Manifest;
-use trawl_artifact::omission::Omission;
+use trawl_artifact::omission::{Omission, OmissionCause};
 use trawl_artifact::outcome::Outcome;
+use trawl_artifact::verify::timestamp;
+use trawl_pcapng::{Packet, PacketReader, ReadError};
+
+pub struct Export<'a, R> {
+    pub manifest: &'a Manifest,
+    pub file: R,
+}
 
 #[derive(Debug, PartialEq, Eq)]
 pub enum Comparison {
@@ -10,116 +23,112 @@ pub enum Comparison {
     Same,
     /// The new file lacks something of the earlier one, whatever else it has.
     Worse,
+    /// The archive's key vouches only for the earlier file.
+    NotAuthenticated,
 }
 
-pub fn compare(new: &Manifest, earlier: &Manifest) -> Comparison {
-    let is_new_gap = |gap: &Omission| {
-        let is_known = |known: &Omission| {
-            known.from <= gap.from && Some(known.until) >= Some(gap.until).min(earlier.last_packet)
-        };
-        Some(gap.from) < earlier.last_packet && !earlier.omissions.iter().any(is_known)
-    };
-    let lacks_packets = new.first_packet > earlier.first_packet
-        || new.last_packet < earlier.last_packet
-        || new.omissions.iter().any(is_new_gap);
-    // A flow can go on after a silence or a reset. The end that the earlier file states was then wrong.
-    let went_on = new.last_packet > earlier.last_packet;
-    let (new, earlier) = (merits(new, went_on), merits(earlier, went_on));
-    if lacks_packets || new.iter().zip(&earlier).any(|(new, earlier)| new < earlier) {
+pub fn compare<R: Read>(new: Export<'_, R>, earlier: Export<'_, R>) -> Result<Comparison, ReadError> {
+    let comparison = compare_manifests(new.manifest, earlier.manifest);
+    if matches!(comparison, Comparison::Better | Comparison::Same) && !has_all_packets(new, earlier)? {
+        return Ok(Comparison::Worse);
+    }
+    Ok(comparison)
+}
+
+/// Assumes that the new file has all packets of the earlier one.
+fn compare_manifests(new: &Manifest, earlier: &Manifest) -> Comparison {
+    let is_authenticated = |manifest| authentication(manifest) == Some(Authentication::Authenticated);
+    let has_failed = |manifest: &Manifest| manifest.outcome == Outcome::Failed;
+    if is_authenticated(earlier) && !is_authenticated(new) {
+        Comparison::NotAuthenticated
+    } else if has_failed(new) && !has_failed(earlier) {
         Comparison::Worse
-    } else if new == earlier {
+    } else if new.packet_count > earlier.packet_count || new.truncated_packets < earlier.truncated_packets {
+        Comparison::Better
+    } else if claims(new) == claims(earlier) {
         Comparison::Same
+    } else if proves_less(new, earlier) {
+        Comparison::Worse
     } else {
         Comparison::Better
     }
 }
 
-/// More is better in each.
-fn merits(manifest: &Manifest, ignores_end: bool) -> [u64; 4] {
-    [
-        manifest.packet_count,
-        manifest.packet_count - manifest.truncated_packets,
-        (ignores_end || manifest.archive.is_some_and(|part| part.flow_ended)).into(),
-        (manifest.outcome != Outcome::Failed).into(),
-    ]
+/// `None` from 0.3.0, which did not prove its claims.
+fn authentication(manifest: &Manifest) -> Option<Authentication> {
+    manifest.archive?.authentication
+}
+
+/// What a manifest says of its flow, without the times that advance while the flow is followed.
+fn claims(manifest: &Manifest) -> impl PartialEq + use<> {
+    (
+        manifest.outcome,
+        manifest.covered_from,
+        manifest.archive.map(|part| {
+            (
+                part.flow_ended,
+                part.unfollowed,
+                part.cut_bytes,
+                part.authentication,
+            )
+        }),
+        Vec::from_iter(manifest.omissions.iter().map(|gap| (gap.cause, gap.from))),
+    )
+}
+
+/// Whether the earlier manifest is the better account of the same packets, as after the loss of a part without packets.
+fn proves_less(new: &Manifest, earlier: &Manifest) -> bool {
+    if authentication(new).is_some() != authentication(earlier).is_some() {
+        return authentication(earlier).is_some();
+    }
+    let until = earlier.requested_until();
+    let is_forgotten = |gap: &Omission| {
+        let is_known = |known: &Omission| known.from <= gap.from && known.until >= gap.until.min(until);
+        gap.cause == OmissionCause::NotArchived && gap.from < until && !earlier.omissions.iter().any(is_known)
+    };
+    let is_final = new
+        .archive
+        .is_some_and(|part| part.flow_ended || part.unfollowed.is_some());
+    new.requested_until() < until && !is_final || new.omissions.iter().any(is_forgotten)
+}
+
+/// Both files are in the order of their stamps, but simultaneous packets may have changed places.
+fn has_all_packets<R: Read>(new: Export<'_, R>, earlier: Export<'_, R>) -> Result<bool, ReadError> {
+    let mut offered = PacketReader::open(BufReader::new(new.file))?;
+    let mut wanted = PacketReader::open(BufReader::new(earlier.file))?;
+    let (mut next, mut simultaneous) = (offered.next_packet()?, Vec::<Packet>::new());
+    while let Some(packet) = wanted.next_packet()? {
+        simultaneous.retain(|other| other.time_ns == packet.time_ns);
+        while let Some(other) = next.take_if(|other| other.time_ns <= packet.time_ns) {
+            if other.time_ns == packet.time_ns {
+                simultaneous.push(other);
+            }
+            next = offered.next_packet()?;
+        }
+        match simultaneous
+            .iter()
+            .position(|other| other.data.starts_with(&packet.data))
+        {
+            Some(index) => drop(simultaneous.swap_remove(index)),
+            None if is_superseded_copy(&packet, new.manifest, earlier.manifest) => {}
+            None => return Ok(false),
+        }
+    }
+    Ok(true)
+}
+
+/// Whether a packet is the alert's logged copy, and the new file has what the sensor captured at that time.
+fn is_superseded_copy(packet: &Packet, new: &Manifest, earlier: &Manifest) -> bool {
+    let time = packet.time_ns.and_then(timestamp).unwrap_or_default();
+    let is_around = |gap: &Omission| (gap.from..gap.until).contains(&time);
+    earlier
+        .omissions
+        .iter()
+        .any(|gap| gap.cause == OmissionCause::OnlyLoggedPacket && is_around(gap))
+        && new.packet_count >= earlier.packet_count
+        && (new.covered_from..new.requested_until()).contains(&time)
+        && !new.omissions.iter().any(is_around)
 }
 
 #[cfg(test)]
-mod tests {
-    use std::time::Duration;
-
-    use serde_json::json;
-    use trawl_artifact::archive::ArchivePart;
-    use trawl_fixtures::stored;
-
-    use super::*;
-
-    fn stored_manifest() -> Manifest {
-        let root = tempfile::tempdir().unwrap();
-        stored::copy("801334b0/standalone", root.path());
-        let files = stored::files(root.path());
-        let file = files
-            .iter()
-            .find(|file| file.to_string_lossy().ends_with("manifest.json"))
-            .unwrap();
-        Manifest::from_json(&std::fs::read(root.path().join(file)).unwrap()).unwrap()
-    }
-
-    #[test]
-    fn flow_that_went_on_after_its_end_is_replaced() {
-        let stored = stored_manifest();
-        let export = |more_packets, flow_ended| {
-            let until = stored.last_packet.unwrap() + Duration::from_secs(more_packets);
-            Manifest {
-                packet_count: stored.packet_count + more_packets,
-                last_packet: Some(until),
-                archive: Some(ArchivePart {
-                    until,
-                    flow_ended,
-                    cut_bytes: 0,
-                    ..ArchivePart::default()
-                }),
-                ..stored.clone()
-            }
-        };
-        assert_eq!(compare(&export(1, false), &export(0, true)), Comparison::Better);
-        assert_eq!(compare(&export(0, false), &export(0, true)), Comparison::Worse);
-    }
-
-    #[test]
-    fn longer_file_is_worse_if_it_lacks_an_earlier_part() {
-        let earlier = stored_manifest();
-        let (first, last) = (earlier.first_packet.unwrap(), earlier.last_packet.unwrap());
-        let end = last + Duration::from_secs(9);
-        let longer = Manifest {
-            packet_count: 99,
-            last_packet: Some(end),
-            ..earlier.clone()
-        };
-        let with_gap = |from| Manifest {
-            omissions: serde_json::from_value(json!([{"cause": "NotArchived", "from": from, "until": end}]))
-                .unwrap(),
-            ..longer.clone()
-        };
-        assert_eq!(compare(&earlier, &earlier), Comparison::Same);
-        assert_eq!(compare(&with_gap(last), &earlier), Comparison::Better);
-        assert_eq!(compare(&earlier, &longer), Comparison::Worse);
-        for worse in [
-            with_gap(first),
-            Manifest {
-                first_packet: Some(last),
-                ..longer.clone()
-            },
-            Manifest {
-                truncated_packets: 99,
-                ..longer.clone()
-            },
-            Manifest {
-                outcome: Outcome::Failed,
-                ..longer.clone()
-            },
-        ] {
-            assert_eq!(compare(&worse, &earlier), Comparison::Worse);
-        }
-    }
-}
+mod tests;

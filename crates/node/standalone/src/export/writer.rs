@@ -1,6 +1,7 @@
 //! Records, signs and stores the files of many alerts.
 
 use std::fmt;
+use std::fs::File;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,7 +20,7 @@ use trawl_policy::archive::ArchivedEvent;
 use trawl_recorder::Recorder;
 
 use super::job;
-use super::replacement::{Comparison, compare};
+use super::replacement::{Comparison, Export, compare};
 use crate::directory::{ArchiveSource, Exports, STATE, read_key};
 use crate::disk_budget::DiskBudget;
 use crate::own_daemon::START_TIMEOUT;
@@ -168,7 +169,20 @@ impl ExportWriter {
             warning.unwrap_or_default()
         );
         let (file, earlier) = (self.exports.file(&job), self.exports.earlier(&job));
-        let comparison = earlier.map_or(Comparison::Better, |earlier| compare(&new.manifest, &earlier));
+        let comparison = match &earlier {
+            Some(earlier) => compare(
+                Export {
+                    manifest: &new.manifest,
+                    file: File::open(&staged)?,
+                },
+                Export {
+                    manifest: earlier,
+                    file: File::open(&file)?,
+                },
+            )
+            .context("cannot compare it with the earlier file")?,
+            None => Comparison::Better,
+        };
         let lines = match comparison {
             Comparison::Better => {
                 self.key.sign(&mut new.manifest)?;
@@ -176,6 +190,10 @@ impl ExportWriter {
                 summary::report(&job, &new, &file)
             }
             Comparison::Same => format!("kept, {}", summary::report(&job, &new, &file)),
+            Comparison::NotAuthenticated => format!(
+                "warning: kept, because the archive no longer authenticates it: {}",
+                file.display()
+            ),
             Comparison::Worse => format!(
                 "warning: kept, because the archive no longer has all of it: {}",
                 file.display()
@@ -183,7 +201,8 @@ impl ExportWriter {
         };
         Ok(ExportedFile {
             is_new: comparison == Comparison::Better,
-            has_warning: warning.is_some() || comparison == Comparison::Worse,
+            has_warning: warning.is_some()
+                || matches!(comparison, Comparison::Worse | Comparison::NotAuthenticated),
             lines,
         })
     }
