@@ -56,7 +56,7 @@ impl Capture {
         let mut reader = PacketReader::open(io::BufReader::new(File::open(self.path()).unwrap())).unwrap();
         let mut packets = Vec::new();
         while let Some(packet) = reader.next_packet().unwrap() {
-            packets.push((packet.time_ns, packet.data.to_vec()));
+            packets.push((packet.time_ns, packet.data.clone()));
         }
         packets
     }
