@@ -16,6 +16,7 @@ mod receive_loop;
 mod receive_thread;
 mod receiver;
 mod status;
+mod stepped;
 #[cfg(test)]
 mod tests;
 mod totals;
@@ -36,8 +37,9 @@ use trawl_control::{CaptureMode, ReservationStatus, StopReason};
 
 pub use self::feeds::FeedHandle;
 use self::mirror::MirrorFacts;
-use self::receive_loop::{CaptureStart, Command};
+use self::receive_loop::{CaptureStart, Command, ReceiveLoop};
 use self::receiver::{ReceiverHandle, refresh};
+pub use self::stepped::SteppedEngine;
 use crate::archive::archiver::ArchiverHandle;
 use crate::buffers::merged_queues::RequestProgress;
 use crate::buffers::pool::QueuePosition;
@@ -139,6 +141,15 @@ impl Engine {
     /// # Errors
     /// A thread or descriptor could not be created, or the loss counters cannot be read.
     pub fn start(opened: OpenRings, history: &History) -> Result<Self, EngineError> {
+        let (mut engine, loops) = Self::without_threads(opened, history)?;
+        receive_thread::start(loops, engine.threads.get_mut())?;
+        Ok(engine)
+    }
+
+    fn without_threads(
+        opened: OpenRings,
+        history: &History,
+    ) -> Result<(Self, Vec<ReceiveLoop>), EngineError> {
         let OpenRings {
             queues,
             mode,
@@ -184,8 +195,7 @@ impl Engine {
             loops.push(receive_loop);
         }
         engine.receivers = Arc::new(receivers);
-        receive_thread::start(loops, engine.threads.get_mut())?;
-        Ok(engine)
+        Ok((engine, loops))
     }
 
     /// Starts a capture into `file`, or continues its reservation there. `on_end` is called once, from another thread, when the
@@ -373,7 +383,7 @@ impl Engine {
     /// Waits for the receive threads and the archiver, but not for the writers.
     pub fn stop(&self, message: &str) {
         if let Some(archiver) = &*self.archiver.lock() {
-            archiver.stop_at(clock::realtime_ns());
+            archiver.input.stop_at(clock::realtime_ns());
         }
         drop(self.guard.lock().take());
         self.reservations.clear();

@@ -20,7 +20,7 @@ pub use capture::event::EventSpec;
 pub use capture::reservation::ReservationLimits;
 pub use capture::{CaptureSpec, OnEnd, RunningCapture, Written};
 pub use disk_history::export;
-pub use engine::{Engine, EngineError, FeedHandle};
+pub use engine::{Engine, EngineError, FeedHandle, SteppedEngine};
 pub use feed::{FeedOutput, SendReport};
 pub use interface::{InterfaceName, MirrorInterface, NodeInterface};
 pub use ring::OpenError;

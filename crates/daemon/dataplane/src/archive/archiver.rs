@@ -47,47 +47,27 @@ pub(crate) struct ArchiverConfig {
     pub order: Box<dyn Fn(ToSink) + Send>,
 }
 
-/// The archiver ends when all of its sinks are dropped.
+/// An archiver in its own thread, which ends when all of its sinks are dropped.
 pub(crate) struct ArchiverHandle {
-    out: Sender<ToArchiver>,
-    shared: Arc<SharedState>,
+    pub input: ArchiverInput,
     pub thread: JoinHandle<()>,
 }
 
 impl ArchiverHandle {
-    /// Also returns a sink for each queue.
-    pub fn start(config: ArchiverConfig) -> io::Result<(Self, Vec<ArchiveSink>)> {
-        let ((out, inbox), shared) = (channel(), Arc::<SharedState>::default());
-        let sinks = (0..config.queues)
-            .map(|queue| ArchiveSink::new(queue, out.clone(), Arc::clone(&shared)))
-            .collect();
-        let archiver = Archiver {
-            tap: TapState {
-                key: config.target.tap,
-                interface: config.target.interface.clone(),
-                mode: config.mode,
-                measured: config.measured,
-                samples: (0..config.queues)
-                    .map(|_| LossSamples::new(0, Losses::default()))
-                    .collect(),
-                outages: Vec::new(),
-                drops: Vec::new(),
-                reached_ns: 0,
-            },
-            followers: Followers::new(config.queues),
-            reached_ns: vec![0; config.queues],
-            stop_ns: u64::MAX,
-            open_queues: config.queues,
-            ticked_at: Instant::now(),
-            shared: Arc::clone(&shared),
-            config,
-        };
+    pub fn spawn(archiver: Archiver, input: ArchiverInput) -> io::Result<Self> {
         let thread = std::thread::Builder::new()
             .name("trawl-archiver".into())
-            .spawn(move || archiver.run(&inbox))?;
-        Ok((Self { out, shared, thread }, sinks))
+            .spawn(|| archiver.run())?;
+        Ok(Self { input, thread })
     }
+}
 
+pub(crate) struct ArchiverInput {
+    out: Sender<ToArchiver>,
+    shared: Arc<SharedState>,
+}
+
+impl ArchiverInput {
     /// Returns false, and takes none, while it is ending or has no memory left.
     pub fn add_events(&self, events: Vec<ArchiveEvent>) -> bool {
         if self.shared.is_full() || self.shared.is_closing.load(Ordering::Relaxed) {
@@ -109,7 +89,8 @@ impl ArchiverHandle {
     }
 }
 
-struct Archiver {
+pub(crate) struct Archiver {
+    inbox: Receiver<ToArchiver>,
     config: ArchiverConfig,
     shared: Arc<SharedState>,
     tap: TapState,
@@ -122,24 +103,72 @@ struct Archiver {
 }
 
 impl Archiver {
-    fn run(mut self, inbox: &Receiver<ToArchiver>) {
+    /// Also returns a sink for each queue.
+    pub fn new(config: ArchiverConfig, now: Instant) -> (Self, ArchiverInput, Vec<ArchiveSink>) {
+        let ((out, inbox), shared) = (channel(), Arc::<SharedState>::default());
+        let sinks = (0..config.queues)
+            .map(|queue| ArchiveSink::new(queue, out.clone(), Arc::clone(&shared)))
+            .collect();
+        let archiver = Self {
+            inbox,
+            tap: TapState {
+                key: config.target.tap,
+                interface: config.target.interface.clone(),
+                mode: config.mode,
+                measured: config.measured,
+                samples: (0..config.queues)
+                    .map(|_| LossSamples::new(0, Losses::default()))
+                    .collect(),
+                outages: Vec::new(),
+                drops: Vec::new(),
+                reached_ns: 0,
+            },
+            followers: Followers::new(config.queues),
+            reached_ns: vec![0; config.queues],
+            stop_ns: u64::MAX,
+            open_queues: config.queues,
+            ticked_at: now,
+            shared: Arc::clone(&shared),
+            config,
+        };
+        (archiver, ArchiverInput { out, shared }, sinks)
+    }
+
+    fn run(mut self) {
         while self.open_queues > 0
-            && let Ok(message) = inbox.recv()
+            && let Ok(message) = self.inbox.recv()
         {
-            let before = self.followers.buffered_bytes + message_bytes(&message);
-            self.handle(
+            self.take(
                 message,
                 Now {
                     wall_ns: clock::realtime_ns(),
                     at: Instant::now(),
                 },
             );
-            self.shared.buffered.fetch_add(
-                self.followers.buffered_bytes.wrapping_sub(before),
-                Ordering::Relaxed,
-            );
-            self.followers.orders.drain(..).for_each(&self.config.order);
         }
+        self.close();
+    }
+
+    /// Takes the next message, for a caller that has its own clock. Returns whether there was one.
+    pub fn step(&mut self, wall_ns: u64, at: Instant) -> bool {
+        self.inbox
+            .try_recv()
+            .map(|message| self.take(message, Now { wall_ns, at }))
+            .is_ok()
+    }
+
+    fn take(&mut self, message: ToArchiver, now: Now) {
+        let before = self.followers.buffered_bytes + message_bytes(&message);
+        self.handle(message, now);
+        self.shared.buffered.fetch_add(
+            self.followers.buffered_bytes.wrapping_sub(before),
+            Ordering::Relaxed,
+        );
+        self.followers.orders.drain(..).for_each(&self.config.order);
+    }
+
+    /// Deposits what is left.
+    pub fn close(mut self) {
         self.followers.finish_pasts(&self.config.flows, u64::MAX);
         self.config
             .target

@@ -1,12 +1,13 @@
 //! Archives the flows of events. The archiver starts with the first one.
 
 use std::sync::Arc;
+use std::time::Instant;
 
 use trawl_control::{ArchiveEvent, Omission};
 
 use super::receive_loop::Command;
 use super::{Engine, EngineError};
-use crate::archive::archiver::{ArchiveTarget, ArchiverConfig, ArchiverHandle};
+use crate::archive::archiver::{ArchiveTarget, Archiver, ArchiverConfig, ArchiverHandle, ArchiverInput};
 
 impl Engine {
     /// Archives the flows of valid events. Never blocks; the archive issues a receipt for each.
@@ -19,39 +20,50 @@ impl Engine {
         running.take_if(|archiver| archiver.thread.is_finished());
         let archiver = match &mut *running {
             Some(archiver) => archiver,
-            None => running.insert(self.start_archiver(target)?),
+            None => {
+                let (archiver, input) = self.connect_archiver(target, Instant::now())?;
+                running.insert(ArchiverHandle::spawn(archiver, input)?)
+            }
         };
         archiver
+            .input
             .add_events(events)
             .then_some(())
             .ok_or(EngineError::ArchiverBusy)
     }
 
-    fn start_archiver(&self, target: ArchiveTarget) -> Result<ArchiverHandle, EngineError> {
+    pub(super) fn connect_archiver(
+        &self,
+        target: ArchiveTarget,
+        now: Instant,
+    ) -> Result<(Archiver, ArchiverInput), EngineError> {
         let receivers = Arc::clone(&self.receivers);
-        let (archiver, sinks) = ArchiverHandle::start(ArchiverConfig {
-            target,
-            mode: self.mode,
-            measured: self.measured,
-            queues: receivers.len(),
-            flows: Arc::clone(&self.flows),
-            // A queue that has ended has dropped its sink, which ends the archiver.
-            order: Box::new(move |order| {
-                receivers
-                    .iter()
-                    .for_each(|queue| drop(queue.send(Command::ArchiveOrder(order.clone()))));
-            }),
-        })?;
+        let (archiver, input, sinks) = Archiver::new(
+            ArchiverConfig {
+                target,
+                mode: self.mode,
+                measured: self.measured,
+                queues: receivers.len(),
+                flows: Arc::clone(&self.flows),
+                // A queue that has ended has dropped its sink, which ends the archiver.
+                order: Box::new(move |order| {
+                    receivers
+                        .iter()
+                        .for_each(|queue| drop(queue.send(Command::ArchiveOrder(order.clone()))));
+                }),
+            },
+            now,
+        );
         for (receiver, sink) in self.receivers.iter().zip(sinks) {
             receiver.send(Command::Archive(Box::new(sink)))?;
         }
-        Ok(archiver)
+        Ok((archiver, input))
     }
 
     /// Tells the archiver when an interface could not receive.
     pub fn set_outages(&self, outages: impl FnOnce() -> Vec<Omission>) {
         if let Some(archiver) = &*self.archiver.lock() {
-            archiver.set_outages(outages());
+            archiver.input.set_outages(outages());
         }
     }
 }

@@ -187,7 +187,12 @@ impl ReceiveLoop {
 
     /// Handles the pending commands, and receives once.
     pub fn step(&mut self) -> StepOutcome {
-        let now = clock::realtime_ns();
+        self.step_by(clock::realtime_ns)
+    }
+
+    /// The same by another clock.
+    pub fn step_by(&mut self, clock: impl Fn() -> u64) -> StepOutcome {
+        let now = clock();
         self.check_clock_step(now);
         let message = loop {
             match self.commands.try_recv() {
@@ -203,7 +208,7 @@ impl ReceiveLoop {
                 Err(TryRecvError::Disconnected) => break "the interface was closed".into(),
             }
         };
-        self.stop(&message);
+        self.stop(&message, clock());
         StepOutcome::Stopped
     }
 

@@ -177,8 +177,7 @@ impl ReceiveLoop {
         self.divide_pool();
     }
 
-    pub(super) fn stop(&mut self, message: &str) {
-        let now = clock::realtime_ns();
+    pub(super) fn stop(&mut self, message: &str, now: u64) {
         self.end_captures(message, now);
         self.end_disk_history(now);
         self.end_archive(now);
