@@ -46,7 +46,13 @@ const WITHOUT_KUBERNETES: &[&str] = &[
 ];
 
 /// Crates that only tests and measurements use.
-const FOR_TESTS: &[&str] = &["trawl-bench", "trawl-fixtures", "trawl-promises", "trawl-testbed"];
+const FOR_TESTS: &[&str] = &[
+    "trawl-bench",
+    "trawl-fixtures",
+    "trawl-promises",
+    "trawl-simulation",
+    "trawl-testbed",
+];
 
 /// The folders of libraries, the lowest first.
 const LAYERS: [&str; 4] = ["base", "formats", "decisions", "adapters"];

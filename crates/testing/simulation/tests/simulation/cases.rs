@@ -1,0 +1,214 @@
+//! Single conversations with long pauses, whose files must have an exact content.
+
+use pcap_file::pcap::PcapReader;
+use trawl_artifact::archive::Unfollowed;
+use trawl_artifact::omission::OmissionCause;
+
+use crate::conversation::Hosts;
+use crate::export::ExportedFile;
+use crate::oracle::Oracle;
+use crate::scenario::{
+    Alert, BOOT_NS, Conversation, Disturbance, MS, Naming, Role, SECOND, Scenario, SentFrame,
+};
+use crate::wire::{ACK, FIN, GRE, RST, TCP, Tuple};
+
+fn replayed(pcap: &[u8]) -> Conversation {
+    let (mut reader, mut frames) = (PcapReader::new(pcap).unwrap(), Vec::<SentFrame>::new());
+    while let Some(packet) = reader.next_packet().transpose().unwrap() {
+        frames.push(SentFrame {
+            stamp_ns: packet.timestamp.as_nanos() as u64,
+            side: frames
+                .first()
+                .is_some_and(|first| first.bytes[26..30] != packet.data[26..30])
+                .into(),
+            bytes: packet.data.into(),
+            connection: Some(0),
+            ..SentFrame::default()
+        });
+    }
+    let first = &frames[0].bytes;
+    let tuple = Tuple {
+        addresses: [26, 30].map(|at| (*first[at..].first_chunk::<4>().unwrap()).into()),
+        protocol: first[23],
+        ports: (first[23] != GRE).then(|| [34, 36].map(|at| u16::from_be_bytes([first[at], first[at + 1]]))),
+    };
+    frames.last_mut().unwrap().role = Role::Closing;
+    Conversation {
+        tuple,
+        tunnel: Some(tuple),
+        frames,
+        needs_complete_history: false,
+    }
+}
+
+/// An alert on one frame, in a flow that begins with the frame `start` for Suricata.
+fn alert_on(conversation: Conversation, start: usize, frame: usize) -> Scenario {
+    let [start_ns, time_ns] = [start, frame].map(|at| conversation.frames[at].stamp_ns);
+    Scenario {
+        queues: 1,
+        max_flow_bytes: 4 << 20,
+        conversations: vec![conversation],
+        alerts: vec![Alert {
+            frame,
+            time_ns,
+            flow_start_ns: Some(start_ns),
+            arrival_ns: time_ns + MS,
+            ..Alert::default()
+        }],
+        disturbances: vec![],
+    }
+}
+
+/// Adds a disturbance five seconds after each of these frames.
+fn disturbed(mut scenario: Scenario, kind: Disturbance, frames: &[usize]) -> Scenario {
+    for frame in frames {
+        let from_ns = scenario.conversations[0].frames[*frame].stamp_ns + 5 * SECOND;
+        scenario.disturbances.push((kind, from_ns..from_ns + SECOND));
+    }
+    scenario
+}
+
+#[track_caller]
+fn exported(
+    scenario: &Scenario,
+    frames: usize,
+    has_ended: bool,
+    omissions: &[OmissionCause],
+) -> ExportedFile {
+    let mut report = crate::run::run(scenario);
+    assert!(report.violations.is_empty(), "{}", report.violations.concat());
+    let file = report.files.remove(0);
+    let causes = Vec::from_iter(file.manifest.omissions.iter().map(|gap| gap.cause));
+    assert_eq!(
+        (
+            file.frames.len(),
+            file.manifest.archive.unwrap().flow_ended,
+            &causes[..]
+        ),
+        (frames, has_ended, omissions)
+    );
+    file
+}
+
+/// A connection of seven frames that has then been idle for 20 seconds.
+fn greeted() -> Hosts {
+    let tuple = Tuple {
+        addresses: [[192, 0, 2, 1].into(), [192, 0, 2, 2].into()],
+        protocol: TCP,
+        ports: Some([40_000, 7000]),
+    };
+    let mut hosts = Hosts::new(tuple, BOOT_NS + 100 * SECOND);
+    hosts.handshake(0);
+    (0..2).for_each(|side| hosts.say(side, 5));
+    hosts.now_ns += 20 * SECOND;
+    hosts
+}
+
+#[test]
+fn connection_that_suricata_forgot_begins_at_its_syn_or_says_so() {
+    let scenario = alert_on(replayed(include_bytes!("cases/idle-before-alert.pcap")), 7, 7);
+    exported(&scenario, 14, true, &[]);
+    exported(
+        &disturbed(scenario.clone(), Disturbance::Crowd, &[6]),
+        14,
+        true,
+        &[],
+    );
+    exported(
+        &disturbed(scenario, Disturbance::Restart, &[6]),
+        7,
+        true,
+        &[OmissionCause::OpeningMissing],
+    );
+}
+
+#[test]
+fn idle_shell_is_followed_and_silence_is_no_close() {
+    let mut scenario = alert_on(replayed(include_bytes!("cases/idle-shell.pcap")), 0, 3);
+    exported(&scenario, 14, true, &[]);
+    scenario.conversations[0].frames[7..]
+        .iter_mut()
+        .for_each(|frame| frame.stamp_ns += 86_400 * SECOND);
+    assert_eq!(
+        exported(&scenario, 7, false, &[])
+            .manifest
+            .archive
+            .unwrap()
+            .unfollowed,
+        Some(Unfollowed::Unclosed)
+    );
+}
+
+#[test]
+fn datagrams_are_followed_as_long_as_suricata_does() {
+    for (pcap, frames) in [
+        (&include_bytes!("cases/udp-beacon.pcap")[..], 8),
+        (include_bytes!("cases/udp-pause.pcap"), 4),
+    ] {
+        let file = exported(&alert_on(replayed(pcap), 0, 0), frames, false, &[]);
+        assert!(
+            file.manifest.archive.unwrap().unfollowed == Some(Unfollowed::Idle)
+                && !file.verdict.has_remarks()
+        );
+    }
+}
+
+#[test]
+fn reused_port_is_no_lost_data() {
+    let mut both = replayed(include_bytes!("cases/port-reused.pcap"));
+    both.frames[7..]
+        .iter_mut()
+        .for_each(|frame| frame.connection = Some(1));
+    exported(&alert_on(both.clone(), 0, 3), 7, false, &[]);
+    exported(&alert_on(both.clone(), 7, 10), 10, true, &[]);
+    exported(&alert_on(both, 0, 10), 17, true, &[]);
+}
+
+#[test]
+fn tunnel_is_whole_and_does_not_end_with_its_connection() {
+    let mut scenario = alert_on(replayed(include_bytes!("cases/pptp-outer.pcap")), 0, 0);
+    scenario.alerts[0].naming = Naming::Outer;
+    exported(&scenario, 9, false, &[]);
+}
+
+#[test]
+fn request_before_a_fin_and_a_late_reset_is_kept() {
+    let mut hosts = greeted();
+    hosts.segment(0, ACK, 21);
+    hosts.segment(0, FIN | ACK, 0);
+    hosts.now_ns += 20 * SECOND;
+    hosts.segment_as(1, RST | ACK, 0, Role::Closing);
+    let mut scenario = alert_on(hosts.conversation, 0, 9);
+    let alert = &mut scenario.alerts[0];
+    (alert.is_late, alert.time_ns, alert.arrival_ns) =
+        (true, alert.time_ns + 62 * SECOND, alert.arrival_ns + 62 * SECOND);
+    for crowds in [&[6, 8][..], &[6, 8, 9], &[6, 9], &[8]] {
+        exported(
+            &disturbed(scenario.clone(), Disturbance::Crowd, crowds),
+            10,
+            true,
+            &[],
+        );
+    }
+}
+
+#[test]
+fn oracle_finds_a_missing_an_invented_and_an_unclosed_frame() {
+    let mut hosts = greeted();
+    hosts.close(0);
+    let scenario = alert_on(hosts.conversation, 0, 3);
+    let forgeries: [fn(&mut ExportedFile); 3] = [
+        |file| drop(file.frames.remove(6)),
+        |file| file.frames[6].1[36] ^= 1,
+        |file| {
+            file.frames.truncate(7);
+            file.manifest.archive.as_mut().unwrap().until =
+                file.manifest.covered_from + std::time::Duration::from_secs(1);
+        },
+    ];
+    for forge in forgeries {
+        let mut file = exported(&scenario, 10, true, &[]);
+        forge(&mut file);
+        assert!(Oracle::new(&scenario, 0, None).judge(Some(&file), false).is_err());
+    }
+}

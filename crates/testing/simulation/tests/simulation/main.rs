@@ -1,0 +1,40 @@
+//! Drives the flow table, the histories, the archive, the export and the verdict on a virtual clock.
+//!
+//! `generate` makes a `scenario` from a seed, `run` plays it to the `sensor`, and the `oracle` judges each file. Only
+//! `sensor` and `export` use the logic of the product.
+
+mod cases;
+mod conversation;
+mod export;
+mod generate;
+mod oracle;
+mod run;
+mod scenario;
+mod sensor;
+mod wire;
+
+use std::time::{Duration, Instant};
+
+fn variable(name: &str) -> Option<u64> {
+    let text = std::env::var(name).ok()?;
+    Some(text.parse().unwrap_or_else(|_| panic!("{name} must be a number")))
+}
+
+#[test]
+fn no_seed_makes_a_file_claim_more_than_was_recorded() {
+    let first = variable("TRAWL_SIMULATION_SEED").unwrap_or(0);
+    let end = Instant::now() + Duration::from_secs(variable("TRAWL_SIMULATION_SECONDS").unwrap_or(60));
+    let (mut seed, mut files, mut with_room) = (first, 0, 0);
+    while seed == first || Instant::now() < end {
+        let again = format!("TRAWL_SIMULATION_SEED={seed} TRAWL_SIMULATION_SECONDS=0");
+        let report = std::panic::catch_unwind(|| run::run(&generate::scenario(seed))).expect(&again);
+        assert!(
+            report.violations.is_empty(),
+            "{again}\n{}",
+            report.violations.join("\n\n")
+        );
+        (seed, files, with_room) = (seed + 1, files + report.files.len(), with_room + report.with_room);
+    }
+    println!("seeds {first}..{seed}: {files} files, of which {with_room} had room for everything");
+    assert!(seed - first < 20 || (files / 10..files).contains(&with_room));
+}

@@ -1,0 +1,149 @@
+//! Everything that happens in one run: the truth that the oracle knows.
+
+use std::ops::Range;
+
+use crate::wire::Tuple;
+
+pub const MS: u64 = 1_000_000;
+pub const SECOND: u64 = 1000 * MS;
+/// When the sensor first starts.
+pub const BOOT_NS: u64 = 1_699_999_000 * SECOND;
+/// Suricata's defaults.
+pub const TCP_TIMEOUT: u64 = 600 * SECOND;
+pub const CLOSED_TIMEOUT: u64 = 60 * SECOND;
+pub const DATAGRAM_TIMEOUT: u64 = 300 * SECOND;
+
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
+pub enum Role {
+    #[default]
+    Ordinary,
+    /// The switch did not mirror it. It has data that the next frame acknowledges.
+    Unmirrored,
+    /// A third party has sent it, and the hosts ignore it.
+    Forged,
+    /// It completes the close of its connection.
+    Closing,
+    /// An analyzer finds no ports in it.
+    Portless,
+}
+
+#[derive(Clone, Debug, Default)]
+pub struct SentFrame {
+    pub stamp_ns: u64,
+    pub bytes: Vec<u8>,
+    /// 0 for the client.
+    pub side: usize,
+    /// Modulo the number of queues.
+    pub queue: usize,
+    /// Counts the connections on its ports. `None` for other traffic in its tunnel.
+    pub connection: Option<usize>,
+    pub role: Role,
+}
+
+/// The frames of one pair of ports, and of their tunnel.
+#[derive(Clone, Debug)]
+pub struct Conversation {
+    pub tuple: Tuple,
+    pub tunnel: Option<Tuple>,
+    pub frames: Vec<SentFrame>,
+    /// It has bulk, or fragments that overtake their first. The flow history does not keep those.
+    pub needs_complete_history: bool,
+}
+
+/// How an alert names its flow.
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
+pub enum Naming {
+    #[default]
+    Exact,
+    Outer,
+    Portless,
+    Forwarded,
+    Addressless,
+    /// By addresses that no frame has, as in a tunnel that only the analyzer decodes.
+    Foreign,
+}
+
+#[derive(Clone, Debug, Default)]
+pub struct Alert {
+    pub conversation: usize,
+    /// The frame that raised it, or the last one before its timeout.
+    pub frame: usize,
+    pub time_ns: u64,
+    pub flow_start_ns: Option<u64>,
+    pub is_late: bool,
+    pub naming: Naming,
+    pub logs_frame: bool,
+    pub rule: u32,
+    /// When the daemon gets it.
+    pub arrival_ns: u64,
+    /// Each alert is also exported at the end.
+    pub early_export_ns: Option<u64>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub enum Disturbance {
+    /// One transfer overwrites the complete history.
+    Bulk,
+    /// Many short flows overwrite the flow history too.
+    Crowd,
+    RingFull,
+    Restart,
+    /// Also tears what was written in the last seconds.
+    PowerCut,
+}
+
+#[derive(Clone, Debug)]
+pub struct Scenario {
+    pub queues: usize,
+    pub max_flow_bytes: u32,
+    pub conversations: Vec<Conversation>,
+    pub alerts: Vec<Alert>,
+    pub disturbances: Vec<(Disturbance, Range<u64>)>,
+}
+
+impl Scenario {
+    pub fn has(&self, kinds: &[Disturbance], within: Range<u64>) -> bool {
+        self.disturbances.iter().any(|(kind, period)| {
+            kinds.contains(kind) && period.start < within.end && within.start < period.end
+        })
+    }
+
+    pub fn trigger(&self, alert: &Alert) -> &SentFrame {
+        &self.conversations[alert.conversation].frames[alert.frame]
+    }
+
+    /// The flow as the alert states it.
+    pub fn named(&self, alert: &Alert) -> Tuple {
+        let Conversation {
+            mut tuple, tunnel, ..
+        } = self.conversations[alert.conversation];
+        match alert.naming {
+            Naming::Exact => {}
+            Naming::Outer => tuple = tunnel.unwrap(),
+            Naming::Portless => tuple.ports = None,
+            Naming::Forwarded => tuple.addresses[0] = [203, 0, 113, 7].into(),
+            Naming::Foreign => tuple.addresses = [[203, 0, 113, alert.conversation as u8].into(); 2],
+            Naming::Addressless => {
+                tuple = Tuple {
+                    addresses: [[0; 4].into(); 2],
+                    protocol: 0,
+                    ports: None,
+                }
+            }
+        }
+        tuple.sent_by(self.trigger(alert).side)
+    }
+
+    /// The frames of the alert's flow.
+    pub fn flow(&self, alert: &Alert) -> Vec<&SentFrame> {
+        let (trigger, frames) = (
+            self.trigger(alert),
+            self.conversations[alert.conversation].frames.iter(),
+        );
+        Vec::from_iter(frames.filter(|frame| match alert.naming {
+            Naming::Outer => true,
+            Naming::Addressless | Naming::Foreign => frame.stamp_ns == trigger.stamp_ns,
+            _ => frame.connection == trigger.connection,
+        }))
+    }
+}

@@ -1,0 +1,209 @@
+//! The capture daemon's engine and archive, on rings that the simulation fills.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::fs::{self, File};
+use std::io;
+use std::os::fd::{AsFd, BorrowedFd};
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use fastrand::Rng;
+use tempfile::TempDir;
+use trawl_control::{ArchiveEvent, CaptureMode, Receipt, TapIdentity};
+use trawl_dataplane::ring::flow_history::FlowHistory;
+use trawl_dataplane::ring::history::QueueHistory;
+use trawl_dataplane::ring::queue::{Frame, Losses, ReceivedTotals, Ring};
+use trawl_dataplane::ring::{Guard, OpenRings};
+use trawl_dataplane::{ArchiveTarget, History, SteppedEngine};
+use trawl_history::DiskSpace;
+use trawl_history::archive::{Archive, ArchiveSettings};
+
+/// Small, so that little traffic overwrites them.
+pub const HISTORY_BYTES: usize = 1 << 20;
+pub const FLOW_HISTORY_BYTES: usize = 2 << 20;
+
+#[derive(Debug, Default)]
+struct Queue {
+    frames: VecDeque<(u64, Vec<u8>)>,
+    lost: u64,
+}
+
+#[derive(Debug)]
+struct SimulatedRing {
+    queue: Arc<Mutex<Queue>>,
+    opened_ns: u64,
+    never_polled: File,
+}
+
+impl Ring for SimulatedRing {
+    fn receive(&mut self, history: &mut QueueHistory) -> io::Result<ReceivedTotals> {
+        let (mut queue, mut arrived) = (self.queue.lock().unwrap(), ReceivedTotals::default());
+        for (stamp_ns, bytes) in std::iter::from_fn(|| queue.frames.pop_front()).take(32) {
+            arrived.add(
+                &Frame {
+                    bytes: &bytes,
+                    wire_length: bytes.len() as u32,
+                    stamp_ns,
+                    unfinished_checksum: false,
+                },
+                history,
+            );
+        }
+        Ok(arrived)
+    }
+
+    fn opened_ns(&self) -> u64 {
+        self.opened_ns
+    }
+
+    fn buffer_bytes(&self) -> u64 {
+        0
+    }
+
+    fn losses(&mut self) -> io::Result<Losses> {
+        Ok(Losses {
+            ring: Some(self.queue.lock().unwrap().lost),
+            ..Losses::default()
+        })
+    }
+
+    fn poll_fd(&self) -> BorrowedFd<'_> {
+        self.never_polled.as_fd()
+    }
+
+    fn clock_source(&self) -> &'static str {
+        "simulation"
+    }
+
+    fn visibility_delay_ns(&self) -> u64 {
+        0
+    }
+}
+
+pub fn directory() -> TempDir {
+    tempfile::tempdir_in("/dev/shm")
+        .or_else(|_| tempfile::tempdir())
+        .unwrap()
+}
+
+/// The files of an archive.
+#[derive(Default)]
+pub struct DiskImage(BTreeMap<PathBuf, Vec<u8>>);
+
+impl DiskImage {
+    fn read(&mut self, root: &Path, below: &Path) {
+        for entry in fs::read_dir(root.join(below)).unwrap() {
+            let path = below.join(entry.unwrap().file_name());
+            if root.join(&path).is_dir() {
+                self.read(root, &path);
+            } else if let Ok(bytes) = fs::read(root.join(&path)) {
+                self.0.insert(path, bytes);
+            }
+        }
+    }
+
+    /// Cuts each segment somewhere in what it has gained since an earlier image.
+    pub fn tear(&mut self, earlier: &Self, rng: &mut Rng) {
+        for (path, bytes) in self
+            .0
+            .iter_mut()
+            .filter(|(path, _)| path.components().count() > 1)
+        {
+            let safe = earlier.0.get(path).map_or(0, Vec::len).min(bytes.len());
+            bytes.truncate(rng.usize(safe..=bytes.len()));
+        }
+    }
+}
+
+pub struct Sensor {
+    engine: Option<SteppedEngine>,
+    queues: Vec<Arc<Mutex<Queue>>>,
+    pub target: ArchiveTarget,
+    directory: TempDir,
+}
+
+impl Sensor {
+    pub fn start(queues: usize, disk: &DiskImage, now_ns: u64) -> Self {
+        let directory = directory();
+        for (path, bytes) in &disk.0 {
+            let path = directory.path().join(path);
+            fs::create_dir_all(path.parent().unwrap()).unwrap();
+            fs::write(path, bytes).unwrap();
+        }
+        let settings = ArchiveSettings {
+            directory: directory.path().into(),
+            size: DiskSpace::Bytes(1 << 30),
+            keep_free: Some(DiskSpace::Bytes(0)),
+            key: Ok(None),
+        };
+        let queues = Vec::from_iter((0..queues).map(|_| Arc::default()));
+        let ring = |queue| {
+            Box::new(SimulatedRing {
+                queue: Arc::clone(queue),
+                opened_ns: now_ns,
+                never_polled: File::open("/dev/null").unwrap(),
+            }) as _
+        };
+        let rings = OpenRings {
+            queues: queues.iter().map(ring).collect(),
+            mode: CaptureMode::Copy,
+            refusals: vec![],
+            guard: Guard::of([]),
+        };
+        let mut history = History::of_blocks(HISTORY_BYTES >> 13, 1 << 13).unwrap();
+        history.flows = Arc::new(FlowHistory::new(FLOW_HISTORY_BYTES as u64, None));
+        let tap = TapIdentity {
+            namespace: "test".into(),
+            name: "test".into(),
+            uid: String::new(),
+        };
+        Self {
+            engine: Some(SteppedEngine::new(rings, &history, now_ns).unwrap()),
+            queues,
+            target: ArchiveTarget {
+                archive: Archive::start(settings).unwrap(),
+                tap: (&tap).into(),
+                interface: "test0".into(),
+            },
+            directory,
+        }
+    }
+
+    pub fn offer(&self, queue: usize, stamp_ns: u64, bytes: Vec<u8>, is_lost: bool) {
+        let mut queue = self.queues[queue % self.queues.len()].lock().unwrap();
+        if is_lost {
+            queue.lost += 1;
+        } else {
+            queue.frames.push_back((stamp_ns, bytes));
+        }
+    }
+
+    /// Takes the events if it runs, and returns the new receipts.
+    pub fn advance_to(&mut self, now_ns: u64, events: &mut Vec<ArchiveEvent>) -> Vec<Receipt> {
+        if let Some(engine) = &mut self.engine {
+            if !events.is_empty() {
+                engine
+                    .archive(self.target.clone(), std::mem::take(events))
+                    .unwrap();
+            }
+            engine.advance_to(now_ns);
+        }
+        self.target.archive.flush(Duration::from_secs(600));
+        self.target.archive.take_receipts(self.target.tap)
+    }
+
+    pub fn stop(&mut self) {
+        self.engine.take().unwrap().stop();
+    }
+
+    pub fn kill(&mut self) {
+        self.engine = None;
+    }
+
+    pub fn disk(&self) -> DiskImage {
+        let mut image = DiskImage::default();
+        image.read(self.directory.path(), Path::new(""));
+        image
+    }
+}
