@@ -33,6 +33,8 @@ pub struct Conversation<'a> {
     pub is_fragment: bool,
     /// Whether it is a single, whole packet of TCP or UDP, and so has no other addresses and ports.
     pub(crate) is_plain: bool,
+    /// Whether an IP packet surrounds the innermost one.
+    pub(crate) is_tunneled: bool,
 }
 
 /// The part of a flow that a frame carries.
@@ -143,14 +145,15 @@ impl<'a> Conversation<'a> {
             }),
             is_fragment: false,
             is_plain: true,
+            is_tunneled: false,
         })
     }
 
     fn of_any(frame: &'a [u8]) -> Self {
-        let (mut innermost, mut is_fragment, mut packets) = (None, false, 0);
+        let (mut innermost, mut is_fragment, mut is_tunneled, mut packets) = (None, false, false, 0);
         for packet in Packets::of(frame).inspect(|_| packets += 1).filter(Packet::is_ip) {
             is_fragment |= packet.fragment_id().is_some();
-            innermost = Some(packet);
+            is_tunneled = innermost.replace(packet).is_some();
         }
         let Some(packet) = innermost else {
             return Self::between([6..12, 0..6].map(|place| frame.get(place).unwrap_or_default()));
@@ -164,6 +167,7 @@ impl<'a> Conversation<'a> {
             segment,
             is_fragment,
             is_plain: packets == 1 && protocol != 0 && segment.is_some(),
+            is_tunneled,
         }
     }
 

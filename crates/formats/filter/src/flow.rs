@@ -2,7 +2,7 @@
 
 use std::net::IpAddr;
 
-use crate::decode::Packets;
+use crate::decode::{Packet, Packets};
 use crate::view::{SCTP, TCP, Transport, UDP};
 
 pub(crate) const PROTOCOLS: [(u8, &str); 5] = [
@@ -53,15 +53,7 @@ impl Flow {
     #[must_use]
     pub fn of(frame: &[u8]) -> Option<(Self, Role)> {
         let packet = Packets::of(frame).innermost_ip()?;
-        let (addresses, ports) = (packet.addresses()?, packet.ports());
-        let [source, destination] = [0, 1].map(|side| Endpoint {
-            address: addresses[side],
-            port: ports.map(|ports| ports[side]),
-        });
-        let flow = Self {
-            protocol: packet.protocol()?,
-            endpoints: [source.min(destination), source.max(destination)],
-        };
+        let flow = Self::of_packet(&packet)?;
         let role = match packet.layers.transport(frame) {
             None => Role::LaterFragment,
             Some(Transport { protocol: TCP, at })
@@ -72,6 +64,20 @@ impl Flow {
             Some(_) => Role::Other,
         };
         Some((flow, role))
+    }
+
+    /// The flow of one IP packet, whatever it carries or is carried by.
+    #[must_use]
+    pub fn of_packet(packet: &Packet<'_>) -> Option<Self> {
+        let (addresses, ports) = (packet.addresses()?, packet.ports());
+        let [source, destination] = [0, 1].map(|side| Endpoint {
+            address: addresses[side],
+            port: ports.map(|ports| ports[side]),
+        });
+        Some(Self {
+            protocol: packet.protocol()?,
+            endpoints: [source.min(destination), source.max(destination)],
+        })
     }
 }
 

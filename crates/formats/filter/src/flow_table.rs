@@ -51,6 +51,8 @@ pub struct TrackingOptions {
 pub struct FlowPacket {
     /// Identifies the flow within this process.
     pub hash: u64,
+    /// Whether it also belongs to the flow of a tunnel.
+    pub is_tunneled: bool,
     tick: u32,
     wire_length: u32,
     route: u32,
@@ -192,6 +194,7 @@ impl FlowTable {
         let inspected = conversation.segment.filter(|_| self.options.streams);
         FlowPacket {
             hash: value.wrapping_add(kind_hash(&conversation, portless, self.seed)),
+            is_tunneled: conversation.is_tunneled,
             tick: tick(stamp_ns),
             wire_length,
             route: if self.options.routes {
@@ -345,11 +348,12 @@ fn kind_hash(conversation: &Conversation<'_>, portless: Option<u8>, seed: [u64; 
 /// The [`FlowPacket::hash`] of the frames of a flow that are no fragments. The order of its endpoints does not matter.
 #[must_use]
 pub fn flow_hash(Flow { protocol, endpoints }: &Flow) -> u64 {
-    let [one, other] = endpoints.map(|end| match end.address {
-        IpAddr::V4(address) => address.octets().to_vec(),
-        IpAddr::V6(address) => address.octets().to_vec(),
+    let addresses = endpoints.map(|end| match end.address {
+        IpAddr::V4(address) => (address.to_ipv6_mapped().octets(), 12),
+        IpAddr::V6(address) => (address.octets(), 0),
     });
-    let mut conversation = Conversation::between([&one, &other]);
+    let mut conversation =
+        Conversation::between(addresses.each_ref().map(|(octets, first)| &octets[*first..]));
     if let [Some(first), Some(second)] = endpoints.map(|end| end.port) {
         (conversation.protocol, conversation.ports) = (*protocol, [first, second]);
     }

@@ -5,13 +5,14 @@
 //! gets a new allowance.
 
 use super::{ACK, Allowance, FIN, FlowPacket, RST, SYN};
+use crate::timeouts;
 
 /// A power of two, so that seconds begin at its multiples after the count of ticks has wrapped.
 const TICKS_PER_SECOND: u32 = 512;
 /// The count of a flow that was silent for so long begins anew.
 const IDLE_TICKS: u32 = 60 * TICKS_PER_SECOND;
-/// Suricata raises the last alerts of a silent connection after ten minutes.
-const TCP_IDLE_TICKS: u32 = 660 * TICKS_PER_SECOND;
+const TCP_IDLE_TICKS: u32 = timeouts::CONNECTION.as_secs() as u32 * TICKS_PER_SECOND;
+const CONNECTIONLESS_IDLE_TICKS: u32 = timeouts::CONNECTIONLESS.as_secs() as u32 * TICKS_PER_SECOND;
 /// The time from the alert on a closing packet to its capture.
 const CLOSED_TICKS: u32 = 2 * TICKS_PER_SECOND;
 /// A probe and its answer are no open flow.
@@ -39,6 +40,7 @@ const IS_TCP: u8 = 1;
 const IS_BULK: u8 = 2;
 /// For each direction: it has sent the last TCP payload.
 const HAS_TURN: [u8; 2] = [4, 8];
+const IS_RESET: u8 = 16;
 
 /// The size of a token bucket, and how fast it refills.
 struct Bucket {
@@ -87,8 +89,16 @@ impl Entry {
     #[inline]
     fn has_ended(&self, now: u32) -> bool {
         let timeout = match self.directions {
+            // The other side may go on sending after one FIN.
+            [DirectionState::Open, DirectionState::Closed]
+            | [DirectionState::Closed, DirectionState::Open]
+                if self.flags & IS_RESET == 0 =>
+            {
+                TCP_IDLE_TICKS
+            }
             [DirectionState::Closed, _] | [_, DirectionState::Closed] => CLOSED_TICKS,
             _ if self.flags & IS_TCP != 0 => TCP_IDLE_TICKS,
+            _ if self.packets >= MIN_OPEN_PACKETS => CONNECTIONLESS_IDLE_TICKS,
             _ => IDLE_TICKS,
         };
         now.wrapping_sub(self.last_tick) > timeout
@@ -124,6 +134,7 @@ impl Entry {
         self.bytes = offset.saturating_add(packet.wire_length);
         self.packets = self.packets.saturating_add(1);
         self.flags |= u8::from(tcp.is_some()) * IS_TCP;
+        self.flags |= u8::from(flags & RST != 0) * IS_RESET;
         let state = &mut self.directions[direction];
         let closes = flags & (FIN | RST) != 0 && *state != DirectionState::Closed;
         *state = if closes {

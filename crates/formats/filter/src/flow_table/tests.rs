@@ -148,6 +148,22 @@ fn idle_connection_stays_open_for_ten_minutes_and_others_do_not() {
     assert_eq!(open(5000), [true, false, false, true]);
     assert_eq!(open(610_000), [true, false, false, false]);
     assert_eq!(open(700_000), [false; 4]);
+    assert_eq!(open(310_000), [true, false, false, true]);
+}
+
+#[test]
+fn half_closed_connection_stays_open() {
+    for (last, stays) in [
+        ([FIN | ACK, ACK], true),
+        ([FIN | ACK; 2], false),
+        ([ACK, RST], false),
+    ] {
+        let table = &mut FlowTable::new(1 << 16);
+        for (at, flags) in [[ACK; 2], last].concat().into_iter().enumerate() {
+            send(table, 0, 1, at % 2 == 1, flags, 10);
+        }
+        assert_eq!(is_open(table, 1, ACK, 610_000), stays);
+    }
 }
 
 #[test]
