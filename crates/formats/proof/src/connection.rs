@@ -65,7 +65,7 @@ impl Connection {
             begun = Some(segment);
         }
         if let Some(syn) = begun {
-            let mut holes = self.take_holes();
+            let mut holes = self.take_holes(u64::MAX);
             if self.first.is_some() && !syn.is_opening() {
                 holes.push(self.last_ns.min(syn.stamp_ns)..syn.stamp_ns.saturating_add(1));
             }
@@ -79,6 +79,20 @@ impl Connection {
         begun
     }
 
+    /// Whether both sides were seen to open it.
+    pub fn has_handshake(&self) -> bool {
+        self.has_syn == [true; 2]
+    }
+
+    /// Whether the numbers of a segment fit this connection.
+    pub fn owns(&self, segment: Segment) -> bool {
+        if segment.has(SYN) {
+            self.owns_syn(segment)
+        } else {
+            self.is_plausible(segment.direction, segment.sequence)
+        }
+    }
+
     /// Whether a SYN or SYN-ACK is part of the handshake of this connection.
     fn owns_syn(&self, syn: Segment) -> bool {
         let is_over = self.is_established && self.state() != ConnectionState::Open;
@@ -89,10 +103,14 @@ impl Connection {
         ) {
             // A server with SYN cookies answers each repeated SYN with another number.
             (_, Some(client), Some(number)) if !self.is_established => client.is_plausible(number),
+            // Two NICs can stamp an answer before its SYN.
+            (Some(own), ..) if !self.is_established && !self.has_syn[syn.direction] => {
+                (0..=syn.length).contains(&own.first.wrapping_sub(syn.sequence))
+            }
             (Some(own), ..) => own.first == syn.sequence,
             (None, other, _) => other.is_some(),
         };
-        fits && !is_over
+        fits && !(is_over && syn.is_opening())
     }
 
     /// Whether a segment answers a pending SYN, or continues its numbers.
@@ -153,7 +171,7 @@ impl Connection {
             // It is of another connection, whose opening is missing.
             self.holes
                 .push(previous_ns.min(stamp_ns)..stamp_ns.saturating_add(1));
-            self.holes.extend(space.take_holes());
+            self.holes.extend(space.take_holes(u64::MAX));
             (*space, self.has_syn[own]) = (SequenceSpace::new(sequence, stamp_ns), false);
         }
         if space.send(sequence, length, segment.has(FIN), stamp_ns) {
@@ -167,12 +185,12 @@ impl Connection {
         }
     }
 
-    /// The periods in which data was sent that the segments since the last call lack.
-    pub fn take_holes(&mut self) -> Vec<Range<u64>> {
+    /// The periods in which data was sent that the segments lack. Leaves those that end later, to be filled.
+    pub fn take_holes(&mut self, until_ns: u64) -> Vec<Range<u64>> {
         let mut holes = take(&mut self.holes);
         for (direction, space) in self.spaces.iter_mut().enumerate() {
             let Some(space) = space else { continue };
-            holes.extend(space.take_holes());
+            holes.extend(space.take_holes(until_ns));
             // On a copy, because a later segment may still contradict a reset.
             let mut space = space.clone();
             for reset in self.resets.iter().flatten() {
@@ -185,7 +203,7 @@ impl Connection {
                     space.reach(number, reset.stamp_ns);
                 }
             }
-            holes.extend(space.take_holes());
+            holes.extend(space.take_holes(until_ns));
         }
         holes
     }

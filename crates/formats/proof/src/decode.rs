@@ -21,6 +21,8 @@ const HEAD_BYTES: usize = 128;
 const FRAGMENT_SPREAD_NS: u64 = 10_000_000;
 /// The id of a datagram is used again no sooner than this. Until then, a further fragment is a duplicate.
 const ID_REUSE_NS: u64 = 1_000_000_000;
+/// A host waits so long for a missing fragment.
+const REASSEMBLY_TIMEOUT_NS: u64 = 30 * ID_REUSE_NS;
 
 /// The numbers and flags of a TCP segment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -84,6 +86,12 @@ impl Reassembly {
         }
     }
 
+    fn hole(&self) -> Option<Range<u64>> {
+        let Range { start, end } = self.period;
+        (!self.missing.is_empty())
+            .then(|| start.saturating_sub(FRAGMENT_SPREAD_NS)..end.saturating_add(FRAGMENT_SPREAD_NS))
+    }
+
     /// Returns the segment that this fragment completes.
     fn add(&mut self, packet: &Packet<'_>, part: &FragmentPart<'_>, stamp_ns: u64) -> Option<Segment> {
         let end = part.offset + part.payload.length;
@@ -123,6 +131,8 @@ fn tcp_of<'a>(packet: &Packet<'a>) -> Option<Payload<'a>> {
 #[derive(Debug, Default)]
 pub struct Decoder {
     datagrams: HashMap<Datagram, Reassembly>,
+    /// Of the datagrams whose id was used again.
+    holes: Vec<Range<u64>>,
 }
 
 impl Decoder {
@@ -136,22 +146,23 @@ impl Decoder {
                 .datagrams
                 .entry(part.datagram)
                 .or_insert_with(|| Reassembly::new(stamp_ns));
-            if datagram.missing.is_empty() && stamp_ns.saturating_sub(datagram.period.end) >= ID_REUSE_NS {
-                *datagram = Reassembly::new(stamp_ns);
+            let kept_ns = datagram.hole().map_or(ID_REUSE_NS, |_| REASSEMBLY_TIMEOUT_NS);
+            if stamp_ns.saturating_sub(datagram.period.end) >= kept_ns {
+                self.holes
+                    .extend(std::mem::replace(datagram, Reassembly::new(stamp_ns)).hole());
             }
             datagram.add(&packet, &part, stamp_ns)
         })
     }
 
-    /// The periods of the datagrams that lack a fragment.
-    pub fn take_holes(&mut self) -> Vec<Range<u64>> {
-        let incomplete = self
+    /// The periods of the datagrams that lack a fragment. Forgets the datagrams until this time, and leaves later ones.
+    pub fn take_holes(&mut self, until_ns: u64) -> Vec<Range<u64>> {
+        let mut holes = std::mem::take(&mut self.holes);
+        let old = self
             .datagrams
-            .drain()
-            .filter(|(_, datagram)| !datagram.missing.is_empty());
-        let mut holes = Vec::from_iter(incomplete.map(|(_, Reassembly { period, .. })| {
-            period.start.saturating_sub(FRAGMENT_SPREAD_NS)..period.end.saturating_add(FRAGMENT_SPREAD_NS)
-        }));
+            .extract_if(|_, datagram| datagram.period.end <= until_ns);
+        holes.extend(old.filter_map(|(_, datagram)| datagram.hole()));
+        self.datagrams.shrink_to_fit();
         holes.sort_by_key(|hole| hole.start);
         holes
     }

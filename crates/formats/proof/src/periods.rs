@@ -38,6 +38,6 @@ impl Periods {
     }
 
     pub fn overlaps(&self, window: &Range<u64>) -> bool {
-        self.missing_in(window).first() != Some(window)
+        !window.is_empty() && self.missing_in(window).first() != Some(window)
     }
 }

@@ -1,7 +1,6 @@
 //! The sequence numbers of one direction of a connection. They are counted from its first one, so that they do not wrap.
 
 use std::collections::BTreeMap;
-use std::mem::take;
 use std::ops::Range;
 
 /// Numbers that are further ahead than this are taken for those of another connection.
@@ -99,7 +98,9 @@ impl SequenceSpace {
         }
     }
 
-    pub fn take_holes(&mut self) -> impl Iterator<Item = Range<u64>> + use<> {
-        take(&mut self.holes).into_values().map(|(_, period)| period)
+    pub fn take_holes(&mut self, until_ns: u64) -> impl Iterator<Item = Range<u64>> {
+        self.holes
+            .extract_if(.., move |_, (_, period)| period.end <= until_ns)
+            .map(|(_, (_, period))| period)
     }
 }

@@ -1,0 +1,274 @@
+use proptest::prelude::*;
+use trawl_fixtures::encapsulations::{Conversation, Encapsulation, fragments};
+
+use super::FlowEnd::{Closed, Idle, Open};
+use super::*;
+
+const SECOND: u64 = 1_000_000_000;
+/// Stands for `H` in a script.
+const HANDSHAKE: &str = ">S 100 0, <SA 500 101, >A 101 501";
+
+/// Each segment has its direction and flags, its two numbers, and the bytes of its payload if it has any.
+fn script(text: &str) -> Vec<Vec<u8>> {
+    let templates = Conversation::IP4.frames(&[]);
+    Vec::from_iter(text.replace('H', HANDSHAKE).split(", ").map(|segment| {
+        let (flags, numbers) = segment.split_once(' ').unwrap();
+        let numbers = Vec::from_iter(
+            numbers
+                .split(' ')
+                .map(|number| number.parse::<u32>().unwrap())
+                .chain([0]),
+        );
+        let mut frame = templates[usize::from(flags.starts_with('<'))].clone();
+        frame.resize(54 + numbers[2] as usize, 0);
+        frame[16..18].copy_from_slice(&(40 + numbers[2] as u16).to_be_bytes());
+        frame[38..46].copy_from_slice([0, 1].map(|at| numbers[at].to_be_bytes()).as_flattened());
+        frame[47] = flags
+            .chars()
+            .filter_map(|flag| Some(1 << "FSRPA".find(flag)?))
+            .sum();
+        frame
+    }))
+}
+
+/// One frame a second, from second 0.
+fn stamped(frames: &[Vec<u8>]) -> impl Iterator<Item = Frame<'_>> {
+    (0..).zip(frames).map(|(second, bytes)| Frame {
+        stamp_ns: second * SECOND,
+        bytes,
+    })
+}
+
+fn within(kind: FlowKind, frames: &[Vec<u8>], seconds: u64, recorded: &[(u64, u64)]) -> Proof {
+    let recorded = recorded.iter().map(|(from, until)| from * SECOND..until * SECOND);
+    prove(kind, stamped(frames), &(0..seconds * SECOND), &recorded.collect())
+}
+
+fn of_tcp(frames: &[Vec<u8>]) -> Proof {
+    within(FlowKind::Tcp, frames, 100, &[(0, 100)])
+}
+
+fn seconds(holes: &[Range<u64>]) -> Vec<(u64, u64)> {
+    holes
+        .iter()
+        .map(|hole| (hole.start / SECOND, hole.end / SECOND))
+        .collect()
+}
+
+#[test]
+fn only_a_close_ends_a_connection() {
+    for (text, end) in [
+        ("H", Open),
+        ("<SA 500 101, >S 100 0, >A 101 501", Open),
+        ("H, >FA 101 501, <FA 501 102, >A 102 502, <SA 500 101", Closed),
+        ("H, >FA 101 501, <A 501 102", Open),
+        ("H, >FA 101 501, <FA 501 102", Open),
+        ("H, >FA 101 501, <FA 501 102, >A 102 502", Closed),
+        ("H, >FA 101 501, >A 102 501 5, <FA 501 107, >A 107 502", Open),
+        (">S 100 0, <RA 0 101", Closed),
+        (">S 100 0, <RA 0 101, >S 100 0", Open),
+        ("H, >R 101 0", Closed),
+        ("H, >R 101 0, <A 501 101", Closed),
+        ("H, >R 101 0, <A 501 101 5", Open),
+        ("H, >R 101 0, >A 101 501", Open),
+        ("H, >R 99 0", Open),
+        ("H, >R 16777318 0", Open),
+        ("H, >SR 101 0", Closed),
+        ("H, >R 101 0, H", Open),
+        ("H, >FA 101 501, <FA 501 102, >A 102 502, >S 100 0", Open),
+    ] {
+        let proof = of_tcp(&script(text));
+        assert!(proof.end == end && proof.is_unbroken(), "{text}: {proof:?}");
+    }
+}
+
+#[test]
+fn holes_span_the_time_in_which_the_missing_data_was_sent() {
+    for (text, holes) in [
+        ("H, >A 101 501 5, >A 107 501 5", &[(3, 4)][..]),
+        ("H, >A 101 501 5, >A 106 501, <A 501 107", &[(3, 5)]),
+        ("H, >A 131 501 5, >A 111 501 5, >A 105 501", &[(0, 3), (0, 3)]),
+        ("H, >A 111 501 5, >A 101 501 9", &[(0, 3)]),
+        ("H, >A 111 501 5, >A 106 501 5, >A 101 501 5", &[]),
+        ("H, >A 102 501 5, >A 101 501 1", &[]),
+        ("H, >A 106 501 5, >A 116 501 5, >A 101 501 20", &[]),
+        ("H, >A 100 501 1, <A 501 101, >A 99 501", &[]),
+        ("H, <RA 501 123", &[(0, 3)]),
+        ("H, <R 520 0", &[(1, 3)]),
+        ("H, <R 520 0, <A 501 101", &[]),
+        ("H, <RA 501 900000000", &[]),
+        (">S 100 0, >A 101 501", &[(0, 1)]),
+        (">S 100 0, <A 501 101 5", &[(0, 1)]),
+        (">S 100 0, <A 900000000 7, H", &[]),
+        (">S 100 0, <SA 77 101, H", &[]),
+        ("H, >A 20 501 5, >A 25 501 5", &[(2, 3)]),
+        ("H, <SA 9000 701, >A 701 9001", &[(0, 4), (1, 4)]),
+        ("H, <SA 20 701, >A 701 21", &[(2, 3)]),
+        ("H, >A 105 501, >S 700 0, <SA 9000 701, >A 701 9001", &[(0, 3)]),
+    ] {
+        let proof = of_tcp(&script(text));
+        let mut found = seconds(&proof.holes);
+        found.sort_unstable();
+        assert_eq!(
+            (&found[..], proof.is_unbroken()),
+            (holes, holes.is_empty()),
+            "{text}"
+        );
+    }
+}
+
+#[test]
+fn only_an_answered_syn_replaces_an_established_connection() {
+    for (text, starts, has_handshake) in [
+        (">S 100 0, H, <SA 500 101, >S 100 0, >A 101 501", &[0][..], true),
+        (">S 100 0, <S 500 0, >SA 100 501, <SA 500 101", &[0], true),
+        (">S 7 0, H", &[0, 1], true),
+        (">S 100 0, <SA 500 8", &[0, 1], false),
+        ("H, >S 700 0, >S 700 0, <SA 9000 701", &[0, 3], true),
+        ("H, >S 600 0, >S 700 0, <SA 9000 701", &[0, 4], true),
+        ("H, <SA 9000 101, >SA 700 9001", &[0, 3], true),
+        ("H, >S 7 0, >A 8 9001", &[0, 3], false),
+        ("H, >S 7 0, <A 501 101, >A 101 501 5, <A 501 8", &[0], true),
+        ("H, >A 101 501 5, >S 105 0, <A 501 106", &[0], true),
+        (">A 101 501", &[], false),
+    ] {
+        let (frames, mut decoder, mut connection) = (script(text), Decoder::default(), Connection::default());
+        let found = Vec::from_iter(
+            stamped(&frames).filter_map(|frame| Some(connection.add(decoder.add(frame)?)?.stamp_ns / SECOND)),
+        );
+        assert_eq!(
+            (&found[..], connection.has_handshake()),
+            (starts, has_handshake),
+            "{text}"
+        );
+    }
+}
+
+#[test]
+fn connection_owns_its_numbers_and_keeps_recent_holes() {
+    let (frames, mut decoder) = (
+        script("H, >A 106 501 5, >S 100 0, >A 200 501, >S 200 0, >A 99 501"),
+        Decoder::default(),
+    );
+    let (segments, mut connection) = (
+        Vec::from_iter(stamped(&frames).filter_map(|frame| decoder.add(frame))),
+        Connection::default(),
+    );
+    segments[..4]
+        .iter()
+        .for_each(|segment| _ = connection.add(*segment));
+    assert_eq!(
+        [4, 5, 6, 7].map(|at| connection.owns(segments[at])),
+        [true, true, false, false]
+    );
+    assert_eq!(
+        [3, 4, 5].map(|second| connection.take_holes(second * SECOND).len()),
+        [0, 1, 0]
+    );
+}
+
+#[test]
+fn connection_without_its_syn_lacks_its_opening() {
+    let mut frames = Conversation::IP6.frames(&[Encapsulation::Vxlan]);
+    assert!(of_tcp(&frames).is_unbroken() && of_tcp(&frames).end == Closed);
+    assert_eq!(within(FlowKind::of_protocol(17), &frames, 9, &[(0, 9)]).end, Open);
+    for first in 1..frames.len() {
+        let proof = of_tcp(&frames[first..]);
+        assert!(proof.missing_opening_ns == Some(0) && proof.holes.is_empty() && !proof.is_unbroken());
+    }
+    frames.iter_mut().for_each(|frame| frame.truncate(64));
+    let unreadable = within(FlowKind::of_protocol(6), &frames, 999, &[(0, 999)]);
+    assert_eq!((unreadable.missing_opening_ns, unreadable.end), (Some(0), Open));
+    assert_eq!(of_tcp(&script(">SR 100 0")).missing_opening_ns, Some(0));
+}
+
+#[test]
+fn silence_counts_only_where_it_was_recorded() {
+    for kind in [FlowKind::Tcp, FlowKind::Connectionless] {
+        let end = |seconds, recorded: &[(u64, u64)]| within(kind, &script(">S 100 0"), seconds, recorded).end;
+        assert_eq!(
+            [
+                end(359, &[(0, 999)]),
+                end(360, &[(0, 9), (9, 360)]),
+                end(999, &[(0, 8), (9, 999)])
+            ],
+            [Open, Idle, Open]
+        );
+    }
+    assert_eq!(within(FlowKind::Tcp, &script("H"), 9999, &[(0, 9999)]).end, Open);
+    let proof = within(
+        FlowKind::Tcp,
+        &script("H, >R 120 0"),
+        9,
+        &[(0, 1), (2, 5), (20, 30)],
+    );
+    assert!(proof.end == Open && proof.holes.is_empty() && !proof.is_unbroken());
+    assert_eq!(seconds(&proof.unrecorded), [(1, 2), (5, 9)]);
+}
+
+#[test]
+fn fragments_count_when_all_are_there() {
+    // The first of these segments is split within its header.
+    for bytes in [1, 300] {
+        let whole = script(&format!("H, >A 101 501 {bytes}, <A 501 {}", 101 + bytes));
+        let parts = fragments(&whole[3]);
+        for (order, is_whole) in [
+            (&[0, 1][..], true),
+            (&[1, 0], true),
+            (&[0, 0, 1], true),
+            (&[0], false),
+            (&[1], false),
+            (&[0, 1, 0], false),
+        ] {
+            let frames = [
+                &whole[..3],
+                &Vec::from_iter(order.iter().map(|at| parts[*at].clone())),
+                &whole[4..],
+            ]
+            .concat();
+            for kind in [FlowKind::Tcp, FlowKind::Connectionless] {
+                assert_eq!(
+                    within(kind, &frames, 9, &[(0, 9)]).is_unbroken(),
+                    is_whole,
+                    "{bytes} {order:?}"
+                );
+            }
+        }
+        for (second, holes) in [(29, 0), (30, 2)] {
+            let apart = [0, 1].map(|at| Frame {
+                stamp_ns: at as u64 * second * SECOND,
+                bytes: &parts[at],
+            });
+            assert_eq!(
+                prove(FlowKind::Connectionless, apart, &(0..0), &Periods::default())
+                    .holes
+                    .len(),
+                holes
+            );
+        }
+        let duplicated = [0, 0, 1, 1].map(|at| Frame {
+            stamp_ns: 1,
+            bytes: &parts[at],
+        });
+        assert!(prove(FlowKind::Connectionless, duplicated, &(0..0), &Periods::default()).is_unbroken());
+    }
+}
+
+proptest! {
+    #[test]
+    fn missing_data_is_a_hole_wherever_the_numbers_wrap(offset in prop_oneof![any::<u32>(), u32::MAX - 520..], missing in 2..5usize) {
+        let mut frames = Conversation::IP4.frames(&[]);
+        for number in frames.iter_mut().flat_map(|frame| frame[38..46].as_chunks_mut().0) {
+            *number = u32::from_be_bytes(*number).wrapping_add(offset).to_be_bytes();
+        }
+        frames.remove(missing);
+        prop_assert_eq!(of_tcp(&frames).holes.len(), usize::from(missing > 2));
+    }
+
+    #[test]
+    fn any_headers_give_holes_that_have_a_duration(changes in prop::collection::vec((0..8usize, 12..54usize, any::<u8>()), 0..40)) {
+        let mut frames = Conversation::IP4.frames(&[]);
+        changes.into_iter().for_each(|(frame, at, byte)| frames[frame][at] = byte);
+        prop_assert!(of_tcp(&frames).holes.iter().all(|hole| !hole.is_empty()));
+    }
+}
