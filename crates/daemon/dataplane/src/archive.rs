@@ -14,10 +14,12 @@ mod followers;
 pub(crate) mod frame_index;
 mod gaps;
 mod limit;
+mod logged_frame;
 mod look_back;
 pub(crate) mod messages;
+mod resolve;
 pub(crate) mod sink;
-mod tcp;
+mod start;
 #[cfg(test)]
 mod tests;
 
@@ -26,3 +28,14 @@ pub use export::{ExportedFlow, export_flow};
 
 /// Two stamps of one packet, ours and that of an analyzer with a socket of its own, differ by less than this.
 const SAME_STAMP_NS: u64 = 100_000;
+/// An analyzer that reads a veth feed stamps a packet up to this much later.
+const STAMP_DELAY_NS: u64 = 500_000_000;
+/// Fragments, and segments that were reordered, arrive within this time.
+const REORDER_NS: u64 = 20_000_000;
+
+fn proof_frame<'a>(packet: &trawl_history::Packet<'a>) -> trawl_proof::Frame<'a> {
+    trawl_proof::Frame {
+        stamp_ns: packet.stamp_ns,
+        bytes: packet.bytes,
+    }
+}

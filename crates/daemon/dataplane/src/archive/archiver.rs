@@ -8,13 +8,14 @@ use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 use trawl_control::{ArchiveEvent, CaptureMode, Omission, OmissionCause};
-use trawl_history::archive::{Archive, Gap, TapKey};
+use trawl_history::archive::{Archive, Deposit, Gap, TapKey};
 
-use super::follower::{Now, TapState};
+use super::follower::{Follower, Now, TapState};
 use super::followers::Followers;
-use super::gaps;
 use super::messages::{SharedState, ToArchiver, ToSink, bytes_of};
+use super::resolve::{self, Resolver};
 use super::sink::ArchiveSink;
+use super::{REORDER_NS, gaps};
 use crate::capture::loss_samples::LossSamples;
 use crate::capture::statistics::MeasuredLosses;
 use crate::clock;
@@ -24,7 +25,7 @@ use crate::ring::queue::Losses;
 /// A little less than the interval at which the queues report.
 const MIN_TICK: Duration = Duration::from_millis(150);
 /// Drops are remembered for longer than any follower waits with a part, and joined when they are so close.
-const DROPS_KEPT_NS: u64 = 3600 * DROPS_JOINED_NS;
+const DROPS_KEPT_NS: u64 = 3 * 3600 * DROPS_JOINED_NS;
 const DROPS_JOINED_NS: u64 = 1_000_000_000;
 
 /// Where the flows of a tap are archived.
@@ -95,6 +96,8 @@ pub(crate) struct Archiver {
     shared: Arc<SharedState>,
     tap: TapState,
     followers: Followers,
+    /// Events that wait until the flow history has their frames.
+    unresolved: Vec<ArchiveEvent>,
     /// For each queue.
     reached_ns: Vec<u64>,
     stop_ns: u64,
@@ -124,6 +127,7 @@ impl Archiver {
                 reached_ns: 0,
             },
             followers: Followers::new(config.queues),
+            unresolved: Vec::new(),
             reached_ns: vec![0; config.queues],
             stop_ns: u64::MAX,
             open_queues: config.queues,
@@ -178,8 +182,12 @@ impl Archiver {
 
     fn handle(&mut self, message: ToArchiver, now: Now) {
         match message {
-            ToArchiver::Events(events) => {
+            ToArchiver::Events(mut events) => {
                 self.followers.buffered_bytes += bytes_of(&events);
+                for mut event in events.extract_if(.., |event| resolve::is_needed(event)) {
+                    event.time_ns = event.time_ns.min(now.wall_ns);
+                    self.unresolved.push(event);
+                }
                 self.followers.add_events(events, now);
             }
             ToArchiver::Outages(outages) => {
@@ -210,7 +218,7 @@ impl Archiver {
                 self.reached_ns[queue] = until_ns.max(self.reached_ns[queue]);
                 self.tap.reached_ns = self.reached_ns.iter().copied().fold(self.stop_ns, u64::min);
                 if now.at - self.ticked_at >= MIN_TICK {
-                    self.tick(now.at);
+                    self.tick(now);
                 }
             }
             ToArchiver::StopAt(ns) => self.stop_ns = ns,
@@ -218,15 +226,44 @@ impl Archiver {
         }
     }
 
-    fn tick(&mut self, now: Instant) {
+    /// Follows the flows of the events that have waited long enough. Returns the deposits of those without a flow.
+    fn resolve_due(&mut self, now: Now) -> Vec<Deposit> {
+        let mut due = Vec::from_iter(
+            self.unresolved
+                .extract_if(.., |event| event.time_ns + REORDER_NS < self.tap.reached_ns),
+        );
+        if due.is_empty() {
+            return Vec::new();
+        }
+        let history = self.config.flows.pin(0, self.tap.reached_ns);
+        let mut resolver = Resolver::new(&history);
+        let deposits = Vec::from_iter(
+            due.extract_if(.., |event| resolve::has_no_flow(event))
+                .map(|event| {
+                    let frame = resolver.frame(&event);
+                    Follower::new(event, 0, now).deposit_single(frame, history.sure_from_ns, &self.tap)
+                }),
+        );
+        for event in &mut due {
+            if let Some(flow) = resolver.flow(event) {
+                event.flow = flow;
+            }
+        }
+        self.followers.add_events(due, now);
+        deposits
+    }
+
+    fn tick(&mut self, now: Now) {
+        let mut deposits = self.resolve_due(now);
         let archive = &self.config.target.archive;
-        self.ticked_at = now;
+        self.ticked_at = now.at;
         self.shared
             .backlog
             .store(archive.backlog_bytes(), Ordering::Relaxed);
         self.followers
             .finish_pasts(&self.config.flows, self.tap.reached_ns);
-        let deposits = self.followers.take_deposits(&self.tap, now);
+        deposits.extend(self.followers.take_deposits(&self.tap, now.at));
+        self.followers.buffered_bytes += bytes_of(&self.unresolved);
         if !deposits.is_empty() {
             archive.deposit(deposits);
         }

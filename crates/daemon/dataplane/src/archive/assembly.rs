@@ -4,12 +4,13 @@
 use std::collections::HashMap;
 use std::ops::Range;
 
-use trawl_control::OmissionCause;
+use trawl_control::{OmissionCause, Unfollowed};
+use trawl_filter::{Conversation, Flow};
 use trawl_history::archive::{FlowPart, Gap, StoredFlow};
 use trawl_history::{Packet, RingAndNic};
+use trawl_proof::{FlowEnd, FlowKind, Periods, prove};
 
-use super::gaps::{self, Periods};
-use super::{SAME_STAMP_NS, tcp};
+use super::{SAME_STAMP_NS, gaps, logged_frame, proof_frame};
 
 /// The least that a snaplen keeps of a frame.
 const COMPARED_BYTES: usize = 64;
@@ -20,19 +21,59 @@ pub(super) struct AssembledFlow<'a> {
     pub packets: Vec<Packet<'a>>,
     pub gaps: Vec<Gap>,
     pub lost: RingAndNic<Option<u64>>,
+    /// Whether the packets show the close of the connection.
     pub has_ended: bool,
+    pub unfollowed: Option<Unfollowed>,
+}
+
+/// Whether these packets of TCP show the close of their connection, if nothing follows them.
+pub(super) fn has_close(packets: &[Packet<'_>]) -> bool {
+    prove(
+        FlowKind::Tcp,
+        packets.iter().map(proof_frame),
+        &(0..0),
+        &Periods::default(),
+    )
+    .end == FlowEnd::Closed
+}
+
+fn kind(parts: &[&FlowPart], packets: &[Packet<'_>]) -> FlowKind {
+    if parts.iter().any(|part| part.flow.is_connectionless()) {
+        return FlowKind::Connectionless;
+    }
+    // A snaplen can cut off the innermost headers.
+    let is_whole = |packet: &&Packet<'_>| {
+        packet.bytes.len() == packet.wire_length as usize && !Conversation::of(packet.bytes).is_fragment
+    };
+    let flow = packets
+        .iter()
+        .find(is_whole)
+        .or(packets.first())
+        .and_then(|packet| Flow::of(packet.bytes));
+    flow.map_or(FlowKind::Tcp, |(flow, _)| FlowKind::of_protocol(flow.protocol))
 }
 
 pub(super) fn assemble(flow: &StoredFlow) -> AssembledFlow<'_> {
     let mut parts = Vec::from_iter(
         flow.parts
             .iter()
-            .filter(|part| !part.period.is_empty() || part.records.bytes() > 0),
+            .filter(|part| !part.period.is_empty() || part.records.bytes() > 0)
+            .filter(|part| !logged_frame::is_in(part)),
     );
     parts.sort_by_key(|part| part.period.start);
-    let (packets, stated_ns) = (distinct_packets(&parts), flow.event.flow_from_ns);
-    let last_ns = packets.last().map_or(0, |last| last.stamp_ns);
-    let last_ns = last_ns.max(if flow.event.is_late { 0 } else { flow.event.time_ns });
+    let (mut packets, stated_ns) = (distinct_packets(&parts), flow.event.flow_from_ns);
+    let kind = kind(&parts, &packets);
+    let last_packet_ns = packets.last().map(|last| last.stamp_ns);
+    let cuts = parts
+        .iter()
+        .flat_map(|part| &part.gaps)
+        .filter(|gap| gap.packets > 0);
+    let last_cut_ns = cuts.map(|gap| gap.period.end.saturating_sub(1)).max();
+    let may_follow_end = flow.event.is_late && kind == FlowKind::Tcp && has_close(&packets);
+    let last_ns = last_packet_ns
+        .max(last_cut_ns)
+        .unwrap_or(0)
+        .max(if may_follow_end { 0 } else { flow.event.time_ns });
     let is_final = |part: &&&FlowPart| part.has_ended && part.period.end > last_ns;
     let ended_ns = parts
         .iter()
@@ -47,7 +88,7 @@ pub(super) fn assemble(flow: &StoredFlow) -> AssembledFlow<'_> {
     let from_ns = packets
         .first()
         .map_or(stated_ns, |first| first.stamp_ns.min(stated_ns));
-    let window = from_ns..until_ns.max(from_ns.saturating_add(1));
+    let mut window = from_ns..until_ns.max(from_ns.saturating_add(1));
     parts.retain(|part| part.period.start < window.end);
 
     let mut gaps = gaps::within(&remaining_gaps(&parts, &packets), &window);
@@ -65,12 +106,20 @@ pub(super) fn assemble(flow: &StoredFlow) -> AssembledFlow<'_> {
             .into_iter()
             .map(|period| Gap::new(cause, period)),
     );
-    let explained = Periods::of(&gaps);
-    let holes = tcp::holes(&packets)
-        .unwrap_or_default()
-        .into_iter()
-        .filter(|hole| !explained.overlaps(hole));
+    let recorded = gaps::periods(&gaps).missing_in(&window).into_iter().collect();
+    let proof = prove(kind, packets.iter().map(proof_frame), &window, &recorded);
+    let holes = proof.holes.iter().filter_map(|hole| gaps::overlap(hole, &window));
     gaps.extend(holes.map(|hole| Gap::new(OmissionCause::SequenceGap, hole)));
+    gaps.extend(
+        proof
+            .missing_opening_ns
+            .map(|ns| Gap::new(OmissionCause::OpeningMissing, 0..ns)),
+    );
+    let unfollowed = match proof.end {
+        FlowEnd::Idle if ended_ns.is_some() => Some(Unfollowed::Idle),
+        FlowEnd::Open if ended_ns.is_some() || last_cut_ns > last_packet_ns => Some(Unfollowed::Unclosed),
+        _ => None,
+    };
     // The counts of a deposit are in its first part, which may be the one that is gone.
     let has_all = stored.missing_in(&window).is_empty();
     let sum = |count| lost(&parts, count).filter(|sum| *sum > 0 || has_all);
@@ -78,12 +127,25 @@ pub(super) fn assemble(flow: &StoredFlow) -> AssembledFlow<'_> {
         ring: sum(|part| part.lost_ring),
         nic: sum(|part| part.lost_nic),
     };
+    if let Some(logged) = logged_frame::needed(flow, &packets) {
+        let own = logged.stamp_ns..logged.stamp_ns.saturating_add(1);
+        window = window.start.min(own.start)..window.end.max(own.end);
+        gaps.push(Gap::new(
+            OmissionCause::OnlyLoggedPacket,
+            if packets.is_empty() { window.clone() } else { own },
+        ));
+        packets.insert(
+            packets.partition_point(|packet| packet.stamp_ns < logged.stamp_ns),
+            logged,
+        );
+    }
     AssembledFlow {
         window,
         packets,
         gaps,
         lost,
-        has_ended: ended_ns.is_some(),
+        has_ended: ended_ns.is_some() && proof.end == FlowEnd::Closed,
+        unfollowed,
     }
 }
 
@@ -127,7 +189,7 @@ fn remaining_gaps(parts: &[&FlowPart], packets: &[Packet<'_>]) -> Vec<Gap> {
     let complete = Periods::from_iter(
         parts
             .iter()
-            .flat_map(|part| Periods::of(&part.gaps).missing_in(&part.period)),
+            .flat_map(|part| gaps::periods(&part.gaps).missing_in(&part.period)),
     );
     let mut stated = Vec::from_iter(
         parts

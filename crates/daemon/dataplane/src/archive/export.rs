@@ -2,13 +2,13 @@
 
 use std::fs::File;
 
-use trawl_control::{ArchivePart, Ended, Omission, OmissionCause, StopReason};
+use trawl_control::{ArchivePart, Ended, Omission, OmissionCause, StopReason, Unfollowed};
 use trawl_filter::{Fragment, Selection};
 use trawl_history::Packet;
 use trawl_history::archive::{Gap, StoredFlow};
 use trawl_pcapng::write;
 
-use super::assembly::{AssembledFlow, assemble};
+use super::assembly::{AssembledFlow, assemble, has_close};
 use super::{gaps, limit};
 use crate::buffers::packet_blocks::PacketSummary;
 use crate::capture::CaptureSpec;
@@ -41,7 +41,8 @@ pub fn export_flow(flow: &StoredFlow, spec: &CaptureSpec, file: File, now_ns: u6
         mut packets,
         mut gaps,
         lost,
-        has_ended,
+        mut has_ended,
+        mut unfollowed,
     } = assemble(flow);
     let first_ns = packets.first().map_or(window.end, |first| first.stamp_ns);
     let before_history = gaps
@@ -70,6 +71,15 @@ pub fn export_flow(flow: &StoredFlow, spec: &CaptureSpec, file: File, now_ns: u6
         destination.room() as usize,
         size,
     ));
+    if packets.iter().all(|packet| packet.stamp_ns != flow.event.time_ns) {
+        gaps.iter_mut()
+            .filter(|gap| gap.cause == OmissionCause::OnlyLoggedPacket)
+            .for_each(|gap| gap.cause = OmissionCause::NotArchived);
+    }
+    let is_reduced = (packets.len() as u64) < frames || spec.snaplen > 0;
+    if has_ended && is_reduced && !has_close(&packets) {
+        (has_ended, unfollowed) = (false, Some(Unfollowed::Unclosed));
+    }
     destination.write_header();
     for some in packets.chunks(PACKETS_PER_WRITE) {
         let (mut blocks, mut summary) = (Vec::new(), PacketSummary::default());
@@ -105,9 +115,12 @@ pub fn export_flow(flow: &StoredFlow, spec: &CaptureSpec, file: File, now_ns: u6
         until_ns: window.end,
         has_ended,
         cut_bytes,
-        ..ArchivePart::default()
+        unfollowed,
+        authentication: Some(flow.authentication),
     });
-    ended.notes.omissions = omissions(gaps::within(&gaps, &(covered_from_ns..u64::MAX)));
+    let mut stated = Vec::from_iter(gaps.extract_if(.., |gap| gap.cause == OmissionCause::OpeningMissing));
+    stated.extend(gaps::within(&gaps, &(covered_from_ns..u64::MAX)));
+    ended.notes.omissions = omissions(stated);
     ExportedFlow {
         requested_from_ns: window.start,
         covered_from_ns,

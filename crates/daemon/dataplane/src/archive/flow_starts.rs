@@ -1,62 +1,95 @@
 //! Takes from the flow history what it has of some flows, in one pass.
 
+use std::cell::OnceCell;
 use std::ops::Range;
-use std::sync::Arc;
-use std::time::Duration;
 
 use super::frame_index::{FlowTag, TagFilter, TagMap};
-use crate::ring::flow_history::{Chunk, FlowHistory, Record, whole_second};
+use crate::ring::flow_history::{FlowHistory, PinnedChunks, Record, whole_second};
+
+/// A queue, and the time from which a flow lacks frames there until the end of the second.
+type BulkMark = (usize, u64);
 
 #[derive(Default)]
 pub(super) struct FlowStarts {
-    /// The chunks that have frames of each flow, with their queues.
-    chunks: TagMap<Vec<(usize, Arc<Chunk>)>>,
-    /// From this time on, no frame is missing that a mark of bulk does not stand for.
-    pub sure_from_ns: u64,
+    pub history: PinnedChunks,
+    /// The places of the chunks that have frames of each flow.
+    places: TagMap<Vec<usize>>,
+    /// Of all flows, once a tunnel needs them.
+    marks: OnceCell<TagMap<Vec<BulkMark>>>,
 }
 
 impl FlowStarts {
     /// All queues must have filled the flow history until the end of each period.
     pub fn read(history: &FlowHistory, wanted: impl Iterator<Item = (FlowTag, Range<u64>)>) -> Self {
-        let (mut starts, mut from_ns, mut until_ns) = (
-            Self {
-                sure_from_ns: u64::MAX,
-                ..Self::default()
-            },
-            u64::MAX,
-            0,
-        );
+        let (mut starts, mut from_ns, mut until_ns) = (Self::default(), u64::MAX, 0);
         for (tag, period) in wanted {
-            starts.chunks.insert(tag, Vec::new());
+            starts.places.insert(tag, Vec::new());
             (from_ns, until_ns) = (from_ns.min(period.start), until_ns.max(period.end));
         }
-        if starts.chunks.is_empty() || !history.is_on() {
+        if starts.places.is_empty() {
             return starts;
         }
-        let (snapshot, filter) = (
-            history.snapshot(whole_second(from_ns).start, until_ns, Duration::ZERO),
-            TagFilter::of(&starts.chunks),
-        );
-        for (queue, chunks) in snapshot.queues.iter().enumerate() {
-            // Those that have given way meanwhile are older than the time that is read below.
-            for chunk in chunks.iter().filter_map(std::sync::Weak::upgrade) {
-                for hash in chunk.hashes().iter().filter(|hash| filter.may_have(**hash)) {
-                    if let Some(own) = starts.chunks.get_mut(&FlowTag::of(*hash))
-                        && own.last().is_none_or(|(_, last)| !Arc::ptr_eq(last, &chunk))
-                    {
-                        own.push((queue, Arc::clone(&chunk)));
-                    }
+        starts.history = history.pin(whole_second(from_ns).start, until_ns);
+        let filter = TagFilter::of(&starts.places);
+        for (place, (_, chunk)) in starts.history.chunks.iter().enumerate() {
+            for hash in chunk.hashes().filter(|hash| filter.may_have(*hash)) {
+                if let Some(own) = starts.places.get_mut(&FlowTag::of(hash))
+                    && own.last() != Some(&place)
+                {
+                    own.push(place);
                 }
             }
         }
-        starts.sure_from_ns = snapshot.sure_from_ns.max(history.sure_from_ns());
         starts
     }
 
     /// The records of a flow, with their queues.
     pub fn records(&self, tag: FlowTag) -> impl Iterator<Item = (usize, Record<'_>)> {
-        let chunks = self.chunks.get(&tag).into_iter().flatten();
-        let records = chunks.flat_map(|(queue, chunk)| chunk.records().map(|record| (*queue, record)));
-        records.filter(move |(_, record)| FlowTag::of(record.hash) == tag)
+        self.places
+            .get(&tag)
+            .into_iter()
+            .flatten()
+            .flat_map(move |place| {
+                let (queue, chunk) = &self.history.chunks[*place];
+                chunk.records().enumerate().filter_map(move |(place, record)| {
+                    let mut hashes = chunk.outer_hashes(place).chain([record.hash]);
+                    hashes
+                        .any(|hash| FlowTag::of(hash) == tag)
+                        .then_some((*queue, record))
+                })
+            })
+    }
+
+    /// A tunnel also gets the marks of the flows inside it, because the marked frame may have taken another tunnel.
+    pub fn bulk_marks(&self, tag: FlowTag) -> Vec<BulkMark> {
+        let (mut marks, mut inner) = (Vec::new(), TagMap::default());
+        for (queue, record) in self.records(tag) {
+            let own = FlowTag::of(record.hash);
+            if own == tag {
+                marks.extend(record.marks_bulk.then_some((queue, record.frame.stamp_ns)));
+            } else if inner.insert(own, ()).is_none() {
+                marks.extend(
+                    self.marks
+                        .get_or_init(|| self.all_marks())
+                        .get(&own)
+                        .into_iter()
+                        .flatten(),
+                );
+            }
+        }
+        marks
+    }
+
+    fn all_marks(&self) -> TagMap<Vec<BulkMark>> {
+        let mut marks = TagMap::<Vec<BulkMark>>::default();
+        for (queue, chunk) in &self.history.chunks {
+            for record in chunk.records().filter(|record| record.marks_bulk) {
+                marks
+                    .entry(FlowTag::of(record.hash))
+                    .or_default()
+                    .push((*queue, record.frame.stamp_ns));
+            }
+        }
+        marks
     }
 }

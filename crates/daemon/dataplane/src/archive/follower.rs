@@ -1,5 +1,6 @@
 //! Follows one flow for one rule: takes its frames within the limit, and lets further events of that rule join.
 
+mod events;
 mod parts;
 mod past;
 
@@ -12,17 +13,16 @@ use trawl_filter::flow_table::flow_hash;
 use trawl_filter::{Endpoint, Flow, decode};
 use trawl_history::Packet;
 use trawl_history::archive::{FlowKey, Gap, Records};
+use trawl_proof::{Connection, Decoder, FlowKind};
 
 use super::frame_index::FlowTag;
 use super::messages::{FollowerId, WantedPast, bytes_of};
-use super::{SAME_STAMP_NS, gaps, limit, tcp};
+use super::{SAME_STAMP_NS, STAMP_DELAY_NS, gaps, limit};
 use crate::ring::queue::Frame;
 pub(super) use parts::TapState;
 use past::PendingPast;
 
-/// An analyzer that reads a veth feed stamps a packet up to this much later.
-const STAMP_DELAY_NS: u64 = 500_000_000;
-/// The analyzer may have missed the first packets of a flow. Where no SYN shows the start, so much earlier counts too.
+/// The analyzer may have missed the first packets of a flow. Where no SYN shows the start, losses count from so much earlier.
 const UNSEEN_START_NS: u64 = 5_000_000_000;
 /// How long before its event a flow is taken to begin when nothing shows its start.
 const ASSUMED_AGE_NS: u64 = 60_000_000_000;
@@ -49,6 +49,7 @@ pub(super) struct Follower {
     pub tag: FlowTag,
     pub terms: ArchiveTerms,
     flow: FlowIdentity,
+    kind: FlowKind,
     key: FlowKey,
     /// Until the frames from before it began are all there.
     past: Option<Box<PendingPast>>,
@@ -71,8 +72,10 @@ pub(super) struct Follower {
     /// The stamp of the flow's first frame, and the time from which the flow may lack frames.
     first_ns: u64,
     incomplete_from_ns: u64,
-    connection: tcp::Connection,
-    progress: tcp::Progress,
+    decoder: Decoder,
+    connection: Connection,
+    /// Whether its last part says that the flow has ended.
+    has_stated_end: bool,
     begun_at: Instant,
     last_event: Now,
     pub last_frame_at: Instant,
@@ -83,22 +86,21 @@ pub(super) struct Follower {
 impl Follower {
     pub fn new(event: ArchiveEvent, queues: usize, now: Now) -> Self {
         let event_ns = event.time_ns.min(now.wall_ns);
-        let from_ns = match event.flow.start_ns {
-            Some(start_ns) if event.flow.protocol == tcp::PROTOCOL => {
-                start_ns.min(event_ns).saturating_sub(STAMP_DELAY_NS)
-            }
-            Some(start_ns) => start_ns.min(event_ns).saturating_sub(UNSEEN_START_NS),
-            None if event.is_late || event.flow.protocol == tcp::PROTOCOL => 0,
-            None => event_ns.saturating_sub(ASSUMED_AGE_NS),
-        };
+        let key = FlowKey::new(&event.flow, event.time_ns);
+        let kind = FlowKind::of_protocol(event.flow.protocol);
         Self {
             tag: FlowTag::of(hash_of(&event.flow)),
             terms: event.terms,
             flow: event.flow.clone(),
-            key: FlowKey::new(&event.flow, event.time_ns),
+            kind,
+            key: if kind == FlowKind::Tcp {
+                key
+            } else {
+                key.connectionless()
+            },
             past: Some(Box::new(PendingPast::new(queues, event_ns))),
-            start_ns: from_ns,
-            from_ns,
+            start_ns: 0,
+            from_ns: 0,
             loss_lead_ns: 0,
             end_ns: u64::MAX,
             records: Records::default(),
@@ -109,8 +111,9 @@ impl Follower {
             uncut_until_ns: u64::MAX,
             first_ns: u64::MAX,
             incomplete_from_ns: u64::MAX,
-            connection: tcp::Connection::default(),
-            progress: tcp::Progress::default(),
+            connection: Connection::default(),
+            decoder: Decoder::default(),
+            has_stated_end: false,
             begun_at: now.at,
             last_event: Now {
                 wall_ns: event_ns,
@@ -124,21 +127,37 @@ impl Follower {
 
     /// Adds what a follower lacks for this one's event, and takes its place if that event is the newer one.
     pub fn succeed(&mut self, earlier: &mut Self, now: Now) {
+        if self.flow.start_ns.is_none() && self.last_event.wall_ns < earlier.covered_from_ns() {
+            // Nothing says that both events are of one flow.
+            return;
+        }
         self.key = earlier.key;
-        let covered_from_ns = earlier.uncut_from_ns.max(earlier.start_ns);
+        let covered_from_ns = earlier.covered_from_ns();
         if self.last_event.wall_ns < covered_from_ns {
             return self.end_at(covered_from_ns);
         }
         earlier.end_at(now.wall_ns);
         let cut_ns = earlier.uncut_until_ns;
-        if earlier.is_dependable(now) && (self.from_ns + 1..=self.last_event.wall_ns).contains(&cut_ns) {
+        if earlier.is_dependable(now)
+            && (self.likely_from_ns() + 1..=self.last_event.wall_ns).contains(&cut_ns)
+        {
             self.start_ns = if earlier.past.is_some() {
                 self.stated_start_ns().min(cut_ns - 1)
             } else {
                 earlier.start_ns
             };
-            (self.from_ns, self.incomplete_from_ns, self.connection) = (cut_ns, 0, earlier.connection);
+            (self.from_ns, self.incomplete_from_ns, self.connection) =
+                (cut_ns, 0, earlier.connection.clone());
         }
+    }
+
+    /// From this time on it has the packets of an event, wherever a pending past shows the flow to begin.
+    fn covered_from_ns(&self) -> u64 {
+        let start_ns = match &self.past {
+            Some(past) => self.flow.start_ns.unwrap_or(u64::MAX).min(past.event_ns),
+            None => self.start_ns,
+        };
+        self.uncut_from_ns.max(start_ns)
     }
 
     /// Whether a new event can rely on its parts: all were stored, and none expires much earlier than that event.
@@ -162,11 +181,18 @@ impl Follower {
             })
     }
 
+    fn likely_from_ns(&self) -> u64 {
+        self.flow
+            .start_ns
+            .map_or(0, |_| self.stated_start_ns().saturating_sub(STAMP_DELAY_NS))
+    }
+
     pub fn wanted_past(&self, follower: FollowerId) -> WantedPast {
         WantedPast {
             follower,
             hash: hash_of(&self.flow),
             from_ns: self.from_ns,
+            likely_from_ns: self.likely_from_ns(),
             event_ns: self.last_event.wall_ns,
             max_bytes: self.max_bytes(),
             snaplen: self.snaplen(),
@@ -212,7 +238,7 @@ impl Follower {
     /// Whether it follows the flow of an event with its tag, on the same terms. Only TCP shows where a new flow begins.
     pub fn is_for(&self, ArchiveEvent { flow, terms, .. }: &ArchiveEvent) -> bool {
         let is_same_flow = flow.start_ns == self.flow.start_ns
-            || (flow.protocol != tcp::PROTOCOL && flow.start_ns > self.flow.start_ns);
+            || (self.kind != FlowKind::Tcp && flow.start_ns > self.flow.start_ns);
         !self.is_ending() && *terms == self.terms && flow.vlans == self.flow.vlans && is_same_flow
     }
 
@@ -223,8 +249,7 @@ impl Follower {
             return None;
         }
         let event_ns = event.time_ns.min(now.wall_ns);
-        let is_covered = self.uncut_from_ns.max(self.start_ns) <= event_ns
-            && event_ns + SAME_STAMP_NS < self.uncut_until_ns;
+        let is_covered = self.covered_from_ns() <= event_ns && event_ns + SAME_STAMP_NS < self.uncut_until_ns;
         if !is_covered || !self.is_dependable(now) {
             return Some(event);
         }
@@ -252,7 +277,6 @@ impl Follower {
         if self.room.is_some() {
             return self.records.push(&packet);
         }
-        self.connection.add(&packet);
         self.uncut_until_ns = self.uncut_until_ns.min(packet.stamp_ns);
         match (self.gaps.last_mut(), limit::gap_of(&[packet])) {
             (Some(last), Some(gap))

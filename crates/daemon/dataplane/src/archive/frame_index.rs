@@ -1,11 +1,12 @@
 //! The flow, the length and the place of each frame in the history of a queue, in twelve bytes a frame.
 
+mod layers;
+
 use std::collections::{HashMap, VecDeque};
 use std::hash::{BuildHasherDefault, Hasher};
 use std::ops::Range;
 
-use trawl_filter::flow_table::flow_hash;
-use trawl_filter::{Datagram, Flow, Fragment};
+use trawl_filter::Datagram;
 
 use crate::ring::history::{Position, QueueHistory};
 use crate::ring::queue::Frame;
@@ -14,8 +15,6 @@ const PAGE_FRAMES: usize = 1024;
 /// It has an entry for so many bytes of the history, up to [`MAX_FRAMES`].
 const BYTES_PER_FRAME: u64 = 128;
 const MAX_FRAMES: u64 = 4 << 20;
-/// The fragments of a datagram follow each other closely, so few are remembered.
-const MAX_FRAGMENTS: usize = 128;
 
 /// The upper 48 bits of a flow's hash.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -84,7 +83,17 @@ struct Page {
     /// For each frame its tag, with its length on the wire in the lower bits, and the place of its record.
     entries: Vec<u64>,
     records: Vec<u32>,
+    /// The tags of the tunnels of frames, with the place of the frame in the lower bits, in the order of those places.
+    outer: Vec<u64>,
     tags: TagFilter,
+}
+
+impl Page {
+    /// Where the entries of `outer` begin for a place.
+    fn outer_from(&self, place: usize) -> usize {
+        self.outer
+            .partition_point(|entry| usize::from(*entry as u16) < place)
+    }
 }
 
 #[derive(Debug)]
@@ -95,7 +104,7 @@ pub(crate) struct FrameIndex {
     /// The numbers of its frames.
     pub frames: Range<u64>,
     /// The hashes of recent first fragments, and the numbers of fragments that came before their first.
-    first_fragments: VecDeque<(Datagram, u64)>,
+    first_fragments: VecDeque<(Datagram, Vec<u64>)>,
     early_fragments: VecDeque<(Datagram, u64)>,
     /// Frames that got their tag after they had arrived.
     pub retagged: Vec<(u64, FlowTag)>,
@@ -142,6 +151,7 @@ impl FrameIndex {
         self.pages.push_back(Page {
             entries: Vec::with_capacity(PAGE_FRAMES),
             records: Vec::with_capacity(PAGE_FRAMES),
+            outer: Vec::new(),
             tags: TagFilter::EMPTY,
         });
     }
@@ -150,51 +160,6 @@ impl FrameIndex {
         while self.frames.start + PAGE_FRAMES as u64 <= number.min(self.frames.end) {
             self.pages.pop_front();
             self.frames.start += PAGE_FRAMES as u64;
-        }
-    }
-
-    /// Gives a fragment the hash of its flow, which only the first fragment of its datagram shows. Returns that hash.
-    #[cold]
-    pub fn add_fragment(&mut self, history: &mut QueueHistory, number: u64) -> Option<u64> {
-        let (mut flow, mut fragments) = (None, Vec::new());
-        self.read(history, number, |frame| {
-            flow = Flow::of(frame.bytes);
-            Fragment::visit(frame.bytes, |fragment| fragments.push(fragment));
-        });
-        let mut hash = flow_hash(&flow?.0);
-        for Fragment { datagram, is_first } in fragments.into_iter().rev() {
-            if is_first {
-                remember(&mut self.first_fragments, datagram, hash);
-                while let Some(place) = self
-                    .early_fragments
-                    .iter()
-                    .position(|(known, _)| *known == datagram)
-                    && let Some((_, early)) = self.early_fragments.remove(place)
-                {
-                    if self.set_tag(early, hash) {
-                        self.retagged.push((early, FlowTag::of(hash)));
-                    }
-                }
-            } else if let Some((_, own)) = self.first_fragments.iter().rfind(|(known, _)| *known == datagram)
-            {
-                hash = *own;
-            } else {
-                remember(&mut self.early_fragments, datagram, number);
-            }
-        }
-        self.set_tag(number, hash);
-        Some(hash)
-    }
-
-    /// Returns whether the tag has changed.
-    fn set_tag(&mut self, number: u64, hash: u64) -> bool {
-        self.frames.contains(&number) && {
-            let place = (number - self.frames.start) as usize;
-            let page = &mut self.pages[place / PAGE_FRAMES];
-            page.tags.insert(hash);
-            let entry = &mut page.entries[place % PAGE_FRAMES];
-            let new = FlowTag::of(hash).0 | *entry & 0xffff;
-            std::mem::replace(entry, new) != new
         }
     }
 
@@ -220,6 +185,7 @@ impl FrameIndex {
     }
 
     /// Passes the number, the tag and the length of each of these frames that it has, and that the filter may have.
+    /// A frame in a tunnel is passed for each of its flows.
     #[inline]
     pub(super) fn visit(
         &self,
@@ -236,7 +202,19 @@ impl FrameIndex {
             let page = &self.pages[place / PAGE_FRAMES];
             let entries = &page.entries[place % PAGE_FRAMES..];
             if filter.is_none_or(|filter| filter.intersects(&page.tags)) {
+                let mut outer = page.outer[page.outer_from(place % PAGE_FRAMES)..]
+                    .iter()
+                    .peekable();
                 for (number, entry) in (first..end).zip(entries) {
+                    while let Some(tunnel) = outer.next_if(|tunnel| {
+                        **tunnel & 0xffff == (number - self.frames.start) % PAGE_FRAMES as u64
+                    }) {
+                        if filter.is_none_or(|filter| filter.may_have(*tunnel))
+                            && FlowTag::of(*tunnel) != FlowTag::of(*entry)
+                        {
+                            each(number, FlowTag::of(*tunnel), *entry as u16);
+                        }
+                    }
                     if filter.is_none_or(|filter| filter.may_have(*entry)) {
                         each(number, FlowTag::of(*entry), *entry as u16);
                     }
@@ -245,11 +223,4 @@ impl FrameIndex {
             first += entries.len() as u64;
         }
     }
-}
-
-fn remember(list: &mut VecDeque<(Datagram, u64)>, datagram: Datagram, value: u64) {
-    if list.len() == MAX_FRAGMENTS {
-        list.pop_front();
-    }
-    list.push_back((datagram, value));
 }

@@ -3,52 +3,14 @@
 use std::ops::Range;
 
 use trawl_history::archive::Gap;
+use trawl_proof::Periods;
 
 pub(super) fn overlap(one: &Range<u64>, other: &Range<u64>) -> Option<Range<u64>> {
     Some(one.start.max(other.start)..one.end.min(other.end)).filter(|both| !both.is_empty())
 }
 
-/// Periods that neither overlap nor touch, the oldest first.
-pub(super) struct Periods(Vec<Range<u64>>);
-
-impl FromIterator<Range<u64>> for Periods {
-    fn from_iter<I: IntoIterator<Item = Range<u64>>>(periods: I) -> Self {
-        let mut periods = Vec::from_iter(periods.into_iter().filter(|period| !period.is_empty()));
-        periods.sort_by_key(|period| period.start);
-        periods.dedup_by(|later, earlier| {
-            let touches = later.start <= earlier.end;
-            if touches {
-                earlier.end = earlier.end.max(later.end);
-            }
-            touches
-        });
-        Self(periods)
-    }
-}
-
-impl Periods {
-    pub fn of(gaps: &[Gap]) -> Self {
-        gaps.iter().map(|gap| gap.period.clone()).collect()
-    }
-
-    /// The parts of a window that lie outside of them.
-    pub fn missing_in(&self, window: &Range<u64>) -> Vec<Range<u64>> {
-        let (mut missing, mut from_ns) = (Vec::new(), window.start);
-        let first = self.0.partition_point(|period| period.end <= window.start);
-        for period in self.0[first..]
-            .iter()
-            .take_while(|period| period.start < window.end)
-        {
-            missing.push(std::mem::replace(&mut from_ns, period.end)..period.start);
-        }
-        missing.push(from_ns..window.end);
-        missing.retain(|period| !period.is_empty());
-        missing
-    }
-
-    pub fn overlaps(&self, window: &Range<u64>) -> bool {
-        self.missing_in(window).first() != Some(window)
-    }
+pub(super) fn periods(gaps: &[Gap]) -> Periods {
+    gaps.iter().map(|gap| gap.period.clone()).collect()
 }
 
 /// Makes a gap include another.

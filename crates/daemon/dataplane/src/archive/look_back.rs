@@ -165,10 +165,15 @@ impl PastCopy {
         let before =
             |frames: &[FoundFrame], number: u64| frames.partition_point(|frame| frame.number() < number);
         let found = &found[..before(found, request.live_from)];
-        let found = &found[before(found, first)..];
-        let until_event = before(found, history.seek(wanted.event_ns + EVENT_PRECISION_NS).number);
+        let mut found = &found[before(found, first)..];
         let size = |frame: &FoundFrame| wanted.snaplen.min(frame.length().into());
-        let [earlier, later] = limit::cuts(found, until_event, wanted.max_bytes.min(max_bytes), size);
+        let max_bytes = wanted.max_bytes.min(max_bytes);
+        if found.iter().map(size).sum::<usize>() > max_bytes {
+            found = &found[before(found, history.seek(wanted.likely_from_ns).number)..];
+            past.from_ns = past.from_ns.max(wanted.likely_from_ns);
+        }
+        let until_event = before(found, history.seek(wanted.event_ns + EVENT_PRECISION_NS).number);
+        let [earlier, later] = limit::cuts(found, until_event, max_bytes, size);
         let kept = found[..earlier.start]
             .iter()
             .chain(&found[earlier.end..later.start]);

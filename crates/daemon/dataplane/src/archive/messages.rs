@@ -28,6 +28,8 @@ pub(crate) struct WantedPast {
     pub follower: FollowerId,
     pub hash: u64,
     pub from_ns: u64,
+    /// Earlier frames may be of another connection, so they are taken only if all have room.
+    pub likely_from_ns: u64,
     pub event_ns: u64,
     pub max_bytes: usize,
     /// The most bytes that are kept of a frame.
@@ -43,8 +45,6 @@ pub(crate) struct QueuePast {
     pub from_ns: u64,
     pub records: Records,
     pub gaps: Vec<Gap>,
-    /// Whether the flow table has the flow as open.
-    pub is_open: bool,
 }
 
 #[derive(Debug)]
@@ -113,5 +113,8 @@ impl SharedState {
 
 /// About the memory that events take until they are deposited.
 pub(crate) fn bytes_of(events: &[ArchiveEvent]) -> usize {
-    events.len() * 2048
+    events
+        .iter()
+        .map(|event| 2048 + event.hints.logged_frame.len())
+        .sum()
 }

@@ -5,8 +5,6 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::sync::mpsc::Sender;
 
-use trawl_filter::flow_table::FlowTable;
-
 use super::frame_index::{FlowTag, FrameIndex, TagMap};
 use super::look_back::LookBack;
 use super::messages::{FollowerId, SharedState, ToArchiver, ToSink};
@@ -132,15 +130,12 @@ impl ArchiveSink {
     }
 
     /// Works a little on the pasts that are wanted. Returns whether work is left.
-    pub fn look_back(&mut self, history: &mut QueueHistory, index: &FrameIndex, table: &FlowTable) -> bool {
+    pub fn look_back(&mut self, history: &mut QueueHistory, index: &FrameIndex) -> bool {
         if self.look_back.is_idle() {
             return false;
         }
         if let Some((wanted, mut past)) = self.look_back.advance(history, index, &self.shared) {
-            (past.queue, past.is_open) = (
-                self.queue,
-                table.is_open(wanted.hash, history.newest_ns().unwrap_or(0)),
-            );
+            past.queue = self.queue;
             self.shared
                 .buffered
                 .fetch_add(past.records.bytes(), Ordering::Relaxed);

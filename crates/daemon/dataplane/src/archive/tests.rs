@@ -11,8 +11,8 @@ use trawl_history::archive::Deposit;
 use super::follower::{Now, TapState, hash_of};
 use super::followers::Followers;
 use super::frame_index::FlowTag;
+use super::limit;
 use super::messages::{QueuePast, ToSink};
-use super::{limit, tcp};
 use crate::capture::statistics::MeasuredLosses;
 use crate::ring::flow_history::FlowHistory;
 
@@ -49,7 +49,7 @@ fn event(port: u16, rule: u32) -> ArchiveEvent {
                 severity: 1,
                 id: rule,
             },
-            retention_seconds: 3600,
+            retention_seconds: 8000,
             snaplen: 0,
             max_flow_bytes: 1 << 20,
         },
@@ -132,7 +132,7 @@ impl Harness {
 
 #[test]
 fn silence_ends_a_flow_and_a_forward_clock_step_does_not() {
-    for (sent, seconds) in [(1, 60), (4, 660), (7, 10), (8, 10)] {
+    for (sent, seconds) in [(1, 665), (4, 7505), (7, 7505), (8, 80)] {
         let mut harness = Harness::new(vec![event(40_000, 1)], &Conversation::IP4.frames(&[])[..sent]);
         let mut deposits = harness.pass(1);
         assert_eq!(deposits[0].parts[0].has_ended, sent == 8);
@@ -187,7 +187,7 @@ fn limit_keeps_the_trigger_within_a_burst() {
 
 #[test]
 fn event_looks_back_again_after_a_drop_or_a_long_time() {
-    for (is_dropped, seconds, looks_back) in [(false, 1, false), (true, 1, true), (false, 600, true)] {
+    for (is_dropped, seconds, looks_back) in [(false, 1, false), (true, 1, true), (false, 1100, true)] {
         let mut harness = Harness::new(vec![event(40_000, 1)], &Conversation::IP4.frames(&[])[..4]);
         harness.pass(1);
         harness.pass(seconds);
@@ -223,16 +223,6 @@ proptest! {
         let (all, cut): (usize, usize) = (sizes.iter().sum(), earlier.clone().chain(later.clone()).map(|at| sizes[at]).sum());
         prop_assert!(all - cut <= max_bytes && (cut > 0) == (all > max_bytes));
         prop_assert!(!earlier.contains(&(past - 1)) && later.start >= past);
-    }
-
-    #[test]
-    fn missing_data_is_a_hole_wherever_the_numbers_wrap(offset in prop_oneof![any::<u32>(), u32::MAX - 520..], missing in 2..5usize) {
-        let mut frames = Conversation::IP4.frames(&[]);
-        for number in frames.iter_mut().flat_map(|frame| frame[38..46].as_chunks_mut().0) {
-            *number = u32::from_be_bytes(*number).wrapping_add(offset).to_be_bytes();
-        }
-        frames.remove(missing);
-        prop_assert_eq!(tcp::holes(&packets(&frames)).unwrap().len(), usize::from(missing > 2));
     }
 
     #[test]

@@ -67,6 +67,9 @@ impl FlowTracker {
                 packet.hash,
                 frame.wire_length,
             );
+            if packet.is_tunneled {
+                self.index.add_tunnels(place.number, frame.bytes);
+            }
             self.mirror.offer(frame, packet.hash);
             packets.push(packet);
             true
@@ -87,7 +90,7 @@ impl FlowTracker {
             *hash = self.index.add_fragment(history, number).unwrap_or(*hash);
         }
         if decoded.overrun > 0 {
-            self.note_loss(history.newest_ns().unwrap_or(0));
+            self.flows.note_overrun(history.newest_ns().unwrap_or(0));
         }
         &self.tracked
     }
@@ -124,6 +127,11 @@ impl FlowTracker {
                     frame: *frame,
                     marks_bulk: tracked.allowance == Allowance::FirstBeyond,
                 });
+                if self.packets[index].is_tunneled || tracked.mark.is_fragment {
+                    self.index
+                        .outer_tags(place.number)
+                        .for_each(|tag| self.chunk.push_outer_hash(tag.bits()));
+                }
                 if self.chunk.is_full() {
                     self.flush(newest_ns);
                 }
@@ -132,7 +140,7 @@ impl FlowTracker {
             true
         });
         if visited.overrun > 0 {
-            self.note_loss(newest_ns);
+            self.flows.note_overrun(newest_ns);
         }
         visited
     }

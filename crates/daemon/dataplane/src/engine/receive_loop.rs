@@ -325,7 +325,7 @@ impl ReceiveLoop {
         let (history, flows) = (&mut self.history, &self.flows);
         self.archive
             .as_mut()
-            .is_some_and(|sink| sink.look_back(history, &flows.index, &flows.table))
+            .is_some_and(|sink| sink.look_back(history, &flows.index))
     }
 
     /// Recycles buffers that writers and senders returned. Returns whether there were any.

@@ -5,6 +5,7 @@
 //! are still open, in a quarter of the memory. The memory is only borrowed: the history shrinks when the process needs it.
 
 mod chunk;
+mod retained;
 #[cfg(test)]
 mod tests;
 
@@ -16,6 +17,7 @@ use parking_lot::{Condvar, Mutex};
 use trawl_control::FlowHistoryStatus;
 
 pub use chunk::{Chunk, Record, whole_second};
+use retained::RetainedFlows;
 
 use crate::sys::{available_memory, heap};
 
@@ -33,6 +35,7 @@ pub struct FlowHistory {
     max_age: Option<Duration>,
     state: Mutex<State>,
     progressed: Condvar,
+    retained: Mutex<RetainedFlows>,
 }
 
 #[derive(Debug, Default)]
@@ -45,6 +48,8 @@ struct State {
     complete_until_ns: Vec<u64>,
     /// See [`Snapshot::sure_from_ns`].
     sure_from_ns: u64,
+    /// Frames from before this time may be missing that no loss counter shows.
+    overrun_ns: u64,
 }
 
 /// Chunks that give way in the order of their time.
@@ -66,6 +71,17 @@ pub struct Snapshot {
     pub from_ns: u64,
     /// From this time on, it has every frame within the allowance of its flow, and nothing was lost.
     pub sure_from_ns: u64,
+}
+
+/// The chunks of a period, for a reader that is done with them at once.
+#[derive(Debug, Default)]
+pub struct PinnedChunks {
+    /// With their queues.
+    pub chunks: Vec<(usize, Arc<Chunk>)>,
+    /// See [`Snapshot::sure_from_ns`].
+    pub sure_from_ns: u64,
+    /// Where a queue has a frame from this time on, it has all that it received later within the allowance of that flow.
+    pub unbroken_from_ns: u64,
 }
 
 impl Tier {
@@ -107,6 +123,13 @@ impl State {
         self.all_flows.bytes + self.open_flows.bytes
     }
 
+    fn chunks(&self, queue: usize, from_ns: u64, until_ns: u64) -> impl Iterator<Item = &Arc<Chunk>> {
+        self.open_flows.queues[queue]
+            .iter()
+            .chain(&self.all_flows.queues[queue])
+            .filter(move |chunk| chunk.last_ns >= from_ns && chunk.first_ns < until_ns)
+    }
+
     fn evict(&mut self, oldest_ns: u64) {
         let open_bytes = self.budget_bytes / OPEN_FLOWS_SHARE;
         while let Some((queue, chunk)) = self.all_flows.evict(self.budget_bytes - open_bytes, oldest_ns) {
@@ -128,6 +151,7 @@ impl FlowHistory {
                 ..State::default()
             }),
             progressed: Condvar::new(),
+            retained: Mutex::new(RetainedFlows::new(max_bytes)),
         }
     }
 
@@ -167,7 +191,7 @@ impl FlowHistory {
         self.progressed.notify_all();
     }
 
-    /// Reduces the next chunks of a queue that have given way to the frames of the flows that are open.
+    /// Reduces the next chunks of a queue that have given way to the frames of the flows that are open, or were.
     pub fn retain_open_flows(&self, queue: usize, is_open: impl Fn(u64) -> bool) {
         let is_done = |chunk: &Arc<Chunk>| chunk.has_only_open_flows;
         for _ in 0..MAX_REDUCED {
@@ -176,8 +200,14 @@ impl FlowHistory {
             let Some(whole) = chunks.get(chunks.partition_point(is_done)).cloned() else {
                 return;
             };
+            let from_ns = state.open_flows.from_ns;
             drop(state);
-            let part = whole.of_open_flows(&is_open);
+            let Some(mut retained) = self.retained.try_lock() else {
+                return;
+            };
+            retained.forget_before(from_ns);
+            let part = whole.of_open_flows(|hash| retained.keeps(hash, whole.last_ns, &is_open));
+            drop(retained);
             let tier = &mut self.state.lock().open_flows;
             let chunks = &mut tier.queues[queue];
             let place = chunks.partition_point(is_done);
@@ -200,12 +230,22 @@ impl FlowHistory {
         state.sure_from_ns = state.sure_from_ns.max(now_ns);
     }
 
+    /// The same for frames that no loss counter shows.
+    pub fn note_overrun(&self, now_ns: u64) {
+        let mut state = self.state.lock();
+        state.overrun_ns = state.overrun_ns.max(now_ns);
+        state.sure_from_ns = state.sure_from_ns.max(now_ns);
+    }
+
     /// Discards the frames of a queue, because the clock was set back to this time.
     pub fn reset(&self, queue: usize, now_ns: u64) {
         let mut state = self.state.lock();
         state.all_flows.reset(queue, now_ns);
         state.open_flows.reset(queue, now_ns);
         (state.complete_until_ns[queue], state.sure_from_ns) = (0, now_ns);
+        state.overrun_ns = 0;
+        drop(state);
+        *self.retained.lock() = RetainedFlows::new(self.max_bytes);
     }
 
     /// Adapts its size to the memory that is free beyond `reserved_bytes`. Call it once a second.
@@ -237,11 +277,11 @@ impl FlowHistory {
             .progressed
             .wait_while_for(&mut state, is_behind, timeout)
             .timed_out();
-        let tiers = state.open_flows.queues.iter().zip(&state.all_flows.queues);
-        let queues = tiers.map(|(older, newer)| {
-            let chunks = older.iter().chain(newer);
-            let wanted = chunks.filter(|chunk| chunk.last_ns >= from_ns && chunk.first_ns < until_ns);
-            wanted.map(Arc::downgrade).collect()
+        let queues = (0..state.complete_until_ns.len()).map(|queue| {
+            state
+                .chunks(queue, from_ns, until_ns)
+                .map(Arc::downgrade)
+                .collect()
         });
         Snapshot {
             queues: queues.collect(),
@@ -250,9 +290,21 @@ impl FlowHistory {
         }
     }
 
-    /// See [`Snapshot::sure_from_ns`].
-    pub fn sure_from_ns(&self) -> u64 {
-        self.state.lock().sure_from_ns
+    /// The same without waiting. No chunk is freed or reduced under the reader.
+    pub fn pin(&self, from_ns: u64, until_ns: u64) -> PinnedChunks {
+        let state = self.state.lock();
+        let is_complete = self.is_on() && state.complete_until_ns.iter().all(|ns| *ns >= until_ns);
+        let least_ns = if is_complete { 0 } else { until_ns };
+        let of_queue = |queue| {
+            state
+                .chunks(queue, from_ns, until_ns)
+                .map(move |chunk| (queue, Arc::clone(chunk)))
+        };
+        PinnedChunks {
+            chunks: (0..state.complete_until_ns.len()).flat_map(of_queue).collect(),
+            sure_from_ns: state.sure_from_ns.max(least_ns),
+            unbroken_from_ns: state.open_flows.from_ns.max(state.overrun_ns).max(least_ns),
+        }
     }
 
     /// `None` when it is turned off.

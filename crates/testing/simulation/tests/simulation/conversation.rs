@@ -140,7 +140,7 @@ impl Hosts {
             self.next[self.rng.usize(..2)] = u32::MAX - self.rng.u32(..900);
         }
         while self.one_in(6) {
-            self.segment_at(0, 0, SYN, 0, Role::Ordinary);
+            self.segment_at(0, 0, SYN, 0, Role::Unanswered);
             self.now_ns += self.rng.u64(1..9) * SECOND;
         }
         match self.rng.u8(..14) {

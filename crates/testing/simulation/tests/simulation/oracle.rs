@@ -140,6 +140,9 @@ impl<'a> Oracle<'a> {
                 .iter()
                 .map(|gap| gap.from..gap.until)
                 .chain(Some(manifest.requested_from..manifest.covered_from));
+            if frame.role == Role::Unanswered && frame.stamp_ns < ns(manifest.requested_from) {
+                continue;
+            }
             if frame.role == Role::Unmirrored {
                 let is_shown = self.is_tcp
                     && self.flow.iter().any(|later| {

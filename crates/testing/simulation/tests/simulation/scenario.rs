@@ -21,6 +21,8 @@ pub enum Role {
     Unmirrored,
     /// A third party has sent it, and the hosts ignore it.
     Forged,
+    /// A SYN that is sent again. Nothing in the later packets shows it.
+    Unanswered,
     /// It completes the close of its connection.
     Closing,
     /// An analyzer finds no ports in it.

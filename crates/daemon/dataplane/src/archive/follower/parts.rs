@@ -5,22 +5,24 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use trawl_control::{ArchiveEvent, ArchiveOutcome, CaptureMode, Receipt};
-use trawl_history::archive::{Deposit, FlowPart, Gap, StoredEvent, TapKey};
+use trawl_control::{CaptureMode, OmissionCause};
+use trawl_filter::timeouts;
+use trawl_history::archive::{Deposit, FlowPart, Gap, TapKey};
 use trawl_history::{Packet, RingAndNic};
+use trawl_proof::{ConnectionState, FlowKind, Segment};
 
 use super::Follower;
-use crate::archive::{SAME_STAMP_NS, gaps, tcp};
+use crate::archive::{REORDER_NS, SAME_STAMP_NS, gaps, proof_frame};
 use crate::capture::loss_samples::LossSamples;
 use crate::capture::statistics::MeasuredLosses;
+use crate::ring::queue::Frame;
 
-/// How long a silent flow is followed: a connection that both sides have closed, an open one, and any other flow.
-const CLOSED_TIMEOUT: Duration = Duration::from_secs(10);
-const ESTABLISHED_TIMEOUT: Duration = Duration::from_secs(660);
-const TIMEOUT: Duration = Duration::from_secs(60);
+/// How long a silent connection is followed while it is open: a little longer than hosts wait with a keep-alive.
+const OPEN_TIMEOUT: Duration = Duration::from_secs(7500);
 /// Each deposit can cost two pages of the disk. So frames wait for a quarter of the time since the last event, up to this.
 const MAX_DELAY: Duration = Duration::from_secs(60);
-const MAX_PART_EVENTS: usize = 32;
+/// The queues report with a delay, and the silence that a last part states must exceed the timeout.
+const REPORT_DELAY: Duration = Duration::from_secs(5);
 /// A flow's first SYN may follow its event by so much, if it was sent again or the clocks differ.
 const LATE_OPENING_NS: u64 = 2_000_000_000;
 
@@ -40,7 +42,7 @@ pub(in crate::archive) struct TapState {
 }
 
 impl TapState {
-    fn losses(&self, period: &Range<u64>) -> RingAndNic<Option<u64>> {
+    pub(super) fn losses(&self, period: &Range<u64>) -> RingAndNic<Option<u64>> {
         let between = |queue: &LossSamples| queue.between(period.start, period.end);
         // Some drivers count seconds later, and the part does not wait for them.
         let so_far = |queue: &LossSamples| {
@@ -75,18 +77,24 @@ impl Follower {
         if self.past.is_some() {
             return true;
         }
-        let timeout = match self.connection {
-            connection if connection.is_finished() => CLOSED_TIMEOUT,
-            connection if connection.is_established && !connection.is_closed() => ESTABLISHED_TIMEOUT,
-            _ => TIMEOUT,
+        let timeout = match self.connection.state() {
+            ConnectionState::Finished => timeouts::CLOSED_CONNECTION,
+            ConnectionState::Open if !self.is_full() => OPEN_TIMEOUT,
+            _ if self.kind == FlowKind::Tcp => timeouts::CONNECTION,
+            _ => timeouts::CONNECTIONLESS,
         };
-        let (is_silent, age) = (now - self.last_frame_at >= timeout, now - self.last_event.at);
+        let (is_silent, age) = (
+            now - self.last_frame_at >= timeout + REPORT_DELAY,
+            now - self.last_event.at,
+        );
         if is_silent || age.as_secs() >= self.terms.retention_seconds.into() {
             self.end_at(tap.reached_ns);
         }
         let is_last = self.end_ns <= tap.reached_ns;
-        let has_timed_out = is_last && is_silent && !self.connection.is_closed();
-        let has_waited = self.records.bytes() >= FlowPart::FULL_BYTES
+        let has_timed_out = is_last && is_silent && !self.has_stated_end;
+        // Frames after a reset may refute the end that is stored.
+        let has_waited = (self.has_stated_end && now - self.deposited_at >= REPORT_DELAY)
+            || self.records.bytes() >= FlowPart::FULL_BYTES
             || now - self.deposited_at >= (age / 4).min(MAX_DELAY);
         if !self.events.is_empty() || has_timed_out || (!self.is_idle() && (has_waited || is_last || hurries))
         {
@@ -100,6 +108,27 @@ impl Follower {
     pub fn close(mut self, tap: &TapState) -> Option<Deposit> {
         self.end_ns = self.end_ns.min(tap.reached_ns);
         (!self.is_idle() && self.past.is_none()).then(|| self.deposit(tap, false))
+    }
+
+    /// The only deposit of an event without a flow.
+    pub fn deposit_single(
+        mut self,
+        frame: Option<Frame<'_>>,
+        recorded_from_ns: u64,
+        tap: &TapState,
+    ) -> Deposit {
+        let event_ns = self.last_event.wall_ns;
+        self.start_ns = frame.map_or(event_ns, |frame| frame.stamp_ns.min(event_ns));
+        self.from_ns = self.start_ns;
+        self.end_at(event_ns);
+        match frame {
+            Some(frame) => self.records.push(&frame.packet(self.snaplen())),
+            None => self.gaps.push(Gap::new(
+                OmissionCause::OnlyFlowStarts,
+                event_ns..recorded_from_ns,
+            )),
+        }
+        self.deposit(tap, true)
     }
 
     fn deposit(&mut self, tap: &TapState, has_timed_out: bool) -> Deposit {
@@ -121,11 +150,21 @@ impl Follower {
         let concerned = period.start.saturating_sub(take(&mut self.loss_lead_ns))..period.end;
         let (lost, last) = (tap.losses(&concerned), parts.len() - 1);
         (parts[0].lost_ring, parts[0].lost_nic) = (lost.ring, lost.nic);
-        parts[last].has_ended = has_timed_out
-            || is_replaced
-            || (self.connection.is_closed() && later.is_empty() && self.gaps.is_empty());
+        let is_closed = matches!(
+            self.connection.state(),
+            ConnectionState::Finished | ConnectionState::Reset
+        );
+        self.has_stated_end =
+            has_timed_out || is_replaced || (is_closed && later.is_empty() && self.gaps.is_empty());
+        parts[last].has_ended = self.has_stated_end;
         let losses_from_ns = (lost.ring > Some(0) || lost.nic > Some(0)).then_some(period.start);
-        let holes = tcp::next_holes(&mut self.progress, packets).unwrap_or_default();
+        let is_last = self.end_ns <= tap.reached_ns;
+        let settled_ns = period.end.saturating_sub(if is_last { 0 } else { REORDER_NS });
+        let holes = [
+            self.connection.take_holes(settled_ns),
+            self.decoder.take_holes(settled_ns),
+        ]
+        .concat();
         let gaps_from_ns = gaps
             .iter()
             .map(|gap| &gap.period)
@@ -134,18 +173,11 @@ impl Follower {
             .chain(losses_from_ns);
         self.incomplete_from_ns = gaps_from_ns.fold(self.incomplete_from_ns, u64::min);
 
-        let is_last = self.end_ns <= tap.reached_ns;
         let (due, waiting) = take(&mut self.events)
             .into_iter()
-            .partition(|(ns, _)| is_last || ns + SAME_STAMP_NS < period.end);
+            .partition(|(ns, _)| is_last || ns + REORDER_NS < settled_ns);
         self.events = waiting;
-        let receipt = |(event_ns, event): &(u64, ArchiveEvent)| Receipt {
-            serial: event.serial,
-            outcome: self.outcome(*event_ns, event.is_late, packets, &gaps),
-            miss: None,
-        };
-        let receipts = Vec::from_iter(due.iter().map(receipt));
-        self.add_events(due, &receipts, tap, &mut parts);
+        let receipts = self.add_events(due, packets, &gaps, tap, &mut parts);
         Deposit {
             tap: tap.key,
             terms: self.terms,
@@ -158,20 +190,34 @@ impl Follower {
     /// Follows the state of the connection. Ends the flow, and returns true, when another one takes its ports.
     fn track(&mut self, packets: &[Packet<'_>]) -> bool {
         for packet in packets {
-            self.first_ns = self.first_ns.min(packet.stamp_ns);
-            let tolerance_ns = match packet.stamp_ns > self.first_ns {
+            let segment = self
+                .decoder
+                .add(proof_frame(packet))
+                .filter(|_| self.kind == FlowKind::Tcp);
+            if self.first_ns == u64::MAX {
+                self.first_ns = packet.stamp_ns;
+                if segment.is_some_and(Segment::is_opening) {
+                    self.loss_lead_ns = 0;
+                } else if self.kind == FlowKind::Tcp {
+                    self.incomplete_from_ns = 0;
+                }
+            }
+            let Some(syn) = segment.and_then(|segment| self.connection.add(segment)) else {
+                continue;
+            };
+            let tolerance_ns = match syn.stamp_ns > self.first_ns {
                 true => SAME_STAMP_NS,
                 false => LATE_OPENING_NS,
             };
-            if self.connection.add(packet) && packet.stamp_ns > self.last_event.wall_ns + tolerance_ns {
-                self.end_at(packet.stamp_ns);
+            if syn.stamp_ns > self.last_event.wall_ns + tolerance_ns {
+                self.end_at(syn.stamp_ns);
                 return true;
             }
         }
         false
     }
 
-    fn empty_part(&self, period: Range<u64>) -> FlowPart {
+    pub(super) fn empty_part(&self, period: Range<u64>) -> FlowPart {
         FlowPart {
             flow: self.key,
             period,
@@ -199,61 +245,5 @@ impl Follower {
         }
         parts.push(part(&packets[first..], from_ns..period.end));
         parts
-    }
-
-    /// Puts each event into the part that has its packets, or into a further part without a period if that is full.
-    fn add_events(
-        &self,
-        events: Vec<(u64, ArchiveEvent)>,
-        receipts: &[Receipt],
-        tap: &TapState,
-        parts: &mut Vec<FlowPart>,
-    ) {
-        let mut overflow = Vec::new();
-        for ((event_ns, event), receipt) in events.into_iter().zip(receipts) {
-            let place = parts
-                .partition_point(|part| part.period.start <= event_ns)
-                .saturating_sub(1);
-            let own = &mut parts[place].events;
-            let list = if own.len() < MAX_PART_EVENTS {
-                own
-            } else {
-                &mut overflow
-            };
-            list.push(StoredEvent {
-                fingerprint: event.fingerprint,
-                time_ns: event_ns,
-                is_late: event.is_late,
-                description: event.description,
-                flow_from_ns: self.start_ns,
-                interface: tap.interface.clone(),
-                mode: tap.mode,
-                has_packets: receipt.outcome != ArchiveOutcome::Missing,
-            });
-        }
-        let further = overflow.chunks(MAX_PART_EVENTS);
-        parts.extend(further.map(|events| FlowPart {
-            events: events.into(),
-            ..self.empty_part(self.start_ns..self.start_ns)
-        }));
-    }
-
-    fn outcome(&self, event_ns: u64, is_late: bool, packets: &[Packet<'_>], gaps: &[Gap]) -> ArchiveOutcome {
-        let until_event =
-            &packets[..packets.partition_point(|packet| packet.stamp_ns <= event_ns + SAME_STAMP_NS)];
-        let is_near = until_event
-            .last()
-            .is_some_and(|last| last.stamp_ns + SAME_STAMP_NS >= event_ns);
-        // An outage is rounded outwards, and the analyzer has seen no packet within it either.
-        let is_in_gap = gaps
-            .iter()
-            .any(|gap| gap.interface.is_none() && gap.period.contains(&event_ns));
-        if self.first_ns > event_ns + SAME_STAMP_NS || (is_in_gap && !is_near && !is_late) {
-            ArchiveOutcome::Missing
-        } else if self.incomplete_from_ns <= event_ns {
-            ArchiveOutcome::Partial
-        } else {
-            ArchiveOutcome::Whole
-        }
     }
 }

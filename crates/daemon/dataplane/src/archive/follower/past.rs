@@ -4,14 +4,14 @@ use std::mem::take;
 use std::ops::Range;
 
 use trawl_control::{ArchiveEvent, OmissionCause};
-use trawl_filter::Conversation;
 use trawl_history::Packet;
 use trawl_history::archive::Gap;
+use trawl_proof::{Connection, Decoder, FlowKind};
 
 use super::{Follower, STAMP_DELAY_NS, UNSEEN_START_NS};
 use crate::archive::flow_starts::FlowStarts;
 use crate::archive::messages::QueuePast;
-use crate::archive::{SAME_STAMP_NS, gaps, limit, tcp};
+use crate::archive::{REORDER_NS, SAME_STAMP_NS, gaps, limit, proof_frame, start};
 use crate::clock::EVENT_PRECISION_NS;
 use crate::ring::flow_history::whole_second;
 
@@ -19,11 +19,9 @@ use crate::ring::flow_history::whole_second;
 const START_BYTES: usize = 64 << 10;
 
 pub(super) struct PendingPast {
-    event_ns: u64,
+    pub event_ns: u64,
     /// For each queue that has answered, where its complete history began.
     seams_ns: Vec<Option<u64>>,
-    /// Whether a flow table has the flow as open.
-    is_open: bool,
     /// Events that want to join.
     pub deferred: Vec<ArchiveEvent>,
 }
@@ -33,7 +31,6 @@ impl PendingPast {
         Self {
             event_ns,
             seams_ns: vec![None; queues],
-            is_open: false,
             deferred: Vec::new(),
         }
     }
@@ -68,15 +65,24 @@ impl Follower {
             return Vec::new();
         };
         past.seams_ns[answer.queue] = Some(answer.from_ns);
-        past.is_open |= answer.is_open;
         if past.awaits_queues() {
             return Vec::new();
         }
         let (event_ns, deferred) = (past.event_ns, take(&mut past.deferred));
         let mut packets = self.records.sorted();
+        let count = packets.len();
+        // An earlier connection must not take the room.
+        if packets.iter().map(size).sum::<usize>() > self.max_bytes() / 2
+            && let Some(start_ns) = self
+                .find_start(&packets, event_ns)
+                .filter(|ns| *ns > packets[0].stamp_ns)
+        {
+            (self.start_ns, self.from_ns) = (start_ns, start_ns);
+            packets.retain(|packet| packet.stamp_ns >= start_ns);
+        }
         let cuts = limit::apply(&mut packets, event_ns, self.max_bytes(), size);
         let room = self.max_bytes().saturating_sub(packets.iter().map(size).sum());
-        if !cuts.is_empty() {
+        if packets.len() < count {
             self.records = packets[..].into();
             self.gaps.extend(cuts);
         }
@@ -104,85 +110,112 @@ impl Follower {
     /// that all queues have come to this time.
     pub fn wanted_flow_start(&self, reached_ns: u64) -> Option<Range<u64>> {
         let past = self.past.as_ref().filter(|past| !past.awaits_queues())?;
-        (reached_ns > past.seam_ns().max(past.event_ns + SAME_STAMP_NS)).then(|| self.from_ns..past.seam_ns())
+        (reached_ns > past.seam_ns().max(past.event_ns + 2 * REORDER_NS))
+            .then(|| self.from_ns..past.seam_ns())
     }
 
     /// Adds the frames of the flow history, and decides where the flow begins and what it lacks.
     pub fn finish_past(&mut self, starts: &FlowStarts) {
         let Some(past) = self.past.take() else { return };
-        let (later, mut packets) = (take(&mut self.records), self.take_flow_start(&past, starts));
-        // Later fragments share the allowance of their two hosts, so no mark says that this flow lacks some.
-        let has_fragments = packets
-            .iter()
-            .any(|packet| Conversation::of(packet.bytes).is_fragment);
-        let sure_from_ns = past.seam_ns().min(if has_fragments {
-            u64::MAX
-        } else {
-            starts.sure_from_ns
-        });
-        packets.extend(later.packets());
-        packets.sort_by_key(|packet| packet.stamp_ns);
-
-        let has_opening = self.start_ns == self.from_ns && self.find_start(&packets, past.event_ns);
+        let (later, mut packets) = (take(&mut self.records), self.read_flow_start(&past, starts));
+        let with_later = |earlier: &[_]| {
+            let mut all = Vec::from_iter(earlier.iter().copied().chain(later.packets()));
+            all.sort_by_key(|packet| packet.stamp_ns);
+            all
+        };
+        if let Some(start_ns) = self.find_start(&with_later(&packets), past.event_ns) {
+            (self.start_ns, self.from_ns, self.loss_lead_ns) = (start_ns, start_ns, UNSEEN_START_NS);
+        }
         packets.retain(|packet| packet.stamp_ns >= self.from_ns);
-        let first_hole_ns =
-            tcp::holes(&packets).map(|holes| holes.iter().map(|hole| hole.start).min().unwrap_or(u64::MAX));
-        // The flow history drops a closed flow, and only later packets would show that.
-        let has_end = past.is_open || packets.last().is_some_and(|last| last.stamp_ns >= sure_from_ns);
-        if !(has_opening && has_end && first_hole_ns >= Some(sure_from_ns)) {
-            self.gaps.push(Gap::new(
-                OmissionCause::OnlyFlowStarts,
-                self.from_ns..sure_from_ns,
-            ));
-        }
-        gaps::join(&mut self.gaps, 0);
-        self.note_cuts(past.event_ns);
-        self.records = packets[..].into();
-    }
-
-    /// The frames from before the complete history, as far as they have room. Notes their gaps.
-    fn take_flow_start<'a>(&mut self, past: &PendingPast, starts: &'a FlowStarts) -> Vec<Packet<'a>> {
-        let mut packets = Vec::new();
-        for (queue, record) in starts.records(self.tag) {
-            let (packet, period) = (
-                record.frame.packet(self.snaplen()),
-                self.from_ns..past.seams_ns[queue].unwrap_or(0),
-            );
-            if record.marks_bulk {
-                let bulk = gaps::overlap(&(packet.stamp_ns..whole_second(packet.stamp_ns).end), &period);
-                self.gaps
-                    .extend(bulk.map(|bulk| Gap::new(OmissionCause::OnlyFlowStarts, bulk)));
-            } else if period.contains(&packet.stamp_ns) && self.has(&packet) {
-                packets.push(packet);
-            }
-        }
-        packets.sort_by_key(|packet| packet.stamp_ns);
         let room = self.room.unwrap_or(0).max(START_BYTES.min(self.max_bytes() / 8));
         self.gaps
             .extend(limit::apply(&mut packets, past.event_ns, room, size));
         self.room = self
             .room
             .map(|room| room.saturating_sub(packets.iter().map(size).sum()));
+
+        let mut packets = with_later(&packets);
+        packets.retain(|packet| packet.stamp_ns >= self.from_ns);
+        let recorded_from_ns = self.recorded_from_ns(&packets, past.seam_ns(), starts);
+        self.gaps.push(Gap::new(
+            OmissionCause::OnlyFlowStarts,
+            self.from_ns..recorded_from_ns,
+        ));
+        gaps::join(&mut self.gaps, 0);
+        self.note_cuts(past.event_ns);
+        self.records = packets[..].into();
+    }
+
+    /// The time from which the histories vouch for every frame of the flow, apart from marked bulk.
+    fn recorded_from_ns(&self, packets: &[Packet<'_>], seam_ns: u64, starts: &FlowStarts) -> u64 {
+        if seam_ns <= self.from_ns {
+            return seam_ns;
+        }
+        let (mut decoder, mut connection) = (Decoder::default(), Connection::default());
+        let (mut openings, mut has_handshake) = (Vec::new(), false);
+        for segment in packets
+            .iter()
+            .filter_map(|packet| decoder.add(proof_frame(packet)))
+        {
+            openings.extend(connection.add(segment));
+            has_handshake |= connection.has_handshake()
+                && matches!(openings[..], [syn] if syn.stamp_ns <= self.from_ns + SAME_STAMP_NS);
+        }
+        let sure_from_ns = starts.history.sure_from_ns.min(seam_ns);
+        let is_any_before = |holes: Vec<Range<u64>>, ns: u64| holes.iter().any(|hole| hole.start < ns);
+        if is_any_before(decoder.take_holes(u64::MAX), seam_ns) {
+            // Later fragments share the allowance of their two hosts, so no mark says that this flow lacks some.
+            seam_ns
+        } else if self.kind == FlowKind::Tcp
+            && has_handshake
+            && self.from_ns >= starts.history.unbroken_from_ns
+            && !is_any_before(connection.take_holes(u64::MAX), sure_from_ns)
+        {
+            // The queues of both directions have kept the connection since its first frames.
+            self.from_ns
+        } else {
+            sure_from_ns
+        }
+    }
+
+    /// The frames from before the complete history, in order. Notes the bulk that they lack.
+    fn read_flow_start<'a>(&mut self, past: &PendingPast, starts: &'a FlowStarts) -> Vec<Packet<'a>> {
+        let from_ns = self.from_ns;
+        let period = |queue: usize| from_ns..past.seams_ns[queue].unwrap_or(0);
+        for (queue, ns) in starts.bulk_marks(self.tag) {
+            let bulk = gaps::overlap(&(ns..whole_second(ns).end), &period(queue));
+            self.gaps
+                .extend(bulk.map(|bulk| Gap::new(OmissionCause::OnlyFlowStarts, bulk)));
+        }
+        let mut packets = Vec::from_iter(starts.records(self.tag).filter_map(|(queue, record)| {
+            let packet = record.frame.packet(self.snaplen());
+            (!record.marks_bulk && period(queue).contains(&packet.stamp_ns) && self.has(&packet))
+                .then_some(packet)
+        }));
+        packets.sort_by_key(|packet| packet.stamp_ns);
         packets
     }
 
-    /// Moves the start up to the flow's first packet, behind earlier connections. Returns whether that packet is a SYN.
-    fn find_start(&mut self, packets: &[Packet<'_>], event_ns: u64) -> bool {
-        let latest_ns = self.flow.start_ns.unwrap_or(event_ns).min(event_ns);
-        let earlier =
-            &packets[..packets.partition_point(|packet| packet.stamp_ns <= latest_ns + SAME_STAMP_NS)];
-        let opening_ns = tcp::last_opening_ns(earlier);
-        let otherwise_ns = match earlier.first() {
-            Some(first) => first.stamp_ns.min(self.stated_start_ns()),
-            None if self.flow.start_ns.is_some() => latest_ns.saturating_sub(STAMP_DELAY_NS),
-            None => self.stated_start_ns(),
-        };
-        self.start_ns = opening_ns
-            .unwrap_or(otherwise_ns)
-            .min(latest_ns)
-            .max(self.from_ns);
-        self.from_ns = self.start_ns;
-        self.loss_lead_ns = opening_ns.map_or(UNSEEN_START_NS, |_| 0);
-        opening_ns.is_some()
+    /// Where the flow begins, behind earlier connections. `None` for a follower that continues another one.
+    fn find_start(&self, packets: &[Packet<'_>], event_ns: u64) -> Option<u64> {
+        let is_late = self.events.iter().any(|(_, event)| event.is_late);
+        let last_ns = packets
+            .iter()
+            .map(|packet| packet.stamp_ns)
+            .rfind(|ns| is_late && *ns <= event_ns);
+        let latest_ns = self.flow.start_ns.or(last_ns).unwrap_or(event_ns).min(event_ns);
+        (self.start_ns == self.from_ns).then(|| {
+            let found_ns = start::find(self.kind, packets, latest_ns..=event_ns)
+                .filter(|ns| *ns <= latest_ns + SAME_STAMP_NS);
+            let assumed_ns = if is_late {
+                self.stated_start_ns()
+            } else {
+                latest_ns
+            };
+            found_ns
+                .unwrap_or(assumed_ns.saturating_sub(STAMP_DELAY_NS))
+                .min(latest_ns)
+                .max(self.from_ns)
+        })
     }
 }

@@ -37,6 +37,8 @@ pub struct Chunk {
     bytes: Vec<u8>,
     /// Apart from the frames, so that a search for a flow reads little memory.
     hashes: Vec<u64>,
+    /// The hashes of the tunnels of frames, each with the place of its frame, in that order.
+    outer_hashes: Vec<(usize, u64)>,
     pub first_ns: u64,
     pub last_ns: u64,
     pub has_only_open_flows: bool,
@@ -89,8 +91,26 @@ impl Chunk {
         })
     }
 
-    pub fn hashes(&self) -> &[u64] {
-        &self.hashes
+    /// Notes that the last frame also belongs to this flow.
+    pub fn push_outer_hash(&mut self, hash: u64) {
+        self.outer_hashes.push((self.hashes.len() - 1, hash));
+    }
+
+    /// The tunnels of the frame at this place.
+    pub fn outer_hashes(&self, place: usize) -> impl Iterator<Item = u64> {
+        let later = &self.outer_hashes[self.outer_hashes.partition_point(|(own, _)| *own < place)..];
+        later
+            .iter()
+            .map_while(move |(own, hash)| (*own == place).then_some(*hash))
+    }
+
+    /// Of all its flows and tunnels.
+    #[inline]
+    pub fn hashes(&self) -> impl Iterator<Item = u64> {
+        self.hashes
+            .iter()
+            .chain(self.outer_hashes.iter().map(|(_, hash)| hash))
+            .copied()
     }
 
     pub fn is_empty(&self) -> bool {
@@ -104,7 +124,9 @@ impl Chunk {
 
     /// The memory that it takes.
     pub fn size(&self) -> u64 {
-        (self.bytes.capacity() + self.hashes.capacity() * size_of::<u64>()) as u64 + OVERHEAD_BYTES
+        (self.bytes.capacity()
+            + (self.hashes.capacity() + 2 * self.outer_hashes.capacity()) * size_of::<u64>()) as u64
+            + OVERHEAD_BYTES
     }
 
     /// Frees the room of a chunk that is not full. Full chunks keep one size, so that each reuses the memory of another.
@@ -115,13 +137,19 @@ impl Chunk {
         self
     }
 
-    pub(super) fn of_open_flows(&self, is_open: impl Fn(u64) -> bool) -> Self {
+    pub(super) fn of_open_flows(&self, mut is_open: impl FnMut(u64) -> bool) -> Self {
         let mut part = Self {
             has_only_open_flows: true,
             ..Self::default()
         };
-        for record in self.records().filter(|record| is_open(record.hash)) {
+        for (place, record) in self
+            .records()
+            .enumerate()
+            .filter(|(_, record)| is_open(record.hash))
+        {
             part.push(&record);
+            self.outer_hashes(place)
+                .for_each(|hash| part.push_outer_hash(hash));
         }
         part.compact()
     }

@@ -115,3 +115,16 @@ fn period_is_not_sure_before_a_loss_or_while_a_queue_lags() {
     history.note_loss(9);
     assert_eq!(sure_from_ns(), 9);
 }
+
+#[test]
+fn flow_that_was_open_is_retained_until_its_frames_are_gone() {
+    let mut retained = RetainedFlows::new(BUDGET);
+    assert!(!retained.keeps(OPEN_FLOW, 1, |_| false) && retained.keeps(OPEN_FLOW, 10, |_| true));
+    (5..=10).for_each(|ns| retained.forget_before(ns));
+    assert!(retained.keeps(OPEN_FLOW, 20, |_| false));
+    for ns in [30, 40] {
+        retained.keeps(u64::MAX, ns, |_| true);
+        retained.forget_before(ns);
+    }
+    assert!(!retained.keeps(OPEN_FLOW, 50, |_| false));
+}

@@ -1,0 +1,94 @@
+//! Stores the events of a deposit, and decides what their receipts say.
+
+use trawl_control::{ArchiveEvent, ArchiveOutcome, MissCause, Receipt};
+use trawl_history::Packet;
+use trawl_history::archive::{FlowPart, Gap, StoredEvent};
+
+use super::{Follower, TapState};
+use crate::archive::{SAME_STAMP_NS, logged_frame};
+
+const MAX_PART_EVENTS: usize = 32;
+
+impl Follower {
+    /// Puts each event into the part that has its packets, or into a further part without a period if that is full.
+    pub(super) fn add_events(
+        &self,
+        events: Vec<(u64, ArchiveEvent)>,
+        packets: &[Packet<'_>],
+        gaps: &[Gap],
+        tap: &TapState,
+        parts: &mut Vec<FlowPart>,
+    ) -> Vec<Receipt> {
+        let (mut receipts, mut overflow, mut logged_parts) = (Vec::new(), Vec::new(), Vec::new());
+        let without_period = || self.empty_part(self.start_ns..self.start_ns);
+        for (event_ns, event) in events {
+            let until_event =
+                &packets[..packets.partition_point(|packet| packet.stamp_ns <= event_ns + SAME_STAMP_NS)];
+            let is_near = until_event
+                .last()
+                .is_some_and(|last| last.stamp_ns + SAME_STAMP_NS >= event_ns);
+            // An earlier deposit may have the packet. The export decides.
+            let logged =
+                logged_frame::part(&event, event_ns, self.snaplen(), without_period()).filter(|_| !is_near);
+            let miss = self.miss(event_ns, event.is_late, gaps, tap).filter(|_| !is_near);
+            let outcome = match miss {
+                Some(_) if logged.is_none() => ArchiveOutcome::Missing,
+                None if self.incomplete_from_ns > event_ns + SAME_STAMP_NS => ArchiveOutcome::Whole,
+                _ => ArchiveOutcome::Partial,
+            };
+            receipts.push(Receipt {
+                serial: event.serial,
+                outcome,
+                miss,
+            });
+            logged_parts.extend(logged);
+            let place = parts
+                .partition_point(|part| part.period.start <= event_ns)
+                .saturating_sub(1);
+            let own = &mut parts[place].events;
+            let list = if own.len() < MAX_PART_EVENTS {
+                own
+            } else {
+                &mut overflow
+            };
+            list.push(StoredEvent {
+                fingerprint: event.fingerprint,
+                time_ns: event_ns,
+                is_late: event.is_late,
+                description: event.description,
+                flow_from_ns: self.start_ns,
+                interface: tap.interface.clone(),
+                mode: tap.mode,
+                has_packets: outcome != ArchiveOutcome::Missing,
+            });
+        }
+        let further = overflow.chunks(MAX_PART_EVENTS);
+        parts.extend(further.map(|events| FlowPart {
+            events: events.into(),
+            ..without_period()
+        }));
+        parts.extend(logged_parts);
+        receipts
+    }
+
+    /// Why an event lacks its packets, if no packet has its time.
+    fn miss(&self, event_ns: u64, is_late: bool, gaps: &[Gap], tap: &TapState) -> Option<MissCause> {
+        if self.first_ns > event_ns + SAME_STAMP_NS {
+            let lost = tap.losses(&(self.start_ns..event_ns + SAME_STAMP_NS));
+            let is_recorded = lost.ring.max(lost.nic) <= Some(0)
+                && gaps
+                    .iter()
+                    .all(|gap| gap.period.start > event_ns || (!is_late && gap.period.end <= event_ns));
+            return Some(if is_recorded {
+                MissCause::NoMatchingPacket
+            } else {
+                MissCause::NotRecorded
+            });
+        }
+        // An outage is rounded outwards, and the analyzer has seen no packet within it either.
+        let is_in_gap = gaps
+            .iter()
+            .any(|gap| gap.interface.is_none() && gap.period.contains(&event_ns));
+        (is_in_gap && !is_late).then_some(MissCause::NotRecorded)
+    }
+}

@@ -1,0 +1,61 @@
+//! The frame that an alert has logged: the last resort when the sensor lacks the packet of the event.
+//!
+//! It is stored in a part of its own, which covers no period and has a gap that marks it.
+
+use trawl_control::{ArchiveEvent, OmissionCause};
+use trawl_filter::decode::Packets;
+use trawl_history::Packet;
+use trawl_history::archive::{FlowPart, Gap, StoredFlow};
+
+use super::{SAME_STAMP_NS, STAMP_DELAY_NS};
+
+/// Enough for the headers that tell two packets apart.
+const COMPARED_BYTES: usize = 64;
+
+/// Fills an empty part. `None` when the event has no packet of its own, or has not logged it.
+pub(super) fn part(event: &ArchiveEvent, stamp_ns: u64, snaplen: usize, empty: FlowPart) -> Option<FlowPart> {
+    let frame = &event.hints.logged_frame;
+    let packet = Packet {
+        stamp_ns,
+        wire_length: event.hints.logged_length.max(frame.len() as u32),
+        queue: None,
+        bytes: &frame[..frame.len().min(snaplen)],
+    };
+    (!frame.is_empty() && !event.is_late).then(|| FlowPart {
+        records: [packet][..].into(),
+        gaps: vec![Gap::new(OmissionCause::OnlyLoggedPacket, stamp_ns..stamp_ns + 1)],
+        ..empty
+    })
+}
+
+pub(super) fn is_in(part: &FlowPart) -> bool {
+    part.gaps
+        .iter()
+        .any(|gap| gap.cause == OmissionCause::OnlyLoggedPacket)
+}
+
+/// The logged frame of the flow's event, unless it is among the captured packets.
+pub(super) fn needed<'a>(flow: &'a StoredFlow, captured: &[Packet<'_>]) -> Option<Packet<'a>> {
+    let event_ns = flow.event.time_ns;
+    let mut stored = flow
+        .parts
+        .iter()
+        .filter(|part| is_in(part))
+        .flat_map(|part| part.records.packets());
+    let logged = stored.find(|packet| packet.stamp_ns == event_ns)?;
+    let is_original = |packet: &Packet<'_>| {
+        packet.stamp_ns.abs_diff(event_ns) <= SAME_STAMP_NS
+            || ((event_ns.saturating_sub(STAMP_DELAY_NS)..event_ns).contains(&packet.stamp_ns)
+                && is_copy(logged.bytes, packet.bytes))
+    };
+    (!captured.iter().any(is_original)).then_some(logged)
+}
+
+/// An analyzer logs a packet without its tags and tunnels.
+pub(super) fn is_copy(logged: &[u8], frame: &[u8]) -> bool {
+    let wanted = Packets::of(logged)
+        .last()
+        .map_or(logged, |packet| packet.network());
+    let head = &wanted[..wanted.len().min(COMPARED_BYTES)];
+    logged == frame || Packets::of(frame).any(|packet| packet.network().starts_with(head))
+}

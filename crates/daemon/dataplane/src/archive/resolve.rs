@@ -1,0 +1,172 @@
+//! Finds the frame of an event whose name for its flow has no hash: it lacks the ports, one address, or both.
+//!
+//! An analyzer logs no ports for fragments and broken headers, no addresses for a broken IP header, and may log a forwarded
+//! address. But it logs the time, and the flow history has headers of every flow in every second.
+
+use trawl_control::{ArchiveEvent, FlowIdentity};
+use trawl_filter::Flow;
+use trawl_filter::decode::{self, Packet, Packets};
+
+use super::{REORDER_NS, SAME_STAMP_NS, STAMP_DELAY_NS, logged_frame};
+use crate::ring::flow_history::{PinnedChunks, Record};
+use crate::ring::queue::Frame;
+
+const TCP: u8 = 6;
+const UDP: u8 = 17;
+const SCTP: u8 = 132;
+/// An analyzer names a packet by such an extension header if it does not get past it, or by 255.
+const NO_PROTOCOLS: [u8; 6] = [0, 43, 44, 51, 60, 255];
+/// A mark of bulk stands for a second.
+const FAR_NS: u64 = STAMP_DELAY_NS + 1_000_000_000;
+/// Searches of that whole time in one tick. Each can take milliseconds.
+const MAX_FAR_SEARCHES: usize = 32;
+
+pub(super) fn has_no_flow(event: &ArchiveEvent) -> bool {
+    event.hints.unknown_addresses == [true; 2]
+}
+
+pub(super) fn is_needed(ArchiveEvent { flow, hints, .. }: &ArchiveEvent) -> bool {
+    hints.unknown_addresses.contains(&true)
+        || NO_PROTOCOLS.contains(&flow.protocol)
+        || (matches!(flow.protocol, TCP | UDP | SCTP) && ports(flow).is_none())
+}
+
+fn ports(flow: &FlowIdentity) -> Option<[u16; 2]> {
+    flow.ports.filter(|ports| *ports != [0; 2])
+}
+
+pub(super) struct Resolver<'a> {
+    history: &'a PinnedChunks,
+    far_searches: usize,
+}
+
+impl<'a> Resolver<'a> {
+    pub fn new(history: &'a PinnedChunks) -> Self {
+        Self {
+            history,
+            far_searches: 0,
+        }
+    }
+
+    /// The result with the lowest rank, and then the one that is nearest to this time.
+    fn nearest<T>(&mut self, ns: u64, rank: impl Fn(Record<'a>) -> Option<(bool, T)>) -> Option<T> {
+        let history = self.history;
+        let within = |before_ns: u64, after_ns: u64| {
+            let period = ns.saturating_sub(before_ns)..=ns.saturating_add(after_ns);
+            let chunks = history
+                .chunks
+                .iter()
+                .filter(|(_, chunk)| chunk.last_ns >= *period.start() && chunk.first_ns <= *period.end());
+            chunks
+                .flat_map(|(_, chunk)| chunk.records())
+                .filter(|record| period.contains(&record.frame.stamp_ns))
+                .filter_map(|record| {
+                    rank(record).map(|(rank, found)| ((rank, record.frame.stamp_ns.abs_diff(ns)), found))
+                })
+                .min_by_key(|(rank, _)| *rank)
+                .map(|(_, found)| found)
+        };
+        within(SAME_STAMP_NS, SAME_STAMP_NS).or_else(|| {
+            self.far_searches += 1;
+            (self.far_searches <= MAX_FAR_SEARCHES).then(|| within(FAR_NS, REORDER_NS))?
+        })
+    }
+
+    /// The frame of an event without a flow.
+    pub fn frame(&mut self, event: &ArchiveEvent) -> Option<Frame<'a>> {
+        let logged = &event.hints.logged_frame;
+        self.nearest(
+            event.time_ns,
+            |Record {
+                 frame, marks_bulk, ..
+             }| {
+                let age_ns = (event.time_ns + SAME_STAMP_NS).checked_sub(frame.stamp_ns)?;
+                let fits = match logged.is_empty() {
+                    true => age_ns <= 2 * SAME_STAMP_NS && has_no_whole_ip_packet(&frame),
+                    false => age_ns <= STAMP_DELAY_NS && logged_frame::is_copy(logged, frame.bytes),
+                };
+                (fits && !marks_bulk).then_some((false, frame))
+            },
+        )
+    }
+
+    /// The flow of the event as its frames have it.
+    pub fn flow(&mut self, event: &ArchiveEvent) -> Option<FlowIdentity> {
+        let fitting = |record: Record<'a>| {
+            let packet = Packets::of(record.frame.bytes).find(|packet| fits(event, packet))?;
+            Some((ports(&event.flow).is_none() && !hides_ports(&packet), packet))
+        };
+        let mut times = (!event.is_late)
+            .then_some(event.time_ns)
+            .into_iter()
+            .chain(event.flow.start_ns);
+        let mut packet = Packets::of(&event.hints.logged_frame)
+            .find(|packet| fits(event, packet))
+            .or_else(|| times.find_map(|ns| self.nearest(ns, fitting)))?;
+        if let Some(later) = packet.fragment_part().filter(|part| part.offset > 0) {
+            let is_first = |packet: &Packet<'_>| {
+                packet
+                    .fragment_part()
+                    .is_some_and(|part| (part.datagram, part.offset) == (later.datagram, 0))
+            };
+            // In bulk the flow history lacks that first fragment, and has others of the same flow.
+            let first = self.nearest(event.time_ns, |record| {
+                let found = Packets::of(record.frame.bytes).find(|packet| {
+                    is_first(packet) || (record.marks_bulk && packet.ports().is_some() && fits(event, packet))
+                })?;
+                Some((!is_first(&found), found))
+            });
+            packet = first.unwrap_or(packet);
+        }
+        let Flow {
+            protocol,
+            endpoints: [one, other],
+        } = Flow::of_packet(&packet)?;
+        Some(FlowIdentity {
+            addresses: [one.address, other.address],
+            protocol,
+            ports: one.port.zip(other.port).map(Into::into),
+            ..event.flow.clone()
+        })
+    }
+}
+
+/// Whether a packet has all that the event states, in either direction.
+fn fits(ArchiveEvent { flow, hints, .. }: &ArchiveEvent, packet: &Packet<'_>) -> bool {
+    let Some(addresses) = packet.addresses() else {
+        return false;
+    };
+    let is_end = |stated: usize, own: usize| {
+        (hints.unknown_addresses[stated] || flow.addresses[stated] == addresses[own])
+            && ports(flow).is_none_or(|ports| packet.ports().is_some_and(|found| found[own] == ports[stated]))
+    };
+    (NO_PROTOCOLS.contains(&flow.protocol) || packet.protocol() == Some(flow.protocol))
+        && ((is_end(0, 0) && is_end(1, 1)) || (is_end(0, 1) && is_end(1, 0)))
+}
+
+/// Whether an analyzer has a reason to log port 0 for it.
+fn hides_ports(packet: &Packet<'_>) -> bool {
+    let has_sound_header = packet
+        .payload()
+        .is_some_and(|payload| match (packet.protocol(), payload.bytes) {
+            (Some(UDP), [_, _, _, _, high, low, ..]) => {
+                usize::from(u16::from_be_bytes([*high, *low])) == payload.length
+            }
+            (Some(TCP), header) => header
+                .get(12)
+                .is_some_and(|offset| (20..=payload.length).contains(&(4 * usize::from(offset >> 4)))),
+            _ => payload.length >= 12,
+        });
+    !has_sound_header
+        || packet.fragment_part().is_some()
+        || packet.ports().is_none_or(|ports| ports.contains(&0))
+}
+
+fn has_no_whole_ip_packet(frame: &Frame<'_>) -> bool {
+    let payload = Packets::of(frame.bytes)
+        .last()
+        .filter(Packet::is_ip)
+        .and_then(|packet| packet.payload());
+    payload.is_none_or(|payload| payload.bytes.len() < payload.length)
+        || decode::problem(frame.bytes, frame.wire_length).is_some()
+}

@@ -1,0 +1,48 @@
+//! Finds where the flow of an event begins among the frames with its addresses and ports.
+//!
+//! The start that an analyzer states is late if it has missed packets, or has forgotten the flow in a pause.
+
+use std::ops::RangeInclusive;
+
+use trawl_filter::timeouts;
+use trawl_history::Packet;
+use trawl_proof::{Connection, ConnectionState, Decoder, FlowKind};
+
+use super::{SAME_STAMP_NS, STAMP_DELAY_NS, proof_frame};
+
+/// The stamp of the flow's first packet. `analyzed` is the time from the stated start to the event. `None` when no packet
+/// is of that time.
+pub(super) fn find(kind: FlowKind, packets: &[Packet<'_>], analyzed: RangeInclusive<u64>) -> Option<u64> {
+    let near_ns = analyzed.start().saturating_sub(STAMP_DELAY_NS);
+    let near = packets.partition_point(|packet| packet.stamp_ns < near_ns);
+    let first_near_ns =
+        Some(packets.get(near)?.stamp_ns).filter(|ns| *ns <= analyzed.end() + SAME_STAMP_NS)?;
+    if kind == FlowKind::Connectionless {
+        let is_one_flow = |one: &Packet<'_>, next: &Packet<'_>| {
+            u128::from(next.stamp_ns - one.stamp_ns) <= timeouts::CONNECTIONLESS.as_nanos()
+        };
+        return Some(packets[..=near].chunk_by(is_one_flow).next_back()?[0].stamp_ns);
+    }
+    let (mut decoder, mut connection) = (Decoder::default(), Connection::default());
+    let (mut start_ns, mut earlier, mut goes_on) = (packets[0].stamp_ns, None, false);
+    for segment in packets
+        .iter()
+        .filter_map(|packet| decoder.add(proof_frame(packet)))
+    {
+        if segment.stamp_ns >= near_ns {
+            let earlier = earlier.get_or_insert_with(|| connection.clone());
+            goes_on |= earlier.state() == ConnectionState::Open || earlier.owns(segment);
+        }
+        if let Some(syn) = connection
+            .add(segment)
+            .filter(|syn| syn.stamp_ns <= analyzed.start() + SAME_STAMP_NS)
+        {
+            start_ns = syn.stamp_ns;
+        }
+    }
+    Some(if goes_on {
+        start_ns
+    } else {
+        start_ns.max(first_near_ns)
+    })
+}
