@@ -18,7 +18,7 @@ use trawl_artifact::signature::SigningKey;
 use trawl_clock::{ClockFile, ExpiryClock};
 use trawl_config::pods::RecordingSpec;
 use trawl_lifecycle::capture::event_captured;
-use trawl_recorder::{Failure, Recording, run_record_path};
+use trawl_recorder::{Failure, Recording, annotated_copy_path, run_record_path};
 use trawl_util::{Flush, replace_file};
 
 use crate::disk_budget::DiskBudget;
@@ -223,6 +223,7 @@ impl Directory {
     fn remove_part(&self, job: &CaptureJob) -> io::Result<()> {
         let part = self.file(job, PART);
         ignore_missing(fs::remove_file(run_record_path(&part)))?;
+        ignore_missing(fs::remove_file(annotated_copy_path(&part)))?;
         if let Some(file) = self.name_for_remains(job) {
             tracing::warn!(file = %file.display(), "a capture was interrupted; this file has its packets, without a manifest");
             return fs::rename(part, file);
@@ -236,10 +237,11 @@ impl Directory {
             if is_expired(&job, now, &clock) {
                 let captures = self.interrupted_files(&job).chain([self.file(&job, CAPTURE)]);
                 let part = self.file(&job, PART);
-                for file in captures
-                    .flat_map(|file| [manifest_of(&file), file])
-                    .chain([run_record_path(&part), part])
-                {
+                for file in captures.flat_map(|file| [manifest_of(&file), file]).chain([
+                    run_record_path(&part),
+                    annotated_copy_path(&part),
+                    part,
+                ]) {
                     ignore_missing(fs::remove_file(file))?;
                 }
                 fs::remove_file(self.job_file(&job))?;
