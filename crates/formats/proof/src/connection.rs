@@ -27,10 +27,12 @@ pub struct Connection {
     has_syn: [bool; 2],
     resets: [Option<Segment>; 2],
     is_established: bool,
-    /// A SYN that does not belong to this connection, and has no answer yet.
-    pending: Option<Segment>,
+    /// For each direction, a SYN that does not belong to this connection, and has no answer yet.
+    pending: [Option<Segment>; 2],
     holes: Vec<Range<u64>>,
     last_ns: u64,
+    /// Of the first connection, once another has replaced it.
+    had_opening: Option<bool>,
 }
 
 impl Connection {
@@ -53,11 +55,19 @@ impl Connection {
     /// Takes the next segment. If that shows a new connection, returns the first SYN or SYN-ACK of that connection.
     pub fn add(&mut self, segment: Segment) -> Option<Segment> {
         let is_syn = segment.has(SYN) && !segment.has(RST);
-        let mut begun = self.pending.filter(|syn| self.confirms(segment, *syn));
+        let mut begun = self
+            .pending
+            .into_iter()
+            .flatten()
+            .find(|syn| self.confirms(segment, *syn));
+        // In a simultaneous open, the answer repeats the SYN of its own side.
+        let crossing = self.pending[segment.direction]
+            .filter(|own| is_syn && begun.is_some() && own.sequence == segment.sequence);
+        begun = begun.into_iter().chain(crossing).min_by_key(|syn| syn.stamp_ns);
         if begun.is_none() && is_syn && !self.owns_syn(segment) {
             if self.is_established && self.state() != ConnectionState::Finished {
-                self.pending = self
-                    .pending
+                let pending = &mut self.pending[segment.direction];
+                *pending = pending
                     .filter(|syn| syn.sequence == segment.sequence)
                     .or(Some(segment));
                 return None;
@@ -69,11 +79,13 @@ impl Connection {
             if self.first.is_some() && !syn.is_opening() {
                 holes.push(self.last_ns.min(syn.stamp_ns)..syn.stamp_ns.saturating_add(1));
             }
+            let answered = crossing.and(self.pending[1 - syn.direction]);
             *self = Self {
                 holes,
+                had_opening: self.has_opening(),
                 ..Self::default()
             };
-            self.count(syn);
+            [syn].into_iter().chain(answered).for_each(|syn| self.count(syn));
         }
         self.count(segment);
         begun
@@ -82,6 +94,15 @@ impl Connection {
     /// Whether both sides were seen to open it.
     pub fn has_handshake(&self) -> bool {
         self.has_syn == [true; 2]
+    }
+
+    /// Whether the segments begin with an opening. A SYN without an answer is none if data follows, because it can be forged.
+    /// `None` before the first segment.
+    pub fn has_opening(&self) -> Option<bool> {
+        let own = |first: Segment| {
+            (first.has(SYN) && self.has_handshake()) || (first.is_opening() && !self.is_established)
+        };
+        self.had_opening.or(self.first.map(own))
     }
 
     /// Whether the numbers of a segment fit this connection.
@@ -143,7 +164,10 @@ impl Connection {
         let (other, first) = (1 - own, *self.first.get_or_insert(segment));
         let previous_ns = std::mem::replace(&mut self.last_ns, stamp_ns);
         if segment.has(RST) {
-            if self.is_plausible(own, sequence) {
+            if self.spaces[own]
+                .as_ref()
+                .is_none_or(|space| space.accepts_reset(sequence))
+            {
                 self.resets[own] = Some(segment);
             }
             return;
@@ -172,10 +196,10 @@ impl Connection {
             self.holes
                 .push(previous_ns.min(stamp_ns)..stamp_ns.saturating_add(1));
             self.holes.extend(space.take_holes(u64::MAX));
-            (*space, self.has_syn[own]) = (SequenceSpace::new(sequence, stamp_ns), false);
+            *space = SequenceSpace::new(sequence, stamp_ns);
         }
         if space.send(sequence, length, segment.has(FIN), stamp_ns) {
-            (self.resets, self.pending) = ([None; 2], None);
+            (self.resets, self.pending) = ([None; 2], [None; 2]);
         }
         self.resets[own] = None;
         if let Some(number) = acknowledgment {

@@ -17,6 +17,8 @@ pub(crate) const ACK: u8 = 0x10;
 const HEADER_BYTES: usize = 14;
 /// So much of a datagram is reassembled, which leaves room for extension headers.
 const HEAD_BYTES: usize = 128;
+/// Beyond this, the last fragments count as missing, so that scattered fragments cost little time.
+const MAX_MISSING_RANGES: usize = 32;
 /// A missing fragment is taken to be sent within this time of the others.
 const FRAGMENT_SPREAD_NS: u64 = 10_000_000;
 /// The id of a datagram is used again no sooner than this. Until then, a further fragment is a duplicate.
@@ -103,6 +105,10 @@ impl Reassembly {
             .iter()
             .flat_map(|offsets| covered.missing_in(offsets))
             .collect();
+        if let Some(Range { end, .. }) = self.missing.get(MAX_MISSING_RANGES).cloned() {
+            self.missing.pop();
+            self.missing[MAX_MISSING_RANGES - 1].end = end;
+        }
         (self.period.end, self.length) = (stamp_ns, self.length.max(end));
         for (place, byte) in self.head.iter_mut().skip(part.offset).zip(part.payload.bytes) {
             *place = Some(*byte);

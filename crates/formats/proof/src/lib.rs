@@ -84,17 +84,15 @@ pub fn prove<'a>(
     recorded: &Periods,
 ) -> Proof {
     let (mut decoder, mut connection) = (Decoder::default(), Connection::default());
-    let (mut first_ns, mut last_ns, mut has_opening, mut segments) = (None, None, None, 0u64);
+    let (mut first_ns, mut last_ns) = (None, None);
     for frame in frames {
         first_ns.get_or_insert(frame.stamp_ns);
         last_ns = Some(frame.stamp_ns);
         if let Some(segment) = decoder.add(frame).filter(|_| kind == FlowKind::Tcp) {
-            let is_known = connection.add(segment).is_none();
-            *has_opening.get_or_insert(segment.is_opening()) |=
-                is_known && segment.is_opening() && segments == 1 && connection.has_handshake();
-            segments += 1;
+            connection.add(segment);
         }
     }
+    let has_opening = connection.has_opening();
     let unrecorded = recorded.missing_in(window);
     let explained = Periods::from_iter(unrecorded.iter().cloned());
     let mut holes = [connection.take_holes(u64::MAX), decoder.take_holes(u64::MAX)].concat();

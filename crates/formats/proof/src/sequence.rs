@@ -45,6 +45,11 @@ impl SequenceSpace {
         (0..=self.next + WINDOW).contains(&self.offset(number))
     }
 
+    /// Whether the receiver may accept a reset with this number. Some hosts do not count their FIN.
+    pub fn accepts_reset(&self, number: u32) -> bool {
+        self.is_plausible(number) && self.offset(number) >= self.acknowledged - i64::from(self.fin.is_some())
+    }
+
     pub fn is_finished(&self) -> bool {
         self.fin == Some(self.next) && self.acknowledged == self.next
     }

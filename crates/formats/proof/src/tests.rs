@@ -59,6 +59,8 @@ fn seconds(holes: &[Range<u64>]) -> Vec<(u64, u64)> {
 fn only_a_close_ends_a_connection() {
     for (text, end) in [
         ("H", Open),
+        ("H, >A 101 501 5, <A 501 106, >R 105 0", Open),
+        ("H, >FA 101 501, <A 501 102, >R 101 0", Closed),
         ("<SA 500 101, >S 100 0, >A 101 501", Open),
         ("H, >FA 101 501, <FA 501 102, >A 102 502, <SA 500 101", Closed),
         ("H, >FA 101 501, <A 501 102", Open),
@@ -122,6 +124,8 @@ fn only_an_answered_syn_replaces_an_established_connection() {
     for (text, starts, has_handshake) in [
         (">S 100 0, H, <SA 500 101, >S 100 0, >A 101 501", &[0][..], true),
         (">S 100 0, <S 500 0, >SA 100 501, <SA 500 101", &[0], true),
+        ("H, >S 700 0, <S 9000 0, >SA 700 9001", &[0, 3], true),
+        ("H, <S 44 0, >S 700 0, <SA 9000 701", &[0, 4], true),
         (">S 7 0, H", &[0, 1], true),
         (">S 100 0, <SA 500 8", &[0, 1], false),
         ("H, >S 700 0, >S 700 0, <SA 9000 701", &[0, 3], true),
@@ -179,7 +183,15 @@ fn connection_without_its_syn_lacks_its_opening() {
     frames.iter_mut().for_each(|frame| frame.truncate(64));
     let unreadable = within(FlowKind::of_protocol(6), &frames, 999, &[(0, 999)]);
     assert_eq!((unreadable.missing_opening_ns, unreadable.end), (Some(0), Open));
-    assert_eq!(of_tcp(&script(">SR 100 0")).missing_opening_ns, Some(0));
+    for text in [
+        ">SR 100 0",
+        ">S 100 0, >A 101 501 5, <A 501 106",
+        "<SA 500 101",
+        ">A 7 8, H",
+        ">R 7 0, <S 500 0, >SA 100 501",
+    ] {
+        assert_eq!(of_tcp(&script(text)).missing_opening_ns, Some(0), "{text}");
+    }
 }
 
 #[test]
@@ -251,6 +263,23 @@ fn fragments_count_when_all_are_there() {
             bytes: &parts[at],
         });
         assert!(prove(FlowKind::Connectionless, duplicated, &(0..0), &Periods::default()).is_unbroken());
+    }
+}
+
+#[test]
+fn datagram_that_is_too_scattered_is_a_hole() {
+    let [mut template, _] = fragments(&script(">A 101 501")[0]);
+    for (count, is_whole) in [(32u16, true), (33, false)] {
+        let offsets = (0..count).map(|at| 2 * at).chain((0..count).map(|at| 2 * at + 1));
+        let frames = Vec::from_iter(offsets.map(|offset| {
+            template[20..22]
+                .copy_from_slice(&(offset | u16::from(offset + 1 < 2 * count) << 13).to_be_bytes());
+            template.clone()
+        }));
+        assert_eq!(
+            within(FlowKind::Connectionless, &frames, 99, &[(0, 99)]).is_unbroken(),
+            is_whole
+        );
     }
 }
 
