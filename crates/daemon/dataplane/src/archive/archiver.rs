@@ -173,6 +173,15 @@ impl Archiver {
 
     /// Deposits what is left.
     pub fn close(mut self) {
+        let now = Now {
+            wall_ns: u64::MAX,
+            at: self.ticked_at,
+        };
+        let unresolved = self
+            .unresolved
+            .into_iter()
+            .map(|event| Follower::new(event, 0, now).deposit_single(None, u64::MAX, &self.tap));
+        self.config.target.archive.deposit(unresolved.collect());
         self.followers.finish_pasts(&self.config.flows, u64::MAX);
         self.config
             .target

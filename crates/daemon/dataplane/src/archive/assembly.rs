@@ -74,8 +74,9 @@ pub(super) fn assemble(flow: &StoredFlow) -> AssembledFlow<'_> {
         .max(last_cut_ns)
         .unwrap_or(0)
         .max(if may_follow_end { 0 } else { flow.event.time_ns });
-    let is_final = |part: &&&FlowPart| part.has_ended && part.period.end > last_ns;
-    let ended_ns = parts
+    let is_final = |part: &&FlowPart| part.has_ended && part.period.end > last_ns;
+    let ended_ns = flow
+        .parts
         .iter()
         .filter(is_final)
         .map(|part| part.period.end)
@@ -106,7 +107,12 @@ pub(super) fn assemble(flow: &StoredFlow) -> AssembledFlow<'_> {
             .into_iter()
             .map(|period| Gap::new(cause, period)),
     );
-    let recorded = gaps::periods(&gaps).missing_in(&window).into_iter().collect();
+    // An outage says nothing about this flow, so it explains no hole.
+    let own_gaps = gaps.iter().filter(|gap| gap.interface.is_none());
+    let recorded = Periods::from_iter(own_gaps.map(|gap| gap.period.clone()))
+        .missing_in(&window)
+        .into_iter()
+        .collect();
     let proof = prove(kind, packets.iter().map(proof_frame), &window, &recorded);
     let holes = proof.holes.iter().filter_map(|hole| gaps::overlap(hole, &window));
     gaps.extend(holes.map(|hole| Gap::new(OmissionCause::SequenceGap, hole)));
@@ -134,6 +140,9 @@ pub(super) fn assemble(flow: &StoredFlow) -> AssembledFlow<'_> {
             OmissionCause::OnlyLoggedPacket,
             if packets.is_empty() { window.clone() } else { own },
         ));
+        if packets.is_empty() && kind == FlowKind::Tcp {
+            gaps.push(Gap::new(OmissionCause::OpeningMissing, 0..logged.stamp_ns));
+        }
         packets.insert(
             packets.partition_point(|packet| packet.stamp_ns < logged.stamp_ns),
             logged,

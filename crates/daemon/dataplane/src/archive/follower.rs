@@ -78,7 +78,7 @@ pub(super) struct Follower {
     has_stated_end: bool,
     begun_at: Instant,
     last_event: Now,
-    pub last_frame_at: Instant,
+    pub last_frame: Now,
     deposited_at: Instant,
     has_failed: Arc<AtomicBool>,
 }
@@ -119,7 +119,7 @@ impl Follower {
                 wall_ns: event_ns,
                 at: now.at,
             },
-            last_frame_at: now.at,
+            last_frame: now,
             deposited_at: now.at,
             has_failed: Arc::default(),
         }
@@ -272,7 +272,10 @@ impl Follower {
         if !self.has(&packet) {
             return;
         }
-        self.last_frame_at = now;
+        self.last_frame = Now {
+            wall_ns: self.last_frame.wall_ns.max(packet.stamp_ns),
+            at: now,
+        };
         self.room = self.room.and_then(|room| room.checked_sub(packet.bytes.len()));
         if self.room.is_some() {
             return self.records.push(&packet);

@@ -194,7 +194,7 @@ impl Followers {
             return;
         }
         let mut followers = Vec::from_iter(self.all.values_mut());
-        followers.sort_by_cached_key(|follower| Reverse(follower.last_frame_at));
+        followers.sort_by_cached_key(|follower| Reverse(follower.last_frame.at));
         let mut counts = HashMap::<ArchiveRule, u64>::new();
         let mut weighted = Vec::from_iter(followers.into_iter().map(|follower| {
             let count = counts.entry(follower.terms.rule).or_default();

@@ -1,11 +1,11 @@
 //! The frame that an alert has logged: the last resort when the sensor lacks the packet of the event.
 //!
-//! It is stored in a part of its own, which covers no period and has a gap that marks it.
+//! It is stored in a part of its own, which covers no period and has a marked key.
 
-use trawl_control::{ArchiveEvent, OmissionCause};
+use trawl_control::ArchiveEvent;
 use trawl_filter::decode::Packets;
 use trawl_history::Packet;
-use trawl_history::archive::{FlowPart, Gap, StoredFlow};
+use trawl_history::archive::{FlowPart, StoredFlow};
 
 use super::{SAME_STAMP_NS, STAMP_DELAY_NS};
 
@@ -23,15 +23,13 @@ pub(super) fn part(event: &ArchiveEvent, stamp_ns: u64, snaplen: usize, empty: F
     };
     (!frame.is_empty() && !event.is_late).then(|| FlowPart {
         records: [packet][..].into(),
-        gaps: vec![Gap::new(OmissionCause::OnlyLoggedPacket, stamp_ns..stamp_ns + 1)],
+        flow: empty.flow.logged(),
         ..empty
     })
 }
 
 pub(super) fn is_in(part: &FlowPart) -> bool {
-    part.gaps
-        .iter()
-        .any(|gap| gap.cause == OmissionCause::OnlyLoggedPacket)
+    part.flow == part.flow.logged()
 }
 
 /// The logged frame of the flow's event, unless it is among the captured packets.
@@ -51,11 +49,28 @@ pub(super) fn needed<'a>(flow: &'a StoredFlow, captured: &[Packet<'_>]) -> Optio
     (!captured.iter().any(is_original)).then_some(logged)
 }
 
-/// An analyzer logs a packet without its tags and tunnels.
+/// An analyzer logs a packet without its tags and tunnels, and may have reassembled it.
 pub(super) fn is_copy(logged: &[u8], frame: &[u8]) -> bool {
-    let wanted = Packets::of(logged)
-        .last()
-        .map_or(logged, |packet| packet.network());
-    let head = &wanted[..wanted.len().min(COMPARED_BYTES)];
-    logged == frame || Packets::of(frame).any(|packet| packet.network().starts_with(head))
+    let Some(wanted) = Packets::of(logged).last() else {
+        return logged == frame;
+    };
+    Packets::of(frame).any(|packet| {
+        match (
+            packet
+                .fragment_part()
+                .filter(|_| wanted.fragment_part().is_none()),
+            packet.payload().zip(wanted.payload()),
+        ) {
+            (Some(_), Some((first, whole))) => {
+                packet.addresses() == wanted.addresses() && begin_alike(first.bytes, whole.bytes)
+            }
+            _ => begin_alike(packet.network(), wanted.network()),
+        }
+    })
+}
+
+/// A snaplen may have cut either.
+fn begin_alike(one: &[u8], other: &[u8]) -> bool {
+    let length = one.len().min(other.len()).min(COMPARED_BYTES);
+    one == other || (length >= 8 && one[..length] == other[..length])
 }

@@ -168,7 +168,12 @@ impl PastCopy {
         let mut found = &found[before(found, first)..];
         let size = |frame: &FoundFrame| wanted.snaplen.min(frame.length().into());
         let max_bytes = wanted.max_bytes.min(max_bytes);
-        if found.iter().map(size).sum::<usize>() > max_bytes {
+        if found
+            .iter()
+            .map(size)
+            .try_fold(max_bytes, usize::checked_sub)
+            .is_none()
+        {
             found = &found[before(found, history.seek(wanted.likely_from_ns).number)..];
             past.from_ns = past.from_ns.max(wanted.likely_from_ns);
         }

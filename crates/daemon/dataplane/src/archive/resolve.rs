@@ -94,7 +94,11 @@ impl<'a> Resolver<'a> {
     pub fn flow(&mut self, event: &ArchiveEvent) -> Option<FlowIdentity> {
         let fitting = |record: Record<'a>| {
             let packet = Packets::of(record.frame.bytes).find(|packet| fits(event, packet))?;
-            Some((ports(&event.flow).is_none() && !hides_ports(&packet), packet))
+            let is_unlikely = ports(&event.flow).is_none() && !hides_ports(&packet);
+            let may_stand_for_it =
+                record.marks_bulk || record.frame.stamp_ns.abs_diff(event.time_ns) <= SAME_STAMP_NS;
+            let is_elsewhere = decode::is_in_other_vlan(record.frame.bytes, &event.flow.vlans, None);
+            ((!is_unlikely || may_stand_for_it) && !is_elsewhere).then_some((is_unlikely, packet))
         };
         let mut times = (!event.is_late)
             .then_some(event.time_ns)
@@ -126,7 +130,12 @@ impl<'a> Resolver<'a> {
             addresses: [one.address, other.address],
             protocol,
             ports: one.port.zip(other.port).map(Into::into),
-            ..event.flow.clone()
+            // An analyzer keeps no flow for such a packet, so no earlier datagram has raised the event.
+            start_ns: event
+                .flow
+                .start_ns
+                .or((protocol != TCP && !event.is_late).then_some(event.time_ns)),
+            vlans: event.flow.vlans.clone(),
         })
     }
 }

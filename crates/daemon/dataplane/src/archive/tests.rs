@@ -132,7 +132,7 @@ impl Harness {
 
 #[test]
 fn silence_ends_a_flow_and_a_forward_clock_step_does_not() {
-    for (sent, seconds) in [(1, 665), (4, 7505), (7, 7505), (8, 80)] {
+    for (sent, seconds) in [(1, 660), (4, 7500), (7, 7500), (8, 75)] {
         let mut harness = Harness::new(vec![event(40_000, 1)], &Conversation::IP4.frames(&[])[..sent]);
         let mut deposits = harness.pass(1);
         assert_eq!(deposits[0].parts[0].has_ended, sent == 8);

@@ -102,6 +102,13 @@ impl FlowKey {
         self.0.ends_with(Self::CONNECTIONLESS)
     }
 
+    /// Marks the key of a part that has the frame of an alert's log. 0.3.0 takes it for another flow, and so never signs it.
+    #[must_use]
+    pub fn logged(mut self) -> Self {
+        self.0[Self::IDENTITY_BYTES..].copy_from_slice(b"\0log");
+        self
+    }
+
     pub(super) fn is_same_flow(self, other: Self) -> bool {
         self.0[..Self::IDENTITY_BYTES] == other.0[..Self::IDENTITY_BYTES]
     }

@@ -9,7 +9,7 @@ use trawl_control::{CaptureMode, OmissionCause};
 use trawl_filter::timeouts;
 use trawl_history::archive::{Deposit, FlowPart, Gap, TapKey};
 use trawl_history::{Packet, RingAndNic};
-use trawl_proof::{ConnectionState, FlowKind, Segment};
+use trawl_proof::{ConnectionState, FlowKind};
 
 use super::Follower;
 use crate::archive::{REORDER_NS, SAME_STAMP_NS, gaps, proof_frame};
@@ -21,8 +21,8 @@ use crate::ring::queue::Frame;
 const OPEN_TIMEOUT: Duration = Duration::from_secs(7500);
 /// Each deposit can cost two pages of the disk. So frames wait for a quarter of the time since the last event, up to this.
 const MAX_DELAY: Duration = Duration::from_secs(60);
-/// The queues report with a delay, and the silence that a last part states must exceed the timeout.
-const REPORT_DELAY: Duration = Duration::from_secs(5);
+/// Frames after a reset may refute the end that is stored, so they wait only this long.
+const REFUTING_DELAY: Duration = Duration::from_secs(1);
 /// A flow's first SYN may follow its event by so much, if it was sent again or the clocks differ.
 const LATE_OPENING_NS: u64 = 2_000_000_000;
 
@@ -83,8 +83,10 @@ impl Follower {
             _ if self.kind == FlowKind::Tcp => timeouts::CONNECTION,
             _ => timeouts::CONNECTIONLESS,
         };
+        // The last part must also state that much silence.
+        let recorded = Duration::from_nanos(tap.reached_ns.saturating_sub(self.last_frame.wall_ns));
         let (is_silent, age) = (
-            now - self.last_frame_at >= timeout + REPORT_DELAY,
+            (now - self.last_frame.at).min(recorded) >= timeout,
             now - self.last_event.at,
         );
         if is_silent || age.as_secs() >= self.terms.retention_seconds.into() {
@@ -92,8 +94,7 @@ impl Follower {
         }
         let is_last = self.end_ns <= tap.reached_ns;
         let has_timed_out = is_last && is_silent && !self.has_stated_end;
-        // Frames after a reset may refute the end that is stored.
-        let has_waited = (self.has_stated_end && now - self.deposited_at >= REPORT_DELAY)
+        let has_waited = (self.has_stated_end && now - self.deposited_at >= REFUTING_DELAY)
             || self.records.bytes() >= FlowPart::FULL_BYTES
             || now - self.deposited_at >= (age / 4).min(MAX_DELAY);
         if !self.events.is_empty() || has_timed_out || (!self.is_idle() && (has_waited || is_last || hurries))
@@ -110,7 +111,7 @@ impl Follower {
         (!self.is_idle() && self.past.is_none()).then(|| self.deposit(tap, false))
     }
 
-    /// The only deposit of an event without a flow.
+    /// The only deposit of an event whose flow is not known.
     pub fn deposit_single(
         mut self,
         frame: Option<Frame<'_>>,
@@ -120,7 +121,7 @@ impl Follower {
         let event_ns = self.last_event.wall_ns;
         self.start_ns = frame.map_or(event_ns, |frame| frame.stamp_ns.min(event_ns));
         self.from_ns = self.start_ns;
-        self.end_at(event_ns);
+        self.end_ns = tap.reached_ns.min(event_ns + SAME_STAMP_NS + 1);
         match frame {
             Some(frame) => self.records.push(&frame.packet(self.snaplen())),
             None => self.gaps.push(Gap::new(
@@ -147,6 +148,11 @@ impl Follower {
         );
 
         let mut parts = self.divide(packets, &period, &gaps);
+        if self.connection.has_opening() == Some(true) {
+            self.loss_lead_ns = 0;
+        } else if self.kind == FlowKind::Tcp {
+            self.incomplete_from_ns = 0;
+        }
         let concerned = period.start.saturating_sub(take(&mut self.loss_lead_ns))..period.end;
         let (lost, last) = (tap.losses(&concerned), parts.len() - 1);
         (parts[0].lost_ring, parts[0].lost_nic) = (lost.ring, lost.nic);
@@ -194,14 +200,7 @@ impl Follower {
                 .decoder
                 .add(proof_frame(packet))
                 .filter(|_| self.kind == FlowKind::Tcp);
-            if self.first_ns == u64::MAX {
-                self.first_ns = packet.stamp_ns;
-                if segment.is_some_and(Segment::is_opening) {
-                    self.loss_lead_ns = 0;
-                } else if self.kind == FlowKind::Tcp {
-                    self.incomplete_from_ns = 0;
-                }
-            }
+            self.first_ns = self.first_ns.min(packet.stamp_ns);
             let Some(syn) = segment.and_then(|segment| self.connection.add(segment)) else {
                 continue;
             };

@@ -136,6 +136,10 @@ impl Follower {
 
         let mut packets = with_later(&packets);
         packets.retain(|packet| packet.stamp_ns >= self.from_ns);
+        self.last_frame.wall_ns = packets
+            .last()
+            .map_or(0, |last| last.stamp_ns)
+            .max(self.last_frame.wall_ns);
         let recorded_from_ns = self.recorded_from_ns(&packets, past.seam_ns(), starts);
         self.gaps.push(Gap::new(
             OmissionCause::OnlyFlowStarts,
@@ -198,24 +202,24 @@ impl Follower {
 
     /// Where the flow begins, behind earlier connections. `None` for a follower that continues another one.
     fn find_start(&self, packets: &[Packet<'_>], event_ns: u64) -> Option<u64> {
-        let is_late = self.events.iter().any(|(_, event)| event.is_late);
-        let last_ns = packets
-            .iter()
-            .map(|packet| packet.stamp_ns)
-            .rfind(|ns| is_late && *ns <= event_ns);
+        if self.start_ns != self.from_ns {
+            return None;
+        }
+        let (stated_ns, is_late) = (
+            self.stated_start_ns(),
+            self.events.iter().any(|(_, event)| event.is_late),
+        );
+        let mut stamps = packets.iter().map(|packet| packet.stamp_ns);
+        let last_ns = stamps.rfind(|ns| (is_late || stated_ns <= *ns) && *ns <= event_ns + SAME_STAMP_NS);
         let latest_ns = self.flow.start_ns.or(last_ns).unwrap_or(event_ns).min(event_ns);
-        (self.start_ns == self.from_ns).then(|| {
-            let found_ns = start::find(self.kind, packets, latest_ns..=event_ns)
-                .filter(|ns| *ns <= latest_ns + SAME_STAMP_NS);
-            let assumed_ns = if is_late {
-                self.stated_start_ns()
-            } else {
-                latest_ns
-            };
-            found_ns
-                .unwrap_or(assumed_ns.saturating_sub(STAMP_DELAY_NS))
-                .min(latest_ns)
-                .max(self.from_ns)
-        })
+        let found_ns = start::find(self.kind, packets, latest_ns..=event_ns)
+            .filter(|ns| *ns <= latest_ns + SAME_STAMP_NS);
+        let start_ns = match (found_ns, self.flow.start_ns, self.kind) {
+            (Some(ns), None, FlowKind::Connectionless) => ns.saturating_sub(SAME_STAMP_NS).min(stated_ns),
+            (Some(ns), ..) => ns,
+            (None, Some(_), _) => latest_ns.saturating_sub(STAMP_DELAY_NS),
+            (None, None, _) => stated_ns,
+        };
+        Some(start_ns.min(latest_ns).max(self.from_ns))
     }
 }
