@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-about="the tests inside the crates, and the tests of docs and compatibility"
+about="the tests inside the crates, the simulation, and the tests of docs and compatibility"
 tiers='gate:30'
 budget=240 whole_budget=300
 packages='@base @build @lint python3'
@@ -8,7 +8,7 @@ libraries='nextest installation'
 compatibility_tests() { test_programs >/dev/null && nextest --test surface --test stored; }
 
 unit_steps() {
-  "$1" unit nextest --lib --example bench --example soak
+  "$1" unit nextest --lib --test simulation --example bench --example soak
   "$1" "unit: docs, dependencies, signals" nextest --test docs --test dependencies --test signals
   "$1" "unit: compatibility" compatibility_tests
   "$1" "unit: every test runs" "$DEV_DIR/tests/targets.sh"

@@ -56,6 +56,7 @@ impl Hosts {
             queue: self.queues[if is_fragment { 2 } else { side }],
             connection: self.connection,
             role,
+            hides_inner_flow: false,
         });
     }
 
@@ -74,6 +75,7 @@ impl Hosts {
         let outer = self.packets(tunnel, &tunnel.wrap(packet), self.mtu[1]);
         for packet in &outer {
             self.push(side, packet, outer.len() > 1, role);
+            self.conversation.frames.last_mut().unwrap().hides_inner_flow = Some(packet) != outer.last();
         }
     }
 
@@ -191,7 +193,7 @@ impl Hosts {
             10 | 11 => {
                 let (distance, flags) = self
                     .rng
-                    .choice([(1 << 29, SYN), (-1, SYN), (1 << 29, RST), (0, RST)])
+                    .choice([(1 << 29, SYN), (-1, SYN), (1 << 29, RST), (-1, RST), (0, RST)])
                     .unwrap();
                 self.segment_at(side, distance, flags, 0, Role::Forged);
                 self.pause();

@@ -10,6 +10,7 @@ use trawl_config::pods::{FlowDetails, RecordingSpec, TriggerFlow, TriggerPacket}
 use trawl_control::{ArchiveEvent, ArchiveRule, ArchiveTerms, FlowHints, FlowIdentity, Started};
 use trawl_dataplane::{ArchiveTarget, CaptureSpec, export_flow};
 use trawl_recorder::Recording;
+use trawl_view::{LoadedManifest, SignatureCheck, View};
 
 use crate::scenario::{Alert, Naming, Scenario};
 use crate::sensor::directory;
@@ -20,6 +21,8 @@ pub struct ExportedFile {
     pub frames: Vec<(u64, Vec<u8>)>,
     pub manifest: Manifest,
     pub verdict: Verdict,
+    /// What `capture verify` would object to.
+    pub objections: Vec<String>,
 }
 
 fn unknown_addresses(scenario: &Scenario, alert: &Alert) -> [bool; 2] {
@@ -93,6 +96,12 @@ fn recording(scenario: &Scenario, number: usize) -> RecordingSpec {
     let object = json!({"namespace": "test", "name": "test", "uid": "test"});
     let spec = json!({"job": object, "tap": object, "node": "test", "durationMs": 1000, "maxSizeBytes": 64 << 20, "snaplen": 0});
     RecordingSpec {
+        trigger: vec![trawl_artifact::event_comment::flow_line(
+            &protocol.to_string(),
+            "client",
+            "server",
+            None,
+        )],
         trigger_packet: Some(TriggerPacket {
             filter: filter(["src", "dst"]),
             digest: alert
@@ -109,6 +118,7 @@ fn recording(scenario: &Scenario, number: usize) -> RecordingSpec {
                 flow_start_ns: alert.flow_start_ns,
                 event_ns: Some(alert.time_ns),
                 severity: Some(1),
+                needs_other_flows: Some(false),
                 archived: Some(number.to_string()),
                 ..FlowDetails::default()
             },
@@ -161,6 +171,12 @@ pub fn export(
     let judged = runtime
         .block_on(Recording::of_export(&recording, started, flow.ended, &path))
         .unwrap();
+    let claim = LoadedManifest {
+        manifest: judged.manifest.clone(),
+        path: path.clone(),
+        signature: SignatureCheck::NotSigned,
+    };
+    let view = View::read(String::new(), File::open(&path).unwrap(), Some(claim), drop).unwrap();
     let (mut reader, mut frames) = (PcapNgReader::new(File::open(path).unwrap()).unwrap(), vec![]);
     while let Some(block) = reader.next_block() {
         if let Block::EnhancedPacket(packet) = block.unwrap() {
@@ -169,6 +185,12 @@ pub fn export(
     }
     Some(ExportedFile {
         frames,
+        objections: view
+            .problems()
+            .iter()
+            .cloned()
+            .chain(view.claim_warnings())
+            .collect(),
         manifest: judged.manifest,
         verdict: judged.verdict.unwrap(),
     })

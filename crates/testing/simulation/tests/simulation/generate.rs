@@ -57,7 +57,7 @@ fn alert(scenario: &Scenario, rng: &mut Rng) -> Option<Alert> {
         ..Alert::default()
     };
     let trigger = Some(scenario.trigger(&alert))
-        .filter(|frame| !matches!(frame.role, Role::Unmirrored | Role::Forged))?;
+        .filter(|frame| !frame.hides_inner_flow && !matches!(frame.role, Role::Unmirrored | Role::Forged))?;
     alert.naming = match rng.u8(..20) {
         _ if conversation.tunnel.is_some() && (trigger.connection.is_none() || rng.bool()) => Naming::Outer,
         _ if trigger.connection.is_none() => Naming::Addressless,

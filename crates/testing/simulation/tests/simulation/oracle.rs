@@ -70,6 +70,7 @@ impl<'a> Oracle<'a> {
             .and_then(|()| self.has_alert(file))
             .and_then(|()| self.states_its_gaps(file))
             .and_then(|()| self.states_its_end(file))
+            .and_then(|()| require(file.objections.is_empty(), "a reader objects"))
             .and_then(|()| {
                 if must_be_whole {
                     self.is_whole(file)
@@ -217,8 +218,9 @@ impl<'a> Oracle<'a> {
             .alerts
             .iter()
             .filter(|other| other.conversation == self.alert.conversation);
-        let past =
-            own[0].stamp_ns - 10 * SECOND..alerts.map(|alert| alert.arrival_ns).max().unwrap() + SECOND;
+        // Without a stated start, the minute before an alert counts as its flow.
+        let lead_ns = self.alert.flow_start_ns.map_or(70, |_| 10) * SECOND;
+        let past = own[0].stamp_ns - lead_ns..alerts.map(|alert| alert.arrival_ns).max().unwrap() + SECOND;
         let all = scenario
             .conversations
             .iter()
@@ -289,7 +291,7 @@ impl<'a> Oracle<'a> {
                 "{:?} in {:?}, {} queues, {:?}",
                 self.conversation.tuple, self.conversation.tunnel, self.scenario.queues, self.outcome
             ),
-            file.verdict.to_string(),
+            format!("{} {:?}", file.verdict, file.objections),
             format!(
                 "from {}, covered {}, until {}, {:?}",
                 at(ns(manifest.requested_from)),
@@ -333,7 +335,9 @@ impl<'a> Oracle<'a> {
             (
                 if has(file, frame) { "has" } else { "lacks" },
                 frame.connection,
-                frame.role,
+                Some(frame.role)
+                    .filter(|role| *role != Role::Portless)
+                    .unwrap_or_default(),
             )
         };
         for run in self

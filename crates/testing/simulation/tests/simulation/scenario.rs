@@ -40,6 +40,8 @@ pub struct SentFrame {
     /// Counts the connections on its ports. `None` for other traffic in its tunnel.
     pub connection: Option<usize>,
     pub role: Role,
+    /// It is a fragment of a tunnel's packet, of which more follow.
+    pub hides_inner_flow: bool,
 }
 
 /// The frames of one pair of ports, and of their tunnel.
