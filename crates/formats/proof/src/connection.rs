@@ -67,9 +67,13 @@ impl Connection {
         if begun.is_none() && is_syn && !self.owns_syn(segment) {
             if self.is_established && self.state() != ConnectionState::Finished {
                 let pending = &mut self.pending[segment.direction];
-                *pending = pending
+                let first = pending
                     .filter(|syn| syn.sequence == segment.sequence)
-                    .or(Some(segment));
+                    .unwrap_or(segment);
+                *pending = Some(Segment {
+                    length: first.length.max(segment.length),
+                    ..first
+                });
                 return None;
             }
             begun = Some(segment);

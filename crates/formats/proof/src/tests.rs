@@ -126,6 +126,7 @@ fn only_an_answered_syn_replaces_an_established_connection() {
         (">S 100 0, <S 500 0, >SA 100 501, <SA 500 101", &[0], true),
         ("H, >S 700 0, <S 9000 0, >SA 700 9001", &[0, 3], true),
         ("H, <S 44 0, >S 700 0, <SA 9000 701", &[0, 4], true),
+        ("H, >S 700 0, >S 700 0 9, <SA 9000 710", &[0, 3], true),
         (">S 7 0, H", &[0, 1], true),
         (">S 100 0, <SA 500 8", &[0, 1], false),
         ("H, >S 700 0, >S 700 0, <SA 9000 701", &[0, 3], true),

@@ -5,7 +5,7 @@ use std::collections::HashMap;
 use std::ops::Range;
 
 use trawl_control::{OmissionCause, Unfollowed};
-use trawl_filter::{Conversation, Flow};
+use trawl_filter::{Conversation, Flow, Role, timeouts};
 use trawl_history::archive::{FlowPart, Gap, StoredFlow};
 use trawl_history::{Packet, RingAndNic};
 use trawl_proof::{FlowEnd, FlowKind, Periods, prove};
@@ -26,12 +26,12 @@ pub(super) struct AssembledFlow<'a> {
     pub unfollowed: Option<Unfollowed>,
 }
 
-/// Whether these packets of TCP show the close of their connection, if nothing follows them.
-pub(super) fn has_close(packets: &[Packet<'_>]) -> bool {
+/// Whether these packets of TCP show the close of their connection. A reset before `reset_from_ns` does not count.
+pub(super) fn has_close(packets: &[Packet<'_>], reset_from_ns: u64) -> bool {
     prove(
         FlowKind::Tcp,
         packets.iter().map(proof_frame),
-        &(0..0),
+        &(0..reset_from_ns),
         &Periods::default(),
     )
     .end == FlowEnd::Closed
@@ -69,7 +69,12 @@ pub(super) fn assemble(flow: &StoredFlow) -> AssembledFlow<'_> {
         .flat_map(|part| &part.gaps)
         .filter(|gap| gap.packets > 0);
     let last_cut_ns = cuts.map(|gap| gap.period.end.saturating_sub(1)).max();
-    let may_follow_end = flow.event.is_late && kind == FlowKind::Tcp && has_close(&packets);
+    // If the alert came much later, the analyzer has not taken the reset for the end.
+    let reset_from_ns = flow
+        .event
+        .time_ns
+        .saturating_sub(timeouts::CLOSED_CONNECTION.as_nanos() as u64);
+    let may_follow_end = flow.event.is_late && kind == FlowKind::Tcp && has_close(&packets, reset_from_ns);
     let last_ns = last_packet_ns
         .max(last_cut_ns)
         .unwrap_or(0)
@@ -107,21 +112,12 @@ pub(super) fn assemble(flow: &StoredFlow) -> AssembledFlow<'_> {
             .into_iter()
             .map(|period| Gap::new(cause, period)),
     );
-    // An outage says nothing about this flow, so it explains no hole.
-    let own_gaps = gaps.iter().filter(|gap| gap.interface.is_none());
-    let recorded = Periods::from_iter(own_gaps.map(|gap| gap.period.clone()))
-        .missing_in(&window)
-        .into_iter()
-        .collect();
-    let proof = prove(kind, packets.iter().map(proof_frame), &window, &recorded);
-    let holes = proof.holes.iter().filter_map(|hole| gaps::overlap(hole, &window));
-    gaps.extend(holes.map(|hole| Gap::new(OmissionCause::SequenceGap, hole)));
-    gaps.extend(
-        proof
-            .missing_opening_ns
-            .map(|ns| Gap::new(OmissionCause::OpeningMissing, 0..ns)),
-    );
-    let unfollowed = match proof.end {
+    let has_own_packets = packets
+        .first()
+        .is_some_and(|first| first.stamp_ns <= flow.event.time_ns.saturating_add(SAME_STAMP_NS));
+    gaps.extend(logged_frame::insert(flow, &mut packets, &mut window));
+    let end = add_proved_gaps(kind, &packets, has_own_packets, &window, &mut gaps);
+    let unfollowed = match end {
         FlowEnd::Idle if ended_ns.is_some() => Some(Unfollowed::Idle),
         FlowEnd::Open if ended_ns.is_some() || last_cut_ns > last_packet_ns => Some(Unfollowed::Unclosed),
         _ => None,
@@ -133,29 +129,50 @@ pub(super) fn assemble(flow: &StoredFlow) -> AssembledFlow<'_> {
         ring: sum(|part| part.lost_ring),
         nic: sum(|part| part.lost_nic),
     };
-    if let Some(logged) = logged_frame::needed(flow, &packets) {
-        let own = logged.stamp_ns..logged.stamp_ns.saturating_add(1);
-        window = window.start.min(own.start)..window.end.max(own.end);
-        gaps.push(Gap::new(
-            OmissionCause::OnlyLoggedPacket,
-            if packets.is_empty() { window.clone() } else { own },
-        ));
-        if packets.is_empty() && kind == FlowKind::Tcp {
-            gaps.push(Gap::new(OmissionCause::OpeningMissing, 0..logged.stamp_ns));
-        }
-        packets.insert(
-            packets.partition_point(|packet| packet.stamp_ns < logged.stamp_ns),
-            logged,
-        );
-    }
     AssembledFlow {
         window,
         packets,
         gaps,
         lost,
-        has_ended: ended_ns.is_some() && proof.end == FlowEnd::Closed,
+        has_ended: ended_ns.is_some() && end == FlowEnd::Closed,
         unfollowed,
     }
+}
+
+/// Adds what the packets show to be missing, and returns their end. Packets that all follow the event may be of a later
+/// connection, so they prove neither an opening nor a close.
+fn add_proved_gaps(
+    kind: FlowKind,
+    packets: &[Packet<'_>],
+    has_own_packets: bool,
+    window: &Range<u64>,
+    gaps: &mut Vec<Gap>,
+) -> FlowEnd {
+    // An outage says nothing about this flow, so it explains no hole.
+    let own_gaps = gaps.iter().filter(|gap| gap.interface.is_none());
+    let recorded = Periods::from_iter(own_gaps.map(|gap| gap.period.clone())).missing_in(window);
+    let mut proof = prove(
+        kind,
+        packets.iter().map(proof_frame),
+        window,
+        &Periods::from_iter(recorded),
+    );
+    if kind == FlowKind::Tcp && !has_own_packets {
+        (proof.missing_opening_ns, proof.end) = (packets.first().map(|first| first.stamp_ns), FlowEnd::Open);
+    }
+    // Without a first fragment the flow was never known, so none of its other packets were looked for.
+    let is_orphan = |packet: &Packet<'_>| matches!(Flow::of(packet.bytes), Some((_, Role::LaterFragment)));
+    if !packets.is_empty() && packets.iter().all(is_orphan) {
+        proof.holes.push(window.clone());
+    }
+    let holes = proof.holes.iter().filter_map(|hole| gaps::overlap(hole, window));
+    gaps.extend(holes.map(|hole| Gap::new(OmissionCause::SequenceGap, hole)));
+    gaps.extend(
+        proof
+            .missing_opening_ns
+            .map(|ns| Gap::new(OmissionCause::OpeningMissing, 0..ns)),
+    );
+    proof.end
 }
 
 /// The packets of all parts. A packet that several parts have is taken once, from the part that kept most of it.

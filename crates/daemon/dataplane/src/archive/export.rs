@@ -77,7 +77,7 @@ pub fn export_flow(flow: &StoredFlow, spec: &CaptureSpec, file: File, now_ns: u6
             .for_each(|gap| gap.cause = OmissionCause::NotArchived);
     }
     let is_reduced = (packets.len() as u64) < frames || spec.snaplen > 0;
-    if has_ended && is_reduced && !has_close(&packets) {
+    if has_ended && is_reduced && !has_close(&packets, 0) {
         (has_ended, unfollowed) = (false, Some(Unfollowed::Unclosed));
     }
     destination.write_header();

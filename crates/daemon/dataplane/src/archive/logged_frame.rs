@@ -2,10 +2,12 @@
 //!
 //! It is stored in a part of its own, which covers no period and has a marked key.
 
-use trawl_control::ArchiveEvent;
+use std::ops::Range;
+
+use trawl_control::{ArchiveEvent, OmissionCause};
 use trawl_filter::decode::Packets;
 use trawl_history::Packet;
-use trawl_history::archive::{FlowPart, StoredFlow};
+use trawl_history::archive::{FlowPart, Gap, StoredFlow};
 
 use super::{SAME_STAMP_NS, STAMP_DELAY_NS};
 
@@ -32,8 +34,12 @@ pub(super) fn is_in(part: &FlowPart) -> bool {
     part.flow == part.flow.logged()
 }
 
-/// The logged frame of the flow's event, unless it is among the captured packets.
-pub(super) fn needed<'a>(flow: &'a StoredFlow, captured: &[Packet<'_>]) -> Option<Packet<'a>> {
+/// Adds the logged frame of the flow's event to the packets, unless they have it. Returns the gap that marks it.
+pub(super) fn insert<'a>(
+    flow: &'a StoredFlow,
+    packets: &mut Vec<Packet<'a>>,
+    window: &mut Range<u64>,
+) -> Option<Gap> {
     let event_ns = flow.event.time_ns;
     let mut stored = flow
         .parts
@@ -46,7 +52,17 @@ pub(super) fn needed<'a>(flow: &'a StoredFlow, captured: &[Packet<'_>]) -> Optio
             || ((event_ns.saturating_sub(STAMP_DELAY_NS)..event_ns).contains(&packet.stamp_ns)
                 && is_copy(logged.bytes, packet.bytes))
     };
-    (!captured.iter().any(is_original)).then_some(logged)
+    if packets.iter().any(is_original) {
+        return None;
+    }
+    let own = event_ns..event_ns.saturating_add(1);
+    *window = window.start.min(own.start)..window.end.max(own.end);
+    let period = if packets.is_empty() { window.clone() } else { own };
+    packets.insert(
+        packets.partition_point(|packet| packet.stamp_ns < event_ns),
+        logged,
+    );
+    Some(Gap::new(OmissionCause::OnlyLoggedPacket, period))
 }
 
 /// An analyzer logs a packet without its tags and tunnels, and may have reassembled it.

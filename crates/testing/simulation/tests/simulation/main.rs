@@ -38,3 +38,14 @@ fn no_seed_makes_a_file_claim_more_than_was_recorded() {
     println!("seeds {first}..{seed}: {files} files, of which {with_room} had room for everything");
     assert!(seed - first < 20 || (files / 10..files).contains(&with_room));
 }
+
+#[test]
+fn seeds_with_rare_cases_hold() {
+    for seed in [1292, 1341, 1409, 1411, 1489, 1604, 1644] {
+        assert_eq!(
+            run::run(&generate::scenario(seed)).violations,
+            [""; 0],
+            "seed {seed}"
+        );
+    }
+}
