@@ -272,6 +272,9 @@ spec:
                         description: "Message of the signature, at most 512 characters. Absent: not reported."
                         maxLength: 512
                         type: string
+                      needsOtherFlows:
+                        description: "Whether the rule or its protocol involves other flows, as a threshold or an FTP transfer does. Absent: not known."
+                        type: boolean
                       packetDigest:
                         description: "Hash of the headers of the packet that raised the alert, at most 16 characters. Absent: not reported."
                         maxLength: 16
@@ -351,7 +354,7 @@ spec:
                   reason: FieldValueForbidden
                   rule: self.source == 'HubbleDrop' || !has(self.hubble)
               fromArchive:
-                description: "If true, the job reads the flow of forEvent from the node's archive. The capture spans that flow, so duration and preTrigger have no effect. It needs requestType Manual, and forEvent with both addresses. Absent: false. Immutable."
+                description: "If true, the job reads the flow of forEvent from the node's archive. The capture spans that flow, so duration and preTrigger have no effect. It needs requestType Manual, and forEvent with both addresses, or with an alert and no flow. Absent: false. Immutable."
                 type: boolean
               maxSize:
                 anyOf:
@@ -607,6 +610,9 @@ spec:
                         description: "Message of the signature, at most 512 characters. Absent: not reported."
                         maxLength: 512
                         type: string
+                      needsOtherFlows:
+                        description: "Whether the rule or its protocol involves other flows, as a threshold or an FTP transfer does. Absent: not known."
+                        type: boolean
                       packetDigest:
                         description: "Hash of the headers of the packet that raised the alert, at most 16 characters. Absent: not reported."
                         maxLength: 16
@@ -726,8 +732,10 @@ spec:
               reason: FieldValueForbidden
               rule: self.requestType == 'Policy' || !has(self.deduplicationKey)
             - fieldPath: .fromArchive
-              message: may be true only when requestType is Manual and forEvent.flow has both addresses
-              rule: "!has(self.fromArchive) || !self.fromArchive || (self.requestType == 'Manual' && has(self.forEvent) && has(self.forEvent.flow) && has(self.forEvent.flow.sourceIP) && has(self.forEvent.flow.destinationIP))"
+              message: >-
+                may be true only when requestType is Manual and forEvent.flow has both
+                addresses, or is absent from an alert
+              rule: "!has(self.fromArchive) || !self.fromArchive || (self.requestType == 'Manual' && has(self.forEvent) && (has(self.forEvent.flow) ? has(self.forEvent.flow.sourceIP) && has(self.forEvent.flow.destinationIP) : has(self.forEvent.suricata)))"
             - fieldPath: .requestType
               message: "is immutable: leave it as it was and create another CaptureJob"
               rule: >-

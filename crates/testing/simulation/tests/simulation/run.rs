@@ -65,7 +65,7 @@ fn timeline(scenario: &Scenario) -> Vec<(u64, Happening<'_>)> {
             Disturbance::Crowd => all.extend(noise(FLOW_HISTORY_BYTES, usize::MAX)),
             Disturbance::RingFull => {}
             Disturbance::Restart => {
-                all.extend([(period.start, Happening::Stop), (period.end, Happening::Start)])
+                all.extend([(period.start, Happening::Stop), (period.end, Happening::Start)]);
             }
             Disturbance::PowerCut => all.extend([
                 (period.start - UNSYNCED_NS, Happening::LastSync),
