@@ -142,7 +142,7 @@ impl Archiver {
         while self.open_queues > 0
             && let Ok(message) = self.inbox.recv()
         {
-            self.take(
+            self.process(
                 message,
                 Now {
                     wall_ns: clock::realtime_ns(),
@@ -157,11 +157,12 @@ impl Archiver {
     pub fn step(&mut self, wall_ns: u64, at: Instant) -> bool {
         self.inbox
             .try_recv()
-            .map(|message| self.take(message, Now { wall_ns, at }))
+            .map(|message| self.process(message, Now { wall_ns, at }))
             .is_ok()
     }
 
-    fn take(&mut self, message: ToArchiver, now: Now) {
+    /// Handles a message, accounts for its memory, and sends the resulting orders to the queues.
+    fn process(&mut self, message: ToArchiver, now: Now) {
         let before = self.followers.buffered_bytes + message_bytes(&message);
         self.handle(message, now);
         self.shared.buffered.fetch_add(

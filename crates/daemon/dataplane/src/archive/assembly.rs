@@ -37,7 +37,8 @@ pub(super) fn has_close(packets: &[Packet<'_>], reset_from_ns: u64) -> bool {
     .end == FlowEnd::Closed
 }
 
-fn kind(parts: &[&FlowPart], packets: &[Packet<'_>]) -> FlowKind {
+/// Reads the kind from the keys of the parts, or from the packets where no key is marked.
+fn flow_kind(parts: &[&FlowPart], packets: &[Packet<'_>]) -> FlowKind {
     if parts.iter().any(|part| part.flow.is_connectionless()) {
         return FlowKind::Connectionless;
     }
@@ -58,11 +59,11 @@ pub(super) fn assemble(flow: &StoredFlow) -> AssembledFlow<'_> {
         flow.parts
             .iter()
             .filter(|part| !part.period.is_empty() || part.records.bytes() > 0)
-            .filter(|part| !logged_frame::is_in(part)),
+            .filter(|part| !logged_frame::is_stored_in(part)),
     );
     parts.sort_by_key(|part| part.period.start);
     let (mut packets, stated_ns) = (distinct_packets(&parts), flow.event.flow_from_ns);
-    let kind = kind(&parts, &packets);
+    let kind = flow_kind(&parts, &packets);
     let last_packet_ns = packets.last().map(|last| last.stamp_ns);
     let cuts = parts
         .iter()
@@ -150,7 +151,7 @@ fn add_proved_gaps(
 ) -> FlowEnd {
     // An outage says nothing about this flow, so it explains no hole.
     let own_gaps = gaps.iter().filter(|gap| gap.interface.is_none());
-    let recorded = Periods::from_iter(own_gaps.map(|gap| gap.period.clone())).missing_in(window);
+    let recorded = gaps::periods(own_gaps).missing_in(window);
     let mut proof = prove(
         kind,
         packets.iter().map(proof_frame),

@@ -165,14 +165,17 @@ impl FrameIndex {
 
     /// Passes a frame to `each`. Returns false when it has left the index or the history.
     pub fn read(&self, history: &mut QueueHistory, number: u64, each: impl FnMut(&Frame<'_>)) -> bool {
-        self.frames.contains(&number) && {
-            let place = (number - self.frames.start) as usize;
-            history.read(
-                number,
-                self.pages[place / PAGE_FRAMES].records[place % PAGE_FRAMES],
-                each,
-            )
-        }
+        self.locate(number)
+            .is_some_and(|(page, place)| history.read(number, self.pages[page].records[place], each))
+    }
+
+    /// The page of a frame, and its place there.
+    fn locate(&self, number: u64) -> Option<(usize, usize)> {
+        let place = self
+            .frames
+            .contains(&number)
+            .then(|| (number - self.frames.start) as usize)?;
+        Some((place / PAGE_FRAMES, place % PAGE_FRAMES))
     }
 
     /// The time from which the index and the history have every frame.

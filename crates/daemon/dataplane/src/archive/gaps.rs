@@ -9,8 +9,8 @@ pub(super) fn overlap(one: &Range<u64>, other: &Range<u64>) -> Option<Range<u64>
     Some(one.start.max(other.start)..one.end.min(other.end)).filter(|both| !both.is_empty())
 }
 
-pub(super) fn periods(gaps: &[Gap]) -> Periods {
-    gaps.iter().map(|gap| gap.period.clone()).collect()
+pub(super) fn periods<'a>(gaps: impl IntoIterator<Item = &'a Gap>) -> Periods {
+    gaps.into_iter().map(|gap| gap.period.clone()).collect()
 }
 
 /// Makes a gap include another.

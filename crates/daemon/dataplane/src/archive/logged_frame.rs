@@ -30,7 +30,7 @@ pub(super) fn part(event: &ArchiveEvent, stamp_ns: u64, snaplen: usize, empty: F
     })
 }
 
-pub(super) fn is_in(part: &FlowPart) -> bool {
+pub(super) fn is_stored_in(part: &FlowPart) -> bool {
     part.flow == part.flow.logged()
 }
 
@@ -44,7 +44,7 @@ pub(super) fn insert<'a>(
     let mut stored = flow
         .parts
         .iter()
-        .filter(|part| is_in(part))
+        .filter(|part| is_stored_in(part))
         .flat_map(|part| part.records.packets());
     let logged = stored.find(|packet| packet.stamp_ns == event_ns)?;
     let is_original = |packet: &Packet<'_>| {
@@ -65,28 +65,24 @@ pub(super) fn insert<'a>(
     Some(Gap::new(OmissionCause::OnlyLoggedPacket, period))
 }
 
-/// An analyzer logs a packet without its tags and tunnels, and may have reassembled it.
+/// Whether a frame has the logged packet. An analyzer strips tags and tunnels, and may reassemble fragments.
 pub(super) fn is_copy(logged: &[u8], frame: &[u8]) -> bool {
     let Some(wanted) = Packets::of(logged).last() else {
         return logged == frame;
     };
     Packets::of(frame).any(|packet| {
-        match (
-            packet
-                .fragment_part()
-                .filter(|_| wanted.fragment_part().is_none()),
-            packet.payload().zip(wanted.payload()),
-        ) {
-            (Some(_), Some((first, whole))) => {
-                packet.addresses() == wanted.addresses() && begin_alike(first.bytes, whole.bytes)
+        let is_reassembled = packet.fragment_part().is_some() && wanted.fragment_part().is_none();
+        match packet.payload().zip(wanted.payload()) {
+            Some((first, whole)) if is_reassembled => {
+                packet.addresses() == wanted.addresses() && have_same_prefix(first.bytes, whole.bytes)
             }
-            _ => begin_alike(packet.network(), wanted.network()),
+            _ => have_same_prefix(packet.network(), wanted.network()),
         }
     })
 }
 
-/// A snaplen may have cut either.
-fn begin_alike(one: &[u8], other: &[u8]) -> bool {
+/// Compares only the bytes that both have, because a snaplen may have cut either.
+fn have_same_prefix(one: &[u8], other: &[u8]) -> bool {
     let length = one.len().min(other.len()).min(COMPARED_BYTES);
     one == other || (length >= 8 && one[..length] == other[..length])
 }

@@ -1,4 +1,4 @@
-//! Finds the frame of an event whose name for its flow has no hash: it lacks the ports, one address, or both.
+//! Finds the frame of an event that lacks the ports, one address, or both.
 //!
 //! An analyzer logs no ports for fragments and broken headers, no addresses for a broken IP header, and may log a forwarded
 //! address. But it logs the time, and the flow history has headers of every flow in every second.
@@ -15,11 +15,11 @@ const TCP: u8 = 6;
 const UDP: u8 = 17;
 const SCTP: u8 = 132;
 /// An analyzer names a packet by such an extension header if it does not get past it, or by 255.
-const NO_PROTOCOLS: [u8; 6] = [0, 43, 44, 51, 60, 255];
-/// A mark of bulk stands for a second.
-const FAR_NS: u64 = STAMP_DELAY_NS + 1_000_000_000;
+const UNSPECIFIC_PROTOCOLS: [u8; 6] = [0, 43, 44, 51, 60, 255];
+/// How far back a search goes when no frame has the event's time. A mark of bulk can be a second old.
+const WIDE_SEARCH_NS: u64 = STAMP_DELAY_NS + 1_000_000_000;
 /// Searches of that whole time in one tick. Each can take milliseconds.
-const MAX_FAR_SEARCHES: usize = 32;
+const MAX_WIDE_SEARCHES: usize = 32;
 
 pub(super) fn has_no_flow(event: &ArchiveEvent) -> bool {
     event.hints.unknown_addresses == [true; 2]
@@ -27,7 +27,7 @@ pub(super) fn has_no_flow(event: &ArchiveEvent) -> bool {
 
 pub(super) fn is_needed(ArchiveEvent { flow, hints, .. }: &ArchiveEvent) -> bool {
     hints.unknown_addresses.contains(&true)
-        || NO_PROTOCOLS.contains(&flow.protocol)
+        || UNSPECIFIC_PROTOCOLS.contains(&flow.protocol)
         || (matches!(flow.protocol, TCP | UDP | SCTP) && ports(flow).is_none())
 }
 
@@ -37,14 +37,14 @@ fn ports(flow: &FlowIdentity) -> Option<[u16; 2]> {
 
 pub(super) struct Resolver<'a> {
     history: &'a PinnedChunks,
-    far_searches: usize,
+    wide_searches: usize,
 }
 
 impl<'a> Resolver<'a> {
     pub fn new(history: &'a PinnedChunks) -> Self {
         Self {
             history,
-            far_searches: 0,
+            wide_searches: 0,
         }
     }
 
@@ -67,8 +67,8 @@ impl<'a> Resolver<'a> {
                 .map(|(_, found)| found)
         };
         within(SAME_STAMP_NS, SAME_STAMP_NS).or_else(|| {
-            self.far_searches += 1;
-            (self.far_searches <= MAX_FAR_SEARCHES).then(|| within(FAR_NS, REORDER_NS))?
+            self.wide_searches += 1;
+            (self.wide_searches <= MAX_WIDE_SEARCHES).then(|| within(WIDE_SEARCH_NS, REORDER_NS))?
         })
     }
 
@@ -97,8 +97,8 @@ impl<'a> Resolver<'a> {
             let is_unlikely = ports(&event.flow).is_none() && !hides_ports(&packet);
             let may_stand_for_it =
                 record.marks_bulk || record.frame.stamp_ns.abs_diff(event.time_ns) <= SAME_STAMP_NS;
-            let is_elsewhere = decode::is_in_other_vlan(record.frame.bytes, &event.flow.vlans, None);
-            ((!is_unlikely || may_stand_for_it) && !is_elsewhere).then_some((is_unlikely, packet))
+            let is_in_other_vlan = decode::is_in_other_vlan(record.frame.bytes, &event.flow.vlans, None);
+            ((!is_unlikely || may_stand_for_it) && !is_in_other_vlan).then_some((is_unlikely, packet))
         };
         let mut times = (!event.is_late)
             .then_some(event.time_ns)
@@ -149,7 +149,7 @@ fn fits(ArchiveEvent { flow, hints, .. }: &ArchiveEvent, packet: &Packet<'_>) ->
         (hints.unknown_addresses[stated] || flow.addresses[stated] == addresses[own])
             && ports(flow).is_none_or(|ports| packet.ports().is_some_and(|found| found[own] == ports[stated]))
     };
-    (NO_PROTOCOLS.contains(&flow.protocol) || packet.protocol() == Some(flow.protocol))
+    (UNSPECIFIC_PROTOCOLS.contains(&flow.protocol) || packet.protocol() == Some(flow.protocol))
         && ((is_end(0, 0) && is_end(1, 1)) || (is_end(0, 1) && is_end(1, 0)))
 }
 

@@ -187,11 +187,11 @@ impl ReceiveLoop {
 
     /// Handles the pending commands, and receives once.
     pub fn step(&mut self) -> StepOutcome {
-        self.step_by(clock::realtime_ns)
+        self.step_with_clock(clock::realtime_ns)
     }
 
-    /// The same by another clock.
-    pub fn step_by(&mut self, clock: impl Fn() -> u64) -> StepOutcome {
+    /// As [`Self::step`], but reads the time from `clock`.
+    pub fn step_with_clock(&mut self, clock: impl Fn() -> u64) -> StepOutcome {
         let now = clock();
         self.check_clock_step(now);
         let message = loop {

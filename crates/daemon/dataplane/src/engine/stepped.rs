@@ -52,7 +52,7 @@ impl SteppedEngine {
         let mut is_busy = true;
         while std::mem::take(&mut is_busy) {
             self.queues.retain_mut(|queue| {
-                let outcome = queue.step_by(|| now_ns);
+                let outcome = queue.step_with_clock(|| now_ns);
                 is_busy |= matches!(outcome, StepOutcome::Busy);
                 !matches!(outcome, StepOutcome::Stopped)
             });

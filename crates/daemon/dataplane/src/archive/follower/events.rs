@@ -27,10 +27,15 @@ impl Follower {
             let is_near = until_event
                 .last()
                 .is_some_and(|last| last.stamp_ns + SAME_STAMP_NS >= event_ns);
-            // An earlier deposit may have the packet. The export decides.
-            let logged =
-                logged_frame::part(&event, event_ns, self.snaplen(), without_period()).filter(|_| !is_near);
-            let miss = self.miss(event_ns, event.is_late, gaps, tap).filter(|_| !is_near);
+            let (logged, miss) = if is_near {
+                (None, None)
+            } else {
+                // An earlier deposit may have the packet. The export decides.
+                (
+                    logged_frame::part(&event, event_ns, self.snaplen(), without_period()),
+                    self.miss(event_ns, event.is_late, gaps, tap),
+                )
+            };
             let outcome = match miss {
                 Some(_) if logged.is_none() => ArchiveOutcome::Missing,
                 None if self.incomplete_from_ns > event_ns + SAME_STAMP_NS => ArchiveOutcome::Whole,

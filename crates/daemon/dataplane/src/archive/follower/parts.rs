@@ -22,7 +22,7 @@ const OPEN_TIMEOUT: Duration = Duration::from_secs(7500);
 /// Each deposit can cost two pages of the disk. So frames wait for a quarter of the time since the last event, up to this.
 const MAX_DELAY: Duration = Duration::from_secs(60);
 /// Frames after a reset may refute the end that is stored, so they wait only this long.
-const REFUTING_DELAY: Duration = Duration::from_secs(1);
+const MAX_DELAY_AFTER_END: Duration = Duration::from_secs(1);
 /// A flow's first SYN may follow its event by so much, if it was sent again or the clocks differ.
 const LATE_OPENING_NS: u64 = 2_000_000_000;
 
@@ -94,7 +94,7 @@ impl Follower {
         }
         let is_last = self.end_ns <= tap.reached_ns;
         let has_timed_out = is_last && is_silent && !self.has_stated_end;
-        let has_waited = (self.has_stated_end && now - self.deposited_at >= REFUTING_DELAY)
+        let has_waited = (self.has_stated_end && now - self.deposited_at >= MAX_DELAY_AFTER_END)
             || self.records.bytes() >= FlowPart::FULL_BYTES
             || now - self.deposited_at >= (age / 4).min(MAX_DELAY);
         if !self.events.is_empty() || has_timed_out || (!self.is_idle() && (has_waited || is_last || hurries))

@@ -6,22 +6,14 @@ use trawl_filter::decode::Packets;
 use trawl_filter::flow_table::flow_hash;
 use trawl_filter::{Datagram, Flow};
 
-use super::{FlowTag, FrameIndex, PAGE_FRAMES};
+use super::{FlowTag, FrameIndex};
 use crate::ring::history::QueueHistory;
 
 /// The fragments of a datagram follow each other closely, so few are remembered.
 const MAX_FRAGMENTS: usize = 128;
 
 impl FrameIndex {
-    /// The page of a frame, and its place there.
-    fn locate(&self, number: u64) -> Option<(usize, usize)> {
-        let place = self
-            .frames
-            .contains(&number)
-            .then(|| (number - self.frames.start) as usize)?;
-        Some((place / PAGE_FRAMES, place % PAGE_FRAMES))
-    }
-
+    /// Indexes a frame under the flow of each tunnel around it.
     /// An analyzer names a tunnel's flow when a rule matches the outer headers, or when it does not decode that tunnel.
     #[inline(never)]
     pub fn add_tunnels(&mut self, number: u64, frame: &[u8]) {
