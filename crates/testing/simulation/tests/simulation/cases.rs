@@ -91,7 +91,7 @@ fn exported(
 }
 
 /// A connection of seven frames that has then been idle for 20 seconds.
-fn greeted() -> Hosts {
+fn idle_connection() -> Hosts {
     let tuple = Tuple {
         addresses: [[192, 0, 2, 1].into(), [192, 0, 2, 2].into()],
         protocol: TCP,
@@ -99,7 +99,7 @@ fn greeted() -> Hosts {
     };
     let mut hosts = Hosts::new(tuple, BOOT_NS + 100 * SECOND);
     hosts.handshake(0);
-    (0..2).for_each(|side| hosts.say(side, 5));
+    (0..2).for_each(|side| hosts.send_acknowledged(side, 5));
     hosts.now_ns += 20 * SECOND;
     hosts
 }
@@ -109,7 +109,7 @@ fn connection_that_suricata_forgot_begins_at_its_syn_or_says_so() {
     let scenario = alert_on(replayed(include_bytes!("cases/idle-before-alert.pcap")), 7, 7);
     exported(&scenario, 14, true, &[]);
     exported(
-        &disturbed(scenario.clone(), Disturbance::Crowd, &[6]),
+        &disturbed(scenario.clone(), Disturbance::FlowFlood, &[6]),
         14,
         true,
         &[],
@@ -173,7 +173,7 @@ fn tunnel_is_whole_and_does_not_end_with_its_connection() {
 
 #[test]
 fn request_before_a_fin_and_a_late_reset_is_kept() {
-    let mut hosts = greeted();
+    let mut hosts = idle_connection();
     hosts.segment(0, ACK, 21);
     hosts.segment(0, FIN | ACK, 0);
     hosts.now_ns += 20 * SECOND;
@@ -182,9 +182,9 @@ fn request_before_a_fin_and_a_late_reset_is_kept() {
     let alert = &mut scenario.alerts[0];
     (alert.is_late, alert.time_ns, alert.arrival_ns) =
         (true, alert.time_ns + 62 * SECOND, alert.arrival_ns + 62 * SECOND);
-    for crowds in [&[6, 8][..], &[6, 8, 9], &[6, 9], &[8]] {
+    for floods in [&[6, 8][..], &[6, 8, 9], &[6, 9], &[8]] {
         exported(
-            &disturbed(scenario.clone(), Disturbance::Crowd, crowds),
+            &disturbed(scenario.clone(), Disturbance::FlowFlood, floods),
             10,
             true,
             &[],
@@ -194,7 +194,7 @@ fn request_before_a_fin_and_a_late_reset_is_kept() {
 
 #[test]
 fn oracle_finds_a_missing_an_invented_and_an_unclosed_frame() {
-    let mut hosts = greeted();
+    let mut hosts = idle_connection();
     hosts.close(0);
     let scenario = alert_on(hosts.conversation, 0, 3);
     let forgeries: [fn(&mut ExportedFile); 3] = [

@@ -68,7 +68,7 @@ impl Hosts {
         packets
     }
 
-    fn carry(&mut self, side: usize, packet: &[u8], is_fragment: bool, role: Role) {
+    fn encapsulate(&mut self, side: usize, packet: &[u8], is_fragment: bool, role: Role) {
         let Some(tunnel) = self.conversation.tunnel.map(|tunnel| tunnel.sent_by(side)) else {
             return self.push(side, packet, is_fragment, role);
         };
@@ -87,7 +87,7 @@ impl Hosts {
             role
         };
         for packet in &packets {
-            self.carry(side, packet, packets.len() > 1, role);
+            self.encapsulate(side, packet, packets.len() > 1, role);
         }
     }
 
@@ -113,7 +113,7 @@ impl Hosts {
         self.segment_as(side, flags, bytes, Role::Ordinary);
     }
 
-    pub fn say(&mut self, side: usize, bytes: usize) {
+    pub fn send_acknowledged(&mut self, side: usize, bytes: usize) {
         self.segment(side, ACK, bytes);
         self.segment(1 - side, ACK, 0);
     }
@@ -173,7 +173,7 @@ impl Hosts {
         match self.rng.u8(..24) {
             0 => {
                 self.conversation.needs_complete_history = true;
-                (0..self.rng.u8(20..100)).for_each(|_| self.say(side, 1400));
+                (0..self.rng.u8(20..100)).for_each(|_| self.send_acknowledged(side, 1400));
             }
             // A retransmission, two segments out of order, and a keep-alive.
             1 | 2 => self.segment_at(side, 0, ACK, bytes, Role::Ordinary),
@@ -200,7 +200,7 @@ impl Hosts {
             }
             _ => {}
         }
-        self.say(side, bytes);
+        self.send_acknowledged(side, bytes);
     }
 
     fn ending(&mut self) {
@@ -214,7 +214,7 @@ impl Hosts {
                 if ending == 2 {
                     return self.segment_as(1 - side, RST | ACK, 0, Role::Closing);
                 }
-                self.say(1 - side, 200);
+                self.send_acknowledged(1 - side, 200);
                 if ending == 3 {
                     self.segment(1 - side, FIN | ACK, 0);
                     self.segment_as(side, ACK, 0, Role::Closing);
@@ -251,7 +251,7 @@ impl Hosts {
         } else {
             vec![0x45; 12]
         };
-        self.carry(0, &packet, false, Role::Ordinary);
+        self.encapsulate(0, &packet, false, Role::Ordinary);
         self.connection = own;
     }
 }

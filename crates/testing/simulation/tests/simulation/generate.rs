@@ -3,7 +3,7 @@
 use fastrand::Rng;
 
 use crate::conversation;
-use crate::scenario::Disturbance::{Bulk, Crowd, PowerCut, Restart, RingFull};
+use crate::scenario::Disturbance::{Bulk, FlowFlood, PowerCut, Restart, RingFull};
 use crate::scenario::{
     Alert, BOOT_NS, CLOSED_TIMEOUT, DATAGRAM_TIMEOUT, MS, Naming, Role, SECOND, Scenario, TCP_TIMEOUT,
 };
@@ -21,7 +21,7 @@ pub fn scenario(seed: u64) -> Scenario {
         disturbances: vec![],
     };
     scenario.alerts = (0..20).filter_map(|_| alert(&scenario, rng)).collect();
-    let kinds = [Bulk, Crowd, Crowd, RingFull, Restart, PowerCut];
+    let kinds = [Bulk, FlowFlood, FlowFlood, RingFull, Restart, PowerCut];
     let kinds = &kinds[..rng.choice([1, 3, 4, 6, 6]).unwrap()];
     for _ in 0..rng.u8(..12) {
         // Close to a frame or an alert, where it does most harm.

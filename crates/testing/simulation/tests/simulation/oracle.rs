@@ -6,7 +6,7 @@ use trawl_artifact::omission::OmissionCause;
 use trawl_control::ArchiveOutcome;
 
 use crate::export::ExportedFile;
-use crate::scenario::Disturbance::{Bulk, Crowd, PowerCut, Restart, RingFull};
+use crate::scenario::Disturbance::{Bulk, FlowFlood, PowerCut, Restart, RingFull};
 use crate::scenario::{
     Alert, BOOT_NS, Conversation, DATAGRAM_TIMEOUT, Naming, Role, SECOND, Scenario, SentFrame, TCP_TIMEOUT,
 };
@@ -235,7 +235,7 @@ impl<'a> Oracle<'a> {
             && own.iter().map(|frame| frame.bytes.len()).sum::<usize>() <= scenario.max_flow_bytes as usize
             && bytes < HISTORY_BYTES / 2
             && !scenario.has(&[RingFull, Restart, PowerCut], past.start - 60 * SECOND..u64::MAX)
-            && !scenario.has(&[Crowd], past.clone())
+            && !scenario.has(&[FlowFlood], past.clone())
             && !(self.conversation.needs_complete_history && scenario.has(&[Bulk], past))
     }
 

@@ -1,4 +1,4 @@
-//! Plays a scenario to a sensor. The clock moves in ticks after each happening, and leaps through silence.
+//! Plays a scenario to a sensor. The clock moves in ticks after each step, and leaps through silence.
 
 use std::collections::HashMap;
 
@@ -16,7 +16,7 @@ const LEAP_NS: u64 = 30 * SECOND;
 const UNSYNCED_NS: u64 = 3 * SECOND;
 const NOISE_BYTES: usize = 4000;
 
-enum Happening<'a> {
+enum Step<'a> {
     Frame(&'a SentFrame),
     Noise { queue: usize, flow: u32 },
     Alert(usize),
@@ -34,19 +34,19 @@ pub struct Report {
     pub with_room: usize,
 }
 
-fn timeline(scenario: &Scenario) -> Vec<(u64, Happening<'_>)> {
+fn timeline(scenario: &Scenario) -> Vec<(u64, Step<'_>)> {
     let frames = scenario
         .conversations
         .iter()
         .flat_map(|conversation| &conversation.frames);
     let mirrored = frames.filter(|frame| frame.role != Role::Unmirrored && frame.stamp_ns >= BOOT_NS);
-    let mut all = Vec::from_iter(mirrored.map(|frame| (frame.stamp_ns, Happening::Frame(frame))));
+    let mut all = Vec::from_iter(mirrored.map(|frame| (frame.stamp_ns, Step::Frame(frame))));
     for (alert, stated) in scenario.alerts.iter().enumerate() {
-        all.push((stated.arrival_ns, Happening::Alert(alert)));
+        all.push((stated.arrival_ns, Step::Alert(alert)));
         all.extend(stated.early_export_ns.map(|ns| {
             (
                 ns,
-                Happening::Export {
+                Step::Export {
                     alert,
                     is_final: false,
                 },
@@ -57,20 +57,20 @@ fn timeline(scenario: &Scenario) -> Vec<(u64, Happening<'_>)> {
         let noise = |bytes: usize, flows: usize| {
             (0..bytes / NOISE_BYTES).map(move |at| {
                 let (queue, flow) = (at % flows, number << 16 | (at % flows) as u32);
-                (period.start + at as u64, Happening::Noise { queue, flow })
+                (period.start + at as u64, Step::Noise { queue, flow })
             })
         };
         match kind {
             Disturbance::Bulk => all.extend(noise(HISTORY_BYTES * 5 / 4, scenario.queues)),
-            Disturbance::Crowd => all.extend(noise(FLOW_HISTORY_BYTES, usize::MAX)),
+            Disturbance::FlowFlood => all.extend(noise(FLOW_HISTORY_BYTES, usize::MAX)),
             Disturbance::RingFull => {}
             Disturbance::Restart => {
-                all.extend([(period.start, Happening::Stop), (period.end, Happening::Start)]);
+                all.extend([(period.start, Step::Stop), (period.end, Step::Start)]);
             }
             Disturbance::PowerCut => all.extend([
-                (period.start - UNSYNCED_NS, Happening::LastSync),
-                (period.start, Happening::Kill),
-                (period.end, Happening::Start),
+                (period.start - UNSYNCED_NS, Step::LastSync),
+                (period.start, Step::Kill),
+                (period.end, Step::Start),
             ]),
         }
     }
@@ -79,7 +79,7 @@ fn timeline(scenario: &Scenario) -> Vec<(u64, Happening<'_>)> {
     all.extend((0..scenario.alerts.len()).map(|alert| {
         (
             end_ns,
-            Happening::Export {
+            Step::Export {
                 alert,
                 is_final: true,
             },
@@ -102,8 +102,8 @@ pub fn run(scenario: &Scenario) -> Report {
     let (mut report, mut events, mut outcomes, mut synced) =
         (Report::default(), vec![], HashMap::new(), None);
     let (mut now_ns, mut last_ns) = (BOOT_NS, BOOT_NS);
-    for (ns, happening) in timeline(scenario) {
-        let may_wait_in_ring = matches!(happening, Happening::Frame(_) | Happening::Noise { .. });
+    for (ns, step) in timeline(scenario) {
+        let may_wait_in_ring = matches!(step, Step::Frame(_) | Step::Noise { .. });
         while now_ns + if may_wait_in_ring { 3 * MS } else { 0 } < ns {
             now_ns = ns.min(
                 now_ns
@@ -123,16 +123,16 @@ pub fn run(scenario: &Scenario) -> Report {
             }
         }
         last_ns = ns;
-        match happening {
-            Happening::Frame(frame) => sensor.offer(
+        match step {
+            Step::Frame(frame) => sensor.offer(
                 frame.queue,
                 ns,
                 frame.bytes.clone(),
                 scenario.has(&[Disturbance::RingFull], ns..ns + 1),
             ),
-            Happening::Noise { queue, flow } => sensor.offer(queue, ns, noise(flow), false),
-            Happening::Alert(alert) => events.push(event(scenario, alert)),
-            Happening::Export { alert, is_final } => {
+            Step::Noise { queue, flow } => sensor.offer(queue, ns, noise(flow), false),
+            Step::Alert(alert) => events.push(event(scenario, alert)),
+            Step::Export { alert, is_final } => {
                 let file = export(scenario, alert, &sensor.target, ns);
                 let oracle = Oracle::new(scenario, alert, outcomes.get(&alert).copied());
                 report.with_room += usize::from(is_final && oracle.had_room());
@@ -141,10 +141,10 @@ pub fn run(scenario: &Scenario) -> Report {
                     .extend(oracle.judge(file.as_ref(), is_final).err());
                 report.files.extend(file);
             }
-            Happening::LastSync => synced = Some(sensor.disk()),
-            Happening::Stop => sensor.stop(),
-            Happening::Kill => sensor.kill(),
-            Happening::Start => {
+            Step::LastSync => synced = Some(sensor.disk()),
+            Step::Stop => sensor.stop(),
+            Step::Kill => sensor.kill(),
+            Step::Start => {
                 let mut disk = sensor.disk();
                 if let Some(earlier) = synced.take() {
                     disk.tear(&earlier, &mut Rng::with_seed(ns));

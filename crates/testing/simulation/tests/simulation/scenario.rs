@@ -89,7 +89,7 @@ pub enum Disturbance {
     /// One transfer overwrites the complete history.
     Bulk,
     /// Many short flows overwrite the flow history too.
-    Crowd,
+    FlowFlood,
     RingFull,
     Restart,
     /// Also tears what was written in the last seconds.
