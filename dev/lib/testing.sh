@@ -132,6 +132,19 @@ down_all() {
   rmdir "$TRAWL_DEV_STATE" 2>/dev/null || true
 }
 
+# down_killed_runs: what earlier runs have left in their state roots, whose names end in their pid. SIGKILL lets no run
+# clean up, and the cluster that it leaves would keep its name from every later run.
+down_killed_runs() {
+  local root
+  for root in "${TRAWL_DEV_STATE%.*}".[0-9]*; do
+    # Another program can have the pid by now.
+    if [ -O "$root" ] && ! grep -qs test "/proc/${root##*.}/cmdline"; then
+      say "bringing down what a killed run has left in $root"
+      TRAWL_DEV_STATE=$root FAILED=0 down_all
+    fi
+  done
+}
+
 # run_areas AREA...: each by its function area_NAME, in a shell of its own, so that a failed set-up ends that area only.
 # With RESUME set, it skips the areas that the file $PASSED_AREAS lists. It adds those that pass, and counts the
 # others in FAILED_AREAS. Callers have loaded dev/schedule.
