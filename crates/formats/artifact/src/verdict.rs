@@ -3,6 +3,7 @@
 //! The verdict is a comment of the capture file. The signed hash covers it there, it stays with a file that is copied
 //! without its manifest, and programs of 0.1.0, which refuse a manifest with unknown fields, still verify the capture.
 
+mod caveats;
 mod judge;
 mod shortfalls;
 #[cfg(test)]
@@ -104,20 +105,6 @@ impl Verdict {
     #[must_use]
     pub fn with_remark(self, remark: &str) -> Self {
         Self::new(self.finding, [&self.message, REMARK_SEPARATOR, remark].concat())
-    }
-
-    /// Adds remarks that the comment must have in full, and shortens the message to make room for them.
-    fn with_essential_remarks(self, remarks: impl Iterator<Item = String>) -> Self {
-        let remarks = String::from_iter(remarks.map(|text| format!("{REMARK_SEPARATOR}{text}")));
-        if remarks.is_empty() {
-            return self;
-        }
-        let taken = format!("{COMMENT_PREFIX}{}: {remarks}", self.finding).len();
-        let mut message = clean(&self.message, COMMENT_BYTES.saturating_sub(taken));
-        if message != self.message {
-            message.truncate(message.rfind(REMARK_SEPARATOR).unwrap_or(message.len()));
-        }
-        Self::new(self.finding, message + &remarks)
     }
 
     /// The comment for the section header. Its length is always the same.

@@ -1,7 +1,6 @@
 //! Finds the packet that caused the event in a capture file.
 
 mod fragments;
-mod other_flows;
 mod probe;
 #[cfg(test)]
 mod tests;
@@ -95,7 +94,7 @@ pub(crate) fn judge(
             is_partly_excluded: forward != Rejected::None || reverse == Rejected::Some,
         },
     };
-    let verdict = search.judge(manifest);
+    let verdict = search.judge_content(manifest);
     let is_trigger = trigger != TriggerMatch::ByTime || verdict.finding.is_captured() != Some(false);
     let has_mark = mark.is_some();
     if let Some(Mark { end, comment }) = mark.filter(|_| is_trigger) {
@@ -108,7 +107,9 @@ pub(crate) fn judge(
     if manifest.archive.is_some() && found.has_flow && found.wire_bytes == 0 && !has_mark {
         verdict = verdict.with_remark(ONLY_LATER);
     }
-    let verdict = other_flows::add_to(verdict, &details, manifest);
+    // A dropped packet has no rule.
+    let needs_other_flows = details.severity.map_or(Some(false), |_| details.needs_other_flows);
+    let verdict = verdict.with_caveats(manifest, needs_other_flows);
     comment::replace(file, &Verdict::placeholder().to_comment(), &verdict.to_comment())
 }
 
@@ -171,7 +172,7 @@ impl Candidates {
             .transpose()?;
         let test_flow = |packet: &Packet| {
             if wanted.filter.is_empty() {
-                let fits = has_digest(&packet.data, wanted) || may_lack_addresses(packet);
+                let fits = has_digest(&packet.data, wanted) || decode::lacks_sound_ip(&packet.data, packet.wire_length);
                 return (fits, fits);
             }
             let matches = |filter: &Filter| filter.matches(&packet.data, packet.wire_length);
@@ -345,14 +346,6 @@ fn is_on_one_packet(details: &FlowDetails) -> bool {
     details.severity.is_some()
         && details.flow_start_ns.is_none()
         && details.flow.is_none_or(|flow| flow.ports.is_none())
-}
-
-/// Whether the frame has no IP packet, or a broken one.
-fn may_lack_addresses(packet: &Packet) -> bool {
-    Packets::of(&packet.data)
-        .last()
-        .is_none_or(|innermost| !innermost.is_ip())
-        || decode::problem(&packet.data, packet.wire_length).is_some()
 }
 
 fn is_cut(packet: &Packet) -> bool {

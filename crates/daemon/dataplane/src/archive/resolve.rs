@@ -82,7 +82,7 @@ impl<'a> Resolver<'a> {
              }| {
                 let age_ns = (event.time_ns + SAME_STAMP_NS).checked_sub(frame.stamp_ns)?;
                 let fits = match logged.is_empty() {
-                    true => age_ns <= 2 * SAME_STAMP_NS && has_no_whole_ip_packet(&frame),
+                    true => age_ns <= 2 * SAME_STAMP_NS && decode::lacks_sound_ip(frame.bytes, frame.wire_length),
                     false => age_ns <= STAMP_DELAY_NS && logged_frame::is_copy(logged, frame.bytes),
                 };
                 (fits && !marks_bulk).then_some((false, frame))
@@ -169,13 +169,4 @@ fn hides_ports(packet: &Packet<'_>) -> bool {
     !has_sound_header
         || packet.fragment_part().is_some()
         || packet.ports().is_none_or(|ports| ports.contains(&0))
-}
-
-fn has_no_whole_ip_packet(frame: &Frame<'_>) -> bool {
-    let payload = Packets::of(frame.bytes)
-        .last()
-        .filter(Packet::is_ip)
-        .and_then(|packet| packet.payload());
-    payload.is_none_or(|payload| payload.bytes.len() < payload.length)
-        || decode::problem(frame.bytes, frame.wire_length).is_some()
 }

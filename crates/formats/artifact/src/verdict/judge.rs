@@ -82,16 +82,19 @@ impl Search {
 
     /// The verdict on the file that `manifest` describes.
     pub fn judge(&self, manifest: &Manifest) -> Verdict {
-        let logged = logged_packet(manifest);
-        let mut verdict = match logged {
+        self.judge_content(manifest).with_caveats(manifest, Some(false))
+    }
+
+    /// The same without [its caveats](Verdict::with_caveats), for a caller that knows more than the manifest.
+    pub fn judge_content(&self, manifest: &Manifest) -> Verdict {
+        let verdict = match logged_packet(manifest) {
             Some(_) => self.judge_logged_packet(manifest),
             None => self.judge_packets(manifest),
         };
-        if let Some(problem) = self.failed_interface(manifest) {
-            verdict = verdict.with_failed_interface(&problem);
+        match self.failed_interface(manifest) {
+            Some(problem) => verdict.with_failed_interface(&problem),
+            None => verdict,
         }
-        let unauthenticated = manifest.archive.and_then(|part| part.authentication_warning());
-        verdict.with_essential_remarks(omission::describe(logged).into_iter().chain(unauthenticated))
     }
 
     /// No gap or loss can have taken the logged packet. It has exactly the event's time, but may have other addresses.
@@ -342,7 +345,7 @@ impl Search {
 pub(super) type Cause = (Finding, String);
 
 /// The omission that marks a packet of the file as the alert's copy.
-fn logged_packet(manifest: &Manifest) -> Option<&Omission> {
+pub(super) fn logged_packet(manifest: &Manifest) -> Option<&Omission> {
     let mut omissions = manifest.omissions.iter();
     omissions.find(|omission| omission.cause == OmissionCause::OnlyLoggedPacket && manifest.packet_count > 0)
 }
