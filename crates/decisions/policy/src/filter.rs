@@ -24,7 +24,7 @@ pub fn selects_by_ports(flow: &Flow) -> bool {
 /// # Errors
 /// The values give no filter, as when the addresses are of two families.
 pub fn flow_filter(flow: &Flow, alert: Option<&Signature>) -> Result<String, Failure> {
-    let protocol = flow.known_protocol();
+    let protocol = flow.known_protocol().filter(|protocol| protocol.is_transport());
     let has_ports = selects_by_ports(flow);
     if let Some(client) = alert.and_then(|alert| alert.unverified_ip).filter(|_| !has_ports) {
         let server = if flow.is_from_client(client) {

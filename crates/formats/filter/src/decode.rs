@@ -24,7 +24,7 @@ pub use packet::{FragmentPart, Packet, Payload};
 pub use ports::{configure_ports, configured_ports};
 pub(crate) use ports::{is_tunnel_port, is_tzsp_port};
 pub use problem::{Problem, lacks_sound_ip, problem, sliced_length};
-pub(crate) use tunnel::{may_carry_packet, resembles_tunnel, udp_tunnel};
+pub(crate) use tunnel::{IP4_IN_IP, IP6_IN_IP, may_carry_packet, resembles_tunnel, udp_tunnel};
 pub use tzsp::PORT as TZSP_PORT;
 
 use crate::view::{ARP, IP4, IP6, Layers, Transport, UDP, be16, is_tag};
@@ -177,20 +177,24 @@ pub fn vlans(frame: &[u8]) -> impl Iterator<Item = u16> {
         .map_while(|tag| is_tag(be16(tag, 0)?).then_some(be16(tag, 2)? & 0xfff))
 }
 
+/// The id 0 only carries a priority, and names no VLAN.
+fn count_vlans(ids: impl Iterator<Item = u16>) -> usize {
+    ids.filter(|id| *id != 0).count()
+}
+
 /// Whether a frame has the VLAN tags of an alert. A NIC may have removed a tag for only one of the two programs.
 #[must_use]
 pub fn has_vlans(frame: &[u8], ids: &[u16]) -> bool {
-    let tags = || vlans(frame).filter(|id| *id != 0);
-    let shared = tags().filter(|id| ids.contains(id)).count();
-    shared > 0 && shared >= tags().count().min(ids.len())
+    let shared = count_vlans(vlans(frame).filter(|id| ids.contains(id)));
+    shared > 0 && shared >= count_vlans(vlans(frame)).min(count_vlans(ids.iter().copied()))
 }
 
 /// Whether a frame cannot belong to an alert with these tags. A mirror may tag only one direction, so a frame without tags
 /// fits every alert. So does a tunnel, whose tags may be inside.
 #[must_use]
 pub fn is_in_other_vlan(frame: &[u8], ids: &[u16], tunnel_port: Option<u16>) -> bool {
-    !ids.is_empty()
-        && vlans(frame).next().is_some()
+    count_vlans(ids.iter().copied()) > 0
+        && count_vlans(vlans(frame)) > 0
         && !has_vlans(frame, ids)
         && Packets::of(frame).with_tunnel_port(tunnel_port).count() == 1
 }

@@ -2,8 +2,8 @@
 
 use std::net::IpAddr;
 
-use crate::decode::{Packet, Packets};
-use crate::view::{SCTP, TCP, Transport, UDP};
+use crate::decode::{IP4_IN_IP, IP6_IN_IP, Packet, Packets, is_tunnel_port};
+use crate::view::{GRE, SCTP, TCP, Transport, UDP};
 
 pub(crate) const PROTOCOLS: [(u8, &str); 5] = [
     (1, "icmp"),
@@ -20,6 +20,13 @@ pub fn protocol_name(number: u8) -> Option<&'static str> {
         .iter()
         .find(|(known, _)| *known == number)
         .map(|(_, name)| *name)
+}
+
+/// Whether this protocol of an event is that of its flow. An analyzer names a packet by an extension header if it does not
+/// get past that, as with a fragment of IPv6, or else by 255.
+#[must_use]
+pub fn names_transport(protocol: u8) -> bool {
+    !matches!(protocol, 0 | 43 | 44 | 51 | 60 | 255)
 }
 
 /// One side of a flow.
@@ -78,6 +85,14 @@ impl Flow {
             protocol: packet.protocol()?,
             endpoints: [source.min(destination), source.max(destination)],
         })
+    }
+
+    /// Whether its protocol or a port is that of a tunnel, whatever one of its packets carries.
+    #[must_use]
+    pub fn may_be_tunnel(&self) -> bool {
+        let mut ports = self.endpoints.iter().filter_map(|end| end.port);
+        matches!(self.protocol, GRE | IP4_IN_IP | IP6_IN_IP)
+            || (self.protocol == UDP && ports.any(is_tunnel_port))
     }
 }
 

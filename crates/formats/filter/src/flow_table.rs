@@ -188,7 +188,8 @@ impl FlowTable {
     pub fn decode(&self, frame: &[u8], wire_length: u32, stamp_ns: u64) -> FlowPacket {
         let conversation = Conversation::of(frame);
         let ConversationHash { value, direction } = conversation.hash(self.seed);
-        let portless = (!conversation.has_ports() && !conversation.is_fragment)
+        // A first fragment counts for its own flow, so that a mark of bulk names the flow that lacks the datagram.
+        let portless = (!conversation.has_ports())
             .then(|| innermost_protocol(frame))
             .flatten();
         let inspected = conversation.segment.filter(|_| self.options.streams);
@@ -207,7 +208,7 @@ impl FlowTable {
                 Content::of(segment.payload(frame), segment.tcp.is_some())
             }),
             direction: direction as u8,
-            has_own_flow: conversation.has_ports() || portless.is_some(),
+            has_own_flow: conversation.has_ports() || (portless.is_some() && !conversation.is_fragment),
             is_fragment: conversation.is_fragment,
             is_plain: conversation.is_plain,
         }
@@ -345,7 +346,7 @@ fn kind_hash(conversation: &Conversation<'_>, portless: Option<u8>, seed: [u64; 
     seed[0].wrapping_mul((conversation.address_length() as u64) << 8 | u64::from(portless.unwrap_or(0)))
 }
 
-/// The [`FlowPacket::hash`] of the frames of a flow that are no fragments. The order of its endpoints does not matter.
+/// The [`FlowPacket::hash`] of the frames of a flow, apart from later fragments. The order of its endpoints does not matter.
 #[must_use]
 pub fn flow_hash(Flow { protocol, endpoints }: &Flow) -> u64 {
     let addresses = endpoints.map(|end| match end.address {
@@ -369,6 +370,13 @@ pub(crate) fn secret_seed() -> [u64; 2] {
     [0, 1].map(|n: u8| random.hash_one(n))
 }
 
+/// `None` for a later fragment.
 fn innermost_protocol(frame: &[u8]) -> Option<u8> {
-    Packets::of(frame).innermost_ip()?.protocol()
+    Some(
+        Packets::of(frame)
+            .innermost_ip()?
+            .layers
+            .transport(frame)?
+            .protocol,
+    )
 }

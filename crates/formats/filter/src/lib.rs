@@ -43,7 +43,7 @@ pub use decode::mirrored_frame;
 pub use error::FilterError;
 pub use expansion::{Compiled, Expansion, Layer, LeftOut, Options, Warning};
 pub use filter_set::{CachedVerdicts, FilterSet, Matches};
-pub use flow::{Endpoint, Flow, Role, protocol_name};
+pub use flow::{Endpoint, Flow, Role, names_transport, protocol_name};
 pub use index::{IndexKey, KeyCondition};
 pub use program::Program;
 pub use selection::Selection;

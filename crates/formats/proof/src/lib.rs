@@ -20,7 +20,7 @@ use std::time::Duration;
 pub use connection::{Connection, ConnectionState};
 pub use decode::{Decoder, Segment};
 pub use periods::Periods;
-use trawl_filter::timeouts;
+use trawl_filter::{Flow, Role, timeouts};
 
 /// An Ethernet frame, which may be cut short.
 #[derive(Clone, Copy, Debug)]
@@ -84,8 +84,9 @@ pub fn prove<'a>(
     recorded: &Periods,
 ) -> Proof {
     let (mut decoder, mut connection) = (Decoder::default(), Connection::default());
-    let (mut first_ns, mut last_ns) = (None, None);
+    let (mut first_ns, mut last_ns, mut has_flow) = (None, None, false);
     for frame in frames {
+        has_flow = has_flow || !matches!(Flow::of(frame.bytes), Some((_, Role::LaterFragment)));
         first_ns.get_or_insert(frame.stamp_ns);
         last_ns = Some(frame.stamp_ns);
         if let Some(segment) = decoder.add(frame).filter(|_| kind == FlowKind::Tcp) {
@@ -97,6 +98,10 @@ pub fn prove<'a>(
     let explained = Periods::from_iter(unrecorded.iter().cloned());
     let mut holes = [connection.take_holes(u64::MAX), decoder.take_holes(u64::MAX)].concat();
     holes.retain(|hole| !explained.overlaps(hole));
+    if first_ns.is_some() && !has_flow {
+        // Without a first fragment the flow was never known, so none of its other packets were looked for.
+        holes = explained.missing_in(window);
+    }
 
     let silence = last_ns
         .filter(|ns| {

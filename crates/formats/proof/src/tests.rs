@@ -268,6 +268,15 @@ fn fragments_count_when_all_are_there() {
 }
 
 #[test]
+fn later_fragments_alone_prove_no_period() {
+    let [first, later] = fragments(&script(">A 101 501 300")[0]);
+    let holes = |frames: &[Vec<u8>]| seconds(&within(FlowKind::Connectionless, frames, 9, &[(0, 9)]).holes);
+    assert_eq!(holes(std::slice::from_ref(&later)), [(0, 9)]);
+    assert_eq!(holes(&[first, later.clone(), later]), [(1, 2)]);
+    assert_eq!(holes(&[]), []);
+}
+
+#[test]
 fn datagram_that_is_too_scattered_is_a_hole() {
     let [mut template, _] = fragments(&script(">A 101 501")[0]);
     for (count, is_whole) in [(32u16, true), (33, false)] {

@@ -76,6 +76,9 @@ pub(crate) fn judge(
     let details = wanted.map(|wanted| wanted.details.clone()).unwrap_or_default();
     let [forward, reverse] = probe::rejected(spec);
     let is_reverse_excluded = reverse == Rejected::All;
+    // The archive offers the filter no packet of another flow.
+    let has_filtered_flow =
+        manifest.archive.is_some() && manifest.loss_balance.is_some_and(|balance| balance.filtered > 0);
     let search = Search {
         event,
         is_late: details.is_late,
@@ -91,7 +94,9 @@ pub(crate) fn judge(
             wire_bytes: found.wire_bytes,
             is_cut: found.has_cut_packet,
             is_reverse_excluded: is_reverse_excluded && !found.has_reverse,
-            is_partly_excluded: forward != Rejected::None || reverse == Rejected::Some,
+            is_partly_excluded: forward != Rejected::None
+                || reverse == Rejected::Some
+                || (has_filtered_flow && !is_reverse_excluded),
         },
     };
     let verdict = search.judge_content(manifest);
@@ -108,7 +113,9 @@ pub(crate) fn judge(
         verdict = verdict.with_remark(ONLY_LATER);
     }
     // A dropped packet has no rule.
-    let needs_other_flows = details.severity.map_or(Some(false), |_| details.needs_other_flows);
+    let needs_other_flows = details
+        .severity
+        .map_or(Some(false), |_| details.needs_other_flows);
     let verdict = verdict.with_caveats(manifest, needs_other_flows);
     comment::replace(file, &Verdict::placeholder().to_comment(), &verdict.to_comment())
 }
@@ -172,7 +179,8 @@ impl Candidates {
             .transpose()?;
         let test_flow = |packet: &Packet| {
             if wanted.filter.is_empty() {
-                let fits = has_digest(&packet.data, wanted) || decode::lacks_sound_ip(&packet.data, packet.wire_length);
+                let fits = has_digest(&packet.data, wanted)
+                    || decode::lacks_sound_ip(&packet.data, packet.wire_length);
                 return (fits, fits);
             }
             let matches = |filter: &Filter| filter.matches(&packet.data, packet.wire_length);

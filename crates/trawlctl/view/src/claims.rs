@@ -8,7 +8,6 @@ mod frames;
 mod tests;
 
 use std::fmt;
-use std::ops::Range;
 
 use jiff::Timestamp;
 use trawl_artifact::archive::Unfollowed;
@@ -17,6 +16,7 @@ use trawl_artifact::manifest::Manifest;
 use trawl_artifact::omission::{Omission, OmissionCause};
 use trawl_artifact::outcome::Outcome;
 use trawl_artifact::verify::timestamp;
+use trawl_events::values::Protocol;
 use trawl_proof::{FlowEnd, FlowKind, Periods, prove};
 
 pub(crate) use frames::FrameHeaders;
@@ -62,7 +62,13 @@ pub(crate) fn check(manifest: &Manifest, comments: &[String], frames: &FrameHead
     };
     let after_last_ns = nanoseconds(last).saturating_add(1);
     let window = nanoseconds(manifest.requested_from)..nanoseconds(archive.until).max(after_last_ns);
-    let gaps = Periods::from_iter(manifest.omissions.iter().filter_map(gap));
+    let gaps = Periods::from_iter(
+        manifest
+            .omissions
+            .iter()
+            .filter(|omission| explains_holes(omission, manifest))
+            .map(|gap| nanoseconds(gap.from)..nanoseconds(gap.until)),
+    );
     let recorded = Periods::from_iter(gaps.missing_in(&(nanoseconds(manifest.covered_from)..window.end)));
     let proof = prove(kind, frames.iter(), &window, &recorded);
 
@@ -93,16 +99,14 @@ pub(crate) fn check(manifest: &Manifest, comments: &[String], frames: &FrameHead
     unproved
 }
 
-/// The frames of a tunnel do not show which of their flows is meant, so the event decides. `None` if it names no flow.
+/// The frames of a tunnel do not show which of their flows is meant, so the event decides. `None` if it names no
+/// flow, or only an extension header.
 fn stated_kind(comments: &[String]) -> Option<FlowKind> {
-    match StatedEvent::of_file(comments)?.flow?.split_once(' ')? {
-        ("unknown", _) | (_, "unknown -> unknown") => None,
-        (name, _) if name.eq_ignore_ascii_case("tcp") => Some(FlowKind::Tcp),
-        (name, _) => Some(
-            name.parse()
-                .map_or(FlowKind::Connectionless, FlowKind::of_protocol),
-        ),
-    }
+    let (name, ends) = StatedEvent::of_file(comments)?.flow?.split_once(' ')?;
+    let protocol = Protocol::parse(name)
+        .ok()
+        .filter(|protocol| protocol.is_transport())?;
+    (ends != "unknown -> unknown").then(|| FlowKind::of_protocol(protocol.number()))
 }
 
 /// Whether the manifest says that the export left out archived packets, for a filter, a size limit or a failure.
@@ -112,10 +116,14 @@ fn is_excerpt(manifest: &Manifest) -> bool {
         || manifest.loss_balance.is_some_and(|balance| balance.filtered > 0)
 }
 
-/// The period in which an omission explains missing packets after the first one.
-fn gap(omission: &Omission) -> Option<Range<u64>> {
-    (is_of_flow(omission) && omission.cause != OmissionCause::OpeningMissing)
-        .then(|| nanoseconds(omission.from)..nanoseconds(omission.until))
+/// Whether an omission explains missing packets after the first one. The mark of a logged copy among captured frames is
+/// only about that copy.
+fn explains_holes(omission: &Omission, manifest: &Manifest) -> bool {
+    match omission.cause {
+        OmissionCause::OpeningMissing => false,
+        OmissionCause::OnlyLoggedPacket => manifest.packet_count == 1,
+        _ => is_of_flow(omission),
+    }
 }
 
 fn is_of_flow(omission: &Omission) -> bool {

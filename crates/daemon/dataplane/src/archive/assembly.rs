@@ -5,7 +5,7 @@ use std::collections::HashMap;
 use std::ops::Range;
 
 use trawl_control::{OmissionCause, Unfollowed};
-use trawl_filter::{Conversation, Flow, Role, timeouts};
+use trawl_filter::{Conversation, Flow, timeouts};
 use trawl_history::archive::{FlowPart, Gap, StoredFlow};
 use trawl_history::{Packet, RingAndNic};
 use trawl_proof::{FlowEnd, FlowKind, Periods, prove};
@@ -37,21 +37,27 @@ pub(super) fn has_close(packets: &[Packet<'_>], reset_from_ns: u64) -> bool {
     .end == FlowEnd::Closed
 }
 
+/// The innermost flow of the first packet that shows it. A snaplen or a fragment can hide the innermost headers.
+fn innermost_flow(packets: &[Packet<'_>]) -> Option<Flow> {
+    let whole = packets.iter().find(|packet| {
+        packet.bytes.len() == packet.wire_length as usize && !Conversation::of(packet.bytes).is_fragment
+    });
+    Some(Flow::of(whole?.bytes)?.0)
+}
+
 /// Reads the kind from the keys of the parts, or from the packets where no key is marked.
 fn flow_kind(parts: &[&FlowPart], packets: &[Packet<'_>]) -> FlowKind {
     if parts.iter().any(|part| part.flow.is_connectionless()) {
         return FlowKind::Connectionless;
     }
-    // A snaplen can cut off the innermost headers.
-    let is_whole = |packet: &&Packet<'_>| {
-        packet.bytes.len() == packet.wire_length as usize && !Conversation::of(packet.bytes).is_fragment
-    };
-    let flow = packets
-        .iter()
-        .find(is_whole)
-        .or(packets.first())
-        .and_then(|packet| Flow::of(packet.bytes));
-    flow.map_or(FlowKind::Tcp, |(flow, _)| FlowKind::of_protocol(flow.protocol))
+    let flow = innermost_flow(packets).or_else(|| Some(Flow::of(packets.first()?.bytes)?.0));
+    flow.map_or(FlowKind::Tcp, |flow| FlowKind::of_protocol(flow.protocol))
+}
+
+/// Whether 0.3.0, which marked no key, has stored a tunnel. It left out the frames that carried IP, and stated no gap.
+fn is_tunnel_without_payload(parts: &[&FlowPart], packets: &[Packet<'_>]) -> bool {
+    !parts.iter().all(|part| part.flow.is_connectionless())
+        && innermost_flow(packets).is_some_and(|flow| flow.may_be_tunnel())
 }
 
 pub(super) fn assemble(flow: &StoredFlow) -> AssembledFlow<'_> {
@@ -113,6 +119,9 @@ pub(super) fn assemble(flow: &StoredFlow) -> AssembledFlow<'_> {
             .into_iter()
             .map(|period| Gap::new(cause, period)),
     );
+    if is_tunnel_without_payload(&parts, &packets) {
+        gaps.push(Gap::new(OmissionCause::NotArchived, window.clone()));
+    }
     let has_own_packets = packets
         .first()
         .is_some_and(|first| first.stamp_ns <= flow.event.time_ns.saturating_add(SAME_STAMP_NS));
@@ -149,8 +158,10 @@ fn add_proved_gaps(
     window: &Range<u64>,
     gaps: &mut Vec<Gap>,
 ) -> FlowEnd {
-    // An outage says nothing about this flow, so it explains no hole.
-    let own_gaps = gaps.iter().filter(|gap| gap.interface.is_none());
+    // An outage says nothing about this flow, and a logged copy nothing about the captured frames, so they explain no hole.
+    let own_gaps = gaps.iter().filter(|gap| {
+        gap.interface.is_none() && (gap.cause != OmissionCause::OnlyLoggedPacket || packets.len() == 1)
+    });
     let recorded = gaps::periods(own_gaps).missing_in(window);
     let mut proof = prove(
         kind,
@@ -160,11 +171,6 @@ fn add_proved_gaps(
     );
     if kind == FlowKind::Tcp && !has_own_packets {
         (proof.missing_opening_ns, proof.end) = (packets.first().map(|first| first.stamp_ns), FlowEnd::Open);
-    }
-    // Without a first fragment the flow was never known, so none of its other packets were looked for.
-    let is_orphan = |packet: &Packet<'_>| matches!(Flow::of(packet.bytes), Some((_, Role::LaterFragment)));
-    if !packets.is_empty() && packets.iter().all(is_orphan) {
-        proof.holes.push(window.clone());
     }
     let holes = proof.holes.iter().filter_map(|hole| gaps::overlap(hole, window));
     gaps.extend(holes.map(|hole| Gap::new(OmissionCause::SequenceGap, hole)));

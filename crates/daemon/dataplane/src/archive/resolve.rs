@@ -4,8 +4,8 @@
 //! address. But it logs the time, and the flow history has headers of every flow in every second.
 
 use trawl_control::{ArchiveEvent, FlowIdentity};
-use trawl_filter::Flow;
 use trawl_filter::decode::{self, Packet, Packets};
+use trawl_filter::{Flow, names_transport};
 
 use super::{REORDER_NS, SAME_STAMP_NS, STAMP_DELAY_NS, logged_frame};
 use crate::ring::flow_history::{PinnedChunks, Record};
@@ -14,8 +14,6 @@ use crate::ring::queue::Frame;
 const TCP: u8 = 6;
 const UDP: u8 = 17;
 const SCTP: u8 = 132;
-/// An analyzer names a packet by such an extension header if it does not get past it, or by 255.
-const UNSPECIFIC_PROTOCOLS: [u8; 6] = [0, 43, 44, 51, 60, 255];
 /// How far back a search goes when no frame has the event's time. A mark of bulk can be a second old.
 const WIDE_SEARCH_NS: u64 = STAMP_DELAY_NS + 1_000_000_000;
 /// Searches of that whole time in one tick. Each can take milliseconds.
@@ -27,7 +25,7 @@ pub(super) fn has_no_flow(event: &ArchiveEvent) -> bool {
 
 pub(super) fn is_needed(ArchiveEvent { flow, hints, .. }: &ArchiveEvent) -> bool {
     hints.unknown_addresses.contains(&true)
-        || UNSPECIFIC_PROTOCOLS.contains(&flow.protocol)
+        || !names_transport(flow.protocol)
         || (matches!(flow.protocol, TCP | UDP | SCTP) && ports(flow).is_none())
 }
 
@@ -82,7 +80,9 @@ impl<'a> Resolver<'a> {
              }| {
                 let age_ns = (event.time_ns + SAME_STAMP_NS).checked_sub(frame.stamp_ns)?;
                 let fits = match logged.is_empty() {
-                    true => age_ns <= 2 * SAME_STAMP_NS && decode::lacks_sound_ip(frame.bytes, frame.wire_length),
+                    true => {
+                        age_ns <= 2 * SAME_STAMP_NS && decode::lacks_sound_ip(frame.bytes, frame.wire_length)
+                    }
                     false => age_ns <= STAMP_DELAY_NS && logged_frame::is_copy(logged, frame.bytes),
                 };
                 (fits && !marks_bulk).then_some((false, frame))
@@ -149,7 +149,7 @@ fn fits(ArchiveEvent { flow, hints, .. }: &ArchiveEvent, packet: &Packet<'_>) ->
         (hints.unknown_addresses[stated] || flow.addresses[stated] == addresses[own])
             && ports(flow).is_none_or(|ports| packet.ports().is_some_and(|found| found[own] == ports[stated]))
     };
-    (UNSPECIFIC_PROTOCOLS.contains(&flow.protocol) || packet.protocol() == Some(flow.protocol))
+    (!names_transport(flow.protocol) || packet.protocol() == Some(flow.protocol))
         && ((is_end(0, 0) && is_end(1, 1)) || (is_end(0, 1) && is_end(1, 0)))
 }
 

@@ -3,11 +3,15 @@
 use std::time::{Duration, Instant};
 
 use proptest::prelude::*;
-use trawl_control::{ArchiveEvent, ArchiveRule, ArchiveTerms, CaptureMode, FlowIdentity, TapIdentity};
+use trawl_control::{
+    ArchiveEvent, ArchiveRule, ArchiveTerms, Authentication, CaptureMode, FlowIdentity, OmissionCause,
+    TapIdentity,
+};
 use trawl_fixtures::encapsulations::Conversation;
 use trawl_history::Packet;
-use trawl_history::archive::Deposit;
+use trawl_history::archive::{Deposit, FlowKey, Gap, StoredFlow};
 
+use super::assembly::assemble;
 use super::follower::{Now, TapState, hash_of};
 use super::followers::Followers;
 use super::frame_index::FlowTag;
@@ -156,6 +160,27 @@ fn later_connection_on_the_same_ports_is_left_out() {
         let deposits = Harness::with_packets(vec![event(40_000, 1)], &all).pass(7);
         assert_eq!(deposits[0].parts[0].records.packets().count(), own);
     }
+}
+
+#[test]
+fn tunnel_that_0_3_0_stored_states_its_missing_frames() {
+    const PROTOCOL: usize = 23;
+    let mut keep_alive = Conversation::IP4.frames(&[]).remove(0);
+    keep_alive[PROTOCOL] = 47;
+    let mut gre = event(0, 1);
+    (gre.flow.protocol, gre.flow.ports) = (47, None);
+    let unmarked = FlowKey::new(&gre.flow, gre.time_ns);
+    let parts = Harness::new(vec![gre], &[keep_alive]).pass(1).remove(0).parts;
+    let mut flow = StoredFlow {
+        event: parts[0].events[0].clone(),
+        parts,
+        is_cut: false,
+        authentication: Authentication::NoKey,
+    };
+    assert_eq!(assemble(&flow).gaps, []);
+    flow.parts.iter_mut().for_each(|part| part.flow = unmarked);
+    let stored = assemble(&flow);
+    assert_eq!(stored.gaps, [Gap::new(OmissionCause::NotArchived, stored.window)]);
 }
 
 #[test]

@@ -85,7 +85,11 @@ fn trigger_packet(event: &TriggerSnapshot, spec: &CaptureJobSpec) -> Option<Trig
             });
         let ports = sides.into_iter().zip(ports.into_iter().flatten());
         let tests = hosts
-            .chain(protocol.map(|protocol| protocol.to_string()))
+            .chain(
+                protocol
+                    .filter(|protocol| protocol.is_transport())
+                    .map(|protocol| protocol.to_string()),
+            )
             .chain(ports.map(|(side, port)| format!("{side} port {port}")));
         Vec::from_iter(tests).join(" and ")
     };

@@ -95,6 +95,12 @@ impl Protocol {
         }
     }
 
+    /// Whether all packets of a flow have it, unlike an extension header.
+    #[must_use]
+    pub fn is_transport(self) -> bool {
+        trawl_filter::names_transport(self.number())
+    }
+
     /// Whether filters can test its ports.
     #[must_use]
     pub const fn has_ports(self) -> bool {

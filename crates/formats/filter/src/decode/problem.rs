@@ -53,7 +53,10 @@ pub fn problem(frame: &[u8], wire_length: u32) -> Option<Problem> {
 /// Whether the innermost packet is no IP packet, or a header is broken. An analyzer may log no addresses for such a frame.
 #[must_use]
 pub fn lacks_sound_ip(frame: &[u8], wire_length: u32) -> bool {
-    Packets::of(frame).last().is_none_or(|innermost| !innermost.is_ip()) || problem(frame, wire_length).is_some()
+    Packets::of(frame)
+        .last()
+        .is_none_or(|innermost| !innermost.is_ip())
+        || problem(frame, wire_length).is_some()
 }
 
 /// The length at which a frame, or the one that it carries, seems to have been cut before it was captured. Its only

@@ -154,3 +154,31 @@ proptest! {
         }
     }
 }
+
+#[test]
+fn priority_tag_names_no_vlan() {
+    let tagged = |ids: &[u16]| {
+        let mut frame = Ends::IP4.frames(&[]).remove(0);
+        frame.splice(
+            12..12,
+            ids.iter()
+                .flat_map(|id| [0x8100, 0xa000 | id])
+                .flat_map(u16::to_be_bytes),
+        );
+        frame
+    };
+    for (on_wire, in_alert, is_other) in [
+        (&[0][..], &[0][..], false),
+        (&[0, 0], &[0, 0], false),
+        (&[0], &[7], false),
+        (&[7], &[0], false),
+        (&[7, 8], &[0, 7], false),
+        (&[0, 8], &[0, 7], true),
+    ] {
+        assert_eq!(
+            is_in_other_vlan(&tagged(on_wire), in_alert, None),
+            is_other,
+            "{on_wire:?} {in_alert:?}"
+        );
+    }
+}

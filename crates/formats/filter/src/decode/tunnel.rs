@@ -7,8 +7,8 @@ use crate::view::{FrameStart, GRE, IP4, IP6, TCP, Transport, UDP, be16};
 
 /// The protocol type of a whole Ethernet frame.
 const ETHERNET: u16 = 0x6558;
-const IP4_IN_IP: u8 = 4;
-const IP6_IN_IP: u8 = 41;
+pub(crate) const IP4_IN_IP: u8 = 4;
+pub(crate) const IP6_IN_IP: u8 = 41;
 pub(super) const UDP_HEADER: usize = 8;
 pub(super) const TEREDO_PORT: u16 = 3544;
 

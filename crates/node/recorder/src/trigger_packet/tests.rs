@@ -24,6 +24,7 @@ struct Case {
     frames: Vec<Vec<u8>>,
     snaplen: usize,
     lost: u64,
+    filtered: u64,
     is_archived: bool,
     omissions: Vec<OmissionCause>,
     delay_ns: u64,
@@ -58,6 +59,7 @@ impl Case {
             frames: Conversation::IP4.frames(nesting),
             snaplen: usize::MAX,
             lost: 0,
+            filtered: 0,
             is_archived: false,
             omissions: Vec::new(),
             delay_ns: 0,
@@ -107,7 +109,8 @@ impl Case {
         let mut file = tempfile::tempfile().unwrap();
         file.write_all(&bytes).unwrap();
         let mut manifest = manifest("n", "x", "u", &bytes);
-        manifest.loss_balance.as_mut().unwrap().lost_ring = Some(self.lost);
+        let balance = manifest.loss_balance.as_mut().unwrap();
+        (balance.lost_ring, balance.filtered) = (Some(self.lost), self.filtered);
         manifest.archive = self.is_archived.then_some(ArchivePart {
             until: manifest.ended_at,
             flow_ended: true,

@@ -10,7 +10,7 @@ use crate::oracle::Oracle;
 use crate::scenario::{
     Alert, BOOT_NS, Conversation, Disturbance, MS, Naming, Role, SECOND, Scenario, SentFrame,
 };
-use crate::wire::{ACK, FIN, GRE, RST, TCP, Tuple};
+use crate::wire::{ACK, FIN, GRE, ICMP, RST, TCP, Tuple, UDP};
 
 fn replayed(pcap: &[u8]) -> Conversation {
     let (mut reader, mut frames) = (PcapReader::new(pcap).unwrap(), Vec::<SentFrame>::new());
@@ -38,6 +38,7 @@ fn replayed(pcap: &[u8]) -> Conversation {
         tunnel: Some(tuple),
         frames,
         needs_complete_history: false,
+        has_fragments: false,
     }
 }
 
@@ -190,6 +191,66 @@ fn request_before_a_fin_and_a_late_reset_is_kept() {
             &[],
         );
     }
+}
+
+#[test]
+fn alert_on_an_ipv6_fragment_gets_the_unfragmented_packets_too() {
+    let tuple = Tuple {
+        addresses: [1, 2].map(|host| [0x2001, 0xdb8, 0, 0, 0, 0, 0, host].into()),
+        protocol: UDP,
+        ports: Some([40_000, 53]),
+    };
+    let mut hosts = Hosts::new(tuple, BOOT_NS + 100 * SECOND);
+    [50, 900, 50]
+        .into_iter()
+        .for_each(|bytes| hosts.send_fragmented(bytes));
+    let mut scenario = alert_on(hosts.conversation, 0, 2);
+    (scenario.alerts[0].naming, scenario.alerts[0].flow_start_ns) = (Naming::Portless, None);
+    exported(&scenario, 4, false, &[]);
+}
+
+#[test]
+fn fragments_of_another_flow_hide_no_fragmented_ping() {
+    let between_hosts = |protocol, ports, start_ns| {
+        let addresses = [[192, 0, 2, 1].into(), [192, 0, 2, 2].into()];
+        Hosts::new(
+            Tuple {
+                addresses,
+                protocol,
+                ports,
+            },
+            start_ns,
+        )
+    };
+    let mut transfer = between_hosts(UDP, Some([800, 2049]), BOOT_NS + 100 * SECOND);
+    (0..100).for_each(|_| transfer.send_fragmented(4000));
+    let mut ping = between_hosts(ICMP, None, BOOT_NS + 90 * SECOND);
+    ping.send_fragmented(50);
+    ping.now_ns = transfer.conversation.frames[700].stamp_ns + 1;
+    ping.send_fragmented(1400);
+    ping.now_ns += 20 * SECOND;
+    ping.send_fragmented(50);
+    ping.conversation.needs_complete_history = true;
+    let mut scenario = disturbed(alert_on(ping.conversation, 0, 4), Disturbance::Bulk, &[3]);
+    scenario.conversations.push(transfer.conversation);
+    let report = crate::run::run(&scenario);
+    assert_eq!((report.violations, report.files.len()), (vec![], 1));
+}
+
+#[test]
+fn logged_copy_hides_no_hole_around_it() {
+    let mut hosts = idle_connection();
+    (0..3).for_each(|_| hosts.segment_as(0, ACK, 10, Role::Unmirrored));
+    hosts.segment(1, ACK, 0);
+    hosts.close(0);
+    let mut scenario = alert_on(hosts.conversation, 0, 8);
+    scenario.alerts[0].logs_frame = true;
+    exported(
+        &scenario,
+        12,
+        true,
+        &[OmissionCause::SequenceGap, OmissionCause::OnlyLoggedPacket],
+    );
 }
 
 #[test]

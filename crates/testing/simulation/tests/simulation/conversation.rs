@@ -32,6 +32,7 @@ impl Hosts {
                 tunnel: None,
                 frames: vec![],
                 needs_complete_history: false,
+                has_fragments: false,
             },
             now_ns,
             rng: Rng::with_seed(now_ns),
@@ -81,6 +82,7 @@ impl Hosts {
 
     fn send(&mut self, side: usize, payload: &[u8], role: Role) {
         let packets = self.packets(self.conversation.tuple.sent_by(side), payload, self.mtu[0]);
+        self.conversation.has_fragments |= packets.len() > 1;
         let role = if packets.len() > 1 && role == Role::Ordinary {
             Role::Portless
         } else {
@@ -116,6 +118,16 @@ impl Hosts {
     pub fn send_acknowledged(&mut self, side: usize, bytes: usize) {
         self.segment(side, ACK, bytes);
         self.segment(1 - side, ACK, 0);
+    }
+
+    /// Sends a datagram of the client, in fragments of 512 bytes.
+    pub fn send_fragmented(&mut self, bytes: usize) {
+        self.mtu[0] = 512;
+        self.send(
+            0,
+            &self.conversation.tuple.datagram(&vec![b'x'; bytes]),
+            Role::Ordinary,
+        );
     }
 
     pub fn handshake(&mut self, early_bytes: usize) {

@@ -2,13 +2,18 @@
 
 use std::fs::File;
 
+use jiff::Timestamp;
 use pcap_file::pcapng::{Block, PcapNgReader};
-use serde_json::json;
+use serde_json::{from_value, json};
+use trawl_api::CaptureJob;
 use trawl_artifact::manifest::Manifest;
+use trawl_artifact::trigger_packet::digest;
 use trawl_artifact::verdict::Verdict;
-use trawl_config::pods::{FlowDetails, RecordingSpec, TriggerFlow, TriggerPacket};
+use trawl_config::pods::RecordingSpec;
 use trawl_control::{ArchiveEvent, ArchiveRule, ArchiveTerms, FlowHints, FlowIdentity, Started};
 use trawl_dataplane::{ArchiveTarget, CaptureSpec, export_flow};
+use trawl_filter::{Filter, Options};
+use trawl_policy::flow_filter;
 use trawl_recorder::Recording;
 use trawl_view::{LoadedManifest, SignatureCheck, View};
 
@@ -38,7 +43,7 @@ pub fn event(scenario: &Scenario, number: usize) -> ArchiveEvent {
         addresses,
         protocol,
         ports,
-    } = scenario.named(alert);
+    } = scenario.logged(alert);
     ArchiveEvent {
         serial: number as u64,
         fingerprint: number.to_string(),
@@ -73,58 +78,47 @@ pub fn event(scenario: &Scenario, number: usize) -> ArchiveEvent {
     }
 }
 
+/// What an export is asked for, with the filter that the commands give it.
 fn recording(scenario: &Scenario, number: usize) -> RecordingSpec {
     let alert = &scenario.alerts[number];
-    let (
-        Tuple {
-            addresses,
-            protocol,
-            ports,
+    let Tuple {
+        addresses,
+        protocol,
+        ports,
+    } = scenario.logged(alert);
+    let (ports, protocol) = (ports.unwrap_or_default(), protocol.to_string());
+    let has_addresses = alert.naming != Naming::Addressless;
+    let unverified = (0..2)
+        .find(|end| has_addresses && unknown_addresses(scenario, alert)[*end])
+        .map(|end| addresses[end]);
+    let time = |ns: u64| Timestamp::from_nanosecond(ns.into()).unwrap();
+    let end = |side: usize| json!({"ip": addresses[side], "port": (ports[side] > 0).then_some(ports[side])});
+    let flow = json!({"source": end(0), "destination": end(1), "protocol": protocol});
+    let signature =
+        json!({"rule_id": 1, "severity": 1, "category": "", "message": "", "unverified_ip": unverified});
+    // The frame that a foreign alert logs in this simulation lacks the addresses of that alert.
+    let filter = (has_addresses && alert.naming != Naming::Foreign)
+        .then(|| flow_filter(&from_value(flow).unwrap(), Some(&from_value(signature).unwrap())).unwrap());
+    let event = json!({
+        "source": "SuricataAlert", "fingerprint": number.to_string(),
+        "eventTime": time(alert.time_ns), "observedAt": time(alert.time_ns),
+        "flow": has_addresses.then(|| json!({
+            "sourceIP": addresses[0], "sourcePort": ports[0],
+            "destinationIP": addresses[1], "destinationPort": ports[1], "protocol": protocol,
+        })),
+        "suricata": {
+            "ruleID": 1, "severity": 1, "unverifiedIP": unverified, "late": alert.is_late,
+            "flowStart": alert.flow_start_ns.map(time), "needsOtherFlows": false,
+            "packetDigest": alert.logs_frame.then(|| digest(&scenario.trigger(alert).bytes)),
         },
-        unknown,
-    ) = (scenario.named(alert), unknown_addresses(scenario, alert));
-    let filter = |sides: [&str; 2]| {
-        let hosts = (0..2)
-            .filter(|end| !unknown[*end])
-            .map(|end| format!("{} host {}", sides[end], addresses[end]));
-        let ports = sides
-            .iter()
-            .zip(ports.into_iter().flatten())
-            .map(|(side, port)| format!("{side} port {port}"));
-        Vec::from_iter(hosts.chain(ports)).join(" and ")
-    };
-    let object = json!({"namespace": "test", "name": "test", "uid": "test"});
-    let spec = json!({"job": object, "tap": object, "node": "test", "durationMs": 1000, "maxSizeBytes": 64 << 20, "snaplen": 0});
-    RecordingSpec {
-        trigger: vec![trawl_artifact::event_comment::flow_line(
-            &protocol.to_string(),
-            "client",
-            "server",
-            None,
-        )],
-        trigger_packet: Some(TriggerPacket {
-            filter: filter(["src", "dst"]),
-            digest: alert
-                .logs_frame
-                .then(|| trawl_artifact::trigger_packet::digest(&scenario.trigger(alert).bytes)),
-            details: FlowDetails {
-                reverse_filter: Some(filter(["dst", "src"])),
-                flow: (alert.naming != Naming::Addressless).then_some(TriggerFlow {
-                    addresses,
-                    protocol,
-                    ports,
-                }),
-                is_late: alert.is_late,
-                flow_start_ns: alert.flow_start_ns,
-                event_ns: Some(alert.time_ns),
-                severity: Some(1),
-                needs_other_flows: Some(false),
-                archived: Some(number.to_string()),
-                ..FlowDetails::default()
-            },
-        }),
-        ..serde_json::from_value(spec).unwrap()
-    }
+    });
+    let spec = json!({
+        "tapRef": {"name": "test"}, "targetNode": "test", "filter": filter, "filterTunnels": true,
+        "duration": "1s", "maxSize": "64Mi", "forEvent": event, "fromArchive": true,
+    });
+    let tap = json!({"namespace": "test", "name": "test", "uid": "test"});
+    let job = CaptureJob::new("test", from_value(spec).unwrap());
+    trawl_lifecycle::capture::recording(&job, from_value(tap).unwrap(), Default::default())
 }
 
 /// `None` when the archive does not have the alert.
@@ -140,8 +134,13 @@ pub fn export(
         trawl_recorder::request::request(&recording, now_ns),
         directory.path().join("flow.pcapng"),
     );
+    let options = Options {
+        tunnels: true,
+        ..Options::default()
+    };
+    let compile = |text: &str| trawl_filter::compile_with(text, &options).unwrap().filter;
     let spec = CaptureSpec {
-        filter: trawl_filter::Filter::Everything,
+        filter: request.filter.as_deref().map_or(Filter::Everything, compile),
         filter_text: String::new(),
         trigger_ns: None,
         pre_trigger_ns: 0,

@@ -139,6 +139,11 @@ impl<'a> Oracle<'a> {
             let mut gaps = manifest
                 .omissions
                 .iter()
+                .filter(|gap| {
+                    gap.cause != OmissionCause::OnlyLoggedPacket
+                        || file.frames.len() == 1
+                        || (ns(gap.from)..ns(gap.until)).contains(&frame.stamp_ns)
+                })
                 .map(|gap| gap.from..gap.until)
                 .chain(Some(manifest.requested_from..manifest.covered_from));
             if frame.role == Role::Unanswered && frame.stamp_ns < ns(manifest.requested_from) {

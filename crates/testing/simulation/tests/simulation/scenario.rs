@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use crate::wire::Tuple;
+use crate::wire::{IP6_FRAGMENT, Tuple};
 
 pub const MS: u64 = 1_000_000;
 pub const SECOND: u64 = 1000 * MS;
@@ -52,6 +52,7 @@ pub struct Conversation {
     pub frames: Vec<SentFrame>,
     /// It has bulk, or fragments that overtake their first. The flow history does not keep those.
     pub needs_complete_history: bool,
+    pub has_fragments: bool,
 }
 
 /// How an alert names its flow.
@@ -116,7 +117,19 @@ impl Scenario {
         &self.conversations[alert.conversation].frames[alert.frame]
     }
 
-    /// The flow as the alert states it.
+    /// The flow as the alert states it. Suricata names a fragment of IPv6 by its fragment header.
+    pub fn logged(&self, alert: &Alert) -> Tuple {
+        let mut tuple = self.named(alert);
+        if alert.naming == Naming::Portless
+            && tuple.addresses[0].is_ipv6()
+            && self.conversations[alert.conversation].has_fragments
+        {
+            tuple.protocol = IP6_FRAGMENT;
+        }
+        tuple
+    }
+
+    /// The flow that the alert means.
     pub fn named(&self, alert: &Alert) -> Tuple {
         let Conversation {
             mut tuple, tunnel, ..

@@ -5,6 +5,7 @@ use std::net::IpAddr;
 pub const ICMP: u8 = 1;
 pub const TCP: u8 = 6;
 pub const UDP: u8 = 17;
+pub const IP6_FRAGMENT: u8 = 44;
 pub const GRE: u8 = 47;
 pub const FIN: u8 = 0x01;
 pub const SYN: u8 = 0x02;
@@ -70,7 +71,10 @@ impl Tuple {
                 }
                 [IpAddr::V6(from), IpAddr::V6(to)] => {
                     let (next, extension) = match payload.len() > mtu {
-                        true => (44, shorts(&[protocol << 8, offset | more, 0, id])),
+                        true => (
+                            IP6_FRAGMENT.into(),
+                            shorts(&[protocol << 8, offset | more, 0, id]),
+                        ),
                         false => (protocol, vec![]),
                     };
                     let header = shorts(&[0x6000, 0, extension.len() as u16 + length, next << 8 | 64]);

@@ -166,6 +166,7 @@ fn hole_needs_a_stated_gap_a_loss_or_a_filter() {
         holed().stating(LinkDown, 5..6),
         holed().leaving_out(0, 7),
         holed().stating(OnlyOtherFlowStarts, 2..3),
+        holed().stating(OnlyLoggedPacket, 2..3),
         Export::with_snaplen("TCP", &frames, 54),
     ] {
         assert!(matches!(unexplained.check()[..], [Holes { count: 1, .. }]));
@@ -197,6 +198,14 @@ fn duplicates_reused_ports_and_a_logged_packet_raise_no_warning() {
         Export::new("unknown", &connection([3])).without_end(None),
     ] {
         assert_eq!(export.check(), []);
+    }
+}
+
+#[test]
+fn alert_on_an_extension_header_can_have_a_closed_connection() {
+    for name in ["IPv6-Frag", "ipv6-opts", "HOPOPT", "255"] {
+        assert_eq!(Export::new(name, &connection(0..8)).check(), [], "{name}");
+        assert_eq!(Export::new(name, &connection(0..5)).check(), [End(Tcp)], "{name}");
     }
 }
 

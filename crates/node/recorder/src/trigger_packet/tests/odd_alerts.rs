@@ -94,6 +94,18 @@ fn logged_copy_and_other_flows_are_named_in_a_full_verdict() {
 }
 
 #[test]
+fn export_whose_filter_dropped_a_packet_says_so() {
+    let mut case = Case::on_hosts(&[request()]);
+    case.filtered = 1;
+    assert!(
+        case.verdict()
+            .0
+            .message
+            .contains("; the filter leaves out some packets of the flow")
+    );
+}
+
+#[test]
 fn unknown_rule_is_mentioned_without_a_remark() {
     let mut case = Case::on_hosts(&[request()]);
     case.alert().details.needs_other_flows = None;
