@@ -20,7 +20,7 @@ const HEAD_BYTES: usize = 128;
 /// Beyond this, the last fragments count as missing, so that scattered fragments cost little time.
 const MAX_MISSING_RANGES: usize = 32;
 /// A missing fragment is taken to be sent within this time of the others.
-const FRAGMENT_SPREAD_NS: u64 = 10_000_000;
+pub const FRAGMENT_SPREAD_NS: u64 = 10_000_000;
 /// The id of a datagram is used again no sooner than this. Until then, a further fragment is a duplicate.
 const ID_REUSE_NS: u64 = 1_000_000_000;
 /// A host waits so long for a missing fragment.

@@ -18,7 +18,7 @@ use std::ops::Range;
 use std::time::Duration;
 
 pub use connection::{Connection, ConnectionState};
-pub use decode::{Decoder, Segment};
+pub use decode::{Decoder, FRAGMENT_SPREAD_NS, Segment};
 pub use periods::Periods;
 use trawl_filter::{Flow, Role, timeouts};
 

@@ -3,9 +3,12 @@
 //! An analyzer logs no ports for fragments and broken headers, no addresses for a broken IP header, and may log a forwarded
 //! address. But it logs the time, and the flow history has headers of every flow in every second.
 
+use std::ops::RangeInclusive;
+
 use trawl_control::{ArchiveEvent, FlowIdentity};
 use trawl_filter::decode::{self, Packet, Packets};
 use trawl_filter::{Flow, names_transport};
+use trawl_proof::FRAGMENT_SPREAD_NS;
 
 use super::{REORDER_NS, SAME_STAMP_NS, STAMP_DELAY_NS, logged_frame};
 use crate::ring::flow_history::{PinnedChunks, Record};
@@ -35,39 +38,51 @@ fn ports(flow: &FlowIdentity) -> Option<[u16; 2]> {
 
 pub(super) struct Resolver<'a> {
     history: &'a PinnedChunks,
-    wide_searches: usize,
+    /// The result of each search of the whole time.
+    wide_results: Vec<Option<Record<'a>>>,
 }
 
 impl<'a> Resolver<'a> {
     pub fn new(history: &'a PinnedChunks) -> Self {
         Self {
             history,
-            wide_searches: 0,
+            wide_results: Vec::new(),
         }
     }
 
-    /// The result with the lowest rank, and then the one that is nearest to this time.
-    fn nearest<T>(&mut self, ns: u64, rank: impl Fn(Record<'a>) -> Option<(bool, T)>) -> Option<T> {
+    /// The result with the lowest rank, and then the one that is nearest to this time. It looks within `near_ns` first.
+    fn nearest<T>(
+        &mut self,
+        ns: u64,
+        near_ns: u64,
+        rank: impl Fn(Record<'a>) -> Option<(bool, T)>,
+    ) -> Option<T> {
         let history = self.history;
-        let within = |before_ns: u64, after_ns: u64| {
-            let period = ns.saturating_sub(before_ns)..=ns.saturating_add(after_ns);
+        let best = |records: &mut dyn Iterator<Item = Record<'a>>, period: &RangeInclusive<u64>| {
+            records
+                .filter(|record| period.contains(&record.frame.stamp_ns))
+                .filter_map(|record| Some((record, rank(record)?)))
+                .min_by_key(|(record, (rank, _))| (*rank, record.frame.stamp_ns.abs_diff(ns)))
+                .map(|(record, (_, found))| (record, found))
+        };
+        let search = |period: &RangeInclusive<u64>| {
             let chunks = history
                 .chunks
                 .iter()
                 .filter(|(_, chunk)| chunk.last_ns >= *period.start() && chunk.first_ns <= *period.end());
-            chunks
-                .flat_map(|(_, chunk)| chunk.records())
-                .filter(|record| period.contains(&record.frame.stamp_ns))
-                .filter_map(|record| {
-                    rank(record).map(|(rank, found)| ((rank, record.frame.stamp_ns.abs_diff(ns)), found))
-                })
-                .min_by_key(|(rank, _)| *rank)
-                .map(|(_, found)| found)
+            best(&mut chunks.flat_map(|(_, chunk)| chunk.records()), period)
         };
-        within(SAME_STAMP_NS, SAME_STAMP_NS).or_else(|| {
-            self.wide_searches += 1;
-            (self.wide_searches <= MAX_WIDE_SEARCHES).then(|| within(WIDE_SEARCH_NS, REORDER_NS))?
-        })
+        let wide = ns.saturating_sub(WIDE_SEARCH_NS)..=ns.saturating_add(REORDER_NS);
+        let found = search(&(ns.saturating_sub(near_ns)..=ns.saturating_add(near_ns))).or_else(|| {
+            if self.wide_results.len() == MAX_WIDE_SEARCHES {
+                // The alerts of a storm are mostly on a few flows, whose marks the earlier searches have found.
+                return best(&mut self.wide_results.iter().flatten().copied(), &wide);
+            }
+            let found = search(&wide);
+            self.wide_results.push(found.as_ref().map(|(record, _)| *record));
+            found
+        });
+        found.map(|(_, found)| found)
     }
 
     /// The frame of an event without a flow.
@@ -75,6 +90,7 @@ impl<'a> Resolver<'a> {
         let logged = &event.hints.logged_frame;
         self.nearest(
             event.time_ns,
+            SAME_STAMP_NS,
             |Record {
                  frame, marks_bulk, ..
              }| {
@@ -106,7 +122,7 @@ impl<'a> Resolver<'a> {
             .chain(event.flow.start_ns);
         let mut packet = Packets::of(&event.hints.logged_frame)
             .find(|packet| fits(event, packet))
-            .or_else(|| times.find_map(|ns| self.nearest(ns, fitting)))?;
+            .or_else(|| times.find_map(|ns| self.nearest(ns, SAME_STAMP_NS, fitting)))?;
         if let Some(later) = packet.fragment_part().filter(|part| part.offset > 0) {
             let is_first = |packet: &Packet<'_>| {
                 packet
@@ -114,7 +130,7 @@ impl<'a> Resolver<'a> {
                     .is_some_and(|part| (part.datagram, part.offset) == (later.datagram, 0))
             };
             // In bulk the flow history lacks that first fragment, and has others of the same flow.
-            let first = self.nearest(event.time_ns, |record| {
+            let first = self.nearest(event.time_ns, FRAGMENT_SPREAD_NS, |record| {
                 let found = Packets::of(record.frame.bytes).find(|packet| {
                     is_first(packet) || (record.marks_bulk && packet.ports().is_some() && fits(event, packet))
                 })?;

@@ -238,6 +238,28 @@ fn fragments_of_another_flow_hide_no_fragmented_ping() {
 }
 
 #[test]
+fn storm_of_alerts_on_later_fragments_finds_their_flow() {
+    let tuple = Tuple {
+        addresses: [[192, 0, 2, 1].into(), [192, 0, 2, 2].into()],
+        protocol: UDP,
+        ports: Some([800, 2049]),
+    };
+    let mut hosts = Hosts::new(tuple, BOOT_NS + 100 * SECOND);
+    (0..150).for_each(|_| hosts.send_fragmented(520));
+    let mut scenario = alert_on(hosts.conversation, 0, 0);
+    let frames = &scenario.conversations[0].frames;
+    scenario.alerts = Vec::from_iter((1..frames.len()).step_by(2).map(|frame| Alert {
+        frame,
+        time_ns: frames[frame].stamp_ns,
+        naming: Naming::Portless,
+        logs_frame: true,
+        arrival_ns: BOOT_NS + 102 * SECOND,
+        ..Alert::default()
+    }));
+    exported(&scenario, 300, false, &[]);
+}
+
+#[test]
 fn logged_copy_hides_no_hole_around_it() {
     let mut hosts = idle_connection();
     (0..3).for_each(|_| hosts.segment_as(0, ACK, 10, Role::Unmirrored));
