@@ -55,7 +55,7 @@ class Traffic:
             index: layer
             for index, layers in enumerate(self.layers)
             for layer in layers
-            if layer.flow == named
+            if layer.flow == named and not is_in_other_vlan(self.frames[index], alert)
         }
         return flow or {nearest[0]: None}
 
@@ -90,6 +90,14 @@ def names(alert: Json, layer: Layer) -> bool:
         set(layer.endpoints),
         {(host, 0) for host, _ in layer.endpoints},
     )
+
+
+def is_in_other_vlan(frame: Frame, alert: Json) -> bool:
+    """Suricata keeps a flow for each VLAN. The id 0 only carries a priority."""
+    offsets = range(14, 14 + len(frame.data) - len(untagged(frame)), 4)
+    tags = {int.from_bytes(frame.data[at : at + 2]) & 0xFFF for at in offsets} - {0}
+    named = set(alert.get("vlan", ())) - {0}
+    return bool(tags and named) and tags.isdisjoint(named)
 
 
 def judge_pcap_log(traffic: Traffic, flow: Flow, log: list[Frame]) -> Verdict:
