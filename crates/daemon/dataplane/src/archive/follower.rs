@@ -3,6 +3,7 @@
 mod events;
 mod parts;
 mod past;
+mod vlans;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -10,7 +11,7 @@ use std::time::Instant;
 
 use trawl_control::{ArchiveEvent, ArchiveTerms, FlowIdentity};
 use trawl_filter::flow_table::flow_hash;
-use trawl_filter::{Endpoint, Flow, decode};
+use trawl_filter::{Endpoint, Flow};
 use trawl_history::Packet;
 use trawl_history::archive::{FlowKey, Gap, Records};
 use trawl_proof::{Connection, Decoder, FlowKind};
@@ -21,6 +22,7 @@ use super::{SAME_STAMP_NS, STAMP_DELAY_NS, gaps, limit};
 use crate::ring::queue::Frame;
 pub(super) use parts::TapState;
 use past::PendingPast;
+use vlans::VlanDirections;
 
 /// The analyzer may have missed the first packets of a flow. Where no SYN shows the start, losses count from so much earlier.
 const UNSEEN_START_NS: u64 = 5_000_000_000;
@@ -51,6 +53,7 @@ pub(super) struct Follower {
     flow: FlowIdentity,
     kind: FlowKind,
     key: FlowKey,
+    vlans: VlanDirections,
     /// Until the frames from before it began are all there.
     past: Option<Box<PendingPast>>,
     /// Where the flow begins, and where its next part does.
@@ -98,6 +101,7 @@ impl Follower {
             } else {
                 key.connectionless()
             },
+            vlans: VlanDirections::default(),
             past: Some(Box::new(PendingPast::new(queues, event_ns))),
             start_ns: 0,
             from_ns: 0,
@@ -263,12 +267,13 @@ impl Follower {
     }
 
     fn has(&self, packet: &Packet<'_>) -> bool {
-        packet.stamp_ns < self.end_ns && !decode::is_in_other_vlan(packet.bytes, &self.flow.vlans, None)
+        packet.stamp_ns < self.end_ns && self.vlans.belongs(packet.bytes, &self.flow.vlans)
     }
 
     /// Takes a live frame, or counts it.
     pub fn add(&mut self, frame: &Frame<'_>, now: Instant) {
         let packet = frame.packet(self.snaplen());
+        self.vlans.observe(packet.bytes, &self.flow.vlans);
         if !self.has(&packet) {
             return;
         }

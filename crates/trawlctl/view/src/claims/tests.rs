@@ -1,3 +1,5 @@
+use std::ops::Range;
+
 use etherparse::PacketBuilder;
 use trawl_artifact::archive::ArchivePart;
 use trawl_fixtures::encapsulations::{Conversation, Encapsulation, fragments};

@@ -51,6 +51,9 @@ fn size(packet: &Packet<'_>) -> usize {
 impl Follower {
     /// Takes the answer of a queue. After the last one, returns the events that have waited for it.
     pub fn add_past(&mut self, answer: QueuePast) -> Vec<ArchiveEvent> {
+        for packet in answer.records.packets() {
+            self.vlans.observe(packet.bytes, &self.flow.vlans);
+        }
         let is_own = |packet: &Packet<'_>| packet.stamp_ns >= answer.from_ns && self.has(packet);
         let are_all_own = answer.records.packets().all(|packet| is_own(&packet));
         let own = match are_all_own {
@@ -193,9 +196,12 @@ impl Follower {
         }
         let mut packets = Vec::from_iter(starts.records(self.tag).filter_map(|(queue, record)| {
             let packet = record.frame.packet(self.snaplen());
-            (!record.marks_bulk && period(queue).contains(&packet.stamp_ns) && self.has(&packet))
-                .then_some(packet)
+            (!record.marks_bulk && period(queue).contains(&packet.stamp_ns)).then_some(packet)
         }));
+        for packet in &packets {
+            self.vlans.observe(packet.bytes, &self.flow.vlans);
+        }
+        packets.retain(|packet| self.has(packet));
         packets.sort_by_key(|packet| packet.stamp_ns);
         packets
     }

@@ -140,6 +140,20 @@ fn other_vlans_and_connections_on_the_same_ports_are_left_out() {
 }
 
 #[test]
+fn flow_whose_directions_are_in_two_vlans_is_whole() {
+    let (sensor, mut frames) = (Sensor::new(), Conversation::IP4.frames(&[Encapsulation::Vlan]));
+    let client = frames[0][30..34].to_vec();
+    frames
+        .iter_mut()
+        .for_each(|frame| frame[15] ^= u8::from(frame[30..34] != client));
+    let mut alert = send_alert(&sensor, &frames[..4]);
+    alert[0].flow.vlans = vec![u16::from_be_bytes([frames[1][14], frames[1][15]]) & 0xfff];
+    assert_eq!(sensor.archive(&alert), Whole);
+    sensor.send(&frames[4..]);
+    sensor.export(&alert[0]).assert_whole(&frames);
+}
+
+#[test]
 fn idle_connection_is_whole_after_other_flows_have_displaced_its_start() {
     let (sensor, frames) = (Sensor::new(), Conversation::IP4.frames(&[]));
     let mut alert = send_alert(&sensor, &frames[..4]);
