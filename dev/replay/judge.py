@@ -49,14 +49,23 @@ class Traffic:
         nearest = sorted(
             range(len(self.frames)), key=lambda i: self.distance(i, stamp_ns)
         )
+        # An alert without a flow is about one packet, which tshark may read differently.
+        if "flow" not in alert:
+            nearest = nearest[:1]
         candidates = (layer for index in nearest for layer in self.layers[index])
         named = next((layer.flow for layer in candidates if names(alert, layer)), None)
         flow: Flow = {
             index: layer
             for index, layers in enumerate(self.layers)
             for layer in layers
-            if layer.flow == named and not is_in_other_vlan(self.frames[index], alert)
+            if layer.flow == named
         }
+        # Each direction can have its own VLAN, but one direction in two is two flows.
+        other = {i for i in flow if is_in_other_vlan(self.frames[i], alert)}
+        sources = {i: layer.source for i, layer in flow.items() if layer}
+        own_sources = {sources[i] for i in flow.keys() - other}
+        if any(sources[i] in own_sources for i in other):
+            flow = {i: layer for i, layer in flow.items() if i not in other}
         return flow or {nearest[0]: None}
 
     def identify(self, file: list[Frame]) -> tuple[set[int], list[Frame]]:
@@ -93,11 +102,11 @@ def names(alert: Json, layer: Layer) -> bool:
 
 
 def is_in_other_vlan(frame: Frame, alert: Json) -> bool:
-    """Suricata keeps a flow for each VLAN. The id 0 only carries a priority."""
+    """A NIC may strip a tag, and the id 0 only carries a priority."""
     offsets = range(14, 14 + len(frame.data) - len(untagged(frame)), 4)
     tags = {int.from_bytes(frame.data[at : at + 2]) & 0xFFF for at in offsets} - {0}
     named = set(alert.get("vlan", ())) - {0}
-    return bool(tags and named) and tags.isdisjoint(named)
+    return not (tags <= named or named <= tags)
 
 
 def judge_pcap_log(traffic: Traffic, flow: Flow, log: list[Frame]) -> Verdict:

@@ -56,13 +56,15 @@ class Judge(unittest.TestCase):
         assert false_claims([0, 1, 3, 4], lossBalance={"lostRing": 1}) == []
         assert false_claims([0, 1, 4], lossBalance={"lostRing": 1}) == [MISSING]
 
-    def test_another_vlan_is_another_flow(self):
+    def test_same_direction_in_another_vlan_is_another_flow(self):
         tags = [b"\x81\0\xa0" + bytes([vlan]) for vlan in (7, 8, 0)] + [b""]
         frames = [Frame(0, bytes(12) + tag + bytes(40)) for tag in tags]
         traffic = Traffic(frames, [[TUNNEL]] * len(frames))
         alert = {"timestamp": at(0), "vlan": [7]}
         alert["src_ip"], alert["dest_ip"] = TUNNEL.source[0], TUNNEL.destination[0]
         assert list(traffic.flow_of(alert)) == [0, 2, 3]
+        answer = Layer(TUNNEL.destination, TUNNEL.source, 47)
+        assert list(Traffic(frames[:2], [[TUNNEL], [answer]]).flow_of(alert)) == [0, 1]
 
     def test_only_an_open_flow_may_continue_after_its_window(self):
         assert false_claims([0], named=TUNNEL, until=0) == []
