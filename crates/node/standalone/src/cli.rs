@@ -142,7 +142,7 @@ pub struct StatusArgs {
     group = clap::ArgGroup::new("alerts").required(true),
     after_help = "\
 Each alert gives alert-ID.pcapng with a signed manifest, which is deleted after the retention of
-its policy. A repeated export replaces a file only with a more complete one.
+its policy. A repeated export replaces a file only with one that has all of its packets.
 
 Examples:
   trawl-standalone export -o captures --since 3d --list

@@ -25,10 +25,17 @@ pub fn report(job: &CaptureJob, recording: &Recording, file: &Path) -> String {
         tracing::warn!(capture, warning, "a capture may lack the packets of its alert");
         lines += &format!("\n{capture}: warning: {warning}");
     }
+    if let Some(warning) = authentication_warning(recording) {
+        lines += &format!("\n{capture}: warning: {warning}");
+    }
     if let Some(verdict) = verdict.filter(|verdict| verdict.has_remarks()) {
         lines += &format!("\n{capture}: note: {verdict}");
     }
     lines
+}
+
+pub fn authentication_warning(recording: &Recording) -> Option<String> {
+    recording.manifest.archive?.authentication_warning()
 }
 
 fn summarize(

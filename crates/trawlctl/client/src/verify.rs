@@ -53,28 +53,16 @@ pub async fn run(cluster_args: &ClusterArgs, mut args: VerifyArgs) -> Result<(),
         ),
         Reference::Status(_) => format!("status of {}", or_dash(args.job.clone())),
     };
+    let warnings = match problems.is_empty() {
+        true => content_warnings(&args.file, &reference, &measured),
+        false => Vec::new(),
+    };
     match args.output {
-        Some(_) => output::json(&report(&args.file, &measured, &reference, &problems))?,
+        Some(_) => output::json(&report(&args.file, &measured, &reference, &problems, &warnings))?,
         None => output::line(&text(&args.file, &measured, &compared_with))?,
     }
     if problems.is_empty() {
-        match &reference {
-            Reference::Manifest { manifest, .. } => warn_of_missing_packets(&args.file, manifest),
-            Reference::Status(job) => {
-                if let Some(warning) = job.status.as_ref().and_then(|status| status.content_warning()) {
-                    let text = format!("{}: {}", warning.reason, warning.message);
-                    eprintln!("warning: {}", clean(&text, 2048));
-                } else if job.spec.is_from_archive() {
-                    let file = &measured.salvageable;
-                    if let Some(verdict) =
-                        Verdict::of_file(&file.comments, file.packets, None).filter(Verdict::has_remarks)
-                    {
-                        eprintln!("warning: {verdict}");
-                    }
-                }
-            }
-            Reference::Nothing => {}
-        }
+        print_warnings(&warnings);
         if args.output.is_none() {
             output::line(match reference {
                 Reference::Nothing => "valid: every block was read; give --manifest or --job to compare it",
@@ -129,6 +117,33 @@ async fn reference(cluster_args: &ClusterArgs, args: &VerifyArgs) -> Result<Refe
     )))
 }
 
+/// What a verified file lacks, or does not prove.
+fn content_warnings(path: &Path, reference: &Reference, measured: &Measured) -> Vec<String> {
+    let file = &measured.salvageable;
+    match reference {
+        Reference::Nothing => Vec::new(),
+        Reference::Manifest { manifest, .. } => {
+            [warnings(&file.comments, manifest), claim_warnings(path, manifest)].concat()
+        }
+        Reference::Status(job) => {
+            let stated = job.status.as_ref().and_then(|status| status.content_warning());
+            let stated =
+                stated.map(|warning| clean(&format!("{}: {}", warning.reason, warning.message), 2048));
+            let remarks = || {
+                let verdict = Verdict::of_file(&file.comments, file.packets, None)?;
+                (job.spec.is_from_archive() && verdict.has_remarks()).then(|| verdict.to_string())
+            };
+            Vec::from_iter(stated.or_else(remarks))
+        }
+    }
+}
+
+fn print_warnings(warnings: &[String]) {
+    for warning in warnings {
+        eprintln!("warning: {warning}");
+    }
+}
+
 /// Prints what a verified file lacks of its event or its window.
 pub fn warn_of_missing_packets(path: &Path, manifest: &Manifest) {
     // The longest section header.
@@ -141,10 +156,8 @@ pub fn warn_of_missing_packets(path: &Path, manifest: &Manifest) {
         return;
     }
     verifier.push(&head);
-    let stated = warnings(&verifier.measure().salvageable.comments, manifest);
-    for warning in stated.into_iter().chain(claim_warnings(path, manifest)) {
-        eprintln!("warning: {warning}");
-    }
+    print_warnings(&warnings(&verifier.measure().salvageable.comments, manifest));
+    print_warnings(&claim_warnings(path, manifest));
 }
 
 /// Reads a file from the archive again, to check the claims of its manifest against its frames.
@@ -284,7 +297,13 @@ fn text(path: &Path, measured: &Measured, compared_with: &str) -> String {
     .join("\n")
 }
 
-fn report(path: &Path, measured: &Measured, reference: &Reference, problems: &[String]) -> serde_json::Value {
+fn report(
+    path: &Path,
+    measured: &Measured,
+    reference: &Reference,
+    problems: &[String],
+    warnings: &[String],
+) -> serde_json::Value {
     let file = &measured.salvageable;
     // Without a comparison the file is neither verified nor wrong.
     let verified = (!matches!(reference, Reference::Nothing)).then_some(problems.is_empty());
@@ -300,6 +319,7 @@ fn report(path: &Path, measured: &Measured, reference: &Reference, problems: &[S
         "verified": verified,
         "signatureChecked": matches!(reference, Reference::Manifest { is_signature_checked: true, .. }),
         "problems": problems,
+        "warnings": warnings,
     })
 }
 

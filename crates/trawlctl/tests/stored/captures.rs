@@ -70,7 +70,15 @@ fn flow_from_the_archive_verifies_and_keeps_its_manifest() {
     let command =
         format!("capture verify {file} --manifest {file}.manifest.json --manifest-key {PUBLIC_KEY}");
     let expected = json!({"verified": true, "signatureChecked": true, "packetCount": 10});
-    assert_whole(&trawlctl(&stored::path(directory), &command)[0], &expected);
+    let report = &trawlctl(&stored::path(directory), &command)[0];
+    assert_whole(report, &expected);
+    assert!(
+        report["warnings"][0]
+            .as_str()
+            .unwrap()
+            .contains("the flow had not ended"),
+        "{report}"
+    );
     let name = format!("{directory}/{file}.manifest.json");
     let manifest = Manifest::from_json(stored::text(&name).as_bytes()).unwrap();
     assert!(manifest.archive.is_some());

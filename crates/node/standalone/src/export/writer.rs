@@ -36,7 +36,7 @@ pub struct ExportCounts {
     pub written: usize,
     pub kept: usize,
     pub failed: usize,
-    /// Written or kept files that may lack the packets of their alert.
+    /// Written or kept files that may lack the packets of their alert, or are not authenticated.
     pub with_warning: usize,
 }
 
@@ -202,6 +202,7 @@ impl ExportWriter {
         Ok(ExportedFile {
             is_new: comparison == Comparison::Better,
             has_warning: warning.is_some()
+                || summary::authentication_warning(&new).is_some()
                 || matches!(comparison, Comparison::Worse | Comparison::NotAuthenticated),
             lines,
         })

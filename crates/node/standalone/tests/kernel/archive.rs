@@ -206,6 +206,20 @@ fn export_says_why_it_found_nothing() {
 }
 
 #[test]
+fn export_warns_of_a_flow_from_before_the_key() {
+    let machine = Machine::archiving_only();
+    let running = machine.start(&mut machine.with_own_daemon());
+    machine.raise_alert(1);
+    running.terminate();
+    fs::write(machine.path("key"), [1; 32]).unwrap();
+    machine
+        .start(machine.with_own_daemon().env("TRAWL_ARCHIVE_KEY", "key"))
+        .terminate();
+    machine.export("--since 1h", 4, "warning: the flow is not authenticated");
+    machine.check_only_capture();
+}
+
+#[test]
 fn export_names_missing_packets_and_damage() {
     let machine = Machine::archiving_only();
     let running = machine.start(&mut machine.with_own_daemon());
