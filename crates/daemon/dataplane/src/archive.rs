@@ -37,5 +37,6 @@ fn proof_frame<'a>(packet: &trawl_history::Packet<'a>) -> trawl_proof::Frame<'a>
     trawl_proof::Frame {
         stamp_ns: packet.stamp_ns,
         bytes: packet.bytes,
+        wire_length: packet.wire_length,
     }
 }

@@ -23,7 +23,7 @@ pub(crate) use packet::ip_address;
 pub use packet::{FragmentPart, Packet, Payload};
 pub use ports::{configure_ports, configured_ports};
 pub(crate) use ports::{is_tunnel_port, is_tzsp_port};
-pub use problem::{Problem, lacks_sound_ip, problem, sliced_length};
+pub use problem::{Problem, is_sliced, may_hide_addresses, problem, sliced_length};
 pub(crate) use tunnel::{IP4_IN_IP, IP6_IN_IP, may_carry_packet, resembles_tunnel, udp_tunnel};
 pub use tzsp::PORT as TZSP_PORT;
 

@@ -24,7 +24,9 @@ pub struct Connection {
     first: Option<Segment>,
     /// For each direction.
     spaces: [Option<SequenceSpace>; 2],
-    has_syn: [bool; 2],
+    /// For each direction, whether it has sent a SYN without ACK, and one with ACK.
+    has_opened: [bool; 2],
+    has_answered: [bool; 2],
     resets: [Option<Segment>; 2],
     is_established: bool,
     /// For each direction, a SYN that does not belong to this connection, and has no answer yet.
@@ -95,9 +97,14 @@ impl Connection {
         begun
     }
 
-    /// Whether both sides were seen to open it.
+    /// Whether it has a SYN-ACK, and the SYN of each SYN-ACK. A simultaneous open has two of each.
     pub fn has_handshake(&self) -> bool {
-        self.has_syn == [true; 2]
+        self.has_answered.contains(&true)
+            && (0..2).all(|side| !self.has_answered[side] || self.has_opened[1 - side])
+    }
+
+    fn has_syn(&self, direction: usize) -> bool {
+        self.has_opened[direction] || self.has_answered[direction]
     }
 
     /// Whether the segments begin with an opening. A SYN without an answer is none if data follows, because it can be forged.
@@ -129,7 +136,7 @@ impl Connection {
             // A server with SYN cookies answers each repeated SYN with another number.
             (_, Some(client), Some(number)) if !self.is_established => client.is_plausible(number),
             // Two NICs can stamp an answer before its SYN.
-            (Some(own), ..) if !self.is_established && !self.has_syn[syn.direction] => {
+            (Some(own), ..) if !self.is_established && !self.has_syn(syn.direction) => {
                 (0..=syn.length).contains(&own.first.wrapping_sub(syn.sequence))
             }
             (Some(own), ..) => own.first == syn.sequence,
@@ -186,7 +193,9 @@ impl Connection {
                 self.is_established = true;
             }
         }
-        self.has_syn[own] |= segment.has(SYN);
+        self.has_opened[own] |= segment.is_opening();
+        self.has_answered[own] |= segment.has(SYN) && !segment.is_opening();
+        let has_syn = self.has_syn(own);
         // After an opening, a direction that begins without a SYN lacks at least that one number.
         let begin = |number: u32, is_syn: bool| {
             SequenceSpace::new(
@@ -195,7 +204,7 @@ impl Connection {
             )
         };
         let space = self.spaces[own].get_or_insert_with(|| begin(sequence, segment.has(SYN)));
-        if length > 0 && self.has_syn[own] && space.offset(sequence) < 0 {
+        if length > 0 && has_syn && space.offset(sequence) < 0 {
             // It is of another connection, whose opening is missing.
             self.holes
                 .push(previous_ns.min(stamp_ns)..stamp_ns.saturating_add(1));

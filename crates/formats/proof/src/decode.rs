@@ -4,7 +4,7 @@ use std::collections::HashMap;
 use std::ops::Range;
 
 use trawl_filter::Datagram;
-use trawl_filter::decode::{FragmentPart, Packet, Packets, Payload};
+use trawl_filter::decode::{FragmentPart, Packet, Packets, Payload, is_sliced};
 
 use crate::{Frame, Periods};
 
@@ -21,7 +21,7 @@ const HEAD_BYTES: usize = 128;
 const MAX_MISSING_RANGES: usize = 32;
 /// A missing fragment is taken to be sent within this time of the others.
 pub const FRAGMENT_SPREAD_NS: u64 = 10_000_000;
-/// The id of a datagram is used again no sooner than this. Until then, a further fragment is a duplicate.
+/// For so long after a whole datagram, a fragment with its id and bytes is a duplicate.
 const ID_REUSE_NS: u64 = 1_000_000_000;
 /// A host waits so long for a missing fragment.
 const REASSEMBLY_TIMEOUT_NS: u64 = 30 * ID_REUSE_NS;
@@ -94,6 +94,12 @@ impl Reassembly {
             .then(|| start.saturating_sub(FRAGMENT_SPREAD_NS)..end.saturating_add(FRAGMENT_SPREAD_NS))
     }
 
+    /// Whether a fragment has other bytes than an earlier one at the same offsets, and so is of another datagram.
+    fn contradicts(&self, part: &FragmentPart<'_>) -> bool {
+        let mut pairs = self.head.iter().skip(part.offset).zip(part.payload.bytes);
+        pairs.any(|(known, byte)| known.is_some_and(|known| known != *byte))
+    }
+
     /// Returns the segment that this fragment completes.
     fn add(&mut self, packet: &Packet<'_>, part: &FragmentPart<'_>, stamp_ns: u64) -> Option<Segment> {
         let end = part.offset + part.payload.length;
@@ -137,23 +143,35 @@ fn tcp_of<'a>(packet: &Packet<'a>) -> Option<Payload<'a>> {
 #[derive(Debug, Default)]
 pub struct Decoder {
     datagrams: HashMap<Datagram, Reassembly>,
-    /// Of the datagrams whose id was used again.
+    /// Of the datagrams whose id was used again, and of the segments that a mirror has sliced.
     holes: Vec<Range<u64>>,
 }
 
 impl Decoder {
     /// Returns the segment that the frame has, or completes.
-    pub fn add(&mut self, Frame { stamp_ns, bytes }: Frame<'_>) -> Option<Segment> {
+    pub fn add(
+        &mut self,
+        Frame {
+            stamp_ns,
+            bytes,
+            wire_length,
+        }: Frame<'_>,
+    ) -> Option<Segment> {
         Packets::of(bytes).filter(Packet::is_ip).find_map(|packet| {
             let Some(part) = packet.fragment_part() else {
-                return Segment::parse(&packet, tcp_of(&packet)?, stamp_ns);
+                let tcp = tcp_of(&packet)?;
+                let segment = Segment::parse(&packet, tcp, stamp_ns)?;
+                if tcp.bytes.len() < tcp.length && is_sliced(bytes, wire_length) {
+                    self.holes.push(stamp_ns..stamp_ns.saturating_add(1));
+                }
+                return Some(segment);
             };
             let datagram = self
                 .datagrams
                 .entry(part.datagram)
                 .or_insert_with(|| Reassembly::new(stamp_ns));
             let kept_ns = datagram.hole().map_or(ID_REUSE_NS, |_| REASSEMBLY_TIMEOUT_NS);
-            if stamp_ns.saturating_sub(datagram.period.end) >= kept_ns {
+            if stamp_ns.saturating_sub(datagram.period.end) >= kept_ns || datagram.contradicts(&part) {
                 self.holes
                     .extend(std::mem::replace(datagram, Reassembly::new(stamp_ns)).hole());
             }

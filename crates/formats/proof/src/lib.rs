@@ -27,6 +27,19 @@ use trawl_filter::{Flow, Role, timeouts};
 pub struct Frame<'a> {
     pub stamp_ns: u64,
     pub bytes: &'a [u8],
+    /// Its length when it reached the sensor.
+    pub wire_length: u32,
+}
+
+impl<'a> Frame<'a> {
+    /// A frame that no snaplen has cut.
+    pub fn whole(stamp_ns: u64, bytes: &'a [u8]) -> Self {
+        Self {
+            stamp_ns,
+            bytes,
+            wire_length: bytes.len() as u32,
+        }
+    }
 }
 
 /// What an event names.
@@ -64,7 +77,7 @@ pub struct Proof {
     pub missing_opening_ns: Option<u64>,
     /// The parts of the window that were not recorded.
     pub unrecorded: Vec<Range<u64>>,
-    /// Recorded periods in which sequence numbers or fragment offsets show missing data.
+    /// Recorded periods in which sequence numbers, fragment offsets or the lengths of segments show missing data.
     pub holes: Vec<Range<u64>>,
     pub end: FlowEnd,
 }

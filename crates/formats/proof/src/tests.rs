@@ -33,10 +33,9 @@ fn script(text: &str) -> Vec<Vec<u8>> {
 
 /// One frame a second, from second 0.
 fn stamped(frames: &[Vec<u8>]) -> impl Iterator<Item = Frame<'_>> {
-    (0..).zip(frames).map(|(second, bytes)| Frame {
-        stamp_ns: second * SECOND,
-        bytes,
-    })
+    (0..)
+        .zip(frames)
+        .map(|(second, bytes)| Frame::whole(second * SECOND, bytes))
 }
 
 fn within(kind: FlowKind, frames: &[Vec<u8>], seconds: u64, recorded: &[(u64, u64)]) -> Proof {
@@ -97,6 +96,7 @@ fn holes_span_the_time_in_which_the_missing_data_was_sent() {
         ("H, >A 100 501 1, <A 501 101, >A 99 501", &[]),
         ("H, <RA 501 123", &[(0, 3)]),
         ("H, <R 520 0", &[(1, 3)]),
+        ("H, >R 16777317 0", &[(0, 3)]),
         ("H, <R 520 0, <A 501 101", &[]),
         ("H, <RA 501 900000000", &[]),
         (">S 100 0, >A 101 501", &[(0, 1)]),
@@ -128,10 +128,11 @@ fn only_an_answered_syn_replaces_an_established_connection() {
         ("H, <S 44 0, >S 700 0, <SA 9000 701", &[0, 4], true),
         ("H, >S 700 0, >S 700 0 9, <SA 9000 710", &[0, 3], true),
         (">S 7 0, H", &[0, 1], true),
+        (">S 101 0, H", &[0, 1], true),
         (">S 100 0, <SA 500 8", &[0, 1], false),
         ("H, >S 700 0, >S 700 0, <SA 9000 701", &[0, 3], true),
         ("H, >S 600 0, >S 700 0, <SA 9000 701", &[0, 4], true),
-        ("H, <SA 9000 101, >SA 700 9001", &[0, 3], true),
+        ("H, <SA 9000 101, >SA 700 9001", &[0, 3], false),
         ("H, >S 7 0, >A 8 9001", &[0, 3], false),
         ("H, >S 7 0, <A 501 101, >A 101 501 5, <A 501 8", &[0], true),
         ("H, >A 101 501 5, >S 105 0, <A 501 106", &[0], true),
@@ -188,6 +189,9 @@ fn connection_without_its_syn_lacks_its_opening() {
         ">SR 100 0",
         ">S 100 0, >A 101 501 5, <A 501 106",
         "<SA 500 101",
+        ">SA 100 501, <SA 500 101, >A 101 501",
+        "<S 500 0, >SA 100 501, <SA 500 101, >A 101 501",
+        ">S 100 0, >A 101 501 5, <S 500 0, <A 501 106",
         ">A 7 8, H",
         ">R 7 0, <S 500 0, >SA 100 501",
     ] {
@@ -248,10 +252,7 @@ fn fragments_count_when_all_are_there() {
             }
         }
         for (second, holes) in [(29, 0), (30, 2)] {
-            let apart = [0, 1].map(|at| Frame {
-                stamp_ns: at as u64 * second * SECOND,
-                bytes: &parts[at],
-            });
+            let apart = [0, 1].map(|at| Frame::whole(at as u64 * second * SECOND, &parts[at]));
             assert_eq!(
                 prove(FlowKind::Connectionless, apart, &(0..0), &Periods::default())
                     .holes
@@ -259,12 +260,42 @@ fn fragments_count_when_all_are_there() {
                 holes
             );
         }
-        let duplicated = [0, 0, 1, 1].map(|at| Frame {
-            stamp_ns: 1,
-            bytes: &parts[at],
-        });
+        let duplicated = [0, 0, 1, 1].map(|at| Frame::whole(1, &parts[at]));
         assert!(prove(FlowKind::Connectionless, duplicated, &(0..0), &Periods::default()).is_unbroken());
     }
+}
+
+#[test]
+fn extension_header_in_a_fragmented_segment_is_no_data() {
+    const OPTIONS: [u8; 8] = [6, 0, 1, 4, 0, 0, 0, 0];
+    let mut frames = Conversation::IP6.frames(&[]);
+    let (headers, payload) = (&frames[3][..54], [&OPTIONS, &frames[3][54..]].concat());
+    let parts = [(1, &payload[..32]), (32, &payload[32..])].map(|(offset_and_more, part)| {
+        let mut frame = [headers, &[60, 0, 0, offset_and_more, 0, 0, 0, 1], part].concat();
+        frame[18..21].copy_from_slice(&[0, 8 + part.len() as u8, 44]);
+        frame
+    });
+    frames.splice(3..4, parts);
+    assert!(of_tcp(&frames).is_unbroken() && of_tcp(&frames).end == Closed);
+}
+
+#[test]
+fn segment_that_a_mirror_has_sliced_is_a_hole_and_a_snaplen_is_none() {
+    let mut frames = script("H, >A 101 501 300, <A 501 401");
+    let wire_length = frames[3].len() as u32;
+    frames[3].truncate(128);
+    assert_eq!(seconds(&of_tcp(&frames).holes), [(3, 3)]);
+    let cut_later = stamped(&frames).map(|frame| Frame { wire_length, ..frame });
+    assert!(prove(FlowKind::Tcp, cut_later, &(0..0), &Periods::default()).is_unbroken());
+}
+
+#[test]
+fn other_bytes_with_the_same_id_are_another_datagram() {
+    let [first, later] = fragments(&script(">A 101 501 300")[0]);
+    let [next, _] = fragments(&script(">A 401 501 300")[0]);
+    let frames = [&first, &later, &next].map(|bytes| Frame::whole(SECOND, bytes));
+    let proof = prove(FlowKind::Connectionless, frames, &(0..0), &Periods::default());
+    assert_eq!(proof.holes.len(), 1);
 }
 
 #[test]

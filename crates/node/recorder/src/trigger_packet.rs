@@ -180,7 +180,7 @@ impl Candidates {
         let test_flow = |packet: &Packet| {
             if wanted.filter.is_empty() {
                 let fits = has_digest(&packet.data, wanted)
-                    || decode::lacks_sound_ip(&packet.data, packet.wire_length);
+                    || decode::may_hide_addresses(&packet.data, packet.wire_length);
                 return (fits, fits);
             }
             let matches = |filter: &Filter| filter.matches(&packet.data, packet.wire_length);
@@ -273,7 +273,8 @@ impl Candidates {
         }
         self.is_tcp |= tcp.is_some();
         self.has_syn |= tcp.is_some_and(|tcp| tcp.flags & SYN != 0);
-        self.has_cut_packet |= is_cut(packet);
+        let is_sliced = || decode::is_sliced(&packet.data, packet.wire_length);
+        self.has_cut_packet |= is_cut(packet) || (!is_on_one_packet(details) && is_sliced());
     }
 
     /// Chooses the best candidate, and returns how well it fits.

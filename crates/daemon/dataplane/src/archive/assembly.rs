@@ -6,11 +6,11 @@ use std::ops::Range;
 
 use trawl_control::{OmissionCause, Unfollowed};
 use trawl_filter::{Conversation, Flow, timeouts};
-use trawl_history::archive::{FlowPart, Gap, StoredFlow};
+use trawl_history::archive::{FlowPart, Gap, StoredEvent, StoredFlow};
 use trawl_history::{Packet, RingAndNic};
 use trawl_proof::{FlowEnd, FlowKind, Periods, prove};
 
-use super::{SAME_STAMP_NS, gaps, logged_frame, proof_frame};
+use super::{SAME_STAMP_NS, STAMP_DELAY_NS, gaps, logged_frame, proof_frame};
 
 /// The least that a snaplen keeps of a frame.
 const COMPARED_BYTES: usize = 64;
@@ -122,9 +122,7 @@ pub(super) fn assemble(flow: &StoredFlow) -> AssembledFlow<'_> {
     if is_tunnel_without_payload(&parts, &packets) {
         gaps.push(Gap::new(OmissionCause::NotArchived, window.clone()));
     }
-    let has_own_packets = packets
-        .first()
-        .is_some_and(|first| first.stamp_ns <= flow.event.time_ns.saturating_add(SAME_STAMP_NS));
+    let has_own_packets = has_own_packets(&flow.event, &packets, &gaps);
     gaps.extend(logged_frame::insert(flow, &mut packets, &mut window));
     let end = add_proved_gaps(kind, &packets, has_own_packets, &window, &mut gaps);
     let unfollowed = match end {
@@ -149,8 +147,18 @@ pub(super) fn assemble(flow: &StoredFlow) -> AssembledFlow<'_> {
     }
 }
 
-/// Adds what the packets show to be missing, and returns their end. Packets that all follow the event may be of a later
-/// connection, so they prove neither an opening nor a close.
+/// Whether the packets begin with the connection of the event. They may be of a later one if they all follow the event, or
+/// if the start of a flow that was alerted at its timeout lies in a gap.
+fn has_own_packets(event: &StoredEvent, packets: &[Packet<'_>], gaps: &[Gap]) -> bool {
+    packets.first().is_some_and(|first| {
+        let after_start = event.flow_from_ns.saturating_add(STAMP_DELAY_NS + SAME_STAMP_NS)..first.stamp_ns;
+        first.stamp_ns <= event.time_ns.saturating_add(SAME_STAMP_NS)
+            && !(event.is_late && gaps::periods(gaps).overlaps(&after_start))
+    })
+}
+
+/// Adds what the packets show to be missing, and returns their end. The packets of a later connection prove neither an
+/// opening nor a close.
 fn add_proved_gaps(
     kind: FlowKind,
     packets: &[Packet<'_>],

@@ -242,7 +242,9 @@ impl Follower {
     /// Whether it follows the flow of an event with its tag, on the same terms. Only TCP shows where a new flow begins.
     pub fn is_for(&self, ArchiveEvent { flow, terms, .. }: &ArchiveEvent) -> bool {
         let is_same_flow = flow.start_ns == self.flow.start_ns
-            || (self.kind != FlowKind::Tcp && flow.start_ns > self.flow.start_ns);
+            || (self.kind != FlowKind::Tcp
+                && self.flow.start_ns.is_some()
+                && flow.start_ns > self.flow.start_ns);
         !self.is_ending() && *terms == self.terms && flow.vlans == self.flow.vlans && is_same_flow
     }
 

@@ -11,9 +11,6 @@ use trawl_history::archive::{FlowPart, Gap, StoredFlow};
 
 use super::{SAME_STAMP_NS, STAMP_DELAY_NS};
 
-/// Enough for the headers that tell two packets apart.
-const COMPARED_BYTES: usize = 64;
-
 /// Fills an empty part. `None` when the event has no packet of its own, or has not logged it.
 pub(super) fn part(event: &ArchiveEvent, stamp_ns: u64, snaplen: usize, empty: FlowPart) -> Option<FlowPart> {
     let frame = &event.hints.logged_frame;
@@ -67,7 +64,7 @@ pub(super) fn insert<'a>(
 
 /// Whether a frame has the logged packet. An analyzer strips tags and tunnels, and may reassemble fragments.
 pub(super) fn is_copy(logged: &[u8], frame: &[u8]) -> bool {
-    let Some(wanted) = Packets::of(logged).last() else {
+    let Some(wanted) = Packets::of(logged).next() else {
         return logged == frame;
     };
     Packets::of(frame).any(|packet| {
@@ -83,6 +80,6 @@ pub(super) fn is_copy(logged: &[u8], frame: &[u8]) -> bool {
 
 /// Compares only the bytes that both have, because a snaplen may have cut either.
 fn have_same_prefix(one: &[u8], other: &[u8]) -> bool {
-    let length = one.len().min(other.len()).min(COMPARED_BYTES);
+    let length = one.len().min(other.len());
     one == other || (length >= 8 && one[..length] == other[..length])
 }

@@ -97,7 +97,8 @@ impl<'a> Resolver<'a> {
                 let age_ns = (event.time_ns + SAME_STAMP_NS).checked_sub(frame.stamp_ns)?;
                 let fits = match logged.is_empty() {
                     true => {
-                        age_ns <= 2 * SAME_STAMP_NS && decode::lacks_sound_ip(frame.bytes, frame.wire_length)
+                        age_ns <= 2 * SAME_STAMP_NS
+                            && decode::may_hide_addresses(frame.bytes, frame.wire_length)
                     }
                     false => age_ns <= STAMP_DELAY_NS && logged_frame::is_copy(logged, frame.bytes),
                 };

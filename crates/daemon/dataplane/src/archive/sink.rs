@@ -82,7 +82,8 @@ impl ArchiveSink {
         }
         let mut is_whole = index.frames.start <= new.start;
         for (number, tag) in index.retagged.iter().filter(|(number, _)| *number < new.start) {
-            is_whole &= self.offer(history, index, *number, *tag);
+            // If it has left the history, the other fragments show that, and no other flow lacks anything.
+            self.offer(history, index, *number, *tag);
         }
         index.visit(new, None, |number, tag, _| {
             is_whole &= self.offer(history, index, number, tag);

@@ -37,7 +37,8 @@ pub(super) fn find(kind: FlowKind, packets: &[Packet<'_>], analyzed: RangeInclus
             .add(segment)
             .filter(|syn| syn.stamp_ns <= analyzed.start() + SAME_STAMP_NS)
         {
-            start_ns = syn.stamp_ns;
+            // A SYN that was sent again can precede the analyzed time, in which it is answered.
+            (start_ns, goes_on) = (syn.stamp_ns, goes_on || segment.stamp_ns >= near_ns);
         }
     }
     Some(if goes_on {

@@ -141,6 +141,10 @@ impl Search {
 
     fn holes<'a>(&self, manifest: &'a Manifest) -> impl Iterator<Item = &'a Omission> {
         manifest.omissions.iter().filter(|omission| match omission.cause {
+            // In an archived flow, such a gap can follow the event by hours.
+            OmissionCause::OnlyFlowStarts if manifest.archive.is_some() && omission.from > self.event => {
+                false
+            }
             OmissionCause::NoRoomForEventFlow
             | OmissionCause::ReadTimedOut
             | OmissionCause::OnlyFlowStarts => omission.until > self.flow_from(),

@@ -3,7 +3,7 @@
 use std::fmt;
 
 use super::tzsp::{self, Content};
-use super::{MAX_DEPTH, Packet, Packets};
+use super::{MAX_DEPTH, Packet, Packets, vlans};
 use crate::view::{IP4, IP6, TCP, Transport, UDP, be16, is_extension};
 
 /// Why the flow of a frame may be another than the one that was decoded.
@@ -50,12 +50,20 @@ pub fn problem(frame: &[u8], wire_length: u32) -> Option<Problem> {
     packets.problem()
 }
 
-/// Whether the innermost packet is no IP packet, or a header is broken. An analyzer may log no addresses for such a frame.
+/// Whether an analyzer may log no addresses for the frame. It finds them in a sound IP packet behind Ethernet and a few tags.
 #[must_use]
-pub fn lacks_sound_ip(frame: &[u8], wire_length: u32) -> bool {
-    Packets::of(frame)
-        .last()
-        .is_none_or(|innermost| !innermost.is_ip())
+pub fn may_hide_addresses(frame: &[u8], wire_length: u32) -> bool {
+    /// Suricata gives up at the fourth.
+    const MAX_TAGS: usize = 3;
+    let tags = vlans(frame).count();
+    let is_plain = |packet: Packet<'_>| {
+        packet.layers.payload == 14 + 4 * tags && packet.stated_end() > Some(packet.layers.payload)
+    };
+    tags > MAX_TAGS
+        || !Packets::of(frame).next().is_some_and(is_plain)
+        || Packets::of(frame)
+            .last()
+            .is_none_or(|innermost| !innermost.is_ip())
         || problem(frame, wire_length).is_some()
 }
 
@@ -69,6 +77,12 @@ pub fn sliced_length(frame: &[u8], wire_length: u32) -> Option<u32> {
     let start = Packets::of(frame).find(is_cut)?.link?;
     let is_sound = matches!(problem(frame, MAX_FRAME_BYTES), None | Some(Problem::Truncated));
     wire_length.checked_sub(start as u32).filter(|_| is_sound)
+}
+
+/// Whether the frame seems to have been cut before it was captured. A packet inside a fragment may end in a later frame.
+#[must_use]
+pub fn is_sliced(frame: &[u8], wire_length: u32) -> bool {
+    sliced_length(frame, wire_length).is_some() && problem(frame, wire_length) == Some(Problem::Malformed)
 }
 
 /// `limit` is the offset at which the packet must have ended.

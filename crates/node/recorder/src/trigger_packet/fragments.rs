@@ -3,8 +3,8 @@
 use std::collections::HashSet;
 
 use trawl_config::pods::TriggerFlow;
+use trawl_filter::Datagram;
 use trawl_filter::decode::{Packet, Packets};
-use trawl_filter::{Datagram, Fragment};
 
 /// Bounds the memory for each kind of datagram.
 const MAX_DATAGRAMS: usize = 1 << 16;
@@ -23,9 +23,11 @@ impl Fragments {
             return matches;
         }
         let mut belongs = matches;
-        Fragment::visit(frame, |Fragment { datagram, is_first }| {
-            if flow.is_some_and(|flow| is_payload_of(flow, frame, datagram)) {
-                return;
+        for part in Packets::of(frame).filter_map(|packet| packet.fragment_part()) {
+            let (datagram, is_first) = (part.datagram, part.offset == 0);
+            // An atomic fragment of IPv6 is a whole packet.
+            if (is_first && part.is_last) || flow.is_some_and(|flow| is_payload_of(flow, frame, datagram)) {
+                continue;
             }
             if is_first {
                 self.of_flow.extend(matches.then_some(datagram));
@@ -33,7 +35,7 @@ impl Fragments {
                 self.with_later_fragment.insert(datagram);
                 belongs &= self.of_flow.contains(&datagram);
             }
-        });
+        }
         belongs
     }
 

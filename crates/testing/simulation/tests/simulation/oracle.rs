@@ -189,7 +189,15 @@ impl<'a> Oracle<'a> {
 
     fn states_its_end(&self, file: &ExportedFile) -> Finding {
         let part = file.manifest.archive.unwrap();
-        let kept = Vec::from_iter(self.conversation.frames.iter().filter(|frame| has(file, frame)));
+        let is_logged = |frame: &SentFrame| {
+            std::ptr::eq(frame, self.trigger) && states(file, OmissionCause::OnlyLoggedPacket)
+        };
+        let kept = Vec::from_iter(
+            self.conversation
+                .frames
+                .iter()
+                .filter(|frame| has(file, frame) || is_logged(frame)),
+        );
         // Until the hosts go on, no packet tells a well-forged reset from a true one.
         let is_closed = kept
             .iter()

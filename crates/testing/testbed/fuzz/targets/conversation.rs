@@ -40,7 +40,7 @@ fn check_proof<'a>(frames: impl Iterator<Item = &'a [u8]>) {
     let frames = Vec::from_iter(frames.map(|bytes| {
         // The first byte of the MAC address chooses a pause of up to five hours.
         stamp_ns += bytes.first().map_or(0, |byte| u64::from(*byte).pow(5) * 16);
-        Frame { stamp_ns, bytes }
+        Frame::whole(stamp_ns, bytes)
     }));
     let window = 0..stamp_ns + 2;
     for kind in [FlowKind::Tcp, FlowKind::Connectionless] {

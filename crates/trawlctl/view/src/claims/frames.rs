@@ -20,7 +20,8 @@ const TCP_HEAD_BYTES: usize = 14;
 
 #[derive(Default)]
 pub(crate) struct FrameHeaders {
-    frames: Vec<(u64, Box<[u8]>)>,
+    /// Each with its stamp and its length on the wire.
+    frames: Vec<(u64, u32, Box<[u8]>)>,
     memory: usize,
     /// Whether a snaplen has cut a frame before the flags of a TCP header.
     pub has_cut_header: bool,
@@ -49,7 +50,13 @@ impl FrameHeaders {
         let is_enough = |head: &&[u8]| fragments == 0 && segment(head) == segment(frame);
         let kept = frame.get(..HEAD_BYTES).filter(is_enough).unwrap_or(frame);
         self.memory += kept.len() + FRAME_OVERHEAD + fragments * FRAGMENT_OVERHEAD;
-        self.frames.push((stamp_ns, kept.into()));
+        // Another link type has a header of another length.
+        let cut_bytes = packet.wire_length.saturating_sub(packet.data.len() as u32);
+        self.frames.push((
+            stamp_ns,
+            cut_bytes.saturating_add(frame.len() as u32),
+            kept.into(),
+        ));
     }
 
     /// Whether further frames are ignored.
@@ -58,7 +65,8 @@ impl FrameHeaders {
     }
 
     pub fn iter(&self) -> impl Iterator<Item = Frame<'_>> {
-        self.frames.iter().map(|(stamp_ns, bytes)| Frame {
+        self.frames.iter().map(|(stamp_ns, wire_length, bytes)| Frame {
+            wire_length: *wire_length,
             stamp_ns: *stamp_ns,
             bytes,
         })
@@ -71,7 +79,7 @@ impl FrameHeaders {
 }
 
 fn segment(bytes: &[u8]) -> Option<trawl_proof::Segment> {
-    Decoder::default().add(Frame { stamp_ns: 0, bytes })
+    Decoder::default().add(Frame::whole(0, bytes))
 }
 
 fn has_tcp_header(frame: &[u8]) -> bool {

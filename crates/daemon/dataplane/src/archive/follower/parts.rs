@@ -136,8 +136,15 @@ impl Follower {
         let records = take(&mut self.records);
         let packets = records.sorted();
         let count_before = |ns: u64| packets.partition_point(|packet| packet.stamp_ns < ns);
-        let is_replaced = self.track(&packets[..count_before(tap.reached_ns.min(self.end_ns))]);
-        let period = self.from_ns..tap.reached_ns.min(self.end_ns).max(self.from_ns);
+        // A fragment that overtakes its first is counted late, and its gap must not fall into a part that is stored.
+        let lag_ns = if self.is_full() && self.end_ns > tap.reached_ns {
+            REORDER_NS
+        } else {
+            0
+        };
+        let reached_ns = tap.reached_ns.saturating_sub(lag_ns);
+        let is_replaced = self.track(&packets[..count_before(reached_ns.min(self.end_ns))]);
+        let period = self.from_ns..reached_ns.min(self.end_ns).max(self.from_ns);
         let (packets, later) = packets.split_at(count_before(period.end));
         gaps::join(&mut self.gaps, 0);
         let gaps = gaps::of_part(self.gaps.iter().chain(&tap.outages).chain(&tap.drops), &period);

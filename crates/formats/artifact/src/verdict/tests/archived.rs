@@ -33,6 +33,20 @@ fn only_logged(search: &mut Search, manifest: &mut Manifest) {
 }
 
 #[test]
+fn gap_after_the_event_is_no_reason_for_its_rule_not_to_fire() {
+    let verdict = judge(TriggerMatch::Exact, |search, manifest| {
+        archive(manifest).flow_ended = true;
+        (search.flow_start, search.contents.ends_without_payload) = (Some(manifest.covered_from), true);
+        let after = search.event.as_second() + 1;
+        omit(manifest, OnlyFlowStarts, after, after + 1);
+    });
+    assert!(
+        verdict.has_remarks() && !verdict.message.contains("may not fire"),
+        "{verdict}"
+    );
+}
+
+#[test]
 fn idle_flow_has_no_remark_but_an_unclosed_one_has() {
     let idle = judge(TriggerMatch::Exact, |_, m| {
         archive(m).unfollowed = Some(Unfollowed::Idle);

@@ -60,12 +60,51 @@ fn alert_on_a_fragment_needs_no_other_fragment() {
 }
 
 #[test]
+fn atomic_fragment_needs_no_other_fragment() {
+    let [mut atomic, _] = fragments(&Conversation::IP6.frames(&[])[REQUEST]);
+    atomic[57] = 0;
+    let mut case = Case::on_hosts(&[atomic]);
+    case.alert().details.flow_start_ns = Some(FIRST_PACKET_NS);
+    assert_eq!(case.judge().0, TriggerPacketFound);
+}
+
+#[test]
+fn packet_that_the_mirror_has_sliced_is_cut_short() {
+    let mut case = Case::on_hosts(&[request()]);
+    case.alert().details.flow_start_ns = Some(FIRST_PACKET_NS);
+    case.frames[0].pop();
+    assert!(
+        case.verdict()
+            .0
+            .message
+            .contains("; packets of the flow are cut short")
+    );
+}
+
+#[test]
 fn time_alone_identifies_only_a_frame_without_usable_addresses() {
     let mut case = Case::on_hosts(&[request()]);
     (case.alert().filter, case.alert().details.flow) = (String::new(), None);
     assert_eq!(case.judge(), (NotChecked, None));
     case.frames[0].pop();
     case.assert_found_without_remarks();
+    let mut without_length = request();
+    without_length[16..18].fill(0);
+    let tagged = |count| {
+        Conversation::IP4
+            .frames(&vec![Encapsulation::Vlan; count])
+            .remove(REQUEST)
+    };
+    for frame in [
+        without_length,
+        tagged(4),
+        Conversation::IP4.frames(&[Encapsulation::Mpls]).remove(REQUEST),
+    ] {
+        case.frames = vec![frame];
+        case.assert_found_without_remarks();
+    }
+    case.frames = vec![tagged(3)];
+    assert_eq!(case.judge(), (NotChecked, None));
     case.frames = vec![request()];
     case.with_digest().assert_found_without_remarks();
 }
