@@ -21,7 +21,7 @@ install_packages dev
 require_go
 need_tools "${KUBERNETES_TOOLS[@]}" versitygw
 
-export TRAWL_DEV_STATE=${TRAWL_DEV_STATE:-/var/tmp/trawl-test.$$}
+export TRAWL_DEV_STATE=${TRAWL_DEV_STATE:-/var/tmp/trawl-life.$$}
 STATE_ROOT=$TRAWL_DEV_STATE
 A=life-a B=life-b C=life-c
 MARKS="$A|$B|$C|$STATE_ROOT"

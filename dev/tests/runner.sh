@@ -70,10 +70,12 @@ check "its output is kept" 'so far' cat "$RESULTS/hit.log"
 # Each state root has a server whose kind is this script.
 printf '#!/bin/sh\necho "$TRAWL_DEV_STATE $*" >>"$WORK/brought-down"\n' >"$WORK/server"; chmod +x "$WORK/server"
 ended=$(sh -c 'echo $$')
-for pid in $$ "$ended" 1; do mkdir -p "$WORK/run.$pid/one"; echo server >"$WORK/run.$pid/one/kind"; done
+sleep 60 & other=$!
+for pid in $$ "$ended" $other; do mkdir -p "$WORK/run.$pid/one"; echo server >"$WORK/run.$pid/one/kind"; done
 run 'DEV_DIR=$WORK TRAWL_DEV_STATE=$WORK/run.$$; down_killed_runs'
 equal "the servers of killed runs are brought down, and no others" "$(sort "$WORK/brought-down")" \
-  "$(printf '%s down --name one\n' "$WORK/run."{1,"$ended"} | sort)"
+  "$(printf '%s down --name one\n' "$WORK/run."{"$other","$ended"} | sort)"
+kill $other
 
 run 'run_step times printf "        PASS [%s] (1/2) crate %s\n" "   0.500s" quick "  12.000s" slow; print_results'
 equal "the slowest test is listed first" "$(grep -A 1 '^The slowest of 2 tests' "$WORK/output" | tail -n 1 | xargs)" "12.0 s crate slow"

@@ -22,8 +22,8 @@ pub fn protocol_name(number: u8) -> Option<&'static str> {
         .map(|(_, name)| *name)
 }
 
-/// Whether this protocol of an event is that of its flow. An analyzer names a packet by an extension header if it does not
-/// get past that, as with a fragment of IPv6, or else by 255.
+/// Whether all packets of an event's flow have this protocol. An analyzer names a packet by an extension header if it stops
+/// there, as with a fragment of IPv6, or else by 255.
 #[must_use]
 pub fn names_transport(protocol: u8) -> bool {
     !matches!(protocol, 0 | 43 | 44 | 51 | 60 | 255)
@@ -87,7 +87,7 @@ impl Flow {
         })
     }
 
-    /// Whether its protocol or a port is that of a tunnel, whatever one of its packets carries.
+    /// Whether it has the protocol or a port of a tunnel, whatever one of its packets carries.
     #[must_use]
     pub fn may_be_tunnel(&self) -> bool {
         let mut ports = self.endpoints.iter().filter_map(|end| end.port);

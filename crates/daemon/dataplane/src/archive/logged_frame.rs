@@ -71,7 +71,9 @@ pub(super) fn is_copy(logged: &[u8], frame: &[u8]) -> bool {
         let is_reassembled = packet.fragment_part().is_some() && wanted.fragment_part().is_none();
         match packet.payload().zip(wanted.payload()) {
             Some((first, whole)) if is_reassembled => {
-                packet.addresses() == wanted.addresses() && have_same_prefix(first.bytes, whole.bytes)
+                packet.addresses() == wanted.addresses()
+                    && first.length <= whole.length
+                    && have_same_prefix(first.bytes, whole.bytes)
             }
             _ => have_same_prefix(packet.network(), wanted.network()),
         }

@@ -7,7 +7,8 @@ use trawl_control::{
     ArchiveEvent, ArchiveRule, ArchiveTerms, Authentication, CaptureMode, FlowIdentity, OmissionCause,
     TapIdentity,
 };
-use trawl_fixtures::encapsulations::Conversation;
+use trawl_filter::decode;
+use trawl_fixtures::encapsulations::{Conversation, Encapsulation};
 use trawl_history::Packet;
 use trawl_history::archive::{Deposit, FlowKey, Gap, StoredFlow};
 
@@ -18,7 +19,8 @@ use super::frame_index::FlowTag;
 use super::limit;
 use super::messages::{QueuePast, ToSink};
 use crate::capture::statistics::MeasuredLosses;
-use crate::ring::flow_history::FlowHistory;
+use crate::ring::flow_history::{Chunk, FlowHistory, Record};
+use crate::ring::queue::Frame;
 
 const EVENT_NS: u64 = 1 << 60;
 
@@ -75,6 +77,11 @@ impl Harness {
     }
 
     fn with_packets(events: Vec<ArchiveEvent>, past: &[Packet<'_>]) -> Self {
+        Self::with_live(events, past, &Chunk::default())
+    }
+
+    /// The live frames arrive before the past.
+    fn with_live(events: Vec<ArchiveEvent>, past: &[Packet<'_>], live: &Chunk) -> Self {
         let (mut followers, now, count) = (
             Followers::new(1),
             Now {
@@ -84,6 +91,7 @@ impl Harness {
             events.len(),
         );
         followers.add_events(events, now);
+        followers.add_live(count as u64, live, now.at);
         for id in 1..=count as u64 {
             followers.add_past(
                 id,
@@ -160,6 +168,26 @@ fn later_connection_on_the_same_ports_is_left_out() {
         let deposits = Harness::with_packets(vec![event(40_000, 1)], &all).pass(7);
         assert_eq!(deposits[0].parts[0].records.packets().count(), own);
     }
+}
+
+#[test]
+fn routed_copy_that_arrives_before_the_past_is_left_out() {
+    let frames = Conversation::IP4.frames(&[Encapsulation::Vlan]);
+    let (mut alert, mut copy, mut live) = (event(40_000, 1), frames[7].clone(), Chunk::default());
+    alert.flow.vlans = decode::vlans(&copy).collect();
+    copy[15] ^= 1;
+    live.push(&Record {
+        hash: hash_of(&alert.flow),
+        frame: Frame {
+            bytes: &copy,
+            wire_length: copy.len() as u32,
+            stamp_ns: EVENT_NS + 9,
+            unfinished_checksum: false,
+        },
+        marks_bulk: false,
+    });
+    let deposits = Harness::with_live(vec![alert], &packets(&frames), &live).pass(1);
+    assert!(deposits[0].parts[0].records.packets().eq(packets(&frames)));
 }
 
 #[test]

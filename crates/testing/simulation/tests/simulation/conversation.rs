@@ -57,6 +57,7 @@ impl Hosts {
             queue: self.queues[if is_fragment { 2 } else { side }],
             connection: self.connection,
             role,
+            is_fragment,
             hides_inner_flow: false,
         });
     }
@@ -76,6 +77,7 @@ impl Hosts {
         let outer = self.packets(tunnel, &tunnel.wrap(packet), self.mtu[1]);
         for packet in &outer {
             self.push(side, packet, outer.len() > 1, role);
+            self.conversation.frames.last_mut().unwrap().is_fragment |= is_fragment;
             self.conversation.frames.last_mut().unwrap().hides_inner_flow = Some(packet) != outer.last();
         }
     }

@@ -8,7 +8,8 @@ use trawl_control::ArchiveOutcome;
 use crate::export::ExportedFile;
 use crate::scenario::Disturbance::{Bulk, FlowFlood, PowerCut, Restart, RingFull};
 use crate::scenario::{
-    Alert, BOOT_NS, Conversation, DATAGRAM_TIMEOUT, Naming, Role, SECOND, Scenario, SentFrame, TCP_TIMEOUT,
+    Alert, BOOT_NS, Conversation, DATAGRAM_TIMEOUT, MS, Naming, Role, SECOND, Scenario, SentFrame,
+    TCP_TIMEOUT,
 };
 use crate::sensor::HISTORY_BYTES;
 use crate::wire::TCP;
@@ -170,11 +171,18 @@ impl<'a> Oracle<'a> {
                 "the outcome is Whole, and a frame is missing",
             )?;
             if !gaps.any(|gap| (ns(gap.start)..ns(gap.end)).contains(&frame.stamp_ns)) {
+                let is_lost = |spread_ns: u64| {
+                    self.scenario.has(
+                        &[RingFull],
+                        frame.stamp_ns - spread_ns..frame.stamp_ns + spread_ns + 1,
+                    )
+                };
+                // Only a first fragment names the flow, so its counted loss takes the others with it.
                 require(
-                    self.scenario.has(&[RingFull], frame.stamp_ns..frame.stamp_ns + 1),
+                    is_lost(if frame.is_fragment { 10 * MS } else { 0 }),
                     "a frame is missing outside of every stated gap",
                 )?;
-                lost += 1;
+                lost += u64::from(is_lost(0));
             }
         }
         require(

@@ -40,6 +40,7 @@ pub struct SentFrame {
     /// Counts the connections on its ports. `None` for other traffic in its tunnel.
     pub connection: Option<usize>,
     pub role: Role,
+    pub is_fragment: bool,
     /// It is a fragment of a tunnel's packet, of which more follow.
     pub hides_inner_flow: bool,
 }

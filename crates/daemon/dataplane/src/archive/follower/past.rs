@@ -6,7 +6,7 @@ use std::ops::Range;
 use trawl_control::{ArchiveEvent, OmissionCause};
 use trawl_history::Packet;
 use trawl_history::archive::Gap;
-use trawl_proof::{Connection, Decoder, FlowKind};
+use trawl_proof::{Connection, Decoder, FlowKind, Frame};
 
 use super::{Follower, STAMP_DELAY_NS, UNSEEN_START_NS};
 use crate::archive::flow_starts::FlowStarts;
@@ -138,7 +138,10 @@ impl Follower {
             .map(|room| room.saturating_sub(packets.iter().map(size).sum()));
 
         let mut packets = with_later(&packets);
-        packets.retain(|packet| packet.stamp_ns >= self.from_ns);
+        // The first live frames were taken before the past showed the VLANs of the flow.
+        packets.retain(|packet| {
+            packet.stamp_ns >= self.from_ns && self.vlans.belongs(packet.bytes, &self.flow.vlans)
+        });
         self.last_frame.wall_ns = packets
             .last()
             .map_or(0, |last| last.stamp_ns)
@@ -162,7 +165,13 @@ impl Follower {
         let (mut openings, mut has_handshake) = (Vec::new(), false);
         for segment in packets
             .iter()
-            .filter_map(|packet| decoder.add(proof_frame(packet)))
+            // What a mirror has sliced off says nothing about the histories.
+            .filter_map(|packet| {
+                decoder.add(Frame {
+                    wire_length: u32::MAX,
+                    ..proof_frame(packet)
+                })
+            })
         {
             openings.extend(connection.add(segment));
             has_handshake |= connection.has_handshake()
