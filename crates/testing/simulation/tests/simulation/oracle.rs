@@ -1,5 +1,7 @@
 //! Judges a file by the frames that were sent. It reads no header, and takes from the product only its claims.
 
+use std::ops::Range;
+
 use jiff::Timestamp;
 use trawl_artifact::archive::Unfollowed;
 use trawl_artifact::omission::OmissionCause;
@@ -170,16 +172,22 @@ impl<'a> Oracle<'a> {
                 !is_before_alert || self.outcome != Some(ArchiveOutcome::Whole),
                 "the outcome is Whole, and a frame is missing",
             )?;
-            if !gaps.any(|gap| (ns(gap.start)..ns(gap.end)).contains(&frame.stamp_ns)) {
+            // Only a first fragment names the flow, so its loss takes the other fragments with it.
+            let spread_ns = if frame.is_fragment { 10 * MS } else { 0 };
+            let is_stated = |gap: Range<Timestamp>| {
+                !gap.is_empty()
+                    && ns(gap.start) <= frame.stamp_ns + spread_ns
+                    && frame.stamp_ns - spread_ns < ns(gap.end)
+            };
+            if !gaps.any(is_stated) {
                 let is_lost = |spread_ns: u64| {
                     self.scenario.has(
                         &[RingFull],
                         frame.stamp_ns - spread_ns..frame.stamp_ns + spread_ns + 1,
                     )
                 };
-                // Only a first fragment names the flow, so its counted loss takes the others with it.
                 require(
-                    is_lost(if frame.is_fragment { 10 * MS } else { 0 }),
+                    is_lost(spread_ns),
                     "a frame is missing outside of every stated gap",
                 )?;
                 lost += u64::from(is_lost(0));
