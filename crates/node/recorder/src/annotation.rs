@@ -8,6 +8,7 @@ use std::fs::{self, File};
 use std::io;
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
+use std::sync::{Mutex, PoisonError};
 
 use crate::{capture_file, run_record_path};
 
@@ -31,6 +32,9 @@ impl Annotation {
         annotate: impl Fn(&mut File) -> io::Result<T>,
     ) -> io::Result<T> {
         if self == Self::OnCopy {
+            // One at a time, because copies that each leave half of the free space can fill the disk together.
+            static COPYING: Mutex<()> = Mutex::new(());
+            let _only_copy = COPYING.lock().unwrap_or_else(PoisonError::into_inner);
             match replace_by_copy(path, &annotate) {
                 Ok(result) => return flush_directory(path).map(|()| result),
                 Err(error) => {

@@ -109,15 +109,17 @@ fn interrupt(annotation: Annotation, prepare: fn(&Path), check: impl Fn(Capture)
         // A disk writes them in any order.
         let mut sectors = Vec::from_iter((0..).zip(bytes.chunks(SECTOR)));
         sectors.sort_by_key(|(number, _)| number % 3);
+        let remains = std::cell::RefCell::new(Vec::new());
         let write = |file: &mut File| {
             for (number, sector) in &sectors {
                 file.write_all_at(sector, number * SECTOR as u64)?;
-                check(capture.remains());
+                remains.borrow_mut().push(capture.remains());
             }
             Ok(())
         };
         annotation.apply(&capture.path(), write).unwrap();
         assert!(capture.bytes() == bytes);
+        remains.into_inner().into_iter().for_each(&check);
     }
 }
 
@@ -162,4 +164,25 @@ fn seam_that_an_earlier_release_has_left_is_cut_off() {
         let kept = capture.packets();
         assert!(sent.starts_with(&kept) && kept.len() > 85, "{seam}");
     }
+}
+
+#[test]
+fn captures_that_end_together_have_one_copy_at_a_time() {
+    let captures = [(); 4].map(|()| Capture::new());
+    let count_copies = |_: &mut File| {
+        // Gives the other threads the time to begin theirs.
+        std::thread::sleep(std::time::Duration::from_millis(50));
+        let has_copy = |capture: &&Capture| annotated_copy_path(&capture.path()).exists();
+        Ok(captures.iter().filter(has_copy).count())
+    };
+    std::thread::scope(|scope| {
+        for capture in &captures {
+            scope.spawn(|| {
+                assert_eq!(
+                    Annotation::OnCopy.apply(&capture.path(), count_copies).unwrap(),
+                    1
+                );
+            });
+        }
+    });
 }
