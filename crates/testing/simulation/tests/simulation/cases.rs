@@ -276,6 +276,16 @@ fn logged_copy_hides_no_hole_around_it() {
 }
 
 #[test]
+fn sliced_segment_is_not_blamed_on_the_flow_history() {
+    let mut hosts = idle_connection();
+    hosts.conversation.frames[3].bytes.pop();
+    hosts.send_acknowledged(0, 5);
+    hosts.close(0);
+    let scenario = disturbed(alert_on(hosts.conversation, 0, 7), Disturbance::FlowFlood, &[6]);
+    exported(&scenario, 12, true, &[OmissionCause::SequenceGap]);
+}
+
+#[test]
 fn oracle_finds_a_missing_an_invented_and_an_unclosed_frame() {
     let mut hosts = idle_connection();
     hosts.close(0);
