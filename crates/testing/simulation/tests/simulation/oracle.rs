@@ -265,7 +265,20 @@ impl<'a> Oracle<'a> {
             && bytes < HISTORY_BYTES / 2
             && !scenario.has(&[RingFull, Restart, PowerCut], past.start - 60 * SECOND..u64::MAX)
             && !scenario.has(&[FlowFlood], past.clone())
-            && !(self.conversation.needs_complete_history && scenario.has(&[Bulk], past))
+            && !(self.conversation.needs_complete_history
+                && (scenario.has(&[Bulk], past) || self.has_overwritten_fragment()))
+    }
+
+    /// Whether the whole history was overwritten between two fragments. One that overtook its first is gone then.
+    fn has_overwritten_fragment(&self) -> bool {
+        let bursts = self.scenario.disturbances.iter();
+        let mut bursts = bursts.filter(|(kind, _)| [Bulk, FlowFlood].contains(kind));
+        bursts.any(|(_, burst)| {
+            self.conversation.frames.windows(2).any(|pair| {
+                let period = pair[0].stamp_ns..pair[1].stamp_ns.min(pair[0].stamp_ns + 10 * MS);
+                pair.iter().all(|frame| frame.is_fragment) && period.contains(&burst.start)
+            })
+        })
     }
 
     fn is_whole(&self, file: &ExportedFile) -> Finding {
