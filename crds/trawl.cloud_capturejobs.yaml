@@ -691,6 +691,9 @@ spec:
                   message: "is allowed only when source is HubbleDrop: remove it or change source"
                   reason: FieldValueForbidden
                   rule: self.source == 'HubbleDrop' || !has(self.hubble)
+              withContext:
+                description: "If true, the file also has the starts of the other flows of the hosts of forEvent, from ten minutes before it to ten minutes after it. It has no effect without fromArchive. Absent: false. Immutable."
+                type: boolean
             required:
             - duration
             - maxSize
@@ -786,6 +789,11 @@ spec:
               rule: >-
                 has(self.fromArchive) == has(oldSelf.fromArchive) && (!has(self.fromArchive) ||
                 self.fromArchive == oldSelf.fromArchive)
+            - fieldPath: .withContext
+              message: "is immutable: leave it as it was and create another CaptureJob"
+              rule: >-
+                has(self.withContext) == has(oldSelf.withContext) && (!has(self.withContext) ||
+                self.withContext == oldSelf.withContext)
             - fieldPath: .deduplicationKey
               message: "is immutable: leave it as it was and create another CaptureJob"
               rule: >-

@@ -135,6 +135,9 @@ spec:
               createJobs:
                 description: "Whether matching events start CaptureJobs. With false, the policy only archives flows, and archiveFlows must be true. Absent: true."
                 type: boolean
+              flowHistoryOnDisk:
+                description: "Whether the sensor keeps the starts of all flows of the tap on disk while the policy is armed. This stores payload of hosts that raised no alert. With archiveFlows, alerts of severity 1 also keep their context. Absent: false."
+                type: boolean
               maxFlowSize:
                 anyOf:
                 - type: integer

@@ -1306,6 +1306,27 @@ spec:
                     flowHistory:
                       description: "How far back the starts of flows and slow flows reach at heartbeatTime. Absent: the node keeps no flow history, or that is not known."
                       properties:
+                        disk:
+                          description: "The part on disk. Absent: no armed policy of the tap has flowHistoryOnDisk."
+                          properties:
+                            bytes:
+                              description: Disk space that it uses, in bytes.
+                              format: int64
+                              minimum: 0
+                              type: integer
+                            limitBytes:
+                              description: Maximum disk space that it may use, in bytes.
+                              format: int64
+                              minimum: 0
+                              type: integer
+                            problem:
+                              description: "Why it is not recording, has a recent gap, or reaches less far than Suricata's timeout; at most 256 characters. Absent: there is no problem."
+                              maxLength: 256
+                              type: string
+                          required:
+                          - bytes
+                          - limitBytes
+                          type: object
                         from:
                           description: >-
                             Earliest time from which the flow history has the start of every flow. A flood
@@ -1424,7 +1445,7 @@ spec:
                             minLength: 1
                             type: string
                           message:
-                            description: "What was found, at most 256 characters. Absent: the field analyzers, diskHistory, archive or search of this report says it."
+                            description: "What was found, at most 256 characters. Absent: the field analyzers, diskHistory, flowHistory, archive or search of this report says it."
                             maxLength: 256
                             type: string
                           since:

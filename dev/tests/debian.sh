@@ -57,7 +57,7 @@ test_archive() {
     <<<'alert udp any any -> any 7777 (msg:"low severity"; content:"alert"; priority:3; sid:1000077;)'
   succeeds "Suricata loads a rule of low severity" on_machine suricatasc -c reload-rules
   on_machine ip netns exec far bash -c 'exec >/dev/udp/192.0.2.1/7777; echo before-low; echo alert-low'
-  succeeds "the confined daemon archives its flow" eventually 30 on_machine grep -rqa alert-low $ARCHIVE
+  succeeds "the confined daemon archives its flow" eventually 30 on_machine grep -rqa --exclude-dir=flows alert-low $ARCHIVE
   equal "only the user trawl can read the archive" "$(on_machine stat -c '%U %a' $ARCHIVE)" 'trawl 700'
   refuses "the alert has started no capture" on_machine grep -rqa alert-low "$SERVICE_OUTPUT"
   on_machine systemctl restart trawl-captured
@@ -149,7 +149,7 @@ test_upgrade() {
 
 test_removal() {
   succeeds "the package is removed" on_machine dpkg --remove trawl
-  succeeds "archived flows outlive upgrade and removal" on_machine grep -rqa alert-low $ARCHIVE
+  succeeds "archived flows outlive upgrade and removal" on_machine grep -rqa --exclude-dir=flows alert-low $ARCHIVE
   empty "its services have stopped" "$(running_units)"
   empty "the interfaces are released" "$(on_machine ip -details link | grep -E 'xdp|promiscuity [1-9]')"
   check "the policy stays" 'preTrigger: 5s' on_machine cat /etc/trawl/policy.yaml
@@ -171,7 +171,7 @@ test_upgrade_from_conffile() {
   on_machine tee old.deb <"$S/old.deb" >/dev/null
   succeeds "a package with the conffile is upgraded" machine_shell 'dpkg --install old.deb && dpkg --install trawl_*.deb'
   equal "its unedited policy stays" "$(on_machine cat /etc/trawl/policy.yaml)" "$(cat "$policy")"
-  refuses "so the upgrade turns on no archive" on_machine grep -r archiveFlows /etc/trawl
+  refuses "so the upgrade turns on no archive" on_machine grep -r -e archiveFlows -e flowHistoryOnDisk /etc/trawl
   succeeds "the package is removed and installed again" machine_shell 'dpkg --remove trawl && dpkg --install trawl_*.deb'
   equal "that policy still stays" "$(on_machine cat /etc/trawl/policy.yaml)" "$(cat "$policy")"
   succeeds "the upgraded package is purged" on_machine dpkg --purge trawl

@@ -192,6 +192,7 @@ def restart(sensor: Sensor, days_ahead: int) -> None:
 
 def main(image: str) -> None:
     configuration = embedded_example() | connect()
+    del configuration["history"]
     configuration["management"]["ntp"] = [LAPTOP]
     # The capture under a wrong clock uses up the hourly limit, which must not last for years.
     configuration["policy"] = {

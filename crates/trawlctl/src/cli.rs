@@ -134,6 +134,20 @@ Examples:
 #[cfg(test)]
 mod search_tests;
 
+/// Reads `--context` without a value in `capture create` as `--with-context`. With a value, it names a kubeconfig context.
+pub fn with_bare_context(mut words: Vec<std::ffi::OsString>) -> Vec<std::ffi::OsString> {
+    let command = words.windows(2).position(|pair| pair == ["capture", "create"]);
+    for at in command.unwrap_or(words.len())..words.len() {
+        let has_value = words
+            .get(at + 1)
+            .is_some_and(|next| !next.as_encoded_bytes().starts_with(b"-"));
+        if words[at] == "--context" && !has_value {
+            words[at] = "--with-context".into();
+        }
+    }
+    words
+}
+
 #[cfg(test)]
 mod tests {
     use clap::CommandFactory;
@@ -143,6 +157,24 @@ mod tests {
     #[test]
     fn the_command_line_is_consistent() {
         Cli::command().debug_assert();
+    }
+
+    #[test]
+    fn context_with_a_value_still_names_a_kubeconfig_context() {
+        for (line, expected) in [
+            (
+                "capture create --for 1 --context",
+                "capture create --for 1 --with-context",
+            ),
+            (
+                "capture create --context lab --context --wait",
+                "capture create --context lab --with-context --wait",
+            ),
+            ("capture list --context", "capture list --context"),
+        ] {
+            let words = with_bare_context(line.split(' ').map(Into::into).collect());
+            assert_eq!(words, Vec::from_iter(expected.split(' ')));
+        }
     }
 
     #[test]

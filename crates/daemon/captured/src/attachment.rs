@@ -2,6 +2,7 @@
 
 pub(crate) mod backoff;
 mod changes;
+mod flows_on_disk;
 pub(crate) mod history_limits;
 pub(crate) mod interfaces;
 mod link;
@@ -28,6 +29,7 @@ use trawl_history::DiskRing;
 
 use backoff::Backoff;
 pub(crate) use changes::Action;
+use flows_on_disk::FlowsOnDisk;
 use interfaces::Interfaces;
 use link::{FormerCounts, Link, LinkCheck};
 use mode_review::ModeReview;
@@ -43,6 +45,7 @@ pub(crate) struct Attachment {
     pub lease: Arc<watch::Sender<bool>>,
     /// Shared by all reopenings too.
     disk_history: Option<Arc<DiskRing>>,
+    flows_on_disk: Arc<Mutex<FlowsOnDisk>>,
     /// One for each interface, in their order.
     links: Vec<Link>,
     opened_at: Instant,
@@ -81,6 +84,7 @@ pub(crate) type RingsGuard = OwnedRwLockReadGuard<()>;
 pub(crate) struct Predecessor {
     pub lease: Arc<watch::Sender<bool>>,
     disk_history: Option<Arc<DiskRing>>,
+    flows_on_disk: Arc<Mutex<FlowsOnDisk>>,
     rebinds: u32,
     /// One for each interface.
     totals: Vec<FormerCounts>,
@@ -150,6 +154,7 @@ impl Attachment {
             ring,
             lease: predecessor.lease,
             disk_history: predecessor.disk_history,
+            flows_on_disk: predecessor.flows_on_disk,
             links,
             opened_at: Instant::now(),
             opened_at_ns,
@@ -192,7 +197,7 @@ impl Attachment {
         notes
     }
 
-    /// The outages within a window. The history on disk learns of them, and adds those from before a restart.
+    /// The outages within a window. The rings on disk learn of them, and add those from before a restart.
     fn outages(&self, window: &std::ops::Range<u64>) -> Vec<trawl_control::Omission> {
         let past = window.start..window.end.min(clock::realtime_ns());
         let own = |window| {
@@ -200,11 +205,12 @@ impl Attachment {
                 .iter()
                 .flat_map(move |link| link.omissions(window, self.links.len() == 1))
         };
-        let Some(ring) = &self.disk_history else {
-            return own(window).collect();
-        };
-        ring.add_outages(own(&past));
-        ring.outages(window)
+        let flow_ring = self.flows_on_disk.lock().ring.clone();
+        let rings = || self.disk_history.iter().chain(&flow_ring);
+        rings().for_each(|ring| ring.add_outages(own(&past)));
+        rings()
+            .next()
+            .map_or_else(|| own(window).collect(), |ring| ring.outages(window))
     }
 
     /// Passes the outages to the archiver, if there is one.
@@ -213,7 +219,11 @@ impl Attachment {
             .links
             .iter()
             .flat_map(|link| link.omissions(&(0..u64::MAX), self.links.len() == 1));
-        self.engine.set_outages(|| own.collect());
+        let flow_ring = self.flows_on_disk.lock().ring.clone();
+        let earlier = flow_ring
+            .iter()
+            .flat_map(|ring| ring.outages(&(0..self.opened_at_ns)));
+        self.engine.set_outages(|| earlier.chain(own).collect());
     }
 
     /// Brings the outages up to date, which otherwise lag by up to a second.

@@ -7,6 +7,7 @@ mod archive;
 mod capture;
 pub(crate) mod disk_history;
 mod feed;
+pub(crate) mod flow_disk;
 mod registry;
 mod reply;
 mod reservation;

@@ -22,6 +22,7 @@ mod privileges;
 mod quantity;
 
 use std::process::ExitCode;
+use std::sync::Arc;
 
 use anyhow::Context;
 use attachment::settings_directory;
@@ -29,6 +30,7 @@ pub use cli::Cli;
 use cli::Command;
 use commands::local_daemon::LocalDaemon;
 use commands::{attach, check, directories, feed, generate, history, record, selftest, status, watch};
+use daemon::flow_disk::FlowDisk;
 use daemon::{disk_history, serve};
 use trawl_dataplane::cpu;
 
@@ -66,7 +68,8 @@ pub fn run(cli: Cli) -> anyhow::Result<ExitCode> {
         Command::Serve(args) => {
             let bound = serve::prepare(&args)?;
             let history = disk_history::DiskHistory::open(&args.disk)?;
-            on_runtime(serve::run(args, bound, history))
+            let flows = Arc::new(FlowDisk::new(&args.archive, &args.disk));
+            on_runtime(serve::run(args, bound, history, flows))
         }
         Command::Record(args) => {
             let prepared = record::prepare(args)?;

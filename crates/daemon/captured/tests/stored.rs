@@ -91,6 +91,7 @@ impl History {
     /// Records one frame a second after the last segment, as a daemon that starts then. Returns its time.
     fn append(&self, frame: &[u8]) -> Duration {
         let settings = Settings {
+            flow_starts: None,
             bytes: Settings::MIN_BYTES,
             max_age: Duration::from_secs(86_400),
             keep_free_bytes: 0,

@@ -51,7 +51,9 @@ use crate::capture::window::Window;
 use crate::capture::writer::{self, WriterConfig};
 use crate::capture::{CaptureSpec, OnEnd, RunningCapture};
 use crate::clock;
+use crate::disk_history::flow_writer::FlowWriterHandle;
 use crate::feed::sender::Feed;
+use crate::past::PastReader;
 use crate::ring::flow_history::FlowHistory;
 use crate::ring::history::History;
 use crate::ring::{Guard, OpenRings};
@@ -118,6 +120,8 @@ pub struct Engine {
     event_captures: Mutex<Vec<Arc<Window>>>,
     reservations: Arc<Reservations>,
     flows: Arc<FlowHistory>,
+    past: Arc<PastReader>,
+    flow_writer: Mutex<Option<FlowWriterHandle>>,
     mirror: Arc<Mutex<MirrorFacts>>,
     feeds: Mutex<Vec<Arc<Feed>>>,
     archiver: Mutex<Option<ArchiverHandle>>,
@@ -171,6 +175,8 @@ impl Engine {
             event_captures: Mutex::default(),
             reservations: Arc::default(),
             flows: Arc::clone(&history.flows),
+            past: Arc::new(PastReader::new(Arc::clone(&history.flows))),
+            flow_writer: Mutex::default(),
             mirror: Arc::default(),
             feeds: Mutex::default(),
             archiver: Mutex::default(),
@@ -385,6 +391,7 @@ impl Engine {
         if let Some(archiver) = &*self.archiver.lock() {
             archiver.input.stop_at(clock::realtime_ns());
         }
+        self.flows.close(clock::realtime_ns());
         drop(self.guard.lock().take());
         self.reservations.clear();
         for receiver in self.receivers.iter() {
@@ -393,6 +400,7 @@ impl Engine {
         for thread in self.threads.lock().drain(..) {
             let _ = thread.join();
         }
+        drop(self.flow_writer.lock().take());
         if let Some(archiver) = self.archiver.lock().take() {
             let _ = archiver.thread.join();
         }

@@ -14,8 +14,9 @@ mod capture;
 mod disk_history;
 mod engine;
 pub mod feed;
+mod past;
 
-pub use archive::{ArchiveTarget, ExportedFlow, export_flow};
+pub use archive::{ArchiveTarget, ExportedContext, ExportedFlow, export_flow, read_context};
 pub use capture::event::EventSpec;
 pub use capture::reservation::ReservationLimits;
 pub use capture::{CaptureSpec, OnEnd, RunningCapture, Written};
@@ -23,6 +24,7 @@ pub use disk_history::export;
 pub use engine::{Engine, EngineError, FeedHandle, SteppedEngine};
 pub use feed::{FeedOutput, SendReport};
 pub use interface::{InterfaceName, MirrorInterface, NodeInterface};
+pub use past::PastReader;
 pub use ring::OpenError;
 pub use ring::history::History;
 pub use trawl_receive::{clock, cpu, interface, nic, ring, sys};

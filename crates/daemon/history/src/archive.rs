@@ -25,7 +25,7 @@ use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use parking_lot::{Condvar, Mutex};
-use trawl_control::{ArchiveCause, ArchiveOutcome, ArchiveStatus, Receipt};
+use trawl_control::{ArchiveCause, ArchiveOutcome, ArchiveRule, ArchiveStatus, Receipt};
 
 use crate::segment::SegmentName;
 use crate::{DiskSpace, EncryptionKey};
@@ -34,7 +34,7 @@ pub use backlog::Deposit;
 pub use fairness::weight;
 pub use flow_part::{FlowKey, FlowPart, Gap, Records, StoredEvent};
 pub use group::TapKey;
-pub use lookup::{LookupError, StoredFlow};
+pub use lookup::{LookupError, StoredContext, StoredFlow};
 use segment::FlowSegment;
 use state_file::SavedState;
 
@@ -44,6 +44,7 @@ const STALL: Duration = Duration::from_secs(5);
 const OVERFLOW_SHOWN_FOR: Duration = Duration::from_secs(60);
 /// Of a tap whose client does not collect them.
 const MAX_RECEIPTS: usize = 32_768;
+const MAX_DEFAULT_RESERVE: u64 = 10 << 30;
 
 /// Where the archive is, and its limits.
 #[derive(Clone, Debug)]
@@ -58,6 +59,14 @@ pub struct ArchiveSettings {
 
 impl ArchiveSettings {
     pub const MIN_BYTES: u64 = 16 << 20;
+
+    /// The space that the archive leaves free on a file system of this size.
+    #[must_use]
+    pub fn reserve_bytes(keep_free: Option<DiskSpace>, disk_bytes: u64) -> u64 {
+        keep_free.map_or((disk_bytes / 10).min(MAX_DEFAULT_RESERVE), |own| {
+            own.bytes(disk_bytes)
+        })
+    }
 
     fn key(&self) -> Option<&EncryptionKey> {
         self.key.as_ref().ok()?.as_ref()
@@ -85,6 +94,28 @@ struct State {
     busy_since: Option<Instant>,
     overflowed_at: Option<Instant>,
     problem: Option<String>,
+    resume_states: HashMap<TapKey, ResumeState>,
+}
+
+/// What the archiver of a tap leaves for the next one.
+#[derive(Debug)]
+struct ResumeState {
+    bytes: Arc<[u8]>,
+    set_at: Instant,
+    /// It waits for the backlog, and then for its file.
+    is_new: bool,
+    is_due: bool,
+}
+
+impl ResumeState {
+    fn new(bytes: Vec<u8>) -> Self {
+        Self {
+            bytes: bytes.into(),
+            set_at: Instant::now(),
+            is_new: true,
+            is_due: false,
+        }
+    }
 }
 
 impl State {
@@ -139,10 +170,35 @@ impl Archive {
             .into_iter()
             .for_each(|deposit| state.backlog.push(deposit));
         while let Some(dropped) = state.backlog.pop_excess() {
+            if dropped.terms.rule != ArchiveRule::CONTEXT {
+                state.overflowed_at = Some(Instant::now());
+            }
             state.issue_receipts(dropped, false);
-            state.overflowed_at = Some(Instant::now());
         }
         self.changed.notify_all();
+    }
+
+    /// Keeps what the next archiver of a tap needs, also across a restart. It is empty when nothing is to be resumed.
+    pub fn set_resume_state(&self, tap: TapKey, bytes: Vec<u8>) {
+        self.state
+            .lock()
+            .resume_states
+            .insert(tap, ResumeState::new(bytes));
+        self.changed.notify_all();
+    }
+
+    /// The last such state. `None` until the files have been read.
+    #[must_use]
+    pub fn resume_state(&self, tap: TapKey) -> Option<Arc<[u8]>> {
+        let state = self.state.lock();
+        let own = state.resume_states.get(&tap).map(|own| Arc::clone(&own.bytes));
+        state.is_open.then(|| own.unwrap_or_default())
+    }
+
+    /// Whether a key vouches for what it stores.
+    #[must_use]
+    pub fn has_key(&self) -> bool {
+        self.settings.key().is_some()
     }
 
     /// The bytes that wait for the disk.
@@ -159,7 +215,12 @@ impl Archive {
 
     /// Waits until nothing is left to write, at most for `timeout`.
     pub fn flush(&self, timeout: Duration) {
-        let is_busy = |state: &mut State| state.backlog.bytes() > 0 || state.busy_since.is_some();
+        let is_busy = |state: &mut State| {
+            state.backlog.bytes() > 0
+                || state.busy_since.is_some()
+                || state.resume_states.values().any(|own| own.is_new)
+                || (!state.is_open && state.problem.is_none())
+        };
         self.changed
             .wait_while_for(&mut self.state.lock(), is_busy, timeout);
     }

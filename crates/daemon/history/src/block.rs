@@ -23,12 +23,22 @@ pub(crate) fn packets<'a>(
     contents: &Contents,
     bytes: &'a [u8],
 ) -> impl Iterator<Item = Packet<'a>> + use<'a> {
+    records(contents, bytes).filter_map(|(packet, marks_bulk)| (!marks_bulk).then_some(packet))
+}
+
+/// The same with the marks of bulk, and for each whether it is one.
+pub(crate) fn records<'a>(
+    contents: &Contents,
+    bytes: &'a [u8],
+) -> impl Iterator<Item = (Packet<'a>, bool)> + use<'a> {
     let (version_1, sections) = bytes.split_at(if contents.extension.has_sections {
         0
     } else {
         bytes.len()
     });
-    Version1Packets(version_1).chain(MergedSections::new(sections))
+    Version1Packets(version_1)
+        .map(|packet| (packet, false))
+        .chain(MergedSections::new(sections))
 }
 
 /// Parses a block of format version 1, whose writer merged the queues. Ends at the first incomplete packet.

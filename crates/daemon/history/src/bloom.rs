@@ -75,13 +75,17 @@ impl Bloom {
 
     /// Whether the filter may keep one of the frames whose keys these are.
     pub fn may_match(&self, filter: &Filter) -> bool {
-        let lacks = |mut markers: Range<u64>| !markers.all(|key| self.contains(mix(key)));
-        let is_undecoded = |port| self.contains(hash(IndexKey::Port(port))) && lacks(port_marker_keys(port));
         filter
             .key_condition()
             .is_satisfied_by(&|key| self.contains(hash(key)))
-            || (filter.opens_tunnels() && lacks(MARKER_KEYS))
-            || marked_ports().any(is_undecoded)
+            || self.hides_tunnels(filter.opens_tunnels())
+    }
+
+    /// Whether its writer has left out the keys inside some tunnels. Those of the first writers matter only if `opens_all`.
+    pub fn hides_tunnels(&self, opens_all: bool) -> bool {
+        let lacks = |mut markers: Range<u64>| !markers.all(|key| self.contains(mix(key)));
+        let is_undecoded = |port| self.contains(hash(IndexKey::Port(port))) && lacks(port_marker_keys(port));
+        (opens_all && lacks(MARKER_KEYS)) || marked_ports().any(is_undecoded)
     }
 
     pub fn has_fragments(&self) -> bool {

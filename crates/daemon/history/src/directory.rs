@@ -24,7 +24,9 @@ use crate::snapshot::Snapshot;
 const OWNER_FILE: &str = "tap.json";
 /// Of all files of a ring. Segments are not self-describing, so any change of their layout needs a new version. A ring
 /// may have segments of earlier versions.
-const FORMAT_VERSION: u64 = 2;
+pub(crate) const FORMAT_VERSION: u64 = 2;
+/// Of a ring with only the starts of flows, which a reader of version 2 would take for all packets.
+pub(crate) const FLOW_STARTS_VERSION: u64 = 3;
 
 /// What [`OWNER_FILE`] has.
 #[derive(Serialize)]
@@ -36,15 +38,15 @@ struct OwnerFile<'a> {
 
 /// Returns the format version of a ring. Fails for an unknown one, whose segments would pass for empty ones and be deleted.
 /// A ring that states no version is of the first.
-pub(crate) fn check_version(directory: &Path) -> io::Result<u64> {
+pub(crate) fn check_version(directory: &Path, newest: u64) -> io::Result<u64> {
     let bytes = fs::read(directory.join(OWNER_FILE)).unwrap_or_default();
     let file: serde_json::Value = serde_json::from_slice(&bytes).unwrap_or_default();
     let Some(version) = file.get("version") else {
         return Ok(1);
     };
-    version.as_u64().filter(|known| (1..=FORMAT_VERSION).contains(known)).ok_or_else(|| {
+    version.as_u64().filter(|known| (1..=newest).contains(known)).ok_or_else(|| {
         io::Error::other(format!(
-            "the ring has format version {version}, and this trawl-captured supports only versions 1 to {FORMAT_VERSION}; \
+            "the ring has format version {version}, and this trawl-captured reads only versions 1 to {newest} there; \
              upgrade trawl-captured, or delete {}",
             directory.display()
         ))
@@ -67,9 +69,9 @@ impl RingOwner {
     }
 
     /// Creates the directory of its ring, or raises the version that it states.
-    pub(crate) fn write(&self, directory: &Path) -> io::Result<()> {
+    pub(crate) fn write(&self, directory: &Path, version: u64) -> io::Result<()> {
         let (path, exists) = (directory.join(OWNER_FILE), Self::read(directory).is_some());
-        if exists && check_version(directory)? == FORMAT_VERSION {
+        if exists && check_version(directory, version)? == version {
             return Ok(());
         }
         Directory::create(directory)?;
@@ -78,10 +80,7 @@ impl RingOwner {
             true => File::options().write(true).open(path)?,
             false => create_private_file(&path)?,
         };
-        let bytes = serde_json::to_vec(&OwnerFile {
-            version: FORMAT_VERSION,
-            owner: self,
-        })?;
+        let bytes = serde_json::to_vec(&OwnerFile { version, owner: self })?;
         file.write_all(&bytes)?;
         file.set_len(bytes.len() as u64)?;
         file.sync_all()
@@ -139,6 +138,15 @@ impl Directory {
         *ring.owner.lock() = Some(owner);
         ring.state.lock().attached_at = Some(Instant::now());
         ring
+    }
+
+    /// The ring that a tap has left, if there is one. Touches no file.
+    #[must_use]
+    pub fn existing_ring(&self, owner: &RingOwner) -> Option<Arc<DiskRing>> {
+        self.rings
+            .lock()
+            .get(&self.path.join(owner.directory_name()))
+            .cloned()
     }
 
     fn ring_in(&self, directory: PathBuf) -> Arc<DiskRing> {
@@ -231,7 +239,7 @@ impl StoredRing {
     /// # Errors
     /// The directory cannot be read, the ring has another format version, or its newest segment has another key.
     pub fn snapshot(&self, key: Option<EncryptionKey>, known: &Snapshot) -> io::Result<Snapshot> {
-        check_version(&self.directory)?;
+        check_version(&self.directory, FORMAT_VERSION)?;
         let load = |name: SegmentName| {
             let place = known.segments.binary_search_by_key(&name, |segment| segment.name);
             let sealed = place

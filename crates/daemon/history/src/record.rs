@@ -8,6 +8,7 @@ use crate::block::{NO_QUEUE, Packet};
 
 const LENGTH_BITS: u32 = 24;
 const UNFINISHED_CHECKSUM: u32 = 1 << 31;
+const MARKS_BULK: u32 = 1 << 30;
 
 /// Precedes the bytes of a frame.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -20,6 +21,8 @@ pub struct RecordHeader {
     pub padding: usize,
     /// The checksum of TCP or UDP was left to the NIC.
     pub unfinished_checksum: bool,
+    /// It has only its headers, and says that its flow lacks frames from here to the end of the second.
+    pub marks_bulk: bool,
 }
 
 impl RecordHeader {
@@ -36,13 +39,15 @@ impl RecordHeader {
             length: word as usize % (1 << LENGTH_BITS),
             padding: (word >> LENGTH_BITS) as usize % Self::BYTES,
             unfinished_checksum: word & UNFINISHED_CHECKSUM != 0,
+            marks_bulk: word & MARKS_BULK != 0,
         }
     }
 
     #[must_use]
     #[inline]
     pub fn to_bytes(self) -> [u8; Self::BYTES] {
-        let flag = u32::from(self.unfinished_checksum) * UNFINISHED_CHECKSUM;
+        let flag = (u32::from(self.unfinished_checksum) * UNFINISHED_CHECKSUM)
+            | (u32::from(self.marks_bulk) * MARKS_BULK);
         let word = (self.length | self.padding << LENGTH_BITS) as u32 | flag;
         (u128::from(self.stamp_ns) | u128::from(self.wire_length) << 64 | u128::from(word) << 96)
             .to_le_bytes()
@@ -105,10 +110,11 @@ impl<'a> MergedSections<'a> {
 }
 
 impl<'a> Iterator for MergedSections<'a> {
-    type Item = Packet<'a>;
+    /// With whether it only marks bulk.
+    type Item = (Packet<'a>, bool);
 
     #[inline]
-    fn next(&mut self) -> Option<Packet<'a>> {
+    fn next(&mut self) -> Option<Self::Item> {
         let mut head = self.heads.peek_mut()?;
         let Reverse((_, place)) = *head;
         let section = &mut self.sections[place];
@@ -120,11 +126,12 @@ impl<'a> Iterator for MergedSections<'a> {
             Some(next) => *head = Reverse((next.stamp_ns, place)),
             None => drop(PeekMut::pop(head)),
         }
-        Some(Packet {
+        let packet = Packet {
             stamp_ns: header.stamp_ns,
             wire_length: header.wire_length,
             queue: section.queue,
             bytes: &record[RecordHeader::BYTES..][..header.length],
-        })
+        };
+        Some((packet, header.marks_bulk))
     }
 }

@@ -11,14 +11,16 @@ use trawl_clock::ClockFile;
 use trawl_control::DiskHistoryStatus;
 
 use crate::SECOND_NS;
-use crate::directory::{RingOwner, check_version};
+use crate::directory::{FLOW_STARTS_VERSION, FORMAT_VERSION, RingOwner, check_version};
 use crate::encryption::EncryptionKey;
+use crate::flow_ring::{DailyWrites, Shortfall};
 use crate::outages::Outages;
 use crate::segment::{Segment, SegmentName};
 use crate::snapshot::Snapshot;
 
 /// A writer writes a block every second. After this long without one it is not recording.
 const STALL_NS: u64 = 10 * SECOND_NS;
+const RECOVERY_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The limits of each ring.
 #[derive(Clone, Debug)]
@@ -38,6 +40,14 @@ pub struct Settings {
     /// Whether TLS, QUIC and SSH are cut soon after their handshake.
     pub cut_encrypted: bool,
     pub key: Option<EncryptionKey>,
+    /// Present for a ring that continues the flow history.
+    pub flow_starts: Option<FlowStartLimits>,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub struct FlowStartLimits {
+    /// The bytes that may be written a day, on average.
+    pub daily_bytes: u64,
 }
 
 impl Settings {
@@ -47,7 +57,7 @@ impl Settings {
     /// Whether every frame is stored.
     #[must_use]
     pub fn stores_everything(&self) -> bool {
-        self.cut_off_bytes.is_none() && !self.cut_encrypted
+        self.cut_off_bytes.is_none() && !self.cut_encrypted && self.flow_starts.is_none()
     }
 
     /// The ring gives up one segment at a time, so there are at least sixteen.
@@ -57,7 +67,13 @@ impl Settings {
 
     /// Up to one block of each segment stays unused. With its padding, a block fits into the huge page of a reader.
     pub(crate) fn block_bytes(&self) -> usize {
-        (self.segment_bytes() / 16).min(1920 << 10) as usize
+        // A search for one flow reads whole blocks.
+        let most = if self.flow_starts.is_some() {
+            512 << 10
+        } else {
+            1920 << 10
+        };
+        (self.segment_bytes() / 16).min(most) as usize
     }
 }
 
@@ -95,6 +111,11 @@ pub(crate) struct State {
     pub write_problem: Option<String>,
     pub space_problem: Option<String>,
     pub outages: Outages,
+    /// Whether a segment has given way before its age.
+    pub has_evicted: bool,
+    pub daily_writes: DailyWrites,
+    /// The last one, with its time.
+    pub shortfall: Option<(Shortfall, u64)>,
 }
 
 impl State {
@@ -143,6 +164,27 @@ impl DiskRing {
             // The next writer tries again, and reports the error.
             let _ = self.recover(&files);
         }
+    }
+
+    /// The segments, with those of an earlier process. Blocks until these are read.
+    #[must_use]
+    pub fn recovered_snapshot(&self) -> Snapshot {
+        if !self.state.lock().is_recovered {
+            self.recover_without_writer();
+            let is_pending = |state: &mut State| {
+                !state.is_recovered && state.writing_since.is_some() && state.write_problem.is_none()
+            };
+            self.changed
+                .wait_while_for(&mut self.state.lock(), is_pending, RECOVERY_TIMEOUT);
+        }
+        self.snapshot()
+    }
+
+    /// The end of the block that was written last, while a writer may add later ones.
+    #[must_use]
+    pub fn written_until_ns(&self) -> Option<u64> {
+        let state = self.state.lock();
+        state.writing_since.map(|_| state.until_ns().unwrap_or(0))
     }
 
     /// Waits until the files of an earlier process were read, at most for `timeout`.
@@ -257,9 +299,13 @@ impl DiskRing {
 
     /// Fails for a ring of an unknown format version, and so keeps recovery, expiry and writers from its files.
     pub(crate) fn create_directory(&self) -> io::Result<()> {
-        check_version(&self.directory)?;
+        let version = match self.settings.flow_starts {
+            Some(_) => FLOW_STARTS_VERSION,
+            None => FORMAT_VERSION,
+        };
+        check_version(&self.directory, version)?;
         let owner = self.owner.lock().clone();
-        owner.map_or(Ok(()), |owner| owner.write(&self.directory))
+        owner.map_or(Ok(()), |owner| owner.write(&self.directory, version))
     }
 
     /// Forgets the segments whose files were deleted by others.
@@ -309,5 +355,6 @@ impl DiskRing {
         for segment in expired {
             let _ = fs::remove_file(&segment.path);
         }
+        self.give_way(kept);
     }
 }

@@ -8,6 +8,7 @@ use std::sync::{Arc, Weak};
 
 use trawl_filter::IndexKey;
 
+use crate::block::Packet;
 use crate::bloom::{self, Bloom};
 use crate::gather::Part;
 use crate::pages::{PAGE, Pages};
@@ -105,6 +106,22 @@ impl Run {
     /// Adds a frame with a copy of its bytes.
     #[inline]
     pub fn add_copy(&mut self, stamp_ns: u64, frame: &[u8], wire_length: u32, keys_age: u16) {
+        self.add_record(stamp_ns, frame, wire_length, keys_age, false);
+    }
+
+    /// Adds a copy of a frame of the flow history, or of the headers that mark bulk there.
+    pub fn add_flow_start(&mut self, packet: &Packet<'_>, marks_bulk: bool) {
+        self.add_record(
+            packet.stamp_ns,
+            packet.bytes,
+            packet.wire_length,
+            u16::MAX,
+            marks_bulk,
+        );
+    }
+
+    #[inline]
+    fn add_record(&mut self, stamp_ns: u64, frame: &[u8], wire_length: u32, keys_age: u16, marks_bulk: bool) {
         self.add(stamp_ns, frame, RecordHeader::BYTES + frame.len(), keys_age);
         let header = RecordHeader {
             stamp_ns,
@@ -112,6 +129,7 @@ impl Run {
             length: frame.len(),
             padding: 0,
             unfinished_checksum: false,
+            marks_bulk,
         };
         self.copied.extend(&header.to_bytes());
         self.copy(frame);

@@ -33,6 +33,7 @@ fn settings() -> Settings {
         max_cpu_percent: 100,
         cut_off_bytes: None,
         cut_encrypted: false,
+        flow_starts: None,
         key: None,
     }
 }

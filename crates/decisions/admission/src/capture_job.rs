@@ -153,6 +153,7 @@ fn changed(new: &CaptureJobSpec, old: &CaptureJobSpec) -> Vec<&'static str> {
         ("trigger", new.trigger != old.trigger),
         ("forEvent", new.for_event != old.for_event),
         ("fromArchive", new.from_archive != old.from_archive),
+        ("withContext", new.with_context != old.with_context),
         (
             "otherFlowsPreTrigger",
             new.other_flows_pre_trigger != old.other_flows_pre_trigger,

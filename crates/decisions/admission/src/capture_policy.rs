@@ -117,6 +117,12 @@ fn archive(spec: &CapturePolicySpec, findings: &mut Findings) {
     if spec.max_flow_size.is_some() && !spec.archives_flows() {
         findings.warn("spec.maxFlowSize", "has no effect: set archiveFlows to true");
     }
+    if spec.keeps_flows_on_disk() && spec.capture.snaplen != 0 {
+        findings.warn(
+            "spec.capture.snaplen",
+            "does not apply to flowHistoryOnDisk, which stores whole packets",
+        );
+    }
     let template = spec.capture.filter_template.as_deref().unwrap_or_default();
     if !spec.creates_jobs() && !template.trim().is_empty() {
         findings.warn(

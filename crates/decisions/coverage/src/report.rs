@@ -27,12 +27,12 @@ pub fn of_analyzer(analyzer: &AnalyzerStatus) -> Option<Problem> {
 /// The problems at the time of a report, the gravest first.
 pub fn of_report(report: &TargetStatus) -> Vec<Problem> {
     let mut problems = Vec::from_iter(report.analyzers.iter().filter_map(of_analyzer));
-    problems.extend(
-        report
-            .disk_history
-            .as_ref()
-            .and_then(|disk| storage::of_history(disk.problem.as_deref())),
-    );
+    let of_history = report
+        .disk_history
+        .as_ref()
+        .and_then(|disk| disk.problem.as_deref());
+    let of_flows = || report.flow_history.as_ref()?.disk.as_ref()?.problem.as_deref();
+    problems.extend(storage::of_history(of_history.or_else(of_flows)));
     problems.extend(report.archive.iter().flat_map(storage::of_archive));
     problems.extend(
         report

@@ -58,6 +58,8 @@ pub fn requests(event: &Event, selected: &[Arc<Policy>], history: &DecisionHisto
 fn includes(larger: &ArchiveRequest, smaller: &ArchiveRequest) -> bool {
     larger.retention >= smaller.retention
         && larger.max_flow_bytes >= smaller.max_flow_bytes
+        && larger.context_of_each_host >= smaller.context_of_each_host
+        && larger.context_between_hosts >= smaller.context_between_hosts
         && (larger.snaplen == 0 || (1..=larger.snaplen).contains(&smaller.snaplen))
 }
 
@@ -74,7 +76,11 @@ fn request(event: &Event, policy: &Policy) -> ArchiveRequest {
     };
     // The tags of a flow in a tunnel may be inside it.
     let untunneled = alert.filter(|alert: &&Signature| alert.tunnel_port.is_none());
+    let context = stored.trigger.suricata.as_ref();
+    let context = context.filter(|_| policy.spec.keeps_flows_on_disk());
     ArchiveRequest {
+        context_of_each_host: context.is_some_and(|alert| alert.severity == 1),
+        context_between_hosts: context.is_some_and(|alert| alert.needs_other_flows == Some(true)),
         time: event.time,
         is_late: alert.is_some_and(|alert| alert.late == Some(true)),
         flow: event.flow.as_ref().and_then(|flow| on_the_wire(flow, alert)),

@@ -62,6 +62,7 @@ pub(super) fn build(wanted: &WantedCapture<'_>) -> Result<CaptureJob, Failure> {
         trigger: Some(trigger_snapshot(event)),
         for_event: None,
         from_archive: None,
+        with_context: None,
         deduplication_key: Some(format!("sha256:{hash}")),
     };
     let mut problems = spec.validate();

@@ -28,6 +28,9 @@ pub struct ArmedPolicies {
     /// Present if a policy on alerts or drops archives flows of this tap.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub archive: Option<ArchiveSettings>,
+    /// Whether a policy on alerts or drops has `flowHistoryOnDisk`.
+    #[serde(default, rename = "flowsOnDisk", skip_serializing_if = "std::ops::Not::not")]
+    pub flows_on_disk: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -47,6 +50,7 @@ impl ArmedPolicies {
         retention_ceiling: Duration,
     ) -> Self {
         let archives = armed.iter().any(|policy| policy.spec.archives_flows());
+        let flows_on_disk = armed.iter().any(|policy| policy.spec.keeps_flows_on_disk());
         armed.retain(|policy| policy.spec.trigger.type_ == TriggerType::SuricataAlert);
         // No order of the worker makes up for an archiving policy that is left out.
         armed.sort_by_key(|policy| !policy.spec.archives_flows());
@@ -69,6 +73,7 @@ impl ArmedPolicies {
             defaults,
             policies,
             archive: archives.then_some(settings),
+            flows_on_disk,
         }
     }
 }

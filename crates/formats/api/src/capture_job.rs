@@ -102,6 +102,10 @@ pub struct CaptureJobSpec {
     /// flow. Absent: false. Immutable.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub from_archive: Option<bool>,
+    /// If true, the file also has the starts of the other flows of the hosts of forEvent, from ten minutes before it to ten
+    /// minutes after it. It has no effect without fromArchive. Absent: false. Immutable.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub with_context: Option<bool>,
     /// Key that identifies duplicate requests for the same evidence, as sha256:<64 lower-case hex digits>. Required
     /// when requestType is Policy, forbidden otherwise. Immutable.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -62,6 +62,10 @@ pub struct CapturePolicySpec {
     /// Absent: true.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub create_jobs: Option<bool>,
+    /// Whether the sensor keeps the starts of all flows of the tap on disk while the policy is armed. This stores payload of
+    /// hosts that raised no alert. With archiveFlows, alerts of severity 1 also keep their context. Absent: false.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub flow_history_on_disk: Option<bool>,
 }
 
 impl CapturePolicy {

@@ -128,8 +128,8 @@ pub struct TargetProblem {
     /// The analyzer that has the problem, Suricata or Zeek. Absent: it is no problem of an analyzer.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub analyzer: Option<AnalyzerName>,
-    /// What was found, at most 256 characters. Absent: the field analyzers, diskHistory, archive or search of this report
-    /// says it.
+    /// What was found, at most 256 characters. Absent: the field analyzers, diskHistory, flowHistory, archive or search
+    /// of this report says it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub message: Option<String>,
     /// When the problem began, or when the sensor first found it.
@@ -150,7 +150,7 @@ pub struct TargetInterface {
     pub problem: Option<String>,
 }
 
-/// The starts of flows and the slow flows of one tap in the memory of a node.
+/// The starts of flows and the slow flows of one tap on a node, in memory and on disk.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct FlowHistory {
@@ -158,6 +158,23 @@ pub struct FlowHistory {
     pub from: Time,
     /// Earliest time from which the flow history has the starts of the flows that are still open.
     pub open_flows_from: Time,
+    /// The part on disk. Absent: no armed policy of the tap has flowHistoryOnDisk.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub disk: Option<FlowHistoryDisk>,
+}
+
+/// The part of a flow history that is on disk.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct FlowHistoryDisk {
+    /// Disk space that it uses, in bytes.
+    pub bytes: i64,
+    /// Maximum disk space that it may use, in bytes.
+    pub limit_bytes: i64,
+    /// Why it is not recording, has a recent gap, or reaches less far than Suricata's timeout; at most 256 characters.
+    /// Absent: there is no problem.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub problem: Option<String>,
 }
 
 /// The packet history of one tap on the disk of a node.

@@ -30,6 +30,11 @@ pub struct ArchiveRequest {
     pub max_flow_bytes: u32,
     /// Stored with the flow, so that an export needs no other record of the event.
     pub description: String,
+    /// Whether the starts of the other flows of each of its hosts are kept, and of those between the two.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub context_of_each_host: bool,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub context_between_hosts: bool,
 }
 
 /// What was archived of a flow from its start up to its event. The best comes first.

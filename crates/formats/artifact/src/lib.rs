@@ -5,6 +5,7 @@ pub mod annex;
 pub mod archive;
 pub mod audit_action;
 pub mod audit_message;
+pub mod context;
 pub mod event_comment;
 pub mod join;
 pub mod keys;

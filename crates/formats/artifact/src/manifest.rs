@@ -4,6 +4,7 @@ use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use crate::archive::ArchivePart;
+use crate::context::ContextPart;
 use crate::omission::Omission;
 use crate::outcome::{Outcome, StopReason};
 
@@ -57,6 +58,9 @@ pub struct Manifest {
     /// Present for a flow from the archive. Its window is the flow's, whatever the times in `bounds` say.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub archive: Option<ArchivePart>,
+    /// Present if such a file also has the context of its alert.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub context: Option<ContextPart>,
     /// When a link was down, and what had no room before the event.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub omissions: Vec<Omission>,
@@ -340,6 +344,19 @@ impl Manifest {
         self.last_packet.filter(|_| self.stop_reason == StopReason::Size)
     }
 
+    /// The start of the covered time, without the context of an archived flow.
+    pub fn flow_from(&self) -> Timestamp {
+        self.context
+            .as_ref()
+            .map_or(self.covered_from, |context| context.flow_from)
+    }
+
+    /// The packets of the file, without those of a context.
+    pub fn flow_packets(&self) -> u64 {
+        self.packet_count
+            .saturating_sub(self.context.as_ref().map_or(0, |context| context.packets))
+    }
+
     /// The end of the requested window.
     pub fn requested_until(&self) -> Timestamp {
         if let Some(archive) = self.archive {
@@ -458,6 +475,7 @@ pub(crate) mod tests {
             signature: None,
             stored: StoredText::default(),
             archive: None,
+            context: None,
             omissions: Vec::new(),
         }
     }

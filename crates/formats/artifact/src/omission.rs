@@ -45,6 +45,8 @@ pub enum OmissionCause {
     OpeningMissing,
     /// The sensor did not have the packet of the event, so the file has the copy that the alert logged.
     OnlyLoggedPacket,
+    /// The daemon was not running, or its disk did not store this period.
+    NotRecorded,
     /// A cause of a later version.
     #[serde(other)]
     Unknown,
@@ -120,6 +122,7 @@ fn describe_kind(periods: &[&Omission]) -> String {
         }
         OmissionCause::FlowLimit => format!("a size limit left out packets of the flow for {time}"),
         OmissionCause::NotArchived => format!("the archive lacks the flow for {time}"),
+        OmissionCause::NotRecorded => format!("the sensor was stopped or did not store {time}"),
         OmissionCause::SequenceGap => {
             format!("TCP data or an IP fragment is missing within {time}")
         }

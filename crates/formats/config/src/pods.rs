@@ -72,6 +72,9 @@ pub struct FlowDetails {
     /// The fingerprint of the event, if its flow is to be taken from the archive.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub archived: Option<String>,
+    /// The hosts whose other flows are added to such a file. Empty for none.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub context_hosts: Vec<std::net::IpAddr>,
     /// Whether the rule or its protocol involves other flows. Absent when that is not known.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub needs_other_flows: Option<bool>,

@@ -115,6 +115,8 @@ impl Client {
             || request.history_ms.is_some()
             || request.history_from_memory
             || request.max_silence_ms.is_some()
+            || request.flows_on_disk.is_some()
+            || request.linger_ms.is_some()
         {
             request = self
                 .status()

@@ -1,6 +1,7 @@
 //! The messages. Names of fields and variants are the wire format: `camelCase` JSON; requests with unknown fields are refused.
 
 mod archive;
+mod context;
 mod disk_history;
 mod event;
 mod feed;
@@ -12,6 +13,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::checksum::{Checksum, ChecksumAlgorithm};
 pub use archive::*;
+pub use context::*;
 pub use disk_history::*;
 pub use event::*;
 pub use feed::*;
@@ -161,6 +163,13 @@ pub struct Attach {
     /// daemons with [`Feature::MaxSilence`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub max_silence_ms: Option<u64>,
+    /// Whether the flow history continues on disk. Absent leaves an open attachment as it is. Only for daemons with
+    /// [`Feature::FlowsOnDisk`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub flows_on_disk: Option<bool>,
+    /// Replaces [`ATTACH_LINGER_SECS`], up to an hour. Only for daemons with [`Feature::FlowsOnDisk`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub linger_ms: Option<u64>,
 }
 
 impl Attach {
@@ -175,6 +184,8 @@ impl Attach {
             history_ms: None,
             history_from_memory: false,
             max_silence_ms: None,
+            flows_on_disk: None,
+            linger_ms: None,
         }
     }
 

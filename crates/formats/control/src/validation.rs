@@ -16,6 +16,7 @@ pub const SHORT_PRE_TRIGGER_MS: u64 = 300_000;
 const MAX_COMMENTS: usize = 16;
 /// Largest history of one attachment, in bytes.
 pub const MAX_HISTORY_BYTES: u64 = 4 << 30;
+const MAX_LINGER_MS: u64 = 3_600_000;
 /// How long a history may be asked to keep packets, in milliseconds.
 pub const HISTORY_MS: std::ops::RangeInclusive<u64> = 1_000..=MAX_PRE_TRIGGER_MS;
 /// Most interfaces of one attachment.
@@ -244,6 +245,9 @@ pub fn validate_attach(attach: &Attach) -> Result<(), ErrorReply> {
         let (least, most) = HISTORY_MS.into_inner();
         return wrong("historyMs", format!("historyMs must be {least} to {most}"));
     }
+    if attach.linger_ms > Some(MAX_LINGER_MS) {
+        return wrong("lingerMs", format!("lingerMs must be 0 to {MAX_LINGER_MS}"));
+    }
     let names = Vec::from_iter(attach.interfaces());
     if names.len() > MAX_INTERFACES {
         return wrong(
@@ -258,6 +262,20 @@ pub fn validate_attach(attach: &Attach) -> Result<(), ErrorReply> {
         );
     }
     Ok(())
+}
+
+/// # Errors
+/// The request has no host or more than two, or an impossible time.
+pub fn validate_context(context: &crate::ContextRequest) -> Result<(), ErrorReply> {
+    if (1..=2).contains(&context.hosts.len()) && context.time_ns <= u64::MAX / 2 {
+        return Ok(());
+    }
+    let message = "a context needs one or two hosts, and a valid time";
+    Err(ErrorReply::for_field(
+        ErrorCode::InvalidBounds,
+        "context",
+        message,
+    ))
 }
 
 #[cfg(test)]

@@ -188,6 +188,24 @@ pub fn packet_tail(out: &mut Vec<u8>, captured: usize, queue: Option<u32>) {
     out.extend_from_slice(&(packet_length(captured, queue) as u32).to_le_bytes());
 }
 
+/// Marks the packets of an alert's context, so that readers can tell them from those of its flow.
+pub const CONTEXT_COMMENT: &str = "context";
+/// What that comment adds to a packet's block.
+pub const CONTEXT_COMMENT_BYTES: usize = 16;
+
+/// An enhanced packet block with [`CONTEXT_COMMENT`].
+#[must_use]
+pub fn context_packet(timestamp_ns: u64, frame: &[u8], wire_length: u32) -> Vec<u8> {
+    let mut head = Vec::new();
+    packet_head(&mut head, timestamp_ns, frame.len(), wire_length, None);
+    Block::new(ENHANCED_PACKET)
+        .put(&head[8..])
+        .put(frame)
+        .put(&[0; 3][..frame.len().next_multiple_of(4) - frame.len()])
+        .text(option::COMMENT, CONTEXT_COMMENT)
+        .finish()
+}
+
 /// A block that [`packet_head`] and [`packet_tail`] have written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct WrittenPacket {

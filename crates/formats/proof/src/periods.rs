@@ -37,6 +37,10 @@ impl Periods {
         missing
     }
 
+    pub fn iter(&self) -> impl Iterator<Item = Range<u64>> {
+        self.0.iter().cloned()
+    }
+
     pub fn overlaps(&self, window: &Range<u64>) -> bool {
         !window.is_empty() && self.missing_in(window).first() != Some(window)
     }

@@ -26,7 +26,7 @@ const NODE_NAME: &str = "node-name";
 const FIRST_FIELDS: &str = "name management server token publicName sshKeys";
 const LATER_FIELDS: &str = "tap policy rules retention search store notifications history archive memoryHistory captured sizing dataDisk proxy firewall update install usb";
 /// Fields that are younger than the object that has them, or that accept more than they did at first.
-const INNER_FIELDS: [&str; 10] = [
+const INNER_FIELDS: [&str; 11] = [
     "tap.additionalInterfaces",
     "tap.maxSilence",
     "tap.cutEncrypted",
@@ -35,6 +35,7 @@ const INNER_FIELDS: [&str; 10] = [
     "policy.maxCapturesPerRule",
     "policy.maxCapturesPerSource",
     "policy.archiveFlows",
+    "policy.flowHistoryOnDisk",
     "policy.duration",
     "update.rebootTurn",
 ];

@@ -229,8 +229,13 @@ fn capture_policy(policy: &StarterPolicy) -> Value {
             spec["rateLimit"][field] = share.into();
         }
     }
-    if policy.archive_flows {
-        spec["archiveFlows"] = true.into();
+    for (field, is_on) in [
+        ("archiveFlows", policy.archive_flows),
+        ("flowHistoryOnDisk", policy.flow_history_on_disk),
+    ] {
+        if is_on {
+            spec[field] = true.into();
+        }
     }
     object("trawl.cloud/v1alpha1", "CapturePolicy", POLICY, "spec", spec)
 }
@@ -382,7 +387,7 @@ mod tests {
                 trawl_fixtures::cases::sample(name),
             );
             assert_eq!(spec["archiveFlows"], true);
-            for field in ["archiveFlows", "createJobs", "trigger"] {
+            for field in ["archiveFlows", "flowHistoryOnDisk", "createJobs", "trigger"] {
                 assert_eq!(spec[field], sample["spec"][field], "{name}: {field}");
             }
         }

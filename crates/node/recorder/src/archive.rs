@@ -18,8 +18,8 @@ use trawl_artifact::trigger_flow::TriggerFlow;
 use trawl_config::pods::ObjectIdentity;
 use trawl_control::validation::{MAX_LOGGED_FRAME_BYTES, validate_archive_event};
 use trawl_control::{
-    ArchiveEvent, ArchiveFlows, ArchiveRule, ArchiveTerms, Client, ClientError, ErrorCode, Feature,
-    FlowHints, FlowIdentity, MAX_MESSAGE_BYTES, TapIdentity,
+    ArchiveEvent, ArchiveFlows, ArchiveRule, ArchiveTerms, Client, ClientError, ContextScope, ErrorCode,
+    Feature, FlowHints, FlowIdentity, MAX_MESSAGE_BYTES, TapIdentity,
 };
 
 use crate::request::{now_ns, tap_identity};
@@ -132,7 +132,7 @@ impl ArchiveQueue {
             pending: BTreeMap::new(),
             unsent: VecDeque::new(),
             finished: Vec::new(),
-            takes_hints: false,
+            features: Vec::new(),
             features_due: Instant::now(),
             matches: RecentMatches::default(),
             last_missing: None,
@@ -190,7 +190,7 @@ struct BatchSender {
     /// By serial, with the time at which they came.
     pending: BTreeMap<u64, (Instant, ArchiveRequest)>,
     unsent: VecDeque<(ArchiveEvent, Option<OwnedSemaphorePermit>)>,
-    takes_hints: bool,
+    features: Vec<Feature>,
     features_due: Instant,
     matches: RecentMatches,
     last_missing: Option<Timestamp>,
@@ -281,10 +281,16 @@ impl BatchSender {
                 .cloned(),
         );
         let count = events.len();
-        if events.iter().any(|event| !event.hints.is_empty()) && !self.takes_hints().await? {
+        if events.iter().any(|event| !event.hints.is_empty()) && !self.has(Feature::FlowHints).await? {
             // That daemon still lists an event that it cannot find.
             for event in &mut events {
                 event.hints = FlowHints::default();
+            }
+        }
+        if events.iter().any(|event| !event.context.is_empty()) && !self.has(Feature::FlowsOnDisk).await? {
+            // The status of the tap says that this daemon keeps no context.
+            for event in &mut events {
+                event.context = ContextScope::default();
             }
         }
         let sent = self.send(events).await;
@@ -297,12 +303,12 @@ impl BatchSender {
         sent
     }
 
-    async fn takes_hints(&mut self) -> Result<bool, ClientError> {
+    async fn has(&mut self, feature: Feature) -> Result<bool, ClientError> {
         if Instant::now() >= self.features_due {
-            self.takes_hints = self.daemon.status().await?.features.contains(&Feature::FlowHints);
+            self.features = self.daemon.status().await?.features;
             self.features_due = Instant::now() + FEATURE_INTERVAL;
         }
-        Ok(self.takes_hints)
+        Ok(self.features.contains(&feature))
     }
 
     async fn send(&mut self, events: Vec<ArchiveEvent>) -> Result<(), ClientError> {
@@ -378,6 +384,10 @@ fn event(serial: u64, request: &mut ArchiveRequest, hints: FlowHints) -> Option<
         },
         description: std::mem::take(&mut request.description),
         hints,
+        context: ContextScope {
+            each_host: request.context_of_each_host,
+            between_hosts: request.context_between_hosts,
+        },
     };
     validate_archive_event(&event).ok().map(|()| event)
 }
@@ -391,3 +401,5 @@ fn describe(error: &ClientError) -> String {
 
 /// The problem of a daemon that lacks the feature.
 pub const NO_ARCHIVE: &str = "this version of trawl-captured has no archive; update and restart it";
+pub const NO_CONTEXT: &str =
+    "this version of trawl-captured keeps no flow history on disk and no contexts; update and restart it";

@@ -19,7 +19,7 @@ use trawl_control::{
 };
 use trawl_text::{MAX_MESSAGE_BYTES, clean};
 
-use crate::archive::NO_ARCHIVE;
+use crate::archive::{NO_ARCHIVE, NO_CONTEXT};
 use crate::run_record::RunRecord;
 use crate::{Failure, Progress, Recorder, SigtermTime, capture_file, request};
 
@@ -111,12 +111,20 @@ async fn attempt(
         .event
         .as_ref()
         .and_then(|event| event.others_pre_trigger_ms);
+    let context = request::context(job);
     let requested = match job.archived_event() {
         None => client.capture(request, file).await,
+        Some(_) if context.is_some() && !status.features.contains(&Feature::FlowsOnDisk) => {
+            return Err(StartError::Final(Failure::new(
+                FailureReason::CaptureFailed,
+                NO_CONTEXT,
+            )));
+        }
         Some(event) if status.features.contains(&Feature::Archive) => {
             let export = ExportFlow {
                 fingerprint: event.into(),
                 capture: request,
+                context,
             };
             client.export_flow(export, file).await
         }

@@ -3,6 +3,7 @@
 use jiff::Timestamp;
 use trawl_artifact::Measured;
 use trawl_artifact::archive::{ArchivePart, Authentication, Unfollowed};
+use trawl_artifact::context::{ContextGap, ContextPart};
 use trawl_artifact::manifest::{self, Bounds, FilterExpansion, MANIFEST_SCHEMA, Manifest, Versions};
 use trawl_artifact::omission::{Omission, OmissionCause};
 use trawl_artifact::outcome::{Outcome, StopReason};
@@ -76,6 +77,7 @@ pub(crate) fn build(
             .and_then(|summary| summary.disk.as_ref())
             .map(|disk| disk_part(disk, time)),
         archive: run.notes.archive.map(|part| archive_part(part, time)),
+        context: run.notes.context.as_ref().map(|part| context_part(part, time)),
         omissions: run
             .notes
             .omissions
@@ -133,29 +135,52 @@ fn archive_part(part: trawl_control::ArchivePart, time: impl Fn(u64) -> Timestam
     }
 }
 
+fn context_part(part: &trawl_control::ContextPart, time: impl Fn(u64) -> Timestamp) -> ContextPart {
+    let gaps = part.gaps.iter().map(|gap| ContextGap {
+        host: gap.host,
+        cause: cause(gap.cause),
+        from: time(gap.from_ns),
+        until: time(gap.until_ns),
+    });
+    ContextPart {
+        hosts: part.hosts.clone(),
+        from: time(part.from_ns),
+        until: time(part.until_ns),
+        requested_until: time(part.requested_until_ns),
+        flow_from: time(part.flow_from_ns),
+        packets: part.packets,
+        gaps: gaps.collect(),
+    }
+}
+
 fn omission(noted: &trawl_control::Omission, time: impl Fn(u64) -> Timestamp) -> Omission {
-    use trawl_control::OmissionCause as Noted;
     Omission {
-        cause: match noted.cause {
-            Noted::LinkDown => OmissionCause::LinkDown,
-            Noted::InterfaceDown => OmissionCause::InterfaceDown,
-            Noted::InterfaceSilent => OmissionCause::InterfaceSilent,
-            Noted::NoRoomForOtherFlows => OmissionCause::NoRoomForOtherFlows,
-            Noted::NoRoomForEventFlow => OmissionCause::NoRoomForEventFlow,
-            Noted::ReadTimedOut => OmissionCause::ReadTimedOut,
-            Noted::OnlyFlowStarts => OmissionCause::OnlyFlowStarts,
-            Noted::OnlyOtherFlowStarts => OmissionCause::OnlyOtherFlowStarts,
-            Noted::FlowLimit => OmissionCause::FlowLimit,
-            Noted::NotArchived => OmissionCause::NotArchived,
-            Noted::SequenceGap => OmissionCause::SequenceGap,
-            Noted::OpeningMissing => OmissionCause::OpeningMissing,
-            Noted::OnlyLoggedPacket => OmissionCause::OnlyLoggedPacket,
-            Noted::Unknown => OmissionCause::Unknown,
-        },
+        cause: cause(noted.cause),
         from: time(noted.from_ns),
         until: time(noted.until_ns),
         interface: noted.interface.clone(),
         packets: noted.packets,
+    }
+}
+
+fn cause(noted: trawl_control::OmissionCause) -> OmissionCause {
+    use trawl_control::OmissionCause as Noted;
+    match noted {
+        Noted::LinkDown => OmissionCause::LinkDown,
+        Noted::InterfaceDown => OmissionCause::InterfaceDown,
+        Noted::InterfaceSilent => OmissionCause::InterfaceSilent,
+        Noted::NoRoomForOtherFlows => OmissionCause::NoRoomForOtherFlows,
+        Noted::NoRoomForEventFlow => OmissionCause::NoRoomForEventFlow,
+        Noted::ReadTimedOut => OmissionCause::ReadTimedOut,
+        Noted::OnlyFlowStarts => OmissionCause::OnlyFlowStarts,
+        Noted::OnlyOtherFlowStarts => OmissionCause::OnlyOtherFlowStarts,
+        Noted::FlowLimit => OmissionCause::FlowLimit,
+        Noted::NotArchived => OmissionCause::NotArchived,
+        Noted::SequenceGap => OmissionCause::SequenceGap,
+        Noted::OpeningMissing => OmissionCause::OpeningMissing,
+        Noted::OnlyLoggedPacket => OmissionCause::OnlyLoggedPacket,
+        Noted::NotRecorded => OmissionCause::NotRecorded,
+        Noted::Unknown => OmissionCause::Unknown,
     }
 }
 

@@ -154,6 +154,15 @@ pub fn now_ns() -> u64 {
     u64::try_from(jiff::Timestamp::now().as_nanosecond()).unwrap_or(0)
 }
 
+/// The context that the export of an archived flow is to have.
+pub fn context(job: &RecordingSpec) -> Option<trawl_control::ContextRequest> {
+    let details = &job.trigger_packet.as_ref()?.details;
+    let mut hosts = details.context_hosts.clone();
+    hosts.dedup();
+    let time_ns = trawl_control::context_time_ns(job.event_ns()?, details.is_late, details.flow_start_ns);
+    (!hosts.is_empty()).then_some(trawl_control::ContextRequest { hosts, time_ns })
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

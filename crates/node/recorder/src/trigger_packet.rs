@@ -53,6 +53,7 @@ pub(crate) fn judge(
                 OmissionCause::NoRoomForEventFlow
                     | OmissionCause::OnlyFlowStarts
                     | OmissionCause::NotArchived
+                    | OmissionCause::NotRecorded
             ) && omission.until > event - EVENT_DELAY
         });
     let has_logged_copy = manifest
@@ -190,6 +191,10 @@ impl Candidates {
         let mut packets = PacketReader::open(BufReader::new(file)).map_err(|_| UNREADABLE)?;
         let mut found = Self::default();
         while let Some(mut packet) = packets.next_packet().map_err(|_| UNREADABLE)? {
+            // A context can have an earlier connection on the same ports.
+            if packet.comment.as_deref() == Some(trawl_pcapng::write::CONTEXT_COMMENT) {
+                continue;
+            }
             let stamp_ns = packet.time_ns.ok_or(UNREADABLE)?;
             if stamp_ns == event_ns && (found.at_event.is_none() || has_digest(&packet.data, wanted)) {
                 found.at_event = Some(packets.position());

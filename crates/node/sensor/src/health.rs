@@ -114,6 +114,9 @@ pub fn identity(spec: &SensorSpec) -> TapIdentity {
     }
 }
 
+/// The interface stays attached for so long without a sensor, which covers a new pod that pulls its images.
+const LINGER_MS: u64 = 300_000;
+
 /// The request that attaches the interface.
 pub fn attach_request(spec: &SensorSpec) -> Attach {
     let interface = InterfaceSpec {
@@ -127,6 +130,7 @@ pub fn attach_request(spec: &SensorSpec) -> Attach {
     Attach {
         additional_interfaces: spec.additional_interfaces.clone(),
         max_silence_ms: spec.max_silence_seconds.map(|seconds| seconds * 1000),
+        linger_ms: Some(LINGER_MS),
         ..Attach::new(identity(spec), source)
     }
 }

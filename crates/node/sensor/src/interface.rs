@@ -3,9 +3,11 @@
 use std::time::{Duration, Instant};
 
 use jiff::Timestamp;
+use kube::Api;
 use tokio::sync::{oneshot, watch};
+use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
-use trawl_api::TargetStatus;
+use trawl_api::{NetworkTap, TargetStatus};
 use trawl_control::{AttachmentStatus, Feature};
 use trawl_coverage::{Problem, of_report};
 use trawl_tap::{DaemonArchive, Tap, TapStatus};
@@ -13,6 +15,9 @@ use trawl_tap::{DaemonArchive, Tap, TapStatus};
 use crate::context::{READY, Sensor};
 use crate::health::{Health, attach_request};
 use crate::totals::{CounterEpoch, RunningTotals, Totals};
+
+/// A sensor that stops waits so long to learn whether its tap is deleted.
+const LOOKUP_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The result of the last poll.
 #[derive(Clone, Debug, Default)]
@@ -51,6 +56,8 @@ pub struct Interface<'a> {
     state: InterfaceState,
     /// The entry of this node in the status, once the API server has answered.
     previous: oneshot::Receiver<Option<TargetStatus>>,
+    /// `None` until the policies are known, so that the daemon goes on as it was told by the pod before.
+    flows_on_disk: watch::Receiver<Option<bool>>,
     totals: RunningTotals,
     tap: Tap,
 }
@@ -60,12 +67,14 @@ impl<'a> Interface<'a> {
         sensor: &'a Sensor,
         published: watch::Sender<InterfaceState>,
         previous: oneshot::Receiver<Option<TargetStatus>>,
+        flows_on_disk: watch::Receiver<Option<bool>>,
     ) -> Self {
         Self {
             sensor,
             published,
             state: InterfaceState::default(),
             previous,
+            flows_on_disk,
             totals: RunningTotals::default(),
             tap: Tap::new(
                 sensor.captured.clone(),
@@ -75,7 +84,7 @@ impl<'a> Interface<'a> {
         }
     }
 
-    /// Runs until `stop`. Then polls once more, and detaches the interface unless a capture is running.
+    /// Runs until `stop`. Then polls once more, and leaves the interface attached for the next pod of the tap.
     pub async fn run(mut self, stop: &CancellationToken) {
         self.update().await;
         let interval = self.sensor.timing.interface_poll;
@@ -85,12 +94,33 @@ impl<'a> Interface<'a> {
         if self.tap.is_attached() && self.state.attachment.is_some() {
             self.update().await;
         }
-        if self.state.attachment.is_none_or(|own| own.active_captures == 0) {
+        let is_idle = self
+            .state
+            .attachment
+            .as_ref()
+            .is_none_or(|own| own.active_captures == 0);
+        if is_idle && self.is_tap_deleted().await {
             self.tap.detach().await;
         }
     }
 
+    async fn is_tap_deleted(&self) -> bool {
+        let own = &self.sensor.spec.tap;
+        let api = Api::<NetworkTap>::namespaced(self.sensor.client.clone(), &own.namespace);
+        match timeout(LOOKUP_TIMEOUT, api.get(&own.name)).await {
+            Ok(Ok(tap)) => {
+                tap.metadata.deletion_timestamp.is_some() || tap.metadata.uid.as_ref() != Some(&own.uid)
+            }
+            // The sensor's account and role are deleted with the tap.
+            Ok(Err(kube::Error::Api(status))) => matches!(status.code, 401 | 403 | 404),
+            Ok(Err(_)) | Err(_) => false,
+        }
+    }
+
     async fn update(&mut self) {
+        if let Some(is_wanted) = *self.flows_on_disk.borrow() {
+            self.tap.set_flows_on_disk(is_wanted);
+        }
         let polled = self.tap.poll().await;
         let health = polled
             .as_ref()

@@ -207,7 +207,7 @@ impl Exporter<'_, '_> {
             )?;
             let help = "Memory limit of the history";
             self.gauge("history_limit_bytes", help, history.budget_bytes as f64)?;
-            if let Some(flows) = history.flows {
+            if let Some(flows) = attachment.flow_history() {
                 let help = "How far back the starts of all flows reach";
                 self.gauge("flow_history_seconds", help, seconds_since(flows.from_ns))?;
                 let help = "How far back the starts of open flows reach";
@@ -222,6 +222,14 @@ impl Exporter<'_, '_> {
         }
         if let Some(disk) = &attachment.disk_history {
             self.disk_history(disk)?;
+        }
+        if let Some(disk) = &attachment.flows_on_disk {
+            let help = "1 if the flow history on disk is recording, and reaches far enough";
+            self.gauge(
+                "flow_history_disk_healthy",
+                help,
+                f64::from(u8::from(disk.problem.is_none())),
+            )?;
         }
         self.nic_losses(attachment.counters.nic_losses)?;
         self.queues(attachment)

@@ -7,6 +7,7 @@ use futures::StreamExt;
 use k8s_openapi::api::core::v1::ConfigMap;
 use kube::Api;
 use kube::runtime::watcher::Event;
+use tokio::sync::watch;
 use trawl_config::pods::tap_objects_name;
 use trawl_policy::orders::{ArmedPolicies, POLICIES_KEY};
 use trawl_policy::{Policy, ResolvedTap};
@@ -22,6 +23,7 @@ pub async fn follow(
     file: Option<PathBuf>,
     reservations: &Reservations,
     archiver: &Archiver,
+    flows_on_disk: &watch::Sender<Option<bool>>,
 ) {
     let tap = &sensor.spec.tap;
     // Returns whether every policy was understood.
@@ -36,6 +38,7 @@ pub async fn follow(
                 .iter()
                 .filter_map(|policy| Policy::new(policy, Ok(resolved.clone())).ok()),
         );
+        flows_on_disk.send_replace(Some(armed.flows_on_disk));
         archiver.set_policies(&valid, armed.archive);
         reservations.set_policies(&valid, armed.defaults);
         valid.len() == armed.policies.len()

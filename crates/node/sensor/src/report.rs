@@ -6,9 +6,11 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::api::{Patch, PatchParams};
 use kube::{Api, Client};
 use trawl_api::names::sensor_field_manager;
-use trawl_api::{DiskHistory, FlowHistory, LocalRef, NetworkTap, TargetInterface, TargetStatus};
+use trawl_api::{
+    DiskHistory, FlowHistory, FlowHistoryDisk, LocalRef, NetworkTap, TargetInterface, TargetStatus,
+};
 use trawl_config::pods::{SensorNote, SensorSource, SensorSpec, tap_notes_name, tap_objects_name};
-use trawl_control::{DiskHistoryStatus, FlowHistoryStatus, InterfaceStatus};
+use trawl_control::{AttachmentStatus, DiskHistoryStatus, InterfaceStatus};
 use trawl_kube::apply::{apply, apply_status, metadata_of};
 use trawl_kube::targets::written_at;
 use trawl_lifecycle::tap::relay::is_relayed;
@@ -100,9 +102,7 @@ impl Reporter {
                 .and_then(|own| timestamp(own.history_from_ns()?))
                 .map(Time),
             history_reach_milliseconds: history_reach(interface),
-            flow_history: attachment
-                .as_ref()
-                .and_then(|own| flow_history(own.history?.flows?)),
+            flow_history: attachment.as_ref().and_then(flow_history),
             disk_history: attachment
                 .as_ref()
                 .and_then(|own| own.disk_history.as_ref())
@@ -213,10 +213,27 @@ fn target_interface(status: &InterfaceStatus) -> TargetInterface {
     }
 }
 
-fn flow_history(status: FlowHistoryStatus) -> Option<FlowHistory> {
+fn flow_history(attachment: &AttachmentStatus) -> Option<FlowHistory> {
+    let disk = attachment.flows_on_disk.as_ref().map(|disk| FlowHistoryDisk {
+        bytes: disk.bytes.try_into().unwrap_or(i64::MAX),
+        limit_bytes: disk.budget_bytes.try_into().unwrap_or(i64::MAX),
+        problem: disk
+            .problem
+            .as_deref()
+            .map(|problem| trawl_api::clean(problem, 256)),
+    });
+    let (from_ns, open_flows_from_ns) = match attachment.flow_history() {
+        Some(flows) => (flows.from_ns, flows.open_flows_from_ns),
+        // Without a part in memory, it reaches as far as the complete history, and the part on disk has a problem.
+        None => disk
+            .as_ref()
+            .and(attachment.history_from_ns())
+            .map(|ns| (ns, ns))?,
+    };
     Some(FlowHistory {
-        from: Time(timestamp(status.from_ns)?),
-        open_flows_from: Time(timestamp(status.open_flows_from_ns)?),
+        from: Time(timestamp(from_ns)?),
+        open_flows_from: Time(timestamp(open_flows_from_ns)?),
+        disk,
     })
 }
 

@@ -60,12 +60,14 @@ impl Sensor {
 
         let [stopping, analyzers_stopped, ended] = [(); 3].map(|()| CancellationToken::new());
         let (reservations, place_reservations) = Reservations::new(&self);
+        let flows_on_disk = watch::Sender::default();
         let for_policies = join3(
             policies::follow(
                 &self,
                 Some(state.join("policies.json")),
                 &reservations,
                 &states.archiver,
+                &flows_on_disk,
             ),
             place_reservations,
             orders::run(&self, &reservations, &states),
@@ -119,7 +121,8 @@ impl Sensor {
             on_thread(async move || queue.push_to_worker(&worker, timing, &stop_pushing).await),
             // The last report says what is left in the spool.
             async {
-                let attached = Interface::new(&self, interface, previous).run(&analyzers_stopped);
+                let attached = Interface::new(&self, interface, previous, flows_on_disk.subscribe())
+                    .run(&analyzers_stopped);
                 then_cancel(join(attached, on_thread(async move || deliver.await)), &ended)
                     .await?
                     .1

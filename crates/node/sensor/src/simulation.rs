@@ -49,12 +49,12 @@ impl Sensor {
             watch::Sender::new(None),
             self.volumes.worker(),
         );
-        let mutes = watch::Sender::default();
+        let (mutes, flows_on_disk) = (watch::Sender::default(), watch::Sender::default());
         tokio::join!(
             traffic,
             place_reservations,
             orders::run(&self, &reservations, &states),
-            policies::follow(&self, None, &reservations, &states.archiver),
+            policies::follow(&self, None, &reservations, &states.archiver, &flows_on_disk),
             site::follow(&self, Analyzer::Suricata, &layer, &mutes),
             alerts.push_to_worker(&worker, self.timing, &never),
             Heartbeat::new(&self, states.clone()).run(oneshot::channel().0, &never),

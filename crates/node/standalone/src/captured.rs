@@ -36,7 +36,7 @@ pub struct Captured {
 }
 
 impl Captured {
-    pub async fn attach(args: &Args, tap: &ObjectIdentity) -> anyhow::Result<Self> {
+    pub async fn attach(args: &Args, tap: &ObjectIdentity, flows_on_disk: bool) -> anyhow::Result<Self> {
         let (first, additional) = args.interfaces.split_first().context("--interface is required")?;
         let (client, daemon) = find_or_start_daemon(args).await?;
         // The verdict of a capture must find the packets that the daemon has matched.
@@ -50,6 +50,7 @@ impl Captured {
             history_bytes: args.history,
             history_ms: args.history_time.map(|time| time.as_millis() as u64),
             history_from_memory: true,
+            flows_on_disk: Some(flows_on_disk),
             ..Attach::new(
                 tap_identity(tap),
                 match args.mirror {
@@ -103,11 +104,7 @@ impl Captured {
         self.facts
             .send_replace(status.map(|own| self.facts_of(own, now)).unwrap_or_default());
         let Some(own) = status else { return problems };
-        problems.extend(
-            own.disk_history
-                .as_ref()
-                .and_then(|disk| storage::of_history(disk.problem.as_deref())),
-        );
+        problems.extend(storage::of_history(own.disk_problem()));
         if let Some(misses) = archive {
             problems.extend(storage::of_archive(&misses.judge(own.archive.as_ref(), now)));
         }

@@ -25,7 +25,7 @@ use crate::eve_log::CursorFile;
 use crate::health::{CHECK_INTERVAL, Part, Reports};
 use crate::notifications::ReportFile;
 use crate::other_interfaces::OtherInterfaces;
-use crate::print;
+use crate::{continuation, print};
 
 const RETENTION_INTERVAL: Duration = Duration::from_secs(60);
 const START_BUDGET: Duration = Duration::from_secs(60);
@@ -73,16 +73,39 @@ impl Captures {
         }
     }
 
-    /// Restores cooldowns and hourly limits, and starts the captures again that a crash has interrupted.
+    /// Restores cooldowns and hourly limits, and goes on with the captures that a crash or a restart has interrupted.
     pub fn resume(&mut self) -> anyhow::Result<()> {
+        let mut continuations = Vec::new();
         for job in self.directory.jobs()? {
+            continuations.extend(continuation::of(&job, Timestamp::now()));
             self.engine.add_job(&job, Timestamp::now());
             self.report_file.add_job(&job, &self.directory.capture_file(&job));
             if job.status.is_none() {
                 self.start(job);
             }
         }
+        continuations.into_iter().for_each(|job| self.go_on(job));
         Ok(())
+    }
+
+    fn go_on(&mut self, job: CaptureJob) {
+        let policy = job.spec.policy_ref.as_ref().map(|policy| &policy.name);
+        let is_armed = self
+            .engine
+            .policies()
+            .iter()
+            .any(|own| own.spec.armed && Some(&own.reference.name) == policy);
+        // A capture that was cut to spare the disk has not been interrupted.
+        if !is_armed || self.directory.has_job(&job) || self.directory.disk.problem().is_some() {
+            return;
+        }
+        match self.directory.create_job(job, Timestamp::now()) {
+            Ok(job) => {
+                self.engine.add_job(&job, Timestamp::now());
+                self.start(job);
+            }
+            Err(error) => tracing::warn!(%error, "cannot go on with an interrupted capture"),
+        }
     }
 
     /// Cancels the running captures, and waits for their files.
@@ -154,6 +177,11 @@ impl Captures {
             if let Ok(Some(job)) = ended {
                 self.starting.remove(directory::name(&job));
                 self.engine.add_job(&job, Timestamp::now());
+                // A capture that never began has waited for the daemon already.
+                let has_file = job.status.as_ref().is_some_and(|status| status.failure.is_none());
+                if let Some(next) = continuation::of(&job, Timestamp::now()).filter(|_| has_file) {
+                    self.go_on(next);
+                }
             }
         }
     }

@@ -161,6 +161,9 @@ pub struct ExportArgs {
     /// Selects all alerts from this time on: an age such as 2h or 3d, or a time such as 2026-08-29T19:30:00Z
     #[arg(long, value_name = "TIME", group = "alerts", value_parser = past_time)]
     pub since: Option<Timestamp>,
+    /// Adds the starts of the other flows of the alert's hosts, from ten minutes before it to ten minutes after it
+    #[arg(long, conflicts_with = "list")]
+    pub context: bool,
     /// Prints the ID, time, flow and rule of each alert, and writes no file
     #[arg(long)]
     pub list: bool,

@@ -92,6 +92,10 @@ impl Directory {
         read_jobs(&self.path.join(JOBS))
     }
 
+    pub fn has_job(&self, job: &CaptureJob) -> bool {
+        self.job_file(job).exists()
+    }
+
     pub fn create_job(&self, mut job: CaptureJob, now: Timestamp) -> io::Result<CaptureJob> {
         // A capture without room must not use up the hourly limit.
         self.disk

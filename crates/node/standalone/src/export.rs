@@ -100,7 +100,7 @@ async fn export_from(source: ArchiveSource, args: &ExportArgs) -> anyhow::Result
     if args.list {
         listing.lines().for_each(|line| print(&line));
     } else if !listing.alerts.is_empty() {
-        let writer = ExportWriter::open(&args.output, source).await?;
+        let writer = ExportWriter::open(&args.output, source, args.context).await?;
         let written = writer.write_all(listing.alerts.values().cloned()).await?;
         print(&counts.insert(written).to_string());
     }

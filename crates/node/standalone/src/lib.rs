@@ -6,6 +6,7 @@ mod analyzer;
 mod captured;
 mod captures;
 mod cli;
+mod continuation;
 mod directory;
 mod disk_budget;
 mod eve_log;
@@ -27,6 +28,7 @@ pub mod views;
 use std::io::Write;
 
 use anyhow::Context as _;
+use trawl_api::CapturePolicySpec;
 use trawl_config::installation::CaptureDefaults;
 use trawl_config::pods::ObjectIdentity;
 use trawl_control::Client;
@@ -85,7 +87,15 @@ async fn watch(args: Args) -> anyhow::Result<()> {
         name: interface.clone(),
         uid: format!("standalone-{all_interfaces}"),
     };
-    let mut captured = Captured::attach(&args, &tap).await?;
+    let is_armed_with = |has: fn(&CapturePolicySpec) -> bool| {
+        engine
+            .policies()
+            .iter()
+            .any(|policy| policy.spec.armed && has(&policy.spec))
+    };
+    let archives_flows = is_armed_with(CapturePolicySpec::archives_flows);
+    let mut captured =
+        Captured::attach(&args, &tap, is_armed_with(CapturePolicySpec::keeps_flows_on_disk)).await?;
     let source = ArchiveSource {
         tap: tap.clone(),
         node,
@@ -111,10 +121,6 @@ async fn watch(args: Args) -> anyhow::Result<()> {
         suricata.clone(),
         reports.clone(),
     );
-    let archives_flows = engine
-        .policies()
-        .iter()
-        .any(|policy| policy.spec.armed && policy.spec.archives_flows());
     let misses = MissRecord::open(&args.output, reader.delivery.clone());
     let defaults = CaptureDefaults {
         filter_tunnels: args.filter_tunnels,

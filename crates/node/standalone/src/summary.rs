@@ -3,6 +3,7 @@
 use std::path::Path;
 
 use trawl_api::CaptureJob;
+use trawl_artifact::context::ContextPart;
 use trawl_artifact::omission;
 use trawl_artifact::verdict::Verdict;
 use trawl_recorder::Recording;
@@ -25,7 +26,7 @@ pub fn report(job: &CaptureJob, recording: &Recording, file: &Path) -> String {
         tracing::warn!(capture, warning, "a capture may lack the packets of its alert");
         lines += &format!("\n{capture}: warning: {warning}");
     }
-    if let Some(warning) = authentication_warning(recording) {
+    for warning in archive_warnings(recording) {
         lines += &format!("\n{capture}: warning: {warning}");
     }
     if let Some(verdict) = verdict.filter(|verdict| verdict.has_remarks()) {
@@ -34,8 +35,14 @@ pub fn report(job: &CaptureJob, recording: &Recording, file: &Path) -> String {
     lines
 }
 
-pub fn authentication_warning(recording: &Recording) -> Option<String> {
-    recording.manifest.archive?.authentication_warning()
+/// Says that an exported flow is not authenticated, and what its context lacks.
+pub fn archive_warnings(Recording { manifest, .. }: &Recording) -> impl Iterator<Item = String> {
+    let authentication = manifest
+        .archive
+        .and_then(|archive| archive.authentication_warning());
+    authentication
+        .into_iter()
+        .chain(manifest.context.iter().flat_map(ContextPart::shortfalls))
 }
 
 fn summarize(
@@ -48,7 +55,15 @@ fn summarize(
         .as_ref()
         .map_or_else(|| "completed".into(), |problem| format!("partial ({problem})"));
     if job.spec.is_from_archive() {
-        return format!("{state}, packets {}", manifest.packet_count);
+        let context = manifest
+            .context
+            .as_ref()
+            .map(|context| format!(", with {}", context.summary()));
+        return format!(
+            "{state}, packets {}{}",
+            manifest.packet_count,
+            context.unwrap_or_default()
+        );
     }
     if manifest.covers_nothing() {
         return "failed, the capture window ended before the start of the packet history".into();

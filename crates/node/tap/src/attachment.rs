@@ -9,6 +9,7 @@ use jiff::Timestamp;
 use tokio::time::{sleep, timeout};
 use trawl_control::{Attach, Attachment, AttachmentStatus, Client, ClientError, Feature};
 use trawl_coverage::{DEFAULT_MAX_SILENCE, LinkMonitor, Problem};
+use trawl_recorder::archive::NO_CONTEXT;
 
 /// A restarted daemon is not available at once.
 const RESTART_DELAY: Duration = Duration::from_millis(200);
@@ -32,6 +33,8 @@ pub struct Tap {
     daemon: Client,
     status_client: Client,
     request: Attach,
+    /// Whether the daemon has an earlier version of the request.
+    is_changed: bool,
     /// The daemon keeps the interfaces attached while this connection is open.
     connection: Option<Attachment>,
     link: LinkMonitor,
@@ -44,6 +47,7 @@ impl Tap {
             status_client: daemon.clone(),
             daemon,
             request,
+            is_changed: false,
             connection: None,
             link: LinkMonitor::new(max_silence.unwrap_or(DEFAULT_MAX_SILENCE)),
         }
@@ -68,18 +72,24 @@ impl Tap {
         self.connection.is_some()
     }
 
+    /// Takes effect with the next poll.
+    pub fn set_flows_on_disk(&mut self, is_wanted: bool) {
+        self.is_changed |= self.request.flows_on_disk.replace(is_wanted) != Some(is_wanted);
+    }
+
     /// Continues the problems of the link that an earlier process has reported.
     pub fn resume(&mut self, earlier: &[Problem], last_packet: Option<Timestamp>) {
         self.link.resume(earlier, last_packet);
     }
 
-    /// Does nothing while the tap is attached: the daemon itself reopens an interface that has a problem.
+    /// Does nothing while the tap is attached with this request: the daemon itself reopens an interface that has a problem.
     ///
     /// # Errors
     /// The daemon refuses the request, or does not answer.
     pub async fn attach(&mut self) -> Result<(), ClientError> {
-        if self.connection.is_none() {
+        if self.connection.is_none() || self.is_changed {
             self.connection = Some(self.daemon.attach(self.request.clone()).await?);
+            self.is_changed = false;
         }
         Ok(())
     }
@@ -92,9 +102,16 @@ impl Tap {
         self.attach().await?;
         let daemon = self.status_client.status().await?;
         let mut attachments = daemon.attachments.into_iter();
-        let attachment = attachments.find(|other| other.tap.uid == self.request.tap.uid);
-        if attachment.is_none() {
-            self.connection = None;
+        let mut attachment = attachments.find(|other| other.tap.uid == self.request.tap.uid);
+        match &mut attachment {
+            None => self.connection = None,
+            Some(own)
+                if self.request.flows_on_disk == Some(true)
+                    && !daemon.features.contains(&Feature::FlowsOnDisk) =>
+            {
+                own.flows_on_disk.get_or_insert_default().problem = Some(NO_CONTEXT.into());
+            }
+            Some(_) => {}
         }
         Ok(TapStatus {
             daemon_started_ns: daemon.started_at_ns,

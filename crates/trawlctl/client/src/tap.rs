@@ -189,7 +189,12 @@ pub fn history(target: &TargetStatus) -> Option<String> {
 pub fn flow_history(target: &TargetStatus) -> Option<String> {
     let flows = target.flow_history.as_ref()?;
     let [all, open] = [&flows.from, &flows.open_flows_from].map(|from| age(from.0, target.heartbeat_time.0));
-    Some(format!("{all}, open flows {open}"))
+    let disk = flows.disk.as_ref().map(|disk| {
+        let [used, limit] = [disk.bytes, disk.limit_bytes].map(|size| bytes(size.unsigned_abs()));
+        let problem = disk.problem.as_ref().map(|problem| format!("; {problem}"));
+        format!("; on disk {used} of {limit}{}", problem.unwrap_or_default())
+    });
+    Some(format!("{all}, open flows {open}{}", disk.unwrap_or_default()))
 }
 
 /// Size, losses and problem of a ring on disk.

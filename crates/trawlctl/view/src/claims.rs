@@ -39,7 +39,7 @@ pub(crate) enum Unproved {
 
 /// `manifest` must match the file that has these section comments and frames.
 pub(crate) fn check(manifest: &Manifest, comments: &[String], frames: &FrameHeaders) -> Vec<Unproved> {
-    let (Some(archive), Some(last)) = (manifest.archive, manifest.last_packet) else {
+    let (Some(archive), Some(last_ns)) = (manifest.archive, last_of_flow_ns(manifest, frames)) else {
         return Vec::new();
     };
     let stated = stated_kind(comments);
@@ -60,8 +60,13 @@ pub(crate) fn check(manifest: &Manifest, comments: &[String], frames: &FrameHead
         true => FlowKind::Tcp,
         false => FlowKind::Connectionless,
     };
-    let after_last_ns = nanoseconds(last).saturating_add(1);
-    let window = nanoseconds(manifest.requested_from)..nanoseconds(archive.until).max(after_last_ns);
+    let after_last_ns = last_ns.saturating_add(1);
+    let window = nanoseconds(
+        manifest
+            .context
+            .as_ref()
+            .map_or(manifest.requested_from, |context| context.flow_from),
+    )..nanoseconds(archive.until).max(after_last_ns);
     let gaps = Periods::from_iter(
         manifest
             .omissions
@@ -69,7 +74,7 @@ pub(crate) fn check(manifest: &Manifest, comments: &[String], frames: &FrameHead
             .filter(|omission| explains_holes(omission, manifest))
             .map(|gap| nanoseconds(gap.from)..nanoseconds(gap.until)),
     );
-    let recorded = Periods::from_iter(gaps.missing_in(&(nanoseconds(manifest.covered_from)..window.end)));
+    let recorded = Periods::from_iter(gaps.missing_in(&(nanoseconds(manifest.flow_from())..window.end)));
     let proof = prove(kind, frames.iter(), &window, &recorded);
 
     let mut unproved = Vec::new();
@@ -99,6 +104,13 @@ pub(crate) fn check(manifest: &Manifest, comments: &[String], frames: &FrameHead
     unproved
 }
 
+fn last_of_flow_ns(manifest: &Manifest, frames: &FrameHeaders) -> Option<u64> {
+    match manifest.context {
+        Some(_) => frames.iter().map(|frame| frame.stamp_ns).max(),
+        None => manifest.last_packet.map(nanoseconds),
+    }
+}
+
 /// The frames of a tunnel do not show which of their flows is meant, so the event decides. `None` if it names no
 /// flow, or only an extension header.
 fn stated_kind(comments: &[String]) -> Option<FlowKind> {
@@ -121,7 +133,7 @@ fn is_excerpt(manifest: &Manifest) -> bool {
 fn explains_holes(omission: &Omission, manifest: &Manifest) -> bool {
     match omission.cause {
         OmissionCause::OpeningMissing => false,
-        OmissionCause::OnlyLoggedPacket => manifest.packet_count == 1,
+        OmissionCause::OnlyLoggedPacket => manifest.flow_packets() == 1,
         _ => is_of_flow(omission),
     }
 }

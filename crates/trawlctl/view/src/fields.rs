@@ -177,6 +177,13 @@ fn with_manifest(fields: &mut Vec<Field>, view: &View, manifest: &Manifest) {
             view.claim_warnings().into_iter(),
             "the warnings",
         );
+        if let Some(context) = &manifest.context {
+            field(fields, "Context", context.summary());
+            context
+                .shortfalls()
+                .iter()
+                .for_each(|shortfall| field(fields, "", shortfall));
+        }
         return authentication(fields, archive);
     }
     let asked = Timestamp::as_nanosecond(manifest.requested_from);
@@ -238,7 +245,7 @@ fn with_manifest(fields: &mut Vec<Field>, view: &View, manifest: &Manifest) {
 
 /// The window of a file from the archive is its flow's, and the times in the bounds mean nothing.
 fn archived_window(fields: &mut Vec<Field>, manifest: &Manifest, archive: ArchivePart, is_credible: bool) {
-    let (from, until) = (manifest.covered_from, manifest.covered_until());
+    let (from, until) = (manifest.flow_from(), manifest.covered_until());
     let between = |from, until: Timestamp| u64::try_from(until.duration_since(from).as_nanos()).unwrap_or(0);
     field(
         fields,
@@ -261,7 +268,7 @@ fn archived_window(fields: &mut Vec<Field>, manifest: &Manifest, archive: Archiv
         ),
     );
     for (side, missing) in [
-        ("first", between(manifest.requested_from, from)),
+        ("first", between(manifest.requested_from, manifest.covered_from)),
         ("last", between(until, archive.until)),
     ] {
         if missing >= 1_000_000 {

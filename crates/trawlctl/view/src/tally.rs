@@ -86,6 +86,7 @@ impl Tally {
             self.timeline.add(time, bytes);
         }
         if let Some(comment) = &packet.comment
+            && comment != trawl_pcapng::write::CONTEXT_COMMENT
             && self.comments.len() < MAX_COMMENTS
         {
             self.comments.push(PacketComment {

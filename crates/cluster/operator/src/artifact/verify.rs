@@ -90,9 +90,10 @@ async fn read_back(
         lost: manifest.lost().unwrap_or(0),
         disk: manifest.disk.clone(),
         archive: manifest.archive,
+        context: manifest.context.clone(),
         omissions: manifest.omissions.clone(),
         full_at: manifest.full_at(),
-        window: manifest.covered_from..manifest.covered_until(),
+        window: manifest.flow_from()..manifest.covered_until(),
         run_period: manifest.started_at..manifest.ended_at,
         mirror_condition: None,
     })

@@ -145,7 +145,7 @@ fn allowed_message(
     let archive = request
         .object
         .as_ref()
-        .map_or("", |object| archive_use(&object["spec"]));
+        .map_or_else(String::new, |object| archive_use(&object["spec"]));
     let rules = match (kind, &request.object) {
         (Kind::NetworkTap, Some(tap)) => silenced_rules::changes(request.old.as_ref(), tap, request.now),
         _ => String::new(),
@@ -154,12 +154,8 @@ fn allowed_message(
 }
 
 /// Names the fields by which payload enters or leaves the archive of a sensor.
-fn archive_use(spec: &Value) -> &'static str {
-    if spec["fromArchive"] == true {
-        ", with fromArchive"
-    } else if spec["archiveFlows"] == true {
-        ", with archiveFlows"
-    } else {
-        ""
-    }
+fn archive_use(spec: &Value) -> String {
+    let fields = ["fromArchive", "withContext", "archiveFlows", "flowHistoryOnDisk"];
+    let set = fields.into_iter().filter(|field| spec[field] == true);
+    set.map(|field| [", with ", field].concat()).collect()
 }

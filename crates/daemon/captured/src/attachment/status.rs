@@ -36,6 +36,7 @@ impl Attachment {
                 .disk_history
                 .as_ref()
                 .map(|ring| ring.status(clock::realtime_ns())),
+            flows_on_disk: None,
             archive: None,
             traffic: self.engine.traffic(),
             mirror: Some(self.engine.mirror()),

@@ -80,6 +80,7 @@ impl Attachment {
         let links = self.links.iter().map(|link| link.check_open(&self.engine));
         let links = links.collect::<io::Result<Vec<_>>>()?;
         self.engine.fit_flow_history();
+        self.outages(&(0..u64::MAX));
         self.report_outages();
         // One direction on disk is better than none.
         self.check_disk_history(links.iter().any(|link| link.is_up));
@@ -114,7 +115,6 @@ impl Attachment {
         let Some(ring) = &self.disk_history else {
             return;
         };
-        self.outages(&(0..u64::MAX));
         if let Err(error) = self.engine.ensure_disk_writer(ring, link_up) {
             tracing::warn!(interface = %self.interfaces, %error, "cannot start the history on disk; retrying");
         }
@@ -195,6 +195,7 @@ impl Attachment {
         let predecessor = Predecessor {
             lease: Arc::clone(&self.lease),
             disk_history: self.disk_history.clone(),
+            flows_on_disk: Arc::clone(&self.flows_on_disk),
             rebinds: self.rebinds + 1,
             totals: self.links.iter().map(totals).collect(),
             mode_review: *self.mode_review.lock(),

@@ -3,8 +3,8 @@
 use std::path::PathBuf;
 
 use clap::Args;
-use trawl_history::DiskSpace;
 use trawl_history::archive::ArchiveSettings;
+use trawl_history::{DiskSpace, Settings};
 
 use crate::quantity;
 
@@ -12,7 +12,8 @@ use crate::quantity;
 #[derive(Clone, Debug, Args)]
 #[command(next_help_heading = "Archive of alert flows")]
 pub(crate) struct ArchiveArgs {
-    /// Directory of the archive. Nothing is written until a policy with archiveFlows matches an event.
+    /// Directory of the archive. Nothing is written until a policy with archiveFlows matches an event, or one with
+    /// flowHistoryOnDisk is armed.
     #[arg(
         long,
         env = "TRAWL_ARCHIVE_DIR",
@@ -29,11 +30,27 @@ pub(crate) struct ArchiveArgs {
     /// Encrypt new flows with the 32 random bytes in this file. Keep it on another disk than the archive.
     #[arg(long, env = "TRAWL_ARCHIVE_KEY", value_name = "FILE")]
     pub archive_key: Option<PathBuf>,
+    /// Disk space for the flow history of each tap that has a policy with flowHistoryOnDisk: 64Mi or more, or a share of the
+    /// file system. It has the directory and the key of the archive, and the age limit of --disk-history-age.
+    #[arg(long, env = "TRAWL_FLOW_HISTORY_DISK", value_name = "SIZE", default_value = "20%", value_parser = parse_flow_size)]
+    pub flow_history_disk: DiskSpace,
+    /// How much each such flow history may write a day: 64Mi or more, or a share of the file system.
+    #[arg(long, env = "TRAWL_FLOW_HISTORY_DAILY_WRITES", value_name = "SIZE", default_value = "100%", value_parser = parse_flow_size)]
+    pub flow_history_daily_writes: DiskSpace,
 }
 
 fn parse_size(text: &str) -> Result<DiskSpace, String> {
     match quantity::parse_disk_space(text)? {
         DiskSpace::Bytes(1..ArchiveSettings::MIN_BYTES) => Err("must be 16Mi or more, or 0".into()),
+        size => Ok(size),
+    }
+}
+
+fn parse_flow_size(text: &str) -> Result<DiskSpace, String> {
+    match quantity::parse_disk_space(text)? {
+        DiskSpace::Bytes(..Settings::MIN_BYTES) | DiskSpace::Percent(0) => {
+            Err("must be 64Mi or more; to store nothing, remove flowHistoryOnDisk from the policies".into())
+        }
         size => Ok(size),
     }
 }

@@ -3,7 +3,9 @@
 use std::fmt::Write;
 
 use serde::Serialize;
-use trawl_control::{ArchiveStatus, AttachmentStatus, DiskHistoryStatus, HistoryStatus, QueueStatus};
+use trawl_control::{
+    ArchiveStatus, AttachmentStatus, DiskHistoryStatus, FlowsOnDiskStatus, HistoryStatus, QueueStatus,
+};
 
 use crate::attachment::interfaces;
 use crate::commands::check;
@@ -66,7 +68,7 @@ impl Row {
     fn history(&self) -> String {
         match (self.history_seconds, &self.status.history) {
             (Some(seconds), Some(h)) => format!(
-                "{} ({} packets in {}{})",
+                "{} ({} packets in {}{}{})",
                 format_seconds((seconds * 1e9) as u64),
                 h.packets,
                 format_bytes(h.budget_bytes),
@@ -74,6 +76,11 @@ impl Row {
                     .disk_history
                     .as_ref()
                     .map(disk_history)
+                    .unwrap_or_default(),
+                self.status
+                    .flows_on_disk
+                    .as_ref()
+                    .map(|disk| flows_on_disk(disk, self.time_ns))
                     .unwrap_or_default()
             ),
             _ => "unknown".into(),
@@ -90,6 +97,21 @@ fn disk_history(disk: &DiskHistoryStatus) -> String {
     format!(
         "; on disk {bytes} of {budget}, lost {}{}",
         disk.lost,
+        problem.unwrap_or_default()
+    )
+}
+
+fn flows_on_disk(disk: &FlowsOnDiskStatus, now_ns: u64) -> String {
+    let reach = disk
+        .from_ns
+        .map_or("none".into(), |ns| format_seconds(now_ns.saturating_sub(ns)));
+    let problem = disk
+        .problem
+        .as_ref()
+        .map(|problem| format!(", PROBLEM: {problem}"));
+    let (bytes, budget) = (format_bytes(disk.bytes), format_bytes(disk.budget_bytes));
+    format!(
+        "; flow starts on disk {reach} in {bytes} of {budget}{}",
         problem.unwrap_or_default()
     )
 }
@@ -349,6 +371,7 @@ mod tests {
             reservations: None,
             interfaces: vec![],
             disk_history: None,
+            flows_on_disk: None,
             archive: None,
         }
     }

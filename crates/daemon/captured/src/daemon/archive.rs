@@ -8,12 +8,12 @@ use std::time::Duration;
 
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, sleep, timeout};
-use trawl_control::validation::{validate_archive_event, validate_capture};
+use trawl_control::validation::{validate_archive_event, validate_capture, validate_context};
 use trawl_control::{
     ArchiveFlows, ArchivePage, Connection, ErrorCode, ErrorReply, ExportFlow, ListArchive, PeerFd, Receipt,
     Reply, Started,
 };
-use trawl_dataplane::{ArchiveTarget, clock, export_flow};
+use trawl_dataplane::{clock, export_flow, read_context};
 use trawl_history::EncryptionKey;
 use trawl_history::archive::{Archive, ArchiveSettings, LookupError};
 
@@ -34,15 +34,16 @@ static READERS: Semaphore = Semaphore::const_new(2);
 
 /// Starts the archive. A wrong directory or key is a problem in its status, so that it does not end live captures.
 pub(crate) fn start(args: &ArchiveArgs) -> io::Result<Arc<Archive>> {
+    let key = args.archive_key.as_deref().map(read_key).transpose();
     Archive::start(ArchiveSettings {
         directory: args.archive_dir.clone(),
         size: args.archive_size,
         keep_free: args.archive_keep_free,
-        key: args.archive_key.as_deref().map(read_key).transpose(),
+        key: key.inspect_err(|problem| tracing::error!(problem, "the archive stores no flows")),
     })
 }
 
-fn read_key(path: &Path) -> Result<EncryptionKey, String> {
+pub(super) fn read_key(path: &Path) -> Result<EncryptionKey, String> {
     let key = path.metadata().and_then(|found| match found.len() {
         32 => EncryptionKey::read(path),
         bytes => Err(io::Error::other(format!("it has {bytes} bytes, not 32"))),
@@ -53,7 +54,6 @@ fn read_key(path: &Path) -> Result<EncryptionKey, String> {
             path.display()
         )
     })
-    .inspect_err(|problem| tracing::error!(problem, "the archive stores no flows"))
 }
 
 /// Takes all events of a request or none, and returns the tap's new receipts.
@@ -62,14 +62,9 @@ pub(crate) async fn add(registry: &Registry, request: ArchiveFlows) -> Result<Ve
     let tap = (&request.tap).into();
     if !request.events.is_empty() {
         let (attachment, _kept_open) = registry.available(&request.tap).await?;
-        let target = ArchiveTarget {
-            archive: Arc::clone(&registry.archive),
-            tap,
-            interface: attachment.interfaces.to_string(),
-        };
         attachment
             .engine
-            .archive(target, request.events)
+            .archive(registry.archive_target(&attachment), request.events)
             .map_err(|error| open::engine_error(&error))?;
         attachment.report_outages();
     }
@@ -86,10 +81,15 @@ pub(crate) async fn list(registry: &Registry, request: ListArchive) -> Result<Ar
 pub(crate) async fn export(
     connection: &Connection,
     registry: &Registry,
-    ExportFlow { fingerprint, capture }: ExportFlow,
+    ExportFlow {
+        fingerprint,
+        capture,
+        context,
+    }: ExportFlow,
     fd: Option<PeerFd>,
 ) -> Result<(), ErrorReply> {
     validate_capture(&capture)?;
+    context.iter().try_for_each(validate_context)?;
     let output = output::check(fd).await?;
     let compiled = CompiledRequest::new(capture).await?;
     send_reply(connection, &Reply::FilterAccepted).await;
@@ -107,10 +107,14 @@ pub(crate) async fn export(
         },
     )
     .await?;
+    let past = registry.find(&tap).map(|attachment| attachment.engine.past());
     let write = move |archive: &Archive| {
-        let flow = archive.flow_of((&compiled.request.tap).into(), &fingerprint)?;
+        let (tap, now_ns) = ((&compiled.request.tap).into(), clock::realtime_ns());
+        let flow = archive.flow_of(tap, &fingerprint)?;
+        let context = context.map(|context| read_context(archive, tap, &context, past.as_deref(), now_ns));
+        let context = context.transpose()?;
         let spec = compiled.spec_on(flow.event.interface.clone(), None);
-        let exported = export_flow(&flow, &spec, File::from(output.take()), clock::realtime_ns());
+        let exported = export_flow(&flow, context.as_ref(), &spec, File::from(output.take()), now_ns);
         let started = Started {
             interface: flow.event.interface.split('+').next().unwrap_or_default().into(),
             mode: flow.event.mode,

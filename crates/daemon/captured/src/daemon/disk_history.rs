@@ -7,13 +7,13 @@ use std::time::{Duration, Instant};
 use anyhow::bail;
 use trawl_control::DiskHistoryStatus;
 use trawl_dataplane::clock;
-use trawl_history::{Directory, DiskRing, DiskSpace, EncryptionKey, FileSystem, RingOwner, Settings};
+use trawl_history::{Directory, DiskSpace, EncryptionKey, FileSystem, Settings};
 
 use crate::WrongUsage;
 use crate::cli::history::DiskArgs;
 
 /// How long a disk that hangs may delay the start.
-const OPEN_TIMEOUT: Duration = Duration::from_secs(10);
+pub(super) const OPEN_TIMEOUT: Duration = Duration::from_secs(10);
 const EXPIRY_INTERVAL: Duration = Duration::from_secs(10);
 /// How long the last blocks may take at shutdown.
 const FINISH_TIMEOUT: Duration = Duration::from_secs(3);
@@ -56,13 +56,6 @@ impl DiskHistory {
         })
     }
 
-    pub fn ring(&self, owner: RingOwner) -> Option<Arc<DiskRing>> {
-        match self {
-            Self::On(directory) => Some(directory.ring(owner)),
-            Self::Off | Self::Unusable(_) => None,
-        }
-    }
-
     /// What an attachment without a ring reports.
     pub fn status_without_ring(&self) -> Option<DiskHistoryStatus> {
         let Self::Unusable(problem) = self else {
@@ -74,27 +67,39 @@ impl DiskHistory {
         })
     }
 
-    /// Deletes the old packets of taps that are not attached, until it is dropped.
-    pub async fn expire(self) {
-        while let Self::On(directory) = self.clone() {
-            tokio::time::sleep(EXPIRY_INTERVAL).await;
+    pub fn directory(&self) -> Option<Arc<Directory>> {
+        match self {
+            Self::On(directory) => Some(Arc::clone(directory)),
+            Self::Off | Self::Unusable(_) => None,
+        }
+    }
+}
+
+/// Deletes the old packets of rings that have no writer, until it is dropped.
+pub(super) async fn expire(directory: impl Fn() -> Option<Arc<Directory>>) {
+    loop {
+        tokio::time::sleep(EXPIRY_INTERVAL).await;
+        if let Some(directory) = directory() {
             let _ = tokio::task::spawn_blocking(move || directory.expire(clock::realtime_ns())).await;
         }
     }
+}
 
-    /// Waits for the writers of closed interfaces.
-    pub async fn finish(self) {
-        let Self::On(directory) = self else {
-            return;
-        };
-        let deadline = Instant::now() + FINISH_TIMEOUT;
-        let wait = move || {
-            for ring in directory.rings() {
-                ring.wait_for(u64::MAX, deadline.saturating_duration_since(Instant::now()));
-            }
-        };
-        let _ = tokio::task::spawn_blocking(wait).await;
-    }
+/// Waits for the writers of closed interfaces.
+pub(super) async fn finish(directory: Option<Arc<Directory>>) {
+    let deadline = Instant::now() + FINISH_TIMEOUT;
+    let wait = move || {
+        for ring in directory.iter().flat_map(|directory| directory.rings()) {
+            ring.wait_for(u64::MAX, deadline.saturating_duration_since(Instant::now()));
+        }
+    };
+    let _ = tokio::task::spawn_blocking(wait).await;
+}
+
+/// The room that the history on disk leaves on a disk of this size. 0 while it is off.
+pub(super) fn keep_free_bytes(args: &DiskArgs, disk_bytes: u64) -> u64 {
+    let size = args.size.filter(|size| *size != DiskSpace::Bytes(0));
+    size.map_or(0, |_| args.keep_free.bytes(disk_bytes))
 }
 
 fn open_directory(args: &DiskArgs, size: DiskSpace) -> io::Result<Directory> {
@@ -119,6 +124,7 @@ fn open_directory(args: &DiskArgs, size: DiskSpace) -> io::Result<Directory> {
         cut_off_bytes: args.cut_off,
         cut_encrypted: args.cut_encrypted,
         key: key.transpose()?,
+        flow_starts: None,
     };
     tracing::info!(
         directory = %args.directory.display(), bytes = settings.bytes, encrypted = settings.key.is_some(),

@@ -10,8 +10,8 @@ use parking_lot::Mutex;
 use trawl_control::{
     ATTACH_LINGER_SECS, Attach, AttachmentStatus, DaemonStatus, ErrorCode, ErrorReply, Feature, TapIdentity,
 };
-use trawl_dataplane::clock;
 use trawl_dataplane::ring::RingOptions;
+use trawl_dataplane::{ArchiveTarget, clock};
 use trawl_history::RingOwner;
 use trawl_history::archive::Archive;
 
@@ -19,6 +19,7 @@ use crate::attachment::history_limits::HistoryLimits;
 use crate::attachment::interfaces::Interfaces;
 use crate::attachment::{Attachment, Predecessor, RingsGuard};
 use crate::daemon::disk_history::DiskHistory;
+use crate::daemon::flow_disk::FlowDisk;
 use refusals::Refusals;
 
 struct Entry {
@@ -27,7 +28,8 @@ struct Entry {
     max_silence_ms: Option<u64>,
     /// Connections that use the attachment.
     clients: usize,
-    /// When an attachment without clients is closed.
+    /// How long it stays without clients, and when that ends.
+    linger: Duration,
     expires: Option<Instant>,
 }
 
@@ -41,6 +43,7 @@ pub(crate) struct Registry {
     /// For what a request leaves open.
     default_limits: HistoryLimits,
     history: DiskHistory,
+    flows: Arc<FlowDisk>,
     pub archive: Arc<Archive>,
     /// Whether clients add the names of pods to the captures of node interfaces.
     pub pod_names: bool,
@@ -51,6 +54,7 @@ impl Registry {
         ring: RingOptions,
         default_limits: HistoryLimits,
         history: DiskHistory,
+        flows: Arc<FlowDisk>,
         archive: Arc<Archive>,
         pod_names: bool,
     ) -> Self {
@@ -61,6 +65,7 @@ impl Registry {
             ring,
             default_limits,
             history,
+            flows,
             archive,
             pod_names,
         }
@@ -72,27 +77,33 @@ impl Registry {
         let limits = self.default_limits.for_request(&request);
         let mut refusals = self.opening.lock().await;
         if let Some(attachment) = self.join(&request, &interfaces, limits) {
+            self.keep_stores(&attachment, request.flows_on_disk);
             return Ok(attachment);
         }
         close(self.remove_conflicting(&request.tap, &interfaces)?).await;
         let promised = self.all().iter().map(|other| other.ring.history_bytes).sum();
         let ring = limits.apply(self.ring, promised);
         let attempt = refusals.begin(&interfaces, ring)?;
-        let owner = RingOwner {
-            // With all names, so that the ring of one direction is never taken for a record of both.
-            interface: interfaces.to_string(),
-            namespace: request.tap.namespace.clone(),
-            name: request.tap.name.clone(),
-        };
-        let predecessor = Predecessor::with_history(self.history.ring(owner));
-        let opened = Attachment::open(request.tap, interfaces, ring, predecessor).await;
+        let history = self
+            .history
+            .directory()
+            .map(|directory| directory.ring(ring_owner(&request.tap, &interfaces)));
+        let opened = Attachment::open(
+            request.tap.clone(),
+            interfaces,
+            ring,
+            Predecessor::with_history(history),
+        )
+        .await;
         let opened = refusals.end(attempt, opened)?;
         let attachment = Arc::new(opened);
+        self.keep_stores(&attachment, request.flows_on_disk);
         let entry = Entry {
             attachment: Arc::clone(&attachment),
             limits,
             max_silence_ms: request.max_silence_ms,
             clients: 1,
+            linger: linger(&request),
             expires: None,
         };
         self.entries.lock().insert(attachment.tap.clone(), entry);
@@ -113,7 +124,7 @@ impl Registry {
         {
             entry.clients = entry.clients.saturating_sub(1);
             if entry.clients == 0 {
-                entry.expires = Some(Instant::now() + Duration::from_secs(ATTACH_LINGER_SECS));
+                entry.expires = Some(Instant::now() + entry.linger);
             }
         }
     }
@@ -149,6 +160,7 @@ impl Registry {
     pub fn status_of(&self, attachment: &Attachment) -> AttachmentStatus {
         let mut status = attachment.status();
         status.disk_history = status.disk_history.or_else(|| self.history.status_without_ring());
+        status.flows_on_disk = attachment.flows_on_disk_status(self.flows.problem());
         status.archive = Some(self.archive.status((&attachment.tap).into()));
         status
     }
@@ -182,6 +194,7 @@ impl Registry {
                 Feature::Archive,
                 Feature::MaxSilence,
                 Feature::FlowHints,
+                Feature::FlowsOnDisk,
             ],
         }
     }
@@ -195,8 +208,8 @@ impl Registry {
             .lock()
             .extract_if(|_, e| e.expires.is_some_and(|t| t <= now))
             .collect();
-        for (tap, _) in &expired {
-            tracing::info!(tap = %tap.name, "closing the attachment: no client has used it for {ATTACH_LINGER_SECS} s");
+        for (tap, entry) in &expired {
+            tracing::info!(tap = %tap.name, "closing the attachment: no client has used it for {} s", entry.linger.as_secs());
         }
         close(expired.into_iter().map(|(_, e)| e.attachment).collect()).await;
         for attachment in self.all() {
@@ -205,6 +218,34 @@ impl Registry {
             {
                 entry.attachment = Arc::new(reopened);
             }
+        }
+        self.all()
+            .iter()
+            .for_each(|attachment| self.keep_stores(attachment, None));
+    }
+
+    /// Keeps the flow history on disk going, and the flows and contexts that an earlier archiver has left open.
+    fn keep_stores(&self, attachment: &Attachment, flows_on_disk: Option<bool>) {
+        if let Some(is_wanted) = flows_on_disk {
+            attachment.set_flows_on_disk(is_wanted);
+        }
+        let directory = self.flows.directory(attachment.wants_flows_on_disk());
+        let Some(_kept_open) = attachment.keep_open() else {
+            return;
+        };
+        if let Some(directory) = directory {
+            attachment.continue_flows(&directory, ring_owner(&attachment.tap, &attachment.interfaces));
+        }
+        if let Err(error) = attachment.engine.resume_archive(&self.archive_target(attachment)) {
+            tracing::warn!(tap = %attachment.tap.name, %error, "cannot go on with the open flows of the archive; retrying");
+        }
+    }
+
+    pub fn archive_target(&self, attachment: &Attachment) -> ArchiveTarget {
+        ArchiveTarget {
+            archive: Arc::clone(&self.archive),
+            tap: (&attachment.tap).into(),
+            interface: attachment.interfaces.to_string(),
         }
     }
 
@@ -247,6 +288,7 @@ impl Registry {
             return None;
         }
         entry.max_silence_ms = request.max_silence_ms;
+        entry.linger = linger(request);
         entry.clients += 1;
         entry.expires = None;
         Some(Arc::clone(&entry.attachment))
@@ -279,6 +321,21 @@ impl Registry {
         }
         let removed = entries.extract_if(|tap, e| tap == own || conflict(e).is_some());
         Ok(removed.map(|(_, e)| e.attachment).collect())
+    }
+}
+
+fn linger(request: &Attach) -> Duration {
+    request
+        .linger_ms
+        .map_or(Duration::from_secs(ATTACH_LINGER_SECS), Duration::from_millis)
+}
+
+fn ring_owner(tap: &TapIdentity, interfaces: &Interfaces) -> RingOwner {
+    RingOwner {
+        // With all names, so that the ring of one direction is never taken for a record of both.
+        interface: interfaces.to_string(),
+        namespace: tap.namespace.clone(),
+        name: tap.name.clone(),
     }
 }
 

@@ -13,7 +13,8 @@ use trawl_serve::signals::ShutdownSignals;
 
 use crate::attachment::settings_directory;
 use crate::cli::ServeArgs;
-use crate::daemon::disk_history::DiskHistory;
+use crate::daemon::disk_history::{self, DiskHistory};
+use crate::daemon::flow_disk::FlowDisk;
 use crate::daemon::registry::Registry;
 use crate::daemon::reply::send_reply;
 use crate::daemon::{archive, capture, session};
@@ -49,6 +50,7 @@ pub(crate) async fn run(
     args: ServeArgs,
     bound: BoundSocket,
     history: DiskHistory,
+    flows: Arc<FlowDisk>,
 ) -> anyhow::Result<ExitCode> {
     let listener = bound.listen().context("cannot serve the socket")?;
     restore_leftover_settings().await;
@@ -58,10 +60,13 @@ pub(crate) async fn run(
         args.ring.ring_options(),
         args.ring.history_limits(),
         history.clone(),
+        Arc::clone(&flows),
         archive::start(&args.archive).context("cannot start the archive")?,
         args.pod_names,
     ));
-    tokio::spawn(history.clone().expire());
+    let (of_history, of_flows) = (history.directory(), Arc::clone(&flows));
+    tokio::spawn(disk_history::expire(move || of_history.clone()));
+    tokio::spawn(disk_history::expire(move || of_flows.directory(false)));
     let permits = Arc::new(Semaphore::new(MAX_CONNECTIONS));
     let supervisor = tokio::spawn(supervise(Arc::clone(&registry)));
     let nics = tokio::spawn(check_nics(Arc::clone(&registry)));
@@ -82,7 +87,11 @@ pub(crate) async fn run(
     }
     registry.close_all().await;
     let flushed = tokio::task::spawn_blocking(move || registry.archive.flush(ARCHIVE_GRACE));
-    let _ = tokio::join!(history.finish(), flushed);
+    let _ = tokio::join!(
+        disk_history::finish(history.directory()),
+        disk_history::finish(flows.directory(false)),
+        flushed
+    );
     tracing::info!("stopped");
     Ok(ExitCode::SUCCESS)
 }

@@ -1,5 +1,7 @@
 //! The archive of alert flows under load and with faults, through the daemon's socket.
 
+mod flows_on_disk;
+
 use std::fs::File;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
@@ -61,6 +63,7 @@ impl<'a> Sensor<'a> {
             },
             description: String::new(),
             hints: Default::default(),
+            context: Default::default(),
         }
     }
 
@@ -110,10 +113,19 @@ impl<'a> Sensor<'a> {
 }
 
 async fn export(host: &TestHost, port: u16) -> Result<(Ended, Vec<u32>), ClientError> {
+    export_with(host, port, None).await
+}
+
+async fn export_with(
+    host: &TestHost,
+    port: u16,
+    context: Option<trawl_control::ContextRequest>,
+) -> Result<(Ended, Vec<u32>), ClientError> {
     let path = host.path("export.pcapng");
     let request = ExportFlow {
         fingerprint: port.to_string(),
         capture: capture("t", "", 1000),
+        context,
     };
     let (mut replies, _) = host
         .client()

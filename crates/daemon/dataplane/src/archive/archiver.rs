@@ -10,16 +10,19 @@ use std::time::{Duration, Instant};
 use trawl_control::{ArchiveEvent, CaptureMode, Omission, OmissionCause};
 use trawl_history::archive::{Archive, Deposit, Gap, TapKey};
 
+use super::context::Contexts;
+use super::disk_queries::DiskQueries;
 use super::follower::{Follower, Now, TapState};
 use super::followers::Followers;
 use super::messages::{SharedState, ToArchiver, ToSink, bytes_of};
 use super::resolve::{self, Resolver};
+use super::resume::{ResumeFile, ResumeState};
 use super::sink::ArchiveSink;
 use super::{REORDER_NS, gaps};
 use crate::capture::loss_samples::LossSamples;
 use crate::capture::statistics::MeasuredLosses;
 use crate::clock;
-use crate::ring::flow_history::FlowHistory;
+use crate::past::PastReader;
 use crate::ring::queue::Losses;
 
 /// A little less than the interval at which the queues report.
@@ -27,6 +30,8 @@ const MIN_TICK: Duration = Duration::from_millis(150);
 /// Drops are remembered for longer than any follower waits with a part, and joined when they are so close.
 const DROPS_KEPT_NS: u64 = 3 * 3600 * DROPS_JOINED_NS;
 const DROPS_JOINED_NS: u64 = 1_000_000_000;
+/// How long the last events wait for each of two passes over the disk.
+const CLOSE_PATIENCE: Duration = Duration::from_millis(1500);
 
 /// Where the flows of a tap are archived.
 #[derive(Clone, Debug)]
@@ -43,7 +48,9 @@ pub(crate) struct ArchiverConfig {
     pub mode: CaptureMode,
     pub measured: MeasuredLosses,
     pub queues: usize,
-    pub flows: Arc<FlowHistory>,
+    pub past: Arc<PastReader>,
+    /// Whether it runs in a simulation, which reads the disk without threads.
+    pub is_stepped: bool,
     /// Passes an order to every queue.
     pub order: Box<dyn Fn(ToSink) + Send>,
 }
@@ -96,6 +103,9 @@ pub(crate) struct Archiver {
     shared: Arc<SharedState>,
     tap: TapState,
     followers: Followers,
+    disk: DiskQueries,
+    contexts: Contexts,
+    resume_file: ResumeFile,
     /// Events that wait until the flow history has their frames.
     unresolved: Vec<ArchiveEvent>,
     /// For each queue.
@@ -127,6 +137,13 @@ impl Archiver {
                 reached_ns: 0,
             },
             followers: Followers::new(config.queues),
+            disk: DiskQueries::new(
+                Arc::clone(&config.past),
+                config.target.archive.has_key(),
+                config.is_stepped,
+            ),
+            contexts: Contexts::new(Arc::clone(&config.past), config.is_stepped),
+            resume_file: ResumeFile::default(),
             unresolved: Vec::new(),
             reached_ns: vec![0; config.queues],
             stop_ns: u64::MAX,
@@ -150,7 +167,7 @@ impl Archiver {
                 },
             );
         }
-        self.close();
+        self.close(clock::realtime_ns());
     }
 
     /// Takes the next message, for a caller that has its own clock. Returns whether there was one.
@@ -172,8 +189,8 @@ impl Archiver {
         self.followers.orders.drain(..).for_each(&self.config.order);
     }
 
-    /// Deposits what is left.
-    pub fn close(mut self) {
+    /// Deposits what is left, and saves what the next archiver goes on with.
+    pub fn close(mut self, wall_ns: u64) {
         let now = Now {
             wall_ns: u64::MAX,
             at: self.ticked_at,
@@ -183,30 +200,40 @@ impl Archiver {
             .into_iter()
             .map(|event| Follower::new(event, 0, now).deposit_single(None, u64::MAX, &self.tap));
         self.config.target.archive.deposit(unresolved.collect());
-        self.followers.finish_pasts(&self.config.flows, u64::MAX);
-        self.config
-            .target
-            .archive
-            .deposit(self.followers.close(&self.tap));
+        self.disk.advance(
+            &mut self.followers,
+            u64::MAX,
+            Now { wall_ns, ..now },
+            CLOSE_PATIENCE,
+        );
+        self.disk.give_up(&mut self.followers, |_| true);
+        let (deposits, flows) = self.followers.close(&self.tap);
+        self.config.target.archive.deposit(deposits);
+        let state = ResumeState {
+            flows,
+            contexts: self.contexts.plans(),
+        };
+        self.resume_file.save(&self.config.target, &state, now.at);
     }
 
     fn handle(&mut self, message: ToArchiver, now: Now) {
+        if let Some(state) = self.resume_file.load(&self.config.target, now.at) {
+            self.followers.resume(state.flows, now);
+            self.contexts.resume(state.contexts);
+        }
         match message {
             ToArchiver::Events(mut events) => {
                 self.followers.buffered_bytes += bytes_of(&events);
+                events
+                    .iter()
+                    .for_each(|event| self.contexts.add(event, now.wall_ns));
                 for mut event in events.extract_if(.., |event| resolve::is_needed(event)) {
                     event.time_ns = event.time_ns.min(now.wall_ns);
                     self.unresolved.push(event);
                 }
                 self.followers.add_events(events, now);
             }
-            ToArchiver::Outages(outages) => {
-                let gap = |outage: Omission| Gap {
-                    interface: outage.interface,
-                    ..Gap::new(outage.cause, outage.from_ns..outage.until_ns)
-                };
-                self.tap.outages = outages.into_iter().map(gap).collect();
-            }
+            ToArchiver::Outages(outages) => self.tap.outages = outages.into_iter().map(Gap::from).collect(),
             ToArchiver::Opened { queue, samples } => self.tap.samples[queue] = samples,
             ToArchiver::Live { newest, chunk } => self.followers.add_live(newest, &chunk, now.at),
             ToArchiver::Past(follower, past) => self.followers.add_past(follower, past, now),
@@ -245,7 +272,7 @@ impl Archiver {
         if due.is_empty() {
             return Vec::new();
         }
-        let history = self.config.flows.pin(0, self.tap.reached_ns);
+        let history = self.config.past.memory.pin(0, self.tap.reached_ns);
         let mut resolver = Resolver::new(&history);
         let deposits = Vec::from_iter(
             due.extract_if(.., |event| resolve::has_no_flow(event))
@@ -270,12 +297,20 @@ impl Archiver {
         self.shared
             .backlog
             .store(archive.backlog_bytes(), Ordering::Relaxed);
-        self.followers
-            .finish_pasts(&self.config.flows, self.tap.reached_ns);
+        self.disk
+            .advance(&mut self.followers, self.tap.reached_ns, now, Duration::ZERO);
         deposits.extend(self.followers.take_deposits(&self.tap, now.at));
         self.followers.buffered_bytes += bytes_of(&self.unresolved);
+        deposits.extend(self.contexts.advance(&self.tap, now.at, self.shared.is_quiet()));
         if !deposits.is_empty() {
             archive.deposit(deposits);
+        }
+        if self.resume_file.is_due(now.at) {
+            let state = ResumeState {
+                flows: self.followers.open_flows(),
+                contexts: self.contexts.plans(),
+            };
+            self.resume_file.save(&self.config.target, &state, now.at);
         }
     }
 }

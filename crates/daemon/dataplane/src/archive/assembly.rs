@@ -190,8 +190,17 @@ fn add_proved_gaps(
     proof.end
 }
 
+/// What two copies of a frame have in common, whatever their snaplen.
+pub(super) fn identity(packet: Packet<'_>) -> (u64, u32, &[u8]) {
+    (
+        packet.stamp_ns,
+        packet.wire_length,
+        &packet.bytes[..packet.bytes.len().min(COMPARED_BYTES)],
+    )
+}
+
 /// The packets of all parts. A packet that several parts have is taken once, from the part that kept most of it.
-fn distinct_packets<'a>(parts: &[&'a FlowPart]) -> Vec<Packet<'a>> {
+pub(super) fn distinct_packets<'a>(parts: &[&'a FlowPart]) -> Vec<Packet<'a>> {
     let numbered = parts
         .iter()
         .enumerate()
@@ -206,10 +215,7 @@ fn distinct_packets<'a>(parts: &[&'a FlowPart]) -> Vec<Packet<'a>> {
         // The wire itself may have carried a frame twice.
         let (mut repeats, mut places) = (HashMap::new(), HashMap::new());
         for (part, packet) in simultaneous {
-            let identity = (
-                packet.wire_length,
-                &packet.bytes[..packet.bytes.len().min(COMPARED_BYTES)],
-            );
+            let identity = identity(*packet);
             let repeat = *repeats
                 .entry((part, identity))
                 .and_modify(|count| *count += 1)

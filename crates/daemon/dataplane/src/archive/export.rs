@@ -2,14 +2,14 @@
 
 use std::fs::File;
 
-use trawl_control::{ArchivePart, Ended, Omission, OmissionCause, StopReason, Unfollowed};
+use trawl_control::{ArchivePart, Authentication, Ended, Omission, OmissionCause, StopReason, Unfollowed};
 use trawl_filter::{Fragment, Selection};
 use trawl_history::Packet;
 use trawl_history::archive::{Gap, StoredFlow};
 use trawl_pcapng::write;
 
 use super::assembly::{AssembledFlow, assemble, has_close};
-use super::{gaps, limit};
+use super::{ExportedContext, gaps, limit};
 use crate::buffers::packet_blocks::PacketSummary;
 use crate::capture::CaptureSpec;
 use crate::capture::balance::Counts;
@@ -35,7 +35,13 @@ pub struct ExportedFlow {
 
 /// Ignores the times of `spec`. `now_ns` becomes the start and the end of the capture's run.
 #[must_use]
-pub fn export_flow(flow: &StoredFlow, spec: &CaptureSpec, file: File, now_ns: u64) -> ExportedFlow {
+pub fn export_flow(
+    flow: &StoredFlow,
+    context: Option<&ExportedContext>,
+    spec: &CaptureSpec,
+    file: File,
+    now_ns: u64,
+) -> ExportedFlow {
     let AssembledFlow {
         window,
         mut packets,
@@ -48,9 +54,11 @@ pub fn export_flow(flow: &StoredFlow, spec: &CaptureSpec, file: File, now_ns: u6
     let before_history = gaps
         .iter()
         .filter(|gap| gap.cause == OmissionCause::OnlyFlowStarts && gap.period.start == window.start);
-    let covered_from_ns = before_history
+    // The window of a file with a context begins before its flow, so a late start is stated as a gap.
+    let flow_from_ns = before_history
         .map(|gap| gap.period.end.min(first_ns))
         .max()
+        .filter(|_| context.is_none())
         .unwrap_or(window.start);
 
     let mut destination = Destination::new(
@@ -80,14 +88,17 @@ pub fn export_flow(flow: &StoredFlow, spec: &CaptureSpec, file: File, now_ns: u6
     if has_ended && is_reduced && !has_close(&packets, 0) {
         (has_ended, unfollowed) = (false, Some(Unfollowed::Unclosed));
     }
-    destination.write_header();
-    for some in packets.chunks(PACKETS_PER_WRITE) {
-        let (mut blocks, mut summary) = (Vec::new(), PacketSummary::default());
-        some.iter().for_each(|packet| summary.encode(packet, &mut blocks));
-        destination.append(&blocks, summary);
-    }
+    let room = (destination.room() as usize).saturating_sub(packets.iter().map(size).sum());
+    let (others, part) = context
+        .map(|context| context.select(&packets, flow_from_ns, spec.max_kept(), room))
+        .unzip();
+    let others = others.unwrap_or_default();
+    write_packets(&packets, &others, &mut destination);
+    let earliest = |ns: u64| part.as_ref().map_or(ns, |part| part.from_ns.min(ns));
+    let (requested_from_ns, covered_from_ns) = (earliest(window.start), earliest(flow_from_ns));
 
-    let matched = packets.len() as u64 + duplicates.unwrap_or(0);
+    let frames = frames + others.len() as u64;
+    let matched = (packets.len() + others.len()) as u64 + duplicates.unwrap_or(0);
     let counts = Counts {
         frames,
         matched,
@@ -98,7 +109,7 @@ pub fn export_flow(flow: &StoredFlow, spec: &CaptureSpec, file: File, now_ns: u6
     };
     let ending = Ending {
         reason: StopReason::Duration,
-        at_ns: window.end,
+        at_ns: part.as_ref().map_or(0, |part| part.until_ns).max(window.end),
         message: None,
     };
     let (mut ended, _) = destination.finish(
@@ -116,15 +127,43 @@ pub fn export_flow(flow: &StoredFlow, spec: &CaptureSpec, file: File, now_ns: u6
         has_ended,
         cut_bytes,
         unfollowed,
-        authentication: Some(flow.authentication),
+        authentication: Some(match context.is_none_or(|context| context.is_authenticated) {
+            true => flow.authentication,
+            false => Authentication::NotAuthenticated,
+        }),
     });
+    ended.notes.context = part;
     let mut stated = Vec::from_iter(gaps.extract_if(.., |gap| gap.cause == OmissionCause::OpeningMissing));
-    stated.extend(gaps::within(&gaps, &(covered_from_ns..u64::MAX)));
+    stated.extend(gaps::within(&gaps, &(flow_from_ns..u64::MAX)));
     ended.notes.omissions = omissions(stated);
     ExportedFlow {
-        requested_from_ns: window.start,
+        requested_from_ns,
         covered_from_ns,
         ended,
+    }
+}
+
+/// Writes the packets of the flow and of its context in the order of their stamps.
+fn write_packets(flow: &[Packet<'_>], context: &[Packet<'_>], destination: &mut Destination) {
+    let mut all = Vec::from_iter(flow.iter().map(|packet| (packet, false)));
+    all.extend(context.iter().map(|packet| (packet, true)));
+    all.sort_by_key(|(packet, _)| packet.stamp_ns);
+    destination.write_header();
+    for some in all.chunks(PACKETS_PER_WRITE) {
+        let (mut blocks, mut summary) = (Vec::new(), PacketSummary::default());
+        for (packet, is_context) in some {
+            if *is_context {
+                blocks.extend(write::context_packet(
+                    packet.stamp_ns,
+                    packet.bytes,
+                    packet.wire_length,
+                ));
+                summary.count(packet.stamp_ns, packet.bytes.len() < packet.wire_length as usize);
+            } else {
+                summary.encode(packet, &mut blocks);
+            }
+        }
+        destination.append(&blocks, summary);
     }
 }
 
@@ -157,13 +196,7 @@ fn is_later_fragment(packet: &Packet<'_>) -> bool {
     is_later
 }
 
-fn omissions(mut gaps: Vec<Gap>) -> Vec<Omission> {
-    for distance_ns in (0..u64::BITS).map(|bits| (1 << bits) - 1) {
-        gaps::join(&mut gaps, distance_ns);
-        if gaps.len() <= MAX_GAPS {
-            break;
-        }
-    }
+fn omissions(gaps: Vec<Gap>) -> Vec<Omission> {
     let omission = |gap: Gap| Omission {
         cause: gap.cause,
         from_ns: gap.period.start,
@@ -171,5 +204,5 @@ fn omissions(mut gaps: Vec<Gap>) -> Vec<Omission> {
         interface: gap.interface,
         packets: Some(gap.packets).filter(|count| *count > 0),
     };
-    gaps.into_iter().map(omission).collect()
+    gaps::at_most(gaps, MAX_GAPS).into_iter().map(omission).collect()
 }

@@ -3,6 +3,7 @@
 mod events;
 mod parts;
 mod past;
+mod resume;
 mod vlans;
 
 use std::sync::Arc;
@@ -12,16 +13,18 @@ use std::time::Instant;
 use trawl_control::{ArchiveEvent, ArchiveTerms, FlowIdentity};
 use trawl_filter::flow_table::flow_hash;
 use trawl_filter::{Endpoint, Flow};
-use trawl_history::Packet;
 use trawl_history::archive::{FlowKey, Gap, Records};
+use trawl_history::{Loss, Packet};
 use trawl_proof::{Connection, Decoder, FlowKind};
 
 use super::frame_index::FlowTag;
-use super::messages::{FollowerId, WantedPast, bytes_of};
+use super::messages::{FollowerId, WantedPast};
 use super::{SAME_STAMP_NS, STAMP_DELAY_NS, gaps, limit};
 use crate::ring::queue::Frame;
 pub(super) use parts::TapState;
+pub(super) use parts::divide;
 use past::PendingPast;
+pub(super) use resume::OpenFlow;
 use vlans::VlanDirections;
 
 /// The analyzer may have missed the first packets of a flow. Where no SYN shows the start, losses count from so much earlier.
@@ -37,14 +40,18 @@ pub(super) struct Now {
 }
 
 pub(super) fn hash_of(flow: &FlowIdentity) -> u64 {
+    flow_hash(&flow_of(flow))
+}
+
+fn flow_of(flow: &FlowIdentity) -> Flow {
     let endpoints = [0, 1].map(|side| Endpoint {
         address: flow.addresses[side],
         port: flow.ports.map(|ports| ports[side]),
     });
-    flow_hash(&Flow {
+    Flow {
         protocol: flow.protocol,
         endpoints,
-    })
+    }
 }
 
 pub(super) struct Follower {
@@ -61,6 +68,10 @@ pub(super) struct Follower {
     from_ns: u64,
     /// How long before its next part the losses of the tap concern it.
     loss_lead_ns: u64,
+    /// The losses of earlier engines, until its next part has counted them.
+    earlier_losses: Vec<Loss>,
+    /// For a flow from before a restart: whether its connection was open then.
+    resumed: Option<bool>,
     /// It takes no frame from this time on.
     end_ns: u64,
     /// These three are not deposited yet. The time of an event is not in the future.
@@ -106,6 +117,8 @@ impl Follower {
             start_ns: 0,
             from_ns: 0,
             loss_lead_ns: 0,
+            earlier_losses: Vec::new(),
+            resumed: None,
             end_ns: u64::MAX,
             records: Records::default(),
             gaps: Vec::new(),
@@ -236,7 +249,7 @@ impl Follower {
     }
 
     pub fn buffered_bytes(&self) -> usize {
-        self.records.bytes() + self.past.as_ref().map_or(0, |past| bytes_of(&past.deferred))
+        self.records.bytes() + self.past.as_ref().map_or(0, |past| past.buffered_bytes())
     }
 
     /// Whether it follows the flow of an event with its tag, on the same terms. Only TCP shows where a new flow begins.

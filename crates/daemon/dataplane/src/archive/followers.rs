@@ -7,10 +7,11 @@ use std::time::{Duration, Instant};
 use trawl_control::{ArchiveEvent, ArchiveRule};
 use trawl_history::archive::{Deposit, weight};
 
-use super::flow_starts::FlowStarts;
-use super::follower::{Follower, Now, TapState, hash_of};
+use super::follower::{Follower, Now, OpenFlow, TapState, hash_of};
 use super::frame_index::{FlowTag, TagMap};
-use super::messages::{FollowerId, QueuePast, ToSink};
+use super::messages::{FollowerId, QueuePast, ToSink, WantedPast};
+use crate::past::flows_in_memory::FlowsInMemory;
+use crate::past::flows_on_disk::{FlowQuery, FoundFlow};
 use crate::ring::flow_history::{Chunk, FlowHistory};
 
 const MAX_FOLLOWERS: usize = 32_768;
@@ -77,15 +78,39 @@ impl Followers {
             {
                 surplus.end_at(now.wall_ns);
             }
-            self.newest += 1;
-            ids.push(self.newest);
-            self.busy.insert(self.newest);
-            wanted.push(follower.wanted_past(self.newest));
-            self.all.insert(self.newest, Box::new(follower));
+            wanted.push(self.insert(follower));
         }
         if !wanted.is_empty() {
             self.orders.push(ToSink::Follow(wanted));
         }
+    }
+
+    fn insert(&mut self, follower: Follower) -> WantedPast {
+        self.newest += 1;
+        self.by_tag.entry(follower.tag).or_default().push(self.newest);
+        self.busy.insert(self.newest);
+        let wanted = follower.wanted_past(self.newest);
+        self.all.insert(self.newest, Box::new(follower));
+        wanted
+    }
+
+    /// Goes on with the flows of an earlier archiver.
+    pub fn resume(&mut self, flows: Vec<OpenFlow>, now: Now) {
+        let queues = self.queues;
+        let followers = flows
+            .into_iter()
+            .filter_map(|open| Follower::resume(open, queues, now));
+        let wanted = Vec::from_iter(followers.map(|follower| self.insert(follower)));
+        if !wanted.is_empty() {
+            self.orders.push(ToSink::Follow(wanted));
+        }
+    }
+
+    pub fn open_flows(&self) -> Vec<OpenFlow> {
+        self.all
+            .values()
+            .filter_map(|follower| follower.open_flow())
+            .collect()
     }
 
     /// Lets the next event of each flow look back for the live frames that were dropped since this time.
@@ -137,22 +162,41 @@ impl Followers {
         }
     }
 
-    /// Finishes the pasts for which all queues have come far enough.
-    pub fn finish_pasts(&mut self, history: &FlowHistory, reached_ns: u64) {
+    /// Adds the flow history in memory to the pasts for which all queues have come far enough. Finishes those for which
+    /// `wanted_from_disk` finds nothing, and returns its results for the others.
+    pub fn read_flow_starts(
+        &mut self,
+        history: &FlowHistory,
+        reached_ns: u64,
+        wanted_from_disk: impl Fn(&Follower) -> Option<FlowQuery>,
+    ) -> Vec<(FollowerId, FlowQuery)> {
         let due = Vec::from_iter(
             self.busy
                 .iter()
                 .filter_map(|id| Some((id, self.all[id].wanted_flow_start(reached_ns)?))),
         );
         let wanted = due.iter().filter(|(_, period)| !period.is_empty());
-        let starts = FlowStarts::read(
+        let starts = FlowsInMemory::read(
             history,
             wanted.map(|(id, period)| (self.all[*id].tag, period.clone())),
         );
+        let mut queries = Vec::new();
         for (id, _) in due {
-            self.all
-                .entry(*id)
-                .and_modify(|follower| follower.finish_past(&starts));
+            let Some(follower) = self.all.get_mut(id) else {
+                continue;
+            };
+            follower.add_flow_start(&starts);
+            match wanted_from_disk(follower) {
+                Some(query) => queries.push((*id, query)),
+                None => follower.finish_past(FoundFlow::default()),
+            }
+        }
+        queries
+    }
+
+    pub fn finish_past(&mut self, id: FollowerId, disk: FoundFlow) {
+        if let Some(follower) = self.all.get_mut(&id) {
+            follower.finish_past(disk);
         }
     }
 
@@ -208,10 +252,13 @@ impl Followers {
             .for_each(|(_, follower)| follower.end_at(at_ns));
     }
 
-    pub fn close(self, tap: &TapState) -> Vec<Deposit> {
-        self.all
-            .into_values()
-            .filter_map(|follower| follower.close(tap))
-            .collect()
+    /// The last deposits, and the flows that a later archiver goes on with.
+    pub fn close(self, tap: &TapState) -> (Vec<Deposit>, Vec<OpenFlow>) {
+        let (deposits, open): (Vec<_>, Vec<_>) =
+            self.all.into_values().map(|follower| follower.close(tap)).unzip();
+        (
+            deposits.into_iter().flatten().collect(),
+            open.into_iter().flatten().collect(),
+        )
     }
 }

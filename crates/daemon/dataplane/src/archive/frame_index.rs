@@ -51,7 +51,7 @@ pub(crate) type TagMap<V> = HashMap<FlowTag, V, BuildHasherDefault<TagHasher>>;
 
 /// Rejects most hashes that are not among some tags, several times faster than a map.
 #[derive(Debug)]
-pub(super) struct TagFilter([u64; Self::WORDS]);
+pub(crate) struct TagFilter([u64; Self::WORDS]);
 
 impl TagFilter {
     const WORDS: usize = 64;

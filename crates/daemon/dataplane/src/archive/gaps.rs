@@ -34,6 +34,17 @@ pub(super) fn join(gaps: &mut Vec<Gap>, max_distance_ns: u64) {
     });
 }
 
+/// Joins the gaps that are closest to each other, until so many are left or each kind has one.
+pub(super) fn at_most(mut gaps: Vec<Gap>, count: usize) -> Vec<Gap> {
+    for distance_ns in (0..u64::BITS).map(|bits| (1 << bits) - 1) {
+        join(&mut gaps, distance_ns);
+        if gaps.len() <= count {
+            break;
+        }
+    }
+    gaps
+}
+
 /// The parts of gaps within a window. The counts of a gap go with its beginning.
 pub(super) fn within<'a>(gaps: impl IntoIterator<Item = &'a Gap>, window: &Range<u64>) -> Vec<Gap> {
     let part = |gap: &Gap| {

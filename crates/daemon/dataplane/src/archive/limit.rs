@@ -46,7 +46,7 @@ pub(super) fn cuts<T>(
 }
 
 /// Removes what does not fit from packets in the order of their stamps, and returns the gaps.
-pub(super) fn apply(
+pub(crate) fn apply(
     packets: &mut Vec<Packet<'_>>,
     event_ns: u64,
     max_bytes: usize,

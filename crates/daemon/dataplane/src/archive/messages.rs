@@ -94,6 +94,11 @@ impl SharedState {
         self.buffered.load(Ordering::Relaxed) > Self::MAX_BYTES
     }
 
+    /// Whether so little waits that contexts take no room from the flows of events.
+    pub fn is_quiet(&self) -> bool {
+        self.buffered.load(Ordering::Relaxed) + self.backlog.load(Ordering::Relaxed) <= Self::MAX_BYTES / 4
+    }
+
     /// The most bytes for the past of one flow. In a storm, many events with their nearest packets are worth more than
     /// a few with all.
     pub fn max_past_bytes(&self, severity: u8) -> usize {

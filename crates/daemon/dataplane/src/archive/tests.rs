@@ -61,6 +61,7 @@ fn event(port: u16, rule: u32) -> ArchiveEvent {
         },
         description: String::new(),
         hints: Default::default(),
+        context: Default::default(),
     }
 }
 
@@ -102,7 +103,7 @@ impl Harness {
                 now,
             );
         }
-        followers.finish_pasts(&FlowHistory::default(), u64::MAX);
+        followers.read_flow_starts(&FlowHistory::default(), u64::MAX, |_| None);
         let tap = TapState {
             key: (&TapIdentity {
                 namespace: String::new(),

@@ -186,6 +186,7 @@ impl EventCapture {
             omissions: self.omitted.list(),
             joined: self.state.lock().joined.clone(),
             archive: None,
+            context: None,
         }
     }
 }

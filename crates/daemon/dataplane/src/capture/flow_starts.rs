@@ -8,21 +8,27 @@ use std::collections::BinaryHeap;
 use std::ops::Range;
 
 use trawl_control::{Omission, OmissionCause};
+use trawl_filter::IndexKey;
 use trawl_filter::Selection;
-use trawl_history::Packet;
+use trawl_history::{Keys, Packet, Selector};
 use trawl_pcapng::write;
+use trawl_proof::Periods;
 
 use super::CaptureSpec;
 use super::past::{EventFlow, Past};
 use super::recent_frames::RecentFrames;
 use crate::buffers::packet_blocks::PacketSummary;
-use crate::ring::flow_history::{Snapshot, whole_second};
+use crate::past::starts::Offered;
+use crate::past::without;
+use crate::ring::flow_history::whole_second;
 use crate::ring::queue::Frame;
 
 /// The part waits in memory for its file.
 const MAX_BYTES: u64 = 4 << 20;
 /// Memory for finding duplicates.
 const RECENT_BYTES: usize = 256 << 10;
+/// Of one cause. The last one includes all later ones.
+const MAX_OMISSIONS: usize = 16;
 
 /// What the part may take of the room of a file.
 pub(crate) fn room_within(room: u64) -> u64 {
@@ -60,6 +66,8 @@ impl CollectedFrame {
 pub(crate) struct Collector<'a> {
     spec: &'a CaptureSpec,
     past: Option<&'a Past>,
+    selection: Selection,
+    flow: Option<EventFlow>,
     period: Range<u64>,
     room: u64,
     own: BinaryHeap<CollectedFrame>,
@@ -77,6 +85,8 @@ impl<'a> Collector<'a> {
         Self {
             spec,
             past,
+            selection: spec.filter.clone().into(),
+            flow: past.map(EventFlow::of),
             others_from_ns: past.map_or(0, |past| past.others_from_ns).max(period.start),
             period,
             room,
@@ -88,54 +98,7 @@ impl<'a> Collector<'a> {
         }
     }
 
-    /// `None` when no frame matches.
-    pub fn read(mut self, snapshot: &Snapshot) -> Option<FlowStarts> {
-        self.period.start = self.period.start.max(snapshot.from_ns);
-        if self.period.is_empty() {
-            return None;
-        }
-        let mut sure_from_ns = snapshot.sure_from_ns;
-        for (queue, chunks) in (0..).zip(&snapshot.queues) {
-            let queue = (snapshot.queues.len() > 1).then_some(queue);
-            let mut selection = Selection::from(self.spec.filter.clone());
-            let (mut flow, mut has_lost_chunk) = (self.past.map(EventFlow::of), false);
-            for chunk in chunks {
-                let Some(chunk) = chunk.upgrade() else {
-                    has_lost_chunk = true;
-                    continue;
-                };
-                if std::mem::take(&mut has_lost_chunk) {
-                    sure_from_ns = sure_from_ns.max(whole_second(chunk.first_ns).end);
-                }
-                for record in chunk.records() {
-                    let Frame {
-                        bytes,
-                        wire_length,
-                        stamp_ns,
-                        ..
-                    } = record.frame;
-                    if record.marks_bulk {
-                        // Other VLANs and the later fragments of other flows share the mark of the event's flow.
-                        if self
-                            .past
-                            .is_some_and(|past| past.flow.matches(bytes, wire_length))
-                        {
-                            self.add_hole(stamp_ns..whole_second(stamp_ns).end);
-                        }
-                    } else if selection.keeps(bytes, wire_length) {
-                        let is_own = flow.as_mut().is_some_and(|flow| flow.has(&record.frame));
-                        self.add(&record.frame, is_own, queue);
-                    }
-                }
-            }
-            if has_lost_chunk {
-                sure_from_ns = u64::MAX;
-            }
-        }
-        self.finish(sure_from_ns)
-    }
-
-    fn add(&mut self, frame: &Frame<'_>, is_own: bool, queue: Option<u32>) {
+    fn keep(&mut self, frame: &Frame<'_>, is_own: bool, queue: Option<u32>) {
         let stamp_ns = frame.stamp_ns;
         if !self.period.contains(&stamp_ns) || (!is_own && stamp_ns < self.others_from_ns) {
             return;
@@ -181,51 +144,77 @@ impl<'a> Collector<'a> {
         }
     }
 
-    fn omissions(&self, period: &Range<u64>, sure_from_ns: u64) -> Vec<Omission> {
-        let mut periods = vec![(OmissionCause::OnlyFlowStarts, period.clone())];
+    fn omissions(&self, period: &Range<u64>, offered: &Offered) -> Vec<Omission> {
+        let recorded = Periods::from_iter(offered.unrecorded.iter().cloned()).missing_in(period);
+        let unrecorded = Periods::from_iter(recorded.iter().cloned()).missing_in(period);
+        let mut causes = vec![(OmissionCause::OnlyFlowStarts, recorded)];
         if let Some(past) = self.past {
-            let sure_from_ns = sure_from_ns.clamp(period.start, period.end);
-            let hole = self.hole.clone().unwrap_or_default();
+            let unsure = Periods::from_iter(
+                offered
+                    .covered
+                    .missing_in(period)
+                    .into_iter()
+                    .chain(self.hole.clone()),
+            );
             let asked_from_ns = past.others_from_ns.max(period.start);
             let others_from_ns = self.others_from_ns.clamp(period.start, period.end);
-            let starts_from_ns = others_from_ns.max(sure_from_ns);
-            periods = vec![
-                (OmissionCause::OnlyFlowStarts, period.start..sure_from_ns),
+            let sure = unsure
+                .missing_in(period)
+                .into_iter()
+                .chain(unrecorded.iter().cloned());
+            causes = vec![
                 (
                     OmissionCause::OnlyFlowStarts,
-                    hole.start.max(sure_from_ns)..hole.end,
+                    without([period.clone()], &sure.collect()),
                 ),
-                (OmissionCause::NoRoomForOtherFlows, asked_from_ns..others_from_ns),
-                (OmissionCause::OnlyOtherFlowStarts, starts_from_ns..hole.start),
+                (
+                    OmissionCause::NoRoomForOtherFlows,
+                    Vec::from_iter(Some(asked_from_ns..others_from_ns)),
+                ),
                 (
                     OmissionCause::OnlyOtherFlowStarts,
-                    starts_from_ns.max(hole.end)..period.end,
+                    unsure.missing_in(&(others_from_ns..period.end)),
                 ),
             ];
         }
-        let stated = periods.into_iter().filter(|(_, period)| !period.is_empty());
-        let omission = |(cause, period): (OmissionCause, Range<u64>)| Omission {
-            cause,
-            from_ns: period.start,
-            until_ns: period.end,
-            interface: None,
-            packets: None,
-        };
-        stated.map(omission).collect()
+        causes.push((OmissionCause::NotRecorded, unrecorded));
+        let mut omissions = Vec::new();
+        for (cause, periods) in causes {
+            let until_ns = periods.last().map_or(0, |last| last.end);
+            let stated = periods.into_iter().filter(|period| !period.is_empty());
+            omissions.extend((1..=MAX_OMISSIONS).zip(stated).map(|(count, period)| Omission {
+                cause,
+                from_ns: period.start,
+                until_ns: if count == MAX_OMISSIONS {
+                    until_ns
+                } else {
+                    period.end
+                },
+                interface: None,
+                packets: None,
+            }));
+        }
+        omissions
     }
 
-    fn finish(self, sure_from_ns: u64) -> Option<FlowStarts> {
+    /// `None` when no frame matches.
+    pub fn finish(self, offered: &Offered) -> Option<FlowStarts> {
         let from_ns = match self.past {
             Some(_) => self.period.start,
             None => self.period.start.max(self.others_from_ns),
         };
+        let from_ns = from_ns.max(offered.from_ns);
+        if from_ns >= self.period.end {
+            return None;
+        }
         let mut part = FlowStarts {
             from_ns,
-            omissions: self.omissions(&(from_ns..self.period.end), sure_from_ns),
+            omissions: self.omissions(&(from_ns..self.period.end), offered),
             ..FlowStarts::default()
         };
         let mut frames = self.own.into_vec();
         frames.extend(self.others.into_iter().map(|Reverse(kept)| kept));
+        frames.retain(|kept| kept.stamp_ns >= from_ns);
         frames.sort_unstable();
         let mut recent = self.spec.drop_duplicates.then(|| RecentFrames::new(RECENT_BYTES));
         for kept in frames {
@@ -248,5 +237,29 @@ impl<'a> Collector<'a> {
             part.packets.encode(&packet, &mut part.blocks);
         }
         (part.packets.packets > 0).then_some(part)
+    }
+}
+
+impl Selector for Collector<'_> {
+    fn may_match(&self, period: &Range<u64>, keys: Keys<'_>) -> bool {
+        self.past.is_some_and(|past| keys.may_match(&past.flow))
+            || (period.end > self.others_from_ns && keys.may_match(&self.spec.filter))
+            || (self.selection.follows_fragments() && keys.has(IndexKey::Fragment))
+    }
+
+    fn add(&mut self, packet: &Packet<'_>, marks_bulk: bool) {
+        let frame = Frame::from(packet);
+        if marks_bulk {
+            // Other VLANs and the later fragments of other flows share the mark of the event's flow.
+            if self
+                .past
+                .is_some_and(|past| past.flow.matches(frame.bytes, frame.wire_length))
+            {
+                self.add_hole(frame.stamp_ns..whole_second(frame.stamp_ns).end);
+            }
+        } else if self.selection.keeps(frame.bytes, frame.wire_length) {
+            let is_own = self.flow.as_mut().is_some_and(|flow| flow.has(&frame));
+            self.keep(&frame, is_own, packet.queue.map(u32::from));
+        }
     }
 }

@@ -9,6 +9,7 @@ use std::ops::Range;
 use trawl_history::{Loss, Run, Stage};
 
 use super::lookups::Lookups;
+use super::losses::losses_between;
 use super::writer::{FromQueue, ToWriter};
 use crate::buffers::pool::BufferPool;
 use crate::capture::loss_samples::LossSample;
@@ -223,66 +224,5 @@ impl DiskSink {
 
     fn send(&self, message: FromQueue, pool: &BufferPool) {
         self.out.send(pool.queue, message);
-    }
-}
-
-/// What was lost, or may have been, between two readings of the counters.
-fn losses_between(
-    LossSample {
-        at_ns: from_ns,
-        losses: then,
-    }: LossSample,
-    LossSample {
-        at_ns: until_ns,
-        losses: now,
-    }: LossSample,
-) -> impl Iterator<Item = Loss> {
-    let ring = Loss {
-        stage: Stage::ReceiveRing,
-        from_ns,
-        until_ns: until_ns.max(from_ns),
-        packets: now
-            .ring
-            .zip(then.ring)
-            .and_then(|(now, then)| now.checked_sub(then)),
-    };
-    let nic = Loss {
-        stage: Stage::Nic,
-        from_ns: then.nic_counted_until_ns(from_ns),
-        packets: now.nic_since(&then),
-        ..ring
-    };
-    let has_nic_loss = now.nic_reading.is_some() && nic.packets != Some(0);
-    [
-        (then.ring != now.ring).then_some(ring),
-        has_nic_loss.then_some(nic),
-    ]
-    .into_iter()
-    .flatten()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::ring::queue::NicReading;
-
-    #[test]
-    fn nic_losses_reach_back_by_the_age_of_the_counters() {
-        let nic = |total| {
-            Losses::of_nic(Some(NicReading {
-                total,
-                age_ns: 300,
-                ..NicReading::default()
-            }))
-        };
-        let found = |then, now| {
-            let sample = |at_ns, losses| LossSample { at_ns, losses };
-            let losses = losses_between(sample(1000, then), sample(1200, now));
-            Vec::from_iter(losses.map(|loss| (loss.from_ns, loss.packets)))
-        };
-        assert_eq!(found(nic(Some(2)), nic(Some(7))), [(700, Some(5))]);
-        assert_eq!(found(nic(None), nic(None)), [(700, None)], "unreadable is not 0");
-        assert_eq!(found(nic(Some(2)), nic(Some(2))), []);
-        assert_eq!(found(Losses::default(), Losses::default()), []);
     }
 }

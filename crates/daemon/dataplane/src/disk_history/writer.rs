@@ -90,7 +90,7 @@ pub(crate) fn start(
 }
 
 /// Puts the calling thread behind those that handle live packets.
-fn lower_priority() {
+pub(crate) fn lower_priority() {
     init_file_thread();
     let _ = rustix::process::setpriority_process(Some(rustix::thread::gettid()), NICE);
 }

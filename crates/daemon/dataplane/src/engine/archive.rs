@@ -21,7 +21,7 @@ impl Engine {
         let archiver = match &mut *running {
             Some(archiver) => archiver,
             None => {
-                let (archiver, input) = self.connect_archiver(target, Instant::now())?;
+                let (archiver, input) = self.connect_archiver(target, Instant::now(), false)?;
                 running.insert(ArchiverHandle::spawn(archiver, input)?)
             }
         };
@@ -32,10 +32,27 @@ impl Engine {
             .ok_or(EngineError::ArchiverBusy)
     }
 
+    /// Starts the archiver if an earlier one has left flows or contexts to go on with. Call it once a second.
+    ///
+    /// # Errors
+    /// As [`Self::archive`].
+    pub fn resume_archive(&self, target: &ArchiveTarget) -> Result<(), EngineError> {
+        let is_running = self
+            .archiver
+            .lock()
+            .as_ref()
+            .is_some_and(|archiver| !archiver.thread.is_finished());
+        match !is_running && target.has_resume_state() {
+            true => self.archive(target.clone(), Vec::new()),
+            false => Ok(()),
+        }
+    }
+
     pub(super) fn connect_archiver(
         &self,
         target: ArchiveTarget,
         now: Instant,
+        is_stepped: bool,
     ) -> Result<(Archiver, ArchiverInput), EngineError> {
         let receivers = Arc::clone(&self.receivers);
         let (archiver, input, sinks) = Archiver::new(
@@ -44,7 +61,8 @@ impl Engine {
                 mode: self.mode,
                 measured: self.measured,
                 queues: receivers.len(),
-                flows: Arc::clone(&self.flows),
+                past: self.past(),
+                is_stepped,
                 // A queue that has ended has dropped its sink, which ends the archiver.
                 order: Box::new(move |order| {
                     receivers

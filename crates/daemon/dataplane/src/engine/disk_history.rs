@@ -24,6 +24,7 @@ impl Engine {
     /// A thread could not be created, or a receive thread has ended.
     pub fn ensure_disk_writer(&self, ring: &Arc<DiskRing>, is_link_up: bool) -> Result<(), EngineError> {
         let is_first = self.reservations.disk_history.set(Arc::clone(ring)).is_ok();
+        self.past.history_ring.get_or_init(|| Arc::clone(ring));
         if is_first && !is_link_up {
             let ring = Arc::clone(ring);
             std::thread::Builder::new().spawn(move || ring.recover_without_writer())?;

@@ -1,19 +1,27 @@
-//! Lets captures begin in the flow history.
+//! The flow history of an engine: continues it on disk, and lets captures begin in it.
 
-use std::time::Duration;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
 
-use super::Engine;
+use trawl_history::DiskRing;
+
 use super::receiver::{ReceiverHandle, refresh};
+use super::{Engine, EngineError};
 use crate::capture::destination::Destination;
 use crate::capture::flow_starts::Collector;
 use crate::capture::{CaptureSpec, RunningCapture};
 use crate::clock;
-use crate::ring::flow_history::whole_second;
+use crate::disk_history::flow_writer::{self, FlowWriterHandle};
+use crate::past::PastReader;
+use crate::past::worker::Worker;
 
-/// How long a queue may take to pass its newest frames to the flow history.
-const FLUSH_TIMEOUT: Duration = Duration::from_secs(1);
+/// How long a capture reads the disk, and how long it waits for one that hangs. Its newer packets wait in memory meanwhile.
+const READ_TIME: Duration = Duration::from_secs(3);
+const READ_TIMEOUT: Duration = Duration::from_secs(6);
 /// More than the age of a queue's report.
 const REPORT_AGE_NS: u64 = 500_000_000;
+/// Bounds the threads that a hanging disk can block. Further captures read only the memory.
+const MAX_DISK_READERS: usize = 16;
 
 impl Engine {
     /// Adapts the size of the flow history to the memory that is free. Call it once a second.
@@ -24,6 +32,37 @@ impl Engine {
         }
     }
 
+    /// The reader of its past.
+    #[must_use]
+    pub fn past(&self) -> Arc<PastReader> {
+        Arc::clone(&self.past)
+    }
+
+    /// Lets captures and the archive read this ring, and continues the flow history there while `is_on`. Call it once a
+    /// second: writing ends when the clock is set back, and waits for the writer of an earlier engine.
+    ///
+    /// # Errors
+    /// A thread could not be created.
+    pub fn ensure_flow_writer(&self, ring: &Arc<DiskRing>, is_on: bool) -> Result<(), EngineError> {
+        self.run_flow_writer(ring, is_on, flow_writer::INTERVAL)
+    }
+
+    pub(super) fn run_flow_writer(
+        &self,
+        ring: &Arc<DiskRing>,
+        is_on: bool,
+        interval: Duration,
+    ) -> Result<(), EngineError> {
+        self.past.flow_ring.get_or_init(|| Arc::clone(ring));
+        let mut running = self.flow_writer.lock();
+        running.take_if(|writer| !is_on || writer.has_ended());
+        if is_on && running.is_none() && self.flows.is_on() && !ring.has_writer() {
+            let (flows, ring) = (Arc::clone(&self.flows), Arc::clone(ring));
+            *running = Some(FlowWriterHandle::start(flows, ring, self.measured, interval)?);
+        }
+        Ok(())
+    }
+
     /// Whether a capture that starts now may need the flow history. It leaves out up to a quarter of the complete one.
     pub(super) fn may_need_flow_starts(&self, spec: &CaptureSpec) -> bool {
         let now = clock::realtime_ns();
@@ -31,7 +70,10 @@ impl Engine {
         let is_short = |queue: &ReceiverHandle| {
             let history = queue.totals.report().history;
             let quarter_ns = now.saturating_sub(history.complete_from_ns) / 4;
-            history.is_full && history.complete_from_ns + quarter_ns + REPORT_AGE_NS > from_ns
+            match history.is_full {
+                true => history.complete_from_ns + quarter_ns + REPORT_AGE_NS > from_ns,
+                false => history.complete_from_ns > from_ns && self.past.flow_ring.get().is_some(),
+            }
         };
         spec.flow_starts && self.flows.is_on() && self.receivers.iter().any(is_short)
     }
@@ -51,11 +93,21 @@ impl Engine {
             return;
         }
         refresh(&self.receivers);
-        let snapshot = self
-            .flows
-            .snapshot(whole_second(period.start).start, period.end, FLUSH_TIMEOUT);
-        let past = window.event.as_ref().map(|event| &event.past);
-        if let Some(part) = Collector::new(spec, past, period, window.flow_starts_room).read(&snapshot) {
+        let (reader, spec, window_ref) = (self.past(), spec.clone(), Arc::clone(window));
+        let read = move |deadline: Option<Instant>| {
+            let past = window_ref.event.as_ref().map(|event| &event.past);
+            let mut collector = Collector::new(&spec, past, period.clone(), window_ref.flow_starts_room);
+            let offered = reader.read_starts(&period, &mut collector, deadline);
+            collector.finish(&offered)
+        };
+        let mut worker = Worker::new(false);
+        if self.past.flow_ring.get().is_some()
+            && Arc::strong_count(&self.past.disk_readers) <= MAX_DISK_READERS
+        {
+            let (read, counted) = (read.clone(), Arc::clone(&self.past.disk_readers));
+            worker.start(move || (read(Some(Instant::now() + READ_TIME)), counted).0);
+        }
+        if let Some(part) = worker.take(READ_TIMEOUT).unwrap_or_else(|| read(None)) {
             running.covered_from_ns = part.from_ns;
             window
                 .flow_starts_omissions

@@ -4,6 +4,7 @@ use std::mem::take;
 use std::sync::Arc;
 
 use trawl_filter::flow_table::{Allowance, FlowPacket, FlowTable, TrackedFrame};
+use trawl_history::Loss;
 
 use super::mirror::MirrorSampler;
 use crate::archive::frame_index::FrameIndex;
@@ -159,9 +160,8 @@ impl FlowTracker {
         self.flows.complete_until(self.queue, until_ns);
     }
 
-    /// Notes that frames from before this time were lost.
-    pub fn note_loss(&self, now_ns: u64) {
-        self.flows.note_loss(now_ns);
+    pub fn note_loss(&self, loss: Loss) {
+        self.flows.note_loss(loss);
     }
 
     /// Starts anew, because the clock was set back to this time.

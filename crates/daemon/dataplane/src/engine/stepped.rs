@@ -1,12 +1,15 @@
 //! An engine for simulations. Its queues and its archiver run in the caller's thread, by the caller's clock.
 
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use trawl_control::ArchiveEvent;
+use trawl_history::DiskRing;
 
 use super::receive_loop::{Command, ReceiveLoop, StepOutcome};
 use super::{Engine, EngineError};
 use crate::archive::archiver::{ArchiveTarget, Archiver, ArchiverInput};
+use crate::past::PastReader;
 use crate::ring::OpenRings;
 use crate::ring::history::History;
 
@@ -38,12 +41,31 @@ impl SteppedEngine {
     pub fn archive(&mut self, target: ArchiveTarget, events: Vec<ArchiveEvent>) -> Result<(), EngineError> {
         let (_, input) = match &mut self.archiver {
             Some(running) => running,
-            none => none.insert(self.engine.connect_archiver(target, self.at)?),
+            none => none.insert(self.engine.connect_archiver(target, self.at, true)?),
         };
         input
             .add_events(events)
             .then_some(())
             .ok_or(EngineError::ArchiverBusy)
+    }
+
+    /// # Errors
+    /// As [`Engine::ensure_flow_writer`].
+    pub fn keep_flows_on_disk(&self, ring: &Arc<DiskRing>) -> Result<(), EngineError> {
+        self.engine.run_flow_writer(ring, true, Duration::MAX)?;
+        self.write_flows();
+        Ok(())
+    }
+
+    #[must_use]
+    pub fn past(&self) -> Arc<PastReader> {
+        self.engine.past()
+    }
+
+    fn write_flows(&self) {
+        if let Some(writer) = &*self.engine.flow_writer.lock() {
+            writer.catch_up();
+        }
     }
 
     /// Moves the clock forward to this time, and works until nothing is left to do.
@@ -64,6 +86,7 @@ impl SteppedEngine {
                 is_busy = true;
             }
         }
+        self.write_flows();
     }
 
     /// Ends in order, as [`Engine::stop`] does.
@@ -74,9 +97,13 @@ impl SteppedEngine {
         for receiver in self.engine.receivers.iter() {
             let _ = receiver.send(Command::Stop(String::new()));
         }
+        self.engine.flows.close(self.wall_ns);
         self.advance_to(self.wall_ns);
+        if let Some(writer) = self.engine.flow_writer.lock().take() {
+            writer.finish();
+        }
         if let Some((archiver, _)) = self.archiver {
-            archiver.close();
+            archiver.close(self.wall_ns);
         }
     }
 }

@@ -18,13 +18,14 @@ pub fn weight(rule: ArchiveRule, amount: u64) -> u64 {
 }
 
 /// The key with the most bytes, within the severity that has the highest weight. A scan may raise hundreds of rules.
+/// Contexts come before all of them.
 pub(super) fn noisiest<K>(shares: impl Iterator<Item = (K, ArchiveRule, u64)> + Clone) -> Option<K> {
     let mut severities = BTreeMap::<u8, u64>::new();
     for (_, rule, bytes) in shares.clone() {
         *severities.entry(rule.severity).or_default() += weight(rule, bytes);
     }
     shares
-        .max_by_key(|(_, rule, bytes)| (severities[&rule.severity], *bytes))
+        .max_by_key(|(_, rule, bytes)| (*rule == ArchiveRule::CONTEXT, severities[&rule.severity], *bytes))
         .map(|(key, ..)| key)
 }
 
@@ -42,4 +43,18 @@ pub(super) fn victim(segments: impl Iterator<Item = (Group, u64)>, new: (TapRule
         .into_iter()
         .find(|(_, bytes)| *bytes >= largest / QUIET_SHARE)
         .map(|(group, _)| group)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn smallest_context_gives_way_before_the_largest_rule() {
+        let scan = ArchiveRule { severity: 4, id: 1 };
+        assert_eq!(
+            noisiest([(1, scan, 1 << 30), (2, ArchiveRule::CONTEXT, 1)].into_iter()),
+            Some(2)
+        );
+    }
 }

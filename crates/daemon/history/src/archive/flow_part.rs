@@ -1,11 +1,12 @@
 //! A part of a flow, and its form in a block. Any change of these types needs a new format version.
 
 use std::io;
+use std::net::IpAddr;
 use std::ops::Range;
 
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
-use trawl_control::{CaptureMode, FlowIdentity, OmissionCause};
+use trawl_control::{CaptureMode, FlowIdentity, Omission, OmissionCause};
 
 use crate::{Packet, RecordHeader};
 
@@ -22,6 +23,7 @@ impl Records {
             length: packet.bytes.len(),
             padding: 0,
             unfinished_checksum: false,
+            marks_bulk: false,
         };
         self.0.extend_from_slice(&header.to_bytes());
         self.0.extend_from_slice(packet.bytes);
@@ -87,6 +89,14 @@ impl FlowKey {
             flow.start_ns.unwrap_or(event_ns),
         );
         Self(digest(&postcard::to_allocvec(&identity).unwrap_or_default()))
+    }
+
+    /// The key of the context of a host, or of that between two.
+    #[must_use]
+    pub fn of_hosts(host: IpAddr, peer: Option<IpAddr>) -> Self {
+        Self(digest(
+            &postcard::to_allocvec(&("context", host, peer)).unwrap_or_default(),
+        ))
     }
 
     /// Marks the key of a flow that is no TCP connection. The frames of a tunnel do not show which of their flows is meant.
@@ -164,6 +174,15 @@ impl Gap {
             interface: None,
             packets: 0,
             bytes: 0,
+        }
+    }
+}
+
+impl From<Omission> for Gap {
+    fn from(outage: Omission) -> Self {
+        Self {
+            interface: outage.interface,
+            ..Self::new(outage.cause, outage.from_ns..outage.until_ns)
         }
     }
 }

@@ -1,14 +1,15 @@
 //! Finds events and their flows. Only the blocks whose Bloom filter has the key are read.
 
 use std::fmt;
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
-use trawl_control::{ArchiveLossCause, ArchivePage, Authentication, ListArchive, ListedEvent};
+use trawl_control::{ArchiveLossCause, ArchivePage, ArchiveRule, Authentication, ListArchive, ListedEvent};
 
 use super::flow_part::event_key;
 use super::segment::{FlowSegment, events_in, read_block};
-use super::{Archive, FlowPart, State, StoredEvent, TapKey};
+use super::{Archive, FlowKey, FlowPart, State, StoredEvent, TapKey};
 use crate::block::{Contents, IndexEntry};
 
 /// How long a request waits for the files to be read after a start.
@@ -16,6 +17,7 @@ const OPEN_TIMEOUT: Duration = Duration::from_secs(15);
 /// A flow with many events can be of any size. So much of it is read, from at most so many blocks.
 const MAX_FLOW_BYTES: usize = 64 << 20;
 const MAX_FLOW_BLOCKS: usize = 2048;
+const MAX_CONTEXT_BYTES: usize = 8 << 20;
 /// A page ends when so much was read, or when its events have so many bytes.
 const PAGE_READ_BYTES: u64 = 64 << 20;
 const PAGE_BYTES: usize = 256 << 10;
@@ -30,6 +32,15 @@ pub struct StoredFlow {
     pub is_cut: bool,
     /// Of the event, of all parts, and of the blocks that decided where it is cut.
     pub authentication: Authentication,
+}
+
+/// What the archive has of the context of a host.
+#[derive(Clone, Debug)]
+pub struct StoredContext {
+    /// In no order. They may overlap.
+    pub parts: Vec<FlowPart>,
+    /// False if the archive has a key, and a part was stored without it.
+    pub is_authenticated: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -236,6 +247,47 @@ impl Archive {
                 Ok(Some(_)) if is_authenticated => Authentication::Authenticated,
                 _ => Authentication::NotAuthenticated,
             },
+        })
+    }
+
+    /// Reads the parts of a context whose [`FlowPart::event_ns`] lies in a period, the nearest to `near_ns` first. Blocks.
+    ///
+    /// # Errors
+    /// The archive is not open.
+    pub fn context_of(
+        &self,
+        tap: TapKey,
+        key: FlowKey,
+        period: &Range<u64>,
+        near_ns: u64,
+    ) -> Result<StoredContext, LookupError> {
+        let (mut search, mut segments) = self.search(tap)?;
+        segments.retain(|segment| segment.group.rule == ArchiveRule::CONTEXT);
+        let may_have = |contents: &Contents| {
+            contents.from_ns < period.end
+                && contents.until_ns > period.start
+                && contents.keys.contains(key.index_key())
+        };
+        let mut blocks = Vec::from_iter(
+            segments
+                .iter()
+                .flat_map(|segment| search.candidates(segment, may_have)),
+        );
+        blocks.sort_by_key(|block| block.entry.header.contents.from_ns.abs_diff(near_ns));
+        let (mut parts, mut bytes, mut is_authenticated) = (Vec::new(), 0, true);
+        for block in blocks.iter().take(MAX_FLOW_BLOCKS) {
+            if bytes >= MAX_CONTEXT_BYTES {
+                break;
+            }
+            for part in search.read(block).into_iter().filter(|part| part.flow == key) {
+                is_authenticated &= !self.has_key() || block.is_authenticated();
+                bytes += part.bytes();
+                parts.push(part);
+            }
+        }
+        Ok(StoredContext {
+            parts,
+            is_authenticated,
         })
     }
 

@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 use std::ops::Range;
 
 use serde::{Deserialize, Serialize};
-use trawl_control::{ArchiveLoss, ArchiveLossCause, ArchiveStatus, Period};
+use trawl_control::{ArchiveLoss, ArchiveLossCause, ArchiveRule, ArchiveStatus, Period};
 
 use super::TapKey;
 use super::group::Group;
@@ -28,6 +28,10 @@ pub(super) struct Losses(Vec<GroupLoss>);
 
 impl Losses {
     pub fn add(&mut self, group: Group, cause: ArchiveLossCause, events: EventRange) {
+        // The export of a context states what it lacks.
+        if group.rule == ArchiveRule::CONTEXT {
+            return;
+        }
         let (Group { tap, deadline, .. }, rule) = (group, Some(group.rule));
         let period = Period {
             from_ns: events.period.start,

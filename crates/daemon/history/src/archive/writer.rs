@@ -1,6 +1,7 @@
 //! The only thread that changes the files of the archive. It needs no orderly end: each start reads the open segments.
 
 mod directory;
+mod resume_files;
 mod space;
 
 use std::fs::File;
@@ -9,6 +10,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
 use trawl_clock::ClockFile;
+use trawl_control::ArchiveRule;
 
 use super::group::Group;
 use super::segment::{Block, FlowSegment};
@@ -66,7 +68,7 @@ impl Writer {
                 SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default(),
             );
             let mut state = self.archive.state.lock();
-            if state.backlog.bytes() == 0 {
+            if state.backlog.bytes() == 0 && !state.resume_states.values().any(|own| own.is_new) {
                 self.archive.changed.wait_for(&mut state, IDLE_INTERVAL);
             }
         }
@@ -81,6 +83,12 @@ impl Writer {
             self.saved = None;
         }
         let deposits = state.backlog.take_turn();
+        if state.backlog.bytes() == 0 {
+            // A state is saved after the parts that it continues.
+            for own in state.resume_states.values_mut() {
+                own.is_due |= std::mem::take(&mut own.is_new);
+            }
+        }
         drop(state);
 
         let (is_stored, problem) = self.work(&deposits, wall).unwrap_or_else(|error| {
@@ -124,8 +132,20 @@ impl Writer {
         let space = space.inspect_err(|_| drop(self.save()))?;
         let written = self.write(deposits, space.limit_bytes);
         let (is_stored, now) = (written.is_ok(), self.now());
+        let is_context = deposits
+            .first()
+            .is_some_and(|first| first.terms.rule == ArchiveRule::CONTEXT);
+        // An archive that is full of flows has no room for contexts, and works as it should.
+        let written = written.or_else(|error| match error.kind() {
+            io::ErrorKind::StorageFull if is_context => Ok(()),
+            _ => Err(error),
+        });
         self.failure.take_if(|(at, _)| *at + FAILURE_SECONDS < now);
-        if let Err(error) = written.and(expired).and(self.save()) {
+        if let Err(error) = written
+            .and(expired)
+            .and(self.save())
+            .and(self.save_resume_states())
+        {
             let problem = format!(
                 "cannot write to {}: {error}",
                 self.archive.settings.directory.display()

@@ -22,6 +22,7 @@ fn shared_run(numbers: &[u64]) -> (Box<Run>, SharedBytes) {
             length: 1000,
             padding: place % 16,
             unfinished_checksum: place % 2 == 0,
+            marks_bulk: false,
         };
         let record = [&header.to_bytes()[..], &frame(*number), &vec![0; header.padding]].concat();
         let is_same_flow = place > 0 && numbers[place - 1] / 100 == number / 100;

@@ -181,6 +181,7 @@ fn record_header_keeps_each_bit_in_its_place() {
         length: 0xf7_0605,
         padding: 9,
         unfinished_checksum: true,
+        marks_bulk: false,
     };
     assert_eq!(crate::RecordHeader::from_bytes(bytes), header);
     assert_eq!(header.to_bytes(), bytes);

@@ -46,11 +46,14 @@ fn make_room(ring: &DiskRing) -> io::Result<Vec<Arc<Segment>>> {
     let mut used = state.bytes();
     // What it had before is not growth, although a segment that ended early has given its room back.
     state.peak_bytes = state.peak_bytes.max(used.next_multiple_of(needed));
-    let allowed = state
-        .peak_bytes
-        .max(used + free.saturating_sub(settings.keep_free_bytes));
+    let allowed = match settings.flow_starts {
+        Some(_) => (used + free).saturating_sub(settings.keep_free_bytes),
+        None => state
+            .peak_bytes
+            .max(used + free.saturating_sub(settings.keep_free_bytes)),
+    };
     let limit = settings.bytes.min(allowed).min(used + free);
-    state.space_problem = (limit + needed < settings.bytes).then(|| {
+    state.space_problem = (limit + needed < settings.bytes && settings.flow_starts.is_none()).then(|| {
         let (directory, mib) = (ring.directory.display(), |bytes: u64| bytes >> 20);
         format!(
             "the disk of {directory} has room for {} of {} MiB; free disk space, or lower --disk-history or --disk-history-keep-free",
@@ -61,6 +64,8 @@ fn make_room(ring: &DiskRing) -> io::Result<Vec<Arc<Segment>>> {
     if limit < needed {
         let kept = if free < needed {
             ""
+        } else if settings.flow_starts.is_some() {
+            " beyond the reserve for the archive"
         } else {
             " beyond --disk-history-keep-free"
         };
@@ -71,6 +76,7 @@ fn make_room(ring: &DiskRing) -> io::Result<Vec<Arc<Segment>>> {
         && let Some(oldest) = state.segments.pop_front()
     {
         used -= oldest.bytes;
+        state.has_evicted = true;
         evicted.push(oldest);
     }
     Ok(evicted)

@@ -8,6 +8,7 @@ mod chunk;
 mod retained;
 #[cfg(test)]
 mod tests;
+mod unwritten;
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Weak};
@@ -15,9 +16,11 @@ use std::time::Duration;
 
 use parking_lot::{Condvar, Mutex};
 use trawl_control::FlowHistoryStatus;
+use trawl_history::Loss;
 
 pub use chunk::{Chunk, Record, whole_second};
 use retained::RetainedFlows;
+pub use unwritten::Unwritten;
 
 use crate::sys::{available_memory, heap};
 
@@ -26,6 +29,7 @@ const KEPT_FREE: u64 = 256 << 20;
 const OPEN_FLOWS_SHARE: u64 = 4;
 /// Chunks that are reduced at a time. After the budget has shrunk, all of them would hold up the receive thread.
 const MAX_REDUCED: usize = 4;
+const MAX_LOSSES: usize = 4096;
 
 /// The flow history of a tap.
 #[derive(Debug, Default)]
@@ -46,10 +50,19 @@ struct State {
     open_flows: Tier,
     /// For each queue, the time until which it has added its frames.
     complete_until_ns: Vec<u64>,
-    /// See [`Snapshot::sure_from_ns`].
+    /// See [`PinnedChunks::sure_from_ns`].
     sure_from_ns: u64,
     /// Frames from before this time may be missing that no loss counter shows.
     overrun_ns: u64,
+    /// No loss counter has risen since this time.
+    lossless_from_ns: u64,
+    /// The newest losses that the disk has not taken, and the end of older ones that were forgotten.
+    losses: VecDeque<Loss>,
+    forgotten_losses_ns: u64,
+    /// When its queues began to receive, or the clock was set back.
+    opened_ns: u64,
+    /// When they stopped, whatever they report.
+    closed_ns: Option<u64>,
 }
 
 /// Chunks that give way in the order of their time.
@@ -78,7 +91,7 @@ pub struct Snapshot {
 pub struct PinnedChunks {
     /// With their queues.
     pub chunks: Vec<(usize, Arc<Chunk>)>,
-    /// See [`Snapshot::sure_from_ns`].
+    /// From this time on, it has every frame that was received within the allowance of its flow.
     pub sure_from_ns: u64,
     /// Where a queue has a frame from this time on, it has all that it received later within the allowance of that flow.
     pub unbroken_from_ns: u64,
@@ -168,6 +181,7 @@ impl FlowHistory {
             tier.from_ns = tier.from_ns.max(opened_ns);
         }
         state.sure_from_ns = state.sure_from_ns.max(opened_ns);
+        state.opened_ns = state.opened_ns.max(opened_ns);
         state.complete_until_ns.push(0);
         state.complete_until_ns.len() - 1
     }
@@ -224,13 +238,21 @@ impl FlowHistory {
         }
     }
 
-    /// Notes that frames from before this time are missing.
-    pub fn note_loss(&self, now_ns: u64) {
+    /// Notes frames that were lost before they were received, or may have been.
+    pub fn note_loss(&self, loss: Loss) {
         let mut state = self.state.lock();
-        state.sure_from_ns = state.sure_from_ns.max(now_ns);
+        if loss.packets.is_some() {
+            state.lossless_from_ns = state.lossless_from_ns.max(loss.until_ns);
+        }
+        if state.losses.len() == MAX_LOSSES
+            && let Some(oldest) = state.losses.pop_front()
+        {
+            state.forgotten_losses_ns = state.forgotten_losses_ns.max(oldest.until_ns + 1);
+        }
+        state.losses.push_back(loss);
     }
 
-    /// The same for frames that no loss counter shows.
+    /// Notes that frames from before this time are missing, and no loss counter shows them.
     pub fn note_overrun(&self, now_ns: u64) {
         let mut state = self.state.lock();
         state.overrun_ns = state.overrun_ns.max(now_ns);
@@ -243,7 +265,13 @@ impl FlowHistory {
         state.all_flows.reset(queue, now_ns);
         state.open_flows.reset(queue, now_ns);
         (state.complete_until_ns[queue], state.sure_from_ns) = (0, now_ns);
-        state.overrun_ns = 0;
+        (
+            state.overrun_ns,
+            state.lossless_from_ns,
+            state.forgotten_losses_ns,
+        ) = (0, 0, 0);
+        state.opened_ns = now_ns;
+        state.losses.clear();
         drop(state);
         *self.retained.lock() = RetainedFlows::new(self.max_bytes);
     }
@@ -286,7 +314,13 @@ impl FlowHistory {
         Snapshot {
             queues: queues.collect(),
             from_ns: state.open_flows.from_ns,
-            sure_from_ns: if timed_out { until_ns } else { state.sure_from_ns },
+            sure_from_ns: if !self.is_on() {
+                u64::MAX
+            } else if timed_out {
+                until_ns
+            } else {
+                state.sure_from_ns.max(state.lossless_from_ns)
+            },
         }
     }
 

@@ -321,7 +321,8 @@ fn a_missing_tap_small_packets_and_the_past_are_warnings() {
     must_warn(&verdict, "spec.tapRef.name", "no NetworkTap");
     must_warn(&verdict, "spec.capture.snaplen", "headers");
     must_warn(&verdict, "spec.capture.preTrigger", "history");
-    assert_eq!(verdict.warnings.len(), 3);
+    must_warn(&verdict, "spec.capture.snaplen", "flowHistoryOnDisk");
+    assert_eq!(verdict.warnings.len(), 4);
 }
 
 #[test]

@@ -3,6 +3,7 @@
 use trawl_api::Outcome;
 use trawl_api::conditions::{ConditionStatus, ConditionType, ObservedCondition, Reason};
 use trawl_artifact::archive::ArchivePart;
+use trawl_artifact::context::ContextPart;
 use trawl_artifact::omission::{Omission, OmissionCause};
 
 use super::facts::VerifiedArtifact;
@@ -10,13 +11,32 @@ use super::trigger::losses;
 
 /// Why an export that has ended without an error is no success.
 pub(super) fn why_not_the_flow(artifact: &VerifiedArtifact) -> Option<&'static str> {
-    match (artifact.outcome, artifact.archive, artifact.packet_count) {
+    let of_context = artifact.context.as_ref().map_or(0, |context| context.packets);
+    match (
+        artifact.outcome,
+        artifact.archive,
+        artifact.packet_count.saturating_sub(of_context),
+    ) {
         (Outcome::Succeeded, None, _) => {
             Some("the file is not from the archive; upgrade the image of the runner")
         }
         (Outcome::Succeeded, _, 0) => Some("the archive has no packet of this flow that matches the filter"),
         _ => None,
     }
+}
+
+/// The same, given what the job has asked for.
+pub(super) fn why_not_as_requested(
+    spec: &trawl_api::CaptureJobSpec,
+    artifact: &VerifiedArtifact,
+) -> Option<&'static str> {
+    let lacks_context =
+        spec.has_context() && artifact.context.is_none() && artifact.outcome == Outcome::Succeeded;
+    let no_context =
+        "the file has no context; the event names no host, or the image of the runner must be upgraded";
+    why_not_the_flow(artifact)
+        .filter(|_| spec.is_from_archive())
+        .or(lacks_context.then_some(no_context))
 }
 
 /// What the file lacks of its flow.
@@ -35,6 +55,7 @@ pub(super) fn shortfalls(artifact: &VerifiedArtifact) -> impl Iterator<Item = St
         .chain(full)
         .chain(artifact.archive.iter().flat_map(ArchivePart::shortfalls))
         .chain(losses(artifact))
+        .chain(artifact.context.iter().flat_map(ContextPart::shortfalls))
 }
 
 /// The condition `WindowCovered`, whose window is the flow.
@@ -61,6 +82,13 @@ pub(super) fn window_covered(artifact: &VerifiedArtifact) -> ObservedCondition {
         return condition(ConditionStatus::True, Reason::WindowCovered, message);
     }
     let omits = |test: fn(&Omission) -> bool| artifact.omissions.iter().any(test);
+    let context_lacks = |cause| {
+        artifact
+            .context
+            .iter()
+            .flat_map(|context| &context.gaps)
+            .any(|gap| gap.cause == cause)
+    };
     let reason = if artifact.outcome == Outcome::Failed || why_not_the_flow(artifact).is_some() {
         Reason::CaptureFailed
     } else if omits(Omission::is_outage) {
@@ -74,8 +102,12 @@ pub(super) fn window_covered(artifact: &VerifiedArtifact) -> ObservedCondition {
         Reason::SizeLimitReached
     } else if artifact.lost > 0 || omits(|omission| omission.cause != OmissionCause::OpeningMissing) {
         Reason::PacketsLost
-    } else if omits(|omission| omission.cause == OmissionCause::OpeningMissing) {
+    } else if omits(|omission| omission.cause == OmissionCause::OpeningMissing)
+        || context_lacks(OmissionCause::NotRecorded)
+    {
         Reason::HistoryTooShort
+    } else if context_lacks(OmissionCause::NoRoomForOtherFlows) {
+        Reason::SizeLimitReached
     } else {
         Reason::FlowNotEnded
     };

@@ -148,6 +148,7 @@ pub struct VerifiedArtifact {
     pub disk: Option<DiskPart>,
     /// From the manifest: present for a flow from the archive.
     pub archive: Option<ArchivePart>,
+    pub context: Option<trawl_artifact::context::ContextPart>,
     /// From the manifest: when a link was down, and what had no room.
     pub omissions: Vec<Omission>,
     /// From the manifest: when the file reached its size.

@@ -68,6 +68,7 @@ pub(crate) fn verified(outcome: Outcome) -> VerifiedArtifact {
         lost: 0,
         disk: None,
         archive: None,
+        context: None,
         full_at: None,
         window: Timestamp::UNIX_EPOCH..Timestamp::UNIX_EPOCH,
         run_period: Timestamp::UNIX_EPOCH..Timestamp::UNIX_EPOCH,
@@ -95,6 +96,7 @@ impl Fixture {
             filter_tunnels: None,
             for_event: None,
             from_archive: None,
+            with_context: None,
             other_flows_pre_trigger: None,
         };
         let mut fixture = Self {

@@ -104,6 +104,11 @@ fn trigger_packet(event: &TriggerSnapshot, spec: &CaptureJobSpec) -> Option<Trig
                 ports,
             }),
             archived: spec.is_from_archive().then(|| event.fingerprint.clone()),
+            context_hosts: addresses
+                .into_iter()
+                .flatten()
+                .filter(|address| spec.has_context() && Some(*address) != unverified)
+                .collect(),
             needs_other_flows: alert.and_then(|alert| alert.needs_other_flows),
             is_late: alert.is_some_and(|alert| alert.late == Some(true)),
             flow_start_ns: alert.and_then(|alert| nanoseconds(alert.flow_start.as_ref()?.0)),

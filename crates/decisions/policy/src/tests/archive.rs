@@ -164,3 +164,19 @@ fn export_filter_keeps_the_frames_behind_a_forwarded_address() {
         }
     }
 }
+
+#[test]
+fn only_a_policy_with_the_flow_history_on_disk_keeps_contexts() {
+    for (on_disk, severity, expected) in [(None, 1, false), (Some(true), 1, true), (Some(true), 2, false)] {
+        let spec =
+            json!({"flowHistoryOnDisk": on_disk, "trigger": {"suricataAlert": {"severities": [1, 2]}}});
+        let policy = archiving("p", spec);
+        let armed = ArmedPolicies::new(vec![&policy], Default::default(), Duration::from_hours(1));
+        assert_eq!(armed.flows_on_disk, on_disk.is_some());
+        let event = alert(0, json!({"alert": {"severity": severity}}));
+        assert_eq!(
+            requested(&mut engine_of(&[policy]), &event)[0].context_of_each_host,
+            expected
+        );
+    }
+}

@@ -59,6 +59,7 @@ fn immutable(spec: &mut SchemaNode<'_>) {
         ".trigger",
         ".forEvent",
         ".fromArchive",
+        ".withContext",
         ".deduplicationKey",
     ] {
         shared::immutable(

@@ -235,6 +235,8 @@ fn status(status: &mut SchemaNode<'_>) {
         "diskHistory.lostPackets",
         "diskHistory.cutOffBytes",
         "diskHistory.packetsCutEncrypted",
+        "flowHistory.disk.bytes",
+        "flowHistory.disk.limitBytes",
         "archive.bytes",
         "archive.limitBytes",
         "archive.events",
@@ -253,6 +255,7 @@ fn status(status: &mut SchemaNode<'_>) {
     for text in [
         "problems.[].message",
         "diskHistory.problem",
+        "flowHistory.disk.problem",
         "archive.problem",
         "search.problem",
         "search.lastLossReason",

@@ -90,6 +90,11 @@ impl CaptureJobSpec {
         self.from_archive == Some(true)
     }
 
+    /// Whether the archived flow comes with the other flows of its hosts.
+    pub fn has_context(&self) -> bool {
+        self.is_from_archive() && self.with_context == Some(true)
+    }
+
     /// How long the artifact is kept; the default where the spec says nothing.
     pub fn effective_retention(&self) -> Duration {
         self.retention

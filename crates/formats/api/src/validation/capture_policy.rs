@@ -58,6 +58,11 @@ impl CapturePolicySpec {
         self.archive_flows == Some(true)
     }
 
+    /// Whether the flow history of the tap continues on disk while the policy is armed.
+    pub fn keeps_flows_on_disk(&self) -> bool {
+        self.flow_history_on_disk == Some(true)
+    }
+
     /// Whether matching events start CaptureJobs while the policy is armed.
     pub fn creates_jobs(&self) -> bool {
         self.create_jobs != Some(false)

@@ -106,7 +106,7 @@ impl Search {
                 Finding::NotChecked,
                 "it is not known whether the packets that matched are in the file",
             )
-        } else if manifest.packet_count > 1 {
+        } else if manifest.flow_packets() > 1 {
             let mut verdict = self.found("the trigger packet is in the file", manifest);
             if verdict.finding.is_captured() == Some(false) {
                 verdict.finding = Finding::NotChecked;
@@ -135,7 +135,7 @@ impl Search {
         let found = |how: &str| self.found(how, manifest);
         match self.trigger {
             TriggerMatch::Exact => found("the trigger packet is in the file"),
-            TriggerMatch::NotSearched(why) if manifest.packet_count > 0 => Verdict::new(
+            TriggerMatch::NotSearched(why) if manifest.flow_packets() > 0 => Verdict::new(
                 Finding::NotChecked,
                 format!("it is not known whether the packets of the event are in the file: {why}"),
             ),
@@ -275,8 +275,10 @@ impl Search {
             let cause = format!("{}; raise --history", omission::describe([thin]).concat());
             return Some((Finding::HistoryTooShort, cause));
         }
-        let unarchived = manifest.omissions.iter().find(|gap| {
-            gap.cause == OmissionCause::NotArchived && (gap.from..gap.until).contains(&self.event)
+        let unarchived = manifest.omissions.iter().find(|gap| match gap.cause {
+            OmissionCause::NotArchived => (gap.from..gap.until).contains(&self.event),
+            OmissionCause::NotRecorded => gap.from <= self.event && from < gap.until,
+            _ => false,
         });
         if let Some(gap) = unarchived.filter(|_| self.trigger != TriggerMatch::ByStamp) {
             return Some((Finding::PacketsLost, omission::describe([gap]).concat()));
@@ -347,7 +349,8 @@ pub(super) type Cause = (Finding, String);
 /// The omission that marks a packet of the file as the alert's copy.
 pub(super) fn logged_packet(manifest: &Manifest) -> Option<&Omission> {
     let mut omissions = manifest.omissions.iter();
-    omissions.find(|omission| omission.cause == OmissionCause::OnlyLoggedPacket && manifest.packet_count > 0)
+    omissions
+        .find(|omission| omission.cause == OmissionCause::OnlyLoggedPacket && manifest.flow_packets() > 0)
 }
 
 fn losses(manifest: &Manifest) -> Option<Cause> {

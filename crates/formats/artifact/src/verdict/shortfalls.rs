@@ -148,9 +148,10 @@ impl Search {
             OmissionCause::NoRoomForEventFlow
             | OmissionCause::ReadTimedOut
             | OmissionCause::OnlyFlowStarts => omission.until > self.flow_from(),
-            OmissionCause::FlowLimit | OmissionCause::NotArchived | OmissionCause::SequenceGap => {
-                omission.from <= self.event && omission.until > self.flow_from()
-            }
+            OmissionCause::FlowLimit
+            | OmissionCause::NotArchived
+            | OmissionCause::NotRecorded
+            | OmissionCause::SequenceGap => omission.from <= self.event && omission.until > self.flow_from(),
             OmissionCause::LinkDown => {
                 let surely_until = omission
                     .until
@@ -167,9 +168,10 @@ impl Search {
         if let Some(hole) = self.first_hole(manifest) {
             let finding = match hole.cause {
                 OmissionCause::NoRoomForEventFlow | OmissionCause::FlowLimit => Finding::SizeLimitReached,
-                OmissionCause::LinkDown | OmissionCause::NotArchived | OmissionCause::SequenceGap => {
-                    Finding::PacketsLost
-                }
+                OmissionCause::LinkDown
+                | OmissionCause::NotArchived
+                | OmissionCause::NotRecorded
+                | OmissionCause::SequenceGap => Finding::PacketsLost,
                 _ => Finding::HistoryTooShort,
             };
             return Some((finding, omission::describe([hole]).concat()));

@@ -7,7 +7,7 @@ use std::net::IpAddr;
 
 use serde::{Deserialize, Serialize};
 
-use super::{Capture, Period, TapIdentity};
+use super::{Capture, ContextRequest, ContextScope, Period, TapIdentity};
 
 /// Asks the daemon to archive the flows of events, and collects the receipts of earlier requests.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -35,6 +35,9 @@ pub struct ArchiveEvent {
     /// Only for daemons with [`Feature::FlowHints`](super::Feature::FlowHints).
     #[serde(default, skip_serializing_if = "FlowHints::is_empty")]
     pub hints: FlowHints,
+    /// Only for daemons with [`Feature::FlowsOnDisk`](super::Feature::FlowsOnDisk).
+    #[serde(default, skip_serializing_if = "ContextScope::is_empty")]
+    pub context: ContextScope,
 }
 
 /// What helps to find the packets of an event that does not name its flow as the packets do.
@@ -109,6 +112,11 @@ pub struct ArchiveRule {
     pub id: u32,
 }
 
+impl ArchiveRule {
+    /// Stands for the contexts of all rules. No event has its severity.
+    pub const CONTEXT: Self = Self { severity: 5, id: 0 };
+}
+
 /// What the archive has of an event. It is issued when those packets are on disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -148,6 +156,9 @@ pub struct ExportFlow {
     pub fingerprint: String,
     /// Its times are ignored, and its tap need not be attached.
     pub capture: Capture,
+    /// Only for daemons with [`Feature::FlowsOnDisk`](super::Feature::FlowsOnDisk).
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub context: Option<ContextRequest>,
 }
 
 /// Asks for the next archived events of a tap, in no order of time.

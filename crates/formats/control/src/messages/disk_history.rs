@@ -33,6 +33,20 @@ pub struct DiskHistoryStatus {
     pub problem: Option<String>,
 }
 
+/// The part of a tap's flow history that is on disk.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct FlowsOnDiskStatus {
+    /// Disk space of the segments, and its limit.
+    pub bytes: u64,
+    pub budget_bytes: u64,
+    /// The oldest time that it has. Restarts leave gaps after it. Absent while it is empty, or is not recording.
+    pub from_ns: Option<u64>,
+    pub is_encrypted: bool,
+    /// Why it is not recording, has a recent gap, or reaches less far than an analyzer's timeout.
+    pub problem: Option<String>,
+}
+
 /// From the first time until before the second.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{ArchivePart, TapIdentity};
+use super::{ArchivePart, ContextPart, TapIdentity};
 
 /// The flow that a capture is about. Its past gets room in the file before other flows do.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -57,6 +57,9 @@ pub struct CaptureNotes {
     /// Present for a flow from the archive.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub archive: Option<ArchivePart>,
+    /// Present for such a flow with its context.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub context: Option<ContextPart>,
 }
 
 impl CaptureNotes {
@@ -107,6 +110,8 @@ pub enum OmissionCause {
     OpeningMissing,
     /// The sensor did not have the packet of the event, so the file has the copy that the alert logged.
     OnlyLoggedPacket,
+    /// The daemon was not running, or its disk did not store this period.
+    NotRecorded,
     /// A cause of a later version.
     #[serde(other)]
     Unknown,

@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     ArchiveStatus, Attach, Capture, CaptureMode, DiskHistoryStatus, ErrorCode, ErrorReply, FeedStatus,
-    Source, TapIdentity,
+    FlowsOnDiskStatus, Source, TapIdentity,
 };
 use crate::checksum::ChecksumAlgorithm;
 
@@ -57,6 +57,8 @@ pub enum Feature {
     MaxSilence,
     /// `hints` in the events of `ArchiveFlows`.
     FlowHints,
+    /// `flowsOnDisk` and `lingerMs` in `Attach`, and `context` in `ExportFlow` and in the events of `ArchiveFlows`.
+    FlowsOnDisk,
     /// A feature of a later version.
     #[serde(other)]
     Unknown,
@@ -118,6 +120,9 @@ impl DaemonStatus {
         if !self.features.contains(&Feature::MaxSilence) {
             request.max_silence_ms = None;
         }
+        if !self.features.contains(&Feature::FlowsOnDisk) {
+            (request.flows_on_disk, request.linger_ms) = (None, None);
+        }
         Ok(request)
     }
 }
@@ -157,6 +162,9 @@ pub struct AttachmentStatus {
     /// Absent when the daemon keeps no history on disk.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub disk_history: Option<DiskHistoryStatus>,
+    /// Absent unless the flow history is to continue on disk, or still has files there.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub flows_on_disk: Option<FlowsOnDiskStatus>,
     /// Absent without [`Feature::Archive`]. Its `problem` matters only to a tap that archives flows.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub archive: Option<ArchiveStatus>,
@@ -234,6 +242,29 @@ impl AttachmentStatus {
         let from_ns = self.history_from_ns()?;
         let is_final = self.history?.is_full && !self.disk_history.as_ref().is_some_and(has_room);
         is_final.then(|| now_ns.saturating_sub(from_ns))
+    }
+
+    /// The flow history, with the reach of memory and disk together. `None` when it is off, or not known.
+    #[must_use]
+    pub fn flow_history(&self) -> Option<FlowHistoryStatus> {
+        let memory = self.history?.flows?;
+        let disk_ns = self.flows_on_disk.as_ref().and_then(|disk| disk.from_ns);
+        let earliest = |ns: u64| disk_ns.map_or(ns, |disk_ns| disk_ns.min(ns));
+        Some(FlowHistoryStatus {
+            from_ns: earliest(memory.from_ns),
+            open_flows_from_ns: earliest(memory.open_flows_from_ns),
+            ..memory
+        })
+    }
+
+    /// The problem of the history on disk, or else that of the flow history on disk.
+    #[must_use]
+    pub fn disk_problem(&self) -> Option<&str> {
+        let of_history = self
+            .disk_history
+            .as_ref()
+            .and_then(|disk| disk.problem.as_deref());
+        of_history.or_else(|| self.flows_on_disk.as_ref()?.problem.as_deref())
     }
 
     /// Name and index of each interface, beginning with that of `source`.

@@ -39,14 +39,10 @@ impl LinkMonitors {
 
 pub(super) fn add_all(checks: &mut Vec<Check>, facts: &Facts, monitors: &mut LinkMonitors) {
     for attachment in facts.attachments.iter().flatten() {
-        let history = attachment
-            .disk_history
-            .as_ref()
-            .and_then(|disk| disk.problem.as_deref());
         let problems = monitors
             .observe(attachment, facts.now)
             .into_iter()
-            .chain(storage::of_history(history));
+            .chain(storage::of_history(attachment.disk_problem()));
         // The status of the tap has the same warnings.
         for problem in problems.filter(|problem| problem.degrades() || facts.objects.is_err()) {
             add(checks, TAPS, finding("tap", &attachment.tap.name, problem));

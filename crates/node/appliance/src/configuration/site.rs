@@ -48,8 +48,9 @@ pub(crate) struct StarterPolicy {
     /// The shares have no default, because an update must not change the policy of an existing file.
     pub max_captures_per_rule: Option<u32>,
     pub max_captures_per_source: Option<u32>,
-    /// Off by default, because an update must not begin to store payload.
+    /// Both are off by default, because an update must not begin to store payload.
     pub archive_flows: bool,
+    pub flow_history_on_disk: bool,
 }
 
 impl Default for StarterPolicy {
@@ -61,6 +62,7 @@ impl Default for StarterPolicy {
             max_captures_per_rule: None,
             max_captures_per_source: None,
             archive_flows: false,
+            flow_history_on_disk: false,
         }
     }
 }

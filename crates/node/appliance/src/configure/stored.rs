@@ -174,6 +174,7 @@ fn update_does_not_turn_on_the_archive() {
     let starter =
         installation::describe(&file, &file.name, &sized(old_machine(4, 8), &file))["starter"].to_string();
     assert!(starter.contains("CapturePolicy") && !starter.contains("archiveFlows"));
+    assert!(!starter.contains("flowHistoryOnDisk"));
 }
 
 #[test]

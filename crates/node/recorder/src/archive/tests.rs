@@ -7,6 +7,8 @@ use super::*;
 /// A request in which every field is as long as it can be.
 fn request() -> ArchiveRequest {
     ArchiveRequest {
+        context_of_each_host: false,
+        context_between_hosts: false,
         id: String::new(),
         fingerprint: "f".repeat(128),
         time: Timestamp::now(),

@@ -125,3 +125,16 @@ async fn restarted_sensor_archives_every_alert_without_a_control_plane() {
     cluster.client = client;
     cluster.end().await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn sensor_of_a_deleted_tap_detaches_its_interface() {
+    let (cluster, script) = (TestCluster::new().await, script(1, 10, None));
+    let _captured = Captured::start(&cluster.socket(), script.clone());
+    let (_, stop, task) = start_sensor(&cluster, "pod-1", short_timers());
+    wait::until_some("a report", async || cluster.target().await).await;
+    let taps = Api::<trawl_api::NetworkTap>::namespaced(cluster.client.clone(), &cluster.namespace);
+    taps.delete("mirror", &Default::default()).await.unwrap();
+    stop.cancel();
+    task.await.unwrap();
+    assert_eq!(script.lock().unwrap().detached, 1);
+}

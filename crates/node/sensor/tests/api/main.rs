@@ -72,7 +72,7 @@ fn script(attached_ns: u64, packets: u64, dropped_ring: Option<u64>) -> Arc<Mute
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn reports_totals_and_problems_and_detaches_at_the_end() {
+async fn reports_totals_and_problems_and_detaches_only_a_deleted_tap() {
     let cluster = TestCluster::new().await;
     let first = Captured::start(&cluster.socket(), script(1, 10, None));
     let (readiness, stop, task) = start_sensor(&cluster, "pod-1", short_timers());
@@ -157,7 +157,11 @@ async fn reports_totals_and_problems_and_detaches_at_the_end() {
         19,
         "the last report is written"
     );
-    assert_eq!(missing.lock().unwrap().detached, 1);
+    assert_eq!(
+        missing.lock().unwrap().detached,
+        0,
+        "the next pod takes over the history"
+    );
 
     // Another pod goes on from there: its attachment is new, so it adds.
     let later = Timestamp::now().as_nanosecond() as u64 + 60_000_000_000;

@@ -151,6 +151,7 @@ fn attachment(script: &Script, tap: TapIdentity) -> AttachmentStatus {
         reservations: None,
         interfaces: Vec::new(),
         disk_history: None,
+        flows_on_disk: None,
         archive: script.archive.clone(),
     }
 }

@@ -14,11 +14,16 @@ use crate::directory::ArchiveSource;
 /// The most that the daemon exports of a flow.
 const MAX_BYTES: u64 = 64 << 20;
 
-pub fn name(alert: &ArchivedEvent) -> String {
-    format!("alert-{}", alert.id)
+pub fn name(alert: &ArchivedEvent, with_context: bool) -> String {
+    format!("alert-{}{}", alert.id, if with_context { "-context" } else { "" })
 }
 
-pub fn build(alert: &ArchivedEvent, source: &ArchiveSource, now: Timestamp) -> anyhow::Result<CaptureJob> {
+pub fn build(
+    alert: &ArchivedEvent,
+    source: &ArchiveSource,
+    with_context: bool,
+    now: Timestamp,
+) -> anyhow::Result<CaptureJob> {
     let signature = signature(alert)?;
     // Without a filter, the file has all that the archive has stored for the alert.
     let filter = flow(alert).and_then(|flow| flow_filter(&flow, signature.as_ref()).ok());
@@ -38,10 +43,11 @@ pub fn build(alert: &ArchivedEvent, source: &ArchiveSource, now: Timestamp) -> a
         trigger: None,
         for_event: Some(Box::new(alert.trigger.clone())),
         from_archive: Some(true),
+        with_context: with_context.then_some(true),
         deduplication_key: None,
     };
-    let mut job = CaptureJob::new(&name(alert), spec);
-    job.metadata.uid = Some(name(alert));
+    let mut job = CaptureJob::new(&name(alert, with_context), spec);
+    job.metadata.uid = Some(name(alert, with_context));
     job.metadata.creation_timestamp = Some(Time(now));
     Ok(job)
 }

@@ -38,12 +38,16 @@ pub fn compare<R: Read>(new: Export<'_, R>, earlier: Export<'_, R>) -> Result<Co
 /// Assumes that the new file has all packets of the earlier one.
 fn compare_manifests(new: &Manifest, earlier: &Manifest) -> Comparison {
     let is_authenticated = |manifest| authentication(manifest) == Some(Authentication::Authenticated);
+    let context_end = |manifest: &Manifest| manifest.context.as_ref().map(|context| context.until);
     let has_failed = |manifest: &Manifest| manifest.outcome == Outcome::Failed;
     if is_authenticated(earlier) && !is_authenticated(new) {
         Comparison::NotAuthenticated
     } else if has_failed(new) && !has_failed(earlier) {
         Comparison::Worse
-    } else if new.packet_count > earlier.packet_count || new.truncated_packets < earlier.truncated_packets {
+    } else if new.packet_count > earlier.packet_count
+        || new.truncated_packets < earlier.truncated_packets
+        || context_end(new) > context_end(earlier)
+    {
         Comparison::Better
     } else if claims(new) == claims(earlier) {
         Comparison::Same

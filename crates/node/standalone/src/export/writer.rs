@@ -66,12 +66,13 @@ pub struct ExportWriter {
     disk: DiskBudget,
     key: SigningKey,
     source: ArchiveSource,
+    with_context: bool,
     slots: Semaphore,
 }
 
 impl ExportWriter {
     /// Waits for the end of another export into the directory, and deletes the expired exports.
-    pub async fn open(output: &Path, source: ArchiveSource) -> anyhow::Result<Arc<Self>> {
+    pub async fn open(output: &Path, source: ArchiveSource, with_context: bool) -> anyhow::Result<Arc<Self>> {
         let mut is_waiting = false;
         let exports = loop {
             if let Some(exports) =
@@ -90,6 +91,7 @@ impl ExportWriter {
             disk: DiskBudget::new(output),
             key: read_key(output)?,
             source,
+            with_context,
             slots: Semaphore::new(PARALLEL_FILES),
         }))
     }
@@ -127,7 +129,7 @@ impl ExportWriter {
         self.exports.begin_batch()?;
         let mut running = JoinSet::from_iter(alerts.map(|alert| {
             let writer = self.clone();
-            async move { (job::name(&alert), writer.write(&alert).await) }
+            async move { (job::name(&alert, writer.with_context), writer.write(&alert).await) }
         }));
         let mut results = Vec::new();
         while let Some((name, result)) = running.join_next().await.transpose()? {
@@ -143,7 +145,7 @@ impl ExportWriter {
 
     async fn write(&self, alert: &ArchivedEvent) -> anyhow::Result<ExportedFile> {
         let _slot = self.slots.acquire().await?;
-        let job = job::build(alert, &self.source, Timestamp::now())?;
+        let job = job::build(alert, &self.source, self.with_context, Timestamp::now())?;
         let defaults = CaptureDefaults {
             drop_duplicates: self.source.drop_duplicates,
             ..CaptureDefaults::default()
@@ -164,7 +166,7 @@ impl ExportWriter {
             .clone()
             .or(new.verdict.as_ref().and_then(Verdict::warning));
         ensure!(
-            new.manifest.packet_count > 0,
+            new.manifest.flow_packets() > 0,
             "the archive has no packet of its flow: {}",
             warning.unwrap_or_default()
         );
@@ -202,7 +204,7 @@ impl ExportWriter {
         Ok(ExportedFile {
             is_new: comparison == Comparison::Better,
             has_warning: warning.is_some()
-                || summary::authentication_warning(&new).is_some()
+                || summary::archive_warnings(&new).next().is_some()
                 || matches!(comparison, Comparison::Worse | Comparison::NotAuthenticated),
             lines,
         })

@@ -282,3 +282,47 @@ fn export_warns_of_alerts_that_were_not_stored() {
     let listed = machine.export(&format!("--since {between} --list"), 0, "");
     machine.export(&format!("--for {}", &listed[..32]), 0, "1 kept");
 }
+
+#[test]
+fn restart_continues_a_capture_and_leaves_the_context_of_its_alert() {
+    let machine = Machine::new();
+    let policy = fs::read_to_string(machine.path("policy.yaml")).unwrap();
+    fs::write(
+        machine.path("policy.yaml"),
+        policy.replace("duration: 2s", "duration: 12s"),
+    )
+    .unwrap();
+    let send = |port| {
+        machine
+            .namespace
+            .sender(FAR)
+            .send(&frame_from(port, 99, 53))
+            .unwrap()
+    };
+    let running = machine.start(&mut machine.with_own_daemon());
+    blocking::until_true("the ring", || {
+        machine.path(NEAR).join(".state/archive/flows").exists()
+    });
+    std::thread::sleep(std::time::Duration::from_secs(2));
+    send(2);
+    machine.raise_alert(1);
+    machine.wait_printed(ARCHIVED);
+    running.terminate();
+
+    let running = machine.start(&mut machine.with_own_daemon());
+    machine.wait_printed("-continued: capturing");
+    send(3);
+    machine.wait_printed("-continued: completed");
+    let continued = machine.files("", "-continued.pcapng").remove(0);
+    assert_eq!(numbers(continued.as_ref()).unwrap().numbers.last(), Some(&99));
+    let printed = machine.export(
+        "--since 1h --context",
+        4,
+        "packets 12, with 2 packets of other flows",
+    );
+    assert!(
+        printed.contains("-context.pcapng") && printed.contains("export it again"),
+        "{printed}"
+    );
+    running.terminate();
+}

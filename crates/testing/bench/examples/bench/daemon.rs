@@ -145,7 +145,11 @@ impl Daemon {
             ..capture_request("", 0)
         };
         self.request(async |client| {
-            let request = ExportFlow { fingerprint, capture };
+            let request = ExportFlow {
+                fingerprint,
+                capture,
+                context: None,
+            };
             let (mut replies, _cancel) = client.export_flow(request, File::create(path)?).await?;
             while let Some(reply) = replies.next().await? {
                 if matches!(reply, Reply::Ended(_)) {

@@ -48,6 +48,8 @@ fn alert_on(conversation: Conversation, start: usize, frame: usize) -> Scenario 
     Scenario {
         queues: 1,
         max_flow_bytes: 4 << 20,
+        has_disk: false,
+        has_context: false,
         conversations: vec![conversation],
         alerts: vec![Alert {
             frame,

@@ -10,15 +10,17 @@ use trawl_artifact::manifest::Manifest;
 use trawl_artifact::trigger_packet::digest;
 use trawl_artifact::verdict::Verdict;
 use trawl_config::pods::RecordingSpec;
-use trawl_control::{ArchiveEvent, ArchiveRule, ArchiveTerms, FlowHints, FlowIdentity, Started};
-use trawl_dataplane::{ArchiveTarget, CaptureSpec, export_flow};
+use trawl_control::{
+    ArchiveEvent, ArchiveRule, ArchiveTerms, ContextScope, FlowHints, FlowIdentity, Started,
+};
+use trawl_dataplane::{CaptureSpec, export_flow, read_context};
 use trawl_filter::{Filter, Options};
 use trawl_policy::flow_filter;
 use trawl_recorder::Recording;
 use trawl_view::{LoadedManifest, SignatureCheck, View};
 
 use crate::scenario::{Alert, Naming, Scenario};
-use crate::sensor::directory;
+use crate::sensor::{Sensor, directory};
 use crate::wire::Tuple;
 
 pub struct ExportedFile {
@@ -66,6 +68,10 @@ pub fn event(scenario: &Scenario, number: usize) -> ArchiveEvent {
             max_flow_bytes: scenario.max_flow_bytes,
         },
         description: String::new(),
+        context: ContextScope {
+            each_host: scenario.has_context,
+            between_hosts: false,
+        },
         hints: FlowHints {
             unknown_addresses: unknown_addresses(scenario, alert),
             logged_frame: if alert.logs_frame {
@@ -79,7 +85,7 @@ pub fn event(scenario: &Scenario, number: usize) -> ArchiveEvent {
 }
 
 /// What an export is asked for, with the filter that the commands give it.
-fn recording(scenario: &Scenario, number: usize) -> RecordingSpec {
+fn recording(scenario: &Scenario, number: usize, with_context: bool) -> RecordingSpec {
     let alert = &scenario.alerts[number];
     let Tuple {
         addresses,
@@ -114,7 +120,7 @@ fn recording(scenario: &Scenario, number: usize) -> RecordingSpec {
     });
     let spec = json!({
         "tapRef": {"name": "test"}, "targetNode": "test", "filter": filter, "filterTunnels": true,
-        "duration": "1s", "maxSize": "64Mi", "forEvent": event, "fromArchive": true,
+        "duration": "1s", "maxSize": "64Mi", "forEvent": event, "fromArchive": true, "withContext": with_context,
     });
     let tap = json!({"namespace": "test", "name": "test", "uid": "test"});
     let job = CaptureJob::new("test", from_value(spec).unwrap());
@@ -125,11 +131,13 @@ fn recording(scenario: &Scenario, number: usize) -> RecordingSpec {
 pub fn export(
     scenario: &Scenario,
     number: usize,
-    target: &ArchiveTarget,
+    sensor: &Sensor,
+    with_context: bool,
     now_ns: u64,
 ) -> Option<ExportedFile> {
+    let target = &sensor.target;
     let stored = target.archive.flow_of(target.tap, &number.to_string()).ok()?;
-    let (recording, directory) = (recording(scenario, number), directory());
+    let (recording, directory) = (recording(scenario, number, with_context), directory());
     let (request, path) = (
         trawl_recorder::request::request(&recording, now_ns),
         directory.path().join("flow.pcapng"),
@@ -156,7 +164,23 @@ pub fn export(
         event: None,
         flow_starts: false,
     };
-    let flow = export_flow(&stored, &spec, File::create_new(&path).unwrap(), now_ns);
+    let context = trawl_recorder::request::context(&recording).map(|wanted| {
+        read_context(
+            &target.archive,
+            target.tap,
+            &wanted,
+            sensor.past().as_deref(),
+            now_ns,
+        )
+        .unwrap()
+    });
+    let flow = export_flow(
+        &stored,
+        context.as_ref(),
+        &spec,
+        File::create_new(&path).unwrap(),
+        now_ns,
+    );
     let started = Started {
         interface: spec.interface,
         mode: stored.event.mode,

@@ -3,17 +3,19 @@
 use fastrand::Rng;
 
 use crate::conversation;
-use crate::scenario::Disturbance::{Bulk, FlowFlood, PowerCut, Restart, RingFull};
+use crate::scenario::Disturbance::{Bulk, Churn, FlowFlood, PowerCut, Restart, RingFull};
 use crate::scenario::{
     Alert, BOOT_NS, CLOSED_TIMEOUT, DATAGRAM_TIMEOUT, MS, Naming, Role, SECOND, Scenario, TCP_TIMEOUT,
 };
 use crate::wire::TCP;
 
-pub fn scenario(seed: u64) -> Scenario {
+pub fn scenario(seed: u64, has_disk: bool) -> Scenario {
     let rng = &mut Rng::with_seed(seed);
     let mut scenario = Scenario {
         queues: rng.usize(1..5),
         max_flow_bytes: if rng.u8(..4) == 0 { 64 << 10 } else { 4 << 20 },
+        has_disk,
+        has_context: false,
         conversations: Vec::from_iter((1..=12).map(|number| {
             conversation::random(number, BOOT_NS - 30 * SECOND + rng.u64(..600 * SECOND), rng)
         })),
@@ -21,7 +23,17 @@ pub fn scenario(seed: u64) -> Scenario {
         disturbances: vec![],
     };
     scenario.alerts = (0..20).filter_map(|_| alert(&scenario, rng)).collect();
-    let kinds = [Bulk, FlowFlood, FlowFlood, RingFull, Restart, PowerCut];
+    let kinds = match has_disk {
+        true => [
+            Churn,
+            Restart,
+            Churn,
+            Bulk,
+            FlowFlood,
+            *rng.choice(&[RingFull, PowerCut]).unwrap(),
+        ],
+        false => [Bulk, FlowFlood, FlowFlood, RingFull, Restart, PowerCut],
+    };
     let kinds = &kinds[..rng.choice([1, 3, 4, 6, 6]).unwrap()];
     for _ in 0..rng.u8(..12) {
         // Close to a frame or an alert, where it does most harm.
@@ -36,12 +48,16 @@ pub fn scenario(seed: u64) -> Scenario {
             rng.u64(1..most)
         };
         let from_ns = (near_ns + span() - span()).max(BOOT_NS + 10 * SECOND);
-        let period = from_ns..from_ns + span();
+        let mut period = from_ns..from_ns + span();
         if !scenario.has(
             &[Restart, PowerCut],
             period.start - 10 * SECOND..period.end + 10 * SECOND,
         ) {
-            scenario.disturbances.push((*rng.choice(kinds).unwrap(), period));
+            let kind = *rng.choice(kinds).unwrap();
+            if kind == Churn {
+                period.end = period.start + 10 * SECOND;
+            }
+            scenario.disturbances.push((kind, period));
         }
     }
     scenario

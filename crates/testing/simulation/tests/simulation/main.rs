@@ -7,6 +7,7 @@ mod cases;
 mod conversation;
 mod export;
 mod generate;
+mod intrusion;
 mod oracle;
 mod run;
 mod scenario;
@@ -27,7 +28,8 @@ fn no_seed_makes_a_file_claim_more_than_was_recorded() {
     let (mut seed, mut files, mut with_room) = (first, 0, 0);
     while seed == first || Instant::now() < end {
         let again = format!("TRAWL_SIMULATION_SEED={seed} TRAWL_SIMULATION_SECONDS=0");
-        let report = std::panic::catch_unwind(|| run::run(&generate::scenario(seed))).expect(&again);
+        let report =
+            std::panic::catch_unwind(|| run::run(&generate::scenario(seed, seed % 2 == 1))).expect(&again);
         assert!(
             report.violations.is_empty(),
             "{again}\n{}",
@@ -46,7 +48,7 @@ fn seeds_with_rare_cases_hold() {
         4_000_114, 4_000_160, 4_000_304, 4_000_692, 6_000_516, 9_500_207,
     ] {
         assert_eq!(
-            run::run(&generate::scenario(seed)).violations,
+            run::run(&generate::scenario(seed, false)).violations,
             [""; 0],
             "seed {seed}"
         );

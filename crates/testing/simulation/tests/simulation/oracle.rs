@@ -8,10 +8,10 @@ use trawl_artifact::omission::OmissionCause;
 use trawl_control::ArchiveOutcome;
 
 use crate::export::ExportedFile;
-use crate::scenario::Disturbance::{Bulk, FlowFlood, PowerCut, Restart, RingFull};
+use crate::scenario::Disturbance::{Bulk, Churn, FlowFlood, PowerCut, Restart, RingFull};
 use crate::scenario::{
-    Alert, BOOT_NS, Conversation, DATAGRAM_TIMEOUT, MS, Naming, Role, SECOND, Scenario, SentFrame,
-    TCP_TIMEOUT,
+    Alert, BOOT_NS, Conversation, DATAGRAM_TIMEOUT, Disturbance, MS, Naming, Role, SECOND, Scenario,
+    SentFrame, TCP_TIMEOUT,
 };
 use crate::sensor::HISTORY_BYTES;
 use crate::wire::TCP;
@@ -77,6 +77,11 @@ impl<'a> Oracle<'a> {
             .and_then(|()| {
                 if must_be_whole {
                     self.is_whole(file)
+                } else if is_final
+                    && self.is_found_on_disk()
+                    && self.had_room_apart_from(&[RingFull, PowerCut])
+                {
+                    self.lost_only_its_restarts(file)
                 } else {
                     Ok(())
                 }
@@ -241,6 +246,47 @@ impl<'a> Oracle<'a> {
 
     /// Whether the sensor got every frame, and had no reason to give one up.
     pub fn had_room(&self) -> bool {
+        self.had_room_apart_from(&[RingFull, Restart, PowerCut])
+    }
+
+    /// Whether the alert tells where to look on the disk.
+    fn is_found_on_disk(&self) -> bool {
+        self.scenario.has_disk
+            && matches!(self.alert.naming, Naming::Exact | Naming::Outer)
+            && self
+                .alert
+                .flow_start_ns
+                .is_some_and(|ns| ns <= self.flow[0].stamp_ns)
+    }
+
+    /// A restart takes the frames of its own time. A block that is being filled, and the rest of a fragmented packet, get a second.
+    fn lost_only_its_restarts(&self, file: &ExportedFile) -> Finding {
+        let is_near = |frame: &SentFrame| {
+            self.scenario
+                .has(&[Restart], frame.stamp_ns - SECOND..frame.stamp_ns + SECOND)
+        };
+        let mut recorded = self.flow.iter().copied().filter(|frame| !is_near(frame));
+        let timeout = if self.is_tcp {
+            TCP_TIMEOUT
+        } else {
+            DATAGRAM_TIMEOUT
+        };
+        let mut last_ns = self.alert.time_ns.min(self.trigger.stamp_ns);
+        let is_followed = |frame: &&SentFrame| {
+            frame.stamp_ns <= self.trigger.stamp_ns
+                || frame.stamp_ns - std::mem::replace(&mut last_ns, frame.stamp_ns) <= timeout
+        };
+        require(
+            is_near(self.trigger)
+                || recorded
+                    .by_ref()
+                    .take_while(is_followed)
+                    .all(|frame| has(file, frame)),
+            "a restart has cost more than its own time",
+        )
+    }
+
+    fn had_room_apart_from(&self, losses: &[Disturbance]) -> bool {
         let (scenario, own) = (self.scenario, &self.conversation.frames);
         // A later alert shares the file.
         let alerts = scenario
@@ -263,10 +309,11 @@ impl<'a> Oracle<'a> {
             && own.iter().all(|frame| frame.role != Role::Unmirrored)
             && own.iter().map(|frame| frame.bytes.len()).sum::<usize>() <= scenario.max_flow_bytes as usize
             && bytes < HISTORY_BYTES / 2
-            && !scenario.has(&[RingFull, Restart, PowerCut], past.start - 60 * SECOND..u64::MAX)
+            && !scenario.has(losses, past.start - 60 * SECOND..u64::MAX)
             && !scenario.has(&[FlowFlood], past.clone())
+            && (self.is_found_on_disk() || !scenario.has(&[Churn], past.clone()))
             && !(self.conversation.needs_complete_history
-                && (scenario.has(&[Bulk], past) || self.has_overwritten_fragment()))
+                && (scenario.has(&[Bulk, Churn, Restart], past) || self.has_overwritten_fragment()))
     }
 
     /// Whether the whole history was overwritten between two fragments. One that overtook its first is gone then.

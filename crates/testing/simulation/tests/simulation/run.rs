@@ -31,6 +31,7 @@ enum Step<'a> {
 pub struct Report {
     pub violations: Vec<String>,
     pub files: Vec<ExportedFile>,
+    pub files_with_context: Vec<ExportedFile>,
     pub with_room: usize,
 }
 
@@ -63,6 +64,10 @@ fn timeline(scenario: &Scenario) -> Vec<(u64, Step<'_>)> {
         match kind {
             Disturbance::Bulk => all.extend(noise(HISTORY_BYTES * 5 / 4, scenario.queues)),
             Disturbance::FlowFlood => all.extend(noise(FLOW_HISTORY_BYTES, usize::MAX)),
+            Disturbance::Churn => {
+                let steps = (0..).zip(noise(FLOW_HISTORY_BYTES * 5 / 4, usize::MAX));
+                all.extend(steps.map(|(at, (ns, step))| (ns + at / 66 * SECOND, step)));
+            }
             Disturbance::RingFull => {}
             Disturbance::Restart => {
                 all.extend([(period.start, Step::Stop), (period.end, Step::Start)]);
@@ -98,7 +103,7 @@ fn noise(flow: u32) -> Vec<u8> {
 }
 
 pub fn run(scenario: &Scenario) -> Report {
-    let mut sensor = Sensor::start(scenario.queues, &DiskImage::default(), BOOT_NS);
+    let mut sensor = Sensor::start(scenario.queues, scenario.has_disk, &DiskImage::default(), BOOT_NS);
     let (mut report, mut events, mut outcomes, mut synced) =
         (Report::default(), vec![], HashMap::new(), None);
     let (mut now_ns, mut last_ns) = (BOOT_NS, BOOT_NS);
@@ -133,7 +138,12 @@ pub fn run(scenario: &Scenario) -> Report {
             Step::Noise { queue, flow } => sensor.offer(queue, ns, noise(flow), false),
             Step::Alert(alert) => events.push(event(scenario, alert)),
             Step::Export { alert, is_final } => {
-                let file = export(scenario, alert, &sensor.target, ns);
+                let file = export(scenario, alert, &sensor, false, ns);
+                if scenario.has_context {
+                    report
+                        .files_with_context
+                        .extend(export(scenario, alert, &sensor, true, ns));
+                }
                 let oracle = Oracle::new(scenario, alert, outcomes.get(&alert).copied());
                 report.with_room += usize::from(is_final && oracle.had_room());
                 report
@@ -145,11 +155,11 @@ pub fn run(scenario: &Scenario) -> Report {
             Step::Stop => sensor.stop(),
             Step::Kill => sensor.kill(),
             Step::Start => {
-                let mut disk = sensor.disk();
+                let mut disk = sensor.at_kill.take().unwrap_or_else(|| sensor.disk());
                 if let Some(earlier) = synced.take() {
                     disk.tear(&earlier, &mut Rng::with_seed(ns));
                 }
-                sensor = Sensor::start(scenario.queues, &disk, ns);
+                sensor = Sensor::start(scenario.queues, scenario.has_disk, &disk, ns);
             }
         }
     }

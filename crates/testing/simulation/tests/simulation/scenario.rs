@@ -92,6 +92,8 @@ pub enum Disturbance {
     Bulk,
     /// Many short flows overwrite the flow history too.
     FlowFlood,
+    /// The same over ten seconds, so that the disk keeps up.
+    Churn,
     RingFull,
     Restart,
     /// Also tears what was written in the last seconds.
@@ -102,6 +104,10 @@ pub enum Disturbance {
 pub struct Scenario {
     pub queues: usize,
     pub max_flow_bytes: u32,
+    /// Whether the flow history continues on disk.
+    pub has_disk: bool,
+    /// Whether alerts keep their context, and are also exported with it.
+    pub has_context: bool,
     pub conversations: Vec<Conversation>,
     pub alerts: Vec<Alert>,
     pub disturbances: Vec<(Disturbance, Range<u64>)>,

@@ -15,9 +15,9 @@ use trawl_dataplane::ring::flow_history::FlowHistory;
 use trawl_dataplane::ring::history::QueueHistory;
 use trawl_dataplane::ring::queue::{Frame, Losses, ReceivedTotals, Ring};
 use trawl_dataplane::ring::{Guard, OpenRings};
-use trawl_dataplane::{ArchiveTarget, History, SteppedEngine};
-use trawl_history::DiskSpace;
+use trawl_dataplane::{ArchiveTarget, History, PastReader, SteppedEngine};
 use trawl_history::archive::{Archive, ArchiveSettings};
+use trawl_history::{Directory, DiskRing, DiskSpace, FlowStartLimits, RingOwner, Settings};
 
 /// Small, so that little traffic overwrites them.
 pub const HISTORY_BYTES: usize = 1 << 20;
@@ -121,10 +121,32 @@ pub struct Sensor {
     queues: Vec<Arc<Mutex<Queue>>>,
     pub target: ArchiveTarget,
     directory: TempDir,
+    /// A killed process writes nothing more, while a dropped engine does.
+    pub at_kill: Option<DiskImage>,
+}
+
+fn flow_ring(path: &Path) -> Arc<DiskRing> {
+    let settings = Settings {
+        bytes: 128 << 20,
+        max_age: Duration::from_secs(86_400),
+        keep_free_bytes: 0,
+        max_rate: None,
+        max_cpu_percent: 100,
+        cut_off_bytes: None,
+        cut_encrypted: false,
+        key: None,
+        flow_starts: Some(FlowStartLimits { daily_bytes: 1 << 40 }),
+    };
+    let [interface, namespace, name] = ["test0", "test", "test"].map(String::from);
+    Directory::open(path, settings).unwrap().ring(RingOwner {
+        interface,
+        namespace,
+        name,
+    })
 }
 
 impl Sensor {
-    pub fn start(queues: usize, disk: &DiskImage, now_ns: u64) -> Self {
+    pub fn start(queues: usize, has_disk: bool, disk: &DiskImage, now_ns: u64) -> Self {
         let directory = directory();
         for (path, bytes) in &disk.0 {
             let path = directory.path().join(path);
@@ -158,16 +180,36 @@ impl Sensor {
             name: "test".into(),
             uid: String::new(),
         };
-        Self {
-            engine: Some(SteppedEngine::new(rings, &history, now_ns).unwrap()),
-            queues,
-            target: ArchiveTarget {
-                archive: Archive::start(settings).unwrap(),
-                tap: (&tap).into(),
-                interface: "test0".into(),
-            },
-            directory,
+        let target = ArchiveTarget {
+            archive: Archive::start(settings).unwrap(),
+            tap: (&tap).into(),
+            interface: "test0".into(),
+        };
+        let mut engine = SteppedEngine::new(rings, &history, now_ns).unwrap();
+        if has_disk {
+            engine
+                .keep_flows_on_disk(&flow_ring(&directory.path().join("flows")))
+                .unwrap();
         }
+        target.archive.flush(Duration::from_secs(600));
+        if target
+            .archive
+            .resume_state(target.tap)
+            .is_some_and(|state| !state.is_empty())
+        {
+            engine.archive(target.clone(), vec![]).unwrap();
+        }
+        Self {
+            engine: Some(engine),
+            queues,
+            target,
+            directory,
+            at_kill: None,
+        }
+    }
+
+    pub fn past(&self) -> Option<Arc<PastReader>> {
+        self.engine.as_ref().map(SteppedEngine::past)
     }
 
     pub fn offer(&self, queue: usize, stamp_ns: u64, bytes: Vec<u8>, is_lost: bool) {
@@ -198,6 +240,7 @@ impl Sensor {
     }
 
     pub fn kill(&mut self) {
+        self.at_kill = Some(self.disk());
         self.engine = None;
     }
 

@@ -79,6 +79,8 @@ impl TestEngine {
         retention_seconds: u64,
     ) -> Vec<u8> {
         let request = ArchiveRequest {
+            context_of_each_host: false,
+            context_between_hosts: false,
             id: format!("{id:032x}"),
             fingerprint: String::new(),
             time,

@@ -166,6 +166,11 @@ fn check_filter(text: &str, tunnels: bool) -> Result<(), Failure> {
 fn demanded_source(args: &CreateArgs) -> Result<Option<PacketSource>, Failure> {
     let needs_history = args.force || args.duration.get() != Duration::from_secs(1);
     match args.source {
+        _ if args.with_context && needs_history => {
+            Err(Failure::usage("--context cannot be used with --duration")
+                .hint("a context ends ten minutes after its alert"))
+        }
+        _ if args.with_context => Ok(Some(PacketSource::Archive)),
         Some(PacketSource::Archive) if needs_history => Err(Failure::usage(
             "--source archive cannot be used with --duration or --force",
         )
@@ -182,11 +187,14 @@ async fn plan_for(
     tokens: &TokenSource,
 ) -> Result<Plan, Failure> {
     let (namespace, source) = (&cluster.namespace, demanded_source(args)?);
-    let context = match &args.observations {
-        Some(path) => observation_file::context(path, id)?,
+    let (context, gateway) = match &args.observations {
+        Some(path) => (observation_file::context(path, id)?, None),
         None => {
             let gateway = search::Client::new(&args.gateway, tokens, Some(cluster), namespace).await?;
-            gateway.context(id).await?.ok_or_else(|| search::unknown_id(id))?
+            (
+                gateway.context(id).await?.ok_or_else(|| search::unknown_id(id))?,
+                Some(gateway),
+            )
         }
     };
     let client = cluster.client().await?;
@@ -204,7 +212,26 @@ async fn plan_for(
         max_size: args.max_size.as_ref(),
         source,
     };
-    let plan = for_record::plan_with(&context, tap, overrides, Timestamp::now())?;
+    let mut plan = for_record::plan_with(&context, tap, overrides, Timestamp::now());
+    let has_flow = plan.as_ref().is_ok_and(|plan| plan.reach == Reach::Whole);
+    if let Some(gateway) = gateway.filter(|_| !has_flow && source != Some(PacketSource::History)) {
+        for alert in for_record::alerts_of_flow(&context).filter_map(|alert| alert.parse::<Id>().ok()) {
+            let export = gateway
+                .context(alert)
+                .await?
+                .map(|context| for_record::plan_with(&context, tap, overrides, Timestamp::now()));
+            let is_stored = |export: &Plan| {
+                export.job.spec.is_from_archive() && matches!(export.reach, Reach::Whole | Reach::Part)
+            };
+            if let Some(export) = export.and_then(Result::ok).filter(is_stored) {
+                output::note(&format!("The archive has this flow for the alert {alert}."));
+                plan = Ok(export);
+                break;
+            }
+        }
+    }
+    let mut plan = plan?;
+    plan.job.spec.with_context = args.with_context.then_some(true);
     match plan.reach {
         Reach::Whole => output::note(&plan.verdict),
         Reach::Gone if !args.force && !plan.job.spec.is_from_archive() => {
@@ -253,6 +280,7 @@ async fn job_on_tap(args: &CreateArgs, client: &Client, namespace: &str) -> Resu
         deduplication_key: None,
         for_event: None,
         from_archive: None,
+        with_context: None,
         other_flows_pre_trigger: None,
     };
     Ok(CaptureJob {

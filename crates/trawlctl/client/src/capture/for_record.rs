@@ -4,6 +4,7 @@ mod archive;
 mod caveats;
 mod event;
 mod reach;
+mod related;
 mod size;
 #[cfg(test)]
 mod tests;
@@ -28,6 +29,7 @@ use crate::search::describe::visible;
 use crate::tap::report_of;
 
 pub use reach::Reach;
+pub use related::alerts_of_flow;
 use size::FlowSize;
 
 /// Covers the time until the job is created, and small differences between clocks.
@@ -180,6 +182,7 @@ pub fn plan_with(
         deduplication_key: None,
         for_event: None,
         from_archive: None,
+        with_context: None,
         other_flows_pre_trigger: None,
     };
     let unnamed = event::name_in(&mut spec, record).err();
@@ -215,7 +218,7 @@ impl Plan {
     /// What the job that the API server has created will miss although the plan has it.
     pub fn warnings(&self, created: &CaptureJob) -> Vec<String> {
         if self.job.spec.is_from_archive() {
-            return Vec::from_iter(archive::pruned_warning(created));
+            return Vec::from_iter(archive::pruned_warning(&self.job, created));
         }
         let back = created.spec.effective_pre_trigger();
         let begins = created

@@ -240,6 +240,10 @@ pub struct CreateArgs {
     /// --force or a longer --duration, the default is the history
     #[arg(long, value_enum, requires = "record")]
     pub source: Option<PacketSource>,
+    /// With --for: add the starts of the other flows of the alert's hosts, from ten minutes before it to ten minutes after
+    /// it. The flow comes from the archive. --context without a value means the same
+    #[arg(long = "with-context", requires = "record", conflicts_with_all = ["source", "force"])]
+    pub with_context: bool,
     /// With --for: capture from the packet history even if the flow is no longer in it
     #[arg(long, requires = "record")]
     pub force: bool,

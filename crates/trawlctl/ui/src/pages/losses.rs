@@ -69,6 +69,7 @@ fn shortfalls(manifest: &Manifest) -> impl Iterator<Item = String> {
         matches!(
             period.cause,
             OmissionCause::NotArchived
+                | OmissionCause::NotRecorded
                 | OmissionCause::SequenceGap
                 | OmissionCause::OpeningMissing
                 | OmissionCause::OnlyLoggedPacket

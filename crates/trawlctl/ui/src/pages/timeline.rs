@@ -66,6 +66,7 @@ impl Window {
                 omission.cause,
                 OmissionCause::LinkDown
                     | OmissionCause::NotArchived
+                    | OmissionCause::NotRecorded
                     | OmissionCause::OpeningMissing
                     | OmissionCause::Unknown
             )

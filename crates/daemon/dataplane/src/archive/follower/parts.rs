@@ -8,17 +8,17 @@ use std::time::{Duration, Instant};
 use trawl_control::{CaptureMode, OmissionCause};
 use trawl_filter::timeouts;
 use trawl_history::archive::{Deposit, FlowPart, Gap, TapKey};
-use trawl_history::{Packet, RingAndNic};
+use trawl_history::{Packet, RingAndNic, Stage};
 use trawl_proof::{ConnectionState, FlowKind};
 
-use super::Follower;
+use super::{Follower, OpenFlow};
 use crate::archive::{REORDER_NS, SAME_STAMP_NS, gaps, proof_frame};
 use crate::capture::loss_samples::LossSamples;
 use crate::capture::statistics::MeasuredLosses;
 use crate::ring::queue::Frame;
 
 /// How long a silent connection is followed while it is open: a little longer than hosts wait with a keep-alive.
-const OPEN_TIMEOUT: Duration = Duration::from_secs(7500);
+pub(super) const OPEN_TIMEOUT: Duration = Duration::from_secs(7500);
 /// Each deposit can cost two pages of the disk. So frames wait for a quarter of the time since the last event, up to this.
 const MAX_DELAY: Duration = Duration::from_secs(60);
 /// Frames after a reset may refute the end that is stored, so they wait only this long.
@@ -79,7 +79,7 @@ impl Follower {
         }
         let timeout = match self.connection.state() {
             ConnectionState::Finished => timeouts::CLOSED_CONNECTION,
-            ConnectionState::Open if !self.is_full() => OPEN_TIMEOUT,
+            _ if self.is_open() && !self.is_full() => OPEN_TIMEOUT,
             _ if self.kind == FlowKind::Tcp => timeouts::CONNECTION,
             _ => timeouts::CONNECTIONLESS,
         };
@@ -105,10 +105,23 @@ impl Follower {
         self.end_ns > tap.reached_ns
     }
 
-    /// The last deposit, when the tap closes.
-    pub fn close(mut self, tap: &TapState) -> Option<Deposit> {
-        self.end_ns = self.end_ns.min(tap.reached_ns);
-        (!self.is_idle() && self.past.is_none()).then(|| self.deposit(tap, false))
+    /// Whether its connection is open. After a restart, no frame may have shown that yet.
+    pub(super) fn is_open(&self) -> bool {
+        match self.connection.state() {
+            ConnectionState::Unestablished => self.resumed == Some(true),
+            state => state == ConnectionState::Open,
+        }
+    }
+
+    /// The last deposit when the tap closes, and what a later daemon needs to go on.
+    pub fn close(mut self, tap: &TapState) -> (Option<Deposit>, Option<OpenFlow>) {
+        let end_ns = self.end_ns;
+        // A flow that goes on also stores its silence, so that its gap is only that of the restart.
+        let is_due = self.past.is_none() && (!self.is_idle() || self.open_flow().is_some());
+        self.end_ns = end_ns.min(tap.reached_ns);
+        let deposit = is_due.then(|| self.deposit(tap, false));
+        self.end_ns = end_ns;
+        (deposit, self.open_flow())
     }
 
     /// The only deposit of an event whose flow is not known.
@@ -154,14 +167,26 @@ impl Follower {
             period.end,
         );
 
-        let mut parts = self.divide(packets, &period, &gaps);
+        let mut parts = divide(&self.empty_part(period.clone()), packets, &gaps);
         if self.connection.has_opening() == Some(true) {
             self.loss_lead_ns = 0;
         } else if self.kind == FlowKind::Tcp {
             self.incomplete_from_ns = 0;
         }
         let concerned = period.start.saturating_sub(take(&mut self.loss_lead_ns))..period.end;
-        let (lost, last) = (tap.losses(&concerned), parts.len() - 1);
+        let (mut lost, last) = (tap.losses(&concerned), parts.len() - 1);
+        for loss in take(&mut self.earlier_losses) {
+            let total = if loss.stage == Stage::Nic {
+                &mut lost.nic
+            } else {
+                &mut lost.ring
+            };
+            if loss.from_ns < concerned.end && loss.until_ns >= concerned.start {
+                *total = total
+                    .zip(loss.packets)
+                    .map(|(total, more)| total.saturating_add(more));
+            }
+        }
         (parts[0].lost_ring, parts[0].lost_nic) = (lost.ring, lost.nic);
         let is_closed = matches!(
             self.connection.state(),
@@ -233,23 +258,25 @@ impl Follower {
             ..FlowPart::default()
         }
     }
+}
 
-    /// Divides a period into one or more parts, each between two different stamps.
-    fn divide(&self, packets: &[Packet<'_>], period: &Range<u64>, gaps: &[Gap]) -> Vec<FlowPart> {
-        let part = |packets: &[Packet<'_>], period: Range<u64>| FlowPart {
-            gaps: gaps::of_part(gaps, &period),
-            records: packets.into(),
-            ..self.empty_part(period)
-        };
-        let (mut parts, mut first, mut from_ns, mut bytes) = (Vec::new(), 0, period.start, 0);
-        for (at, packet) in packets.iter().enumerate() {
-            if bytes >= FlowPart::FULL_BYTES && packet.stamp_ns > packets[at - 1].stamp_ns.max(from_ns) {
-                parts.push(part(&packets[first..at], from_ns..packet.stamp_ns));
-                (first, from_ns, bytes) = (at, packet.stamp_ns, 0);
-            }
-            bytes += packet.bytes.len();
+/// Divides an empty part, with these packets and gaps, into one or more parts, each between two different stamps.
+pub(in crate::archive) fn divide(empty: &FlowPart, packets: &[Packet<'_>], gaps: &[Gap]) -> Vec<FlowPart> {
+    let period = &empty.period;
+    let part = |packets: &[Packet<'_>], period: Range<u64>| FlowPart {
+        gaps: gaps::of_part(gaps, &period),
+        records: packets.into(),
+        period,
+        ..empty.clone()
+    };
+    let (mut parts, mut first, mut from_ns, mut bytes) = (Vec::new(), 0, period.start, 0);
+    for (at, packet) in packets.iter().enumerate() {
+        if bytes >= FlowPart::FULL_BYTES && packet.stamp_ns > packets[at - 1].stamp_ns.max(from_ns) {
+            parts.push(part(&packets[first..at], from_ns..packet.stamp_ns));
+            (first, from_ns, bytes) = (at, packet.stamp_ns, 0);
         }
-        parts.push(part(&packets[first..], from_ns..period.end));
-        parts
+        bytes += packet.bytes.len();
     }
+    parts.push(part(&packets[first..], from_ns..period.end));
+    parts
 }

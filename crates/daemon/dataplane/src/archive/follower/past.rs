@@ -1,18 +1,23 @@
-//! Puts together the past of a flow: first from the complete history of each queue, then from the flow history.
+//! Puts together the past of a flow: first from the complete history of each queue, then from the flow history in memory, and
+//! from disk if these do not reach its beginning.
 
+use std::collections::HashSet;
 use std::mem::take;
 use std::ops::Range;
 
 use trawl_control::{ArchiveEvent, OmissionCause};
 use trawl_history::Packet;
-use trawl_history::archive::Gap;
-use trawl_proof::{Connection, Decoder, FlowKind, Frame};
+use trawl_history::archive::{Gap, Records};
+use trawl_proof::{Connection, Decoder, FlowKind, Frame, Periods};
 
-use super::{Follower, STAMP_DELAY_NS, UNSEEN_START_NS};
-use crate::archive::flow_starts::FlowStarts;
-use crate::archive::messages::QueuePast;
+use super::{Follower, STAMP_DELAY_NS, UNSEEN_START_NS, flow_of};
+use crate::archive::assembly::identity;
+use crate::archive::messages::{QueuePast, bytes_of};
 use crate::archive::{REORDER_NS, SAME_STAMP_NS, gaps, limit, proof_frame, start};
 use crate::clock::EVENT_PRECISION_NS;
+use crate::past::flows_in_memory::FlowsInMemory;
+use crate::past::flows_on_disk::{FlowQuery, FoundFlow};
+use crate::past::without;
 use crate::ring::flow_history::whole_second;
 
 /// What the flow history may add when the later frames have taken all the room. The start of a flow is smaller.
@@ -24,6 +29,17 @@ pub(super) struct PendingPast {
     seams_ns: Vec<Option<u64>>,
     /// Events that want to join.
     pub deferred: Vec<ArchiveEvent>,
+    /// A copy, because the flow history goes on evicting while the disk is read.
+    memory: Option<FlowStart>,
+}
+
+/// What the flow history in memory had of a flow before the complete history.
+#[derive(Default)]
+struct FlowStart {
+    records: Records,
+    bulk: Vec<Range<u64>>,
+    sure_from_ns: u64,
+    unbroken_from_ns: u64,
 }
 
 impl PendingPast {
@@ -32,7 +48,12 @@ impl PendingPast {
             event_ns,
             seams_ns: vec![None; queues],
             deferred: Vec::new(),
+            memory: None,
         }
+    }
+
+    pub fn buffered_bytes(&self) -> usize {
+        bytes_of(&self.deferred) + self.memory.as_ref().map_or(0, |memory| memory.records.bytes())
     }
 
     pub fn awaits_queues(&self) -> bool {
@@ -46,6 +67,48 @@ impl PendingPast {
 
 fn size(packet: &Packet<'_>) -> usize {
     packet.bytes.len()
+}
+
+fn in_order<'a>(earlier: impl Iterator<Item = Packet<'a>>, later: &'a Records) -> Vec<Packet<'a>> {
+    let mut all = Vec::from_iter(earlier.chain(later.packets()));
+    all.sort_by_key(|packet| packet.stamp_ns);
+    all
+}
+
+/// What the frames of a flow show of its numbers.
+struct Numbers {
+    /// Whether they begin with the handshake of their only connection.
+    has_handshake: bool,
+    has_opening: bool,
+    /// The beginning of the first hole in sequence numbers, and in fragments.
+    hole_ns: u64,
+    fragment_hole_ns: u64,
+}
+
+impl Numbers {
+    fn of(packets: &[Packet<'_>], from_ns: u64) -> Self {
+        let (mut decoder, mut connection) = (Decoder::default(), Connection::default());
+        let (mut openings, mut has_handshake) = (Vec::new(), false);
+        for packet in packets.iter().filter(|packet| packet.stamp_ns >= from_ns) {
+            // What a mirror has sliced off says nothing about the histories.
+            let frame = Frame {
+                wire_length: u32::MAX,
+                ..proof_frame(packet)
+            };
+            if let Some(segment) = decoder.add(frame) {
+                openings.extend(connection.add(segment));
+                has_handshake |= connection.has_handshake()
+                    && matches!(openings[..], [syn] if syn.stamp_ns <= from_ns + SAME_STAMP_NS);
+            }
+        }
+        let first = |holes: Vec<Range<u64>>| holes.iter().map(|hole| hole.start).fold(u64::MAX, u64::min);
+        Self {
+            has_handshake,
+            has_opening: connection.has_opening() == Some(true),
+            hole_ns: first(connection.take_holes(u64::MAX)),
+            fragment_hole_ns: first(decoder.take_holes(u64::MAX)),
+        }
+    }
 }
 
 impl Follower {
@@ -112,32 +175,100 @@ impl Follower {
     /// The period that it needs from the flow history, which may be empty. `None` unless its past can be finished now
     /// that all queues have come to this time.
     pub fn wanted_flow_start(&self, reached_ns: u64) -> Option<Range<u64>> {
-        let past = self.past.as_ref().filter(|past| !past.awaits_queues())?;
+        let past = self
+            .past
+            .as_ref()
+            .filter(|past| !past.awaits_queues() && past.memory.is_none())?;
         (reached_ns > past.seam_ns().max(past.event_ns + 2 * REORDER_NS))
             .then(|| self.from_ns..past.seam_ns())
     }
 
-    /// Adds the frames of the flow history, and decides where the flow begins and what it lacks.
-    pub fn finish_past(&mut self, starts: &FlowStarts) {
-        let Some(past) = self.past.take() else { return };
-        let (later, mut packets) = (take(&mut self.records), self.read_flow_start(&past, starts));
-        let with_later = |earlier: &[_]| {
-            let mut all = Vec::from_iter(earlier.iter().copied().chain(later.packets()));
-            all.sort_by_key(|packet| packet.stamp_ns);
-            all
+    /// Copies its frames from the flow history in memory.
+    pub fn add_flow_start(&mut self, flows: &FlowsInMemory) {
+        let Some(mut past) = self.past.take() else { return };
+        let from_ns = self.from_ns;
+        let period = |queue: usize| from_ns..past.seams_ns[queue].unwrap_or(0);
+        let marks = flows.bulk_marks(self.tag).into_iter();
+        let bulk = marks.filter_map(|(queue, ns)| gaps::overlap(&(ns..whole_second(ns).end), &period(queue)));
+        let mut start = FlowStart {
+            records: Records::default(),
+            bulk: bulk.collect(),
+            sure_from_ns: flows.history.sure_from_ns.min(past.seam_ns()),
+            unbroken_from_ns: flows.history.unbroken_from_ns,
         };
-        if let Some(start_ns) = self.find_start(&with_later(&packets), past.event_ns) {
+        for (queue, record) in flows.records(self.tag) {
+            if !record.marks_bulk && period(queue).contains(&record.frame.stamp_ns) {
+                self.vlans.observe(record.frame.bytes, &self.flow.vlans);
+                start.records.push(&record.frame.packet(self.snaplen()));
+            }
+        }
+        past.memory = Some(start);
+        self.past = Some(past);
+    }
+
+    /// What it needs from disk. `None` if memory has the flow from its beginning, or lacks only bulk that no ring has.
+    pub fn wanted_from_disk(&self, disk_has_bulk: bool) -> Option<FlowQuery> {
+        let past = self.past.as_ref()?;
+        let memory = past.memory.as_ref()?;
+        let packets = in_order(
+            memory.records.packets().filter(|packet| self.has(packet)),
+            &self.records,
+        );
+        let found_ns = self.find_start(&packets, past.event_ns);
+        let start_ns = found_ns.unwrap_or(self.from_ns);
+        let numbers = Numbers::of(&packets, start_ns);
+        let lacks_opening = found_ns.is_some() && self.kind == FlowKind::Tcp && !numbers.has_opening;
+        let lacks_start = start_ns < self.recorded_from_ns(memory, &numbers, start_ns);
+        let lacks_bulk =
+            memory.bulk.iter().any(|bulk| bulk.end > start_ns) || numbers.fragment_hole_ns < past.seam_ns();
+        (lacks_opening || lacks_start || (lacks_bulk && disk_has_bulk)).then(|| FlowQuery {
+            flow: flow_of(&self.flow),
+            start_ns,
+            may_begin_earlier: found_ns.is_some() && (self.kind != FlowKind::Tcp || !numbers.has_handshake),
+            starts_until_ns: memory.sure_from_ns,
+            until_ns: past.seam_ns(),
+            event_ns: past.event_ns,
+            max_bytes: self.max_bytes(),
+            snaplen: self.snaplen(),
+        })
+    }
+
+    /// The time from which memory vouches for every frame of the flow, apart from marked bulk and later fragments.
+    fn recorded_from_ns(&self, memory: &FlowStart, numbers: &Numbers, from_ns: u64) -> u64 {
+        // The queues of both directions have kept such a connection since its first frames.
+        let is_unbroken = self.kind == FlowKind::Tcp
+            && numbers.has_handshake
+            && from_ns >= memory.unbroken_from_ns
+            && numbers.hole_ns >= memory.sure_from_ns;
+        if is_unbroken { from_ns } else { memory.sure_from_ns }
+    }
+
+    /// Adds the frames of the flow history and of the disk, and decides where the flow begins and what it lacks.
+    pub fn finish_past(&mut self, disk: FoundFlow) {
+        let Some(mut past) = self.past.take() else { return };
+        let (later, memory) = (take(&mut self.records), past.memory.take().unwrap_or_default());
+        let mut packets = self.earlier_packets(&memory.records, &disk, &later);
+        if let Some(start_ns) = self.find_start(&in_order(packets.iter().copied(), &later), past.event_ns) {
             (self.start_ns, self.from_ns, self.loss_lead_ns) = (start_ns, start_ns, UNSEEN_START_NS);
         }
         packets.retain(|packet| packet.stamp_ns >= self.from_ns);
+        // The limit must not pass for a hole in the histories, so this comes first.
+        let unsure = self.unsure_periods(
+            &past,
+            &memory,
+            &disk,
+            &in_order(packets.iter().copied(), &later),
+            &later,
+        );
         let room = self.room.unwrap_or(0).max(START_BYTES.min(self.max_bytes() / 8));
         self.gaps
             .extend(limit::apply(&mut packets, past.event_ns, room, size));
+        self.gaps.extend(unsure);
         self.room = self
             .room
             .map(|room| room.saturating_sub(packets.iter().map(size).sum()));
 
-        let mut packets = with_later(&packets);
+        let mut packets = in_order(packets.into_iter(), &later);
         // The first live frames were taken before the past showed the VLANs of the flow.
         packets.retain(|packet| {
             packet.stamp_ns >= self.from_ns && self.vlans.belongs(packet.bytes, &self.flow.vlans)
@@ -146,73 +277,81 @@ impl Follower {
             .last()
             .map_or(0, |last| last.stamp_ns)
             .max(self.last_frame.wall_ns);
-        let recorded_from_ns = self.recorded_from_ns(&packets, past.seam_ns(), starts);
-        self.gaps.push(Gap::new(
-            OmissionCause::OnlyFlowStarts,
-            self.from_ns..recorded_from_ns,
-        ));
         gaps::join(&mut self.gaps, 0);
+        self.gaps.retain(|gap| gap.period.end > self.from_ns);
         self.note_cuts(past.event_ns);
         self.records = packets[..].into();
+        self.earlier_losses = disk.losses;
     }
 
-    /// The time from which the histories vouch for every frame of the flow, apart from marked bulk.
-    fn recorded_from_ns(&self, packets: &[Packet<'_>], seam_ns: u64, starts: &FlowStarts) -> u64 {
-        if seam_ns <= self.from_ns {
-            return seam_ns;
-        }
-        let (mut decoder, mut connection) = (Decoder::default(), Connection::default());
-        let (mut openings, mut has_handshake) = (Vec::new(), false);
-        for segment in packets
-            .iter()
-            // What a mirror has sliced off says nothing about the histories.
-            .filter_map(|packet| {
-                decoder.add(Frame {
-                    wire_length: u32::MAX,
-                    ..proof_frame(packet)
-                })
-            })
-        {
-            openings.extend(connection.add(segment));
-            has_handshake |= connection.has_handshake()
-                && matches!(openings[..], [syn] if syn.stamp_ns <= self.from_ns + SAME_STAMP_NS);
-        }
-        let sure_from_ns = starts.history.sure_from_ns.min(seam_ns);
-        let is_any_before = |holes: Vec<Range<u64>>, ns: u64| holes.iter().any(|hole| hole.start < ns);
-        if is_any_before(decoder.take_holes(u64::MAX), seam_ns) {
-            // Later fragments share the allowance of their two hosts, so no mark says that this flow lacks some.
-            seam_ns
-        } else if self.kind == FlowKind::Tcp
-            && has_handshake
-            && self.from_ns >= starts.history.unbroken_from_ns
-            && !is_any_before(connection.take_holes(u64::MAX), sure_from_ns)
-        {
-            // The queues of both directions have kept the connection since its first frames.
-            self.from_ns
-        } else {
-            sure_from_ns
-        }
-    }
-
-    /// The frames from before the complete history, in order. Notes the bulk that they lack.
-    fn read_flow_start<'a>(&mut self, past: &PendingPast, starts: &'a FlowStarts) -> Vec<Packet<'a>> {
-        let from_ns = self.from_ns;
-        let period = |queue: usize| from_ns..past.seams_ns[queue].unwrap_or(0);
-        for (queue, ns) in starts.bulk_marks(self.tag) {
-            let bulk = gaps::overlap(&(ns..whole_second(ns).end), &period(queue));
-            self.gaps
-                .extend(bulk.map(|bulk| Gap::new(OmissionCause::OnlyFlowStarts, bulk)));
-        }
-        let mut packets = Vec::from_iter(starts.records(self.tag).filter_map(|(queue, record)| {
-            let packet = record.frame.packet(self.snaplen());
-            (!record.marks_bulk && period(queue).contains(&packet.stamp_ns)).then_some(packet)
-        }));
-        for packet in &packets {
-            self.vlans.observe(packet.bytes, &self.flow.vlans);
+    /// The frames from before the complete history, each once and in order.
+    fn earlier_packets<'a>(
+        &mut self,
+        memory: &'a Records,
+        disk: &'a FoundFlow,
+        later: &Records,
+    ) -> Vec<Packet<'a>> {
+        let (mut packets, counted) = (Vec::from_iter(memory.packets()), gaps::periods(&self.gaps));
+        for records in disk.records.iter().filter(|records| records.bytes() > 0) {
+            let known: HashSet<_> = packets
+                .iter()
+                .copied()
+                .chain(later.packets())
+                .map(identity)
+                .collect();
+            let new = records.packets().filter(|packet| {
+                !known.contains(&identity(*packet))
+                    && !counted.overlaps(&(packet.stamp_ns..packet.stamp_ns + 1))
+            });
+            let new = Vec::from_iter(new);
+            new.iter()
+                .for_each(|packet| self.vlans.observe(packet.bytes, &self.flow.vlans));
+            packets.extend(new);
         }
         packets.retain(|packet| self.has(packet));
         packets.sort_by_key(|packet| packet.stamp_ns);
         packets
+    }
+
+    /// The periods before the complete history for which no store vouches. `packets` are those of all stores.
+    fn unsure_periods(
+        &self,
+        past: &PendingPast,
+        memory: &FlowStart,
+        disk: &FoundFlow,
+        packets: &[Packet<'_>],
+        later: &Records,
+    ) -> Vec<Gap> {
+        let whole = Periods::from_iter(disk.whole.iter().cloned());
+        let mut thin = Vec::from_iter(memory.bulk.iter().chain(&disk.bulk).cloned());
+        let mut unrecorded = Vec::new();
+        if self.from_ns < past.seam_ns() {
+            let numbers = Numbers::of(packets, self.from_ns);
+            let in_memory = (disk.bytes() > 0)
+                .then(|| Numbers::of(&in_order(memory.records.packets(), later), self.from_ns));
+            let before_memory = self.from_ns
+                ..self.recorded_from_ns(memory, in_memory.as_ref().unwrap_or(&numbers), self.from_ns);
+            let stored = Periods::from_iter(disk.starts.iter().chain(&disk.whole).cloned());
+            unrecorded = stored.missing_in(&before_memory);
+            // Before the oldest record, the histories are merely too short.
+            if self.resumed.is_none()
+                && unrecorded
+                    .first()
+                    .is_some_and(|first| first.start == self.from_ns)
+            {
+                thin.push(unrecorded.remove(0));
+            }
+            if numbers.fragment_hole_ns < past.seam_ns() {
+                // Later fragments share the allowance of their two hosts, so no mark says that this flow lacks some.
+                thin.push(self.from_ns..past.seam_ns());
+            }
+        }
+        let of_cause =
+            |cause, periods: Vec<Range<u64>>| periods.into_iter().map(move |period| Gap::new(cause, period));
+        of_cause(OmissionCause::OnlyFlowStarts, without(thin, &whole))
+            .chain(of_cause(OmissionCause::NotRecorded, unrecorded))
+            .chain(of_cause(OmissionCause::FlowLimit, disk.cuts.clone()))
+            .collect()
     }
 
     /// Where the flow begins, behind earlier connections. `None` for a follower that continues another one.

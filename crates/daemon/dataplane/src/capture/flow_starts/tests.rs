@@ -6,7 +6,8 @@ use trawl_filter::Filter;
 use trawl_pcapng::write::WrittenPacket;
 
 use super::*;
-use crate::ring::flow_history::{Chunk, Record};
+use crate::past::starts::read_memory;
+use crate::ring::flow_history::{Chunk, Record, Snapshot};
 
 const SECOND_NS: u64 = 1_000_000_000;
 
@@ -64,13 +65,14 @@ fn read(snapshot: &Snapshot, is_event: bool, packets: u64) -> Option<(Vec<u64>, 
         others_from_ns: 20 * SECOND_NS,
         until_ns: u64::MAX,
     };
-    let collector = Collector::new(
+    let mut collector = Collector::new(
         &spec,
         is_event.then_some(&past),
         10 * SECOND_NS..30 * SECOND_NS,
         packets * 250,
     );
-    let part = collector.read(snapshot)?;
+    let offered = read_memory(snapshot, &Periods::default(), &mut collector);
+    let part = collector.finish(&offered)?;
     let seconds = WrittenPacket::each(&part.blocks).map(|packet| packet.timestamp_ns / SECOND_NS);
     let stated = part
         .omissions

@@ -8,6 +8,7 @@ use trawl_control::StopReason;
 use super::ReceiveLoop;
 use crate::capture::loss_samples::LossSample;
 use crate::clock;
+use crate::disk_history::losses::losses_between;
 use crate::disk_history::sink::DiskSink;
 use crate::feed::direct::DirectFeed;
 
@@ -65,16 +66,14 @@ impl ReceiveLoop {
         }
     }
 
-    /// Sends the archiver what it still waits for.
+    /// Completes the flow history, and sends the archiver what it still waits for.
     pub(super) fn end_archive(&mut self, now: u64) {
-        if self.archive.is_some() {
-            while self.look_back() {}
-            let is_drained = self.receive().frames == 0;
-            self.deliver_arrived();
-            let live_ns = self.live_until_ns(now, is_drained);
-            self.complete_flows(live_ns + u64::from(is_drained), now);
-            self.archive = None;
-        }
+        while self.look_back() {}
+        let is_drained = self.receive().frames == 0;
+        self.deliver_arrived();
+        let live_ns = self.live_until_ns(now, is_drained);
+        self.complete_flows(live_ns + u64::from(is_drained), now);
+        self.archive = None;
     }
 
     fn tick(&mut self, now: u64) {
@@ -124,7 +123,7 @@ impl ReceiveLoop {
         let losses = self.ring.losses();
         let history = self.history.state();
         let mut report = self.totals.report();
-        report.at_ns = now;
+        let read_ns = std::mem::replace(&mut report.at_ns, now).min(now);
         report.history = history;
         self.flows
             .index
@@ -133,9 +132,9 @@ impl ReceiveLoop {
             Ok(losses) => {
                 self.samples.add(now, losses);
                 let before = std::mem::replace(&mut report.losses, losses);
-                if (before.ring, before.nic) != (losses.ring, losses.nic) {
-                    self.flows.note_loss(now);
-                }
+                let sample = |at_ns, losses| LossSample { at_ns, losses };
+                losses_between(sample(read_ns, before), sample(now, losses))
+                    .for_each(|loss| self.flows.note_loss(loss));
                 if let Some(disk) = &mut self.disk {
                     disk.count_losses(now..clock::realtime_ns(), losses, &self.pool);
                 }

@@ -52,6 +52,7 @@ fn event(frame: &[u8], start_ns: u64, time_ns: u64) -> ArchiveEvent {
         },
         description: String::new(),
         hints: Default::default(),
+        context: Default::default(),
     }
 }
 
@@ -310,7 +311,8 @@ fn lost_part_is_a_gap_and_a_small_file_keeps_the_event() {
     alert[0].terms.max_flow_bytes = 1 << 20;
     assert_eq!(sensor.archive(&alert), Whole);
     let stored = sensor.stored(&alert[0]);
-    for lost in 0..stored.parts.len() {
+    // Without the part that has only the silence before the stop, the file merely ends sooner.
+    for lost in (0..stored.parts.len()).filter(|at| stored.parts[*at].records.bytes() > 0) {
         let mut rest = stored.clone();
         rest.parts.remove(lost);
         let export = Export::of(&rest, &spec(""));

@@ -12,6 +12,7 @@ const FRAMES: u64 = 30_000;
 fn record(queues: usize, history_frames: u64, max_rate: Option<u64>) -> (Vec<Read>, u64) {
     let path = tempfile::tempdir().unwrap();
     let settings = Settings {
+        flow_starts: None,
         bytes: Settings::MIN_BYTES,
         max_age: Duration::from_secs(3600),
         keep_free_bytes: 0,

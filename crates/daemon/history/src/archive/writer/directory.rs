@@ -77,6 +77,7 @@ impl Writer {
             tracing::warn!(directory = %path.display(), "archive.json is missing or damaged; flows may expire late, and earlier losses are not listed");
             self.archive.state.lock().saved.clock = RetentionClock::new(newest, wall);
         }
+        self.load_resume_states()?;
         for group in groups {
             let names = SegmentName::list(&path.join(group.to_string())).unwrap_or_else(|error| {
                 tracing::error!(%group, %error, "cannot read a directory of the archive; its flows will not expire");

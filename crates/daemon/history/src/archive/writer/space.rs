@@ -13,7 +13,6 @@ use crate::archive::segment::events_in;
 use crate::archive::{ArchiveSettings, fairness};
 use crate::{DiskSpace, FileSystem};
 
-const MAX_DEFAULT_RESERVE: u64 = 10 << 30;
 /// More than the index and the summary of a segment take.
 const SEAL_BYTES: u64 = 256 << 10;
 
@@ -40,11 +39,7 @@ impl Space {
             DiskSpace::Percent(_) if disk.is_in_memory => ArchiveSettings::MIN_BYTES,
             size => size.bytes(disk.bytes).max(ArchiveSettings::MIN_BYTES),
         };
-        let reserve = settings
-            .keep_free
-            .map_or((disk.bytes / 10).min(MAX_DEFAULT_RESERVE), |own| {
-                own.bytes(disk.bytes)
-            });
+        let reserve = ArchiveSettings::reserve_bytes(settings.keep_free, disk.bytes);
         let limit_bytes = size.min(peak_bytes.max(used + disk.free_bytes.saturating_sub(reserve)));
         let directory = settings.directory.display();
         // The free space changes all the time, so it is a problem only when it is about to cost flows.

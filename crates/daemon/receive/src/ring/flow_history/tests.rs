@@ -112,7 +112,12 @@ fn period_is_not_sure_before_a_loss_or_while_a_queue_lags() {
     assert_eq!(sure_from_ns(), 20);
     fill(&history, second, 29..30);
     assert_eq!(sure_from_ns(), 1);
-    history.note_loss(9);
+    history.note_loss(Loss {
+        stage: trawl_history::Stage::ReceiveRing,
+        from_ns: 8,
+        until_ns: 9,
+        packets: Some(1),
+    });
     assert_eq!(sure_from_ns(), 9);
 }
 

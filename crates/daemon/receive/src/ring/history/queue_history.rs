@@ -116,6 +116,7 @@ impl QueueHistory {
             length: rest.len(),
             padding: record::padding(self.filled + HEADER_BYTES + rest.len(), self.open.len()),
             unfinished_checksum: frame.unfinished_checksum,
+            marks_bulk: false,
         };
         self.open[self.filled..][..HEADER_BYTES].copy_from_slice(&header.to_bytes());
         self.filled += HEADER_BYTES;

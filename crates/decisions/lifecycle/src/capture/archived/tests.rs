@@ -133,3 +133,26 @@ fn only_a_whole_ended_or_idle_flow_covers_its_window() {
         assert!(found.message.contains(words), "{}", found.message);
     }
 }
+
+#[test]
+fn export_with_context_needs_both_its_flow_and_its_context() {
+    for (of_context, expected) in [(None, "Failed"), (Some(9), "Failed"), (Some(8), "Completed")] {
+        let (mut fixture, mut artifact) = (export(), verified(Outcome::Succeeded));
+        fixture.spec.with_context = Some(true);
+        (artifact.archive, artifact.packet_count) = (Some(ArchivePart::default()), 9);
+        artifact.context = of_context.map(|packets| ContextPart {
+            hosts: Vec::new(),
+            from: at(0),
+            until: at(1),
+            requested_until: at(1),
+            flow_from: at(0),
+            packets,
+            gaps: Vec::new(),
+        });
+        fixture.artifact = ArtifactFact::Verified(artifact.into());
+        assert_eq!(
+            fixture.decide().status.unwrap().phase.unwrap().to_string(),
+            expected
+        );
+    }
+}

@@ -206,6 +206,7 @@ fn event(number: u32, frame: &[u8], start_ns: u64, time_ns: u64) -> ArchiveEvent
         },
         description: "x".repeat(DESCRIPTION_BYTES),
         hints: Default::default(),
+        context: Default::default(),
     }
 }
 

@@ -117,12 +117,17 @@ fn export(mut plan: Plan, found: Judgement, max_size: Option<&ByteSize>, size: O
 }
 
 /// An API server drops a field that its CRD lacks, and reports no error.
-pub fn pruned_warning(created: &CaptureJob) -> Option<String> {
-    (!created.spec.is_from_archive()).then(|| {
-        "the CRD of this installation is older than trawlctl and has dropped spec.fromArchive, so the capture will not \
-         have the archived flow; upgrade the CRDs, or use --source history"
-            .into()
-    })
+pub fn pruned_warning(wanted: &CaptureJob, created: &CaptureJob) -> Option<String> {
+    let dropped = if !created.spec.is_from_archive() {
+        "spec.fromArchive, so the capture will not have the archived flow; upgrade the CRDs, or use --source history"
+    } else if wanted.spec.has_context() && !created.spec.has_context() {
+        "spec.withContext, so the capture will have no other flows; upgrade the CRDs"
+    } else {
+        return None;
+    };
+    Some(format!(
+        "the CRD of this installation is older than trawlctl and has dropped {dropped}"
+    ))
 }
 
 #[cfg(test)]
@@ -225,6 +230,14 @@ mod tests {
         .unwrap();
         let mut created = plan.job.clone();
         assert_eq!(plan.warnings(&created), [""; 0]);
+        let mut with_context = super::super::plan(
+            &stored_alert(DAYS, archived("Whole")),
+            &tap(archive(json!({}))),
+            ago(0),
+        )
+        .unwrap();
+        with_context.job.spec.with_context = Some(true);
+        assert!(with_context.warnings(&created)[0].contains("spec.withContext"));
         created.spec.from_archive = None;
         assert!(plan.warnings(&created)[0].contains("spec.fromArchive"));
     }

@@ -194,7 +194,13 @@ impl Sensor {
 impl Export {
     pub fn of(stored: &StoredFlow, spec: &CaptureSpec) -> Self {
         let file = empty_file();
-        let flow = export_flow(stored, spec, file.try_clone().unwrap(), clock::realtime_ns());
+        let flow = export_flow(
+            stored,
+            None,
+            spec,
+            file.try_clone().unwrap(),
+            clock::realtime_ns(),
+        );
         let (ended, part) = (&flow.ended, flow.ended.notes.archive.unwrap());
         let packets = read(&content(&file));
         assert!(

@@ -1,16 +1,16 @@
-//! Takes from the flow history what it has of some flows, in one pass.
+//! Takes from the flow history in memory what it has of some flows, in one pass.
 
 use std::cell::OnceCell;
 use std::ops::Range;
 
-use super::frame_index::{FlowTag, TagFilter, TagMap};
+use crate::archive::frame_index::{FlowTag, TagFilter, TagMap};
 use crate::ring::flow_history::{FlowHistory, PinnedChunks, Record, whole_second};
 
 /// A queue, and the time from which a flow lacks frames there until the end of the second.
 type BulkMark = (usize, u64);
 
 #[derive(Default)]
-pub(super) struct FlowStarts {
+pub(crate) struct FlowsInMemory {
     pub history: PinnedChunks,
     /// The places of the chunks that have frames of each flow.
     places: TagMap<Vec<usize>>,
@@ -18,7 +18,7 @@ pub(super) struct FlowStarts {
     marks: OnceCell<TagMap<Vec<BulkMark>>>,
 }
 
-impl FlowStarts {
+impl FlowsInMemory {
     /// All queues must have filled the flow history until the end of each period.
     pub fn read(history: &FlowHistory, wanted: impl Iterator<Item = (FlowTag, Range<u64>)>) -> Self {
         let (mut starts, mut from_ns, mut until_ns) = (Self::default(), u64::MAX, 0);

@@ -1,0 +1,211 @@
+//! The context of an alert: the starts of the other flows of its hosts, from ten minutes before it to ten minutes after it.
+//!
+//! It is stored for each host and period, so many alerts share it. The flow history has the frames meanwhile, so nothing is
+//! followed live. A [`plan`] says what to read next, the [`collector`] reads it, and the [`export`] joins what is stored
+//! with what the flow history still has.
+
+mod collector;
+pub(super) mod export;
+pub(super) mod plan;
+
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use serde::{Deserialize, Serialize};
+use trawl_control::{ArchiveEvent, ArchiveRule, ArchiveTerms, context_time_ns};
+use trawl_history::archive::{Deposit, FlowKey};
+
+use super::disk_queries::ReadPace;
+use super::follower::TapState;
+use crate::past::PastReader;
+use crate::past::worker::Worker;
+use collector::Excerpt;
+use plan::SubjectPlan;
+
+/// Further hosts get no stored context while so many wait for theirs.
+const MAX_SUBJECTS: usize = 8192;
+const MAX_PASS_SUBJECTS: usize = 1024;
+const PASS_TIME: Duration = Duration::from_secs(120);
+const PASS_INTERVAL: Duration = Duration::from_secs(1);
+
+/// The flows of a host, or only those with one peer.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(super) struct Subject {
+    host: IpAddr,
+    peer: Option<IpAddr>,
+}
+
+impl Subject {
+    fn of_host(host: IpAddr) -> Self {
+        Self {
+            host: host.to_canonical(),
+            peer: None,
+        }
+    }
+
+    fn between(one: IpAddr, other: IpAddr) -> Self {
+        let (one, other) = (one.to_canonical(), other.to_canonical());
+        Self {
+            host: one.min(other),
+            peer: Some(one.max(other)),
+        }
+    }
+
+    fn key(self) -> FlowKey {
+        FlowKey::of_hosts(self.host, self.peer)
+    }
+}
+
+/// A subject with its retention and snaplen.
+type PlanKey = (Subject, u32, u32);
+type Pass = (Vec<(PlanKey, Excerpt)>, u64);
+
+/// The contexts that a tap has yet to store.
+pub(super) struct Contexts {
+    past: Arc<PastReader>,
+    plans: BTreeMap<PlanKey, SubjectPlan>,
+    worker: Worker<Pass>,
+    pace: ReadPace,
+    checked_at: Option<Instant>,
+}
+
+impl Contexts {
+    pub fn new(past: Arc<PastReader>, is_stepped: bool) -> Self {
+        Self {
+            past,
+            plans: BTreeMap::new(),
+            worker: Worker::new(is_stepped),
+            pace: ReadPace::default(),
+            checked_at: None,
+        }
+    }
+
+    pub fn add(&mut self, event: &ArchiveEvent, now_ns: u64) {
+        let (addresses, unknown) = (event.flow.addresses, event.hints.unknown_addresses);
+        let hosts = (0..2).filter(|side| event.context.each_host && !unknown[*side]);
+        let pair = (event.context.between_hosts && unknown == [false; 2])
+            .then(|| Subject::between(addresses[0], addresses[1]));
+        let time_ns = context_time_ns(event.time_ns.min(now_ns), event.is_late, event.flow.start_ns);
+        let ArchiveTerms {
+            retention_seconds,
+            snaplen,
+            ..
+        } = event.terms;
+        for subject in hosts.map(|side| Subject::of_host(addresses[side])).chain(pair) {
+            let key = (subject, retention_seconds, snaplen);
+            if self.plans.len() < MAX_SUBJECTS || self.plans.contains_key(&key) {
+                let plan = self
+                    .plans
+                    .entry(key)
+                    .or_insert_with(|| SubjectPlan::new(subject, retention_seconds, snaplen));
+                plan.add_event(time_ns);
+            }
+        }
+    }
+
+    pub fn resume(&mut self, plans: Vec<SubjectPlan>) {
+        for plan in plans {
+            self.plans.entry(plan.key()).or_insert(plan);
+        }
+    }
+
+    /// Those with work left.
+    pub fn plans(&self) -> Vec<SubjectPlan> {
+        self.plans
+            .values()
+            .filter(|plan| !plan.is_done())
+            .cloned()
+            .collect()
+    }
+
+    /// Returns the deposits of a finished pass, and starts the next one if `may_read`.
+    pub fn advance(&mut self, tap: &TapState, now: Instant, may_read: bool) -> Vec<Deposit> {
+        let mut deposits = self.take_pass(tap, now);
+        let is_due = self.checked_at.is_none_or(|at| now - at >= PASS_INTERVAL) && self.pace.allows(now);
+        // The time is 0 until every queue has reported, and would pass for a clock that was set back.
+        if may_read && is_due && tap.reached_ns > 0 && !self.worker.is_busy() {
+            self.checked_at = Some(now);
+            self.plans.retain(|_, plan| plan.forget_old(tap.reached_ns));
+            let due = self
+                .plans
+                .iter()
+                .filter_map(|(key, plan)| Some((*key, plan.next(tap.reached_ns, false)?)));
+            let mut due = Vec::from_iter(due);
+            // The ring gives up its oldest frames first.
+            due.sort_by_key(|(_, request)| request.period.start);
+            let (keys, requests): (Vec<_>, Vec<_>) = due.into_iter().take(MAX_PASS_SUBJECTS).unzip();
+            if !keys.is_empty() {
+                let past = Arc::clone(&self.past);
+                self.worker.start(move || {
+                    let (excerpts, bytes) = collector::read(&past, requests, Instant::now() + PASS_TIME);
+                    let read = keys
+                        .into_iter()
+                        .zip(excerpts)
+                        .filter_map(|(key, excerpt)| Some((key, excerpt?)));
+                    (read.collect(), bytes)
+                });
+                deposits.extend(self.take_pass(tap, now));
+            }
+        }
+        deposits
+    }
+
+    fn take_pass(&mut self, tap: &TapState, now: Instant) -> Vec<Deposit> {
+        let Some((excerpts, bytes)) = self.worker.take(Duration::ZERO) else {
+            return Vec::new();
+        };
+        self.pace.count(bytes, now);
+        let deposit = |(key, excerpt): (PlanKey, Excerpt)| {
+            let (_, retention_seconds, snaplen) = key;
+            Some(Deposit {
+                tap: tap.key,
+                terms: ArchiveTerms {
+                    rule: ArchiveRule::CONTEXT,
+                    retention_seconds,
+                    snaplen,
+                    max_flow_bytes: 0,
+                },
+                parts: self.plans.get_mut(&key)?.add_excerpt(excerpt, &tap.outages),
+                receipts: Vec::new(),
+                has_failed: Arc::default(),
+            })
+        };
+        excerpts.into_iter().filter_map(deposit).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use trawl_control::{CaptureMode, TapIdentity};
+
+    use super::*;
+    use crate::capture::statistics::MeasuredLosses;
+
+    #[test]
+    fn context_waits_for_a_queue_that_has_not_reported_yet() {
+        let (mut contexts, mut plan) = (
+            Contexts::new(Arc::default(), true),
+            SubjectPlan::new(Subject::of_host([10, 0, 0, 1].into()), 60, 0),
+        );
+        plan.add_event(1_800_000_000_000_000_000);
+        contexts.resume(vec![plan]);
+        let [namespace, name, uid] = ["n", "t", "u"].map(String::from);
+        let tap = TapState {
+            key: (&TapIdentity { namespace, name, uid }).into(),
+            interface: String::new(),
+            mode: CaptureMode::Copy,
+            measured: MeasuredLosses {
+                ring: true,
+                nic: true,
+            },
+            samples: Vec::new(),
+            outages: Vec::new(),
+            drops: Vec::new(),
+            reached_ns: 0,
+        };
+        contexts.advance(&tap, Instant::now(), true);
+        assert_eq!(contexts.plans().len(), 1);
+    }
+}

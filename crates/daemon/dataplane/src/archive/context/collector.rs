@@ -1,0 +1,261 @@
+//! Reads periods of many contexts in one pass, in bounded memory.
+//!
+//! The flows of a resolver or a proxy are those of the whole site. So a host that serves many others keeps only the flows
+//! that it begins itself, and only if they are few.
+
+use std::collections::{HashMap, HashSet};
+use std::net::IpAddr;
+use std::ops::Range;
+use std::time::Instant;
+
+use trawl_control::OmissionCause;
+use trawl_filter::{Endpoint, Flow, IndexKey};
+use trawl_history::archive::{Gap, Records};
+use trawl_history::{Keys, Packet, Selector};
+
+use super::plan::{Request, Side};
+use crate::archive::REORDER_NS;
+use crate::past::PastReader;
+use crate::past::namer::FlowNamer;
+
+/// A host with more clients on one port is a server.
+const MAX_CLIENTS: usize = 4;
+/// So many ports of a host are watched for that.
+const MAX_PORTS: usize = 1024;
+/// A server that begins more flows in a period works for others.
+const MAX_SERVER_FLOWS: usize = 64;
+/// Beyond this, the largest contexts wait for the next pass.
+const MAX_BYTES: usize = 12 << 20;
+
+/// What was read for a request.
+pub(super) struct Excerpt {
+    pub request: Request,
+    pub records: Records,
+    /// The part of the period that had room.
+    pub kept: Range<u64>,
+    /// Those within it.
+    pub gaps: Vec<Gap>,
+    pub is_server: bool,
+}
+
+struct Collected {
+    request: Request,
+    /// The frames of the flows that the host serves, and those of its others.
+    served: Records,
+    own: Records,
+    kept: Range<u64>,
+    clients: HashMap<u16, Vec<IpAddr>>,
+    own_flows: HashSet<Flow>,
+    is_deferred: bool,
+}
+
+impl Collected {
+    fn bytes(&self) -> usize {
+        self.served.bytes() + self.own.bytes()
+    }
+
+    fn wants_nothing(&self) -> bool {
+        self.is_deferred || (self.request.is_server && self.own_flows.len() > MAX_SERVER_FLOWS)
+    }
+
+    fn may_match(&self, period: &Range<u64>, keys: Keys<'_>) -> bool {
+        let has = |address: IpAddr| match address {
+            IpAddr::V4(plain) if keys.has(IndexKey::Address(plain.to_ipv6_mapped().into())) => true,
+            _ => keys.has(IndexKey::Address(address)),
+        };
+        let subject = self.request.subject;
+        period.start < self.kept.end
+            && period.end > self.kept.start
+            && !self.wants_nothing()
+            && has(subject.host)
+            && subject.peer.is_none_or(has)
+    }
+
+    fn add(&mut self, packet: &Packet<'_>, flow: Flow, [own, peer]: [Endpoint; 2]) {
+        if !self.kept.contains(&packet.stamp_ns) || self.wants_nothing() {
+            return;
+        }
+        let served_port = own
+            .port
+            .filter(|_| own.port < peer.port && self.request.subject.peer.is_none());
+        if let Some(port) = served_port
+            && !self.request.is_server
+            && (self.clients.len() < MAX_PORTS || self.clients.contains_key(&port))
+        {
+            let clients = self.clients.entry(port).or_default();
+            if !clients.contains(&peer.address) {
+                clients.push(peer.address);
+            }
+            self.request.is_server = clients.len() > MAX_CLIENTS;
+        }
+        if served_port.is_none() && self.own_flows.len() <= MAX_SERVER_FLOWS {
+            self.own_flows.insert(flow);
+        }
+        let bytes = &packet.bytes[..packet.bytes.len().min(self.request.snaplen)];
+        let records = if served_port.is_some() {
+            &mut self.served
+        } else {
+            &mut self.own
+        };
+        records.push(&Packet { bytes, ..*packet });
+        if self.request.is_server {
+            self.served = Records::default();
+        }
+        if self.wants_nothing() {
+            self.own = Records::default();
+        } else if self.bytes() > self.request.room * 3 / 2 + packet.bytes.len() {
+            self.shrink();
+        }
+    }
+
+    /// Keeps the frames that are nearest to the event, as far as they have room.
+    fn shrink(&mut self) {
+        let mut sizes = Vec::from_iter(self.served.packets().chain(self.own.packets()).map(|packet| {
+            (
+                packet.stamp_ns,
+                packet.bytes.len() + trawl_history::RecordHeader::BYTES,
+            )
+        }));
+        sizes.sort_unstable_by_key(|(ns, _)| ns.abs_diff(self.request.event_ns));
+        let mut bytes = 0;
+        let Some((ns, _)) = sizes.into_iter().find(|(_, size)| {
+            bytes += size;
+            bytes > self.request.room
+        }) else {
+            return;
+        };
+        match self.request.side {
+            Side::Before => self.kept.start = ns + 1,
+            Side::After => self.kept.end = ns,
+        }
+        for records in [&mut self.served, &mut self.own] {
+            *records = Vec::from_iter(
+                records
+                    .packets()
+                    .filter(|packet| self.kept.contains(&packet.stamp_ns)),
+            )[..]
+                .into();
+        }
+    }
+}
+
+struct Collector {
+    all: Vec<Collected>,
+    places: HashMap<IpAddr, Vec<usize>>,
+    namer: FlowNamer,
+    /// The stamp of the last fragment that it has taken.
+    fragment_ns: u64,
+    bytes: usize,
+}
+
+impl Selector for Collector {
+    fn may_match(&self, period: &Range<u64>, keys: Keys<'_>) -> bool {
+        self.all.iter().any(|one| one.may_match(period, keys))
+            || ((period.start.saturating_sub(REORDER_NS)..period.end).contains(&self.fragment_ns)
+                && keys.has(IndexKey::Fragment))
+            || keys.hides_tunnels()
+    }
+
+    fn add(&mut self, packet: &Packet<'_>, marks_bulk: bool) {
+        // The ends of a tunnel would bring all flows inside it.
+        let Some(flow) = self
+            .namer
+            .flows(packet.bytes)
+            .last()
+            .copied()
+            .filter(|_| !marks_bulk)
+        else {
+            return;
+        };
+        let [one, other] = flow.endpoints.map(|end| Endpoint {
+            address: end.address.to_canonical(),
+            ..end
+        });
+        let sides = if one.address == other.address { 1 } else { 2 };
+        for [own, peer] in [[one, other], [other, one]].into_iter().take(sides) {
+            for &place in self.places.get(&own.address).into_iter().flatten() {
+                let collected = &mut self.all[place];
+                if collected
+                    .request
+                    .subject
+                    .peer
+                    .is_none_or(|wanted| wanted == peer.address)
+                {
+                    self.bytes -= collected.bytes();
+                    collected.add(packet, flow, [own, peer]);
+                    self.bytes += collected.bytes();
+                    if self.namer.is_fragment {
+                        self.fragment_ns = packet.stamp_ns;
+                    }
+                }
+            }
+        }
+        while self.bytes > MAX_BYTES
+            && let Some(largest) = self.all.iter_mut().max_by_key(|one| one.bytes())
+        {
+            self.bytes -= largest.bytes();
+            (largest.served, largest.own, largest.is_deferred) =
+                (Records::default(), Records::default(), true);
+        }
+    }
+}
+
+/// Returns an excerpt for each request that had room in this pass, and the bytes that were read. Blocks.
+pub(super) fn read(
+    past: &PastReader,
+    requests: Vec<Request>,
+    deadline: Instant,
+) -> (Vec<Option<Excerpt>>, u64) {
+    let (mut places, mut from_ns, mut until_ns) = (HashMap::<_, Vec<_>>::new(), u64::MAX, 0);
+    for (place, Request { subject, period, .. }) in requests.iter().enumerate() {
+        places.entry(subject.host).or_default().push(place);
+        (from_ns, until_ns) = (from_ns.min(period.start), until_ns.max(period.end));
+    }
+    let all = requests.into_iter().map(|request| Collected {
+        kept: request.period.clone(),
+        request,
+        served: Records::default(),
+        own: Records::default(),
+        clients: HashMap::new(),
+        own_flows: HashSet::new(),
+        is_deferred: false,
+    });
+    let mut collector = Collector {
+        all: all.collect(),
+        places,
+        namer: FlowNamer::default(),
+        fragment_ns: 0,
+        bytes: 0,
+    };
+    let offered = past.read_starts(&(from_ns..until_ns), &mut collector, Some(deadline));
+    let excerpt = |mut collected: Collected| {
+        collected.shrink();
+        let Collected {
+            request,
+            served,
+            own: mut records,
+            kept,
+            is_deferred,
+            ..
+        } = collected;
+        served.packets().for_each(|packet| records.push(&packet));
+        let unrecorded = offered.covered.missing_in(&kept).into_iter();
+        let mut gaps = Vec::from_iter(unrecorded.map(|period| Gap::new(OmissionCause::NotRecorded, period)));
+        gaps.extend(
+            request
+                .is_server
+                .then(|| Gap::new(OmissionCause::NoRoomForOtherFlows, kept.clone())),
+        );
+        (!is_deferred).then_some(Excerpt {
+            is_server: request.is_server,
+            request,
+            records,
+            kept,
+            gaps,
+        })
+    };
+    (
+        collector.all.into_iter().map(excerpt).collect(),
+        offered.read_bytes,
+    )
+}

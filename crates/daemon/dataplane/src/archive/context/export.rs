@@ -1,0 +1,174 @@
+//! Joins the stored context of an event with what the flow history still has of the rest.
+
+use std::collections::HashSet;
+use std::net::IpAddr;
+use std::ops::Range;
+use std::time::{Duration, Instant};
+
+use trawl_control::{ContextGap, ContextPart, ContextRequest, OmissionCause};
+use trawl_history::Packet;
+use trawl_history::archive::{Archive, FlowPart, Gap, LookupError, TapKey};
+use trawl_pcapng::write;
+use trawl_proof::Periods;
+
+use super::plan::{REACH_NS, SubjectPlan};
+use super::{Subject, collector};
+use crate::archive::assembly::{distinct_packets, identity};
+use crate::archive::gaps;
+use crate::past::{PastReader, without};
+
+/// Less than a client waits for an export.
+const READ_TIME: Duration = Duration::from_secs(10);
+/// The queues have passed on their frames after this time.
+const FLUSH_NS: u64 = 500_000_000;
+/// For each host. Beyond this, the gaps that are closest to each other become one.
+const MAX_GAPS: usize = 16;
+
+/// The context of an event.
+#[derive(Debug)]
+pub struct ExportedContext {
+    hosts: Vec<IpAddr>,
+    event_ns: u64,
+    window: Range<u64>,
+    /// Those of each host, and then those between both.
+    parts: Vec<Vec<FlowPart>>,
+    pub(in crate::archive) is_authenticated: bool,
+}
+
+/// `past` is `None` while the tap is not attached. Blocks.
+///
+/// # Errors
+/// The archive is not open.
+pub fn read_context(
+    archive: &Archive,
+    tap: TapKey,
+    ContextRequest { hosts, time_ns }: &ContextRequest,
+    past: Option<&PastReader>,
+    now_ns: u64,
+) -> Result<ExportedContext, LookupError> {
+    let from_ns = time_ns.saturating_sub(REACH_NS);
+    let window = from_ns
+        ..(time_ns + REACH_NS)
+            .min(now_ns.saturating_sub(FLUSH_NS))
+            .max(from_ns);
+    let mut subjects = Vec::from_iter(hosts.iter().copied().map(Subject::of_host));
+    subjects.extend(
+        hosts
+            .first_chunk()
+            .map(|[one, other]| Subject::between(*one, *other)),
+    );
+    let (mut parts, mut plans, mut is_authenticated) = (Vec::new(), Vec::new(), true);
+    for subject in subjects {
+        // A part is indexed by its beginning, and is a little longer than one side at most.
+        let stored = archive.context_of(
+            tap,
+            subject.key(),
+            &(from_ns.saturating_sub(2 * REACH_NS)..window.end),
+            *time_ns,
+        )?;
+        is_authenticated &= stored.is_authenticated;
+        plans.push(SubjectPlan::beside(subject, *time_ns, &stored.parts));
+        parts.push(stored.parts);
+    }
+    plans.truncate(hosts.len());
+    let deadline = Instant::now() + READ_TIME;
+    while let Some(past) = past.filter(|_| Instant::now() < deadline) {
+        let due = plans
+            .iter()
+            .enumerate()
+            .filter_map(|(place, plan)| Some((place, plan.next(window.end, true)?)));
+        let (places, requests): (Vec<_>, Vec<_>) = due.unzip();
+        if places.is_empty() {
+            break;
+        }
+        for (place, excerpt) in places
+            .into_iter()
+            .zip(collector::read(past, requests, deadline).0)
+        {
+            parts[place].extend(
+                excerpt
+                    .into_iter()
+                    .flat_map(|excerpt| plans[place].add_excerpt(excerpt, &past.outages(&window))),
+            );
+        }
+    }
+    Ok(ExportedContext {
+        hosts: hosts.clone(),
+        event_ns: *time_ns,
+        window,
+        parts,
+        is_authenticated,
+    })
+}
+
+impl ExportedContext {
+    /// The packets that the flow lacks, the nearest to the event as far as they have `room`, and what the file states of them.
+    pub(in crate::archive) fn select(
+        &self,
+        flow: &[Packet<'_>],
+        flow_from_ns: u64,
+        snaplen: usize,
+        mut room: usize,
+    ) -> (Vec<Packet<'_>>, ContextPart) {
+        let own: HashSet<_> = flow.iter().copied().map(identity).collect();
+        let mut packets = distinct_packets(&Vec::from_iter(self.parts.iter().flatten()));
+        packets.retain(|packet| self.window.contains(&packet.stamp_ns) && !own.contains(&identity(*packet)));
+        packets.sort_by_key(|packet| packet.stamp_ns.abs_diff(self.event_ns));
+        let mut kept = self.window.clone();
+        for packet in &mut packets {
+            packet.bytes = &packet.bytes[..packet.bytes.len().min(snaplen)];
+            let Some(left) = room
+                .checked_sub(write::packet_length(packet.bytes.len(), None) + write::CONTEXT_COMMENT_BYTES)
+            else {
+                let distance_ns = packet.stamp_ns.abs_diff(self.event_ns);
+                kept = (self.event_ns + 1).saturating_sub(distance_ns)..self.event_ns + distance_ns;
+                break;
+            };
+            room = left;
+        }
+        packets.retain(|packet| kept.contains(&packet.stamp_ns));
+        packets.sort_by_key(|packet| packet.stamp_ns);
+        let gaps = self.hosts.iter().zip(&self.parts).flat_map(|(host, parts)| {
+            self.gaps(parts, &kept).into_iter().map(|gap| ContextGap {
+                host: *host,
+                cause: gap.cause,
+                from_ns: gap.period.start,
+                until_ns: gap.period.end,
+            })
+        });
+        let part = ContextPart {
+            hosts: self.hosts.clone(),
+            from_ns: self.window.start,
+            until_ns: self.window.end,
+            requested_until_ns: self.event_ns + REACH_NS,
+            flow_from_ns,
+            packets: packets.len() as u64,
+            gaps: gaps.collect(),
+        };
+        (packets, part)
+    }
+
+    /// A time counts as complete only if a part says so.
+    fn gaps(&self, parts: &[FlowPart], kept: &Range<u64>) -> Vec<Gap> {
+        let complete = parts
+            .iter()
+            .flat_map(|part| gaps::periods(&part.gaps).missing_in(&part.period));
+        let complete = Periods::from_iter(complete.filter_map(|period| gaps::overlap(&period, kept)));
+        let stated = parts.iter().flat_map(|part| &part.gaps);
+        let without_room = stated
+            .filter(|gap| gap.cause == OmissionCause::NoRoomForOtherFlows)
+            .map(|gap| gap.period.clone());
+        let without_room = Periods::from_iter(without_room.chain([0..kept.start, kept.end..u64::MAX]));
+        let missing = complete.missing_in(&self.window);
+        let unrecorded = without(missing.iter().cloned(), &without_room);
+        let cut = without(missing, &unrecorded.iter().cloned().collect());
+        let causes = [
+            (OmissionCause::NoRoomForOtherFlows, cut),
+            (OmissionCause::NotRecorded, unrecorded),
+        ];
+        let gaps = causes
+            .into_iter()
+            .flat_map(|(cause, periods)| periods.into_iter().map(move |period| Gap::new(cause, period)));
+        gaps::at_most(gaps.collect(), MAX_GAPS)
+    }
+}

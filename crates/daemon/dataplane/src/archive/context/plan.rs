@@ -1,0 +1,250 @@
+//! Decides which period of a context is read next. The nearest comes first, and none is read twice.
+
+use std::ops::Range;
+
+use serde::{Deserialize, Serialize};
+use trawl_control::OmissionCause;
+use trawl_history::archive::{FlowPart, Gap};
+use trawl_proof::Periods;
+
+use super::collector::Excerpt;
+use super::{PlanKey, Subject};
+use crate::archive::follower::divide;
+use crate::archive::gaps;
+
+const MINUTE_NS: u64 = 60_000_000_000;
+/// How far a context reaches to each side of its event.
+pub(super) const REACH_NS: u64 = 10 * MINUTE_NS;
+/// The bytes for each side.
+const SIDE_BYTES: usize = 2 << 20;
+/// This much of a side is read first, which is enough for a busy host.
+const NEAR_NS: u64 = 2 * MINUTE_NS;
+/// Events of one subject that are this close share their bytes.
+const SHARED_NS: u64 = MINUTE_NS;
+/// A subject has at most so many groups of events. An old log can bring any number.
+const MAX_GROUPS: usize = 64;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Side {
+    Before,
+    After,
+}
+
+/// A period to read.
+#[derive(Clone, Debug)]
+pub(super) struct Request {
+    pub subject: Subject,
+    pub period: Range<u64>,
+    /// The time of the event, and on which side of it the period lies.
+    pub event_ns: u64,
+    pub side: Side,
+    pub room: usize,
+    pub snaplen: usize,
+    pub is_server: bool,
+}
+
+/// Events that share their bytes.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct EventGroup {
+    first_ns: u64,
+    last_ns: u64,
+    /// The bytes that are left before, and after.
+    room: [usize; 2],
+}
+
+impl EventGroup {
+    fn window(&self, side: Side) -> Range<u64> {
+        match side {
+            Side::Before => self.first_ns.saturating_sub(REACH_NS)..self.first_ns,
+            Side::After => self.first_ns..self.last_ns + REACH_NS,
+        }
+    }
+}
+
+/// The contexts of one subject. Its fields are a stored format.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(in crate::archive) struct SubjectPlan {
+    subject: Subject,
+    retention_seconds: u32,
+    snaplen: u32,
+    groups: Vec<EventGroup>,
+    /// The periods that were read.
+    read: Vec<Range<u64>>,
+    is_server: bool,
+}
+
+impl SubjectPlan {
+    pub(super) fn new(subject: Subject, retention_seconds: u32, snaplen: u32) -> Self {
+        Self {
+            subject,
+            retention_seconds,
+            snaplen,
+            groups: Vec::new(),
+            read: Vec::new(),
+            is_server: false,
+        }
+    }
+
+    /// The plan for what these stored parts lack of the context of one event.
+    pub(super) fn beside(subject: Subject, event_ns: u64, parts: &[FlowPart]) -> Self {
+        let mut plan = Self::new(subject, 0, 0);
+        plan.add_event(event_ns);
+        let packets = parts.iter().flat_map(|part| part.records.packets());
+        for packet in packets.filter(|packet| packet.stamp_ns.abs_diff(event_ns) <= REACH_NS) {
+            let room = &mut plan.groups[0].room[usize::from(packet.stamp_ns >= event_ns)];
+            *room = room.saturating_sub(packet.bytes.len());
+        }
+        plan.read = parts.iter().map(|part| part.period.clone()).collect();
+        plan
+    }
+
+    pub(super) fn key(&self) -> PlanKey {
+        (self.subject, self.retention_seconds, self.snaplen)
+    }
+
+    pub(super) fn add_event(&mut self, ns: u64) {
+        let is_full = self.groups.len() >= MAX_GROUPS;
+        match self
+            .groups
+            .iter_mut()
+            .find(|group| (group.first_ns..group.first_ns + SHARED_NS).contains(&ns))
+        {
+            Some(group) => group.last_ns = group.last_ns.max(ns),
+            None if is_full => {}
+            None => self.groups.push(EventGroup {
+                first_ns: ns,
+                last_ns: ns,
+                room: [SIDE_BYTES; 2],
+            }),
+        }
+    }
+
+    fn read_periods(&self) -> Periods {
+        self.read.iter().cloned().collect()
+    }
+
+    /// The next period of one side of a group, whether or not its time has come.
+    fn request(&self, group: &EventGroup, side: Side) -> Option<Request> {
+        let (event_ns, room) = (group.first_ns, group.room[side as usize]);
+        let missing = self.read_periods().missing_in(&group.window(side));
+        let (near_from_ns, near_until_ns) = (event_ns.saturating_sub(NEAR_NS), event_ns + NEAR_NS);
+        let period = match side {
+            Side::Before => missing.last().map(|period| match period.end > near_from_ns {
+                true => period.start.max(near_from_ns)..period.end,
+                false => period.clone(),
+            }),
+            Side::After => missing.first().map(|period| match period.start < near_until_ns {
+                true => period.start..period.end.min(near_until_ns),
+                false => period.clone(),
+            }),
+        };
+        Some(Request {
+            subject: self.subject,
+            period: period.filter(|_| room > 0)?,
+            event_ns,
+            side,
+            room,
+            snaplen: if self.snaplen == 0 {
+                usize::MAX
+            } else {
+                self.snaplen as usize
+            },
+            is_server: self.is_server,
+        })
+    }
+
+    fn requests(&self) -> impl Iterator<Item = Request> {
+        let sides = self
+            .groups
+            .iter()
+            .flat_map(|group| [Side::Before, Side::After].map(|side| (group, side)));
+        sides.filter_map(|(group, side)| self.request(group, side))
+    }
+
+    /// The period nearest to its event that has ended by this time. If `hurries`, it may be the beginning of a longer one.
+    pub(super) fn next(&self, reached_ns: u64, hurries: bool) -> Option<Request> {
+        let due = self.requests().filter_map(|mut request| {
+            if hurries {
+                request.period.end = request.period.end.min(reached_ns);
+            }
+            (request.period.end <= reached_ns && !request.period.is_empty()).then_some(request)
+        });
+        due.min_by_key(|Request { period, event_ns, .. }| {
+            period
+                .start
+                .abs_diff(*event_ns)
+                .min(period.end.abs_diff(*event_ns))
+        })
+    }
+
+    pub(super) fn is_done(&self) -> bool {
+        self.requests().next().is_none()
+    }
+
+    /// Returns whether it has work left, or a later event may share what it has read.
+    pub(super) fn forget_old(&mut self, now_ns: u64) -> bool {
+        let groups = std::mem::take(&mut self.groups).into_iter();
+        // An event far in the future is from before the clock was set back.
+        let groups = groups.filter(|group| {
+            let has_work = [Side::Before, Side::After]
+                .iter()
+                .any(|side| self.request(group, *side).is_some());
+            (has_work || group.first_ns + 2 * REACH_NS > now_ns) && group.first_ns <= now_ns + REACH_NS
+        });
+        self.groups = groups.collect();
+        let oldest_ns = self
+            .groups
+            .iter()
+            .map(|group| group.first_ns)
+            .fold(now_ns, u64::min);
+        self.read
+            .retain(|period| period.end + 2 * REACH_NS > oldest_ns && period.start <= now_ns);
+        !self.groups.is_empty() || self.read.iter().any(|period| period.end + REACH_NS > now_ns)
+    }
+
+    /// Counts what was read, and returns its parts.
+    pub(super) fn add_excerpt(&mut self, excerpt: Excerpt, outages: &[Gap]) -> Vec<FlowPart> {
+        let Request { event_ns, side, .. } = excerpt.request;
+        let (packets, mut period, mut gaps) = (
+            excerpt.records.sorted(),
+            excerpt.request.period.clone(),
+            excerpt.gaps,
+        );
+        self.is_server |= excerpt.is_server;
+        self.read = self
+            .read
+            .drain(..)
+            .chain([excerpt.kept.clone()])
+            .collect::<Periods>()
+            .iter()
+            .collect();
+        if let Some(group) = self.groups.iter_mut().find(|group| group.first_ns == event_ns) {
+            let bytes = packets.iter().map(|packet| packet.bytes.len()).sum();
+            let room = &mut group.room[side as usize];
+            *room = if excerpt.kept == period {
+                room.saturating_sub(bytes)
+            } else {
+                0
+            };
+            if *room == 0 {
+                let window = group.window(side);
+                period = match side {
+                    Side::Before => window.start..period.end,
+                    Side::After => period.start..window.end,
+                };
+            }
+        }
+        let cut = Periods::from_iter([excerpt.kept]).missing_in(&period).into_iter();
+        gaps.extend(cut.map(|period| Gap::new(OmissionCause::NoRoomForOtherFlows, period)));
+        gaps.extend(gaps::within(outages, &period));
+        let empty = FlowPart {
+            flow: self.subject.key(),
+            event_ns: period.start,
+            period,
+            ..FlowPart::default()
+        };
+        divide(&empty, &packets, &gaps)
+    }
+}

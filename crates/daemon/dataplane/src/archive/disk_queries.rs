@@ -1,0 +1,137 @@
+//! The followers that wait for their past from disk. One pass serves all that wait, and none waits long for a slow disk.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use super::follower::{Follower, Now};
+use super::followers::Followers;
+use super::messages::FollowerId;
+use crate::past::PastReader;
+use crate::past::flows_on_disk::{FlowQuery, FoundFlow, PassLimits};
+use crate::past::worker::Worker;
+
+const MAX_PASS_FLOWS: usize = 1024;
+const PASS_TIME: Duration = Duration::from_secs(9);
+/// Two passes, and less than a client waits for its receipt.
+const MAX_WAIT: Duration = Duration::from_secs(22);
+/// How long a ring may take to write a time.
+const WRITE_DELAY_NS: u64 = 2_500_000_000;
+/// With more bytes in all followers, none waits. The archiver must keep its room for live frames.
+const MAX_WAITING_BYTES: usize = 32 << 20;
+
+/// Keeps reading that no receipt waits for at a small share of a disk and of a CPU.
+#[derive(Debug, Default)]
+pub(super) struct ReadPace {
+    free_at: Option<Instant>,
+}
+
+impl ReadPace {
+    const BYTES_PER_SECOND: f64 = 32e6;
+
+    pub fn allows(&self, now: Instant) -> bool {
+        self.free_at <= Some(now)
+    }
+
+    pub fn count(&mut self, bytes: u64, now: Instant) {
+        let from = self.free_at.map_or(now, |at| at.max(now));
+        self.free_at = Some(from + Duration::from_secs_f64(bytes as f64 / Self::BYTES_PER_SECOND));
+    }
+}
+
+type Answers = (Vec<(FollowerId, FoundFlow)>, u64);
+
+pub(super) struct DiskQueries {
+    past: Arc<PastReader>,
+    needs_key: bool,
+    worker: Worker<Answers>,
+    /// Since when each waits, and its query until a pass has taken it.
+    waiting: BTreeMap<FollowerId, (Instant, Option<FlowQuery>)>,
+    began_at: Option<Instant>,
+    pace: ReadPace,
+}
+
+impl DiskQueries {
+    pub fn new(past: Arc<PastReader>, needs_key: bool, is_stepped: bool) -> Self {
+        Self {
+            past,
+            needs_key,
+            worker: Worker::new(is_stepped),
+            waiting: BTreeMap::new(),
+            began_at: None,
+            pace: ReadPace::default(),
+        }
+    }
+
+    /// Finishes the pasts that are due, and has the disk read for those that need it. Waits at most `patience` for that.
+    pub fn advance(&mut self, followers: &mut Followers, reached_ns: u64, now: Now, patience: Duration) {
+        self.take_answers(followers, now.at, patience);
+        let [flow_ring, history_ring] = self.past.rings(self.needs_key);
+        let hangs = self.worker.is_busy() && self.began_at.is_some_and(|at| now.at - at > MAX_WAIT);
+        let has_disk = flow_ring.or(history_ring).is_some() && !hangs;
+        let wanted =
+            |follower: &Follower| has_disk.then(|| follower.wanted_from_disk(history_ring.is_some()))?;
+        for (id, query) in followers.read_flow_starts(&self.past.memory, reached_ns, wanted) {
+            self.waiting.insert(id, (now.at, Some(query)));
+        }
+        if !self.worker.is_busy() {
+            self.start_pass(reached_ns, now.at);
+        }
+        self.take_answers(followers, now.at, patience);
+        let is_short = followers.buffered_bytes > MAX_WAITING_BYTES;
+        self.give_up(followers, |since| is_short || now.at - since > MAX_WAIT);
+    }
+
+    /// Finishes pasts with what memory had, by the time since when they wait.
+    pub fn give_up(&mut self, followers: &mut Followers, is_overdue: impl Fn(Instant) -> bool) {
+        for (id, _) in self.waiting.extract_if(.., |_, (since, _)| is_overdue(*since)) {
+            followers.finish_past(id, FoundFlow::default());
+        }
+    }
+
+    fn start_pass(&mut self, reached_ns: u64, now: Instant) {
+        let rings = self.past.rings(self.needs_key);
+        let [starts_ns, frames_ns] = rings.map(|ring| {
+            ring.and_then(trawl_history::DiskRing::written_until_ns)
+                .unwrap_or(u64::MAX)
+        });
+        let is_written = |query: &mut FlowQuery| {
+            [(query.starts_until_ns, starts_ns), (query.until_ns, frames_ns)]
+                .iter()
+                .all(|(wanted_ns, written_ns)| {
+                    *wanted_ns <= (*written_ns).max(reached_ns.saturating_sub(WRITE_DELAY_NS))
+                })
+        };
+        let due = self
+            .waiting
+            .iter_mut()
+            .filter_map(|(id, (_, query))| Some((*id, query.take_if(is_written)?)));
+        let (ids, queries): (Vec<_>, Vec<_>) = due.take(MAX_PASS_FLOWS).unzip();
+        if ids.is_empty() {
+            return;
+        }
+        let limits = PassLimits {
+            deadline: Instant::now() + PASS_TIME,
+            looks_further: self.pace.allows(now),
+            needs_key: self.needs_key,
+        };
+        let past = Arc::clone(&self.past);
+        self.began_at = Some(now);
+        self.worker.start(move || {
+            let (found, optional_bytes) = past.read_flows(&queries, limits);
+            (ids.into_iter().zip(found).collect(), optional_bytes)
+        });
+    }
+
+    fn take_answers(&mut self, followers: &mut Followers, now: Instant, patience: Duration) {
+        let Some((answers, optional_bytes)) = self.worker.take(patience) else {
+            return;
+        };
+        self.pace.count(optional_bytes, now);
+        for (id, found) in answers {
+            if self.waiting.remove(&id).is_some() {
+                followers.finish_past(id, found);
+            }
+        }
+    }
+}

@@ -1,0 +1,170 @@
+//! The thread that continues the flow history on disk. The flow history is its buffer, so a slow disk costs no memory.
+
+use std::io;
+use std::ops::Range;
+use std::sync::Arc;
+use std::sync::mpsc::{Receiver, Sender, TryRecvError, channel};
+use std::thread::JoinHandle;
+use std::time::Duration;
+
+use trawl_history::{DiskRing, Loss, RecordHeader, RingAndNic, Run, RunLimits, Shortfall, Stage, Writer};
+
+use super::writer::lower_priority;
+use crate::capture::statistics::MeasuredLosses;
+use crate::clock;
+use crate::ring::flow_history::{FlowHistory, Unwritten};
+
+/// How often it takes new frames.
+pub(crate) const INTERVAL: Duration = Duration::from_millis(250);
+
+/// When this is dropped, the thread writes what is complete, and ends.
+pub(crate) struct FlowWriterHandle {
+    /// Takes a sender that is dropped when the thread has caught up.
+    wake: Sender<Sender<()>>,
+    thread: JoinHandle<()>,
+}
+
+impl FlowWriterHandle {
+    pub fn start(
+        flows: Arc<FlowHistory>,
+        ring: Arc<DiskRing>,
+        measured: MeasuredLosses,
+        interval: Duration,
+    ) -> io::Result<Self> {
+        let (wake, woken) = channel();
+        let thread = std::thread::Builder::new()
+            .name("trawl-flows".into())
+            .spawn(move || {
+                lower_priority();
+                let measured = RingAndNic {
+                    ring: measured.ring,
+                    nic: measured.nic,
+                };
+                let limits = RunLimits::new(&ring, 1, u64::MAX);
+                let writer = FlowWriter {
+                    writer: Writer::new(&ring, measured, limits),
+                    limits,
+                    opened_ns: flows.opened_ns(),
+                    flows: &flows,
+                    ring: &ring,
+                    until_ns: None,
+                };
+                writer.run(&woken, interval);
+            })?;
+        Ok(Self { wake, thread })
+    }
+
+    /// Whether it has ended, because the clock was set back.
+    pub fn has_ended(&self) -> bool {
+        self.thread.is_finished()
+    }
+
+    /// Waits until it has taken all frames that are complete.
+    pub fn catch_up(&self) {
+        let (done, wait) = channel();
+        let _ = self.wake.send(done);
+        let _ = wait.recv();
+    }
+
+    /// Waits until it has written them, and has ended.
+    pub fn finish(self) {
+        drop(self.wake);
+        let _ = self.thread.join();
+    }
+}
+
+struct FlowWriter<'a> {
+    writer: Writer<'a>,
+    limits: RunLimits,
+    flows: &'a FlowHistory,
+    ring: &'a DiskRing,
+    opened_ns: u64,
+    /// It has taken the frames before this time. `None` before the first ones.
+    until_ns: Option<u64>,
+}
+
+impl FlowWriter<'_> {
+    fn run(mut self, woken: &Receiver<Sender<()>>, interval: Duration) {
+        // A disk that never catches up must not keep it writing what has come after its end.
+        let mut end_ns = None;
+        while end_ns.is_none() && self.flows.opened_ns() == self.opened_ns {
+            let mut waiting = Vec::from_iter(woken.recv_timeout(interval));
+            loop {
+                match woken.try_recv() {
+                    Ok(done) => waiting.push(done),
+                    Err(TryRecvError::Disconnected) => end_ns = end_ns.or(Some(clock::realtime_ns())),
+                    Err(TryRecvError::Empty) => {}
+                }
+                let unwritten = self
+                    .flows
+                    .take_unwritten(self.opened_ns, self.until_ns.unwrap_or(0));
+                match unwritten.filter(|next| end_ns.is_none_or(|ns| next.period.start < ns)) {
+                    Some(unwritten) => self.write(unwritten),
+                    None => break,
+                }
+            }
+            drop(waiting);
+        }
+        self.writer.finish();
+    }
+
+    fn write(
+        &mut self,
+        Unwritten {
+            period,
+            chunks,
+            losses,
+        }: Unwritten,
+    ) {
+        match self.until_ns.replace(period.end) {
+            None => self.writer.start_at(period.start),
+            Some(until_ns) if until_ns < period.start => {
+                self.skip(until_ns..period.start, Shortfall::Overrun);
+            }
+            Some(_) => {}
+        }
+        losses.into_iter().for_each(|loss| self.writer.record_loss(loss));
+        let records = chunks.iter().flat_map(|chunk| chunk.records());
+        let mut records = Vec::from_iter(records.filter(|record| period.contains(&record.frame.stamp_ns)));
+        let bytes = records
+            .iter()
+            .map(|record| (record.frame.bytes.len() + RecordHeader::BYTES) as u64)
+            .sum();
+        if !self.ring.take_daily_bytes(bytes, period.end) {
+            records.clear();
+            self.skip(period.clone(), Shortfall::DailyLimit);
+        }
+        records.sort_by_key(|record| record.frame.stamp_ns);
+        let mut runs = Vec::<Box<Run>>::new();
+        for record in records {
+            if runs
+                .last()
+                .is_none_or(|run| run.bytes() >= self.limits.bytes || run.frames() >= Run::FULL_FRAMES)
+            {
+                runs.push(Box::default());
+            }
+            if let Some(run) = runs.last_mut() {
+                run.add_flow_start(&record.frame.packet(usize::MAX), record.marks_bulk);
+            }
+        }
+        // The disk may hang, and must not keep the flow history from freeing them.
+        drop(chunks);
+        for mut run in runs {
+            run.end_piece();
+            self.writer.add(0, run);
+            while self.writer.write_next() {}
+        }
+        self.writer.complete_until(0, period.end);
+        while self.writer.write_next() {}
+    }
+
+    fn skip(&mut self, period: Range<u64>, cause: Shortfall) {
+        self.ring.note_shortfall(cause, period.end);
+        self.writer.record_loss(Loss {
+            stage: Stage::Disk,
+            from_ns: period.start,
+            until_ns: period.end - 1,
+            packets: None,
+        });
+    }
+}

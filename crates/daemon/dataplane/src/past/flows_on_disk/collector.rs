@@ -1,0 +1,178 @@
+//! Collects the frames of many flows from one scan, in bounded memory.
+
+use std::ops::Range;
+
+use trawl_filter::IndexKey;
+use trawl_filter::flow_table::flow_hash;
+use trawl_history::archive::Records;
+use trawl_history::{Keys, Packet, Selector};
+
+use super::FlowQuery;
+use crate::archive::frame_index::{FlowTag, TagMap};
+use crate::archive::{REORDER_NS, limit};
+use crate::past::namer::FlowNamer;
+use crate::ring::flow_history::whole_second;
+
+/// Beyond this, the largest flows keep only their starts and the frames around their events.
+const MAX_BYTES: usize = 16 << 20;
+const MIN_FLOW_BYTES: usize = 16 << 10;
+
+#[derive(Default)]
+pub(super) struct Collected {
+    pub records: Records,
+    pub bulk: Vec<Range<u64>>,
+    pub cuts: Vec<Range<u64>>,
+}
+
+struct WantedFlow<'a> {
+    query: &'a FlowQuery,
+    period: Range<u64>,
+    collected: Collected,
+    /// The flows inside it, if it is a tunnel.
+    inner: TagMap<()>,
+}
+
+impl WantedFlow<'_> {
+    fn may_match(&self, period: &Range<u64>, keys: Keys<'_>) -> bool {
+        let flow = self.query.flow;
+        let mut ports = flow.endpoints.iter().filter_map(|end| end.port);
+        period.start < self.period.end
+            && period.end > self.period.start
+            // The mark of a flow inside a tunnel may have taken another tunnel.
+            && (!self.inner.is_empty()
+                || (ports.all(|port| keys.has(IndexKey::Port(port)))
+                    && self.query.addresses().iter().all(|address| keys.has(IndexKey::Address(*address)))))
+    }
+
+    fn add_bulk(&mut self, ns: u64) {
+        let bulk = &mut self.collected.bulk;
+        match bulk.last_mut() {
+            Some(last) if (last.start..=last.end).contains(&ns) => {
+                last.end = last.end.max(whole_second(ns).end);
+            }
+            _ => bulk.push(ns..whole_second(ns).end),
+        }
+    }
+
+    /// Returns the bytes that it has freed.
+    fn shrink(&mut self, max_bytes: usize) -> usize {
+        let Collected { records, cuts, .. } = &mut self.collected;
+        let (mut packets, before) = (records.sorted(), records.bytes());
+        let gaps = limit::apply(&mut packets, self.query.event_ns, max_bytes, |packet| {
+            packet.bytes.len()
+        });
+        cuts.extend(gaps.into_iter().map(|gap| gap.period));
+        *records = packets[..].into();
+        before - records.bytes()
+    }
+}
+
+pub(super) struct FlowCollector<'a> {
+    flows: Vec<WantedFlow<'a>>,
+    places: TagMap<Vec<usize>>,
+    /// The places of the flows that have turned out to be tunnels.
+    tunnels: Vec<usize>,
+    namer: FlowNamer,
+    /// The stamp of the last fragment that it has taken.
+    fragment_ns: u64,
+    bytes: usize,
+    max_flow_bytes: usize,
+}
+
+impl<'a> FlowCollector<'a> {
+    pub fn new(wanted: impl Iterator<Item = (&'a FlowQuery, Range<u64>)>) -> Self {
+        let flows = Vec::from_iter(wanted.map(|(query, period)| WantedFlow {
+            query,
+            period,
+            collected: Collected::default(),
+            inner: TagMap::default(),
+        }));
+        let mut places = TagMap::<Vec<usize>>::default();
+        for (place, wanted) in flows.iter().enumerate() {
+            places
+                .entry(FlowTag::of(flow_hash(&wanted.query.flow)))
+                .or_default()
+                .push(place);
+        }
+        Self {
+            flows,
+            places,
+            tunnels: Vec::new(),
+            namer: FlowNamer::default(),
+            fragment_ns: 0,
+            bytes: 0,
+            max_flow_bytes: MAX_BYTES,
+        }
+    }
+
+    /// In the order in which they were wanted.
+    pub fn finish(self) -> impl Iterator<Item = Collected> {
+        self.flows.into_iter().map(|flow| flow.collected)
+    }
+}
+
+impl Selector for FlowCollector<'_> {
+    fn may_match(&self, period: &Range<u64>, keys: Keys<'_>) -> bool {
+        self.flows.iter().any(|flow| flow.may_match(period, keys))
+            || (self.fragment_ns + REORDER_NS >= period.start && keys.has(IndexKey::Fragment))
+            || keys.hides_tunnels()
+    }
+
+    fn add(&mut self, packet: &Packet<'_>, marks_bulk: bool) {
+        let flows = self.namer.flows(packet.bytes);
+        let Some(innermost) = flows.last().map(|flow| FlowTag::of(flow_hash(flow))) else {
+            return;
+        };
+        let outer = flows[..flows.len() - 1]
+            .iter()
+            .map(|flow| FlowTag::of(flow_hash(flow)));
+        let (mut is_taken, ns) = (false, packet.stamp_ns);
+        for tag in outer.filter(|tag| *tag != innermost).chain([innermost]) {
+            for &place in self.places.get(&tag).into_iter().flatten() {
+                let flow = &mut self.flows[place];
+                if !flow.period.contains(&ns) {
+                    continue;
+                }
+                is_taken = true;
+                if tag != innermost && flow.inner.insert(innermost, ()).is_none() && flow.inner.len() == 1 {
+                    self.tunnels.push(place);
+                }
+                if marks_bulk {
+                    flow.add_bulk(ns);
+                    continue;
+                }
+                let (records, kept) = (
+                    &mut flow.collected.records,
+                    packet.bytes.len().min(flow.query.snaplen),
+                );
+                let before = records.bytes();
+                records.push(&Packet {
+                    bytes: &packet.bytes[..kept],
+                    ..*packet
+                });
+                self.bytes += records.bytes() - before;
+                let max_bytes = flow.query.max_bytes.min(self.max_flow_bytes);
+                if records.bytes() > 2 * max_bytes {
+                    self.bytes -= flow.shrink(max_bytes);
+                }
+            }
+        }
+        if is_taken && self.namer.is_fragment {
+            self.fragment_ns = ns;
+        }
+        for &place in self.tunnels.iter().filter(|_| marks_bulk) {
+            let tunnel = &mut self.flows[place];
+            if tunnel.inner.contains_key(&innermost) && tunnel.period.contains(&ns) {
+                tunnel.add_bulk(ns);
+            }
+        }
+        while self.bytes > MAX_BYTES && self.max_flow_bytes > MIN_FLOW_BYTES {
+            self.max_flow_bytes /= 2;
+            let large = self
+                .flows
+                .iter_mut()
+                .filter(|flow| flow.collected.records.bytes() > self.max_flow_bytes);
+            self.bytes -= large.map(|flow| flow.shrink(self.max_flow_bytes)).sum::<usize>();
+        }
+    }
+}

@@ -1,0 +1,50 @@
+//! Runs one job at a time in a thread, so that its owner goes on while a disk is slow or hangs.
+
+use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
+use std::time::Duration;
+
+use crate::capture::writer::init_file_thread;
+
+#[derive(Debug)]
+pub(crate) struct Worker<T> {
+    /// A simulation runs each job at once, in the caller's thread.
+    is_inline: bool,
+    result: Option<Receiver<T>>,
+}
+
+impl<T: Send + 'static> Worker<T> {
+    pub fn new(is_inline: bool) -> Self {
+        Self {
+            is_inline,
+            result: None,
+        }
+    }
+
+    pub fn is_busy(&self) -> bool {
+        self.result.is_some()
+    }
+
+    /// A job has no result if its thread cannot be created, or panics.
+    pub fn start(&mut self, job: impl FnOnce() -> T + Send + 'static) {
+        let (done, result) = channel();
+        self.result = Some(result);
+        if self.is_inline {
+            return drop(done.send(job()));
+        }
+        let _ = std::thread::Builder::new()
+            .name("trawl-past".into())
+            .spawn(move || {
+                init_file_thread();
+                drop(done.send(job()));
+            });
+    }
+
+    /// The result of its job, if that ends within the timeout.
+    pub fn take(&mut self, timeout: Duration) -> Option<T> {
+        let result = self.result.as_ref()?.recv_timeout(timeout);
+        if !matches!(result, Err(RecvTimeoutError::Timeout)) {
+            self.result = None;
+        }
+        result.ok()
+    }
+}

@@ -1,0 +1,98 @@
+//! The file `TAP.resume` has what the archiver of a tap needs to go on after a restart. The key protects it like a block.
+
+use std::fs::{self, File};
+use std::io;
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+use super::Writer;
+use crate::archive::{ResumeState, TapKey};
+use crate::envelope::{self, EnvelopeFile, Kind};
+use crate::file_system::create_private_file;
+use crate::pages::Pages;
+
+const EXTENSION: &str = "resume";
+/// A running archiver renews its state much sooner. An older one is of a tap that is gone.
+const MAX_AGE: Duration = Duration::from_secs(24 * 3600);
+
+impl Writer {
+    /// A file that is damaged or has another key counts as empty, and is deleted. Its flows then show no end.
+    pub(super) fn load_resume_states(&self) -> io::Result<()> {
+        for entry in fs::read_dir(&self.archive.settings.directory)? {
+            let path = entry?.path();
+            let name = path
+                .file_name()
+                .and_then(|name| name.to_str()?.strip_suffix(EXTENSION)?.strip_suffix('.'));
+            let Some(tap) = name
+                .and_then(|name| u64::from_str_radix(name, 16).ok())
+                .map(TapKey)
+            else {
+                continue;
+            };
+            let bytes = self.read_resume_file(tap, &path).unwrap_or_else(|| {
+                tracing::warn!(file = %path.display(), "cannot read which flows were open; they are not followed further");
+                Vec::new()
+            });
+            let state = ResumeState {
+                is_new: false,
+                is_due: bytes.is_empty(),
+                ..ResumeState::new(bytes)
+            };
+            self.archive
+                .state
+                .lock()
+                .resume_states
+                .entry(tap)
+                .or_insert(state);
+        }
+        Ok(())
+    }
+
+    fn read_resume_file(&self, tap: TapKey, path: &Path) -> Option<Vec<u8>> {
+        let file = EnvelopeFile::new(File::open(path).ok()?, tap.0, self.archive.settings.key());
+        Some(
+            file.read(Kind::Summary, 0, 0, &mut Pages::default())
+                .ok()??
+                .into(),
+        )
+    }
+
+    /// Writes the states that are due, and deletes the empty and the old ones.
+    pub(super) fn save_resume_states(&self) -> io::Result<()> {
+        let mut state = self.archive.state.lock();
+        let mut due = Vec::new();
+        state.resume_states.retain(|tap, own| {
+            if Instant::now() - own.set_at > MAX_AGE {
+                (own.bytes, own.is_due) = (Vec::new().into(), true);
+            }
+            if std::mem::take(&mut own.is_due) {
+                due.push((*tap, own.bytes.clone()));
+            }
+            !own.bytes.is_empty() || own.is_new
+        });
+        drop(state);
+        let mut due = due.into_iter().filter(|_| self.lock.is_some());
+        due.try_for_each(|(tap, bytes)| self.write_resume_file(tap, &bytes))
+    }
+
+    fn write_resume_file(&self, tap: TapKey, bytes: &[u8]) -> io::Result<()> {
+        let settings = &self.archive.settings;
+        let path = settings.directory.join(format!("{:016x}.{EXTENSION}", tap.0));
+        if bytes.is_empty() {
+            return fs::remove_file(path).or_else(|error| match error.kind() {
+                io::ErrorKind::NotFound => Ok(()),
+                _ => Err(error),
+            });
+        }
+        let (partial, mut buffer) = (path.with_added_extension("partial"), Pages::default());
+        envelope::begin(&mut buffer);
+        buffer.extend(bytes);
+        let file = EnvelopeFile::new(create_private_file(&partial)?, tap.0, settings.key());
+        let written = file
+            .write(Kind::Summary, 0, &mut buffer)
+            .and_then(|()| file.file.sync_data());
+        written
+            .and_then(|()| fs::rename(&partial, path))
+            .inspect_err(|_| drop(fs::remove_file(&partial)))
+    }
+}

@@ -1,0 +1,72 @@
+//! What a file from the archive states of the context of its alert.
+
+use std::net::IpAddr;
+
+use jiff::Timestamp;
+use serde::{Deserialize, Serialize};
+
+use crate::omission::OmissionCause;
+
+/// The starts of the other flows of an alert's hosts. The bulk of those flows is never claimed.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct ContextPart {
+    pub hosts: Vec<IpAddr>,
+    pub from: Timestamp,
+    pub until: Timestamp,
+    /// Later than `until` if the context was exported before its end.
+    pub requested_until: Timestamp,
+    /// Where the window of the alert's own flow begins. The window of the manifest includes the context.
+    pub flow_from: Timestamp,
+    /// The packets that are not of that flow.
+    pub packets: u64,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub gaps: Vec<ContextGap>,
+}
+
+/// A period in which the context lacks flows of one host.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct ContextGap {
+    pub host: IpAddr,
+    pub cause: OmissionCause,
+    pub from: Timestamp,
+    pub until: Timestamp,
+}
+
+impl ContextPart {
+    /// What it has, as a part of a sentence.
+    pub fn summary(&self) -> String {
+        let hosts = Vec::from_iter(self.hosts.iter().map(IpAddr::to_string)).join(" and ");
+        format!(
+            "{} packets of other flows of {hosts}, without bulk, from {:.0} to {:.0}",
+            self.packets, self.from, self.until
+        )
+    }
+
+    /// What it lacks, as parts of a sentence.
+    pub fn shortfalls(&self) -> Vec<String> {
+        let kinds = self.gaps.chunk_by(|a, b| (a.host, a.cause) == (b.host, b.cause));
+        let gaps = kinds.map(|gaps| {
+            let lengths = gaps
+                .iter()
+                .map(|gap| gap.until.duration_since(gap.from).as_secs_f64());
+            let why = match gaps[0].cause {
+                OmissionCause::NoRoomForOtherFlows => {
+                    "it serves many hosts, or its flows exceed the size limit"
+                }
+                _ => "the sensor has no record of that time",
+            };
+            format!(
+                "the context lacks flows of {} for {:.1} s: {why}",
+                gaps[0].host,
+                lengths.sum::<f64>()
+            )
+        });
+        let early = (self.until < self.requested_until).then(|| {
+            let end = self.requested_until.strftime("%T");
+            format!("the context goes on until {end} UTC; export it again after that")
+        });
+        gaps.chain(early).collect()
+    }
+}
