@@ -90,7 +90,8 @@ fn cancelled_capture_suppresses_no_alert() {
     sensor.start_standalone();
     sensor.replay("c2.pcap");
     sensor.replay("one-alert.pcap");
-    sensor.wait_for(r#""outcome":"Duplicate""#, 1);
+    // Both alerts join the file that continues the capture.
+    sensor.wait_for(r#""outcome":"Duplicate""#, 2);
     sensor.finish_after_mark();
     let second = &sensor.captures(2)[1];
     sensor.assert_evidence(second, BEACON);

@@ -244,7 +244,7 @@ async fn arming_and_disarming_are_acts_of_their_own() {
     hooks.analyst().delete(&stored).await.unwrap();
     assert_eq!(
         hooks.records_of("watch")[1].entry.message,
-        "this CapturePolicy may be armed, with archiveFlows"
+        "this CapturePolicy may be armed, with archiveFlows, with flowHistoryOnDisk"
     );
     let actions: Vec<_> = hooks.records_of("watch").iter().map(|r| r.entry.action).collect();
     assert_eq!(
