@@ -411,6 +411,7 @@ mod tests {
             budget_bytes: 4096,
         });
         attachment.disk_history.get_or_insert_default().encrypted = Some(9);
+        attachment.flows_on_disk.get_or_insert_default().problem = Some("full".into());
         let interface = InterfaceState {
             attachment: Some(attachment),
             ..InterfaceState::default()
@@ -430,6 +431,7 @@ mod tests {
         let page = metrics.text();
         for text in [
             "flow_history_seconds 20",
+            "flow_history_disk_healthy 0",
             "flow_history_open_seconds 70",
             "flow_history_limit_bytes 4096",
             "disk_history_cut_encrypted_total 9",

@@ -156,7 +156,7 @@ pub(super) fn verified(f: &CaptureFacts<'_>, artifact: &VerifiedArtifact) -> Dec
             "the stored artifact contains no packets",
         );
         status.fail(reason, &format!("no packet was captured: {why}"));
-    } else if let Some(why) = archived::why_not_as_requested(&f.spec, artifact) {
+    } else if let Some(why) = archived::why_not_as_requested(f.spec, artifact) {
         status.set_condition(
             ConditionType::Downloadable,
             ConditionStatus::False,

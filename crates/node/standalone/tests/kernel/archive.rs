@@ -297,7 +297,7 @@ fn restart_continues_a_capture_and_leaves_the_context_of_its_alert() {
             .namespace
             .sender(FAR)
             .send(&frame_from(port, 99, 53))
-            .unwrap()
+            .unwrap();
     };
     let running = machine.start(&mut machine.with_own_daemon());
     blocking::until_true("the ring", || {

@@ -36,6 +36,13 @@ libfuzzer_sys::fuzz_target!(|block: &[u8]| {
         is_cut: false,
         authentication: Authentication::NoKey,
     };
-    let ended = export_flow(&flow, None, &spec, tempfile::tempfile().expect("a temporary file"), 1).ended;
+    let ended = export_flow(
+        &flow,
+        None,
+        &spec,
+        tempfile::tempfile().expect("a temporary file"),
+        1,
+    )
+    .ended;
     assert!(ended.bytes <= MAX_SIZE && ended.balance.adds_up() && ended.balance.written == ended.packets);
 });
