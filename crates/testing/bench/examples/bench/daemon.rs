@@ -7,8 +7,8 @@ use std::time::{Duration, Instant};
 
 use rustix::process::{Pid, Signal, kill_process};
 use trawl_control::{
-    Attach, Attachment, AttachmentStatus, CancelHandle, Capture, ChecksumAlgorithm, Client, ExportFlow,
-    InterfaceSpec, Replies, Reply, Source, Started, StopReason, TapIdentity,
+    Attach, Attachment, AttachmentStatus, CancelHandle, Capture, ChecksumAlgorithm, Client, ContextRequest,
+    ExportFlow, InterfaceSpec, Replies, Reply, Source, Started, StopReason, TapIdentity,
 };
 
 use crate::Outcome;
@@ -121,6 +121,15 @@ impl Daemon {
     }
 
     pub fn attach(&mut self, network: &BenchNetwork, listen: Listen) -> Outcome<()> {
+        self.attach_with(network, listen, None)
+    }
+
+    pub fn attach_with(
+        &mut self,
+        network: &BenchNetwork,
+        listen: Listen,
+        flows_on_disk: Option<bool>,
+    ) -> Outcome<()> {
         let interface = InterfaceSpec {
             interface: network.near.clone(),
             promiscuous: true,
@@ -129,7 +138,10 @@ impl Daemon {
             Listen::Mirror => Source::MirrorInterface(interface),
             Listen::Node => Source::NodeInterface(interface),
         };
-        let attach = Attach::new(tap(), source);
+        let attach = Attach {
+            flows_on_disk,
+            ..Attach::new(tap(), source)
+        };
         self.attachment = Some(self.runtime.block_on(self.client.attach(attach))?);
         Ok(())
     }
@@ -139,7 +151,7 @@ impl Daemon {
     }
 
     /// Writes the archived flow of an event into a file.
-    pub fn export(&self, fingerprint: String, path: &Path) -> Outcome<()> {
+    pub fn export(&self, fingerprint: String, context: Option<ContextRequest>, path: &Path) -> Outcome<()> {
         let capture = Capture {
             max_size_bytes: 64 << 20,
             ..capture_request("", 0)
@@ -148,7 +160,7 @@ impl Daemon {
             let request = ExportFlow {
                 fingerprint,
                 capture,
-                context: None,
+                context,
             };
             let (mut replies, _cancel) = client.export_flow(request, File::create(path)?).await?;
             while let Some(reply) = replies.next().await? {

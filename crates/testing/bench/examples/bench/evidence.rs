@@ -2,23 +2,31 @@
 
 mod comparison;
 mod contender;
+mod cost;
+mod exports;
 mod files;
+mod flows;
 mod incidents;
+mod lookup;
 mod scale;
 mod schedule;
 mod storm;
 mod tally;
+mod trawl;
 
 use serde::Serialize;
 
 use crate::report::{self, Conditions};
 use crate::{Arguments, Outcome};
+use contender::Contender;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 pub enum Part {
     Incidents,
     Storm,
     Scale,
+    Lookup,
+    Cost,
 }
 
 #[derive(Debug, clap::Args)]
@@ -29,22 +37,34 @@ pub struct Options {
         long,
         value_enum,
         value_delimiter = ',',
-        default_value = "incidents,storm,scale"
+        default_value = "incidents,storm,scale,lookup"
     )]
     evidence_parts: Vec<Part>,
-    /// Planted alerts per second [default: 50, and 1000 in the storm]
+    /// Planted alerts per second [default: 10, and 1000 in the storm]
     #[arg(long, value_parser = clap::value_parser!(u32).range(1..=10_000))]
     alerts: Option<u32>,
-    /// Seconds after which Suricata times out an idle connection. The traffic begins so long before the first alert.
-    #[arg(long, default_value_t = 30, value_parser = clap::value_parser!(u32).range(3..=3600))]
+    /// Seconds after which Suricata times out an idle connection.
+    #[arg(long, default_value_t = 600, value_parser = clap::value_parser!(u32).range(3..=3600))]
     timeout: u32,
     /// MiB of disk for each contender.
-    #[arg(long, default_value_t = 2048, value_parser = clap::value_parser!(u64).range(64..))]
+    #[arg(long, default_value_t = 9216, value_parser = clap::value_parser!(u64).range(192..))]
     disk: u64,
+    /// The modes of pcap-log that run beside Trawl.
+    #[arg(long, value_enum, value_delimiter = ',', num_args = 0..=1, default_value = "alerts,all")]
+    peers: Vec<Contender>,
+    /// lookup: GB of flow history on disk.
+    #[arg(long, default_value_t = 20, value_parser = clap::value_parser!(u64).range(1..))]
+    stored: u64,
     /// scale: the numbers of archived flows at which it measures.
     #[arg(long, value_delimiter = ',', default_value = "100000,1000000")]
     #[arg(value_parser = clap::value_parser!(u32).range(1..))]
     flows: Vec<u32>,
+}
+
+impl Options {
+    fn contenders(&self) -> impl Iterator<Item = Contender> {
+        [Contender::Trawl].into_iter().chain(self.peers.iter().copied())
+    }
 }
 
 #[derive(Default, Serialize)]
@@ -54,6 +74,8 @@ struct Results {
     incidents: Vec<comparison::Row>,
     storm: Option<storm::Storm>,
     scale: Vec<scale::Row>,
+    lookup: Option<lookup::Lookups>,
+    cost: Vec<cost::Row>,
 }
 
 pub fn run(arguments: &Arguments, conditions: &Conditions) -> Outcome<()> {
@@ -81,6 +103,8 @@ impl Results {
             Part::Incidents => self.incidents = comparison::run(self.rate(arguments)?, arguments)?,
             Part::Storm => self.storm = Some(storm::run(self.rate(arguments)?, arguments)?),
             Part::Scale => self.scale = scale::run(arguments)?,
+            Part::Lookup => self.lookup = Some(lookup::run(arguments)?),
+            Part::Cost => self.cost = cost::run(self.rate(arguments)?, arguments)?,
         }
         Ok(())
     }

@@ -39,7 +39,7 @@ struct Arguments {
     /// The program to measure.
     #[arg(long)]
     captured: PathBuf,
-    /// reach and link: an earlier build of the program, which is measured too.
+    /// reach, link and evidence: an earlier build of the program, which is measured too.
     #[arg(long)]
     before: Option<PathBuf>,
     /// reach: sizes of the history in MiB.

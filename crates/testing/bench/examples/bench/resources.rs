@@ -74,8 +74,16 @@ fn measure(
 }
 
 pub fn resident_bytes(process: u32) -> Outcome<u64> {
+    memory_bytes(process, "VmRSS:")
+}
+
+pub fn peak_bytes(process: u32) -> Outcome<u64> {
+    memory_bytes(process, "VmHWM:")
+}
+
+fn memory_bytes(process: u32, name: &str) -> Outcome<u64> {
     let status = std::fs::read_to_string(format!("/proc/{process}/status"))?;
-    let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:"));
+    let line = status.lines().find_map(|line| line.strip_prefix(name));
     let kib = line.and_then(|line| line.trim().strip_suffix(" kB")?.parse::<u64>().ok());
     Ok(kib.ok_or("the kernel reports no memory of captured")? * 1024)
 }

@@ -27,7 +27,7 @@ const SETTINGS: [(&str, &str); 7] = [
 const START_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// Terminated when dropped. Suricata then writes its last statistics.
-struct Program(Child);
+pub struct Program(pub Child);
 
 impl Drop for Program {
     fn drop(&mut self) {

@@ -1,27 +1,23 @@
 //! Sends the same incidents to each contender, and counts what its files have of them.
 
-use std::collections::BTreeMap;
-use std::fs;
-use std::process::Command;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::time::Instant;
 
 use serde::Serialize;
 
-use super::contender::{CAPTURES, Contender, PACKETS, Run, standalone};
+use super::contender::{Contender, Run};
+use super::exports;
 use super::files::{files_below, read_frames};
 use super::incidents::{Incident, Kind};
 use super::schedule::Schedule;
 use super::tally::{Claim, StoredFlow, Tally};
+use super::trawl::PACKETS;
 use crate::link::print_header;
 use crate::network::BenchNetwork;
 use crate::{Arguments, Outcome};
 
-const ALERTS_PER_SECOND: u32 = 50;
 /// The default of `maxFlowSize`.
 const FLOW_LIMIT_BYTES: usize = 4 << 20;
-/// `trawl-standalone export` has written files, but not a good one for each alert.
-const EXIT_INCOMPLETE: i32 = 4;
 
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
@@ -30,14 +26,17 @@ pub struct Row {
     run: Run,
     kinds: BTreeMap<Kind, Counts>,
     total: Counts,
+    intrusions: usize,
+    intrusions_with_all_steps: usize,
     #[serde(skip)]
     flows: Vec<StoredFlow>,
 }
 
-/// Numbers of incidents.
+/// Numbers of incidents. Those with a frame in the gap of Trawl's restart count only as that, and for false claims.
 #[derive(Default, Serialize)]
 #[serde(rename_all = "camelCase")]
 struct Counts {
+    in_gap: usize,
     planted: usize,
     alerted: usize,
     matching_bytes_stored: usize,
@@ -49,59 +48,30 @@ struct Counts {
 }
 
 pub fn run(rate: u64, arguments: &Arguments) -> Outcome<Vec<Row>> {
-    let alerts = arguments.evidence.alerts.unwrap_or(ALERTS_PER_SECOND);
-    let timeout = arguments.evidence.timeout.into();
-    let schedule = Arc::new(Schedule::of_all_kinds(alerts, arguments.seconds, timeout, rate));
+    let schedule = Arc::new(Schedule::of_all_kinds(rate, arguments)?);
     let mut rows: Vec<Row> = vec![];
-    for contender in Contender::ALL {
+    for contender in arguments.evidence.contenders() {
         let (run, setup) = contender.run(&schedule, arguments)?;
         let mut tally = Tally::new(&schedule.incidents);
         match contender {
-            Contender::Trawl => read_exports(&setup.network, &mut tally, arguments)?,
+            Contender::Trawl => exports::read(&setup.network, &mut tally, arguments)?,
             _ => read_pcap_log(&setup.network, &mut tally)?,
         }
-        rows.push(Row::new(
+        let in_gap = schedule.incidents_within(&rows.first().map_or(&run, |trawl| &trawl.run).gap);
+        let row = Row::new(
             contender,
             run,
             &schedule.incidents,
+            &in_gap,
             tally.flows,
             rows.first(),
-        ));
+        );
+        print_counts(&row, rate);
+        rows.push(row);
     }
-    print_counts(&rows);
     print_costs(&rows);
     print_goals(&rows);
     Ok(rows)
-}
-
-fn read_exports(network: &BenchNetwork, tally: &mut Tally<'_>, arguments: &Arguments) -> Outcome<()> {
-    let (directory, began) = (network.path(CAPTURES), Instant::now());
-    let mut command = Command::new(standalone(arguments)?);
-    let export = command
-        .args(["export", "--since=1d", "-o"])
-        .arg(&directory)
-        .output()?;
-    let log = arguments.output.with_extension("export.log");
-    fs::write(&log, [&export.stdout[..], &export.stderr].concat())?;
-    if !matches!(export.status.code(), Some(0 | EXIT_INCOMPLETE)) {
-        return Err(format!("the export has failed; see {}", log.display()).into());
-    }
-    let printed = String::from_utf8_lossy(&export.stdout);
-    let summary = printed.lines().last().unwrap_or_default();
-    println!(
-        "exported in {:.1?}: {summary}; see {}",
-        began.elapsed(),
-        log.display()
-    );
-    for file in files_below(&directory)? {
-        let name = file.file_name().unwrap_or_default().to_string_lossy();
-        if name.starts_with("alert-") && name.ends_with(".pcapng") {
-            let manifest = serde_json::from_slice(&fs::read(file.with_added_extension("manifest.json"))?)?;
-            read_frames(&file, |frame| tally.add_frame(frame))?;
-            tally.end_file(Claim::of_manifest(&manifest));
-        }
-    }
-    Ok(())
 }
 
 /// Its files count as one, since a flow may span several.
@@ -118,6 +88,7 @@ impl Row {
         contender: Contender,
         run: Run,
         incidents: &[Incident],
+        in_gap: &BTreeSet<usize>,
         flows: Vec<StoredFlow>,
         trawl: Option<&Self>,
     ) -> Self {
@@ -125,18 +96,34 @@ impl Row {
         for (number, (incident, flow)) in incidents.iter().zip(&flows).enumerate() {
             let is_below_limit = incident.bytes() < FLOW_LIMIT_BYTES;
             let trawl_lacks_it = trawl.is_some_and(|trawl| !trawl.flows[number].has_match);
-            let total = (incident.kind != Kind::ScanProbe).then_some(&mut total);
+            let total = incident.kind.is_in_total().then_some(&mut total);
             for counts in total.into_iter().chain([kinds.entry(incident.kind).or_default()]) {
+                counts.false_claims += flow.false_claims;
+                if in_gap.contains(&number) {
+                    counts.in_gap += 1;
+                    continue;
+                }
                 counts.planted += 1;
                 counts.alerted += usize::from(run.alerted.contains(&number));
                 counts.matching_bytes_stored += usize::from(flow.has_match);
                 counts.only_here += usize::from(flow.has_match && trawl_lacks_it);
                 counts.below_limit += usize::from(is_below_limit);
                 counts.whole_below_limit += usize::from(is_below_limit && flow.is_whole);
-                counts.false_claims += flow.false_claims;
             }
         }
+        let intrusions = Vec::from_iter((0..incidents.len()).filter(|&first| {
+            incidents[first].kind == Kind::INTRUSION[0]
+                && in_gap
+                    .range(first..first + Kind::INTRUSION.len())
+                    .next()
+                    .is_none()
+        }));
         Self {
+            intrusions: intrusions.len(),
+            intrusions_with_all_steps: intrusions
+                .iter()
+                .filter(|first| flows[**first].has_all_steps)
+                .count(),
             contender,
             run,
             kinds,
@@ -145,48 +132,55 @@ impl Row {
         }
     }
 
-    /// Its CPU time, divided by the time of `pcap-log` in the mode `alerts`.
+    /// Its CPU time, divided by that of the first peer.
     fn cpu_ratio(&self, rows: &[Self]) -> f64 {
-        rows[Contender::PcapLogAlerts as usize]
-            .run
-            .round
-            .gbit_per_cpu_second()
-            / self.run.round.gbit_per_cpu_second()
+        rows.get(1).unwrap_or(self).run.round.gbit_per_cpu_second() / self.run.round.gbit_per_cpu_second()
     }
 }
 
-fn print_counts(rows: &[Row]) {
-    for row in rows {
-        let is_trawl = row.contender == Contender::Trawl;
-        let last = if is_trawl {
-            "incomplete files that claim to be complete"
-        } else {
-            "matching bytes that Trawl lacks"
-        };
-        print_header(&[
-            row.contender.name(),
-            "planted",
-            "alerted",
-            "matching bytes stored",
-            "whole, of the flows below 4 MiB",
-            last,
-        ]);
-        let kinds = row.kinds.iter().map(|(kind, counts)| (kind.name(), counts));
-        for (name, counts) in kinds.chain([("total", &row.total)]) {
-            println!(
-                "| {name} | {} | {} | {} | {} of {} | {} |",
-                counts.planted,
-                counts.alerted,
-                counts.matching_bytes_stored,
-                counts.whole_below_limit,
-                counts.below_limit,
-                if is_trawl {
-                    counts.false_claims
-                } else {
-                    counts.only_here
-                },
-            );
-        }
+fn print_counts(row: &Row, rate: u64) {
+    let is_trawl = row.contender == Contender::Trawl;
+    let last = if is_trawl {
+        "incomplete files that claim to be complete"
+    } else {
+        "matching bytes that Trawl lacks"
+    };
+    print_header(&[
+        row.contender.name(),
+        "in the gap",
+        "others",
+        "alerted",
+        "matching bytes stored",
+        "whole, of the flows below 4 MiB",
+        last,
+    ]);
+    let kinds = row.kinds.iter().map(|(kind, counts)| (kind.name(), counts));
+    for (name, counts) in kinds.chain([("total", &row.total)]) {
+        println!(
+            "| {name} | {} | {} | {} | {} | {} of {} | {} |",
+            counts.in_gap,
+            counts.planted,
+            counts.alerted,
+            counts.matching_bytes_stored,
+            counts.whole_below_limit,
+            counts.below_limit,
+            if is_trawl {
+                counts.false_claims
+            } else {
+                counts.only_here
+            },
+        );
+    }
+    println!(
+        "\n{} of {} intrusions have all four steps.",
+        row.intrusions_with_all_steps, row.intrusions
+    );
+    if let Some(lost) = row.run.lost_in_ring {
+        let seconds = (row.run.gap.end - row.run.gap.start) as f64 / rate as f64;
+        println!(
+            "The restart took {seconds:.1} s, and the ring lost {lost} other packets. Outcomes: {:?}",
+            row.run.outcomes
+        );
     }
 }
 
@@ -196,6 +190,7 @@ fn print_costs(rows: &[Row]) {
         "Gbit/s",
         "packets not analyzed",
         "disk, MiB",
+        "written, MiB",
         "cores",
         "ns per packet: daemon",
         "other programs",
@@ -206,11 +201,12 @@ fn print_costs(rows: &[Row]) {
     for row in rows {
         let round = row.run.round;
         println!(
-            "| {} | {:.2} | {} | {} | {:.2} | {:.0} | {:.0} | {:.0} | {:.0} | {:.2} |",
+            "| {} | {:.2} | {} | {} | {} | {:.2} | {:.0} | {:.0} | {:.0} | {:.0} | {:.2} |",
             row.contender.name(),
             round.sent.gbit_per_second(),
             row.run.not_analyzed,
             row.run.disk_bytes >> 20,
+            row.run.written_bytes >> 20,
             round.cores,
             round.daemon,
             round.programs,
@@ -222,7 +218,7 @@ fn print_costs(rows: &[Row]) {
 }
 
 fn print_goals(rows: &[Row]) {
-    let trawl = &rows[Contender::Trawl as usize];
+    let trawl = &rows[0];
     let total = &trawl.total;
     print_header(&["goal", "result"]);
     for (goal, is_met) in [
@@ -242,7 +238,11 @@ fn print_goals(rows: &[Row]) {
             "no incomplete file claims to be complete",
             total.false_claims == 0,
         ),
-        ("the CPU ratio is at most 1.1", trawl.cpu_ratio(rows) <= 1.1),
+        (
+            "99 % of the intrusions have all four steps",
+            100 * trawl.intrusions_with_all_steps >= 99 * trawl.intrusions,
+        ),
+        ("the ring loses no packet", trawl.run.lost_in_ring == Some(0)),
     ] {
         println!("| {goal} | {} |", if is_met { "met" } else { "missed" });
     }

@@ -4,10 +4,14 @@ use std::fs::{self, File};
 use std::io::{self, BufReader};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
 
+use rustix::fs::{Advice, fadvise};
 use trawl_traffic::capture_file::PacketReader;
 
 use crate::Outcome;
+
+const TIMEOUT: Duration = Duration::from_secs(120);
 
 /// All files in a directory and below it. A missing directory has none.
 pub fn files_below(directory: &Path) -> io::Result<Vec<PathBuf>> {
@@ -34,6 +38,34 @@ pub fn read_frames(file: &Path, mut on_frame: impl FnMut(&[u8])) -> Outcome<()> 
     let mut packets = PacketReader::new(BufReader::with_capacity(1 << 18, File::open(file)?))?;
     while let Some(packet) = packets.next_packet()? {
         on_frame(packet.bytes);
+    }
+    Ok(())
+}
+
+pub fn evict_from_cache(directory: &Path) -> Outcome<()> {
+    for file in files_below(directory)? {
+        // The daemon may have replaced it meanwhile.
+        if let Ok(file) = File::open(file) {
+            fadvise(file, 0, None, Advice::DontNeed)?;
+        }
+    }
+    Ok(())
+}
+
+/// What a process has sent to disks.
+pub fn written_bytes(process: u32) -> Outcome<u64> {
+    let counts = fs::read_to_string(format!("/proc/{process}/io"))?;
+    let count = counts.lines().find_map(|line| line.strip_prefix("write_bytes: "));
+    Ok(count.ok_or("the kernel counts no writes")?.parse()?)
+}
+
+pub fn wait_until(what: &str, mut is_done: impl FnMut() -> Outcome<bool>) -> Outcome<()> {
+    let began = Instant::now();
+    while !is_done()? {
+        if began.elapsed() > TIMEOUT {
+            return Err(format!("timed out waiting for {what}").into());
+        }
+        std::thread::sleep(Duration::from_millis(5));
     }
     Ok(())
 }

@@ -1,11 +1,9 @@
 //! The memory of a daemon with many archived flows, and the time to find and export one of them.
 
-use std::fs::File;
 use std::net::IpAddr;
 use std::ops::Range;
 use std::time::{Duration, Instant};
 
-use rustix::fs::{Advice, fadvise};
 use serde::Serialize;
 use trawl_control::{
     ArchiveEvent, ArchiveFlows, ArchiveOutcome, ArchiveRule, ArchiveStatus, ArchiveTerms, FlowIdentity,
@@ -15,8 +13,8 @@ use trawl_traffic::conversation::Side::{Client, Server};
 use trawl_traffic::conversation::{Connection, ethernet};
 use trawl_traffic::pace::Plan;
 
-use super::contender::{PACKETS, serve};
-use super::files::{files_below, read_frames};
+use super::files::{evict_from_cache, read_frames, wait_until};
+use super::trawl::{PACKETS, serve};
 use crate::daemon::{Daemon, Listen, tap};
 use crate::link::{RATE, SETTLING_TIME, Sender, Traffic, print_header};
 use crate::network::BenchNetwork;
@@ -25,7 +23,7 @@ use crate::results::median;
 use crate::{Arguments, Outcome};
 
 /// So large that nothing gives way.
-const ARCHIVE_MIB: u64 = 65_536;
+const ARCHIVE_SIZE: &str = "--archive-size=64Gi";
 const RULES: u32 = 20;
 /// As long as the description of a real alert.
 const DESCRIPTION_BYTES: usize = 600;
@@ -33,7 +31,6 @@ const FLOWS_PER_BURST: u32 = 500;
 const EVENTS_PER_REQUEST: usize = 50;
 const MAX_UNCONFIRMED: u32 = 12_000;
 const LOOKUPS: u32 = 21;
-const TIMEOUT: Duration = Duration::from_secs(120);
 
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
@@ -83,9 +80,7 @@ pub fn run(arguments: &Arguments) -> Outcome<Vec<Row>> {
         let state = format!("{} flows, {} whole", filler.sent, filler.whole.len());
         rows.push(measure(state, &daemon, &network, &filler.whole)?);
         drop(daemon);
-        for file in files_below(&network.path(PACKETS))? {
-            fadvise(File::open(file)?, 0, None, Advice::DontNeed)?;
-        }
+        evict_from_cache(&network.path(PACKETS))?;
         let began = Instant::now();
         daemon = start(&network, arguments)?;
         let state = format!("after a restart of {:.1?}", began.elapsed());
@@ -96,23 +91,12 @@ pub fn run(arguments: &Arguments) -> Outcome<Vec<Row>> {
 
 /// Returns when the daemon has read its archive.
 fn start(network: &BenchNetwork, arguments: &Arguments) -> Outcome<Daemon> {
-    let mut daemon = serve(network, ARCHIVE_MIB, arguments)?;
+    let mut daemon = serve(network, &arguments.captured, &[ARCHIVE_SIZE.into()])?;
     daemon.attach(network, Listen::Mirror)?;
     wait_until("the archive to open", || {
         Ok(daemon.status()?.archive.is_some_and(|archive| archive.is_open))
     })?;
     Ok(daemon)
-}
-
-fn wait_until(what: &str, mut is_done: impl FnMut() -> Outcome<bool>) -> Outcome<()> {
-    let began = Instant::now();
-    while !is_done()? {
-        if began.elapsed() > TIMEOUT {
-            return Err(format!("timed out waiting for {what}").into());
-        }
-        std::thread::sleep(Duration::from_millis(5));
-    }
-    Ok(())
 }
 
 impl Filler {
@@ -130,7 +114,6 @@ impl Filler {
     }
 
     fn send(&mut self, daemon: &Daemon, numbers: Range<u32>) -> Outcome<()> {
-        let now_ns = || jiff::Timestamp::now().as_nanosecond() as u64;
         let flows = Vec::from_iter(numbers.clone().map(frames));
         let (burst, start_ns) = (flows.concat(), now_ns());
         let plan = Plan {
@@ -179,7 +162,12 @@ fn fingerprint(number: u32) -> String {
     format!("sha256:{number:064x}")
 }
 
-fn event(number: u32, frame: &[u8], start_ns: u64, time_ns: u64) -> ArchiveEvent {
+pub fn now_ns() -> u64 {
+    jiff::Timestamp::now().as_nanosecond() as u64
+}
+
+/// The alert on the flow whose first frame this is.
+pub fn event(number: u32, frame: &[u8], start_ns: u64, time_ns: u64) -> ArchiveEvent {
     let address = |at: usize| IpAddr::from([frame[at], frame[at + 1], frame[at + 2], frame[at + 3]]);
     let port = |at: usize| u16::from_be_bytes([frame[at], frame[at + 1]]);
     let rule = number % RULES;
@@ -257,7 +245,7 @@ fn look_up(number: u32, daemon: &Daemon, network: &BenchNetwork) -> Outcome<f64>
         (next, listed) = (page.next, listed + page.events.len());
     }
     let (file, mut exported) = (network.path("flow.pcapng"), vec![]);
-    daemon.export(fingerprint(number), &file)?;
+    daemon.export(fingerprint(number), None, &file)?;
     read_frames(&file, |frame| exported.push(frame.to_vec()))?;
     if listed != 1 || exported != frames(number) {
         let count = exported.len();

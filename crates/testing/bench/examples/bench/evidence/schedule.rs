@@ -1,12 +1,24 @@
 //! When the frames of the incidents are sent. This is the sender's record, against which all files are checked.
 
+use std::collections::BTreeSet;
+use std::ops::Range;
 use std::sync::Arc;
 
 use super::incidents::{Incident, Kind};
+use crate::{Arguments, Outcome};
 
-const PROBES_PER_ALERT: f64 = 4.0;
+const ALERTS_PER_SECOND: u32 = 10;
+/// Suricata's default for a connection that has ended.
+pub const CLOSED_TIMEOUT: u32 = 60;
 /// Suricata looks at each flow for its timeout within this time.
-const TIMEOUT_DELAY_SECONDS: f64 = 10.0;
+const TIMEOUT_DELAY_SECONDS: f64 = 15.0;
+const SCAN_SECONDS: f64 = 20.0;
+const PROBES_PER_SECOND: f64 = 200.0;
+/// Further alerts at a timeout, within a tenth of that time.
+const LATE_BURST: f64 = 1000.0;
+const SECONDS_PER_INTRUSION: f64 = 4.0;
+/// When each step of an intrusion comes, relative to its alert and as a share of the longest distance.
+const STEP_TIMES: [f64; 4] = [-1.0, -0.5, 0.0, 0.6];
 
 #[derive(Default)]
 pub struct Schedule {
@@ -16,6 +28,8 @@ pub struct Schedule {
     /// The frames of the whole run, including the mix.
     pub frames: u64,
     pub rate: u64,
+    /// The position at which Trawl is restarted.
+    pub restart_at: Option<u64>,
 }
 
 struct Slot {
@@ -26,27 +40,41 @@ struct Slot {
 }
 
 impl Schedule {
-    /// Alerts of all kinds in turn, from `timeout` seconds on. The scan and its severe alerts take the middle third.
-    pub fn of_all_kinds(alerts_per_second: u32, seconds: f64, timeout: f64, rate: u64) -> Self {
+    /// Intrusions, alerts of all kinds in turn, a scan, and a burst of late alerts. Each raises its alert within the run.
+    pub fn of_all_kinds(rate: u64, arguments: &Arguments) -> Outcome<Self> {
+        let (seconds, timeout) = (arguments.seconds, f64::from(arguments.evidence.timeout));
+        let last_alert = seconds - TIMEOUT_DELAY_SECONDS;
+        if last_alert < 1.1 * timeout + SCAN_SECONDS {
+            return Err("the incidents need more --seconds, or a shorter --timeout".into());
+        }
         let mut schedule = Self {
             rate,
+            restart_at: Some((seconds / 2.0 * rate as f64) as u64),
             ..Self::default()
         };
-        let alerts = f64::from(alerts_per_second) * seconds;
-        let kinds = Kind::ALL
-            .into_iter()
-            .filter(|kind| *kind != Kind::ScanProbe)
-            .cycle();
-        let probes = std::iter::repeat(Kind::ScanProbe).zip(shares(alerts * PROBES_PER_ALERT / 3.0));
-        for (kind, share) in kinds.zip(shares(alerts)).chain(probes) {
-            let matches_at = match kind {
-                Kind::Timeout => seconds * share,
-                Kind::DuringScan | Kind::ScanProbe => timeout + seconds * (1.0 + share) / 3.0,
-                _ => timeout + seconds * share,
-            };
-            schedule.add(kind, matches_at, timeout);
+        for (number, share) in shares(seconds / SECONDS_PER_INTRUSION).enumerate() {
+            // From a fiftieth of the longest distance up to all of it, which is five minutes in a run of fifteen.
+            let distance = seconds / 3.0 * 0.02f64.powf((number % 10) as f64 / 9.0);
+            let alert_at = distance + share * (last_alert - distance * (1.0 + STEP_TIMES[3]));
+            for (kind, time) in Kind::INTRUSION.into_iter().zip(STEP_TIMES) {
+                schedule.add(kind, alert_at + time * distance, timeout);
+            }
         }
-        schedule.finish(timeout + seconds + TIMEOUT_DELAY_SECONDS.min(timeout))
+        let alerts = f64::from(arguments.evidence.alerts.unwrap_or(ALERTS_PER_SECOND)) * seconds;
+        let probes = std::iter::repeat(Kind::ScanProbe).zip(shares(SCAN_SECONDS * PROBES_PER_SECOND));
+        for (kind, share) in Kind::ALERTS.into_iter().cycle().zip(shares(alerts)).chain(probes) {
+            let period = match kind {
+                _ if kind.stays_open() => 0.0..last_alert - timeout,
+                Kind::IdleConnection => 0.9 * timeout..last_alert,
+                Kind::DuringScan | Kind::ScanProbe => seconds / 4.0..seconds / 4.0 + SCAN_SECONDS,
+                _ => 0.0..last_alert - timeout.min(CLOSED_TIMEOUT.into()),
+            };
+            schedule.add(kind, period.start + share * (period.end - period.start), timeout);
+        }
+        for share in shares(LATE_BURST) {
+            schedule.add(Kind::Timeout, share * timeout / 10.0, timeout);
+        }
+        Ok(schedule.finish(seconds))
     }
 
     /// Each alert has a new flow: half are HTTP requests, and half are probes.
@@ -89,6 +117,15 @@ impl Schedule {
         }
         self.frames = self.frames.max((min_seconds * self.rate as f64) as u64);
         self
+    }
+
+    /// The incidents that have a frame at one of these positions.
+    pub fn incidents_within(&self, positions: &Range<u64>) -> BTreeSet<usize> {
+        let slots = self
+            .slots
+            .iter()
+            .filter(|slot| positions.contains(&slot.position));
+        slots.map(|slot| slot.incident).collect()
     }
 
     /// The frames with their positions.

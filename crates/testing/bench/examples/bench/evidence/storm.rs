@@ -10,6 +10,7 @@ use crate::link::print_header;
 use crate::{Arguments, Outcome};
 
 const ALERTS_PER_SECOND: u32 = 1000;
+const MAX_SECONDS: f64 = 60.0;
 const OUTCOMES: [&str; 4] = ["Whole", "Partial", "Missing", "NotStored"];
 
 #[derive(Serialize)]
@@ -21,7 +22,11 @@ pub struct Storm {
 
 pub fn run(rate: u64, arguments: &Arguments) -> Outcome<Storm> {
     let alerts = arguments.evidence.alerts.unwrap_or(ALERTS_PER_SECOND);
-    let schedule = Arc::new(Schedule::of_storm(alerts, arguments.seconds, rate));
+    let schedule = Arc::new(Schedule::of_storm(
+        alerts,
+        arguments.seconds.min(MAX_SECONDS),
+        rate,
+    ));
     let (run, _) = Contender::Trawl.run(&schedule, arguments)?;
     let (planted, alerted) = (schedule.incidents.len(), run.alerted.len());
     let columns = [

@@ -4,7 +4,7 @@ use std::collections::{BTreeSet, HashMap};
 
 use serde_json::Value;
 
-use super::incidents::{Incident, number_of_frame};
+use super::incidents::{Incident, Kind, number_of_frame};
 
 /// What a contender has of one incident.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -13,6 +13,8 @@ pub struct StoredFlow {
     pub is_whole: bool,
     /// Files that lack frames and do not say so.
     pub false_claims: usize,
+    /// For the first step of an intrusion: whether one file has the marked frames of all steps.
+    pub has_all_steps: bool,
 }
 
 /// What a file says about its flow.
@@ -50,6 +52,8 @@ pub struct Tally<'a> {
     places: HashMap<&'a [u8], usize>,
     /// The places that the current file has, by incident.
     found: HashMap<usize, BTreeSet<usize>>,
+    /// The incidents whose matching bytes it has.
+    matched: BTreeSet<usize>,
     pub flows: Vec<StoredFlow>,
 }
 
@@ -64,6 +68,7 @@ impl<'a> Tally<'a> {
                 .map(|(place, (_, frame))| (frame.as_slice(), place))
                 .collect(),
             found: HashMap::new(),
+            matched: BTreeSet::new(),
             flows: vec![StoredFlow::default(); incidents.len()],
         }
     }
@@ -74,15 +79,23 @@ impl<'a> Tally<'a> {
         };
         let (incident, place) = (&self.incidents[number], self.places.get(frame));
         self.found.entry(number).or_default().extend(place);
-        self.flows[number].has_match |= match place {
+        let matches = match place {
             Some(place) => *place == incident.matching,
             // pcap-log rebuilds frames from its TCP segments.
             None => String::from_utf8_lossy(frame).contains(&incident.kind.marker()),
         };
+        self.matched.extend(matches.then_some(number));
     }
 
     /// Judges the frames since the last call.
     pub fn end_file(&mut self, claim: Claim) {
+        let matched = std::mem::take(&mut self.matched);
+        for &number in &matched {
+            let mut steps = number..number + Kind::INTRUSION.len();
+            self.flows[number].has_match = true;
+            self.flows[number].has_all_steps |= self.incidents[number].kind == Kind::INTRUSION[0]
+                && steps.all(|step| matched.contains(&step));
+        }
         for (number, places) in self.found.drain() {
             let (incident, flow) = (&self.incidents[number], &mut self.flows[number]);
             let claimed = match claim {
@@ -100,7 +113,6 @@ impl<'a> Tally<'a> {
 mod tests {
     use serde_json::json;
 
-    use super::super::incidents::Kind;
     use super::*;
 
     #[test]
@@ -130,15 +142,33 @@ mod tests {
                 [StoredFlow {
                     has_match,
                     is_whole: missing.is_none(),
-                    false_claims
+                    false_claims,
+                    has_all_steps: false,
                 }]
             );
         }
     }
 
     #[test]
+    fn intrusion_counts_only_with_all_steps_in_one_file() {
+        let incidents = Vec::from_iter(
+            (0..)
+                .zip(Kind::INTRUSION)
+                .map(|(number, kind)| Incident::new(kind, number, 30.0)),
+        );
+        let mut tally = Tally::new(&incidents);
+        for (steps, has_all) in [(0..3, false), (1..4, false), (0..4, true)] {
+            incidents[steps]
+                .iter()
+                .for_each(|step| tally.add_frame(&step.frames[step.matching].1));
+            tally.end_file(Claim::Nothing);
+            assert_eq!(tally.flows[0].has_all_steps, has_all);
+        }
+    }
+
+    #[test]
     fn each_kind_has_distinct_frames_and_one_marker() {
-        for kind in Kind::ALL {
+        for kind in Kind::with_rule().chain(Kind::INTRUSION) {
             let incidents = [Incident::new(kind, 0, 30.0)];
             let Incident { frames, matching, .. } = &incidents[0];
             let marked = (0..frames.len())

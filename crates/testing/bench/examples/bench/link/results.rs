@@ -22,6 +22,25 @@ pub struct Round {
 }
 
 impl Round {
+    /// Both as one.
+    pub fn and(self, later: Self) -> Self {
+        let sent = Sent {
+            frames: self.sent.frames + later.sent.frames,
+            bytes: self.sent.bytes + later.sent.bytes,
+            seconds: self.sent.seconds + later.sent.seconds,
+        };
+        let share = self.sent.frames as f64 / sent.frames as f64;
+        let mean = |figure: fn(&Self) -> f64| share * figure(&self) + (1.0 - share) * figure(&later);
+        Self {
+            sent,
+            cores: mean(|round| round.cores),
+            daemon: mean(|round| round.daemon),
+            programs: mean(|round| round.programs),
+            receiving: mean(|round| round.receiving),
+            write_back: mean(|round| round.write_back),
+        }
+    }
+
     pub fn gbit_per_cpu_second(&self) -> f64 {
         let ns = self.daemon + self.programs + self.receiving + self.write_back;
         8.0 * self.sent.bytes as f64 / self.sent.frames as f64 / ns

@@ -58,6 +58,8 @@ pub struct Sender {
     socket: Socket,
     frames: Box<dyn Iterator<Item = Vec<u8>> + Send>,
     planted: Option<Peekable<PlantedFrames>>,
+    /// The frames that were sent or skipped since those were planted.
+    position: u64,
     /// The cores that send, the current one first.
     cores: Vec<usize>,
     pub opening_frames: u64,
@@ -95,18 +97,27 @@ impl Sender {
             socket,
             frames,
             planted: None,
+            position: 0,
             cores,
             opening_frames,
             total: 0,
         })
     }
 
-    /// Inserts frames into the traffic of the next plan, at these rising positions.
+    /// Inserts frames into the traffic from now on, at these rising positions.
     pub fn plant(&mut self, frames: impl Iterator<Item = (u64, Vec<u8>)> + Send + 'static) {
         self.planted = Some((Box::new(frames) as PlantedFrames).peekable());
+        self.position = 0;
     }
 
-    fn frame_at(&mut self, position: u64) -> Option<Vec<u8>> {
+    /// Drops the next frames, as a link does that nothing receives from.
+    pub fn skip(&mut self, frames: u64) {
+        (0..frames).for_each(|_| drop(self.next_frame()));
+    }
+
+    fn next_frame(&mut self) -> Option<Vec<u8>> {
+        let position = self.position;
+        self.position += 1;
         let planted = self
             .planted
             .as_mut()
@@ -129,7 +140,7 @@ impl Sender {
         let (began, count, mut sent) = (Instant::now(), plan.count.unwrap_or(u64::MAX), Sent::default());
         while sent.frames < count && plan.duration.is_none_or(|time| began.elapsed() < time) {
             let length = (count - sent.frames).min(self.burst_frames());
-            let burst = Vec::from_iter((0..length).filter_map(|at| self.frame_at(sent.frames + at)));
+            let burst = Vec::from_iter((0..length).filter_map(|_| self.next_frame()));
             self.send_burst(&burst)?;
             sent.frames += length;
             sent.bytes += burst.iter().map(|frame| frame.len() as u64).sum::<u64>();

@@ -100,8 +100,19 @@ impl Setup {
         })
     }
 
-    /// Opens the connections, and then sends for this long, so that the programs have touched their buffers.
-    pub fn warm_up(&mut self, rate: u64, seconds: f64) -> Outcome<()> {
+    pub fn daemon_id(&self) -> Option<u32> {
+        self.daemon.as_ref().map(|daemon| daemon.child.id())
+    }
+
+    /// Stops the daemon, and then starts another.
+    pub fn replace_daemon(&mut self, serve: impl FnOnce(&BenchNetwork) -> Outcome<Daemon>) -> Outcome<()> {
+        self.daemon = None;
+        self.daemon = Some(serve(&self.network)?);
+        Ok(())
+    }
+
+    /// The kernel makes new threads whenever the interface is attached.
+    pub fn schedule_receive_threads(&mut self) -> Outcome<()> {
         let threads = self.network.schedule_napi_threads(true)?;
         if self.network.uses_both_cores {
             // As with one queue, each thread receives on another core than its frames were sent from.
@@ -111,6 +122,12 @@ impl Setup {
             .iter()
             .map(|id| id.as_raw_nonzero().get().cast_unsigned())
             .collect();
+        Ok(())
+    }
+
+    /// Opens the connections, and then sends for this long, so that the programs have touched their buffers.
+    pub fn warm_up(&mut self, rate: u64, seconds: f64) -> Outcome<()> {
+        self.schedule_receive_threads()?;
         self.idle_load = load(&|| self.process_ns(), Duration::from_millis(300))?;
         let mut plan = at_rate(rate, seconds);
         plan.count = plan.count.map(|count| count + self.sender.opening_frames);
@@ -148,9 +165,8 @@ impl Setup {
     /// The run time of the daemon, of the other programs, and of the kernel's receive threads.
     fn times_ns(&self) -> Outcome<[u64; 3]> {
         let sum = |ids: &[u32]| ids.iter().copied().map(run_time_ns).sum::<Outcome<u64>>();
-        let daemon = self.daemon.as_ref().map(|daemon| daemon.child.id());
         Ok([
-            sum(daemon.as_slice())?,
+            sum(self.daemon_id().as_slice())?,
             sum(&self.programs)?,
             sum(&self.napi_threads)?,
         ])
