@@ -5,6 +5,7 @@ use std::net::{Ipv4Addr, SocketAddrV4};
 
 const FIN: u8 = 0x01;
 const SYN: u8 = 0x02;
+const RST: u8 = 0x04;
 const PSH: u8 = 0x08;
 const ACK: u8 = 0x10;
 const SERVER: Ipv4Addr = Ipv4Addr::new(198, 51, 100, 1);
@@ -16,6 +17,16 @@ pub const HEADERS: usize = 54;
 pub enum Side {
     Client,
     Server,
+}
+
+impl Side {
+    #[must_use]
+    pub fn other(self) -> Self {
+        match self {
+            Self::Client => Self::Server,
+            Self::Server => Self::Client,
+        }
+    }
 }
 
 /// An IPv4 packet and its sender.
@@ -67,13 +78,20 @@ impl Connection {
         self.segment(side, ACK, &[])
     }
 
+    pub fn finish(&mut self, side: Side) -> Packet {
+        self.segment(side, FIN | ACK, &[])
+    }
+
+    pub fn reset(&mut self, side: Side) -> Packet {
+        self.segment(side, RST | ACK, &[])
+    }
+
     pub fn close(&mut self) -> [Packet; 3] {
         [
-            (Side::Client, FIN | ACK),
-            (Side::Server, FIN | ACK),
-            (Side::Client, ACK),
+            self.finish(Side::Client),
+            self.finish(Side::Server),
+            self.acknowledge(Side::Client),
         ]
-        .map(|(side, flags)| self.segment(side, flags, &[]))
     }
 
     /// A UDP datagram between the same addresses and ports.

@@ -1,12 +1,15 @@
 //! Any frame is judged by filters of every kind, tunnels and all; nothing panics, everything ends. A set of them, which
 //! remembers flows, gives the same verdicts on the frame and on those that differ from it in one byte, by the first byte
-//! of the input. The index of the history hides no frame that a filter matches.
+//! of the input. The index of the history hides no frame that a filter matches. An exclusion leaves out all that its filter
+//! matches in a frame that is no fragment.
 #![no_main]
 
 use std::sync::LazyLock;
 
 use libfuzzer_sys::fuzz_target;
-use trawl_filter::{CachedVerdicts, Filter, FilterSet, Flow, IndexKey, Options, compile_with};
+use trawl_filter::{
+    CachedVerdicts, Exclusion, Filter, FilterSet, Flow, Fragment, IndexKey, Options, compile_with,
+};
 
 const TEXTS: [&str; 11] = [
     "src 10.0.0.50 or ip6 dst 2001:db8::1",
@@ -37,6 +40,12 @@ static FILTERS: LazyLock<Vec<Filter>> = LazyLock::new(|| {
     TEXTS.iter().flat_map(compile).collect()
 });
 
+static EXCLUSION: LazyLock<(Exclusion, Filter)> = LazyLock::new(|| {
+    const TEXT: &str = "net 10.0.0.0/24 or port 53 or vlan 100";
+    let exclusion = Exclusion::compile(TEXT).ok().flatten().expect("a good filter");
+    (exclusion, trawl_filter::compile(TEXT).expect("a good filter"))
+});
+
 /// Longer than all headers that verdicts are remembered for.
 const CHANGED_BYTES: usize = 100;
 
@@ -45,6 +54,7 @@ fuzz_target!(|input: &[u8]| {
         return;
     };
     let (mut set, mut cached) = (FilterSet::new(FILTERS.clone()), CachedVerdicts::default());
+    let (mut exclusion, excluded) = (EXCLUSION.0.clone(), &EXCLUSION.1);
     let mut compare = |frame: &[u8], wire_length: usize| {
         let found: Vec<_> = set
             .matches(frame, wire_length as u32, Some(&mut cached))
@@ -62,6 +72,13 @@ fuzz_target!(|input: &[u8]| {
             );
         }
         let _ = Flow::of(frame);
+        let mut is_fragment = false;
+        Fragment::visit(frame, |_| is_fragment = true);
+        assert!(
+            exclusion.excludes(frame, wire_length as u32)
+                || is_fragment
+                || !excluded.matches(frame, wire_length as u32)
+        );
     };
     compare(frame, frame.len());
     compare(&frame[..frame.len() / 2], frame.len());

@@ -1,0 +1,153 @@
+//! Tells which frames must never be recorded. Unlike a [`Selection`](crate::Selection), it leaves a frame out when in doubt.
+
+#[cfg(test)]
+mod tests;
+
+use std::collections::VecDeque;
+
+use crate::decode::{Packet, Packets};
+use crate::view::{FrameStart, IP4, TCP};
+use crate::{Datagram, Filter, FilterError, Fragment, Layer, Options, Warning, compile_with};
+
+const ICMP: u8 = 1;
+const ICMP6: u8 = 58;
+const MAC_ADDRESSES: usize = 12;
+/// The fragments of a datagram follow each other closely, so few are remembered.
+const MAX_DATAGRAMS: usize = 128;
+
+/// Why a text cannot be an exclusion. `Display` does not repeat the text.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum ExclusionError {
+    #[error(transparent)]
+    Filter(#[from] FilterError),
+    #[error(transparent)]
+    MissesTraffic(Warning),
+    #[error("the filter cannot be applied inside tunnels, because {0}")]
+    MissesTunnels(String),
+}
+
+/// A filter, and what it remembers of the earlier frames of one queue.
+#[derive(Clone, Debug)]
+pub struct Exclusion {
+    text: String,
+    filter: Filter,
+    /// A filter with `vlan` sees the tags, so its other tests must also be tried without them.
+    tests_vlan: bool,
+    /// Whether each of the recent first fragments was excluded, the oldest first.
+    first_fragments: VecDeque<(Datagram, bool)>,
+    bare_frame: Vec<u8>,
+}
+
+impl Exclusion {
+    /// `None` for an empty text, which excludes nothing. Blocks.
+    ///
+    /// # Errors
+    /// The text is no filter, or one that would let through traffic that it seems to name.
+    pub fn compile(text: &str) -> Result<Option<Self>, ExclusionError> {
+        let options = Options {
+            tunnels: true,
+            ..Options::default()
+        };
+        let compiled = compile_with(text, &options)?;
+        let mut left_out = compiled.expansion.left_out.into_iter();
+        if let Some(tunnels) = left_out.find(|out| out.layer == Layer::Tunnels) {
+            return Err(ExclusionError::MissesTunnels(tunnels.reason));
+        }
+        let is_negated = compiled.warnings.contains(&Warning::NegatedInTunnels);
+        let mut warnings = compiled.warnings.into_iter();
+        if let Some(warning) = warnings.find(|warning| *warning != Warning::NegatedInTunnels) {
+            return Err(ExclusionError::MissesTraffic(warning));
+        }
+        Ok((compiled.filter != Filter::Everything).then(|| Self {
+            text: text.trim().into(),
+            tests_vlan: !is_negated && compiled.normalized.contains("vlan"),
+            filter: compiled.filter,
+            first_fragments: VecDeque::new(),
+            bare_frame: Vec::new(),
+        }))
+    }
+
+    #[must_use]
+    pub fn text(&self) -> &str {
+        &self.text
+    }
+
+    /// Whether the next frame must not be recorded.
+    #[inline]
+    pub fn excludes(&mut self, frame: &[u8], wire_length: u32) -> bool {
+        let matches = self.filter.matches(frame, wire_length);
+        let is_plain = FrameStart::of(frame).is_some_and(|start| {
+            start.is_tcp()
+                && !(start.payload == IP4 && start.is_fragment())
+                && !(self.tests_vlan && start.tags > 0)
+        });
+        if is_plain {
+            return matches;
+        }
+        self.excludes_decoded(frame, wire_length, matches)
+    }
+
+    fn excludes_decoded(&mut self, frame: &[u8], wire_length: u32, mut is_excluded: bool) -> bool {
+        let mut has_first_fragment = false;
+        for packet in Packets::of(frame) {
+            let hidden = [self.tests_vlan.then(|| packet.network()), quoted_packet(&packet)];
+            for network in hidden.into_iter().flatten() {
+                is_excluded = is_excluded || self.matches_bare(&packet, network, wire_length);
+            }
+            match Fragment::of(&packet) {
+                Some(fragment) if fragment.is_first => has_first_fragment = true,
+                // Without its first fragment, nothing shows whether it is part of a tunnel.
+                Some(later) => {
+                    is_excluded = self
+                        .verdict_on(later.datagram)
+                        .unwrap_or(is_excluded || !matches!(packet.protocol(), Some(TCP | ICMP | ICMP6)));
+                }
+                None => {}
+            }
+        }
+        if has_first_fragment {
+            Fragment::visit(frame, |fragment| self.remember(fragment, is_excluded));
+        }
+        is_excluded
+    }
+
+    /// Whether the filter matches `network` behind a plain Ethernet header.
+    fn matches_bare(&mut self, packet: &Packet<'_>, network: &[u8], wire_length: u32) -> bool {
+        let link = &packet.frame[packet.link.unwrap_or(0)..];
+        self.bare_frame.clear();
+        self.bare_frame.extend(link.iter().take(MAC_ADDRESSES));
+        self.bare_frame.extend(packet.ethertype().to_be_bytes());
+        self.bare_frame.extend(network);
+        self.filter.matches(&self.bare_frame, wire_length)
+    }
+
+    fn verdict_on(&self, datagram: Datagram) -> Option<bool> {
+        let mut known = self.first_fragments.iter();
+        known
+            .rfind(|(first, _)| *first == datagram)
+            .map(|(_, verdict)| *verdict)
+    }
+
+    fn remember(&mut self, fragment: Fragment, is_excluded: bool) {
+        if !fragment.is_first {
+            return;
+        }
+        if self.first_fragments.len() == MAX_DATAGRAMS {
+            self.first_fragments.pop_front();
+        }
+        self.first_fragments.push_back((fragment.datagram, is_excluded));
+    }
+}
+
+/// The beginning of the packet that an ICMP error is about, with up to a kilobyte of its payload.
+fn quoted_packet<'a>(packet: &Packet<'a>) -> Option<&'a [u8]> {
+    let protocol = packet
+        .protocol()
+        .filter(|protocol| matches!(*protocol, ICMP | ICMP6))?;
+    let message = packet.payload()?.bytes;
+    let is_error = matches!(
+        (protocol, message.first()?),
+        (ICMP, 3..=5 | 11 | 12) | (ICMP6, 1..=4)
+    );
+    message.get(8..).filter(|_| is_error)
+}

@@ -1,0 +1,110 @@
+use trawl_fixtures::encapsulations::{cases, fragments};
+
+use super::*;
+use crate::test_support::Shape;
+
+fn compile(text: &str) -> Result<Option<Exclusion>, ExclusionError> {
+    loop {
+        match Exclusion::compile(text) {
+            Err(ExclusionError::Filter(FilterError::TooSlow)) => {}
+            compiled => return compiled,
+        }
+    }
+}
+
+fn verdicts(text: &str, frames: &[Vec<u8>]) -> Vec<bool> {
+    let mut exclusion = compile(text).unwrap().unwrap();
+    Vec::from_iter(
+        frames
+            .iter()
+            .map(|frame| exclusion.excludes(frame, frame.len() as u32)),
+    )
+}
+
+fn udp(port: u16) -> Shape {
+    Shape {
+        protocol: 17,
+        ports: (49832, port),
+        payload: vec![7; 400],
+        ..Shape::tcp()
+    }
+}
+
+#[test]
+fn excludes_a_flow_inside_every_encapsulation_and_no_other() {
+    for (name, frames) in cases() {
+        let port = Packets::of(&frames[0])
+            .innermost_ip()
+            .and_then(|inner| inner.ports())
+            .unwrap()[1];
+        assert!(
+            !verdicts(&format!("port {port}"), &frames).contains(&false),
+            "{name}"
+        );
+        assert!(!verdicts("port 9", &frames).contains(&true), "{name}");
+    }
+}
+
+#[test]
+fn later_fragment_follows_its_first_and_is_excluded_without_one() {
+    let [first, later] = fragments(&udp(445).frame());
+    assert_eq!(
+        verdicts("port 445", &[first.clone(), later.clone()]),
+        [true, true]
+    );
+    assert_eq!(
+        verdicts("port 53", &[first.clone(), later.clone()]),
+        [false, false]
+    );
+    assert_eq!(verdicts("net 203.0.113.0/24", &[later, first]), [true, false]);
+}
+
+#[test]
+fn icmp_error_is_judged_by_the_packet_that_it_quotes() {
+    for (ip6, protocol, error, echo) in [(false, ICMP, 3, 8), (true, ICMP6, 1, 128)] {
+        let quoted = Shape { ip6, ..udp(514) };
+        let message = |kind: u8| {
+            let mut frame = quoted.frame();
+            let (header, length_at, protocol_at) = if ip6 { (54, 18, 20) } else { (38, 16, 23) };
+            frame.truncate(header);
+            frame.extend([kind, 0, 0, 0, 0, 0, 0, 0].iter().chain(&quoted.packet()));
+            let length = (frame.len() - if ip6 { header } else { 14 }) as u16;
+            frame[length_at..][..2].copy_from_slice(&length.to_be_bytes());
+            frame[protocol_at] = protocol;
+            frame
+        };
+        assert_eq!(
+            verdicts("port 514", &[message(error), message(echo)]),
+            [true, false]
+        );
+        assert_eq!(verdicts("port 53", &[message(error)]), [false]);
+    }
+}
+
+#[test]
+fn test_of_a_vlan_does_not_hide_other_vlans_from_the_rest_of_the_filter() {
+    let tagged = |id, port| {
+        Shape {
+            tags: vec![(0x8100, id)],
+            ports: (49832, port),
+            ..Shape::tcp()
+        }
+        .frame()
+    };
+    let frames = [tagged(20, 80), tagged(30, 445), tagged(30, 80)];
+    assert_eq!(verdicts("port 445 or vlan 20", &frames), [true, true, false]);
+    assert_eq!(verdicts("not vlan 20", &frames), [false, true, true]);
+}
+
+#[test]
+fn refuses_a_filter_that_would_miss_what_it_names() {
+    for text in [
+        "vlan 20 or port 445",
+        "geneve and port 445",
+        "host ::ffff:192.0.2.1",
+        "port",
+    ] {
+        assert!(compile(text).is_err(), "{text}");
+    }
+    assert!(compile("  ").unwrap().is_none());
+}
