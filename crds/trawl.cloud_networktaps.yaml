@@ -770,6 +770,10 @@ spec:
                 enum:
                 - Passive
                 type: string
+              neverRecord:
+                description: "Packets that match this BPF filter, such as \"net 10.9.0.0/24\", enter no history, archive or capture, also when they are inside a tunnel. The analyzers still get them. It erases nothing that was recorded before. A change restarts the pods of the tap. Absent: all packets may be recorded."
+                maxLength: 1024
+                type: string
               nodeInterface:
                 description: >-
                   The interface that the nodes communicate through, observed without affecting
@@ -903,6 +907,12 @@ spec:
             - type
             type: object
             x-kubernetes-validations:
+            - fieldPath: .neverRecord
+              message: "must be at most 1024 bytes: name networks instead of many hosts, or use several captures"
+              rule: "!has(self.neverRecord) || size(bytes(self.neverRecord)) <= 1024"
+            - fieldPath: .neverRecord
+              message: "must be printable ASCII on one line: no tabs, no line breaks, no other characters"
+              rule: "!has(self.neverRecord) || self.neverRecord.matches(r'^[\\x20-\\x7e]*$')"
             - fieldPath: .mirrorInterface
               message: is required when type is MirrorInterface
               reason: FieldValueRequired

@@ -84,6 +84,9 @@ pub fn alerts(message: &Message, installation: &str, is_delayed: bool, now: Time
             let severity = match (capture.severity, capture.result) {
                 (Some(1), _) => "critical",
                 (None | Some(3..), CaptureResult::Complete) => "info",
+                (None | Some(3..), _) if capture.verdict == trawl_api::Reason::NeverRecorded.as_str() => {
+                    "info"
+                }
                 _ => "warning",
             };
             vec![event("TrawlCapture", severity)]

@@ -68,7 +68,10 @@ pub async fn announce(ctx: &Context, job: &CaptureJob, status: &CaptureJobStatus
         .await;
     // The Event of a failure without a file has said it all.
     let has_new_file = phase != JobPhase::Expired && status.artifact.is_some();
-    if let Some(warning) = status.content_warning().filter(|_| has_new_file) {
+    let warning = status
+        .content_warning()
+        .filter(|warning| warning.reason != trawl_api::Reason::NeverRecorded.as_str());
+    if let Some(warning) = warning.filter(|_| has_new_file) {
         let (reason, detail) = (warning.reason.as_str(), warning.message.as_str());
         tracing::warn!(
             capturejob = job.name_any(),

@@ -46,6 +46,7 @@ const LAGS: [f64; 8] = [1.0, 10.0, 60.0, 600.0, 3600.0, 7200.0, 86_400.0, 604_80
 
 fn verdict_labels(finding: Finding) -> [(&'static str, &'static str); 2] {
     let result = match finding.is_captured() {
+        _ if finding == Finding::NeverRecorded => "excluded",
         Some(true) => "found",
         Some(false) => "missing",
         None => "unknown",

@@ -17,14 +17,16 @@ mod status;
 mod supervision;
 mod totals;
 
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::Instant;
 
 use parking_lot::Mutex;
 use tokio::sync::{OwnedRwLockReadGuard, RwLock, watch};
-use trawl_control::{CaptureNotes, ErrorCode, ErrorReply, TapIdentity};
+use trawl_control::{CaptureNotes, ErrorCode, ErrorReply, Omission, TapIdentity};
 use trawl_dataplane::ring::RingOptions;
 use trawl_dataplane::{Engine, RunningCapture, clock};
+use trawl_filter::Exclusion;
 use trawl_history::DiskRing;
 
 use backoff::Backoff;
@@ -85,6 +87,7 @@ pub(crate) struct Predecessor {
     pub lease: Arc<watch::Sender<bool>>,
     disk_history: Option<Arc<DiskRing>>,
     flows_on_disk: Arc<Mutex<FlowsOnDisk>>,
+    exclusion: Option<Exclusion>,
     rebinds: u32,
     /// One for each interface.
     totals: Vec<FormerCounts>,
@@ -94,9 +97,10 @@ pub(crate) struct Predecessor {
 
 impl Predecessor {
     /// For a first opening, which continues what earlier attachments of its tap have left on disk.
-    pub fn with_history(disk_history: Option<Arc<DiskRing>>) -> Self {
+    pub fn first(disk_history: Option<Arc<DiskRing>>, exclusion: Option<Exclusion>) -> Self {
         Self {
             disk_history,
+            exclusion,
             ..Self::default()
         }
     }
@@ -129,7 +133,8 @@ impl Attachment {
         // Read before the rings are opened: what changes meanwhile is noticed by the first check.
         let states = interfaces.names().iter().map(open::interface_state);
         let states = states.collect::<Result<Vec<_>, _>>()?;
-        let (engine, opened) = open::interfaces(&interfaces, &ring, predecessor.losing)?;
+        let (engine, opened) =
+            open::interfaces(&interfaces, &ring, predecessor.losing, predecessor.exclusion)?;
         let opened_at_ns = clock::realtime_ns();
         // Clients take a new start time for a restart of the sum, so the totals of all interfaces restart together.
         let mut pairs = predecessor.totals.iter().zip(&states);
@@ -197,28 +202,33 @@ impl Attachment {
         notes
     }
 
-    /// The outages within a window. The rings on disk learn of them, and add those from before a restart.
-    fn outages(&self, window: &std::ops::Range<u64>) -> Vec<trawl_control::Omission> {
-        let past = window.start..window.end.min(clock::realtime_ns());
-        let own = |window| {
-            self.links
-                .iter()
-                .flat_map(move |link| link.omissions(window, self.links.len() == 1))
-        };
+    fn own_outages(&self, window: &Range<u64>) -> impl Iterator<Item = Omission> {
+        let links = self.links.iter();
+        links.flat_map(move |link| link.omissions(window, self.links.len() == 1))
+    }
+
+    fn rings_on_disk(&self) -> impl Iterator<Item = Arc<DiskRing>> {
         let flow_ring = self.flows_on_disk.lock().ring.clone();
-        let rings = || self.disk_history.iter().chain(&flow_ring);
-        rings().for_each(|ring| ring.add_outages(own(&past)));
-        rings()
-            .next()
-            .map_or_else(|| own(window).collect(), |ring| ring.outages(window))
+        self.disk_history.clone().into_iter().chain(flow_ring)
+    }
+
+    /// Tells the rings on disk of the outages so far.
+    fn save_outages(&self) {
+        let past = 0..clock::realtime_ns();
+        self.rings_on_disk()
+            .for_each(|ring| ring.add_outages(self.own_outages(&past)));
+    }
+
+    /// The outages within a window. A ring on disk adds those from before a restart.
+    fn outages(&self, window: &Range<u64>) -> Vec<Omission> {
+        self.save_outages();
+        let ring = self.rings_on_disk().next();
+        ring.map_or_else(|| self.own_outages(window).collect(), |ring| ring.outages(window))
     }
 
     /// Passes the outages to the archiver, if there is one.
     pub fn report_outages(&self) {
-        let own = self
-            .links
-            .iter()
-            .flat_map(|link| link.omissions(&(0..u64::MAX), self.links.len() == 1));
+        let own = self.own_outages(&(0..u64::MAX));
         let flow_ring = self.flows_on_disk.lock().ring.clone();
         let earlier = flow_ring
             .iter()

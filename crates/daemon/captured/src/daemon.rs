@@ -6,6 +6,7 @@
 mod archive;
 mod capture;
 pub(crate) mod disk_history;
+mod exclusion_log;
 mod feed;
 pub(crate) mod flow_disk;
 mod registry;

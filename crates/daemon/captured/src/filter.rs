@@ -1,7 +1,7 @@
 //! Compiles filters and describes what they do.
 
 use trawl_control::{EffectiveFilter, ErrorCode, ErrorReply, LeftOut};
-use trawl_filter::{Compiled, Expansion, Filter, FilterError, Options};
+use trawl_filter::{Compiled, Exclusion, Expansion, Filter, FilterError, Options};
 
 /// Compiles a filter; blocks for as long as the compiler takes.
 pub(crate) fn compile(text: &str, tunnels: bool) -> Result<Compiled, FilterError> {
@@ -23,6 +23,15 @@ pub(crate) async fn compile_off_thread(text: String, options: Options) -> Result
             "compiling the filter failed unexpectedly",
         )),
     }
+}
+
+/// Compiles the `neverRecord` of a request on a blocking thread.
+pub(crate) async fn compile_exclusion(text: String) -> Result<Option<Exclusion>, ErrorReply> {
+    let refusal = |code, message: &str| ErrorReply::for_field(code, "neverRecord", message);
+    let compiled = tokio::task::spawn_blocking(move || Exclusion::compile(&text)).await;
+    compiled
+        .map_err(|_| refusal(ErrorCode::Internal, "compiling the filter failed unexpectedly"))?
+        .map_err(|error| refusal(ErrorCode::InvalidFilter, &error.to_string()))
 }
 
 /// The filter as a client sees it; `None` when everything is captured.

@@ -26,6 +26,7 @@ mod start;
 mod tests;
 
 pub use archiver::ArchiveTarget;
+pub(crate) use assembly::identity;
 pub use context::export::{ExportedContext, read_context};
 pub use export::{ExportedFlow, export_flow};
 

@@ -4,6 +4,7 @@ mod archive;
 mod capture_set;
 mod disk_history;
 mod events;
+mod exclusion;
 mod feeds;
 mod flow_starts;
 mod flow_tracker;
@@ -34,6 +35,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use trawl_control::validation::{MAX_MANUAL_RESERVATIONS, MAX_RESERVATIONS};
 use trawl_control::{CaptureMode, ReservationStatus, StopReason};
+use trawl_filter::Exclusion;
 
 pub use self::feeds::FeedHandle;
 use self::mirror::MirrorFacts;
@@ -54,7 +56,6 @@ use crate::clock;
 use crate::disk_history::flow_writer::FlowWriterHandle;
 use crate::feed::sender::Feed;
 use crate::past::PastReader;
-use crate::ring::flow_history::FlowHistory;
 use crate::ring::history::History;
 use crate::ring::{Guard, OpenRings};
 
@@ -119,7 +120,7 @@ pub struct Engine {
     /// Running and recent captures of events, the oldest first.
     event_captures: Mutex<Vec<Arc<Window>>>,
     reservations: Arc<Reservations>,
-    flows: Arc<FlowHistory>,
+    exclusion: Mutex<Option<Exclusion>>,
     past: Arc<PastReader>,
     flow_writer: Mutex<Option<FlowWriterHandle>>,
     mirror: Arc<Mutex<MirrorFacts>>,
@@ -145,7 +146,17 @@ impl Engine {
     /// # Errors
     /// A thread or descriptor could not be created, or the loss counters cannot be read.
     pub fn start(opened: OpenRings, history: &History) -> Result<Self, EngineError> {
+        Self::start_excluding(opened, history, None)
+    }
+
+    fn start_excluding(
+        opened: OpenRings,
+        history: &History,
+        exclusion: Option<Exclusion>,
+    ) -> Result<Self, EngineError> {
         let (mut engine, loops) = Self::without_threads(opened, history)?;
+        // A queue handles its commands before it receives, so this holds from the first frame on.
+        engine.set_exclusion(exclusion);
         receive_thread::start(loops, engine.threads.get_mut())?;
         Ok(engine)
     }
@@ -174,7 +185,7 @@ impl Engine {
             captures: Captures::default(),
             event_captures: Mutex::default(),
             reservations: Arc::default(),
-            flows: Arc::clone(&history.flows),
+            exclusion: Mutex::default(),
             past: Arc::new(PastReader::new(Arc::clone(&history.flows))),
             flow_writer: Mutex::default(),
             mirror: Arc::default(),
@@ -231,7 +242,7 @@ impl Engine {
         let id = self.new_id();
         let begins_earlier = spec.pre_trigger_ns > 0 || spec.trigger_ns.is_some();
         let may_have_earlier_part =
-            self.reservations.disk_history.get().is_some() || self.may_need_flow_starts(&spec);
+            self.past.history_ring.get().is_some() || self.may_need_flow_starts(&spec);
         if !begins_earlier || !may_have_earlier_part {
             return self.start_capture(id, &spec, header_bytes, Output::File(Box::new(destination)));
         }
@@ -338,7 +349,7 @@ impl Engine {
         });
         let out = started.inspect_err(|_| drop(captures.lock().remove(&id)))?;
         let has_disk =
-            self.reservations.disk_history.get().is_some_and(|ring| {
+            self.past.history_ring.get().is_some_and(|ring| {
                 ring.is_healthy(clock::realtime_ns()) && ring.settings().stores_everything()
             });
         let (reply, replies) = sync_channel(self.receivers.len());
@@ -391,7 +402,7 @@ impl Engine {
         if let Some(archiver) = &*self.archiver.lock() {
             archiver.input.stop_at(clock::realtime_ns());
         }
-        self.flows.close(clock::realtime_ns());
+        self.past.memory.close(clock::realtime_ns());
         drop(self.guard.lock().take());
         self.reservations.clear();
         for receiver in self.receivers.iter() {

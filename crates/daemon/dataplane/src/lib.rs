@@ -20,11 +20,11 @@ pub use archive::{ArchiveTarget, ExportedContext, ExportedFlow, export_flow, rea
 pub use capture::event::EventSpec;
 pub use capture::reservation::ReservationLimits;
 pub use capture::{CaptureSpec, OnEnd, RunningCapture, Written};
-pub use disk_history::export;
 pub use engine::{Engine, EngineError, FeedHandle, SteppedEngine};
 pub use feed::{FeedOutput, SendReport};
 pub use interface::{InterfaceName, MirrorInterface, NodeInterface};
 pub use past::PastReader;
+pub use past::frames_on_disk::export;
 pub use ring::OpenError;
 pub use ring::history::History;
 pub use trawl_receive::{clock, cpu, interface, nic, ring, sys};

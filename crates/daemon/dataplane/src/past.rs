@@ -1,10 +1,14 @@
-//! The reader of what has left the complete history in memory: the flow history in memory and on disk, and the history on disk.
+//! The reader of what has left the complete history in memory: the flow history in memory and on disk, the history on disk,
+//! and the archive.
 //!
-//! It returns frames, and the periods that it can vouch for. Captures and contexts ask by a selector ([`starts`]), and the
-//! archive by many flows at once ([`flows_in_memory`], [`flows_on_disk`]). No receive thread works or waits for it.
+//! It returns frames, and the periods that it can vouch for. Captures and contexts ask by a selector ([`starts`], `archived`),
+//! and the archive by many flows at once ([`flows_in_memory`], [`flows_on_disk`]). What a capture takes from the history on
+//! disk can exceed the memory, so it is streamed ([`frames_on_disk`]). No receive thread works or waits for any of this.
 
+mod archived;
 pub(crate) mod flows_in_memory;
 pub(crate) mod flows_on_disk;
+pub(crate) mod frames_on_disk;
 pub(crate) mod namer;
 pub(crate) mod starts;
 pub(crate) mod worker;
@@ -16,6 +20,7 @@ use trawl_history::archive::Gap;
 use trawl_history::{DiskRing, Loss, Scan, Stage};
 use trawl_proof::Periods;
 
+use crate::archive::ArchiveTarget;
 use crate::ring::flow_history::{FlowHistory, whole_second};
 
 /// The stores of one tap.
@@ -24,6 +29,7 @@ pub struct PastReader {
     pub(crate) memory: Arc<FlowHistory>,
     pub(crate) flow_ring: OnceLock<Arc<DiskRing>>,
     pub(crate) history_ring: OnceLock<Arc<DiskRing>>,
+    pub(crate) archive: OnceLock<ArchiveTarget>,
     /// Each capture has a clone while it reads the disk.
     pub(crate) disk_readers: Arc<()>,
 }
@@ -34,6 +40,15 @@ impl PastReader {
             memory,
             ..Self::default()
         }
+    }
+
+    /// Whether a disk may have frames for a capture, apart from the history of all frames.
+    pub(crate) fn has_flows_on_disk(&self) -> bool {
+        self.flow_ring.get().is_some()
+            || self
+                .archive
+                .get()
+                .is_some_and(|target| target.archive.has_flows(target.tap))
     }
 
     /// When a link could not receive, as far as the flow history on disk has noted that.
@@ -47,14 +62,6 @@ impl PastReader {
     }
 }
 
-/// The parts of periods that lie outside of all these.
-pub(crate) fn without(periods: impl IntoIterator<Item = Range<u64>>, holes: &Periods) -> Vec<Range<u64>> {
-    periods
-        .into_iter()
-        .flat_map(|period| holes.missing_in(&period))
-        .collect()
-}
-
 fn period_of(loss: &Loss) -> Range<u64> {
     loss.from_ns..loss.until_ns.saturating_add(1)
 }
@@ -62,7 +69,7 @@ fn period_of(loss: &Loss) -> Range<u64> {
 /// What a scan has covered, apart from the frames that the disk did not store.
 fn stored_periods(scan: &Scan) -> Vec<Range<u64>> {
     let unstored = scan.losses.iter().filter(|loss| loss.stage == Stage::Disk);
-    without(scan.covered.iter().cloned(), &unstored.map(period_of).collect())
+    Periods::from_iter(unstored.map(period_of)).cut_from(scan.covered.iter().cloned())
 }
 
 /// A mark of bulk stands for the rest of its second, and may be missing where a period of flow starts begins within one.

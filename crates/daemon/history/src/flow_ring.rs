@@ -63,7 +63,7 @@ impl DiskRing {
     }
 
     /// Deletes the oldest segments, except the newest `kept` ones, while the disk has less than its reserve.
-    pub(crate) fn give_way(&self, kept: usize) {
+    pub(crate) fn evict_for_reserve(&self, kept: usize) {
         let disk = self
             .settings
             .flow_starts

@@ -355,6 +355,6 @@ impl DiskRing {
         for segment in expired {
             let _ = fs::remove_file(&segment.path);
         }
-        self.give_way(kept);
+        self.evict_for_reserve(kept);
     }
 }

@@ -51,7 +51,7 @@ pub fn compiles(request: &Request) -> bool {
         }
         (Kind::NetworkTap, Operation::Create | Operation::Update, Some(object), old) => {
             let has_filter = |analyzer| object["spec"]["analyzers"][analyzer]["filter"].is_string();
-            (has_filter("suricata") || has_filter("zeek"))
+            (has_filter("suricata") || has_filter("zeek") || object["spec"]["neverRecord"].is_string())
                 && old
                     .as_ref()
                     .is_none_or(|old| !is_untouched(request.kind, object, old))

@@ -8,6 +8,8 @@ use trawl_api::{Network, NetworkTapSpec};
 use crate::findings::Findings;
 use crate::{Kind, spec};
 
+const NEVER_RECORD: &str = "spec.neverRecord";
+
 /// Validates a tap that is created or changed.
 pub fn validate(object: &Value, old: Option<&Value>, findings: &mut Findings) {
     let Some(new) = spec::read::<NetworkTapSpec>(Kind::NetworkTap, object, findings) else {
@@ -18,6 +20,14 @@ pub fn validate(object: &Value, old: Option<&Value>, findings: &mut Findings) {
         .for_each(|problem| findings.add(problem));
     if let Some(old) = old {
         immutable(&new, object, old, findings);
+    }
+    if let Some(text) = new
+        .never_record
+        .as_deref()
+        .filter(|_| !findings.has(NEVER_RECORD))
+        && let Err(error) = trawl_filter::Exclusion::compile(text)
+    {
+        findings.problem(NEVER_RECORD, error.to_string());
     }
     for (index, mute) in new.analyzers.suricata.mutes.iter().flatten().enumerate() {
         if let Some(text) = &mute.network

@@ -19,10 +19,11 @@ pub(super) enum Completeness {
 }
 
 impl Completeness {
-    /// `None` while the job runs, and when nothing has checked its file.
+    /// `None` while the job runs, when nothing has checked its file, and for a flow that is never recorded.
     pub fn of(status: &CaptureJobStatus) -> Option<Self> {
         let checked = find(&status.conditions, ConditionType::EventCaptured);
         match (checked, &status.failure) {
+            (Some(condition), _) if condition.reason == Reason::NeverRecorded.as_str() => None,
             (Some(condition), _) if condition.status == True.as_str() => Some(Self::Complete),
             (Some(condition), _) if condition.status == False.as_str() => {
                 Some(Self::Incomplete(condition.message.clone()))

@@ -56,6 +56,11 @@ pub struct NetworkTapSpec {
     /// Raise it for a quiet link. A change restarts the pods of the tap. Absent: 5m.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub max_silence: Option<GoDuration>,
+    /// Packets that match this BPF filter, such as "net 10.9.0.0/24", enter no history, archive or capture, also when they are
+    /// inside a tunnel. The analyzers still get them. It erases nothing that was recorded before. A change restarts the pods
+    /// of the tap. Absent: all packets may be recorded.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub never_record: Option<String>,
 }
 
 /// Mode of a tap.

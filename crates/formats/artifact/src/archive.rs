@@ -43,6 +43,8 @@ pub enum ArchiveOutcome {
     Whole,
     /// The packets at the event are there, but earlier ones are or may be missing.
     Partial,
+    /// The tap's `neverRecord` filter matches the flow.
+    NeverRecorded,
     /// The history did not have the packets at the event.
     Missing,
     /// The disk was full, slow or failing, or the capture daemon did not confirm the flow.
@@ -50,7 +52,7 @@ pub enum ArchiveOutcome {
     NotStored,
 }
 
-trawl_text::wire_names!(ArchiveOutcome: Whole Partial Missing NotStored);
+trawl_text::wire_names!(ArchiveOutcome: Whole Partial NeverRecorded Missing NotStored);
 
 /// What a file from the archive has of the end of its flow.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -64,6 +64,9 @@ pub struct Manifest {
     /// When a link was down, and what had no room before the event.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub omissions: Vec<Omission>,
+    /// The `neverRecord` filters that the tap had in the window. No count of the manifest includes their packets.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub never_record: Vec<ExcludedPeriod>,
     pub clock_source: String,
     pub versions: Versions,
     /// Signature of all other fields; see [`crate::signature`].
@@ -72,6 +75,15 @@ pub struct Manifest {
     /// Keeps unknown fields for the signature and for [`Manifest::to_json`].
     #[serde(skip)]
     pub stored: StoredText,
+}
+
+/// A part of the window in which the tap recorded nothing that this filter matches.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct ExcludedPeriod {
+    pub filter: String,
+    pub from: Timestamp,
+    pub until: Timestamp,
 }
 
 /// The JSON of a manifest whose fields do not reproduce it, because a later version has added some. Else empty.
@@ -477,6 +489,7 @@ pub(crate) mod tests {
             archive: None,
             context: None,
             omissions: Vec::new(),
+            never_record: Vec::new(),
         }
     }
 

@@ -40,12 +40,14 @@ pub enum Finding {
     FlowNotOnTap,
     TriggerPacketMissing,
     CaptureFailed,
+    /// The tap's `neverRecord` filter matches the flow. The packets are missing, but that is no fault.
+    NeverRecorded,
 }
 
 trawl_text::wire_names! {
     Finding:
     TriggerPacketFound FlowFound NotChecked HistoryTooShort SizeLimitReached PacketsLost FilterExcludesFlow
-    NoPacketsObserved FlowNotOnTap TriggerPacketMissing CaptureFailed
+    NoPacketsObserved FlowNotOnTap TriggerPacketMissing CaptureFailed NeverRecorded
 }
 
 impl Finding {

@@ -146,6 +146,9 @@ pub struct SensorSpec {
     pub promiscuous: bool,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub max_silence_seconds: Option<u64>,
+    /// An older sensor refuses the field, and so never records that traffic.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub never_record: Option<String>,
     /// The analyzers that the tap enables; the sensor reports on each of them.
     pub analyzers: Vec<AnalyzerSpec>,
     pub content: ContentSettings,

@@ -117,6 +117,7 @@ impl Client {
             || request.max_silence_ms.is_some()
             || request.flows_on_disk.is_some()
             || request.linger_ms.is_some()
+            || request.never_record.is_some()
         {
             request = self
                 .status()

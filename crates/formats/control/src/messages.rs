@@ -170,6 +170,10 @@ pub struct Attach {
     /// Replaces [`ATTACH_LINGER_SECS`], up to an hour. Only for daemons with [`Feature::FlowsOnDisk`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub linger_ms: Option<u64>,
+    /// BPF text for the frames that only feeds get. Empty excludes nothing, and absent leaves an open attachment as it is.
+    /// Only for daemons with [`Feature::NeverRecord`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub never_record: Option<String>,
 }
 
 impl Attach {
@@ -186,6 +190,7 @@ impl Attach {
             max_silence_ms: None,
             flows_on_disk: None,
             linger_ms: None,
+            never_record: None,
         }
     }
 
@@ -328,6 +333,9 @@ pub struct Started {
     /// What the file is known to lack already, so that a salvaged file does not claim to cover that time.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub omissions: Vec<Omission>,
+    /// As in [`CaptureNotes`], for the same reason.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub never_record: Vec<ExcludedPeriod>,
     /// The filter in effect; absent when everything is captured.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub filter: Option<EffectiveFilter>,

@@ -41,6 +41,14 @@ pub struct Packet {
     pub comment: Option<String>,
 }
 
+impl Packet {
+    /// Whether it belongs to the context of an alert, and not to the alert's flow.
+    #[must_use]
+    pub fn is_context(&self) -> bool {
+        self.comment.as_deref() == Some(crate::write::CONTEXT_COMMENT)
+    }
+}
+
 /// Reads the packets of a capture file.
 pub struct PacketReader<R> {
     source: Source<R>,

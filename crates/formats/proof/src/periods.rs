@@ -37,6 +37,29 @@ impl Periods {
         missing
     }
 
+    /// The parts of a window that lie within them.
+    pub fn within(&self, window: &Range<u64>) -> Vec<Range<u64>> {
+        Self(self.missing_in(window)).missing_in(window)
+    }
+
+    /// What is left of other periods without these.
+    pub fn cut_from(&self, others: impl IntoIterator<Item = Range<u64>>) -> Vec<Range<u64>> {
+        others
+            .into_iter()
+            .flat_map(|other| self.missing_in(&other))
+            .collect()
+    }
+
+    /// From the beginning of the first to the end of the last.
+    pub fn span(&self) -> Option<Range<u64>> {
+        Some(self.0.first()?.start..self.0.last()?.end)
+    }
+
+    pub fn contains(&self, ns: u64) -> bool {
+        let next = self.0.partition_point(|period| period.end <= ns);
+        self.0.get(next).is_some_and(|period| period.start <= ns)
+    }
+
     pub fn iter(&self) -> impl Iterator<Item = Range<u64>> {
         self.0.iter().cloned()
     }

@@ -26,9 +26,10 @@ const NODE_NAME: &str = "node-name";
 const FIRST_FIELDS: &str = "name management server token publicName sshKeys";
 const LATER_FIELDS: &str = "tap policy rules retention search store notifications history archive memoryHistory captured sizing dataDisk proxy firewall update install usb";
 /// Fields that are younger than the object that has them, or that accept more than they did at first.
-const INNER_FIELDS: [&str; 11] = [
+const INNER_FIELDS: [&str; 12] = [
     "tap.additionalInterfaces",
     "tap.maxSilence",
+    "tap.neverRecord",
     "tap.cutEncrypted",
     "captured.queues",
     "store.s3.proxy",

@@ -205,6 +205,9 @@ fn network_tap(tap: &StarterTap, node_name: &str, sizing: &Sizing) -> Value {
     if let Some(silence) = &tap.max_silence {
         spec["maxSilence"] = json!(GoDuration::from_input(silence).ok());
     }
+    if let Some(filter) = &tap.never_record {
+        spec["neverRecord"] = filter.as_str().into();
+    }
     object("trawl.cloud/v1alpha1", "NetworkTap", TAP, "spec", spec)
 }
 
@@ -316,6 +319,12 @@ mod tests {
         assert_eq!(tap["spec"]["analyzers"]["homeNetworks"], json!(["10.0.0.0/8"]));
         assert_eq!(policy["tapRef"]["name"], tap["metadata"]["name"]);
         assert_eq!(policy["armed"], true);
+    }
+
+    #[test]
+    fn tap_gets_the_filter_of_what_it_never_records() {
+        let file = json!({"tap": {"interface": "a", "neverRecord": "net 10.9.0.0/24"}});
+        assert_eq!(of(&file)["starter"][0]["spec"]["neverRecord"], "net 10.9.0.0/24");
     }
 
     #[test]

@@ -21,7 +21,9 @@ use trawl_control::{
     ArchiveEvent, ArchiveFlows, ArchiveRule, ArchiveTerms, Client, ClientError, ContextScope, ErrorCode,
     Feature, FlowHints, FlowIdentity, MAX_MESSAGE_BYTES, TapIdentity,
 };
+use trawl_filter::Exclusion;
 
+use crate::exclusion::excludes_flow;
 use crate::request::{now_ns, tap_identity};
 use unmatched::RecentMatches;
 
@@ -133,6 +135,7 @@ impl ArchiveQueue {
             unsent: VecDeque::new(),
             finished: Vec::new(),
             features: Vec::new(),
+            exclusion: None,
             features_due: Instant::now(),
             matches: RecentMatches::default(),
             last_missing: None,
@@ -191,6 +194,8 @@ struct BatchSender {
     pending: BTreeMap<u64, (Instant, ArchiveRequest)>,
     unsent: VecDeque<(ArchiveEvent, Option<OwnedSemaphorePermit>)>,
     features: Vec<Feature>,
+    /// The tap's `neverRecord`, which comes with the features.
+    exclusion: Option<Exclusion>,
     features_due: Instant,
     matches: RecentMatches,
     last_missing: Option<Timestamp>,
@@ -304,18 +309,38 @@ impl BatchSender {
     }
 
     async fn has(&mut self, feature: Feature) -> Result<bool, ClientError> {
-        if Instant::now() >= self.features_due {
-            self.features = self.daemon.status().await?.features;
-            self.features_due = Instant::now() + FEATURE_INTERVAL;
-        }
+        self.refresh_status().await?;
         Ok(self.features.contains(&feature))
+    }
+
+    async fn refresh_status(&mut self) -> Result<(), ClientError> {
+        if Instant::now() < self.features_due {
+            return Ok(());
+        }
+        let status = self.daemon.status().await?;
+        let own = status.attachments.iter().find(|own| own.tap == self.tap);
+        let text = own.and_then(|own| own.never_record.as_deref());
+        if text != self.exclusion.as_ref().map(Exclusion::text) {
+            self.exclusion = text.and_then(|text| Exclusion::compile(text).ok()?);
+        }
+        (self.features, self.features_due) = (status.features, Instant::now() + FEATURE_INTERVAL);
+        Ok(())
+    }
+
+    fn is_excluded(&mut self, request: &ArchiveRequest, both_directions: bool) -> bool {
+        let both = self.exclusion.as_mut().zip(request.flow);
+        both.is_some_and(|(exclusion, flow)| excludes_flow(exclusion, flow, &request.vlans, both_directions))
     }
 
     async fn send(&mut self, events: Vec<ArchiveEvent>) -> Result<(), ClientError> {
         let tap = self.tap.clone();
         let receipts = self.daemon.archive(ArchiveFlows { tap, events }).await?;
+        if !receipts.is_empty() {
+            // Without an answer of the daemon, the last known filter decides.
+            self.refresh_status().await.ok();
+        }
         for receipt in receipts {
-            let outcome = match receipt.outcome {
+            let mut outcome = match receipt.outcome {
                 trawl_control::ArchiveOutcome::Whole => ArchiveOutcome::Whole,
                 trawl_control::ArchiveOutcome::Partial => ArchiveOutcome::Partial,
                 trawl_control::ArchiveOutcome::Missing => ArchiveOutcome::Missing,
@@ -324,6 +349,13 @@ impl BatchSender {
             let Some((_, request)) = self.pending.remove(&receipt.serial) else {
                 continue;
             };
+            if outcome == ArchiveOutcome::Missing && self.is_excluded(&request, request.is_late) {
+                self.finished.push((request, ArchiveOutcome::NeverRecorded));
+                continue;
+            }
+            if outcome == ArchiveOutcome::Whole && self.is_excluded(&request, true) {
+                outcome = ArchiveOutcome::Partial;
+            }
             if self.matches.shows_fault(&request, receipt) {
                 self.last_missing = Some(Timestamp::now());
             }

@@ -152,6 +152,7 @@ async fn attempt(
     };
     let notes = CaptureNotes {
         omissions: std::mem::take(&mut started.omissions),
+        never_record: std::mem::take(&mut started.never_record),
         ..CaptureNotes::default()
     };
     let mut record = RunRecord {

@@ -8,6 +8,7 @@ pub mod archive;
 mod capture;
 mod capture_file;
 mod check;
+mod exclusion;
 mod failure;
 mod join;
 mod manifest;

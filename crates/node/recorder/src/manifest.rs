@@ -84,6 +84,16 @@ pub(crate) fn build(
             .iter()
             .map(|noted| omission(noted, time))
             .collect(),
+        never_record: Vec::from_iter(
+            run.notes
+                .never_record
+                .iter()
+                .map(|noted| manifest::ExcludedPeriod {
+                    filter: noted.filter.clone(),
+                    from: time(noted.from_ns),
+                    until: time(noted.until_ns),
+                }),
+        ),
         clock_source: end
             .summary
             .as_ref()

@@ -113,6 +113,7 @@ pub(crate) fn judge(
     if manifest.archive.is_some() && found.has_flow && found.wire_bytes == 0 && !has_mark {
         verdict = verdict.with_remark(ONLY_LATER);
     }
+    let verdict = crate::exclusion::explain(verdict, manifest, &details, event);
     // A dropped packet has no rule.
     let needs_other_flows = details
         .severity
@@ -192,7 +193,7 @@ impl Candidates {
         let mut found = Self::default();
         while let Some(mut packet) = packets.next_packet().map_err(|_| UNREADABLE)? {
             // A context can have an earlier connection on the same ports.
-            if packet.comment.as_deref() == Some(trawl_pcapng::write::CONTEXT_COMMENT) {
+            if packet.is_context() {
                 continue;
             }
             let stamp_ns = packet.time_ns.ok_or(UNREADABLE)?;

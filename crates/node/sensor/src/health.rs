@@ -131,6 +131,7 @@ pub fn attach_request(spec: &SensorSpec) -> Attach {
         additional_interfaces: spec.additional_interfaces.clone(),
         max_silence_ms: spec.max_silence_seconds.map(|seconds| seconds * 1000),
         linger_ms: Some(LINGER_MS),
+        never_record: Some(spec.never_record.clone().unwrap_or_default()),
         ..Attach::new(identity(spec), source)
     }
 }

@@ -223,7 +223,9 @@ impl Exporter<'_, '_> {
         if let Some(disk) = &attachment.disk_history {
             self.disk_history(disk)?;
         }
-        if let Some(disk) = &attachment.flows_on_disk {
+        // A ring that was turned off has only its size.
+        let flows_on_disk = attachment.flows_on_disk.as_ref();
+        if let Some(disk) = flows_on_disk.filter(|disk| disk.from_ns.is_some() || disk.problem.is_some()) {
             let help = "1 if the flow history on disk is recording, and reaches far enough";
             self.gauge(
                 "flow_history_disk_healthy",

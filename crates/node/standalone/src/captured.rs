@@ -51,6 +51,7 @@ impl Captured {
             history_ms: args.history_time.map(|time| time.as_millis() as u64),
             history_from_memory: true,
             flows_on_disk: Some(flows_on_disk),
+            never_record: Some(args.never_record.clone().unwrap_or_default()),
             ..Attach::new(
                 tap_identity(tap),
                 match args.mirror {

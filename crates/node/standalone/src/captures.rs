@@ -84,11 +84,13 @@ impl Captures {
                 self.start(job);
             }
         }
-        continuations.into_iter().for_each(|job| self.go_on(job));
+        continuations
+            .into_iter()
+            .for_each(|job| self.start_continuation(job));
         Ok(())
     }
 
-    fn go_on(&mut self, job: CaptureJob) {
+    fn start_continuation(&mut self, job: CaptureJob) {
         let policy = job.spec.policy_ref.as_ref().map(|policy| &policy.name);
         let is_armed = self
             .engine
@@ -96,7 +98,7 @@ impl Captures {
             .iter()
             .any(|own| own.spec.armed && Some(&own.reference.name) == policy);
         // A capture that was cut to spare the disk has not been interrupted.
-        if !is_armed || self.directory.has_job(&job) || self.directory.disk.problem().is_some() {
+        if !is_armed || self.directory.has_job(&job) || self.directory.disk.has_cut_recently() {
             return;
         }
         match self.directory.create_job(job, Timestamp::now()) {
@@ -180,7 +182,7 @@ impl Captures {
                 // A capture that never began has waited for the daemon already.
                 let has_file = job.status.as_ref().is_some_and(|status| status.failure.is_none());
                 if let Some(next) = continuation::of(&job, Timestamp::now()).filter(|_| has_file) {
-                    self.go_on(next);
+                    self.start_continuation(next);
                 }
             }
         }

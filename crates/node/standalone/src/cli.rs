@@ -58,6 +58,10 @@ pub struct Args {
     /// Reports a link that carries no unicast frame for this long. Raise it for a quiet link [default: 5m]
     #[arg(long, value_name = "TIME", value_parser = max_silence)]
     pub max_silence: Option<Duration>,
+    /// Keeps packets that match this filter, such as 'net 10.9.0.0/24', out of every history, archive and capture, also inside
+    /// tunnels. Suricata still gets them
+    #[arg(long, value_name = "EXPR", value_parser = exclusion)]
+    pub never_record: Option<String>,
     /// Has no effect: filters always match packets inside tunnels, whose inner addresses alerts name
     #[arg(long)]
     pub filter_tunnels: bool,
@@ -201,6 +205,15 @@ fn max_silence(text: &str) -> Result<Duration, String> {
                 range.min_text, range.max_text, range.examples
             )
         })
+}
+
+fn exclusion(text: &str) -> Result<String, String> {
+    match trawl_filter::Exclusion::compile(text) {
+        Ok(Some(exclusion)) => Ok(exclusion.text().into()),
+        // An unset variable in a script must not record everything.
+        Ok(None) => Err("is empty; leave the flag out to record all traffic".into()),
+        Err(error) => Err(error.to_string()),
+    }
 }
 
 fn history_bytes(text: &str) -> Result<u64, &'static str> {

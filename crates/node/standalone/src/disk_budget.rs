@@ -58,11 +58,14 @@ impl DiskBudget {
         })
     }
 
+    pub fn has_cut_recently(&self) -> bool {
+        self.last_cut.lock().is_some_and(|at| at.elapsed() < SHOWN_FOR)
+    }
+
     pub fn problem(&self) -> Option<Problem> {
-        let cut = self.last_cut.lock().filter(|at| at.elapsed() < SHOWN_FOR);
         self.space()
             .map_or_else(|cause| Some(Problem::new(Kind::DiskFull, cause)), of_space)
-            .or(cut.map(|_| {
+            .or(self.has_cut_recently().then(|| {
                 Problem::new(
                     Kind::DiskLow,
                     "a recent capture was cut short to keep the reserve free",

@@ -72,6 +72,7 @@ impl Printable for NetworkTap {
                     ToString::to_string,
                 ),
             )
+            .optional("Never record", self.spec.never_record.as_ref())
             .optional("Phase", status.phase)
             .field(
                 "Targets",

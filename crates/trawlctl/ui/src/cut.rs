@@ -48,11 +48,10 @@ impl CutWarnings {
     }
 }
 
-pub fn plan(
+pub async fn plan(
     cluster: &LiveCluster,
     context: &Context,
     source: Option<PacketSource>,
-    now: Timestamp,
 ) -> Result<Plan, Failure> {
     let taps = cluster.tap_objects().map_err(|why| match why {
         NoData::Loading => Failure::new("the taps are still loading").hint("try again"),
@@ -63,7 +62,13 @@ pub fn plan(
         source,
         ..Overrides::default()
     };
-    for_record::plan_with(context, for_record::tap_of(context, &taps, None)?, overrides, now)
+    let tap = for_record::tap_of(context, &taps, None)?;
+    let plan = |context: &Context| for_record::plan_with(context, tap, overrides, Timestamp::now());
+    for_record::best_plan(context, source, plan, |id| find(cluster, id)).await
+}
+
+async fn find(cluster: &LiveCluster, id: Id) -> Result<Option<Context>, Failure> {
+    cluster.search(async |client| client.context(id).await).await
 }
 
 pub async fn may_create(connection: &Connection) -> bool {
@@ -78,9 +83,10 @@ pub async fn create(
     nonce: u32,
     source: Option<PacketSource>,
 ) -> Result<String, Failure> {
-    let context = cluster.search(async |client| client.context(id).await).await?;
-    let context = context.ok_or_else(|| trawl_client::search::unknown_id(id))?;
-    let mut plan = plan(cluster, &context, source, Timestamp::now())?;
+    let context = find(cluster, id)
+        .await?
+        .ok_or_else(|| trawl_client::search::unknown_id(id))?;
+    let mut plan = plan(cluster, &context, source).await?;
     if matches!(plan.reach, Reach::Gone) {
         return Err(Failure::new(plan.verdict));
     }

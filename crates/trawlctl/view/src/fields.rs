@@ -168,6 +168,14 @@ fn with_manifest(fields: &mut Vec<Field>, view: &View, manifest: &Manifest) {
         ),
     );
     field(fields, "Filter", filter(manifest));
+    let excluded = manifest.never_record.iter();
+    let excluded = excluded.map(|period| {
+        format!(
+            "from {:.0} until {:.0}: {}",
+            period.from, period.until, period.filter
+        )
+    });
+    list(fields, "Excluded", excluded, "the manifest");
     if let Some(archive) = manifest.archive {
         archived_window(fields, manifest, archive, view.unproved.is_empty());
         shortfalls(fields, manifest);

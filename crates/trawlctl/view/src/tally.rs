@@ -86,7 +86,7 @@ impl Tally {
             self.timeline.add(time, bytes);
         }
         if let Some(comment) = &packet.comment
-            && comment != trawl_pcapng::write::CONTEXT_COMMENT
+            && !packet.is_context()
             && self.comments.len() < MAX_COMMENTS
         {
             self.comments.push(PacketComment {

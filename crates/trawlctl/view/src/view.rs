@@ -10,7 +10,6 @@ use trawl_artifact::manifest::Manifest;
 use trawl_artifact::verify::compare;
 use trawl_artifact::{Measured, Verifier};
 use trawl_decompress::{Compression, Decompressor};
-use trawl_pcapng::write::CONTEXT_COMMENT;
 use trawl_pcapng::{PacketReader, ReadError};
 
 use crate::claims::{self, FrameHeaders, Unproved};
@@ -255,10 +254,7 @@ fn read_packets(content: impl Read, mut frames: Option<&mut FrameHeaders>) -> Re
         match packets.next_packet() {
             Ok(Some(packet)) => {
                 tally.add(&packet);
-                if let Some(frames) = frames
-                    .as_mut()
-                    .filter(|_| packet.comment.as_deref() != Some(CONTEXT_COMMENT))
-                {
+                if let Some(frames) = frames.as_mut().filter(|_| !packet.is_context()) {
                     frames.add(&packet);
                 }
             }

@@ -138,6 +138,11 @@ impl WorkloadBuilder<'_> {
     fn sensor_spec(&self, analyzers: Vec<AnalyzerSpec>) -> SensorSpec {
         SensorSpec {
             max_silence_seconds: self.spec.max_silence.as_ref().map(|time| time.get().as_secs()),
+            never_record: self
+                .spec
+                .never_record
+                .clone()
+                .filter(|text| !text.trim().is_empty()),
             tap: ObjectIdentity {
                 namespace: self.config.namespace.clone(),
                 name: self.name.into(),

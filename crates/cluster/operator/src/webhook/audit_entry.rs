@@ -147,10 +147,29 @@ fn allowed_message(
         .as_ref()
         .map_or_else(String::new, |object| archive_use(&object["spec"]));
     let rules = match (kind, &request.object) {
-        (Kind::NetworkTap, Some(tap)) => silenced_rules::changes(request.old.as_ref(), tap, request.now),
+        (Kind::NetworkTap, Some(tap)) => {
+            let old = request.old.as_ref();
+            exclusion_change(old, tap) + &silenced_rules::changes(old, tap, request.now)
+        }
         _ => String::new(),
     };
     format!("this {kind} may be {what}{archive}{hold}{rules}")
+}
+
+/// The ledger has no filter text, so the beginning of its hash stands for a filter.
+fn exclusion_change(old: Option<&Value>, new: &Value) -> String {
+    let [old, new] = [old, Some(new)].map(|tap| {
+        let text = tap.and_then(|tap| tap["spec"]["neverRecord"].as_str());
+        text.unwrap_or_default().trim()
+    });
+    match new {
+        _ if old == new => String::new(),
+        "" => format!("{SEPARATOR}removes neverRecord"),
+        _ => format!(
+            "{SEPARATOR}sets neverRecord (sha256 {:.16})",
+            trawl_text::hex(&Sha256::digest(new))
+        ),
+    }
 }
 
 /// Names the fields by which payload enters or leaves the archive of a sensor.

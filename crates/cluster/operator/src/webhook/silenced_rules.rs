@@ -6,7 +6,7 @@ use serde_json::Value;
 use trawl_api::{MAX_MESSAGE_BYTES, Mute, NetworkTap, clean, rule_of_threshold};
 
 /// Leaves room in the message for its beginning, and for the count of what is left out.
-const MAX_BYTES: usize = MAX_MESSAGE_BYTES - 80;
+const MAX_BYTES: usize = MAX_MESSAGE_BYTES - 128;
 /// Most IDs in one list.
 const MAX_IDS: usize = 12;
 const MAX_THRESHOLD_BYTES: usize = 120;

@@ -94,6 +94,10 @@ impl Interfaces {
         self.names.iter().map(device::speed).sum()
     }
 
+    pub fn overlaps(&self, other: &Self) -> bool {
+        self.names.iter().any(|name| other.names.contains(name))
+    }
+
     /// An interface that both need and only one can have: a mirror interface gives its frames to no other reader.
     pub fn conflict_with(&self, other: &Self) -> Option<&InterfaceName> {
         let shared = self.names.iter().find(|name| other.names.contains(name));

@@ -11,6 +11,7 @@ use trawl_dataplane::sys::interface_state::{self, InterfaceState};
 use trawl_dataplane::{
     Engine, EngineError, History, InterfaceName, MirrorInterface, NodeInterface, OpenError, cpu,
 };
+use trawl_filter::Exclusion;
 
 use crate::attachment::interfaces::Interfaces;
 use crate::attachment::mirror_lock::MirrorLock;
@@ -90,6 +91,7 @@ pub(crate) fn interfaces(
     interfaces: &Interfaces,
     ring: &RingOptions,
     losing: Vec<LosingMode>,
+    exclusion: Option<Exclusion>,
 ) -> Result<(Engine, Vec<OpenInterface>), ErrorReply> {
     let states = check(interfaces, ring)?;
     let _near = cpu::move_near(interfaces.first());
@@ -131,7 +133,7 @@ pub(crate) fn interfaces(
         });
         all_rings.push(rings);
     }
-    let engine = Engine::start_joined(all_rings, &history).map_err(|e| engine_error(&e))?;
+    let engine = Engine::start_joined(all_rings, &history, exclusion).map_err(|e| engine_error(&e))?;
     engine.set_own_addresses(interfaces.links().map(|link| link.address).collect());
     // A capture that began while a reset link negotiates would be empty. The engine empties the other rings meanwhile.
     let deadline = Instant::now() + NEGOTIATION_TIMEOUT;

@@ -14,6 +14,7 @@ impl Attachment {
         let interfaces = Vec::from_iter(links.map(|(at, link)| link.status(&self.engine, checks.get(at))));
         AttachmentStatus {
             max_silence_ms: None,
+            never_record: self.engine.exclusion().map(|own| own.text().into()),
             tap: self.tap.clone(),
             source: self.interfaces.source.clone(),
             ifindex: interfaces[0].ifindex,

@@ -80,7 +80,7 @@ impl Attachment {
         let links = self.links.iter().map(|link| link.check_open(&self.engine));
         let links = links.collect::<io::Result<Vec<_>>>()?;
         self.engine.fit_flow_history();
-        self.outages(&(0..u64::MAX));
+        self.save_outages();
         self.report_outages();
         // One direction on disk is better than none.
         self.check_disk_history(links.iter().any(|link| link.is_up));
@@ -196,6 +196,7 @@ impl Attachment {
             lease: Arc::clone(&self.lease),
             disk_history: self.disk_history.clone(),
             flows_on_disk: Arc::clone(&self.flows_on_disk),
+            exclusion: self.engine.exclusion(),
             rebinds: self.rebinds + 1,
             totals: self.links.iter().map(totals).collect(),
             mode_review: *self.mode_review.lock(),

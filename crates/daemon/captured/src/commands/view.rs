@@ -89,31 +89,32 @@ impl Row {
 }
 
 fn disk_history(disk: &DiskHistoryStatus) -> String {
-    let problem = disk
-        .problem
-        .as_ref()
-        .map(|problem| format!(", PROBLEM: {problem}"));
-    let (bytes, budget) = (format_bytes(disk.bytes), format_bytes(disk.budget_bytes));
-    format!(
-        "; on disk {bytes} of {budget}, lost {}{}",
-        disk.lost,
-        problem.unwrap_or_default()
-    )
+    let (size, problem) = (
+        size(disk.bytes, disk.budget_bytes),
+        problem(disk.problem.as_deref()),
+    );
+    format!("; on disk {size}, lost {}{problem}", disk.lost)
+}
+
+fn size(bytes: u64, budget_bytes: u64) -> String {
+    format!("{} of {}", format_bytes(bytes), format_bytes(budget_bytes))
+}
+
+fn problem(problem: Option<&str>) -> String {
+    problem
+        .map(|text| format!(", PROBLEM: {text}"))
+        .unwrap_or_default()
 }
 
 fn flows_on_disk(disk: &FlowsOnDiskStatus, now_ns: u64) -> String {
     let reach = disk
         .from_ns
         .map_or("none".into(), |ns| format_seconds(now_ns.saturating_sub(ns)));
-    let problem = disk
-        .problem
-        .as_ref()
-        .map(|problem| format!(", PROBLEM: {problem}"));
-    let (bytes, budget) = (format_bytes(disk.bytes), format_bytes(disk.budget_bytes));
-    format!(
-        "; flow starts on disk {reach} in {bytes} of {budget}{}",
-        problem.unwrap_or_default()
-    )
+    let (size, problem) = (
+        size(disk.bytes, disk.budget_bytes),
+        problem(disk.problem.as_deref()),
+    );
+    format!("; flow starts on disk {reach} in {size}{problem}")
 }
 
 /// A counter; `-` when it was not measured, which is not zero.
@@ -332,6 +333,7 @@ mod tests {
     fn status() -> AttachmentStatus {
         AttachmentStatus {
             max_silence_ms: None,
+            never_record: None,
             tap: TapIdentity {
                 namespace: "trawl-system".into(),
                 name: "north".into(),

@@ -57,8 +57,15 @@ pub(super) fn read_key(path: &Path) -> Result<EncryptionKey, String> {
 }
 
 /// Takes all events of a request or none, and returns the tap's new receipts.
-pub(crate) async fn add(registry: &Registry, request: ArchiveFlows) -> Result<Vec<Receipt>, ErrorReply> {
+pub(crate) async fn add(registry: &Registry, mut request: ArchiveFlows) -> Result<Vec<Receipt>, ErrorReply> {
     request.events.iter().try_for_each(validate_archive_event)?;
+    for event in &mut request.events {
+        // A logged frame may lack the tags or the tunnel by which the filter has excluded its original.
+        let since = event.time_ns.min(clock::realtime_ns())..u64::MAX;
+        if !registry.exclusions.within(&request.tap, &since).is_empty() {
+            event.hints.cut_frame(0);
+        }
+    }
     let tap = (&request.tap).into();
     if !request.events.is_empty() {
         let (attachment, _kept_open) = registry.available(&request.tap).await?;
@@ -122,11 +129,17 @@ pub(crate) async fn export(
             requested_from_ns: exported.requested_from_ns,
             covered_from_ns: exported.covered_from_ns,
             omissions: exported.ended.notes.omissions.clone(),
+            never_record: Vec::new(),
             filter: filter::effective(compiled.filter),
         };
-        Ok((started, exported.ended))
+        Ok((started, exported.ended, flow.event.time_ns))
     };
-    let (started, ended) = read(registry, write).await?.map_err(|error| refusal(&error))?;
+    let (mut started, mut ended, event_ns) = read(registry, write).await?.map_err(|error| refusal(&error))?;
+    let of_flow = ended.notes.archive.map(|part| part.until_ns);
+    let until_ns = of_flow.max(ended.notes.context.as_ref().map(|part| part.until_ns));
+    let window = started.requested_from_ns..until_ns.unwrap_or(0).max(event_ns + 1);
+    ended.notes.never_record = registry.exclusions.within(&tap, &window);
+    started.never_record.clone_from(&ended.notes.never_record);
     tracing::info!(tap = %tap.name, job, packets = ended.packets, bytes = ended.bytes, "exported an archived flow");
     if send_reply(connection, &Reply::Started(started)).await {
         send_reply(connection, &Reply::Ended(ended)).await;

@@ -35,6 +35,8 @@ const FINISH_DEADLINE: Duration = Duration::from_secs(60);
 /// Interval at which a waiting capture shows its client that the daemon is alive.
 const WAITING_INTERVAL: Duration = Duration::from_secs(5);
 
+type CurrentNotes<'a> = dyn Fn() -> CaptureNotes + Sync + 'a;
+
 static SLOTS: Slots = Slots::new(MAX_CAPTURES);
 
 /// Captures whose file is not finished or whose client has not received the summary.
@@ -104,19 +106,27 @@ pub(crate) async fn serve(
     let spec = compiled.spec(&attachment, registry.pod_names);
     let (running, ended) = start(&attachment, spec, output, Arc::clone(&permit)).await?;
     drop(kept_open);
+    let notes = || CaptureNotes {
+        never_record: registry
+            .exclusions
+            .within(&request.tap, &(running.requested_from_ns..running.end_ns())),
+        ..attachment.notes(&running)
+    };
+    let first_notes = notes();
     let started = Reply::Started(Started {
         interface: attachment.interfaces.first().to_string(),
         mode: attachment.engine.mode(),
         started_at_ns: running.started_at_ns,
         requested_from_ns: running.requested_from_ns,
         covered_from_ns: running.covered_from_ns,
-        omissions: attachment.notes(&running).omissions,
+        omissions: first_notes.omissions,
+        never_record: first_notes.never_record,
         filter: filter::effective(compiled.filter),
     });
     let connected = send_reply(connection, &started).await;
-    let mut ended = follow(connection, &attachment, &running, ended, connected).await?;
+    let mut ended = follow(connection, &attachment, &running, &notes, ended, connected).await?;
     attachment.poll_links();
-    ended.notes = attachment.notes(&running);
+    ended.notes = notes();
     tracing::info!(
         tap = %request.tap.name, reason = ended.stop_reason.as_str(), packets = ended.packets, bytes = ended.bytes,
         duplicates = ended.balance.duplicates, lost_writer = ended.balance.lost_writer, lost_history = ended.balance.lost_history,
@@ -159,6 +169,7 @@ async fn follow(
     connection: &mut Connection,
     attachment: &Attachment,
     running: &RunningCapture,
+    notes: &CurrentNotes<'_>,
     mut ended: oneshot::Receiver<Ended>,
     mut connected: bool,
 ) -> Result<Ended, ErrorReply> {
@@ -166,7 +177,7 @@ async fn follow(
         let message = "the writer of the capture ended unexpectedly";
         ErrorReply::for_field(ErrorCode::Internal, "tap", message)
     };
-    let mut progress = ProgressTimer::new(attachment, running);
+    let mut progress = ProgressTimer::new(notes, running);
     while connected {
         tokio::select! {
             result = &mut ended => return result.map_err(writer_failed),
@@ -194,7 +205,7 @@ async fn follow(
 
 /// Makes a progress reply once a second.
 struct ProgressTimer<'a> {
-    attachment: &'a Attachment,
+    current_notes: &'a CurrentNotes<'a>,
     /// What the client has.
     notes: CaptureNotes,
     running: &'a RunningCapture,
@@ -203,12 +214,12 @@ struct ProgressTimer<'a> {
 }
 
 impl<'a> ProgressTimer<'a> {
-    fn new(attachment: &'a Attachment, running: &'a RunningCapture) -> Self {
+    fn new(current_notes: &'a CurrentNotes<'a>, running: &'a RunningCapture) -> Self {
         let began = Instant::now();
         let mut ticks = interval_at(began + Duration::from_secs(1), Duration::from_secs(1));
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         Self {
-            attachment,
+            current_notes,
             notes: CaptureNotes::default(),
             running,
             began,
@@ -219,7 +230,7 @@ impl<'a> ProgressTimer<'a> {
     async fn next(&mut self) -> Reply {
         self.ticks.tick().await;
         let written = self.running.written();
-        let before = std::mem::replace(&mut self.notes, self.attachment.notes(self.running));
+        let before = std::mem::replace(&mut self.notes, (self.current_notes)());
         Reply::Progress(Progress {
             packets: written.packets,
             bytes: written.bytes,

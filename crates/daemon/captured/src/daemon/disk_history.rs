@@ -97,7 +97,7 @@ pub(super) async fn finish(directory: Option<Arc<Directory>>) {
 }
 
 /// The room that the history on disk leaves on a disk of this size. 0 while it is off.
-pub(super) fn keep_free_bytes(args: &DiskArgs, disk_bytes: u64) -> u64 {
+pub(super) fn reserve_bytes(args: &DiskArgs, disk_bytes: u64) -> u64 {
     let size = args.size.filter(|size| *size != DiskSpace::Bytes(0));
     size.map_or(0, |_| args.keep_free.bytes(disk_bytes))
 }

@@ -12,7 +12,7 @@ use trawl_history::{Directory, DiskSpace, EncryptionKey, FileSystem, FlowStartLi
 use crate::cli::archive::ArchiveArgs;
 use crate::cli::history::DiskArgs;
 use crate::daemon::archive::read_key;
-use crate::daemon::disk_history::{OPEN_TIMEOUT, keep_free_bytes};
+use crate::daemon::disk_history::{OPEN_TIMEOUT, reserve_bytes};
 
 const RETRY_INTERVAL: Duration = Duration::from_secs(10);
 /// The flow history gives way this much before the other stores of its disk stop growing, or by a twentieth of a small disk.
@@ -122,7 +122,7 @@ fn open(args: &ArchiveArgs, history: &DiskArgs) -> io::Result<Directory> {
             "--archive-size is 0, so this sensor stores no flows",
         ));
     }
-    // Whoever encrypts either store does not expect all flows in the clear beside it.
+    // A key for either store must not leave all flows in the clear beside it.
     let key = match (&args.archive_key, &history.key) {
         (Some(path), _) => Some(read_key(path).map_err(io::Error::other)?),
         (None, Some(path)) => Some(
@@ -139,7 +139,7 @@ fn open(args: &ArchiveArgs, history: &DiskArgs) -> io::Result<Directory> {
         ));
     }
     let others = ArchiveSettings::reserve_bytes(args.archive_keep_free, disk.bytes)
-        .max(keep_free_bytes(history, disk.bytes));
+        .max(reserve_bytes(history, disk.bytes));
     let settings = Settings {
         bytes: args.flow_history_disk.bytes(disk.bytes).max(Settings::MIN_BYTES),
         max_age: history.max_age,

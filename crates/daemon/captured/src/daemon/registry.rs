@@ -1,5 +1,6 @@
 //! The attachments of the daemon: which taps keep which interfaces open, and for how long.
 
+mod exclusions;
 mod refusals;
 
 use std::collections::HashMap;
@@ -19,13 +20,17 @@ use crate::attachment::history_limits::HistoryLimits;
 use crate::attachment::interfaces::Interfaces;
 use crate::attachment::{Attachment, Predecessor, RingsGuard};
 use crate::daemon::disk_history::DiskHistory;
+use crate::daemon::exclusion_log::ExclusionLog;
 use crate::daemon::flow_disk::FlowDisk;
+use crate::filter;
 use refusals::Refusals;
 
 struct Entry {
     attachment: Arc<Attachment>,
     limits: HistoryLimits,
     max_silence_ms: Option<u64>,
+    /// Whether a client has set its `neverRecord`. Otherwise it follows another tap on its interface.
+    has_own_exclusion: bool,
     /// Connections that use the attachment.
     clients: usize,
     /// How long it stays without clients, and when that ends.
@@ -45,6 +50,7 @@ pub(crate) struct Registry {
     history: DiskHistory,
     flows: Arc<FlowDisk>,
     pub archive: Arc<Archive>,
+    pub exclusions: ExclusionLog,
     /// Whether clients add the names of pods to the captures of node interfaces.
     pub pod_names: bool,
 }
@@ -56,6 +62,7 @@ impl Registry {
         history: DiskHistory,
         flows: Arc<FlowDisk>,
         archive: Arc<Archive>,
+        exclusions: ExclusionLog,
         pod_names: bool,
     ) -> Self {
         Self {
@@ -67,6 +74,7 @@ impl Registry {
             history,
             flows,
             archive,
+            exclusions,
             pod_names,
         }
     }
@@ -75,9 +83,13 @@ impl Registry {
     pub async fn attach(&self, request: Attach) -> Result<Arc<Attachment>, ErrorReply> {
         let interfaces = Interfaces::of_request(&request)?;
         let limits = self.default_limits.for_request(&request);
+        let exclusion = filter::compile_exclusion(request.never_record.clone().unwrap_or_default()).await?;
         let mut refusals = self.opening.lock().await;
+        let exclusion = self.exclusion_for(&request, &interfaces, exclusion)?;
         if let Some(attachment) = self.join(&request, &interfaces, limits) {
-            self.keep_stores(&attachment, request.flows_on_disk);
+            attachment.engine.set_exclusion(exclusion);
+            self.share_exclusions();
+            self.supervise_stores(&attachment, request.flows_on_disk);
             return Ok(attachment);
         }
         close(self.remove_conflicting(&request.tap, &interfaces)?).await;
@@ -88,25 +100,28 @@ impl Registry {
             .history
             .directory()
             .map(|directory| directory.ring(ring_owner(&request.tap, &interfaces)));
+        self.log_exclusion(&request.tap, exclusion.as_ref());
         let opened = Attachment::open(
             request.tap.clone(),
             interfaces,
             ring,
-            Predecessor::with_history(history),
+            Predecessor::first(history, exclusion),
         )
         .await;
         let opened = refusals.end(attempt, opened)?;
         let attachment = Arc::new(opened);
-        self.keep_stores(&attachment, request.flows_on_disk);
+        self.supervise_stores(&attachment, request.flows_on_disk);
         let entry = Entry {
             attachment: Arc::clone(&attachment),
             limits,
             max_silence_ms: request.max_silence_ms,
+            has_own_exclusion: request.never_record.is_some(),
             clients: 1,
             linger: linger(&request),
             expires: None,
         };
         self.entries.lock().insert(attachment.tap.clone(), entry);
+        self.share_exclusions();
         Ok(attachment)
     }
 
@@ -195,6 +210,7 @@ impl Registry {
                 Feature::MaxSilence,
                 Feature::FlowHints,
                 Feature::FlowsOnDisk,
+                Feature::NeverRecord,
             ],
         }
     }
@@ -219,13 +235,14 @@ impl Registry {
                 entry.attachment = Arc::new(reopened);
             }
         }
+        self.share_exclusions();
         self.all()
             .iter()
-            .for_each(|attachment| self.keep_stores(attachment, None));
+            .for_each(|attachment| self.supervise_stores(attachment, None));
     }
 
     /// Keeps the flow history on disk going, and the flows and contexts that an earlier archiver has left open.
-    fn keep_stores(&self, attachment: &Attachment, flows_on_disk: Option<bool>) {
+    fn supervise_stores(&self, attachment: &Attachment, flows_on_disk: Option<bool>) {
         if let Some(is_wanted) = flows_on_disk {
             attachment.set_flows_on_disk(is_wanted);
         }
@@ -289,6 +306,7 @@ impl Registry {
         }
         entry.max_silence_ms = request.max_silence_ms;
         entry.linger = linger(request);
+        entry.has_own_exclusion |= request.never_record.is_some();
         entry.clients += 1;
         entry.expires = None;
         Some(Arc::clone(&entry.attachment))

@@ -14,6 +14,7 @@ use trawl_serve::signals::ShutdownSignals;
 use crate::attachment::settings_directory;
 use crate::cli::ServeArgs;
 use crate::daemon::disk_history::{self, DiskHistory};
+use crate::daemon::exclusion_log::ExclusionLog;
 use crate::daemon::flow_disk::FlowDisk;
 use crate::daemon::registry::Registry;
 use crate::daemon::reply::send_reply;
@@ -56,12 +57,16 @@ pub(crate) async fn run(
     restore_leftover_settings().await;
     remove_leftover_feeds().await;
     let mut signals = ShutdownSignals::new().context("cannot handle signals")?;
+    let of_history = history.directory().map(|_| args.disk.directory.clone());
+    let exclusions = ExclusionLog::open(of_history.into_iter().chain([args.archive.archive_dir.clone()]))
+        .context("cannot start the log of neverRecord filters")?;
     let registry = Arc::new(Registry::new(
         args.ring.ring_options(),
         args.ring.history_limits(),
         history.clone(),
         Arc::clone(&flows),
         archive::start(&args.archive).context("cannot start the archive")?,
+        exclusions,
         args.pod_names,
     ));
     let (of_history, of_flows) = (history.directory(), Arc::clone(&flows));

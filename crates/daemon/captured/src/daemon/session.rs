@@ -56,7 +56,11 @@ async fn answer(
             Ok(())
         }
         RequestBody::SampleAddresses(tap) => {
-            let addresses = registry.available(&tap).await?.0.engine.sampled_addresses();
+            let engine = &registry.available(&tap).await?.0.engine;
+            // A sample without the excluded traffic would say nothing about the link.
+            let addresses = engine
+                .exclusion()
+                .map_or_else(|| engine.sampled_addresses(), |_| Vec::new());
             send_reply(connection, &Reply::Addresses(addresses)).await;
             Ok(())
         }

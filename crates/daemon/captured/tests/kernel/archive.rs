@@ -1,6 +1,7 @@
 //! The archive of alert flows under load and with faults, through the daemon's socket.
 
 mod flows_on_disk;
+mod never_record;
 
 use std::fs::File;
 use std::os::unix::fs::FileExt;

@@ -31,7 +31,7 @@ const MIN_TICK: Duration = Duration::from_millis(150);
 const DROPS_KEPT_NS: u64 = 3 * 3600 * DROPS_JOINED_NS;
 const DROPS_JOINED_NS: u64 = 1_000_000_000;
 /// How long the last events wait for each of two passes over the disk.
-const CLOSE_PATIENCE: Duration = Duration::from_millis(1500);
+const CLOSE_WAIT: Duration = Duration::from_millis(1500);
 
 /// Where the flows of a tap are archived.
 #[derive(Clone, Debug)]
@@ -200,12 +200,8 @@ impl Archiver {
             .into_iter()
             .map(|event| Follower::new(event, 0, now).deposit_single(None, u64::MAX, &self.tap));
         self.config.target.archive.deposit(unresolved.collect());
-        self.disk.advance(
-            &mut self.followers,
-            u64::MAX,
-            Now { wall_ns, ..now },
-            CLOSE_PATIENCE,
-        );
+        self.disk
+            .advance(&mut self.followers, u64::MAX, Now { wall_ns, ..now }, CLOSE_WAIT);
         self.disk.give_up(&mut self.followers, |_| true);
         let (deposits, flows) = self.followers.close(&self.tap);
         self.config.target.archive.deposit(deposits);

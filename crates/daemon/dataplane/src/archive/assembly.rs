@@ -191,7 +191,7 @@ fn add_proved_gaps(
 }
 
 /// What two copies of a frame have in common, whatever their snaplen.
-pub(super) fn identity(packet: Packet<'_>) -> (u64, u32, &[u8]) {
+pub(crate) fn identity(packet: Packet<'_>) -> (u64, u32, &[u8]) {
     (
         packet.stamp_ns,
         packet.wire_length,

@@ -48,6 +48,7 @@ pub(super) struct DiskQueries {
     /// Since when each waits, and its query until a pass has taken it.
     waiting: BTreeMap<FollowerId, (Instant, Option<FlowQuery>)>,
     began_at: Option<Instant>,
+    advanced_at: Option<Instant>,
     pace: ReadPace,
 }
 
@@ -59,13 +60,14 @@ impl DiskQueries {
             worker: Worker::new(is_stepped),
             waiting: BTreeMap::new(),
             began_at: None,
+            advanced_at: None,
             pace: ReadPace::default(),
         }
     }
 
-    /// Finishes the pasts that are due, and has the disk read for those that need it. Waits at most `patience` for that.
-    pub fn advance(&mut self, followers: &mut Followers, reached_ns: u64, now: Now, patience: Duration) {
-        self.take_answers(followers, now.at, patience);
+    /// Finishes the pasts that are due, and has the disk read for those that need it. Waits at most `max_wait` for that.
+    pub fn advance(&mut self, followers: &mut Followers, reached_ns: u64, now: Now, max_wait: Duration) {
+        self.take_answers(followers, now.at, max_wait);
         let [flow_ring, history_ring] = self.past.rings(self.needs_key);
         let hangs = self.worker.is_busy() && self.began_at.is_some_and(|at| now.at - at > MAX_WAIT);
         let has_disk = flow_ring.or(history_ring).is_some() && !hangs;
@@ -77,9 +79,13 @@ impl DiskQueries {
         if !self.worker.is_busy() {
             self.start_pass(reached_ns, now.at);
         }
-        self.take_answers(followers, now.at, patience);
+        self.take_answers(followers, now.at, max_wait);
         let is_short = followers.buffered_bytes > MAX_WAITING_BYTES;
-        self.give_up(followers, |since| is_short || now.at - since > MAX_WAIT);
+        // After a pause of the machine, the queues must first get the chance to report.
+        let tried_at = self.advanced_at.replace(now.at).unwrap_or(now.at);
+        self.give_up(followers, |since| {
+            is_short || tried_at.saturating_duration_since(since) > MAX_WAIT
+        });
     }
 
     /// Finishes pasts with what memory had, by the time since when they wait.
@@ -123,8 +129,8 @@ impl DiskQueries {
         });
     }
 
-    fn take_answers(&mut self, followers: &mut Followers, now: Instant, patience: Duration) {
-        let Some((answers, optional_bytes)) = self.worker.take(patience) else {
+    fn take_answers(&mut self, followers: &mut Followers, now: Instant, max_wait: Duration) {
+        let Some((answers, optional_bytes)) = self.worker.take(max_wait) else {
             return;
         };
         self.pace.count(optional_bytes, now);

@@ -187,6 +187,7 @@ impl EventCapture {
             joined: self.state.lock().joined.clone(),
             archive: None,
             context: None,
+            never_record: Vec::new(),
         }
     }
 }

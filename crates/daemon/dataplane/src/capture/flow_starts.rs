@@ -18,8 +18,7 @@ use super::CaptureSpec;
 use super::past::{EventFlow, Past};
 use super::recent_frames::RecentFrames;
 use crate::buffers::packet_blocks::PacketSummary;
-use crate::past::starts::Offered;
-use crate::past::without;
+use crate::past::starts::StartsRead;
 use crate::ring::flow_history::whole_second;
 use crate::ring::queue::Frame;
 
@@ -54,9 +53,19 @@ struct CollectedFrame {
     queue: Option<u32>,
     wire_length: u32,
     bytes: Vec<u8>,
+    is_archived: bool,
 }
 
 impl CollectedFrame {
+    /// Whether another store, or another rule's part of the archive, has given the same frame with at least as many bytes.
+    fn is_replaced_by(&self, other: &Self) -> bool {
+        let rank = |frame: &Self| (frame.bytes.len(), !frame.is_archived);
+        (self.is_archived || other.is_archived)
+            && (self.stamp_ns, self.wire_length) == (other.stamp_ns, other.wire_length)
+            && rank(other) > rank(self)
+            && other.bytes.starts_with(&self.bytes)
+    }
+
     fn size(&self) -> u64 {
         write::packet_length(self.bytes.len(), self.queue) as u64
     }
@@ -76,6 +85,8 @@ pub(crate) struct Collector<'a> {
     count: u64,
     /// Frames of other flows are kept from this time on.
     others_from_ns: u64,
+    /// The stamp of the oldest frame that it has taken from the archive.
+    archived_from_ns: u64,
     /// When the event's flow lacks frames.
     hole: Option<Range<u64>>,
 }
@@ -94,22 +105,27 @@ impl<'a> Collector<'a> {
             others: BinaryHeap::new(),
             bytes: 0,
             count: 0,
+            archived_from_ns: u64::MAX,
             hole: None,
         }
     }
 
-    fn keep(&mut self, frame: &Frame<'_>, is_own: bool, queue: Option<u32>) {
+    fn insert(&mut self, frame: &Frame<'_>, is_own: bool, queue: Option<u32>, is_archived: bool) {
         let stamp_ns = frame.stamp_ns;
         if !self.period.contains(&stamp_ns) || (!is_own && stamp_ns < self.others_from_ns) {
             return;
         }
         self.count += 1;
+        if is_archived {
+            self.archived_from_ns = self.archived_from_ns.min(stamp_ns);
+        }
         let kept = CollectedFrame {
             stamp_ns,
             number: self.count,
             queue,
             wire_length: frame.wire_length,
             bytes: frame.bytes[..frame.bytes.len().min(self.spec.max_kept())].into(),
+            is_archived,
         };
         self.bytes += kept.size();
         if is_own {
@@ -118,6 +134,21 @@ impl<'a> Collector<'a> {
             self.others.push(Reverse(kept));
         }
         self.shrink();
+    }
+
+    /// Returns whether it has kept the frame.
+    pub fn add_archived(&mut self, packet: &Packet<'_>) -> bool {
+        let count = self.count;
+        self.offer(packet, true);
+        self.count > count
+    }
+
+    fn offer(&mut self, packet: &Packet<'_>, is_archived: bool) {
+        let frame = Frame::from(packet);
+        if self.selection.keeps(frame.bytes, frame.wire_length) {
+            let is_own = self.flow.as_mut().is_some_and(|flow| flow.has(&frame));
+            self.insert(&frame, is_own, packet.queue.map(u32::from), is_archived);
+        }
     }
 
     fn shrink(&mut self) {
@@ -144,9 +175,9 @@ impl<'a> Collector<'a> {
         }
     }
 
-    fn omissions(&self, period: &Range<u64>, offered: &Offered) -> Vec<Omission> {
-        let recorded = Periods::from_iter(offered.unrecorded.iter().cloned()).missing_in(period);
-        let unrecorded = Periods::from_iter(recorded.iter().cloned()).missing_in(period);
+    fn omissions(&self, period: &Range<u64>, offered: &StartsRead) -> Vec<Omission> {
+        let unrecorded = offered.without_history();
+        let (recorded, unrecorded) = (unrecorded.missing_in(period), unrecorded.within(period));
         let mut causes = vec![(OmissionCause::OnlyFlowStarts, recorded)];
         if let Some(past) = self.past {
             let unsure = Periods::from_iter(
@@ -165,7 +196,7 @@ impl<'a> Collector<'a> {
             causes = vec![
                 (
                     OmissionCause::OnlyFlowStarts,
-                    without([period.clone()], &sure.collect()),
+                    Periods::from_iter(sure).missing_in(period),
                 ),
                 (
                     OmissionCause::NoRoomForOtherFlows,
@@ -198,12 +229,12 @@ impl<'a> Collector<'a> {
     }
 
     /// `None` when no frame matches.
-    pub fn finish(self, offered: &Offered) -> Option<FlowStarts> {
+    pub fn finish(self, offered: &StartsRead) -> Option<FlowStarts> {
         let from_ns = match self.past {
             Some(_) => self.period.start,
             None => self.period.start.max(self.others_from_ns),
         };
-        let from_ns = from_ns.max(offered.from_ns);
+        let from_ns = from_ns.max(offered.from_ns.min(self.archived_from_ns));
         if from_ns >= self.period.end {
             return None;
         }
@@ -217,7 +248,15 @@ impl<'a> Collector<'a> {
         frames.retain(|kept| kept.stamp_ns >= from_ns);
         frames.sort_unstable();
         let mut recent = self.spec.drop_duplicates.then(|| RecentFrames::new(RECENT_BYTES));
-        for kept in frames {
+        let distinct = frames
+            .chunk_by(|one, other| one.stamp_ns == other.stamp_ns)
+            .flat_map(|same| {
+                let has_archived = same.iter().any(|frame| frame.is_archived);
+                same.iter().filter(move |frame| {
+                    !has_archived || !same.iter().any(|other| frame.is_replaced_by(other))
+                })
+            });
+        for kept in distinct {
             let packet = Packet {
                 stamp_ns: kept.stamp_ns,
                 wire_length: kept.wire_length,
@@ -257,9 +296,8 @@ impl Selector for Collector<'_> {
             {
                 self.add_hole(frame.stamp_ns..whole_second(frame.stamp_ns).end);
             }
-        } else if self.selection.keeps(frame.bytes, frame.wire_length) {
-            let is_own = self.flow.as_mut().is_some_and(|flow| flow.has(&frame));
-            self.keep(&frame, is_own, packet.queue.map(u32::from));
+        } else {
+            self.offer(packet, false);
         }
     }
 }

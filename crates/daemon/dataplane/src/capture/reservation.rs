@@ -68,8 +68,8 @@ struct Entry {
 #[derive(Default)]
 pub(crate) struct Reservations {
     entries: Mutex<Vec<Entry>>,
-    /// The history on disk, if there is one.
-    pub disk_history: OnceLock<Arc<DiskRing>>,
+    /// The history on disk, in whose directory a claimed reservation may spool.
+    pub spool_ring: OnceLock<Arc<DiskRing>>,
     bytes: AtomicU64,
     claimed: AtomicU64,
     expired: AtomicU64,
@@ -250,7 +250,7 @@ impl ReservationBuffer {
     fn spool(&mut self, blocks: &[u8]) -> Option<Chunk> {
         let ring = self
             .reservations
-            .disk_history
+            .spool_ring
             .get()
             .filter(|ring| ring.is_healthy(clock::realtime_ns()))?;
         if self.spool.is_none() {

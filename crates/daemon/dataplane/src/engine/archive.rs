@@ -32,11 +32,13 @@ impl Engine {
             .ok_or(EngineError::ArchiverBusy)
     }
 
-    /// Starts the archiver if an earlier one has left flows or contexts to go on with. Call it once a second.
+    /// Lets captures read this archive, and starts the archiver if an earlier one has left flows or contexts to go on with.
+    /// Call it once a second.
     ///
     /// # Errors
     /// As [`Self::archive`].
     pub fn resume_archive(&self, target: &ArchiveTarget) -> Result<(), EngineError> {
+        self.past.archive.get_or_init(|| target.clone());
         let is_running = self
             .archiver
             .lock()

@@ -11,7 +11,6 @@ use crate::capture::destination::Destination;
 use crate::capture::reservation::Claim;
 use crate::capture::{CaptureSpec, RunningCapture};
 use crate::clock;
-use crate::disk_history::backfill::Backfill;
 use crate::disk_history::lookups::Lookups;
 use crate::disk_history::writer;
 
@@ -23,8 +22,8 @@ impl Engine {
     /// # Errors
     /// A thread could not be created, or a receive thread has ended.
     pub fn ensure_disk_writer(&self, ring: &Arc<DiskRing>, is_link_up: bool) -> Result<(), EngineError> {
-        let is_first = self.reservations.disk_history.set(Arc::clone(ring)).is_ok();
-        self.past.history_ring.get_or_init(|| Arc::clone(ring));
+        let is_first = self.past.history_ring.set(Arc::clone(ring)).is_ok();
+        self.reservations.spool_ring.get_or_init(|| Arc::clone(ring));
         if is_first && !is_link_up {
             let ring = Arc::clone(ring);
             std::thread::Builder::new().spawn(move || ring.recover_without_writer())?;
@@ -73,8 +72,7 @@ impl Engine {
         mut destination: Destination,
     ) -> Result<RunningCapture, EngineError> {
         let missing = running.requested_from_ns..running.covered_from_ns;
-        let disk = self.reservations.disk_history.get();
-        let backfill = disk.and_then(|ring| Backfill::plan(ring, missing));
+        let backfill = self.past.plan_backfill(missing);
         if let Some(backfill) = &backfill {
             running.covered_from_ns = backfill.period.start;
         }

@@ -43,7 +43,7 @@ impl Engine {
             others_from_ns: trigger_ns.saturating_sub(event.others_pre_trigger_ns),
             until_ns: trigger_ns + EVENT_PRECISION_NS,
         };
-        let begins_on_disk = self.reservations.disk_history.get().is_some()
+        let begins_on_disk = self.past.history_ring.get().is_some()
             && self
                 .receivers
                 .iter()
@@ -101,7 +101,7 @@ impl Engine {
         let (Some(event), Some(start_ns)) = (&window.event, window.start_ns()) else {
             return;
         };
-        if self.reservations.disk_history.get().is_some() && requested_from_ns < start_ns {
+        if self.past.history_ring.get().is_some() && requested_from_ns < start_ns {
             // Only the past has a budget.
             let is_past = start_ns <= event.past.until_ns;
             event.set_disk_bytes(if is_past {

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use trawl_history::DiskRing;
+use trawl_proof::Periods;
 
 use super::receiver::{ReceiverHandle, refresh};
 use super::{Engine, EngineError};
@@ -26,9 +27,9 @@ const MAX_DISK_READERS: usize = 16;
 impl Engine {
     /// Adapts the size of the flow history to the memory that is free. Call it once a second.
     pub fn fit_flow_history(&self) {
-        if self.flows.is_on() {
+        if self.past.memory.is_on() {
             let reservations = self.history().map_or(0, |history| history.budget_bytes);
-            self.flows.fit_into_memory(reservations);
+            self.past.memory.fit_into_memory(reservations);
         }
     }
 
@@ -56,8 +57,8 @@ impl Engine {
         self.past.flow_ring.get_or_init(|| Arc::clone(ring));
         let mut running = self.flow_writer.lock();
         running.take_if(|writer| !is_on || writer.has_ended());
-        if is_on && running.is_none() && self.flows.is_on() && !ring.has_writer() {
-            let (flows, ring) = (Arc::clone(&self.flows), Arc::clone(ring));
+        if is_on && running.is_none() && self.past.memory.is_on() && !ring.has_writer() {
+            let (flows, ring) = (Arc::clone(&self.past.memory), Arc::clone(ring));
             *running = Some(FlowWriterHandle::start(flows, ring, self.measured, interval)?);
         }
         Ok(())
@@ -72,13 +73,13 @@ impl Engine {
             let quarter_ns = now.saturating_sub(history.complete_from_ns) / 4;
             match history.is_full {
                 true => history.complete_from_ns + quarter_ns + REPORT_AGE_NS > from_ns,
-                false => history.complete_from_ns > from_ns && self.past.flow_ring.get().is_some(),
+                false => history.complete_from_ns > from_ns && self.past.has_flows_on_disk(),
             }
         };
-        spec.flow_starts && self.flows.is_on() && self.receivers.iter().any(is_short)
+        spec.flow_starts && self.past.memory.is_on() && self.receivers.iter().any(is_short)
     }
 
-    /// Puts what the flow history has of the time before a capture at the beginning of its file.
+    /// Puts what the flow history and the archive have of the time before a capture at the beginning of its file.
     pub(super) fn add_flow_starts(
         &self,
         running: &mut RunningCapture,
@@ -98,12 +99,14 @@ impl Engine {
             let past = window_ref.event.as_ref().map(|event| &event.past);
             let mut collector = Collector::new(&spec, past, period.clone(), window_ref.flow_starts_room);
             let offered = reader.read_starts(&period, &mut collector, deadline);
+            if let Some(deadline) = deadline {
+                let unrecorded = Periods::from_iter(offered.without_history().within(&period));
+                reader.read_archived(&unrecorded, deadline, |packet| collector.add_archived(packet));
+            }
             collector.finish(&offered)
         };
         let mut worker = Worker::new(false);
-        if self.past.flow_ring.get().is_some()
-            && Arc::strong_count(&self.past.disk_readers) <= MAX_DISK_READERS
-        {
+        if self.past.has_flows_on_disk() && Arc::strong_count(&self.past.disk_readers) <= MAX_DISK_READERS {
             let (read, counted) = (read.clone(), Arc::clone(&self.past.disk_readers));
             worker.start(move || (read(Some(Instant::now() + READ_TIME)), counted).0);
         }

@@ -4,6 +4,8 @@
 use std::ops::Range;
 use std::sync::atomic::Ordering;
 
+use trawl_filter::Exclusion;
+
 use super::{Engine, EngineError};
 use crate::History;
 use crate::ring::{Guard, OpenRings};
@@ -14,7 +16,11 @@ impl Engine {
     ///
     /// # Errors
     /// No rings were given, or see [`Self::start`].
-    pub fn start_joined(all: Vec<OpenRings>, history: &History) -> Result<Self, EngineError> {
+    pub fn start_joined(
+        all: Vec<OpenRings>,
+        history: &History,
+        exclusion: Option<Exclusion>,
+    ) -> Result<Self, EngineError> {
         let mode = all.iter().map(|rings| rings.mode).max_by_key(|mode| *mode as u8);
         let mut joined = OpenRings {
             guard: Guard::of([]),
@@ -30,7 +36,7 @@ impl Engine {
             joined.queues.extend(rings.queues);
             joined.refusals.extend(rings.refusals);
         }
-        let mut engine = Self::start(joined, history)?;
+        let mut engine = Self::start_excluding(joined, history, exclusion)?;
         // A sum that lacks one NIC would pass for the losses of all.
         engine.measured.nic &= measures_all_nics;
         Ok(engine)

@@ -3,6 +3,7 @@
 
 mod closing;
 mod delivery;
+mod excluded;
 mod progress;
 mod wait;
 
@@ -12,8 +13,9 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::sync::mpsc::{Receiver, Sender, SyncSender, TryRecvError};
 
-use trawl_filter::Filter;
+use trawl_filter::{Exclusion, Filter};
 
+use self::excluded::ExcludedDelivery;
 use super::capture_set::CaptureSet;
 use super::flow_tracker::FlowTracker;
 use super::history_cursor::{CompleteFrom, HistoryCursor, readable_from_ns, seek_complete};
@@ -36,7 +38,7 @@ use crate::feed::direct::DirectFeed;
 use crate::feed::sender::{Feed, ToSender};
 use crate::feed::sink::FeedSink;
 use crate::ring::flow_history::FlowHistory;
-use crate::ring::history::{Position, QueueHistory};
+use crate::ring::history::{ExclusionTest, Position, QueueHistory};
 use crate::ring::queue::{ReceivedTotals, Ring};
 
 /// Minimum number of frames by which a cursor advances per poll. Otherwise twice the number that arrived, so that it
@@ -72,6 +74,8 @@ pub(crate) enum Command {
     /// Starts serving the archiver.
     Archive(Box<ArchiveSink>),
     ArchiveOrder(ToSink),
+    /// Sets which frames only the feeds get.
+    Exclude(Option<Box<Exclusion>>),
     /// The writer or sender of the capture or feed with this id waits for earlier frames than it has.
     ReportProgress(u64),
     /// A window or feed has changed: checks all of them at once.
@@ -108,6 +112,7 @@ pub(crate) struct ReceiveLoop {
     ring: Box<dyn Ring>,
     history: QueueHistory,
     flows: FlowTracker,
+    excluded: ExcludedDelivery,
     commands: Receiver<Command>,
     returned: Receiver<ReturnedBuffers>,
     wake: Arc<OwnedFd>,
@@ -152,6 +157,7 @@ impl ReceiveLoop {
             pool: BufferPool::new(position, returns),
             live: history.end(),
             flows: FlowTracker::new(flows, &history, position.count),
+            excluded: ExcludedDelivery::default(),
             samples: LossSamples::new(0, losses),
             traffic: TrafficSampler::default(),
             ring,
@@ -408,6 +414,9 @@ impl ReceiveLoop {
                     sink.handle(order);
                 }
             }
+            Command::Exclude(exclusion) => self.history.exclude(exclusion.map(|mut own| -> ExclusionTest {
+                Box::new(move |frame| own.excludes(frame.bytes, frame.wire_length))
+            })),
             #[cfg(test)]
             Command::ReadClock(ns) => self.check_clock_step(ns),
             Command::Pause(resumed) => resumed.recv().unwrap_or_default(),

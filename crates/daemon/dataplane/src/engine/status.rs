@@ -67,7 +67,7 @@ impl Engine {
         let feed_ring_bytes = self.feeds.lock().iter().map(|feed| feed.ring_bytes()).sum();
         Some(HistoryStatus {
             feed_ring_bytes: Some(feed_ring_bytes),
-            flows: self.flows.status(),
+            flows: self.past.memory.status(),
             ..totals::history(&self.totals())?
         })
     }

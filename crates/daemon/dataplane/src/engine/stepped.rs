@@ -51,7 +51,7 @@ impl SteppedEngine {
 
     /// # Errors
     /// As [`Engine::ensure_flow_writer`].
-    pub fn keep_flows_on_disk(&self, ring: &Arc<DiskRing>) -> Result<(), EngineError> {
+    pub fn start_flow_writer(&self, ring: &Arc<DiskRing>) -> Result<(), EngineError> {
         self.engine.run_flow_writer(ring, true, Duration::MAX)?;
         self.write_flows();
         Ok(())
@@ -97,7 +97,7 @@ impl SteppedEngine {
         for receiver in self.engine.receivers.iter() {
             let _ = receiver.send(Command::Stop(String::new()));
         }
-        self.engine.flows.close(self.wall_ns);
+        self.engine.past.memory.close(self.wall_ns);
         self.advance_to(self.wall_ns);
         if let Some(writer) = self.engine.flow_writer.lock().take() {
             writer.finish();

@@ -185,7 +185,7 @@ impl PastReader {
                         && (has_only_starts || !known.missing_in(&of_loss).is_empty())
                 };
                 found.losses.extend(scan.losses.iter().filter(is_own));
-                let covered = Periods::from_iter(stored.missing_in(period)).missing_in(period);
+                let covered = stored.within(period);
                 match has_only_starts {
                     true => found.starts.extend(covered),
                     false => found.whole.extend(covered),

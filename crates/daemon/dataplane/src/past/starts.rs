@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use trawl_history::{Packet, Selector, Snapshot as RingSnapshot, Stage};
 use trawl_proof::Periods;
 
-use super::{PastReader, from_whole_seconds, period_of, stored_periods, without};
+use super::{PastReader, from_whole_seconds, period_of, stored_periods};
 use crate::ring::flow_history::{Snapshot, whole_second};
 
 /// How long a queue may take to pass its newest frames to the flow history.
@@ -16,7 +16,7 @@ const FIRST_SLICE_NS: u64 = 120_000_000_000;
 
 /// What was offered of a period.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Offered {
+pub(crate) struct StartsRead {
     /// No frame is older.
     pub from_ns: u64,
     /// Every frame within the allowance of its flow was offered, and every mark of bulk. None was lost.
@@ -24,6 +24,17 @@ pub(crate) struct Offered {
     /// The periods after `from_ns` that no store has, as while the daemon was stopped.
     pub unrecorded: Vec<Range<u64>>,
     pub read_bytes: u64,
+}
+
+impl StartsRead {
+    /// The periods of which no history has a frame.
+    pub fn without_history(&self) -> Periods {
+        self.unrecorded
+            .iter()
+            .cloned()
+            .chain(Some(0..self.from_ns))
+            .collect()
+    }
 }
 
 impl PastReader {
@@ -34,34 +45,35 @@ impl PastReader {
         period: &Range<u64>,
         selector: &mut impl Selector,
         deadline: Option<Instant>,
-    ) -> Offered {
+    ) -> StartsRead {
         let period = whole_second(period.start).start..period.end;
         let ring = self.flow_ring.get().filter(|_| deadline.is_some());
         let disk = ring.map(|ring| ring.recovered_snapshot()).unwrap_or_default();
         let memory = self.memory.snapshot(period.start, period.end, FLUSH_TIMEOUT);
         let until_ns = memory.sure_from_ns.min(period.end);
         let unstored = disk.losses(&period).filter(|loss| loss.stage == Stage::Disk);
-        let on_disk = Periods::from_iter(without(
-            disk.spans(period.start..until_ns),
-            &unstored.map(period_of).collect(),
-        ));
+        let on_disk = Periods::from_iter(
+            Periods::from_iter(unstored.map(period_of)).cut_from(disk.spans(period.start..until_ns)),
+        );
         let mut offered = read_memory(&memory, &on_disk, selector);
         if let Some(deadline) = deadline {
             let stored = read_disk(&disk, &on_disk, selector, deadline, &mut offered);
             // Memory may still have some of what was unreadable, or was not reached in time.
-            let unread = Periods::from_iter(without(on_disk.iter(), &stored));
-            read_memory(
-                &memory,
-                &unread.missing_in(&(0..u64::MAX)).into_iter().collect(),
-                selector,
-            );
+            let unread = Periods::from_iter(stored.cut_from(on_disk.iter()));
+            if unread.span().is_some() {
+                read_memory(
+                    &memory,
+                    &unread.missing_in(&(0..u64::MAX)).into_iter().collect(),
+                    selector,
+                );
+            }
         }
         offered
     }
 }
 
 /// Leaves out the frames of the periods that are read from disk.
-pub(crate) fn read_memory(memory: &Snapshot, on_disk: &Periods, selector: &mut impl Selector) -> Offered {
+pub(crate) fn read_memory(memory: &Snapshot, on_disk: &Periods, selector: &mut impl Selector) -> StartsRead {
     let (mut sure_from_ns, mut read_bytes) = (memory.sure_from_ns, 0);
     for (queue, chunks) in (0..).zip(&memory.queues) {
         let (queue, mut has_lost_chunk) = ((memory.queues.len() > 1).then_some(queue), false);
@@ -94,7 +106,7 @@ pub(crate) fn read_memory(memory: &Snapshot, on_disk: &Periods, selector: &mut i
             sure_from_ns = u64::MAX;
         }
     }
-    Offered {
+    StartsRead {
         from_ns: memory.from_ns,
         covered: Periods::from_iter(Some(sure_from_ns..u64::MAX)),
         unrecorded: Vec::new(),
@@ -108,7 +120,7 @@ fn read_disk(
     on_disk: &Periods,
     selector: &mut impl Selector,
     deadline: Instant,
-    offered: &mut Offered,
+    offered: &mut StartsRead,
 ) -> Periods {
     let (mut stored, mut lost, memory_from_ns) = (Vec::new(), Vec::new(), offered.from_ns);
     'periods: for period in Vec::from_iter(on_disk.iter()).into_iter().rev() {
@@ -133,10 +145,7 @@ fn read_disk(
     }
     let stored = Periods::from_iter(stored);
     offered.unrecorded = stored.missing_in(&(offered.from_ns..memory_from_ns));
-    let covered = without(
-        from_whole_seconds(stored.iter()).iter(),
-        &lost.into_iter().collect(),
-    );
+    let covered = Periods::from_iter(lost).cut_from(from_whole_seconds(stored.iter()).iter());
     offered.covered = covered.into_iter().chain(offered.covered.iter()).collect();
     stored
 }

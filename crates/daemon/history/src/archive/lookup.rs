@@ -1,9 +1,10 @@
 //! Finds events and their flows. Only the blocks whose Bloom filter has the key are read.
 
+use std::cmp::Reverse;
 use std::fmt;
 use std::ops::Range;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use trawl_control::{ArchiveLossCause, ArchivePage, ArchiveRule, Authentication, ListArchive, ListedEvent};
 
@@ -18,6 +19,8 @@ const OPEN_TIMEOUT: Duration = Duration::from_secs(15);
 const MAX_FLOW_BYTES: usize = 64 << 20;
 const MAX_FLOW_BLOCKS: usize = 2048;
 const MAX_CONTEXT_BYTES: usize = 8 << 20;
+/// A block is indexed by the times of its events, and has packets from about so long before and after them.
+const EVENT_REACH_NS: u64 = 20 * 60 * crate::SECOND_NS;
 /// A page ends when so much was read, or when its events have so many bytes.
 const PAGE_READ_BYTES: u64 = 64 << 20;
 const PAGE_BYTES: usize = 256 << 10;
@@ -289,6 +292,45 @@ impl Archive {
             parts,
             is_authenticated,
         })
+    }
+
+    /// Whether it is open, and has anything of this tap.
+    #[must_use]
+    pub fn has_flows(&self, tap: TapKey) -> bool {
+        let state = self.state.lock();
+        state.is_open && state.segments.values().any(|segment| segment.group.tap == tap)
+    }
+
+    /// Passes on the parts that overlap a period, the newest events first, until the deadline. It leaves out the frames that
+    /// alerts have logged, and what the archive's key does not vouch for. Blocks.
+    pub fn scan(&self, tap: TapKey, period: &Range<u64>, deadline: Instant, mut each: impl FnMut(&FlowPart)) {
+        let Ok((mut search, mut segments)) = self.search(tap) else {
+            return;
+        };
+        let may_have = |contents: &Contents| {
+            contents.from_ns < period.end.saturating_add(EVENT_REACH_NS)
+                && contents.until_ns.saturating_add(EVENT_REACH_NS) > period.start
+        };
+        let distance_ns = |contents: &Contents| {
+            (contents.from_ns.saturating_sub(period.end)).max(period.start.saturating_sub(contents.until_ns))
+        };
+        segments.sort_by_key(|segment| Reverse(segment.file.period().end));
+        let in_time = segments.iter().take_while(|_| Instant::now() < deadline);
+        let mut blocks = Vec::from_iter(in_time.flat_map(|segment| search.candidates(segment, may_have)));
+        blocks.retain(|block| !self.has_key() || block.is_authenticated());
+        blocks.sort_by_key(|block| {
+            let contents = &block.entry.header.contents;
+            (distance_ns(contents), Reverse(contents.until_ns))
+        });
+        for block in blocks.iter().take_while(|_| Instant::now() < deadline) {
+            let parts = search.read(block);
+            let overlapping = parts
+                .iter()
+                .filter(|part| part.period.start < period.end && part.period.end > period.start);
+            overlapping
+                .filter(|part| part.flow != part.flow.logged())
+                .for_each(&mut each);
+        }
     }
 
     /// Reads the next page of events. Blocks.

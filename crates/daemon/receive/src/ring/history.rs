@@ -9,6 +9,7 @@
 //! position, so no frame is lost or duplicated where history ends and live traffic begins.
 
 mod block;
+mod excluded;
 mod pool;
 mod queue_history;
 mod record;
@@ -19,6 +20,7 @@ use std::io;
 use std::sync::Arc;
 
 use self::block::{Block, Pages};
+pub use self::excluded::{ExcludedFrames, ExclusionTest};
 use self::pool::Pool;
 pub use self::queue_history::{Position, QueueHistory, VisitTotals};
 use super::flow_history::FlowHistory;

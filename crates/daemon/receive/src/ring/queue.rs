@@ -50,17 +50,17 @@ impl<'a> From<&Packet<'a>> for Frame<'a> {
 /// Result of [`Ring::receive`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ReceivedTotals {
-    /// Frames added to the history.
+    /// Frames that were passed to the history, also those that it excludes.
     pub frames: u64,
     /// Their bytes on the wire.
     pub bytes: u64,
 }
 
 impl ReceivedTotals {
-    /// Adds a frame to the history, and counts it.
+    /// Passes a frame to the history, and counts it.
     #[inline]
     pub fn add(&mut self, frame: &Frame<'_>, history: &mut QueueHistory) {
-        history.push(frame);
+        history.receive(frame);
         self.frames += 1;
         self.bytes += u64::from(frame.wire_length);
     }

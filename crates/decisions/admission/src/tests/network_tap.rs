@@ -102,6 +102,11 @@ fn documented_rules_are_enforced() {
             analyzer(json!({"filter": "port and"})),
             "spec.analyzers.suricata.filter",
         ),
+        (json!({"neverRecord": "net and"}), "spec.neverRecord"),
+        (
+            json!({"neverRecord": "vlan 20 or net 10.9.0.0/24"}),
+            "spec.neverRecord",
+        ),
         (
             json!({"analyzers": {"homeNetworks": ["10.0.0.0/33"]}}),
             "spec.analyzers.homeNetworks[0]",

@@ -207,6 +207,8 @@ words! {
     /// The filter of the capture does not match the flow of the event. Look: `spec.filter` and `spec.trigger.flow`.
     /// Do: correct the policy's `filterTemplate`.
     FilterExcludesFlow
+    /// The flow of the event matches the `neverRecord` filter of the tap. Look: `neverRecord` in the manifest. Do: nothing.
+    NeverRecorded
     /// The tap saw packets, but none of the event's flow. Look: `spec.trigger.flow`; which link the source of the event watches.
     /// Do: tap that link, on the same side of any NAT or proxy.
     FlowNotOnTap

@@ -17,6 +17,7 @@ pub fn overlay(root: &mut SchemaNode<'_>) {
     }
     site_settings(&mut spec.at("analyzers"));
     shared::duration(&mut spec.at("maxSilence"), limits::MAX_SILENCE);
+    shared::filter(&mut spec, ".neverRecord");
     shared::branch(&mut spec, "type", "MirrorInterface", ".mirrorInterface");
     shared::branch(&mut spec, "type", "NodeInterface", ".nodeInterface");
     spec.at("analyzers").rule(Rule::new(

@@ -33,6 +33,7 @@ impl NetworkTapSpec {
         if let Some(silence) = &self.max_silence {
             problems.duration("spec.maxSilence", silence, limits::MAX_SILENCE);
         }
+        problems.filter("spec.neverRecord", self.never_record.as_deref());
         let (suricata, zeek) = (&self.analyzers.suricata, &self.analyzers.zeek);
         problems.require(
             suricata.enabled || zeek.enabled,

@@ -60,12 +60,31 @@ pub struct CaptureNotes {
     /// Present for such a flow with its context.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub context: Option<ContextPart>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub never_record: Vec<ExcludedPeriod>,
+}
+
+/// A part of a window in which the tap recorded nothing that this filter matches.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct ExcludedPeriod {
+    pub filter: String,
+    pub from_ns: u64,
+    pub until_ns: u64,
+}
+
+impl ExcludedPeriod {
+    /// The most that fit into a manifest. A window with more changes names the newest.
+    pub const MAX_COUNT: usize = 128;
 }
 
 impl CaptureNotes {
     #[must_use]
     pub fn is_empty(&self) -> bool {
-        self.omissions.is_empty() && self.joined.is_empty() && self.archive.is_none()
+        self.omissions.is_empty()
+            && self.joined.is_empty()
+            && self.archive.is_none()
+            && self.never_record.is_empty()
     }
 }
 

@@ -59,6 +59,8 @@ pub enum Feature {
     FlowHints,
     /// `flowsOnDisk` and `lingerMs` in `Attach`, and `context` in `ExportFlow` and in the events of `ArchiveFlows`.
     FlowsOnDisk,
+    /// `neverRecord` in `Attach`.
+    NeverRecord,
     /// A feature of a later version.
     #[serde(other)]
     Unknown,
@@ -123,6 +125,14 @@ impl DaemonStatus {
         if !self.features.contains(&Feature::FlowsOnDisk) {
             (request.flows_on_disk, request.linger_ms) = (None, None);
         }
+        if !self.features.contains(&Feature::NeverRecord)
+            && request
+                .never_record
+                .take()
+                .is_some_and(|text| !text.trim().is_empty())
+        {
+            return refuse("neverRecord", "keep traffic out of its recordings");
+        }
         Ok(request)
     }
 }
@@ -146,6 +156,9 @@ pub struct AttachmentStatus {
     /// As in the last request that attached it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub max_silence_ms: Option<u64>,
+    /// The filter for the frames that only feeds get. `counters` include them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub never_record: Option<String>,
     pub counters: Counters,
     pub active_captures: u32,
     /// Why frames cannot arrive now (interface deleted, socket error), on one interface or on all; `None` when they can.

@@ -81,7 +81,20 @@ fn storage(tap: &AttachmentStatus) -> String {
         Some(bytes) => format!("{name} {}", size(bytes >> 20)),
         None => format!("no {name}"),
     });
-    format!("{}: {}", tap.tap.name, limits.join(", "))
+    let flows = tap.flows_on_disk.as_ref().and_then(|disk| {
+        let since = jiff::Timestamp::from_nanosecond(disk.from_ns?.into()).ok()?;
+        let limit = size(disk.budget_bytes >> 20);
+        Some(format!(
+            ", flow history on disk {limit} back to {}",
+            since.strftime("%F %R UTC")
+        ))
+    });
+    format!(
+        "{}: {}{}",
+        tap.tap.name,
+        limits.join(", "),
+        flows.unwrap_or_default()
+    )
 }
 
 fn overload(file: &Configuration, facts: &Facts, estimate_mbps: u64, lacks_queues: bool) -> Option<String> {

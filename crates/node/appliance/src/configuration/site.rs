@@ -30,6 +30,7 @@ pub(crate) struct StarterTap {
     #[serde(default)]
     pub cut_encrypted: bool,
     pub max_silence: Option<String>,
+    pub never_record: Option<String>,
 }
 
 impl StarterTap {
@@ -291,6 +292,11 @@ fn detection_rules(file: &Configuration) -> Vec<Requirement> {
             "tap.maxSilence: must be a duration from 10s to 8760h, such as 5m or 72h",
         ),
         require(
+            tap.and_then(|tap| tap.never_record.as_deref())
+                .is_none_or(is_filter_text),
+            "tap.neverRecord: must be a BPF filter of at most 1024 printable ASCII characters, such as net 10.9.0.0/24",
+        ),
+        require(
             policy.is_none_or(|policy| are_severities(&policy.severities)),
             "policy.severities: must be different numbers from 1 to 4, and at least one",
         ),
@@ -481,6 +487,11 @@ fn is_network(text: &str) -> bool {
         (address.parse(), number_and_unit(prefix)),
         (Ok(IpAddr::V4(_)), Some((0..=32, ""))) | (Ok(IpAddr::V6(_)), Some((0..=128, "")))
     )
+}
+
+fn is_filter_text(text: &str) -> bool {
+    (1..=trawl_api::limits::MAX_FILTER).contains(&text.len())
+        && text.bytes().all(|byte| matches!(byte, b' '..=b'~'))
 }
 
 fn is_duration(text: &str, range: DurationRange) -> bool {

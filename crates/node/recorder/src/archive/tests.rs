@@ -39,7 +39,9 @@ async fn serve(listener: Listener) {
             .unwrap()
             .unwrap()
         else {
-            panic!("another request")
+            let status = Reply::Status(DaemonStatus::default());
+            connection.send(&status).await.unwrap();
+            continue;
         };
         let outcome = trawl_control::ArchiveOutcome::Whole;
         let new = Vec::from_iter(flows.events.iter().map(|event| Receipt {

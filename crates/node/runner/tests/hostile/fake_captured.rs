@@ -134,6 +134,7 @@ async fn play(
     }
     tokio::time::sleep(pace).await;
     let started = Started {
+        never_record: vec![],
         interface: "mirror0".into(),
         mode: CaptureMode::Copy,
         started_at_ns: FIRST_NS,

@@ -125,6 +125,7 @@ fn answer(script: &mut Script, body: RequestBody) -> Reply {
 
 fn attachment(script: &Script, tap: TapIdentity) -> AttachmentStatus {
     AttachmentStatus {
+        never_record: None,
         max_silence_ms: None,
         tap,
         source: Source::MirrorInterface(InterfaceSpec {
@@ -190,6 +191,7 @@ impl TestCluster {
             .await
             .expect("the notes");
         let spec = SensorSpec {
+            never_record: None,
             max_silence_seconds: None,
             tap: ObjectIdentity {
                 namespace: namespace.clone(),

@@ -326,3 +326,34 @@ fn restart_continues_a_capture_and_leaves_the_context_of_its_alert() {
     );
     running.terminate();
 }
+
+#[test]
+fn alert_on_traffic_that_is_never_recorded_is_explained_and_raises_no_alarm() {
+    const FILTER: &str = "udp port 1";
+    let machine = Machine::new();
+    let running = machine.start(machine.with_own_daemon().args(["--never-record", FILTER]));
+    machine.raise_alert(1);
+    machine.wait_printed(r#""archived":"NeverRecorded""#);
+    machine.wait_printed("NeverRecorded: the tap does not record");
+    let manifest = fs::read(machine.files("", ".manifest.json").remove(0)).unwrap();
+    let manifest = Manifest::from_json(&manifest).unwrap();
+    assert_eq!(
+        (manifest.packet_count, &*manifest.never_record[0].filter),
+        (0, FILTER)
+    );
+    machine.raise_alert(2);
+    machine.wait_printed(ARCHIVED);
+    std::thread::sleep(std::time::Duration::from_secs(2));
+    let status = Command::new(PROGRAM)
+        .args(["status", "-o"])
+        .arg(machine.path(NEAR))
+        .output();
+    let status = String::from_utf8(status.unwrap().stdout).unwrap();
+    assert!(status.contains("flow history on disk: back to"), "{status}");
+    assert!(
+        !status.contains("CapturesIncomplete") && !status.contains("ArchiveFailing"),
+        "{status}"
+    );
+    running.terminate();
+    machine.export("--since 1h", 4, "NeverRecorded");
+}

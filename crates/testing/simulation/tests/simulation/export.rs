@@ -182,6 +182,7 @@ pub fn export(
         now_ns,
     );
     let started = Started {
+        never_record: vec![],
         interface: spec.interface,
         mode: stored.event.mode,
         started_at_ns: now_ns,

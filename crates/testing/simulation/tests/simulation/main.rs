@@ -43,12 +43,17 @@ fn no_seed_makes_a_file_claim_more_than_was_recorded() {
 
 #[test]
 fn seeds_with_rare_cases_hold() {
-    for seed in [
+    let without_disk = [
         1292, 1341, 1409, 1411, 1489, 1604, 1644, 1_000_320, 1_000_660, 2_000_678, 2_000_540, 2_000_560,
         4_000_114, 4_000_160, 4_000_304, 4_000_692, 6_000_516, 9_500_207,
-    ] {
+    ];
+    for (seed, has_disk) in without_disk
+        .map(|seed| (seed, false))
+        .into_iter()
+        .chain([(7_000_311, true)])
+    {
         assert_eq!(
-            run::run(&generate::scenario(seed, false)).violations,
+            run::run(&generate::scenario(seed, has_disk)).violations,
             [""; 0],
             "seed {seed}"
         );

@@ -188,7 +188,7 @@ impl Sensor {
         let mut engine = SteppedEngine::new(rings, &history, now_ns).unwrap();
         if has_disk {
             engine
-                .keep_flows_on_disk(&flow_ring(&directory.path().join("flows")))
+                .start_flow_writer(&flow_ring(&directory.path().join("flows")))
                 .unwrap();
         }
         target.archive.flush(Duration::from_secs(600));

@@ -212,25 +212,11 @@ async fn plan_for(
         max_size: args.max_size.as_ref(),
         source,
     };
-    let mut plan = for_record::plan_with(&context, tap, overrides, Timestamp::now());
-    let has_flow = plan.as_ref().is_ok_and(|plan| plan.reach == Reach::Whole);
-    if let Some(gateway) = gateway.filter(|_| !has_flow && source != Some(PacketSource::History)) {
-        for alert in for_record::alerts_of_flow(&context).filter_map(|alert| alert.parse::<Id>().ok()) {
-            let export = gateway
-                .context(alert)
-                .await?
-                .map(|context| for_record::plan_with(&context, tap, overrides, Timestamp::now()));
-            let is_stored = |export: &Plan| {
-                export.job.spec.is_from_archive() && matches!(export.reach, Reach::Whole | Reach::Part)
-            };
-            if let Some(export) = export.and_then(Result::ok).filter(is_stored) {
-                output::note(&format!("The archive has this flow for the alert {alert}."));
-                plan = Ok(export);
-                break;
-            }
-        }
-    }
-    let mut plan = plan?;
+    let plan_for = |context: &_| for_record::plan_with(context, tap, overrides, Timestamp::now());
+    let mut plan = match &gateway {
+        Some(gateway) => for_record::best_plan(&context, source, plan_for, |id| gateway.context(id)).await?,
+        None => plan_for(&context)?,
+    };
     plan.job.spec.with_context = args.with_context.then_some(true);
     match plan.reach {
         Reach::Whole => output::note(&plan.verdict),

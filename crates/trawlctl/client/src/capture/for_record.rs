@@ -29,7 +29,7 @@ use crate::search::describe::visible;
 use crate::tap::report_of;
 
 pub use reach::Reach;
-pub use related::alerts_of_flow;
+pub use related::{alerts_of_flow, best_plan};
 use size::FlowSize;
 
 /// Covers the time until the job is created, and small differences between clocks.

@@ -4,6 +4,7 @@ use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
 use trawl_api::{NetworkTap, TargetStatus, clean};
 use trawl_coverage::is_stale;
+use trawl_view::table::age;
 
 use super::check::Check;
 use crate::tap;
@@ -48,9 +49,27 @@ pub fn summary(taps: &[NetworkTap], now: Timestamp) -> Option<Check> {
         Some(_) => "on disk".into(),
         None => "in memory".into(),
     };
+    let on_disk = targets.iter().filter_map(|(place, target)| {
+        let flows = target
+            .flow_history
+            .as_ref()
+            .filter(|flows| flows.disk.is_some())?;
+        Some((place, flows.from.0, target.heartbeat_time.0))
+    });
+    let flows = on_disk
+        .min_by_key(|(_, from, until)| until.duration_since(*from))
+        .map(|(place, from, until)| {
+            format!(
+                "; the shortest flow history on disk {}: {place}",
+                age(from, until)
+            )
+        });
     Some(Check::ok(
         NAME,
-        format!("the shortest reaches {reach} back, {kind}: {place}"),
+        format!(
+            "the shortest reaches {reach} back, {kind}: {place}{}",
+            flows.unwrap_or_default()
+        ),
     ))
 }
 

@@ -254,6 +254,13 @@ fn packets(context: &Context, taps: Option<&[NetworkTap]>, now: Timestamp) -> St
     };
     let tap = for_record::tap_of(context, taps, None);
     match tap.and_then(|tap| for_record::plan(context, tap, now)) {
+        Ok(plan) if plan.reach == Reach::Gone && for_record::alerts_of_flow(context).next().is_some() => {
+            format!(
+                "{}; the archive may have it for a related alert: trawlctl capture create --for {}",
+                plan.verdict,
+                visible(&context.observation.id)
+            )
+        }
         Ok(plan) if plan.reach == Reach::Gone && !plan.may_be_open => plan.verdict,
         Ok(plan) => format!(
             "{}; trawlctl capture create --for {}{}",

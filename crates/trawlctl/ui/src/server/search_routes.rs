@@ -252,12 +252,13 @@ async fn find_record(cluster: &LiveCluster, id: Id, now: Timestamp) -> Result<Op
     let Some(context) = context? else {
         return Ok(None);
     };
+    let plan = cut::plan(cluster, &context, None).await;
     let packets = Packets {
         stored: CachedState::of(cluster)
             .judge(&context.packets, now)
             .judge(&context.observation),
         captures: &cluster.captures.snapshot(),
-        plan: &cut::plan(cluster, &context, None, Timestamp::now()),
+        plan: &plan,
         may_create,
         nonce: getrandom::u32().unwrap_or(now.subsec_nanosecond().unsigned_abs()),
     };

@@ -230,6 +230,37 @@ async fn retention_is_changed_by_its_administrators_before_the_deadline_only() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn ledger_names_each_change_of_what_a_tap_never_records() {
+    let hooks = Hooks::new().await;
+    let mut stored = hooks
+        .admin()
+        .create(&named("networktap-mirror", "private"))
+        .await
+        .unwrap();
+    for (filter, silence) in [
+        (json!("port 445"), "5m"),
+        (json!("port 445"), "6m"),
+        (Value::Null, "6m"),
+    ] {
+        (stored["spec"]["neverRecord"], stored["spec"]["maxSilence"]) = (filter, silence.into());
+        stored = hooks.admin().replace(&stored).await.unwrap();
+    }
+    let records = hooks.records_of("private");
+    let changes = records[1..]
+        .iter()
+        .map(|record| record.entry.message.split_once("changed").unwrap().1);
+    assert_eq!(
+        Vec::from_iter(changes),
+        [
+            "; sets neverRecord (sha256 0d024999bcbac9a2)",
+            "",
+            "; removes neverRecord"
+        ]
+    );
+    hooks.end().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn arming_and_disarming_are_acts_of_their_own() {
     let hooks = Hooks::new().await;
     let mut object = named("capturepolicy-suricata", "watch");

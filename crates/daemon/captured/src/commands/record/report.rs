@@ -32,6 +32,9 @@ pub(crate) fn print_notes(status: &AttachmentStatus) {
     {
         message!("note: history on disk: {problem}");
     }
+    if let Some(filter) = &status.never_record {
+        message!("note: a tap on this interface never records {filter}");
+    }
     for verdict in status.nic.iter().filter(|v| v.needs_attention()) {
         message!("note: {}", verdict.consequence);
     }

@@ -26,14 +26,14 @@ impl Sensor<'_> {
         status.flows_on_disk.unwrap()
     }
 
-    async fn record_on_disk(self) -> Self {
+    pub(super) async fn record_on_disk(self) -> Self {
         self.ask_for_disk(Some(true)).await;
         self.wait_for_disk("a recording", |disk| disk.from_ns.is_some())
             .await;
         self
     }
 
-    async fn stop(mut self) {
+    pub(super) async fn stop(mut self) {
         tokio::time::sleep(Duration::from_millis(200)).await;
         self.daemon.signal(Signal::TERM);
         assert!(self.daemon.0.wait().unwrap().success());
@@ -47,11 +47,15 @@ async fn recording<'a>(host: &'a TestHost, arguments: &[&str]) -> Sensor<'a> {
         .await
 }
 
-fn has_on_disk(directory: &Path, marker: &[u8]) -> bool {
-    let mut files = segments(directory)
-        .into_iter()
-        .map(|file| std::fs::read(file).unwrap_or_default());
-    files.any(|bytes| bytes.windows(marker.len()).any(|part| part == marker))
+pub(super) fn has_on_disk(directory: &Path, marker: &[u8]) -> bool {
+    let mut grep = std::process::Command::new("grep");
+    let status = grep
+        .args(["-rqaF", str::from_utf8(marker).unwrap()])
+        .arg(directory)
+        .status();
+    let code = status.unwrap().code();
+    assert!(matches!(code, Some(0 | 1)), "grep has failed");
+    code == Some(0)
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -132,6 +136,61 @@ async fn capture_of_the_past_has_flow_starts_from_before_a_restart() {
         causes.contains(&OmissionCause::OnlyFlowStarts) && causes.contains(&OmissionCause::NotRecorded),
         "{causes:?}"
     );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn capture_of_the_past_has_archived_flows_once_where_no_history_reaches() {
+    let host = TestHost::new();
+    let sensor = Sensor::start(&host, &host.path("archive"), &[]).await;
+    let (event, _) = (sensor.incident(80), sensor.incident(81));
+    let mut of_other_rule = event.clone();
+    (of_other_rule.fingerprint, of_other_rule.terms.rule.id) = ("other".into(), 2);
+    sensor.archive(event).await;
+    sensor.archive(of_other_rule).await;
+    sensor.stop().await;
+    let sensor = Sensor::start(&host, &host.path("archive"), &[]).await;
+    sensor.wait_for("the flows", |archive| archive.events == 2).await;
+    sensor.far.send(&frame(10, 80, 100)).unwrap();
+    let request = trawl_control::Capture {
+        pre_trigger_ms: 60_000,
+        flow_starts: true,
+        ..capture("t", "udp", 500)
+    };
+    let mut running = start(&host.client(), request, host.path("past.pcapng"))
+        .await
+        .unwrap();
+    let ended = running.summary().await;
+    let numbers = Vec::from_iter(check_file(&running.path, &ended, 1).iter().map(number_of));
+    assert_eq!(numbers, Vec::from_iter(0..11));
+    let unrecorded = ended
+        .notes
+        .omissions
+        .iter()
+        .find(|gap| gap.cause == OmissionCause::NotRecorded);
+    assert_eq!(unrecorded.map(|gap| gap.from_ns), ended.first_packet_ns);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn disk_that_fails_is_reported_and_captures_go_on_from_memory() {
+    let host = TestHost::new();
+    let disk = Mount::ext4(host.path("disk"), 128);
+    let sensor = Sensor::start(&host, &disk.0, &[]).await.record_on_disk().await;
+    // From then on, every read and write of the file system is an error.
+    host.shell(&format!("mount -o remount,abort {}", disk.0.display()));
+    let event = sensor.incident(80);
+    sensor
+        .wait_for_disk("a failing disk", |disk| disk.problem.is_some())
+        .await;
+    assert_eq!(sensor.archive(event).await, ArchiveOutcome::NotStored);
+    let request = trawl_control::Capture {
+        pre_trigger_ms: 60_000,
+        flow_starts: true,
+        ..capture("t", "udp port 80", 500)
+    };
+    let mut running = start(&host.client(), request, host.path("past.pcapng"))
+        .await
+        .unwrap();
+    assert_eq!(running.summary().await.packets, 10);
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -35,7 +35,6 @@ pub(super) struct Excerpt {
     pub kept: Range<u64>,
     /// Those within it.
     pub gaps: Vec<Gap>,
-    pub is_server: bool,
 }
 
 struct Collected {
@@ -247,7 +246,6 @@ pub(super) fn read(
                 .then(|| Gap::new(OmissionCause::NoRoomForOtherFlows, kept.clone())),
         );
         (!is_deferred).then_some(Excerpt {
-            is_server: request.is_server,
             request,
             records,
             kept,

@@ -15,7 +15,7 @@ use super::plan::{REACH_NS, SubjectPlan};
 use super::{Subject, collector};
 use crate::archive::assembly::{distinct_packets, identity};
 use crate::archive::gaps;
-use crate::past::{PastReader, without};
+use crate::past::PastReader;
 
 /// Less than a client waits for an export.
 const READ_TIME: Duration = Duration::from_secs(10);
@@ -160,8 +160,8 @@ impl ExportedContext {
             .map(|gap| gap.period.clone());
         let without_room = Periods::from_iter(without_room.chain([0..kept.start, kept.end..u64::MAX]));
         let missing = complete.missing_in(&self.window);
-        let unrecorded = without(missing.iter().cloned(), &without_room);
-        let cut = without(missing, &unrecorded.iter().cloned().collect());
+        let unrecorded = without_room.cut_from(missing.iter().cloned());
+        let cut = Vec::from_iter(missing.iter().flat_map(|period| without_room.within(period)));
         let causes = [
             (OmissionCause::NoRoomForOtherFlows, cut),
             (OmissionCause::NotRecorded, unrecorded),

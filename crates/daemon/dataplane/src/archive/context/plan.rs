@@ -163,10 +163,10 @@ impl SubjectPlan {
         sides.filter_map(|(group, side)| self.request(group, side))
     }
 
-    /// The period nearest to its event that has ended by this time. If `hurries`, it may be the beginning of a longer one.
-    pub(super) fn next(&self, reached_ns: u64, hurries: bool) -> Option<Request> {
+    /// The period nearest to its event that has ended by this time. If `accepts_part`, it may be the beginning of a longer one.
+    pub(super) fn next(&self, reached_ns: u64, accepts_part: bool) -> Option<Request> {
         let due = self.requests().filter_map(|mut request| {
-            if hurries {
+            if accepts_part {
                 request.period.end = request.period.end.min(reached_ns);
             }
             (request.period.end <= reached_ns && !request.period.is_empty()).then_some(request)
@@ -212,7 +212,7 @@ impl SubjectPlan {
             excerpt.request.period.clone(),
             excerpt.gaps,
         );
-        self.is_server |= excerpt.is_server;
+        self.is_server |= excerpt.request.is_server;
         self.read = self
             .read
             .drain(..)

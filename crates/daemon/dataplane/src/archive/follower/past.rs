@@ -17,7 +17,6 @@ use crate::archive::{REORDER_NS, SAME_STAMP_NS, gaps, limit, proof_frame, start}
 use crate::clock::EVENT_PRECISION_NS;
 use crate::past::flows_in_memory::FlowsInMemory;
 use crate::past::flows_on_disk::{FlowQuery, FoundFlow};
-use crate::past::without;
 use crate::ring::flow_history::whole_second;
 
 /// What the flow history may add when the later frames have taken all the room. The start of a flow is smaller.
@@ -76,7 +75,7 @@ fn in_order<'a>(earlier: impl Iterator<Item = Packet<'a>>, later: &'a Records) -
 }
 
 /// What the frames of a flow show of its numbers.
-struct Numbers {
+struct SequenceFacts {
     /// Whether they begin with the handshake of their only connection.
     has_handshake: bool,
     has_opening: bool,
@@ -85,7 +84,7 @@ struct Numbers {
     fragment_hole_ns: u64,
 }
 
-impl Numbers {
+impl SequenceFacts {
     fn of(packets: &[Packet<'_>], from_ns: u64) -> Self {
         let (mut decoder, mut connection) = (Decoder::default(), Connection::default());
         let (mut openings, mut has_handshake) = (Vec::new(), false);
@@ -216,7 +215,7 @@ impl Follower {
         );
         let found_ns = self.find_start(&packets, past.event_ns);
         let start_ns = found_ns.unwrap_or(self.from_ns);
-        let numbers = Numbers::of(&packets, start_ns);
+        let numbers = SequenceFacts::of(&packets, start_ns);
         let lacks_opening = found_ns.is_some() && self.kind == FlowKind::Tcp && !numbers.has_opening;
         let lacks_start = start_ns < self.recorded_from_ns(memory, &numbers, start_ns);
         let lacks_bulk =
@@ -234,7 +233,7 @@ impl Follower {
     }
 
     /// The time from which memory vouches for every frame of the flow, apart from marked bulk and later fragments.
-    fn recorded_from_ns(&self, memory: &FlowStart, numbers: &Numbers, from_ns: u64) -> u64 {
+    fn recorded_from_ns(&self, memory: &FlowStart, numbers: &SequenceFacts, from_ns: u64) -> u64 {
         // The queues of both directions have kept such a connection since its first frames.
         let is_unbroken = self.kind == FlowKind::Tcp
             && numbers.has_handshake
@@ -326,9 +325,9 @@ impl Follower {
         let mut thin = Vec::from_iter(memory.bulk.iter().chain(&disk.bulk).cloned());
         let mut unrecorded = Vec::new();
         if self.from_ns < past.seam_ns() {
-            let numbers = Numbers::of(packets, self.from_ns);
+            let numbers = SequenceFacts::of(packets, self.from_ns);
             let in_memory = (disk.bytes() > 0)
-                .then(|| Numbers::of(&in_order(memory.records.packets(), later), self.from_ns));
+                .then(|| SequenceFacts::of(&in_order(memory.records.packets(), later), self.from_ns));
             let before_memory = self.from_ns
                 ..self.recorded_from_ns(memory, in_memory.as_ref().unwrap_or(&numbers), self.from_ns);
             let stored = Periods::from_iter(disk.starts.iter().chain(&disk.whole).cloned());
@@ -348,7 +347,7 @@ impl Follower {
         }
         let of_cause =
             |cause, periods: Vec<Range<u64>>| periods.into_iter().map(move |period| Gap::new(cause, period));
-        of_cause(OmissionCause::OnlyFlowStarts, without(thin, &whole))
+        of_cause(OmissionCause::OnlyFlowStarts, whole.cut_from(thin))
             .chain(of_cause(OmissionCause::NotRecorded, unrecorded))
             .chain(of_cause(OmissionCause::FlowLimit, disk.cuts.clone()))
             .collect()

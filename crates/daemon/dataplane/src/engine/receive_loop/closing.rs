@@ -18,11 +18,11 @@ pub(super) const TICK_NS: u64 = 200_000_000;
 impl ReceiveLoop {
     /// Closes captures whose windows have ended, and flushes buffers that waited long enough.
     pub(super) fn close_due(&mut self, now: u64, drained: bool) {
-        // While the ring has frames, the clock says nothing about them: the first one behind a window closes it.
+        // While the ring has frames, the clock says nothing about them. The newest may be one that no capture gets.
         let complete_until = if drained {
             now.saturating_sub(self.ring.visibility_delay_ns())
         } else {
-            0
+            self.history.newest_ns().unwrap_or(0)
         };
         self.captures.close_until(complete_until);
         for cursor in &mut self.cursors {

@@ -1,19 +1,24 @@
 //! Passes new frames through the flow table to the flow history, live captures, feeds and the archiver.
 
-use trawl_filter::flow_table::TrackingOptions;
+use trawl_filter::flow_table::{FlowMark, TrackingOptions};
 
 use super::ReceiveLoop;
+use crate::buffers::pool::BufferPool;
 use crate::engine::capture_set::BlockedCapture;
 use crate::engine::history_cursor::HistoryCursor;
+use crate::feed::direct::DirectFeed;
+use crate::feed::sink::FeedSink;
+use crate::ring::queue::Frame;
 
 impl ReceiveLoop {
     pub(super) fn deliver_arrived(&mut self) {
         let end = self.history.end();
-        if self.live.number == end.number {
+        if self.live.number == end.number && !self.history.has_excluded() {
             return;
         }
         let options = self.tracking_options();
         self.flows.table.prepare(options);
+        self.excluded.take(&mut self.history, &mut self.flows, options);
         let has_readers = options.routes || !self.captures.is_empty();
         while self.live.number < end.number {
             let mut ahead = self.live;
@@ -31,6 +36,15 @@ impl ReceiveLoop {
                 self.live = ahead;
             }
         }
+        self.excluded.deliver_before(u64::MAX, |frame, mark| {
+            offer(
+                &mut self.feeds,
+                &mut self.direct_feeds,
+                frame,
+                mark,
+                &mut self.pool,
+            );
+        });
         self.direct_feeds.iter_mut().for_each(|feed| feed.publish(0));
         if let Some(sink) = &mut self.archive {
             sink.deliver(&mut self.history, &self.flows.index);
@@ -62,12 +76,10 @@ impl ReceiveLoop {
                 if has_captures {
                     captures.offer(frame, number, table.verdicts(tracked.slot), pool);
                 }
-                for feed in feeds.iter_mut() {
-                    feed.offer(frame, tracked.mark, pool);
-                }
-                for feed in direct_feeds.iter_mut() {
-                    feed.offer(frame, tracked.mark);
-                }
+                self.excluded.deliver_before(number, |frame, mark| {
+                    offer(feeds, direct_feeds, frame, mark, pool);
+                });
+                offer(feeds, direct_feeds, frame, tracked.mark, pool);
             },
         );
         if visited.overrun > 0 {
@@ -87,5 +99,21 @@ impl ReceiveLoop {
             self.cursors
                 .push(HistoryCursor::resume_at(selection, sink, number));
         }
+    }
+}
+
+#[inline]
+fn offer(
+    feeds: &mut [FeedSink],
+    direct_feeds: &mut [DirectFeed],
+    frame: &Frame<'_>,
+    mark: FlowMark,
+    pool: &mut BufferPool,
+) {
+    for feed in feeds {
+        feed.offer(frame, mark, pool);
+    }
+    for feed in direct_feeds {
+        feed.offer(frame, mark);
     }
 }

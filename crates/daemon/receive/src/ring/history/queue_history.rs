@@ -9,6 +9,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use trawl_history::{RecordHeader, Run, SharedBytes};
 
 use super::block::Block;
+use super::excluded::{ExcludedFrames, ExclusionTest, QueueExclusion};
 use super::pool::Pool;
 use super::record::{self, BlockIndex, HEADER_BYTES, header_at};
 use super::{HistoryState, Recycling};
@@ -73,6 +74,7 @@ pub struct QueueHistory {
     /// Room to put together a frame that lies in several blocks.
     joined: Vec<u8>,
     undelivered: Arc<AtomicU64>,
+    exclusion: QueueExclusion,
 }
 
 impl QueueHistory {
@@ -87,7 +89,48 @@ impl QueueHistory {
             filled: 0,
             joined: Vec::new(),
             undelivered,
+            exclusion: QueueExclusion::default(),
         })
+    }
+
+    /// Sets which received frames stay out of the history.
+    pub fn exclude(&mut self, test: Option<ExclusionTest>) {
+        self.exclusion.test = test;
+    }
+
+    /// Takes a frame from the ring.
+    #[inline]
+    pub fn receive(&mut self, frame: &Frame<'_>) {
+        match self.exclusion.test.as_mut().map(|test| test(frame)) {
+            None => self.push(frame),
+            Some(is_excluded) => self.receive_tested(frame, is_excluded),
+        }
+    }
+
+    /// Feeds get both kinds of frames, so their stamps form one sequence.
+    #[inline(never)]
+    fn receive_tested(&mut self, frame: &Frame<'_>, is_excluded: bool) {
+        let stamp_ns = frame.stamp_ns.max(self.newest_ns().unwrap_or(0));
+        let frame = Frame { stamp_ns, ..*frame };
+        if is_excluded {
+            self.exclusion.frames.push(self.index.end_frame, &frame);
+            self.exclusion.newest_ns = stamp_ns;
+        } else {
+            self.push(&frame);
+        }
+    }
+
+    #[must_use]
+    #[inline]
+    pub fn has_excluded(&self) -> bool {
+        !self.exclusion.frames.is_empty()
+    }
+
+    /// Replaces `frames` with those that were excluded since the last call.
+    #[inline]
+    pub fn take_excluded(&mut self, frames: &mut ExcludedFrames) {
+        frames.clear();
+        std::mem::swap(frames, &mut self.exclusion.frames);
     }
 
     /// Appends a copy of a frame. Raises its stamp to that of the frame before, because CPUs stamp frames before they
@@ -357,10 +400,10 @@ impl QueueHistory {
         self.pool.state(self.queue, self.index.end_frame)
     }
 
-    /// Receive time of the newest frame.
+    /// Receive time of the newest frame, also if that was excluded.
     #[must_use]
     pub fn newest_ns(&self) -> Option<u64> {
-        Some(self.index.last_ns).filter(|ns| *ns > 0)
+        Some(self.index.last_ns.max(self.exclusion.newest_ns)).filter(|ns| *ns > 0)
     }
 
     /// The time from which on this queue stays complete when the traffic of all queues since `since_ns` comes once more.
@@ -382,7 +425,7 @@ impl QueueHistory {
     pub fn reset(&mut self, now_ns: u64) {
         self.pool.reset(self.queue, self.index.end_frame, now_ns);
         (self.index, self.filled) = (self.index.next(), 0);
-        self.index.last_ns = 0;
+        (self.index.last_ns, self.exclusion.newest_ns) = (0, 0);
     }
 }
 

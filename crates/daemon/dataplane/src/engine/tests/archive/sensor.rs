@@ -119,7 +119,7 @@ impl Sensor {
             ..opened(&[])
         };
         let mut history = History::of_blocks(256, 4096).unwrap();
-        history.flows = Arc::new(FlowHistory::new(1 << 20, None));
+        history.flows = Arc::new(crate::ring::flow_history::FlowHistory::new(1 << 20, None));
         Self {
             engine: Engine::start(rings, &history).unwrap(),
             queues,

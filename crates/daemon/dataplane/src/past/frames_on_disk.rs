@@ -1,6 +1,10 @@
 //! Writes the part of a capture that lies before the history in memory. The rest of the capture has started already, as a
 //! reservation, and gets the file afterwards: so it does not wait for the disk.
 
+mod encoder;
+mod export;
+mod survey;
+
 use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -10,8 +14,9 @@ use std::time::{Duration, Instant};
 use trawl_control::StopReason;
 use trawl_history::{DiskRing, LOSS_DELAY_NS, Snapshot};
 
-use super::encoder::{Chunk, Encoder, ReadState};
-use super::survey;
+use self::encoder::{Chunk, Encoder, ReadState};
+pub use self::export::export;
+use super::PastReader;
 use crate::buffers::packet_blocks::PacketSummary;
 use crate::capture::CaptureSpec;
 use crate::capture::destination::Destination;
@@ -39,12 +44,10 @@ pub(crate) struct Backfill {
     pub period: Range<u64>,
 }
 
-impl Backfill {
-    /// What the disk has of a period, or soon will. `None` when that is nothing.
-    pub fn plan(ring: &Arc<DiskRing>, wanted: Range<u64>) -> Option<Self> {
-        if wanted.is_empty() {
-            return None;
-        }
+impl PastReader {
+    /// What the history on disk has of a period, or soon will. `None` when that is nothing.
+    pub(crate) fn plan_backfill(&self, wanted: Range<u64>) -> Option<Backfill> {
+        let ring = self.history_ring.get().filter(|_| !wanted.is_empty())?;
         ring.wait_for_recovery(RECOVERY_TIMEOUT);
         let snapshot = ring.snapshot();
         let from_ns = match snapshot.covered_from_ns(wanted.clone()) {
@@ -52,13 +55,15 @@ impl Backfill {
             None if ring.is_about_to_cover(wanted.start, clock::realtime_ns()) => wanted.start,
             None => return None,
         };
-        Some(Self {
+        Some(Backfill {
             ring: Arc::clone(ring),
             snapshot,
             period: from_ns..wanted.end,
         })
     }
+}
 
+impl Backfill {
     /// Starts its threads, which pass the file to `claim` when they are done.
     pub fn start(
         self,
