@@ -5,15 +5,18 @@ mod tests;
 
 use std::collections::VecDeque;
 
-use crate::decode::{Packet, Packets};
+use crate::decode::{Packet, Packets, Problem, problem};
 use crate::view::{FrameStart, IP4, TCP};
 use crate::{Datagram, Filter, FilterError, Fragment, Layer, Options, Warning, compile_with};
 
 const ICMP: u8 = 1;
+const AH: u8 = 51;
 const ICMP6: u8 = 58;
 const MAC_ADDRESSES: usize = 12;
 /// The fragments of a datagram follow each other closely, so few are remembered.
 const MAX_DATAGRAMS: usize = 128;
+/// A first fragment with less payload may end before the headers of a packet that it carries.
+const REVEALING_BYTES: usize = 128;
 
 /// Why a text cannot be an exclusion. `Display` does not repeat the text.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -90,17 +93,25 @@ impl Exclusion {
     fn excludes_decoded(&mut self, frame: &[u8], wire_length: u32, mut is_excluded: bool) -> bool {
         let mut has_first_fragment = false;
         for packet in Packets::of(frame) {
-            let hidden = [self.tests_vlan.then(|| packet.network()), quoted_packet(&packet)];
+            let authenticated = without_authentication(&packet);
+            let hidden = [
+                self.tests_vlan.then(|| packet.network()),
+                quoted_packet(&packet),
+                authenticated.as_deref(),
+            ];
             for network in hidden.into_iter().flatten() {
                 is_excluded = is_excluded || self.matches_bare(&packet, network, wire_length);
             }
             match Fragment::of(&packet) {
-                Some(fragment) if fragment.is_first => has_first_fragment = true,
-                // Without its first fragment, nothing shows whether it is part of a tunnel.
+                Some(fragment) if fragment.is_first => {
+                    has_first_fragment = true;
+                    is_excluded = is_excluded || may_hide_packet(&packet, wire_length);
+                }
+                // Without its first fragment, nothing shows whether it is part of a tunnel or an ICMP error.
                 Some(later) => {
                     is_excluded = self
                         .verdict_on(later.datagram)
-                        .unwrap_or(is_excluded || !matches!(packet.protocol(), Some(TCP | ICMP | ICMP6)));
+                        .unwrap_or(is_excluded || packet.protocol() != Some(TCP));
                 }
                 None => {}
             }
@@ -137,6 +148,33 @@ impl Exclusion {
         }
         self.first_fragments.push_back((fragment.datagram, is_excluded));
     }
+}
+
+/// Whether a first fragment may end too early to show what its datagram carries.
+fn may_hide_packet(first: &Packet<'_>, wire_length: u32) -> bool {
+    let is_short = first
+        .payload()
+        .is_none_or(|payload| payload.bytes.len() < REVEALING_BYTES);
+    match first.protocol() {
+        Some(TCP) => first.ports().is_none(),
+        Some(ICMP | ICMP6) => is_short && quoted_packet(first).is_some(),
+        _ => is_short || problem(first.frame, wire_length) == Some(Problem::Truncated),
+    }
+}
+
+/// A packet of IPv4 without its Authentication Header, behind which filters look only in IPv6.
+fn without_authentication(packet: &Packet<'_>) -> Option<Vec<u8>> {
+    if packet.ethertype() != IP4 || packet.protocol() != Some(AH) {
+        return None;
+    }
+    let (network, payload) = (packet.network(), packet.payload()?.bytes);
+    let header = network.get(..4 * usize::from(network.first()? & 0xf))?;
+    let [next_header, words] = *payload.first_chunk()?;
+    let mut plain = [header, payload.get(4 * (usize::from(words) + 2)..)?].concat();
+    let length = (plain.len() as u16).to_be_bytes();
+    *plain.get_mut(9)? = next_header;
+    plain[2..4].copy_from_slice(&length);
+    Some(plain)
 }
 
 /// The beginning of the packet that an ICMP error is about, with up to a kilobyte of its payload.

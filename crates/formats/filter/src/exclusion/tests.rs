@@ -108,3 +108,51 @@ fn refuses_a_filter_that_would_miss_what_it_names() {
     }
     assert!(compile("  ").unwrap().is_none());
 }
+
+/// A frame of untagged IPv4 without options. `fragment` has the flags and the offset.
+fn ip4(protocol: u8, fragment: u16, payload: &[u8]) -> Vec<u8> {
+    let length = (20 + payload.len() as u16).to_be_bytes();
+    let rest = [64, protocol, 0, 0, 203, 0, 113, 1, 203, 0, 113, 2];
+    let start = [8, 0, 0x45, 0];
+    [
+        &[2; 12][..],
+        &start,
+        &length,
+        &[0, 1],
+        &fragment.to_be_bytes(),
+        &rest,
+        payload,
+    ]
+    .concat()
+}
+
+#[test]
+fn no_cut_into_fragments_hides_a_packet_in_a_tunnel_or_an_icmp_error() {
+    let (frame, packet) = (udp(445).frame(), udp(445).packet());
+    let vxlan = [0xc0, 0, 0x12, 0xb5, 0, 0, 0, 0, 8, 0, 0, 0, 0, 0, 1, 0];
+    for (protocol, payload) in [
+        (17, [&vxlan[..], &frame].concat()),
+        (47, [&[0, 0, 8, 0][..], &packet].concat()),
+        (4, packet.clone()),
+        (ICMP, [&[3, 0, 0, 0, 0, 0, 0, 0][..], &packet].concat()),
+        (AH, [&[4, 4][..], &[0; 22], &packet].concat()),
+    ] {
+        for cut in (8..200).step_by(8) {
+            let first = ip4(protocol, 0x2000, &payload[..cut]);
+            let later = ip4(protocol, cut as u16 / 8, &payload[cut..]);
+            let frames = [later.clone(), first, later];
+            assert_eq!(verdicts("port 445", &frames), [true; 3], "{protocol} {cut}");
+            if cut == 192 {
+                assert_eq!(verdicts("port 53", &frames[1..]), [false; 2], "{protocol}");
+            }
+        }
+    }
+}
+
+#[test]
+fn ports_behind_an_authentication_header_of_ip4_count() {
+    let datagram = [0xc0, 0, 1, 0xbd, 0, 8, 0, 0];
+    let frames = [ip4(AH, 0, &[&[17, 4][..], &[0; 22], &datagram].concat())];
+    assert_eq!(verdicts("udp port 445", &frames), [true]);
+    assert_eq!(verdicts("udp port 53", &frames), [false]);
+}
