@@ -182,7 +182,7 @@ fn ring_of_an_unknown_version_is_refused_by_name() {
     let output = history.list();
     let stderr = String::from_utf8_lossy(&output.stderr);
     assert!(
-        !output.status.success() && stderr.contains("has format version 3"),
+        !output.status.success() && stderr.contains("has format version 3") && !stderr.contains("delete"),
         "{stderr}"
     );
 }

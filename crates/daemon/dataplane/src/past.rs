@@ -42,6 +42,15 @@ impl PastReader {
         }
     }
 
+    /// Of a tap that is not attached, and has left this flow history on disk.
+    #[must_use]
+    pub fn of_flow_ring(ring: Arc<DiskRing>) -> Self {
+        Self {
+            flow_ring: ring.into(),
+            ..Self::default()
+        }
+    }
+
     /// Whether a disk may have frames for a capture, apart from the history of all frames.
     pub(crate) fn has_flows_on_disk(&self) -> bool {
         self.flow_ring.get().is_some()

@@ -239,7 +239,11 @@ impl StoredRing {
     /// # Errors
     /// The directory cannot be read, the ring has another format version, or its newest segment has another key.
     pub fn snapshot(&self, key: Option<EncryptionKey>, known: &Snapshot) -> io::Result<Snapshot> {
-        check_version(&self.directory, FORMAT_VERSION)?;
+        if check_version(&self.directory, FLOW_STARTS_VERSION)? == FLOW_STARTS_VERSION {
+            return Err(io::Error::other(
+                "the ring has format version 3, so it is a flow history, which only captures and the contexts of alerts read",
+            ));
+        }
         let load = |name: SegmentName| {
             let place = known.segments.binary_search_by_key(&name, |segment| segment.name);
             let sealed = place

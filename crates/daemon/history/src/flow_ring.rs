@@ -25,6 +25,8 @@ pub enum Shortfall {
     /// They left the memory first.
     Overrun,
     DailyLimit,
+    /// They did, but cannot be read.
+    Damage,
 }
 
 /// A token bucket of bytes, by the clock of the packets.
@@ -62,6 +64,11 @@ impl DiskRing {
         self.state.lock().shortfall = Some((cause, now_ns));
     }
 
+    /// Puts the damage that a scan has met into the status.
+    pub fn note_damage(&self) {
+        self.note_shortfall(Shortfall::Damage, self.snapshot().until_ns().unwrap_or(0));
+    }
+
     /// Deletes the oldest segments, except the newest `kept` ones, while the disk has less than its reserve.
     pub(crate) fn evict_for_reserve(&self, kept: usize) {
         let disk = self
@@ -96,6 +103,7 @@ impl DiskRing {
             .filter(|(_, ns)| now_ns.abs_diff(*ns) < GAP_SHOWN_FOR_NS);
         let gap = shortfall.map(|(cause, _)| match cause {
             Shortfall::Overrun => "it has a recent gap, because the disk was too slow or the flow history in memory too small",
+            Shortfall::Damage => "a part of it is damaged; check the disk",
             Shortfall::DailyLimit => "it pauses at its limit of bytes written a day; raise --flow-history-daily-writes if the disk allows that",
         });
         let reach = Duration::from_nanos(now_ns - oldest_ns.unwrap_or(now_ns));

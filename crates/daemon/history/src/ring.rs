@@ -282,7 +282,10 @@ impl DiskRing {
                     segments.push_back(Arc::new(self.sealed(segment)));
                 }
                 // The error may have passed at the next start. The file takes its room, and expires like the others.
-                Some(Err(_)) => segments.push_back(Arc::new(unreadable.dated_by_file())),
+                Some(Err(error)) => {
+                    tracing::warn!(file = %unreadable.path.display(), %error, "cannot read a segment");
+                    segments.push_back(Arc::new(unreadable.dated_by_file()));
+                }
                 Some(Ok(_)) => drop(fs::remove_file(unreadable.path)),
                 None => {
                     tracing::warn!(file = %unreadable.path.display(), "deleting a segment that has another key, or none");

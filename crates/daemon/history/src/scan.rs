@@ -54,6 +54,8 @@ pub struct Scan {
     pub losses: Vec<Loss>,
     pub read_bytes: u64,
     pub has_timed_out: bool,
+    /// Whether a file that still exists could not be read.
+    pub has_met_damage: bool,
 }
 
 impl Scan {
@@ -134,12 +136,16 @@ impl Snapshot {
         buffer: &mut Pages,
         scan: &mut Scan,
     ) {
+        let is_kept = || segment.path.exists();
         let Ok(file) = segment.open(false, self.key.as_ref()) else {
+            scan.has_met_damage |= is_kept();
             return;
         };
         // Keeps the writer from recycling the file.
         let _ = file.file.try_lock_shared();
-        for entry in segment.read_index(&file).unwrap_or_default() {
+        let index = segment.read_index(&file);
+        scan.has_met_damage |= index.is_err() && is_kept();
+        for entry in index.unwrap_or_default() {
             let contents = &entry.header.contents;
             let period = contents.from_ns.max(period.start)..contents.until_ns.min(period.end);
             if period.is_empty() {
@@ -152,6 +158,7 @@ impl Snapshot {
                 }
                 let Ok(Some(block)) = file.read(Kind::Packets, entry.offset, entry.header.length, buffer)
                 else {
+                    scan.has_met_damage |= is_kept();
                     continue;
                 };
                 records(contents, block)

@@ -114,10 +114,11 @@ pub(crate) async fn export(
         },
     )
     .await?;
-    let past = registry.find(&tap).map(|attachment| attachment.engine.past());
+    let past = registry.past(&tap);
     let write = move |archive: &Archive| {
         let (tap, now_ns) = ((&compiled.request.tap).into(), clock::realtime_ns());
         let flow = archive.flow_of(tap, &fingerprint)?;
+        let past = past(&flow.event.interface);
         let context = context.map(|context| read_context(archive, tap, &context, past.as_deref(), now_ns));
         let context = context.transpose()?;
         let spec = compiled.spec_on(flow.event.interface.clone(), None);

@@ -12,6 +12,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use trawl_control::{ExcludedPeriod, TapIdentity};
+use trawl_dataplane::clock;
 use trawl_util::{Flush, replace_file};
 
 const FILE: &str = "never-record.json";
@@ -22,6 +23,9 @@ const OVERLAP_NS: u64 = 1_000_000_000;
 /// A directory is created with its first packets, and then needs the file.
 const SYNC_INTERVAL: Duration = Duration::from_secs(1);
 const LOAD_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// The filter of a change that belongs to no tap. It says that the changes before it are lost.
+const UNKNOWN: &str = "unknown";
 
 /// Its fields are a stored format.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -96,8 +100,15 @@ impl Changes {
             from_ns: change.from_ns.saturating_sub(OVERLAP_NS).max(window.start),
             until_ns: until_ns.saturating_add(OVERLAP_NS).min(window.end),
         });
+        let lost = self.0.iter().filter(|change| change.tap.is_empty());
+        let lost = lost.map(|change| ExcludedPeriod {
+            filter: UNKNOWN.into(),
+            from_ns: window.start,
+            until_ns: change.from_ns.min(window.end),
+        });
         let mut periods = Vec::from_iter(
-            periods.filter(|period| !period.filter.is_empty() && period.from_ns < period.until_ns),
+            lost.chain(periods)
+                .filter(|period| !period.filter.is_empty() && period.from_ns < period.until_ns),
         );
         periods.drain(..periods.len().saturating_sub(ExcludedPeriod::MAX_COUNT));
         periods
@@ -138,15 +149,30 @@ impl ExclusionLog {
 }
 
 fn keep_in_sync(changes: &Mutex<Changes>, directory: &Path, loaded: mpsc::Sender<()>) {
-    let (mut loaded, mut has_failed) = (Some(loaded), false);
+    let (mut loaded, mut has_failed, path) = (Some(loaded), false, directory.join(FILE));
+    note_damage(changes, &path, clock::realtime_ns());
     loop {
-        let result = sync(changes, &directory.join(FILE));
+        let result = sync(changes, &path);
         drop(loaded.take());
         if let Some(error) = result.as_ref().err().filter(|_| !has_failed) {
             tracing::warn!(directory = %directory.display(), %error, "cannot update {FILE}, so later manifests may not name earlier neverRecord filters");
         }
         has_failed = result.is_err();
         std::thread::park_timeout(SYNC_INTERVAL);
+    }
+}
+
+/// Only a file that is unreadable at the start has changes that the memory lacks.
+fn note_damage(changes: &Mutex<Changes>, path: &Path, now_ns: u64) {
+    let is_readable =
+        || std::fs::read(path).is_ok_and(|bytes| serde_json::from_slice::<Vec<Change>>(&bytes).is_ok());
+    if path.exists() && !is_readable() {
+        changes.lock().merge([Change {
+            namespace: String::new(),
+            tap: String::new(),
+            from_ns: now_ns,
+            filter: UNKNOWN.into(),
+        }]);
     }
 }
 
@@ -234,6 +260,19 @@ mod tests {
         changes.set(&tap("mirror0"), "port 445", 5000 * SECOND);
         changes.set(&tap("mirror0"), "port 445", 10 * SECOND);
         assert_eq!(named(&changes, "mirror0"), [("port 445".into(), 9, 100)]);
+    }
+
+    #[test]
+    fn filter_of_the_time_before_a_damaged_file_stays_unknown() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join(FILE);
+        std::fs::write(&path, "").unwrap();
+        for start in [20, 40] {
+            let changes = Mutex::default();
+            note_damage(&changes, &path, start * SECOND);
+            assert_eq!(sync(&changes, &path).is_ok(), start == 40);
+            assert_eq!(named(&changes.lock(), "mirror0"), [(UNKNOWN.into(), 0, 20)]);
+        }
     }
 
     #[test]

@@ -12,7 +12,7 @@ use trawl_control::{
     ATTACH_LINGER_SECS, Attach, AttachmentStatus, DaemonStatus, ErrorCode, ErrorReply, Feature, TapIdentity,
 };
 use trawl_dataplane::ring::RingOptions;
-use trawl_dataplane::{ArchiveTarget, clock};
+use trawl_dataplane::{ArchiveTarget, PastReader, clock};
 use trawl_history::RingOwner;
 use trawl_history::archive::Archive;
 
@@ -258,6 +258,18 @@ impl Registry {
         }
     }
 
+    /// Gives the reader of a tap's past, for the interfaces that it had then. Does not block.
+    pub fn past(&self, tap: &TapIdentity) -> impl FnOnce(&str) -> Option<Arc<PastReader>> + use<> {
+        let attached = self.find(tap).map(|attachment| attachment.engine.past());
+        let (directory, tap) = (self.flows.directory(false), tap.clone());
+        move |interfaces| {
+            attached.or_else(|| {
+                let ring = directory?.existing_ring(&ring_owner(&tap, interfaces))?;
+                Some(Arc::new(PastReader::of_flow_ring(ring)))
+            })
+        }
+    }
+
     pub fn archive_target(&self, attachment: &Attachment) -> ArchiveTarget {
         ArchiveTarget {
             archive: Arc::clone(&self.archive),
@@ -348,7 +360,7 @@ fn linger(request: &Attach) -> Duration {
         .map_or(Duration::from_secs(ATTACH_LINGER_SECS), Duration::from_millis)
 }
 
-fn ring_owner(tap: &TapIdentity, interfaces: &Interfaces) -> RingOwner {
+fn ring_owner(tap: &TapIdentity, interfaces: impl ToString) -> RingOwner {
     RingOwner {
         // With all names, so that the ring of one direction is never taken for a record of both.
         interface: interfaces.to_string(),

@@ -169,6 +169,9 @@ impl PastReader {
             let scan = ring
                 .recovered_snapshot()
                 .scan(from_ns..until_ns, &mut collector, limits.deadline);
+            if scan.has_met_damage {
+                ring.note_damage();
+            }
             let stored = match has_only_starts {
                 true => from_whole_seconds(stored_periods(&scan)),
                 false => Periods::from_iter(stored_periods(&scan)),

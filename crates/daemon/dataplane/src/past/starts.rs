@@ -24,6 +24,7 @@ pub(crate) struct StartsRead {
     /// The periods after `from_ns` that no store has, as while the daemon was stopped.
     pub unrecorded: Vec<Range<u64>>,
     pub read_bytes: u64,
+    has_met_damage: bool,
 }
 
 impl StartsRead {
@@ -68,6 +69,9 @@ impl PastReader {
                 );
             }
         }
+        if let Some(ring) = ring.filter(|_| offered.has_met_damage) {
+            ring.note_damage();
+        }
         offered
     }
 }
@@ -111,6 +115,7 @@ pub(crate) fn read_memory(memory: &Snapshot, on_disk: &Periods, selector: &mut i
         covered: Periods::from_iter(Some(sure_from_ns..u64::MAX)),
         unrecorded: Vec::new(),
         read_bytes,
+        has_met_damage: false,
     }
 }
 
@@ -136,6 +141,7 @@ fn read_disk(
                     .map(period_of),
             );
             offered.read_bytes += scan.read_bytes;
+            offered.has_met_damage |= scan.has_met_damage;
             offered.from_ns = offered.from_ns.min(from_ns);
             if scan.has_timed_out {
                 break 'periods;

@@ -1,5 +1,7 @@
 //! The flow history on disk, with the daemon's default sizes unless a disk is to fill.
 
+use std::fs;
+
 use trawl_control::{Attach, ContextRequest, FlowsOnDiskStatus};
 
 use super::*;
@@ -87,6 +89,41 @@ async fn late_alert_finds_its_flow_and_its_context_from_before_a_restart() {
     };
     let (ended, numbers) = export_with(&host, 80, Some(context)).await.unwrap();
     assert_eq!((numbers.len(), ended.notes.context.unwrap().packets), (30, 20));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn context_is_read_from_disk_without_the_tap_and_damage_there_is_reported() {
+    let host = TestHost::new();
+    let sensor = recording(&host, &[]).await;
+    tokio::time::sleep(Duration::from_secs(2)).await;
+    let (_, event) = (sensor.incident(53), sensor.incident(80));
+    let context = ContextRequest {
+        hosts: vec![[10, 0, 0, 1].into()],
+        time_ns: event.time_ns,
+    };
+    sensor.archive(event).await;
+    sensor.stop().await;
+    let context_packets = async || {
+        let (ended, _) = export_with(&host, 80, Some(context.clone())).await.unwrap();
+        ended.notes.context.unwrap().packets
+    };
+    let daemon = host.daemon_with(&["--archive-dir", host.path("archive").to_str().unwrap()]);
+    assert_eq!(context_packets().await, 10);
+    drop(daemon);
+
+    let ring = fs::read_dir(host.path("archive/flows")).unwrap().next().unwrap();
+    for file in fs::read_dir(ring.unwrap().path()).unwrap() {
+        let (path, addresses) = (file.unwrap().path(), &frame(0, 53, 100)[26..38]);
+        let mut bytes = fs::read(&path).unwrap();
+        if let Some(at) = bytes.windows(12).position(|found| found == addresses) {
+            bytes[at] ^= 1;
+            fs::write(path, bytes).unwrap();
+        }
+    }
+    let sensor = recording(&host, &[]).await;
+    assert!(context_packets().await < 10);
+    let is_named = |disk: &FlowsOnDiskStatus| disk.problem.iter().any(|text| text.contains("damaged"));
+    sensor.wait_for_disk("the damage", is_named).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -224,7 +261,7 @@ async fn payload_is_written_only_while_a_client_asks_for_it_and_never_beside_a_k
         has_on_disk(&directory, b"while it is on") && !has_on_disk(&directory, b"after it was turned off")
     );
 
-    std::fs::write(host.path("key"), [7; 32]).unwrap();
+    fs::write(host.path("key"), [7; 32]).unwrap();
     let sensor = recording(
         &host,
         &[
@@ -243,7 +280,7 @@ async fn payload_is_written_only_while_a_client_asks_for_it_and_never_beside_a_k
 async fn disk_that_is_absent_full_or_hanging_is_reported_and_costs_the_archive_nothing() {
     let host = TestHost::new();
     let disk = Mount::ext4(host.path("disk"), 128);
-    std::fs::write(disk.0.join("flows"), "in the way").unwrap();
+    fs::write(disk.0.join("flows"), "in the way").unwrap();
     let sensor = Sensor::start(&host, &disk.0, &[]).await;
     let has_problem = |words: &'static str| {
         move |disk: &FlowsOnDiskStatus| disk.problem.as_ref().is_some_and(|text| text.contains(words))
@@ -253,7 +290,7 @@ async fn disk_that_is_absent_full_or_hanging_is_reported_and_costs_the_archive_n
     assert_eq!(sensor.archive(sensor.incident(80)).await, ArchiveOutcome::Whole);
     sensor.stop().await;
 
-    std::fs::remove_file(disk.0.join("flows")).unwrap();
+    fs::remove_file(disk.0.join("flows")).unwrap();
     let sensor = Sensor::start(&host, &disk.0, &[]).await.record_on_disk().await;
     let frozen = disk.freeze();
     let event = sensor.incident(81);
@@ -263,7 +300,7 @@ async fn disk_that_is_absent_full_or_hanging_is_reported_and_costs_the_archive_n
     sensor.stop().await;
 
     // The archive may still grow by 2 MiB.
-    std::fs::remove_dir_all(disk.0.join("flows")).unwrap();
+    fs::remove_dir_all(disk.0.join("flows")).unwrap();
     let free = trawl_history::FileSystem::of(&disk.0).unwrap().free_bytes;
     let sensor = Sensor::start(
         &host,

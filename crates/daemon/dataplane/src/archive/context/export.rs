@@ -35,7 +35,7 @@ pub struct ExportedContext {
     pub(in crate::archive) is_authenticated: bool,
 }
 
-/// `past` is `None` while the tap is not attached. Blocks.
+/// `past` is `None` if the tap is not attached and has no flow history on disk. Blocks.
 ///
 /// # Errors
 /// The archive is not open.
