@@ -117,7 +117,12 @@ async fn export_from(source: ArchiveSource, args: &ExportArgs) -> anyhow::Result
         return Ok(EXIT_NOT_FOUND.into());
     }
     if let Some(counts) = counts {
-        ensure!(counts.written + counts.kept > 0, "no alert was exported");
+        // A scheduled export does not fail over traffic that is left out on purpose.
+        let is_all_excluded = counts.failed == 0 && args.id.is_none();
+        ensure!(
+            counts.written + counts.kept > 0 || is_all_excluded,
+            "no alert was exported"
+        );
         is_complete &= counts.failed + counts.with_warning == 0;
     }
     Ok(if is_complete && !has_misses {

@@ -17,12 +17,15 @@ pub const ARCHIVE: &str = "archive";
 const DIRECTORY_VARIABLE: &str = "TRAWL_ARCHIVE_DIR";
 const KEY_VARIABLE: &str = "TRAWL_ARCHIVE_KEY";
 const HISTORY_KEY_VARIABLE: &str = "TRAWL_DISK_HISTORY_KEY";
+const HISTORY_AGE_VARIABLE: &str = "TRAWL_DISK_HISTORY_AGE";
 
-/// What a later daemon needs to open the same archive.
+/// What a later daemon needs to open the same archive, and to delete nothing of the flow history in it.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct ArchivePaths {
     directory: Option<PathBuf>,
     key: Option<PathBuf>,
+    history_key: Option<PathBuf>,
+    history_age: Option<String>,
 }
 
 pub struct OwnDaemon {
@@ -38,6 +41,8 @@ impl OwnDaemon {
         let archive = ArchivePaths {
             directory: path_in(DIRECTORY_VARIABLE).or(archive.directory),
             key: path_in(KEY_VARIABLE).or(archive.key),
+            history_key: path_in(HISTORY_KEY_VARIABLE).or(archive.history_key),
+            history_age: std::env::var(HISTORY_AGE_VARIABLE).ok().or(archive.history_age),
         };
         let (program, socket_directory) = (captured_program()?, TempDir::with_prefix("trawl-")?);
         let client = Client::new(socket_directory.path().join("captured.sock"));
@@ -56,7 +61,8 @@ impl OwnDaemon {
                     .unwrap_or_else(|| Path::new(".").join(ARCHIVE)),
             )
             .envs(archive.key.iter().map(|key| (KEY_VARIABLE, key)))
-            .envs(path_in(HISTORY_KEY_VARIABLE).map(|key| (HISTORY_KEY_VARIABLE, key)))
+            .envs(archive.history_key.iter().map(|key| (HISTORY_KEY_VARIABLE, key)))
+            .envs(archive.history_age.iter().map(|age| (HISTORY_AGE_VARIABLE, age)))
             .stdin(Stdio::null())
             // In a group of its own, so that Ctrl-C ends it only after the captures are finished.
             .process_group(0)

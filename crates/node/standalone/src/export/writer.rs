@@ -11,7 +11,7 @@ use jiff::Timestamp;
 use tokio::sync::{Semaphore, watch};
 use tokio::task::JoinSet;
 use trawl_artifact::signature::SigningKey;
-use trawl_artifact::verdict::Verdict;
+use trawl_artifact::verdict::{Finding, Verdict};
 use trawl_clock::ClockFile;
 use trawl_config::installation::CaptureDefaults;
 use trawl_control::Client;
@@ -38,6 +38,8 @@ pub struct ExportCounts {
     pub failed: usize,
     /// Written or kept files that may lack the packets of their alert, or are not authenticated.
     pub with_warning: usize,
+    /// Alerts without a file, because the tap leaves out their traffic on purpose.
+    pub never_recorded: usize,
 }
 
 impl fmt::Display for ExportCounts {
@@ -47,11 +49,16 @@ impl fmt::Display for ExportCounts {
             kept,
             failed,
             with_warning,
+            never_recorded,
         } = self;
         write!(
             f,
             "{written} written, {kept} kept, {failed} failed, {with_warning} with a warning"
-        )
+        )?;
+        if *never_recorded > 0 {
+            write!(f, ", {never_recorded} never recorded")?;
+        }
+        Ok(())
     }
 }
 
@@ -106,7 +113,11 @@ impl ExportWriter {
             let batch = self.write_batch(alerts.by_ref().take(BATCH_FILES)).await;
             for (name, result) in batch.context("the export has stopped")? {
                 match result {
-                    Ok(file) => {
+                    Ok(None) => {
+                        counts.never_recorded += 1;
+                        print(&format!("{name}: no file, because its traffic is never recorded"));
+                    }
+                    Ok(Some(file)) => {
                         counts.written += usize::from(file.is_new);
                         counts.kept += usize::from(!file.is_new);
                         counts.with_warning += usize::from(file.has_warning);
@@ -125,7 +136,7 @@ impl ExportWriter {
     async fn write_batch(
         self: &Arc<Self>,
         alerts: impl Iterator<Item = ArchivedEvent>,
-    ) -> anyhow::Result<Vec<(String, anyhow::Result<ExportedFile>)>> {
+    ) -> anyhow::Result<Vec<(String, anyhow::Result<Option<ExportedFile>>)>> {
         self.exports.begin_batch()?;
         let mut running = JoinSet::from_iter(alerts.map(|alert| {
             let writer = self.clone();
@@ -143,7 +154,8 @@ impl ExportWriter {
         Ok(results)
     }
 
-    async fn write(&self, alert: &ArchivedEvent) -> anyhow::Result<ExportedFile> {
+    /// `None` if the tap's filter has left nothing to write.
+    async fn write(&self, alert: &ArchivedEvent) -> anyhow::Result<Option<ExportedFile>> {
         let _slot = self.slots.acquire().await?;
         let job = job::build(alert, &self.source, self.with_context, Timestamp::now())?;
         let defaults = CaptureDefaults {
@@ -165,8 +177,12 @@ impl ExportWriter {
             .problem
             .clone()
             .or(new.verdict.as_ref().and_then(Verdict::warning));
+        let finding = new.verdict.as_ref().map(|verdict| verdict.finding);
+        if new.manifest.packet_count == 0 && finding == Some(Finding::NeverRecorded) {
+            return Ok(None);
+        }
         ensure!(
-            new.manifest.flow_packets() > 0,
+            new.manifest.packet_count > 0,
             "the archive has no packet of its flow: {}",
             warning.unwrap_or_default()
         );
@@ -201,13 +217,14 @@ impl ExportWriter {
                 file.display()
             ),
         };
-        Ok(ExportedFile {
+        Ok(Some(ExportedFile {
             is_new: comparison == Comparison::Better,
             has_warning: warning.is_some()
+                || new.manifest.flow_packets() == 0
                 || summary::archive_warnings(&new).next().is_some()
                 || matches!(comparison, Comparison::Worse | Comparison::NotAuthenticated),
             lines,
-        })
+        }))
     }
 }
 

@@ -331,7 +331,11 @@ fn restart_continues_a_capture_and_leaves_the_context_of_its_alert() {
 fn alert_on_traffic_that_is_never_recorded_is_explained_and_raises_no_alarm() {
     const FILTER: &str = "udp port 1";
     let machine = Machine::new();
-    let running = machine.start(machine.with_own_daemon().args(["--never-record", FILTER]));
+    let mut command = machine.with_own_daemon();
+    // An export that does not know this key would delete the flow history.
+    let in_memory = tempfile::tempdir_in("/dev/shm").unwrap();
+    command.env("TRAWL_DISK_HISTORY_KEY", in_memory.path().join("key"));
+    let running = machine.start(command.args(["--never-record", FILTER]));
     machine.raise_alert(1);
     machine.wait_printed(r#""archived":"NeverRecorded""#);
     machine.wait_printed("NeverRecorded: the tap does not record");
@@ -355,5 +359,17 @@ fn alert_on_traffic_that_is_never_recorded_is_explained_and_raises_no_alarm() {
         "{status}"
     );
     running.terminate();
-    machine.export("--since 1h", 4, "NeverRecorded");
+    machine.export(
+        "--since 1h",
+        0,
+        "1 written, 0 kept, 0 failed, 0 with a warning, 1 never recorded",
+    );
+    let listed = machine.export("--since 1h --list", 0, "");
+    let excluded = format!("--for {}", &listed[..32]);
+    machine.export(&excluded, 1, "its traffic is never recorded");
+    machine.export(
+        &format!("{excluded} --context"),
+        4,
+        "packets 10, with 10 packets of other flows",
+    );
 }
