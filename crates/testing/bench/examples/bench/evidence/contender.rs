@@ -25,7 +25,7 @@ const PCAP_LOG_FILES: u64 = 32;
 const WARM_UP_RATE: u64 = 50_000;
 const PROBE_SECONDS: f64 = 2.0;
 /// The share of the core that the mix alone may take. The rest is for alerts and bursts.
-const MAX_LOAD: f64 = 0.7;
+const MAX_LOAD: f64 = 0.5;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, clap::ValueEnum)]
 #[serde(rename_all = "camelCase")]
