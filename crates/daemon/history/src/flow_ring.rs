@@ -18,6 +18,8 @@ const SAVED_SHARE: u64 = 4;
 const PAUSE_SECONDS: u64 = 600;
 /// A gap is reported for so long.
 const GAP_SHOWN_FOR_NS: u64 = 2 * PAUSE_SECONDS * SECOND_NS;
+/// A ring deletes whole segments, and traffic may rise, so this much at its old end is not safe.
+const EVICTION_MARGIN_NS: u64 = 180 * SECOND_NS;
 
 /// Why frames of the flow history did not reach the disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -91,6 +93,16 @@ impl DiskRing {
             let _ = fs::remove_file(&oldest.path);
             lacking = lacking.saturating_sub(oldest.bytes);
         }
+    }
+
+    /// The time before which its frames may soon be deleted, because they are the next to expire or to give way.
+    #[must_use]
+    pub fn endangered_until_ns(&self, now_ns: u64) -> u64 {
+        let oldest_ns = self.snapshot().covered_from_ns(0..now_ns);
+        let state = self.state.lock();
+        let is_filling = state.has_evicted || state.bytes() > self.settings.bytes / 2;
+        let expired_ns = now_ns.saturating_sub(self.settings.max_age.as_nanos() as u64);
+        expired_ns.max(oldest_ns.filter(|_| is_filling).unwrap_or(0)) + EVICTION_MARGIN_NS
     }
 
     #[must_use]

@@ -109,6 +109,13 @@ impl<'a> Conversation<'a> {
         }
     }
 
+    /// The addresses of a frame that is plain TCP or UDP in IPv4. Any other frame must be decoded.
+    #[must_use]
+    #[inline]
+    pub fn plain_addresses(frame: &'a [u8]) -> Option<[IpAddr; 2]> {
+        Self::of_plain(frame)?.ip_addresses()
+    }
+
     /// A shortcut for most frames: TCP or UDP in a whole IPv4 packet with at most one tag, without options or tunnel.
     #[inline]
     pub(crate) fn of_plain(frame: &'a [u8]) -> Option<Self> {

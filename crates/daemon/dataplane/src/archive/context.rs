@@ -1,12 +1,13 @@
 //! The context of an alert: the starts of the other flows of its hosts, from ten minutes before it to ten minutes after it.
 //!
 //! It is stored for each host and period, so many alerts share it. The flow history has the frames meanwhile, so nothing is
-//! followed live. A [`plan`] says what to read next, the [`collector`] reads it, and the [`export`] joins what is stored
-//! with what the flow history still has.
+//! followed live. A [`plan`] says what to read next, and [`rounds`] when. The [`collector`] reads it, and the [`export`] joins
+//! what is stored with what the flow history still has.
 
 mod collector;
 pub(super) mod export;
 pub(super) mod plan;
+mod rounds;
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -23,10 +24,10 @@ use crate::past::PastReader;
 use crate::past::worker::Worker;
 use collector::Excerpt;
 use plan::SubjectPlan;
+use rounds::{Rounds, Safety};
 
 /// Further hosts get no stored context while so many wait for theirs.
 const MAX_SUBJECTS: usize = 8192;
-const MAX_PASS_SUBJECTS: usize = 1024;
 const PASS_TIME: Duration = Duration::from_secs(120);
 const PASS_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -67,6 +68,7 @@ pub(super) struct Contexts {
     past: Arc<PastReader>,
     plans: BTreeMap<PlanKey, SubjectPlan>,
     worker: Worker<Pass>,
+    rounds: Rounds,
     pace: ReadPace,
     checked_at: Option<Instant>,
 }
@@ -77,6 +79,7 @@ impl Contexts {
             past,
             plans: BTreeMap::new(),
             worker: Worker::new(is_stepped),
+            rounds: Rounds::default(),
             pace: ReadPace::default(),
             checked_at: None,
         }
@@ -128,14 +131,12 @@ impl Contexts {
         if may_read && is_due && tap.reached_ns > 0 && !self.worker.is_busy() {
             self.checked_at = Some(now);
             self.plans.retain(|_, plan| plan.forget_old(tap.reached_ns));
-            let due = self
-                .plans
-                .iter()
-                .filter_map(|(key, plan)| Some((*key, plan.next(tap.reached_ns, false)?)));
-            let mut due = Vec::from_iter(due);
-            // The ring gives up its oldest frames first.
-            due.sort_by_key(|(_, request)| request.period.start);
-            let (keys, requests): (Vec<_>, Vec<_>) = due.into_iter().take(MAX_PASS_SUBJECTS).unzip();
+            let safety = Safety::of(&self.past, tap.reached_ns);
+            let (keys, requests): (Vec<_>, Vec<_>) = self
+                .rounds
+                .next_pass(&self.plans, safety, now)
+                .into_iter()
+                .unzip();
             if !keys.is_empty() {
                 let past = Arc::clone(&self.past);
                 self.worker.start(move || {

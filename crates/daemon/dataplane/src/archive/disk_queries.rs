@@ -1,6 +1,7 @@
 //! The followers that wait for their past from disk. One pass serves all that wait, and none waits long for a slow disk.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -17,6 +18,9 @@ const PASS_TIME: Duration = Duration::from_secs(9);
 const MAX_WAIT: Duration = Duration::from_secs(22);
 /// How long a ring may take to write a time.
 const WRITE_DELAY_NS: u64 = 2_500_000_000;
+/// A search of a longer period reads much of the memory. While a disk has that too, such searches share one per interval.
+const SHORT_SEARCH_NS: u64 = 2_000_000_000;
+const LONG_SEARCH_INTERVAL: Duration = Duration::from_secs(1);
 /// With more bytes in all followers, none waits. The archiver must keep its room for live frames.
 const MAX_WAITING_BYTES: usize = 32 << 20;
 
@@ -49,6 +53,7 @@ pub(super) struct DiskQueries {
     waiting: BTreeMap<FollowerId, (Instant, Option<FlowQuery>)>,
     began_at: Option<Instant>,
     advanced_at: Option<Instant>,
+    searched_at: Option<Instant>,
     pace: ReadPace,
 }
 
@@ -61,6 +66,7 @@ impl DiskQueries {
             waiting: BTreeMap::new(),
             began_at: None,
             advanced_at: None,
+            searched_at: None,
             pace: ReadPace::default(),
         }
     }
@@ -73,7 +79,17 @@ impl DiskQueries {
         let has_disk = flow_ring.or(history_ring).is_some() && !hangs;
         let wanted =
             |follower: &Follower| has_disk.then(|| follower.wanted_from_disk(history_ring.is_some()))?;
-        for (id, query) in followers.read_flow_starts(&self.past.memory, reached_ns, wanted) {
+        let can_wait = has_disk && max_wait.is_zero() && followers.buffered_bytes <= MAX_WAITING_BYTES;
+        let waits = can_wait
+            && self
+                .searched_at
+                .is_some_and(|at| now.at - at < LONG_SEARCH_INTERVAL);
+        if !waits {
+            self.searched_at = Some(now.at);
+        }
+        let may_read =
+            |period: &Range<u64>| !waits || period.end.saturating_sub(period.start) <= SHORT_SEARCH_NS;
+        for (id, query) in followers.read_flow_starts(&self.past.memory, reached_ns, may_read, wanted) {
             self.waiting.insert(id, (now.at, Some(query)));
         }
         if !self.worker.is_busy() {

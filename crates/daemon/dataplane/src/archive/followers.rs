@@ -2,6 +2,7 @@
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::ops::Range;
 use std::time::{Duration, Instant};
 
 use trawl_control::{ArchiveEvent, ArchiveRule};
@@ -162,18 +163,19 @@ impl Followers {
         }
     }
 
-    /// Adds the flow history in memory to the pasts for which all queues have come far enough. Finishes those for which
-    /// `wanted_from_disk` finds nothing, and returns its results for the others.
+    /// Adds the flow history in memory to the pasts for which all queues have come far enough, if it `may_read` their
+    /// periods. Finishes those for which `wanted_from_disk` finds nothing, and returns its results for the others.
     pub fn read_flow_starts(
         &mut self,
         history: &FlowHistory,
         reached_ns: u64,
+        may_read: impl Fn(&Range<u64>) -> bool,
         wanted_from_disk: impl Fn(&Follower) -> Option<FlowQuery>,
     ) -> Vec<(FollowerId, FlowQuery)> {
         let due = Vec::from_iter(
             self.busy
                 .iter()
-                .filter_map(|id| Some((id, self.all[id].wanted_flow_start(reached_ns)?))),
+                .filter_map(|id| Some((id, self.all[id].wanted_flow_start(reached_ns).filter(&may_read)?))),
         );
         let wanted = due.iter().filter(|(_, period)| !period.is_empty());
         let starts = FlowsInMemory::read(

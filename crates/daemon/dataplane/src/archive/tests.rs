@@ -103,7 +103,7 @@ impl Harness {
                 now,
             );
         }
-        followers.read_flow_starts(&FlowHistory::default(), u64::MAX, |_| None);
+        followers.read_flow_starts(&FlowHistory::default(), u64::MAX, |_| true, |_| None);
         let tap = TapState {
             key: (&TapIdentity {
                 namespace: String::new(),

@@ -16,6 +16,7 @@ use trawl_history::{Keys, Packet, Selector};
 use super::plan::{Request, Side};
 use crate::archive::REORDER_NS;
 use crate::past::PastReader;
+use crate::past::host_filter::HostFilter;
 use crate::past::namer::FlowNamer;
 
 /// A host with more clients on one port is a server.
@@ -141,6 +142,7 @@ impl Collected {
 struct Collector {
     all: Vec<Collected>,
     places: HashMap<IpAddr, Vec<usize>>,
+    hosts: HostFilter,
     namer: FlowNamer,
     /// The stamp of the last fragment that it has taken.
     fragment_ns: u64,
@@ -156,6 +158,9 @@ impl Selector for Collector {
     }
 
     fn add(&mut self, packet: &Packet<'_>, marks_bulk: bool) {
+        if !self.hosts.may_match(packet.bytes) {
+            return;
+        }
         // The ends of a tunnel would bring all flows inside it.
         let Some(flow) = self
             .namer
@@ -221,6 +226,7 @@ pub(super) fn read(
     });
     let mut collector = Collector {
         all: all.collect(),
+        hosts: HostFilter::of(places.keys().copied()),
         places,
         namer: FlowNamer::default(),
         fragment_ns: 0,

@@ -76,7 +76,7 @@ pub fn read_context(
         let due = plans
             .iter()
             .enumerate()
-            .filter_map(|(place, plan)| Some((place, plan.next(window.end, true)?)));
+            .filter_map(|(place, plan)| Some((place, plan.nearest(window.end)?)));
         let (places, requests): (Vec<_>, Vec<_>) = due.unzip();
         if places.is_empty() {
             break;

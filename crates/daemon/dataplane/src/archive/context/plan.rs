@@ -17,7 +17,7 @@ const MINUTE_NS: u64 = 60_000_000_000;
 pub(super) const REACH_NS: u64 = 10 * MINUTE_NS;
 /// The bytes for each side.
 const SIDE_BYTES: usize = 2 << 20;
-/// This much of a side is read first, which is enough for a busy host.
+/// An export reads this much of a side first, which is enough for a busy host.
 const NEAR_NS: u64 = 2 * MINUTE_NS;
 /// Events of one subject that are this close share their bytes.
 const SHARED_NS: u64 = MINUTE_NS;
@@ -41,6 +41,18 @@ pub(super) struct Request {
     pub room: usize,
     pub snaplen: usize,
     pub is_server: bool,
+}
+
+impl Request {
+    fn until(mut self, reached_ns: u64) -> Option<Self> {
+        self.period.end = self.period.end.min(reached_ns);
+        (!self.period.is_empty()).then_some(self)
+    }
+
+    fn distance_ns(&self) -> u64 {
+        let distance_ns = |ns: u64| ns.abs_diff(self.event_ns);
+        distance_ns(self.period.start).min(distance_ns(self.period.end))
+    }
 }
 
 /// Events that share their bytes.
@@ -125,11 +137,12 @@ impl SubjectPlan {
         self.read.iter().cloned().collect()
     }
 
-    /// The next period of one side of a group, whether or not its time has come.
-    fn request(&self, group: &EventGroup, side: Side) -> Option<Request> {
+    /// The next period of one side of a group, whether or not its time has come. One that begins within `near_ns` of the
+    /// event ends there.
+    fn request(&self, group: &EventGroup, side: Side, near_ns: u64) -> Option<Request> {
         let (event_ns, room) = (group.first_ns, group.room[side as usize]);
         let missing = self.read_periods().missing_in(&group.window(side));
-        let (near_from_ns, near_until_ns) = (event_ns.saturating_sub(NEAR_NS), event_ns + NEAR_NS);
+        let (near_from_ns, near_until_ns) = (event_ns.saturating_sub(near_ns), event_ns + near_ns);
         let period = match side {
             Side::Before => missing.last().map(|period| match period.end > near_from_ns {
                 true => period.start.max(near_from_ns)..period.end,
@@ -155,32 +168,44 @@ impl SubjectPlan {
         })
     }
 
-    fn requests(&self) -> impl Iterator<Item = Request> {
+    fn requests(&self, near_ns: u64) -> impl Iterator<Item = Request> {
         let sides = self
             .groups
             .iter()
             .flat_map(|group| [Side::Before, Side::After].map(|side| (group, side)));
-        sides.filter_map(|(group, side)| self.request(group, side))
+        sides.filter_map(move |(group, side)| self.request(group, side, near_ns))
     }
 
-    /// The period nearest to its event that has ended by this time. If `accepts_part`, it may be the beginning of a longer one.
-    pub(super) fn next(&self, reached_ns: u64, accepts_part: bool) -> Option<Request> {
-        let due = self.requests().filter_map(|mut request| {
-            if accepts_part {
-                request.period.end = request.period.end.min(reached_ns);
+    /// The period nearest to its event, as far as it has passed by this time.
+    pub(super) fn nearest(&self, reached_ns: u64) -> Option<Request> {
+        let passed = self
+            .requests(NEAR_NS)
+            .filter_map(|request| request.until(reached_ns));
+        passed.min_by_key(Request::distance_ns)
+    }
+
+    /// What one pass can read: the periods that have ended by `reached_ns`, and the beginnings of those that begin before
+    /// `endangered_ns`. Of periods that overlap, only the one nearest to its event.
+    pub(super) fn due(&self, reached_ns: u64, endangered_ns: u64) -> Vec<Request> {
+        let due = self
+            .requests(0)
+            .filter(|Request { period, .. }| period.end <= reached_ns || period.start < endangered_ns);
+        let mut due = Vec::from_iter(due.filter_map(|request| request.until(reached_ns)));
+        due.sort_by_key(Request::distance_ns);
+        let mut apart = Vec::<Request>::new();
+        for request in due {
+            if apart
+                .iter()
+                .all(|other| gaps::overlap(&other.period, &request.period).is_none())
+            {
+                apart.push(request);
             }
-            (request.period.end <= reached_ns && !request.period.is_empty()).then_some(request)
-        });
-        due.min_by_key(|Request { period, event_ns, .. }| {
-            period
-                .start
-                .abs_diff(*event_ns)
-                .min(period.end.abs_diff(*event_ns))
-        })
+        }
+        apart
     }
 
     pub(super) fn is_done(&self) -> bool {
-        self.requests().next().is_none()
+        self.requests(0).next().is_none()
     }
 
     /// Returns whether it has work left, or a later event may share what it has read.
@@ -190,7 +215,7 @@ impl SubjectPlan {
         let groups = groups.filter(|group| {
             let has_work = [Side::Before, Side::After]
                 .iter()
-                .any(|side| self.request(group, *side).is_some());
+                .any(|side| self.request(group, *side, 0).is_some());
             (has_work || group.first_ns + 2 * REACH_NS > now_ns) && group.first_ns <= now_ns + REACH_NS
         });
         self.groups = groups.collect();

@@ -1,0 +1,145 @@
+//! Decides when contexts are read. A pass costs nearly the same for one host as for thousands, so contexts wait for each other
+//! while the flow history on disk keeps their frames safe.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::{Duration, Instant};
+
+use super::PlanKey;
+use super::plan::{Request, SubjectPlan};
+use crate::past::PastReader;
+
+/// At this interval, each frame is read about three times.
+const MAX_INTERVAL: Duration = Duration::from_secs(300);
+/// Younger frames are never in danger, so that no context is stored in tiny parts.
+const MIN_AGE_NS: u64 = 60_000_000_000;
+const MAX_PASS_REQUESTS: usize = 4096;
+
+/// How long the flow history keeps its frames.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Safety {
+    /// All queues have come to this time.
+    reached_ns: u64,
+    /// Earlier frames may be gone soon.
+    endangered_ns: u64,
+    /// How far the disk reaches back. Zero unless it works.
+    reach: Duration,
+}
+
+impl Safety {
+    pub fn of(past: &PastReader, reached_ns: u64) -> Self {
+        let on_disk = past.flow_ring.get().and_then(|ring| {
+            let status = ring.flows_status(reached_ns);
+            let from_ns = status.from_ns.filter(|_| status.problem.is_none())?;
+            Some((from_ns, ring.endangered_until_ns(reached_ns)))
+        });
+        let (from_ns, endangered_ns) = on_disk.unwrap_or((reached_ns, reached_ns));
+        Self {
+            reached_ns,
+            endangered_ns: endangered_ns.min(reached_ns.saturating_sub(MIN_AGE_NS)),
+            reach: Duration::from_nanos(reached_ns.saturating_sub(from_ns)),
+        }
+    }
+}
+
+/// A round has the passes for all that was due when it began.
+#[derive(Debug, Default)]
+pub(super) struct Rounds {
+    /// The subjects that the current round has not finished.
+    open: BTreeSet<PlanKey>,
+    /// When it began, also by the clock of the frames.
+    began: Option<(Instant, u64)>,
+    interval: Duration,
+}
+
+impl Rounds {
+    pub fn next_pass(
+        &mut self,
+        plans: &BTreeMap<PlanKey, SubjectPlan>,
+        safety: Safety,
+        now: Instant,
+    ) -> Vec<(PlanKey, Request)> {
+        let mut due = Vec::from_iter(plans.iter().flat_map(|(key, plan)| {
+            let requests = plan.due(safety.reached_ns, safety.endangered_ns);
+            requests.into_iter().map(|request| (*key, request))
+        }));
+        let is_urgent = due
+            .iter()
+            .any(|(_, request)| request.period.start < safety.endangered_ns);
+        match self.began {
+            _ if due.is_empty() => {}
+            Some((at, began_ns)) if now - at < self.interval && !is_urgent => {
+                due.retain(|(key, request)| self.open.contains(key) && request.period.end <= began_ns);
+            }
+            _ => {
+                (self.began, self.interval) =
+                    (Some((now, safety.reached_ns)), MAX_INTERVAL.min(safety.reach / 2));
+            }
+        }
+        self.open = due.iter().map(|(key, _)| *key).collect();
+        // The ring gives up its oldest frames first.
+        due.sort_by_key(|(_, request)| request.period.start);
+        due.truncate(MAX_PASS_REQUESTS);
+        due
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use trawl_history::archive::Records;
+
+    use super::super::Subject;
+    use super::super::collector::Excerpt;
+    use super::*;
+
+    const SECOND: u64 = 1_000_000_000;
+    const DAY: u64 = 86_400;
+
+    /// A new host alerts every ten seconds for half an hour. Returns the seconds of the passes, and the greatest age of
+    /// what they read after an alert.
+    fn passes(safe_seconds: u64) -> (Vec<u64>, u64) {
+        let (mut rounds, mut plans, began) = (Rounds::default(), BTreeMap::new(), Instant::now());
+        let (mut passes, mut oldest) = (Vec::new(), 0);
+        for second in 0..2800 {
+            let reached_ns = (DAY + second) * SECOND;
+            if second < 1800 && second % 10 == 0 {
+                let mut plan =
+                    SubjectPlan::new(Subject::of_host([10, 0, 0, (second / 10) as u8].into()), 60, 0);
+                plan.add_event(reached_ns);
+                plans.insert(plan.key(), plan);
+            }
+            let safety = Safety {
+                reached_ns,
+                endangered_ns: reached_ns - safe_seconds * SECOND,
+                reach: Duration::from_secs(DAY),
+            };
+            let pass = rounds.next_pass(&plans, safety, began + Duration::from_secs(second));
+            passes.extend((!pass.is_empty()).then_some(second));
+            for (key, request) in pass {
+                if request.period.start >= request.event_ns {
+                    oldest = oldest.max((reached_ns - request.period.start) / SECOND);
+                }
+                let excerpt = Excerpt {
+                    kept: request.period.clone(),
+                    request,
+                    records: Records::default(),
+                    gaps: Vec::new(),
+                };
+                plans.get_mut(&key).unwrap().add_excerpt(excerpt, &[]);
+            }
+        }
+        assert!(plans.values().all(SubjectPlan::is_done));
+        (passes, oldest)
+    }
+
+    #[test]
+    fn first_context_is_read_at_once_and_later_ones_share_few_passes() {
+        assert_eq!(passes(DAY).0, Vec::from_iter((0..=2400).step_by(300)));
+    }
+
+    #[test]
+    fn context_is_read_before_a_short_history_loses_it() {
+        for safe_seconds in [60, 400, 700] {
+            assert!(passes(safe_seconds).1 <= safe_seconds + 1, "{safe_seconds}");
+        }
+    }
+}
