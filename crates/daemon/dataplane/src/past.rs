@@ -52,6 +52,12 @@ impl PastReader {
         }
     }
 
+    /// How far the flow history on disk reaches, if it records without a problem.
+    pub(crate) fn on_disk_from_ns(&self, now_ns: u64) -> Option<u64> {
+        let status = self.flow_ring.get()?.flows_status(now_ns);
+        status.from_ns.filter(|_| status.problem.is_none())
+    }
+
     /// Whether a disk may have frames for a capture, apart from the history of all frames.
     pub(crate) fn has_flows_on_disk(&self) -> bool {
         self.flow_ring.get().is_some()

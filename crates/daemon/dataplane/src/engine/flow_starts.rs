@@ -29,7 +29,8 @@ impl Engine {
     pub fn fit_flow_history(&self) {
         if self.past.memory.is_on() {
             let reservations = self.history().map_or(0, |history| history.budget_bytes);
-            self.past.memory.fit_into_memory(reservations);
+            let continues_on_disk = self.past.on_disk_from_ns(clock::realtime_ns()).is_some();
+            self.past.memory.fit_into_memory(reservations, continues_on_disk);
         }
     }
 

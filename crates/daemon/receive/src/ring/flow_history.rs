@@ -30,6 +30,8 @@ const OPEN_FLOWS_SHARE: u64 = 4;
 /// Chunks that are reduced at a time. After the budget has shrunk, all of them would hold up the receive thread.
 const MAX_REDUCED: usize = 4;
 const MAX_LOSSES: usize = 4096;
+/// What the writer and the readers of a disk take for their buffers.
+const DISK_BUFFER_BYTES: u64 = 32 << 20;
 
 /// The flow history of a tap.
 #[derive(Debug, Default)]
@@ -276,23 +278,29 @@ impl FlowHistory {
         *self.retained.lock() = RetainedFlows::new(self.max_bytes);
     }
 
-    /// Adapts its size to the memory that is free beyond `reserved_bytes`. Call it once a second.
-    pub fn fit_into_memory(&self, reserved_bytes: u64) {
+    /// Adapts its size to the memory that is free beyond `reserved_bytes`. While it `continues_on_disk`, the buffers for
+    /// that count towards its size. Call it once a second.
+    pub fn fit_into_memory(&self, reserved_bytes: u64, continues_on_disk: bool) {
         let limits = [available_memory::in_cgroup(), available_memory::on_machine()];
         let free = limits.into_iter().flatten().map(|free| free.bytes).min();
-        if self.fit(free.unwrap_or(u64::MAX), KEPT_FREE + reserved_bytes) {
+        if self.fit(
+            free.unwrap_or(u64::MAX),
+            KEPT_FREE + reserved_bytes,
+            continues_on_disk,
+        ) {
             heap::release_freed_memory();
         }
     }
 
     /// Returns whether it has freed memory.
-    fn fit(&self, free_bytes: u64, kept_free: u64) -> bool {
+    fn fit(&self, free_bytes: u64, kept_free: u64, continues_on_disk: bool) -> bool {
+        let buffer_bytes = u64::from(continues_on_disk) * DISK_BUFFER_BYTES.min(self.max_bytes / 4);
         let mut state = self.state.lock();
         let before = state.used_bytes();
         state.budget_bytes = before
             .saturating_add(free_bytes)
             .saturating_sub(kept_free)
-            .min(self.max_bytes);
+            .min(self.max_bytes - buffer_bytes);
         state.evict(0);
         state.used_bytes() < before
     }

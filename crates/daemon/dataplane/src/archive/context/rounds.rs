@@ -28,9 +28,10 @@ pub(super) struct Safety {
 impl Safety {
     pub fn of(past: &PastReader, reached_ns: u64) -> Self {
         let on_disk = past.flow_ring.get().and_then(|ring| {
-            let status = ring.flows_status(reached_ns);
-            let from_ns = status.from_ns.filter(|_| status.problem.is_none())?;
-            Some((from_ns, ring.endangered_until_ns(reached_ns)))
+            Some((
+                past.on_disk_from_ns(reached_ns)?,
+                ring.endangered_until_ns(reached_ns),
+            ))
         });
         let (from_ns, endangered_ns) = on_disk.unwrap_or((reached_ns, reached_ns));
         Self {

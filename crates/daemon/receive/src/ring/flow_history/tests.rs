@@ -78,13 +78,24 @@ fn busy_queue_takes_the_memory_of_a_silent_one() {
 }
 
 #[test]
+fn pays_for_the_buffers_of_a_disk_only_while_that_works() {
+    for (mib, on_disk_mib) in [(128, 96), (1024, 992), (16, 12)] {
+        let history = FlowHistory::new(mib << 20, None);
+        for (is_on_disk, expected) in [(true, on_disk_mib), (false, mib)] {
+            history.fit(u64::MAX, 0, is_on_disk);
+            assert_eq!(history.status().unwrap().budget_bytes, expected << 20);
+        }
+    }
+}
+
+#[test]
 fn gives_memory_back_when_the_process_needs_it() {
     let history = FlowHistory::new(BUDGET, None);
     fill(&history, history.add_queue(1), 1..1000);
-    assert!(!history.fit(500 << 20, 300 << 20));
-    assert!(history.fit(300 << 20, (300 << 20) + BUDGET / 2));
+    assert!(!history.fit(500 << 20, 300 << 20, false));
+    assert!(history.fit(300 << 20, (300 << 20) + BUDGET / 2, false));
     assert!(history.status().unwrap().used_bytes <= BUDGET / 2);
-    assert!(history.fit(100 << 20, 300 << 20));
+    assert!(history.fit(100 << 20, 300 << 20, false));
     let status = history.status().unwrap();
     assert_eq!(
         (status.used_bytes, status.budget_bytes, status.open_flows_from_ns),
