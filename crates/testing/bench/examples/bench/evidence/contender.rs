@@ -21,6 +21,8 @@ use crate::suricata::{ON_FEED, Program, Suricata};
 use crate::{Arguments, Outcome};
 
 const PCAP_LOG_FILES: u64 = 32;
+/// With its default timeouts, Suricata fills a tap's caps within minutes of the mix, and then misses alerts.
+const MEMORY_CAPS: [&str; 2] = ["--set=stream.reassembly.memcap=4gb", "--set=stream.memcap=2gb"];
 /// New connections cost Suricata more than the mix.
 const WARM_UP_RATE: u64 = 50_000;
 const PROBE_SECONDS: f64 = 2.0;
@@ -246,7 +248,14 @@ fn start_suricata(
         )
     });
     let timeouts = timeouts.each_ref().map(String::as_str);
-    let words = [around[0], &[&arguments.suricata], &timeouts, around[1]].concat();
+    let words = [
+        around[0],
+        &[&arguments.suricata],
+        &timeouts,
+        &MEMORY_CAPS,
+        around[1],
+    ]
+    .concat();
     Suricata::start(&setup.network, &words, &rules, output)
 }
 
