@@ -132,11 +132,13 @@ impl Exclusion {
         self.filter.matches(&self.bare_frame, wire_length)
     }
 
+    /// A mirror may show a datagram twice, as before and after a router. One excluded copy counts for all.
     fn verdict_on(&self, datagram: Datagram) -> Option<bool> {
-        let mut known = self.first_fragments.iter();
+        let known = self.first_fragments.iter();
         known
-            .rfind(|(first, _)| *first == datagram)
+            .filter(|(first, _)| *first == datagram)
             .map(|(_, verdict)| *verdict)
+            .max()
     }
 
     fn remember(&mut self, fragment: Fragment, is_excluded: bool) {

@@ -60,6 +60,14 @@ fn later_fragment_follows_its_first_and_is_excluded_without_one() {
 }
 
 #[test]
+fn copy_of_a_datagram_in_another_vlan_lets_no_excluded_fragment_through() {
+    let [first, later] = fragments(&udp(445).frame());
+    let tagged = |frame: &[u8], id| [&frame[..12], &[0x81, 0, 0, id], &frame[12..]].concat();
+    let frames = [tagged(&first, 20), tagged(&first, 10), tagged(&later, 20)];
+    assert_eq!(verdicts("vlan 20", &frames), [true, false, true]);
+}
+
+#[test]
 fn icmp_error_is_judged_by_the_packet_that_it_quotes() {
     for (ip6, protocol, error, echo) in [(false, ICMP, 3, 8), (true, ICMP6, 1, 128)] {
         let quoted = Shape { ip6, ..udp(514) };
