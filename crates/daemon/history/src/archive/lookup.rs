@@ -302,9 +302,9 @@ impl Archive {
     }
 
     /// Passes on the parts that overlap a period, the newest events first, until the deadline. It leaves out the frames that
-    /// alerts have logged, and what the archive's key does not vouch for. Blocks.
+    /// alerts have logged, and what the archive's key does not vouch for. Blocks, but does not wait for it to open.
     pub fn scan(&self, tap: TapKey, period: &Range<u64>, deadline: Instant, mut each: impl FnMut(&FlowPart)) {
-        let Ok((mut search, mut segments)) = self.search(tap) else {
+        let Some(Ok((mut search, mut segments))) = self.has_flows(tap).then(|| self.search(tap)) else {
             return;
         };
         let may_have = |contents: &Contents| {

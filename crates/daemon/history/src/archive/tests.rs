@@ -591,6 +591,13 @@ fn second_daemon_waits_for_the_directory() {
 }
 
 #[test]
+fn scan_does_not_wait_for_an_archive_that_is_opening() {
+    let deadline = Instant::now() + Duration::from_secs(10);
+    Node::new().archive.scan(key(), &(0..u64::MAX), deadline, |_| {});
+    assert!(Instant::now() < deadline);
+}
+
+#[test]
 fn stored_enums_keep_their_numbers() {
     use OmissionCause::*;
     let causes = [
