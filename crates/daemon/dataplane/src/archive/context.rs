@@ -18,7 +18,6 @@ use serde::{Deserialize, Serialize};
 use trawl_control::{ArchiveEvent, ArchiveRule, ArchiveTerms, context_time_ns};
 use trawl_history::archive::{Deposit, FlowKey};
 
-use super::disk_queries::ReadPace;
 use super::follower::TapState;
 use crate::past::PastReader;
 use crate::past::worker::Worker;
@@ -69,7 +68,6 @@ pub(super) struct Contexts {
     plans: BTreeMap<PlanKey, SubjectPlan>,
     worker: Worker<Pass>,
     rounds: Rounds,
-    pace: ReadPace,
     checked_at: Option<Instant>,
 }
 
@@ -80,7 +78,6 @@ impl Contexts {
             plans: BTreeMap::new(),
             worker: Worker::new(is_stepped),
             rounds: Rounds::default(),
-            pace: ReadPace::default(),
             checked_at: None,
         }
     }
@@ -126,7 +123,7 @@ impl Contexts {
     /// Returns the deposits of a finished pass, and starts the next one if `may_read`.
     pub fn advance(&mut self, tap: &TapState, now: Instant, may_read: bool) -> Vec<Deposit> {
         let mut deposits = self.take_pass(tap, now);
-        let is_due = self.checked_at.is_none_or(|at| now - at >= PASS_INTERVAL) && self.pace.allows(now);
+        let is_due = self.checked_at.is_none_or(|at| now - at >= PASS_INTERVAL);
         // The time is 0 until every queue has reported, and would pass for a clock that was set back.
         if may_read && is_due && tap.reached_ns > 0 && !self.worker.is_busy() {
             self.checked_at = Some(now);
@@ -157,7 +154,7 @@ impl Contexts {
         let Some((excerpts, bytes)) = self.worker.take(Duration::ZERO) else {
             return Vec::new();
         };
-        self.pace.count(bytes, now);
+        let excerpts = self.rounds.finish_pass(excerpts, bytes, now);
         let deposit = |(key, excerpt): (PlanKey, Excerpt)| {
             let (_, retention_seconds, snaplen) = key;
             Some(Deposit {

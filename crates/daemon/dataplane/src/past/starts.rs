@@ -23,6 +23,8 @@ pub(crate) struct StartsRead {
     pub covered: Periods,
     /// The periods after `from_ns` that no store has, as while the daemon was stopped.
     pub unrecorded: Vec<Range<u64>>,
+    /// The deadline has left earlier frames unread.
+    pub unread_until_ns: u64,
     pub read_bytes: u64,
     has_met_damage: bool,
 }
@@ -114,6 +116,7 @@ pub(crate) fn read_memory(memory: &Snapshot, on_disk: &Periods, selector: &mut i
         from_ns: memory.from_ns,
         covered: Periods::from_iter(Some(sure_from_ns..u64::MAX)),
         unrecorded: Vec::new(),
+        unread_until_ns: 0,
         read_bytes,
         has_met_damage: false,
     }
@@ -144,6 +147,7 @@ fn read_disk(
             offered.has_met_damage |= scan.has_met_damage;
             offered.from_ns = offered.from_ns.min(from_ns);
             if scan.has_timed_out {
+                offered.unread_until_ns = until_ns;
                 break 'periods;
             }
             (until_ns, length_ns) = (from_ns, 2 * length_ns);

@@ -218,6 +218,29 @@ fn server_of_the_whole_site_does_not_pull_in_its_clients() {
 }
 
 #[test]
+fn busy_server_keeps_the_nearest_of_the_flows_that_it_begins() {
+    let mut scenario = intrusion(&[]);
+    let clients =
+        (0..20).map(|number| connection([10, 1, 0, number], VICTIM, 40_000, at(i64::from(number) - 10)));
+    scenario.conversations.extend(clients);
+    let first = scenario.conversations.len();
+    let queries = (0..400_u16).map(|number| {
+        connection(
+            VICTIM,
+            [10, 0, 0, 9],
+            41_000 + number,
+            at(3 * i64::from(number) - 599),
+        )
+    });
+    scenario.conversations.extend(queries);
+    let (_, whole) = exported(&scenario);
+    let queries = Vec::from_iter(whole.iter().filter_map(|number| number.checked_sub(first)));
+    assert!(whole.contains(&2), "{whole:?}");
+    assert!((140..260).all(|number| queries.contains(&number)), "{queries:?}");
+    assert!(queries.len() <= 128, "{queries:?}");
+}
+
+#[test]
 fn no_disturbance_hides_a_step_without_a_stated_gap() {
     for seed in 0..20 {
         let mut rng = Rng::with_seed(seed);

@@ -1,9 +1,12 @@
 //! Reads periods of many contexts in one pass, in bounded memory.
 //!
 //! The flows of a resolver or a proxy are those of the whole site. So a host that serves many others keeps only the flows
-//! that it begins itself, and only if they are few.
+//! that it begins itself, and only the nearest of those.
 
-use std::collections::{HashMap, HashSet};
+#[cfg(test)]
+mod tests;
+
+use std::collections::HashMap;
 use std::net::IpAddr;
 use std::ops::Range;
 use std::time::Instant;
@@ -23,8 +26,10 @@ use crate::past::namer::FlowNamer;
 const MAX_CLIENTS: usize = 4;
 /// So many ports of a host are watched for that.
 const MAX_PORTS: usize = 1024;
-/// A server that begins more flows in a period works for others.
+/// A server may begin its flows for others, so it keeps only so many of a period.
 const MAX_SERVER_FLOWS: usize = 64;
+/// About the memory of a watched port, or of a counted flow.
+const ENTRY_BYTES: usize = 128;
 /// Beyond this, the largest contexts wait for the next pass.
 const MAX_BYTES: usize = 12 << 20;
 
@@ -36,6 +41,8 @@ pub(super) struct Excerpt {
     pub kept: Range<u64>,
     /// Those within it.
     pub gaps: Vec<Gap>,
+    /// Whether the deadline came before all of that part was read.
+    pub has_timed_out: bool,
 }
 
 struct Collected {
@@ -45,17 +52,30 @@ struct Collected {
     own: Records,
     kept: Range<u64>,
     clients: HashMap<u16, Vec<IpAddr>>,
-    own_flows: HashSet<Flow>,
+    /// The nearest of the other flows, each with its stamp that is nearest to the event.
+    own_flows: HashMap<Flow, u64>,
     is_deferred: bool,
 }
 
 impl Collected {
+    fn new(request: Request) -> Self {
+        Self {
+            kept: request.period.clone(),
+            request,
+            served: Records::default(),
+            own: Records::default(),
+            clients: HashMap::new(),
+            own_flows: HashMap::new(),
+            is_deferred: false,
+        }
+    }
+
     fn bytes(&self) -> usize {
         self.served.bytes() + self.own.bytes()
     }
 
-    fn wants_nothing(&self) -> bool {
-        self.is_deferred || (self.request.is_server && self.own_flows.len() > MAX_SERVER_FLOWS)
+    fn memory_bytes(&self) -> usize {
+        self.bytes() + (self.clients.len() + self.own_flows.len()) * ENTRY_BYTES
     }
 
     fn may_match(&self, period: &Range<u64>, keys: Keys<'_>) -> bool {
@@ -66,13 +86,13 @@ impl Collected {
         let subject = self.request.subject;
         period.start < self.kept.end
             && period.end > self.kept.start
-            && !self.wants_nothing()
+            && !self.is_deferred
             && has(subject.host)
             && subject.peer.is_none_or(has)
     }
 
     fn add(&mut self, packet: &Packet<'_>, flow: Flow, [own, peer]: [Endpoint; 2]) {
-        if !self.kept.contains(&packet.stamp_ns) || self.wants_nothing() {
+        if !self.kept.contains(&packet.stamp_ns) || self.is_deferred {
             return;
         }
         let served_port = own
@@ -88,8 +108,12 @@ impl Collected {
             }
             self.request.is_server = clients.len() > MAX_CLIENTS;
         }
-        if served_port.is_none() && self.own_flows.len() <= MAX_SERVER_FLOWS {
-            self.own_flows.insert(flow);
+        if served_port.is_none() {
+            let nearest_ns = self.own_flows.entry(flow).or_insert(packet.stamp_ns);
+            *nearest_ns = match self.request.side {
+                Side::Before => packet.stamp_ns.max(*nearest_ns),
+                Side::After => packet.stamp_ns.min(*nearest_ns),
+            };
         }
         let bytes = &packet.bytes[..packet.bytes.len().min(self.request.snaplen)];
         let records = if served_port.is_some() {
@@ -101,11 +125,23 @@ impl Collected {
         if self.request.is_server {
             self.served = Records::default();
         }
-        if self.wants_nothing() {
-            self.own = Records::default();
-        } else if self.bytes() > self.request.room * 3 / 2 + packet.bytes.len() {
+        if self.own_flows.len() > 2 * MAX_SERVER_FLOWS {
+            self.limit_flows();
+        }
+        if self.bytes() > self.request.room * 3 / 2 + packet.bytes.len() {
             self.shrink();
         }
+    }
+
+    /// Keeps the nearest flows of a server. Any other host may yet turn out to be one, so its nearest stay counted.
+    fn limit_flows(&mut self) {
+        let mut flows = Vec::from_iter(self.own_flows.drain());
+        flows.sort_unstable_by_key(|(_, ns)| ns.abs_diff(self.request.event_ns));
+        flows.truncate(MAX_SERVER_FLOWS + 1);
+        if let Some((_, ns)) = flows.get(MAX_SERVER_FLOWS).filter(|_| self.request.is_server) {
+            self.cut_at(*ns);
+        }
+        self.own_flows.extend(flows);
     }
 
     /// Keeps the frames that are nearest to the event, as far as they have room.
@@ -118,15 +154,19 @@ impl Collected {
         }));
         sizes.sort_unstable_by_key(|(ns, _)| ns.abs_diff(self.request.event_ns));
         let mut bytes = 0;
-        let Some((ns, _)) = sizes.into_iter().find(|(_, size)| {
+        if let Some((ns, _)) = sizes.into_iter().find(|(_, size)| {
             bytes += size;
             bytes > self.request.room
-        }) else {
-            return;
-        };
+        }) {
+            self.cut_at(ns);
+        }
+    }
+
+    /// Drops the frames of this time, and those further from the event.
+    fn cut_at(&mut self, ns: u64) {
         match self.request.side {
-            Side::Before => self.kept.start = ns + 1,
-            Side::After => self.kept.end = ns,
+            Side::Before => self.kept.start = self.kept.start.max(ns + 1),
+            Side::After => self.kept.end = self.kept.end.min(ns),
         }
         for records in [&mut self.served, &mut self.own] {
             *records = Vec::from_iter(
@@ -147,6 +187,23 @@ struct Collector {
     /// The stamp of the last fragment that it has taken.
     fragment_ns: u64,
     bytes: usize,
+}
+
+impl Collector {
+    fn new(requests: Vec<Request>) -> Self {
+        let mut places = HashMap::<_, Vec<_>>::new();
+        for (place, request) in requests.iter().enumerate() {
+            places.entry(request.subject.host).or_default().push(place);
+        }
+        Self {
+            all: requests.into_iter().map(Collected::new).collect(),
+            hosts: HostFilter::of(places.keys().copied()),
+            places,
+            namer: FlowNamer::default(),
+            fragment_ns: 0,
+            bytes: 0,
+        }
+    }
 }
 
 impl Selector for Collector {
@@ -185,9 +242,9 @@ impl Selector for Collector {
                     .peer
                     .is_none_or(|wanted| wanted == peer.address)
                 {
-                    self.bytes -= collected.bytes();
+                    self.bytes -= collected.memory_bytes();
                     collected.add(packet, flow, [own, peer]);
-                    self.bytes += collected.bytes();
+                    self.bytes += collected.memory_bytes();
                     if self.namer.is_fragment {
                         self.fragment_ns = packet.stamp_ns;
                     }
@@ -195,11 +252,13 @@ impl Selector for Collector {
             }
         }
         while self.bytes > MAX_BYTES
-            && let Some(largest) = self.all.iter_mut().max_by_key(|one| one.bytes())
+            && let Some(largest) = self.all.iter_mut().max_by_key(|one| one.memory_bytes())
         {
-            self.bytes -= largest.bytes();
-            (largest.served, largest.own, largest.is_deferred) =
-                (Records::default(), Records::default(), true);
+            self.bytes -= largest.memory_bytes();
+            *largest = Collected {
+                is_deferred: true,
+                ..Collected::new(largest.request.clone())
+            };
         }
     }
 }
@@ -210,30 +269,14 @@ pub(super) fn read(
     requests: Vec<Request>,
     deadline: Instant,
 ) -> (Vec<Option<Excerpt>>, u64) {
-    let (mut places, mut from_ns, mut until_ns) = (HashMap::<_, Vec<_>>::new(), u64::MAX, 0);
-    for (place, Request { subject, period, .. }) in requests.iter().enumerate() {
-        places.entry(subject.host).or_default().push(place);
+    let (mut from_ns, mut until_ns) = (u64::MAX, 0);
+    for Request { period, .. } in &requests {
         (from_ns, until_ns) = (from_ns.min(period.start), until_ns.max(period.end));
     }
-    let all = requests.into_iter().map(|request| Collected {
-        kept: request.period.clone(),
-        request,
-        served: Records::default(),
-        own: Records::default(),
-        clients: HashMap::new(),
-        own_flows: HashSet::new(),
-        is_deferred: false,
-    });
-    let mut collector = Collector {
-        all: all.collect(),
-        hosts: HostFilter::of(places.keys().copied()),
-        places,
-        namer: FlowNamer::default(),
-        fragment_ns: 0,
-        bytes: 0,
-    };
+    let mut collector = Collector::new(requests);
     let offered = past.read_starts(&(from_ns..until_ns), &mut collector, Some(deadline));
     let excerpt = |mut collected: Collected| {
+        collected.limit_flows();
         collected.shrink();
         let Collected {
             request,
@@ -254,6 +297,7 @@ pub(super) fn read(
         (!is_deferred).then_some(Excerpt {
             request,
             records,
+            has_timed_out: kept.start < offered.unread_until_ns,
             kept,
             gaps,
         })

@@ -5,7 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use super::PlanKey;
+use super::collector::Excerpt;
 use super::plan::{Request, SubjectPlan};
+use crate::archive::disk_queries::ReadPace;
 use crate::past::PastReader;
 
 /// At this interval, each frame is read about three times.
@@ -50,6 +52,7 @@ pub(super) struct Rounds {
     /// When it began, also by the clock of the frames.
     began: Option<(Instant, u64)>,
     interval: Duration,
+    pace: ReadPace,
 }
 
 impl Rounds {
@@ -66,6 +69,10 @@ impl Rounds {
         let is_urgent = due
             .iter()
             .any(|(_, request)| request.period.start < safety.endangered_ns);
+        // Frames in danger may borrow from the pace of one interval.
+        if !self.pace.allows(if is_urgent { now + MAX_INTERVAL } else { now }) {
+            return Vec::new();
+        }
         match self.began {
             _ if due.is_empty() => {}
             Some((at, began_ns)) if now - at < self.interval && !is_urgent => {
@@ -82,6 +89,21 @@ impl Rounds {
         due.truncate(MAX_PASS_REQUESTS);
         due
     }
+
+    /// Returns the excerpts to store. What a slow disk has left unread waits for the next pass, which has less to read
+    /// unless this one has finished nothing.
+    pub fn finish_pass(
+        &mut self,
+        mut excerpts: Vec<(PlanKey, Excerpt)>,
+        read_bytes: u64,
+        now: Instant,
+    ) -> Vec<(PlanKey, Excerpt)> {
+        self.pace.count(read_bytes, now);
+        if excerpts.iter().any(|(_, excerpt)| !excerpt.has_timed_out) {
+            excerpts.retain(|(_, excerpt)| !excerpt.has_timed_out);
+        }
+        excerpts
+    }
 }
 
 #[cfg(test)]
@@ -89,15 +111,24 @@ mod tests {
     use trawl_history::archive::Records;
 
     use super::super::Subject;
-    use super::super::collector::Excerpt;
     use super::*;
 
     const SECOND: u64 = 1_000_000_000;
     const DAY: u64 = 86_400;
 
+    fn empty_excerpt(request: Request, has_timed_out: bool) -> Excerpt {
+        Excerpt {
+            kept: request.period.clone(),
+            request,
+            records: Records::default(),
+            gaps: Vec::new(),
+            has_timed_out,
+        }
+    }
+
     /// A new host alerts every ten seconds for half an hour. Returns the seconds of the passes, and the greatest age of
-    /// what they read after an alert.
-    fn passes(safe_seconds: u64) -> (Vec<u64>, u64) {
+    /// what they read after an alert. The first pass reads `first_bytes`.
+    fn passes(safe_seconds: u64, first_bytes: u64) -> (Vec<u64>, u64) {
         let (mut rounds, mut plans, began) = (Rounds::default(), BTreeMap::new(), Instant::now());
         let (mut passes, mut oldest) = (Vec::new(), 0);
         for second in 0..2800 {
@@ -114,17 +145,15 @@ mod tests {
                 reach: Duration::from_secs(DAY),
             };
             let pass = rounds.next_pass(&plans, safety, began + Duration::from_secs(second));
+            if second == 0 {
+                rounds.finish_pass(Vec::new(), first_bytes, began);
+            }
             passes.extend((!pass.is_empty()).then_some(second));
             for (key, request) in pass {
                 if request.period.start >= request.event_ns {
                     oldest = oldest.max((reached_ns - request.period.start) / SECOND);
                 }
-                let excerpt = Excerpt {
-                    kept: request.period.clone(),
-                    request,
-                    records: Records::default(),
-                    gaps: Vec::new(),
-                };
+                let excerpt = empty_excerpt(request, false);
                 plans.get_mut(&key).unwrap().add_excerpt(excerpt, &[]);
             }
         }
@@ -134,13 +163,35 @@ mod tests {
 
     #[test]
     fn first_context_is_read_at_once_and_later_ones_share_few_passes() {
-        assert_eq!(passes(DAY).0, Vec::from_iter((0..=2400).step_by(300)));
+        assert_eq!(passes(DAY, 0).0, Vec::from_iter((0..=2400).step_by(300)));
     }
 
     #[test]
     fn context_is_read_before_a_short_history_loses_it() {
         for safe_seconds in [60, 400, 700] {
-            assert!(passes(safe_seconds).1 <= safe_seconds + 1, "{safe_seconds}");
+            assert!(
+                passes(safe_seconds, 6_000_000_000).1 <= safe_seconds + 1,
+                "{safe_seconds}"
+            );
         }
+    }
+
+    #[test]
+    fn long_pass_delays_the_next_while_nothing_is_in_danger() {
+        assert_eq!(passes(DAY, 16_000_000_000).0[..2], [0, 500]);
+    }
+
+    #[test]
+    fn unread_period_is_tried_again_while_passes_finish_something() {
+        let mut plan = SubjectPlan::new(Subject::of_host([10, 0, 0, 1].into()), 60, 0);
+        plan.add_event(DAY * SECOND);
+        let stored = |timeouts: [bool; 2]| {
+            let requests = plan.due(2 * DAY * SECOND, 0).into_iter().zip(timeouts);
+            let excerpts = requests.map(|(request, is_late)| (plan.key(), empty_excerpt(request, is_late)));
+            let stored = Rounds::default().finish_pass(excerpts.collect(), 0, Instant::now());
+            Vec::from_iter(stored.iter().map(|(_, excerpt)| excerpt.has_timed_out))
+        };
+        assert_eq!(stored([true, false]), [false]);
+        assert_eq!(stored([true, true]), [true, true]);
     }
 }
