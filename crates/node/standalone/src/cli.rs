@@ -78,7 +78,7 @@ pub struct Args {
     /// Writes a frame only once if the mirror sends it twice within 5 ms
     #[arg(long)]
     pub drop_duplicates: bool,
-    /// Socket of a trawl-captured to wait for [default: /run/trawl/captured.sock if one listens there]
+    /// Socket of a separate trawl-captured, which may still be starting [default: /run/trawl/captured.sock if one listens there]
     #[arg(long, value_name = "PATH")]
     pub socket: Option<PathBuf>,
     /// Keeps its problems and last captures in this file, for trawl-notify. It is rewritten every few seconds
