@@ -7,6 +7,7 @@ use serde_json::json;
 use trawl_api::TriggerType::SuricataAlert;
 use trawl_testbed::capture_files::numbers;
 use trawl_testbed::cluster::Cluster;
+use trawl_testbed::command::shell;
 use trawl_testbed::objects;
 use trawl_testbed::policy::TestPolicy;
 use trawl_testbed::tap::TestTap;
@@ -50,14 +51,11 @@ async fn context_has_all_steps_across_an_edit_of_the_tap_and_nothing_that_it_exc
         file.display()
     );
     trawlctl(&cluster, &create).await?;
-    let (found, view) = (
-        numbers(&file)?.numbers,
-        trawlctl(&cluster, "capture view intrusion").await,
-    );
     objects::jobs(&cluster.client)
         .delete("intrusion", &Default::default())
         .await?;
-    let view = view?;
+    let found = numbers(&file)?.numbers;
+    let view = shell(&format!(r#""$TRAWLCTL" capture view {}"#, file.display())).await?;
     ensure!(found == [0, 1, 2, 3], "{found:?}");
     ensure!(view.contains("Excluded") && view.contains(&filter), "{view}");
     Ok(())
