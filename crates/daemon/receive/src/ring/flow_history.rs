@@ -31,7 +31,7 @@ const OPEN_FLOWS_SHARE: u64 = 4;
 const MAX_REDUCED: usize = 4;
 const MAX_LOSSES: usize = 4096;
 /// What the writer and the readers of a disk take for their buffers.
-const DISK_BUFFER_BYTES: u64 = 32 << 20;
+const DISK_BUFFER_BYTES: u64 = 64 << 20;
 
 /// The flow history of a tap.
 #[derive(Debug, Default)]

@@ -79,7 +79,7 @@ fn busy_queue_takes_the_memory_of_a_silent_one() {
 
 #[test]
 fn pays_for_the_buffers_of_a_disk_only_while_that_works() {
-    for (mib, on_disk_mib) in [(128, 96), (1024, 992), (16, 12)] {
+    for (mib, on_disk_mib) in [(128, 96), (1024, 960), (16, 12)] {
         let history = FlowHistory::new(mib << 20, None);
         for (is_on_disk, expected) in [(true, on_disk_mib), (false, mib)] {
             history.fit(u64::MAX, 0, is_on_disk);
