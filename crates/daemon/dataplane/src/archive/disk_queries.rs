@@ -18,9 +18,11 @@ const PASS_TIME: Duration = Duration::from_secs(9);
 const MAX_WAIT: Duration = Duration::from_secs(22);
 /// How long a ring may take to write a time.
 const WRITE_DELAY_NS: u64 = 2_500_000_000;
-/// A search of a longer period reads much of the memory. While a disk has that too, such searches share one per interval.
+/// A search of a longer period reads much of the memory. While a disk has that too, such searches wait for each other: so
+/// long for each chunk that the last one has read, which keeps them at a thousandth of a CPU.
 const SHORT_SEARCH_NS: u64 = 2_000_000_000;
-const LONG_SEARCH_INTERVAL: Duration = Duration::from_secs(1);
+const PAUSE_PER_CHUNK: Duration = Duration::from_micros(700);
+const MAX_SEARCH_PAUSE: Duration = Duration::from_secs(3);
 /// With more bytes in all followers, none waits. The archiver must keep its room for live frames.
 const MAX_WAITING_BYTES: usize = 32 << 20;
 
@@ -53,7 +55,7 @@ pub(super) struct DiskQueries {
     waiting: BTreeMap<FollowerId, (Instant, Option<FlowQuery>)>,
     began_at: Option<Instant>,
     advanced_at: Option<Instant>,
-    searched_at: Option<Instant>,
+    next_search_at: Option<Instant>,
     pace: ReadPace,
 }
 
@@ -66,7 +68,7 @@ impl DiskQueries {
             waiting: BTreeMap::new(),
             began_at: None,
             advanced_at: None,
-            searched_at: None,
+            next_search_at: None,
             pace: ReadPace::default(),
         }
     }
@@ -80,16 +82,14 @@ impl DiskQueries {
         let wanted =
             |follower: &Follower| has_disk.then(|| follower.wanted_from_disk(history_ring.is_some()))?;
         let can_wait = has_disk && max_wait.is_zero() && followers.buffered_bytes <= MAX_WAITING_BYTES;
-        let waits = can_wait
-            && self
-                .searched_at
-                .is_some_and(|at| now.at - at < LONG_SEARCH_INTERVAL);
-        if !waits {
-            self.searched_at = Some(now.at);
-        }
+        let waits = can_wait && Some(now.at) < self.next_search_at;
         let may_read =
             |period: &Range<u64>| !waits || period.end.saturating_sub(period.start) <= SHORT_SEARCH_NS;
-        for (id, query) in followers.read_flow_starts(&self.past.memory, reached_ns, may_read, wanted) {
+        let (queries, chunks) = followers.read_flow_starts(&self.past.memory, reached_ns, may_read, wanted);
+        if !waits {
+            self.next_search_at = Some(now.at + MAX_SEARCH_PAUSE.min(PAUSE_PER_CHUNK * chunks as u32));
+        }
+        for (id, query) in queries {
             self.waiting.insert(id, (now.at, Some(query)));
         }
         if !self.worker.is_busy() {

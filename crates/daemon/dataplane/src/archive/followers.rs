@@ -20,8 +20,9 @@ const MAX_FOLLOWERS: usize = 32_768;
 const MAX_PER_FLOW: usize = 32;
 /// With more bytes in all followers, none waits with its deposit.
 const MAX_WAITING_BYTES: usize = 8 << 20;
-/// How often idle followers are checked for their timeouts.
-const SWEEP_INTERVAL: Duration = Duration::from_secs(1);
+/// Idle followers are checked for their timeouts once a second, and less often if they are more than these.
+const SWEPT_PER_SECOND: usize = 1000;
+const MAX_SWEEP_SECONDS: usize = 5;
 
 #[derive(Default)]
 pub(super) struct Followers {
@@ -164,14 +165,15 @@ impl Followers {
     }
 
     /// Adds the flow history in memory to the pasts for which all queues have come far enough, if it `may_read` their
-    /// periods. Finishes those for which `wanted_from_disk` finds nothing, and returns its results for the others.
+    /// periods. Finishes those for which `wanted_from_disk` finds nothing, and returns its results for the others, with the
+    /// number of chunks that it has searched.
     pub fn read_flow_starts(
         &mut self,
         history: &FlowHistory,
         reached_ns: u64,
         may_read: impl Fn(&Range<u64>) -> bool,
         wanted_from_disk: impl Fn(&Follower) -> Option<FlowQuery>,
-    ) -> Vec<(FollowerId, FlowQuery)> {
+    ) -> (Vec<(FollowerId, FlowQuery)>, usize) {
         let due = Vec::from_iter(
             self.busy
                 .iter()
@@ -193,7 +195,7 @@ impl Followers {
                 None => follower.finish_past(FoundFlow::default()),
             }
         }
-        queries
+        (queries, starts.history.chunks.len())
     }
 
     pub fn finish_past(&mut self, id: FollowerId, disk: FoundFlow) {
@@ -205,7 +207,7 @@ impl Followers {
     /// Returns the deposits that are due, and forgets the flows that have ended.
     pub fn take_deposits(&mut self, tap: &TapState, now: Instant) -> Vec<Deposit> {
         let mut due = Vec::from_iter(std::mem::take(&mut self.busy));
-        if self.swept_at.is_none_or(|at| now - at >= SWEEP_INTERVAL) {
+        if self.swept_at.is_none_or(|at| now - at >= self.sweep_interval()) {
             self.end_surplus(tap.reached_ns);
             (self.swept_at, due) = (Some(now), self.all.keys().copied().collect());
         }
@@ -232,6 +234,15 @@ impl Followers {
             self.orders.push(ToSink::Forget(forgotten));
         }
         deposits
+    }
+
+    /// A sweep also ends the followers that are too many, which must not wait.
+    fn sweep_interval(&self) -> Duration {
+        let seconds = match self.all.len() {
+            count if count > MAX_FOLLOWERS => 1,
+            count => (count / SWEPT_PER_SECOND).clamp(1, MAX_SWEEP_SECONDS),
+        };
+        Duration::from_secs(seconds as u64)
     }
 
     /// Ends the flows of the noisiest rules that have been silent longest, if there are too many.

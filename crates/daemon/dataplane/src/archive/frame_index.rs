@@ -204,7 +204,19 @@ impl FrameIndex {
             let place = (first - self.frames.start) as usize;
             let page = &self.pages[place / PAGE_FRAMES];
             let entries = &page.entries[place % PAGE_FRAMES..];
-            if filter.is_none_or(|filter| filter.intersects(&page.tags)) {
+            if let Some(filter) = filter.filter(|_| page.outer.is_empty()) {
+                let length = entries.len().min((end - first) as usize);
+                let candidates = if filter.intersects(&page.tags) {
+                    &entries[..length]
+                } else {
+                    &[]
+                };
+                for (offset, entry) in candidates.iter().enumerate() {
+                    if filter.may_have(*entry) {
+                        each(first + offset as u64, FlowTag::of(*entry), *entry as u16);
+                    }
+                }
+            } else if filter.is_none_or(|filter| filter.intersects(&page.tags)) {
                 let mut outer = page.outer[page.outer_from(place % PAGE_FRAMES)..]
                     .iter()
                     .peekable();

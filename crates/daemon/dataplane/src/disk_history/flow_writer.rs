@@ -2,6 +2,7 @@
 
 use std::io;
 use std::ops::Range;
+use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, Sender, TryRecvError, channel};
 use std::thread::JoinHandle;
@@ -16,6 +17,8 @@ use crate::ring::flow_history::{FlowHistory, Unwritten};
 
 /// How often it takes new frames.
 pub(crate) const INTERVAL: Duration = Duration::from_millis(250);
+/// The memory of so many runs is used again.
+const REUSED_RUNS: usize = 4;
 
 /// When this is dropped, the thread writes what is complete, and ends.
 pub(crate) struct FlowWriterHandle {
@@ -48,6 +51,7 @@ impl FlowWriterHandle {
                     flows: &flows,
                     ring: &ring,
                     until_ns: None,
+                    latest_runs: Vec::new(),
                 };
                 writer.run(&woken, interval);
             })?;
@@ -74,13 +78,14 @@ impl FlowWriterHandle {
 }
 
 struct FlowWriter<'a> {
-    writer: Writer<'a>,
+    writer: Writer<'a, Rc<Run>>,
     limits: RunLimits,
     flows: &'a FlowHistory,
     ring: &'a DiskRing,
     opened_ns: u64,
     /// It has taken the frames before this time. `None` before the first ones.
     until_ns: Option<u64>,
+    latest_runs: Vec<Rc<Run>>,
 }
 
 impl FlowWriter<'_> {
@@ -135,13 +140,13 @@ impl FlowWriter<'_> {
             self.skip(period.clone(), Shortfall::DailyLimit);
         }
         records.sort_by_key(|record| record.frame.stamp_ns);
-        let mut runs = Vec::<Box<Run>>::new();
+        let mut runs = Vec::<Run>::new();
         for record in records {
             if runs
                 .last()
                 .is_none_or(|run| run.bytes() >= self.limits.bytes || run.frames() >= Run::FULL_FRAMES)
             {
-                runs.push(Box::default());
+                runs.push(self.empty_run());
             }
             if let Some(run) = runs.last_mut() {
                 run.add_flow_start(&record.frame.packet(usize::MAX), record.marks_bulk);
@@ -151,11 +156,21 @@ impl FlowWriter<'_> {
         drop(chunks);
         for mut run in runs {
             run.end_piece();
+            let run = Rc::new(run);
+            self.latest_runs.truncate(REUSED_RUNS - 1);
+            self.latest_runs.insert(0, Rc::clone(&run));
             self.writer.add(0, run);
             while self.writer.write_next() {}
         }
         self.writer.complete_until(0, period.end);
         while self.writer.write_next() {}
+    }
+
+    fn empty_run(&mut self) -> Run {
+        let mut written = self.latest_runs.extract_if(.., |run| Rc::strong_count(run) == 1);
+        let mut run = written.next().and_then(Rc::into_inner).unwrap_or_default();
+        run.begin(0);
+        run
     }
 
     fn skip(&mut self, period: Range<u64>, cause: Shortfall) {
