@@ -18,6 +18,9 @@ const MAX_DATAGRAMS: usize = 128;
 /// A first fragment with less payload may end before the headers of a packet that it carries.
 const REVEALING_BYTES: usize = 128;
 
+/// The MAC addresses of a frame, and up to two tags.
+type Link = [u8; MAC_ADDRESSES + 8];
+
 /// Why a text cannot be an exclusion. `Display` does not repeat the text.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ExclusionError {
@@ -37,7 +40,7 @@ pub struct Exclusion {
     /// A filter with `vlan` sees the tags, so its other tests must also be tried without them.
     tests_vlan: bool,
     /// Whether each of the recent first fragments was excluded, the oldest first.
-    first_fragments: VecDeque<(Datagram, bool)>,
+    first_fragments: VecDeque<(Datagram, Link, bool)>,
     bare_frame: Vec<u8>,
 }
 
@@ -110,14 +113,16 @@ impl Exclusion {
                 // Without its first fragment, nothing shows whether it is part of a tunnel or an ICMP error.
                 Some(later) => {
                     is_excluded = self
-                        .verdict_on(later.datagram)
+                        .verdict_on(later.datagram, link_of(frame))
                         .unwrap_or(is_excluded || packet.protocol() != Some(TCP));
                 }
                 None => {}
             }
         }
         if has_first_fragment {
-            Fragment::visit(frame, |fragment| self.remember(fragment, is_excluded));
+            Fragment::visit(frame, |fragment| {
+                self.remember(fragment, link_of(frame), is_excluded);
+            });
         }
         is_excluded
     }
@@ -132,24 +137,35 @@ impl Exclusion {
         self.filter.matches(&self.bare_frame, wire_length)
     }
 
-    /// A mirror may show a datagram twice, as before and after a router. One excluded copy counts for all.
-    fn verdict_on(&self, datagram: Datagram) -> Option<bool> {
-        let known = self.first_fragments.iter();
-        known
-            .filter(|(first, _)| *first == datagram)
-            .map(|(_, verdict)| *verdict)
-            .max()
+    /// A mirror may show a datagram twice, as before and after a router. Without a first fragment on the same link, one
+    /// excluded copy counts for all.
+    fn verdict_on(&self, datagram: Datagram, link: Link) -> Option<bool> {
+        let copies = || {
+            self.first_fragments
+                .iter()
+                .filter(|(first, ..)| *first == datagram)
+        };
+        let own = copies().rfind(|(_, other, _)| *other == link);
+        let first = own.or_else(|| copies().find(|(.., is_excluded)| *is_excluded));
+        first.map(|(.., is_excluded)| *is_excluded)
     }
 
-    fn remember(&mut self, fragment: Fragment, is_excluded: bool) {
+    fn remember(&mut self, fragment: Fragment, link: Link, is_excluded: bool) {
         if !fragment.is_first {
             return;
         }
         if self.first_fragments.len() == MAX_DATAGRAMS {
             self.first_fragments.pop_front();
         }
-        self.first_fragments.push_back((fragment.datagram, is_excluded));
+        self.first_fragments
+            .push_back((fragment.datagram, link, is_excluded));
     }
+}
+
+fn link_of(frame: &[u8]) -> Link {
+    let tags = FrameStart::of(frame).map_or(0, |start| start.tags);
+    let header = &frame[..frame.len().min(MAC_ADDRESSES + 4 * tags)];
+    std::array::from_fn(|place| header.get(place).copied().unwrap_or(0))
 }
 
 /// Whether a first fragment may end too early to show what its datagram carries.

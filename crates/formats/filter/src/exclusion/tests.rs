@@ -63,8 +63,19 @@ fn later_fragment_follows_its_first_and_is_excluded_without_one() {
 fn copy_of_a_datagram_in_another_vlan_lets_no_excluded_fragment_through() {
     let [first, later] = fragments(&udp(445).frame());
     let tagged = |frame: &[u8], id| [&frame[..12], &[0x81, 0, 0, id], &frame[12..]].concat();
-    let frames = [tagged(&first, 20), tagged(&first, 10), tagged(&later, 20)];
-    assert_eq!(verdicts("vlan 20", &frames), [true, false, true]);
+    let frames = [
+        tagged(&first, 20),
+        tagged(&first, 10),
+        tagged(&later, 20),
+        tagged(&later, 10),
+    ];
+    assert_eq!(verdicts("vlan 20", &frames), [true, false, true, false]);
+}
+
+#[test]
+fn datagram_with_the_id_of_an_excluded_one_has_its_own_verdict() {
+    let frames = [445, 53].map(|port| fragments(&udp(port).frame())).concat();
+    assert_eq!(verdicts("port 445", &frames), [true, true, false, false]);
 }
 
 #[test]
