@@ -1,25 +1,20 @@
 //! Tells which frames must never be recorded. Unlike a [`Selection`](crate::Selection), it leaves a frame out when in doubt.
 
+mod fragments;
 #[cfg(test)]
 mod tests;
 
-use std::collections::VecDeque;
-
 use crate::decode::{Packet, Packets, Problem, problem};
 use crate::view::{FrameStart, IP4, TCP};
-use crate::{Datagram, Filter, FilterError, Fragment, Layer, Options, Warning, compile_with};
+use crate::{Filter, FilterError, Fragment, Layer, Options, Warning, compile_with};
+use fragments::FirstFragments;
 
 const ICMP: u8 = 1;
 const AH: u8 = 51;
 const ICMP6: u8 = 58;
 const MAC_ADDRESSES: usize = 12;
-/// The fragments of a datagram follow each other closely, so few are remembered.
-const MAX_DATAGRAMS: usize = 128;
 /// A first fragment with less payload may end before the headers of a packet that it carries.
 const REVEALING_BYTES: usize = 128;
-
-/// The MAC addresses of a frame, and up to two tags.
-type Link = [u8; MAC_ADDRESSES + 8];
 
 /// Why a text cannot be an exclusion. `Display` does not repeat the text.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -39,8 +34,7 @@ pub struct Exclusion {
     filter: Filter,
     /// A filter with `vlan` sees the tags, so its other tests must also be tried without them.
     tests_vlan: bool,
-    /// Whether each of the recent first fragments was excluded, the oldest first.
-    first_fragments: VecDeque<(Datagram, Link, bool)>,
+    first_fragments: FirstFragments,
     bare_frame: Vec<u8>,
 }
 
@@ -68,7 +62,7 @@ impl Exclusion {
             text: text.trim().into(),
             tests_vlan: !is_negated && compiled.normalized.contains("vlan"),
             filter: compiled.filter,
-            first_fragments: VecDeque::new(),
+            first_fragments: FirstFragments::default(),
             bare_frame: Vec::new(),
         }))
     }
@@ -95,7 +89,7 @@ impl Exclusion {
 
     fn excludes_decoded(&mut self, frame: &[u8], wire_length: u32, mut is_excluded: bool) -> bool {
         let mut has_first_fragment = false;
-        for packet in Packets::of(frame) {
+        for (depth, packet) in Packets::of(frame).enumerate() {
             let authenticated = without_authentication(&packet);
             let hidden = [
                 self.tests_vlan.then(|| packet.network()),
@@ -111,18 +105,16 @@ impl Exclusion {
                     is_excluded = is_excluded || may_hide_packet(&packet, wire_length);
                 }
                 // Without its first fragment, nothing shows whether it is part of a tunnel or an ICMP error.
-                Some(later) => {
-                    is_excluded = self
-                        .verdict_on(later.datagram, link_of(frame))
+                Some(_) => {
+                    is_excluded = (packet.fragment_part())
+                        .and_then(|later| self.first_fragments.verdict_on(&later, frame, depth))
                         .unwrap_or(is_excluded || packet.protocol() != Some(TCP));
                 }
                 None => {}
             }
         }
         if has_first_fragment {
-            Fragment::visit(frame, |fragment| {
-                self.remember(fragment, link_of(frame), is_excluded);
-            });
+            self.first_fragments.remember(frame, is_excluded);
         }
         is_excluded
     }
@@ -136,36 +128,6 @@ impl Exclusion {
         self.bare_frame.extend(network);
         self.filter.matches(&self.bare_frame, wire_length)
     }
-
-    /// A mirror may show a datagram twice, as before and after a router. Without a first fragment on the same link, one
-    /// excluded copy counts for all.
-    fn verdict_on(&self, datagram: Datagram, link: Link) -> Option<bool> {
-        let copies = || {
-            self.first_fragments
-                .iter()
-                .filter(|(first, ..)| *first == datagram)
-        };
-        let own = copies().rfind(|(_, other, _)| *other == link);
-        let first = own.or_else(|| copies().find(|(.., is_excluded)| *is_excluded));
-        first.map(|(.., is_excluded)| *is_excluded)
-    }
-
-    fn remember(&mut self, fragment: Fragment, link: Link, is_excluded: bool) {
-        if !fragment.is_first {
-            return;
-        }
-        if self.first_fragments.len() == MAX_DATAGRAMS {
-            self.first_fragments.pop_front();
-        }
-        self.first_fragments
-            .push_back((fragment.datagram, link, is_excluded));
-    }
-}
-
-fn link_of(frame: &[u8]) -> Link {
-    let tags = FrameStart::of(frame).map_or(0, |start| start.tags);
-    let header = &frame[..frame.len().min(MAC_ADDRESSES + 4 * tags)];
-    std::array::from_fn(|place| header.get(place).copied().unwrap_or(0))
 }
 
 /// Whether a first fragment may end too early to show what its datagram carries.

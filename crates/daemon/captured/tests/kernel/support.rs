@@ -18,7 +18,7 @@ pub use client::{
     Running, attach, both_sources, capture, feed, mirror, node, refusal, start, status_of, tap, wait_for,
     wait_for_frames,
 };
-pub use frame::{frame, frame_of_flow, number_of, tagged};
+pub use frame::{frame, frame_of_flow, number_of};
 pub use host::{
     Daemon, PROGRAM, TestHost, detach_program, has_packet_ring, program_of, receive_thread_sleeps,
     receive_thread_status, status_bytes, xdp_programs,
@@ -28,6 +28,7 @@ pub use manifest::{shipped, shipped_cpu, shipped_mebibytes};
 pub use mount::Mount;
 pub use recording::Recording;
 pub use traffic::{Load, Random, Traffic, length_of};
+pub use trawl_fixtures::encapsulations::tagged;
 pub use trawl_fixtures::wait::{self, Wait, blocking};
 pub use trawl_traffic::test_support::{FAR, NEAR, run};
 pub use user::{as_user, host_for_users};

@@ -12,6 +12,7 @@ use trawl_dataplane::ring::history::{Position, QueueHistory, VisitTotals};
 use trawl_dataplane::ring::queue::{Frame, Losses, ReceivedTotals};
 use trawl_dataplane::ring::{Guard, OpenRings, Ring, RingOptions, tpacket, xdp};
 use trawl_dataplane::{Engine, History, MirrorInterface, NodeInterface, OpenError};
+pub use trawl_fixtures::encapsulations::tagged;
 pub use trawl_fixtures::wait::blocking;
 use trawl_traffic::sender::packet::PacketSender;
 pub use trawl_traffic::test_support::{FAR, NEAR, NetworkNamespace, run};
@@ -195,10 +196,6 @@ pub fn datagram(number: u32) -> Vec<u8> {
 /// The number in such a datagram.
 pub fn payload_number(frame: &[u8]) -> u32 {
     u32::from_be_bytes(*frame[42..].first_chunk().unwrap())
-}
-
-pub fn tagged(frame: &[u8], vlan: u16) -> Vec<u8> {
-    [&frame[..12], &[0x81, 0], &vlan.to_be_bytes(), &frame[12..]].concat()
 }
 
 /// A received frame.

@@ -1,4 +1,4 @@
-use trawl_fixtures::encapsulations::{cases, fragments};
+use trawl_fixtures::encapsulations::{cases, fragments, tagged};
 
 use super::*;
 use crate::test_support::Shape;
@@ -62,7 +62,6 @@ fn later_fragment_follows_its_first_and_is_excluded_without_one() {
 #[test]
 fn copy_of_a_datagram_in_another_vlan_lets_no_excluded_fragment_through() {
     let [first, later] = fragments(&udp(445).frame());
-    let tagged = |frame: &[u8], id| [&frame[..12], &[0x81, 0, 0, id], &frame[12..]].concat();
     let frames = [
         tagged(&first, 20),
         tagged(&first, 10),
@@ -70,6 +69,24 @@ fn copy_of_a_datagram_in_another_vlan_lets_no_excluded_fragment_through() {
         tagged(&later, 10),
     ];
     assert_eq!(verdicts("vlan 20", &frames), [true, false, true, false]);
+}
+
+#[test]
+fn copy_of_a_datagram_in_another_tunnel_lets_no_excluded_fragment_through() {
+    let [first, later] = fragments(&udp(445).frame());
+    let through = |end: u8, key: u8, frame: &[u8]| {
+        let mut outer = ip4(47, 0, &[&[0x20, 0, 0x65, 0x58, 0, 0, 0, key][..], frame].concat());
+        outer[29] = end;
+        outer
+    };
+    let copies = |wrap: &dyn Fn(u8, &[u8]) -> Vec<u8>| {
+        [(20, &first), (10, &first), (20, &later), (10, &later)].map(|(id, frame)| wrap(id, frame))
+    };
+    let by_end = copies(&|end, frame| through(end, 1, frame));
+    assert_eq!(verdicts("host 203.0.113.20", &by_end), [true, false, true, false]);
+    // Copies that differ only in a key cannot be told apart.
+    let by_key = copies(&|key, frame| through(1, key, frame));
+    assert_eq!(verdicts("ip[24:4] = 20", &by_key), [true, false, true, true]);
 }
 
 #[test]

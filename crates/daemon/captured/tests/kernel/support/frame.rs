@@ -27,11 +27,6 @@ pub fn frame_of_flow(number: u32) -> Vec<u8> {
     frame(number, (number % 97) as u16 + 1000, 100)
 }
 
-/// The same frame with a VLAN tag.
-pub fn tagged(frame: &[u8], vlan: u16) -> Vec<u8> {
-    [&frame[..12], &[0x81, 0], &vlan.to_be_bytes(), &frame[12..]].concat()
-}
-
 /// The number in a captured [`frame`].
 pub fn number_of(packet: &Packet) -> u32 {
     u32::from_be_bytes(*packet.bytes[42..].first_chunk().unwrap())
