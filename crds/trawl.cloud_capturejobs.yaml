@@ -701,7 +701,7 @@ spec:
             type: object
             x-kubernetes-validations:
             - fieldPath: .filter
-              message: "must be at most 1024 bytes: name networks instead of many hosts, or use several captures"
+              message: "must be at most 1024 bytes: name networks instead of many hosts"
               rule: "!has(self.filter) || size(bytes(self.filter)) <= 1024"
             - fieldPath: .filter
               message: "must be printable ASCII on one line: no tabs, no line breaks, no other characters"

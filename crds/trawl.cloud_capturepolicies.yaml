@@ -121,7 +121,7 @@ spec:
                 type: object
                 x-kubernetes-validations:
                 - fieldPath: .filterTemplate
-                  message: "must be at most 1024 bytes: name networks instead of many hosts, or use several captures"
+                  message: "must be at most 1024 bytes: name networks instead of many hosts"
                   rule: "!has(self.filterTemplate) || size(bytes(self.filterTemplate)) <= 1024"
                 - fieldPath: .filterTemplate
                   message: "must be printable ASCII on one line: no tabs, no line breaks, no other characters"

@@ -384,7 +384,7 @@ spec:
                       message: "must have requests.memory no greater than limits.memory: lower the request or raise the limit"
                       rule: "!self.enabled || !has(self.resources) || !(has(self.resources.requests) && 'memory' in self.resources.requests && has(self.resources.limits) && 'memory' in self.resources.limits) || !isQuantity(string(self.resources.requests['memory'])) || !isQuantity(string(self.resources.limits['memory'])) || quantity(string(self.resources.requests['memory'])).compareTo(quantity(string(self.resources.limits['memory']))) <= 0"
                     - fieldPath: .filter
-                      message: "must be at most 1024 bytes: name networks instead of many hosts, or use several captures"
+                      message: "must be at most 1024 bytes: name networks instead of many hosts"
                       rule: "!has(self.filter) || size(bytes(self.filter)) <= 1024"
                     - fieldPath: .filter
                       message: "must be printable ASCII on one line: no tabs, no line breaks, no other characters"
@@ -626,7 +626,7 @@ spec:
                       message: "must have requests.memory no greater than limits.memory: lower the request or raise the limit"
                       rule: "!self.enabled || !has(self.resources) || !(has(self.resources.requests) && 'memory' in self.resources.requests && has(self.resources.limits) && 'memory' in self.resources.limits) || !isQuantity(string(self.resources.requests['memory'])) || !isQuantity(string(self.resources.limits['memory'])) || quantity(string(self.resources.requests['memory'])).compareTo(quantity(string(self.resources.limits['memory']))) <= 0"
                     - fieldPath: .filter
-                      message: "must be at most 1024 bytes: name networks instead of many hosts, or use several captures"
+                      message: "must be at most 1024 bytes: name networks instead of many hosts"
                       rule: "!has(self.filter) || size(bytes(self.filter)) <= 1024"
                     - fieldPath: .filter
                       message: "must be printable ASCII on one line: no tabs, no line breaks, no other characters"
@@ -908,7 +908,7 @@ spec:
             type: object
             x-kubernetes-validations:
             - fieldPath: .neverRecord
-              message: "must be at most 1024 bytes: name networks instead of many hosts, or use several captures"
+              message: "must be at most 1024 bytes: name networks instead of many hosts"
               rule: "!has(self.neverRecord) || size(bytes(self.neverRecord)) <= 1024"
             - fieldPath: .neverRecord
               message: "must be printable ASCII on one line: no tabs, no line breaks, no other characters"

@@ -100,7 +100,7 @@ pub fn eve_type() -> String {
 
 pub fn filter_size() -> String {
     format!(
-        "must be at most {} bytes: name networks instead of many hosts, or use several captures",
+        "must be at most {} bytes: name networks instead of many hosts",
         limits::MAX_FILTER
     )
 }

@@ -74,8 +74,8 @@ fn a_problem_names_field_and_limit_but_never_the_value() {
     let problems = validate(&object).expect("parses");
     assert_eq!(
         crate::validation::summary(&problems),
-        "spec.filter: has 1034 bytes, but must be at most 1024 bytes: name networks instead of many hosts, or use \
-         several captures; spec.maxSize: is 2Gi, but must be a whole number of bytes from 1Mi to 1Gi, such as 50Mi, \
+        "spec.filter: has 1034 bytes, but must be at most 1024 bytes: name networks instead of many hosts; \
+         spec.maxSize: is 2Gi, but must be a whole number of bytes from 1Mi to 1Gi, such as 50Mi, \
          1Gi or 52428800"
     );
 }
