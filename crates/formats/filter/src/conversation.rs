@@ -198,7 +198,7 @@ impl<'a> Conversation<'a> {
 
     /// Hashes the addresses, ports and protocol.
     #[must_use]
-    #[inline]
+    #[inline(always)]
     pub fn hash(&self, seed: [u64; 2]) -> ConversationHash {
         let mix = |a: u64, b: u64| {
             let product = u128::from(a ^ seed[0]) * u128::from(b ^ seed[1]);

@@ -184,7 +184,7 @@ impl FlowTable {
 
     /// Reads the headers of a frame.
     #[must_use]
-    #[inline]
+    #[inline(always)]
     pub fn decode(&self, frame: &[u8], wire_length: u32, stamp_ns: u64) -> FlowPacket {
         let conversation = Conversation::of(frame);
         let ConversationHash { value, direction } = conversation.hash(self.seed);
@@ -236,7 +236,7 @@ impl FlowTable {
     }
 
     /// Counts a frame for its flow. `number` is its number among the frames of the queue.
-    #[inline]
+    #[inline(always)]
     pub fn track(&mut self, packet: &FlowPacket, number: u64) -> TrackedFrame {
         let index = self.index(packet.hash);
         let FlowSet(set) = &self.sets[index];

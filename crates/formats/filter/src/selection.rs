@@ -120,7 +120,7 @@ impl Selection {
 
 /// Whether an IP header of a frame may be that of a fragment. Other frames are judged by the filter alone. Without
 /// `tunnels`, only the outermost header counts.
-#[inline]
+#[inline(always)]
 pub(crate) fn is_fragment(frame: &[u8], tunnels: bool, tunnel_ports: &[u16]) -> bool {
     let Some(start) = FrameStart::of(frame) else {
         return false;

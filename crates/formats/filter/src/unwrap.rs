@@ -54,7 +54,7 @@ pub struct TzspUnwrapper {
 impl TzspUnwrapper {
     /// Whether [`Self::push`] may change a frame. Other frames need not be pushed.
     #[must_use]
-    #[inline]
+    #[inline(always)]
     pub fn may_change(frame: &[u8]) -> bool {
         let Some(start) = FrameStart::of(frame) else {
             return false;

@@ -31,7 +31,7 @@ pub(super) fn of(packet: &Packet<'_>, tunnel_port: Option<u16>) -> Option<(Heade
 
 /// Whether a frame may have a packet that its first headers do not show; `false` is certain. `tunnel_ports` count
 /// beside the ports of the process.
-#[inline]
+#[inline(always)]
 pub(crate) fn may_carry_packet(frame: &[u8], start: &FrameStart<'_>, tunnel_ports: &[u16]) -> bool {
     let ip6 = start.payload == IP6;
     if !ip6 && start.payload != IP4 {

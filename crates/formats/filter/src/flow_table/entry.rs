@@ -114,7 +114,7 @@ impl Entry {
     }
 
     /// Counts a frame. A frame of another flow takes the entry over.
-    #[inline]
+    #[inline(always)]
     pub fn add(&mut self, packet: &FlowPacket) -> CountedFrame {
         let tcp = packet.segment.and_then(|segment| segment.tcp);
         let (flags, direction) = (tcp.map_or(0, |tcp| tcp.flags), usize::from(packet.direction & 1));
