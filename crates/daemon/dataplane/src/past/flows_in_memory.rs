@@ -31,14 +31,19 @@ impl FlowsInMemory {
         }
         starts.history = history.pin(whole_second(from_ns).start, until_ns);
         let filter = TagFilter::of(&starts.places);
-        for (place, (_, chunk)) in starts.history.chunks.iter().enumerate() {
-            for hash in chunk.hashes().filter(|hash| filter.may_have(*hash)) {
-                if let Some(own) = starts.places.get_mut(&FlowTag::of(hash))
+        let chunks = &starts.history.chunks;
+        for (place, (_, chunk)) in chunks.iter().enumerate() {
+            if let Some((_, next)) = chunks.get(place + 1) {
+                next.prefetch_hashes();
+            }
+            chunk.visit_hashes(|hash| {
+                if filter.may_have(hash)
+                    && let Some(own) = starts.places.get_mut(&FlowTag::of(hash))
                     && own.last() != Some(&place)
                 {
                     own.push(place);
                 }
-            }
+            });
         }
         starts
     }

@@ -30,8 +30,8 @@ const OPEN_FLOWS_SHARE: u64 = 4;
 /// Chunks that are reduced at a time. After the budget has shrunk, all of them would hold up the receive thread.
 const MAX_REDUCED: usize = 4;
 const MAX_LOSSES: usize = 4096;
-/// What the writer and the readers of a disk take for their buffers.
-const DISK_BUFFER_BYTES: u64 = 64 << 20;
+/// What it leaves to the writer and the readers of a disk, and to the flows that only the disk has.
+const DISK_BUFFER_BYTES: u64 = 128 << 20;
 
 /// The flow history of a tap.
 #[derive(Debug, Default)]
@@ -208,7 +208,8 @@ impl FlowHistory {
     }
 
     /// Reduces the next chunks of a queue that have given way to the frames of the flows that are open, or were.
-    pub fn retain_open_flows(&self, queue: usize, is_open: impl Fn(u64) -> bool) {
+    /// Leaves the memory of one in `empty`, since reusing that is much cheaper than allocating it.
+    pub fn retain_open_flows(&self, queue: usize, empty: &mut Chunk, is_open: impl Fn(u64) -> bool) {
         let is_done = |chunk: &Arc<Chunk>| chunk.has_only_open_flows;
         for _ in 0..MAX_REDUCED {
             let state = self.state.lock();
@@ -236,6 +237,11 @@ impl FlowHistory {
                     tier.bytes += part.size();
                     chunks[place] = Arc::new(part);
                 }
+            }
+            if let Some(unused) = Arc::into_inner(whole).and_then(Chunk::emptied)
+                && empty.is_empty()
+            {
+                *empty = unused;
             }
         }
     }
@@ -294,7 +300,7 @@ impl FlowHistory {
 
     /// Returns whether it has freed memory.
     fn fit(&self, free_bytes: u64, kept_free: u64, continues_on_disk: bool) -> bool {
-        let buffer_bytes = u64::from(continues_on_disk) * DISK_BUFFER_BYTES.min(self.max_bytes / 4);
+        let buffer_bytes = u64::from(continues_on_disk) * DISK_BUFFER_BYTES.min(self.max_bytes / 2);
         let mut state = self.state.lock();
         let before = state.used_bytes();
         state.budget_bytes = before

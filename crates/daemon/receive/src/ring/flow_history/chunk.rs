@@ -2,10 +2,14 @@
 
 use std::ops::Range;
 
+use crate::ring::prefetch::prefetch_bytes;
 use crate::ring::queue::Frame;
 
 /// A chunk is passed on when it has so many bytes.
 const FULL_BYTES: usize = 60 << 10;
+/// The room of a new chunk.
+const CAPACITY: usize = FULL_BYTES + (2 << 10);
+const MIN_HASHES: usize = FULL_BYTES / 256;
 /// Stamp, length on the wire, and length with flag.
 const HEADER_BYTES: usize = 16;
 const BULK_FLAG: u32 = 1 << 31;
@@ -55,8 +59,8 @@ impl Chunk {
         }: &Record<'_>,
     ) {
         if self.bytes.is_empty() {
-            self.bytes.reserve(FULL_BYTES + (2 << 10));
-            self.hashes.reserve(FULL_BYTES / 256);
+            self.bytes.reserve(CAPACITY);
+            self.hashes.reserve(MIN_HASHES);
             self.first_ns = frame.stamp_ns;
         }
         self.last_ns = frame.stamp_ns;
@@ -104,13 +108,17 @@ impl Chunk {
             .map_while(move |(own, hash)| (*own == place).then_some(*hash))
     }
 
-    /// Of all its flows and tunnels.
+    /// Passes the hashes of all its flows and tunnels to `each`.
     #[inline]
-    pub fn hashes(&self) -> impl Iterator<Item = u64> {
-        self.hashes
-            .iter()
-            .chain(self.outer_hashes.iter().map(|(_, hash)| hash))
-            .copied()
+    pub fn visit_hashes(&self, mut each: impl FnMut(u64)) {
+        self.hashes.iter().for_each(|hash| each(*hash));
+        self.outer_hashes.iter().for_each(|(_, hash)| each(*hash));
+    }
+
+    /// Starts loading its hashes.
+    #[inline]
+    pub fn prefetch_hashes(&self) {
+        prefetch_bytes(self.hashes.as_ptr().cast(), size_of_val(&self.hashes[..]));
     }
 
     pub fn is_empty(&self) -> bool {
@@ -135,6 +143,21 @@ impl Chunk {
             (self.bytes, self.hashes) = (self.bytes.clone(), self.hashes.clone());
         }
         self
+    }
+
+    /// Keeps only its memory. `None` unless that suits a full chunk, so that a burst does not enlarge all later ones.
+    pub(super) fn emptied(mut self) -> Option<Self> {
+        if self.bytes.capacity() != CAPACITY || self.hashes.capacity() > 2 * self.hashes.len().max(MIN_HASHES)
+        {
+            return None;
+        }
+        self.bytes.clear();
+        self.hashes.clear();
+        Some(Self {
+            bytes: self.bytes,
+            hashes: self.hashes,
+            ..Self::default()
+        })
     }
 
     pub(super) fn of_open_flows(&self, mut is_open: impl FnMut(u64) -> bool) -> Self {

@@ -22,7 +22,7 @@ fn fill(history: &FlowHistory, queue: usize, stamps: std::ops::Range<u64>) {
         }
         history.add(queue, chunk);
         history.complete_until(queue, stamp_ns + 1);
-        history.retain_open_flows(queue, |hash| hash == OPEN_FLOW);
+        history.retain_open_flows(queue, &mut Chunk::default(), |hash| hash == OPEN_FLOW);
     }
 }
 
@@ -40,6 +40,36 @@ fn stamps(history: &FlowHistory, hash: u64) -> Vec<u64> {
         }
     }
     stamps
+}
+
+#[test]
+fn chunk_in_reused_memory_has_only_its_own_frames() {
+    let history = FlowHistory::new(BUDGET, None);
+    let (queue, mut chunk, mut reused) = (history.add_queue(1), Chunk::default(), 0);
+    for stamp_ns in 1..5000 {
+        let hash = OPEN_FLOW + stamp_ns % 100;
+        let frame = Frame {
+            bytes: &[hash as u8; 1000],
+            wire_length: 1000,
+            stamp_ns,
+            unfinished_checksum: false,
+        };
+        chunk.push(&Record {
+            hash,
+            frame,
+            marks_bulk: false,
+        });
+        if chunk.is_full() || stamp_ns == 4999 {
+            history.add(queue, std::mem::take(&mut chunk));
+            history.retain_open_flows(queue, &mut chunk, |hash| hash == OPEN_FLOW);
+            reused += usize::from(chunk.size() > Chunk::default().size());
+        }
+    }
+    assert!(reused > 50, "{reused}");
+    assert_eq!(
+        stamps(&history, OPEN_FLOW),
+        Vec::from_iter((100..5000).step_by(100))
+    );
 }
 
 #[test]
@@ -79,7 +109,7 @@ fn busy_queue_takes_the_memory_of_a_silent_one() {
 
 #[test]
 fn pays_for_the_buffers_of_a_disk_only_while_that_works() {
-    for (mib, on_disk_mib) in [(128, 96), (1024, 960), (16, 12)] {
+    for (mib, on_disk_mib) in [(128, 64), (1024, 896), (16, 8)] {
         let history = FlowHistory::new(mib << 20, None);
         for (is_on_disk, expected) in [(true, on_disk_mib), (false, mib)] {
             history.fit(u64::MAX, 0, is_on_disk);
