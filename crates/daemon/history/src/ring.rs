@@ -128,6 +128,17 @@ impl State {
     pub fn bytes(&self) -> u64 {
         self.segments.iter().map(|segment| segment.bytes).sum()
     }
+
+    /// Keeps the newest that have room.
+    pub fn limit_cached_indexes(&mut self, max_bytes: u64) {
+        let mut bytes = 0;
+        for segment in self.segments.iter_mut().rev() {
+            bytes += segment.cached.as_ref().map_or(0, |cached| cached.bytes);
+            if bytes > max_bytes && segment.cached.is_some() {
+                Arc::make_mut(segment).cached = None;
+            }
+        }
+    }
 }
 
 impl DiskRing {

@@ -8,7 +8,7 @@ use std::time::Instant;
 use trawl_filter::{Filter, IndexKey};
 
 use crate::block::{Contents, Packet, records};
-use crate::bloom::{self, Bloom};
+use crate::bloom;
 use crate::envelope::Kind;
 use crate::loss::{Loss, Stage};
 use crate::pages::Pages;
@@ -16,23 +16,24 @@ use crate::snapshot::{Piece, Snapshot};
 
 /// The index of a block or segment. It may have keys that no frame has.
 #[derive(Clone, Copy, Debug)]
-pub struct Keys<'a>(&'a Bloom);
+pub struct Keys<'a>(&'a Contents);
 
 impl Keys<'_> {
     #[must_use]
     pub fn has(self, key: IndexKey) -> bool {
-        self.0.contains(bloom::hash(key))
+        self.0.keys.contains(bloom::hash(key))
     }
 
     #[must_use]
     pub fn may_match(self, filter: &Filter) -> bool {
-        self.0.may_match(filter)
+        self.0.keys.may_match(filter)
     }
 
     /// Whether it lacks the keys inside some tunnels, because another release or daemon wrote it.
     #[must_use]
     pub fn hides_tunnels(self) -> bool {
-        self.0.hides_tunnels(true)
+        // Every writer of sections indexes all encapsulations, which saves the search for its markers.
+        self.0.keys.hides_tunnels(!self.0.extension.has_sections)
     }
 }
 
@@ -116,7 +117,7 @@ impl Snapshot {
         let mut buffer = Pages::default();
         for piece in self.pieces(window) {
             let summary = &piece.segment.summary;
-            if selector.may_match(&piece.period, Keys(&summary.contents.keys)) || summary.has_gaps {
+            if selector.may_match(&piece.period, Keys(&summary.contents)) || summary.has_gaps {
                 self.scan_piece(&piece, selector, deadline, &mut buffer, &mut scan);
             } else {
                 scan.cover(&summary.contents, piece.period);
@@ -151,7 +152,7 @@ impl Snapshot {
             if period.is_empty() {
                 continue;
             }
-            if contents.packets > 0 && selector.may_match(&period, Keys(&contents.keys)) {
+            if contents.packets > 0 && selector.may_match(&period, Keys(contents)) {
                 scan.has_timed_out = Instant::now() >= deadline;
                 if scan.has_timed_out {
                     break;

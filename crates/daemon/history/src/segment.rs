@@ -35,6 +35,14 @@ pub struct Segment {
     pub(crate) summary: Summary,
     /// The index, until the segment is sealed.
     pub(crate) index: Option<Index>,
+    pub(crate) cached: Option<Arc<CachedIndex>>,
+}
+
+/// The index of a sealed segment that is searched often.
+#[derive(Debug)]
+pub(crate) struct CachedIndex {
+    entries: Index,
+    pub bytes: u64,
 }
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -55,6 +63,7 @@ impl Segment {
             bytes,
             summary: Summary::default(),
             index: Some(Vec::new()),
+            cached: None,
         }
     }
 
@@ -148,9 +157,21 @@ impl Segment {
         Ok(sealed)
     }
 
+    /// The index of an open segment, to keep after it is sealed.
+    pub(crate) fn index_to_cache(&self) -> Option<Arc<CachedIndex>> {
+        Some(Arc::new(CachedIndex {
+            entries: self.index.clone()?,
+            bytes: self.index_bytes(),
+        }))
+    }
+
     /// The index: from memory, from the file, or rebuilt from the headers of the blocks.
     pub(crate) fn read_index(&self, file: &EnvelopeFile) -> io::Result<Index> {
-        if let Some(index) = &self.index {
+        if let Some(index) = self
+            .index
+            .as_ref()
+            .or(self.cached.as_ref().map(|cached| &cached.entries))
+        {
             return Ok(index.clone());
         }
         let Ok(Some(mut index)) = file.decode::<Vec<IndexEntry>>(Kind::Index, self.summary.end) else {
@@ -213,6 +234,7 @@ impl Segment {
             .iter()
             .flatten()
             .map(|entry| of(&entry.header.contents));
-        (of(&self.summary.contents) + entries.sum::<usize>()) as u64
+        let uncached = (of(&self.summary.contents) + entries.sum::<usize>()) as u64;
+        self.cached.as_ref().map_or(uncached, |cached| cached.bytes)
     }
 }

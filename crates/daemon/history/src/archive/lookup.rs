@@ -159,10 +159,14 @@ impl Search<'_> {
 }
 
 impl Archive {
-    fn search(&self, tap: TapKey) -> Result<(Search<'_>, Vec<Arc<FlowSegment>>), LookupError> {
+    fn search(
+        &self,
+        tap: TapKey,
+        open_timeout: Duration,
+    ) -> Result<(Search<'_>, Vec<Arc<FlowSegment>>), LookupError> {
         let mut state = self.state.lock();
         let is_opening = |state: &mut State| !state.is_open && state.problem.is_none();
-        self.changed.wait_while_for(&mut state, is_opening, OPEN_TIMEOUT);
+        self.changed.wait_while_for(&mut state, is_opening, open_timeout);
         if !state.is_open {
             let reason = state
                 .problem
@@ -191,7 +195,7 @@ impl Archive {
     /// # Errors
     /// See [`LookupError`].
     pub fn flow_of(&self, tap: TapKey, fingerprint: &str) -> Result<StoredFlow, LookupError> {
-        let (mut search, segments) = self.search(tap)?;
+        let (mut search, segments) = self.search(tap, OPEN_TIMEOUT)?;
         let found = search
             .with_key(&segments, event_key(fingerprint))
             .into_iter()
@@ -264,7 +268,7 @@ impl Archive {
         period: &Range<u64>,
         near_ns: u64,
     ) -> Result<StoredContext, LookupError> {
-        let (mut search, mut segments) = self.search(tap)?;
+        let (mut search, mut segments) = self.search(tap, OPEN_TIMEOUT)?;
         segments.retain(|segment| segment.group.rule == ArchiveRule::CONTEXT);
         let may_have = |contents: &Contents| {
             contents.from_ns < period.end
@@ -304,7 +308,7 @@ impl Archive {
     /// Passes on the parts that overlap a period, the newest events first, until the deadline. It leaves out the frames that
     /// alerts have logged, and what the archive's key does not vouch for. Blocks, but does not wait for it to open.
     pub fn scan(&self, tap: TapKey, period: &Range<u64>, deadline: Instant, mut each: impl FnMut(&FlowPart)) {
-        let Some(Ok((mut search, mut segments))) = self.has_flows(tap).then(|| self.search(tap)) else {
+        let Ok((mut search, mut segments)) = self.search(tap, Duration::ZERO) else {
             return;
         };
         let may_have = |contents: &Contents| {
@@ -338,7 +342,7 @@ impl Archive {
     /// # Errors
     /// The archive is not open.
     pub fn list(&self, request: &ListArchive) -> Result<ArchivePage, LookupError> {
-        let (mut search, segments) = self.search((&request.tap).into())?;
+        let (mut search, segments) = self.search((&request.tap).into(), OPEN_TIMEOUT)?;
         let key = request.fingerprint.as_deref().map(event_key);
         let may_have = |contents: &Contents| {
             contents.packets > 0

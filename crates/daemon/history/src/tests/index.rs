@@ -69,3 +69,41 @@ fn index_of_an_earlier_release_hides_nothing_from_tunnel_filters() {
         assert!(!keys.may_match(&trawl_filter::compile(text).unwrap()));
     }
 }
+
+/// Counts the frames of the flow with the source port 10,050.
+struct OneFlow(usize);
+
+impl Selector for OneFlow {
+    fn may_match(&self, _: &Range<u64>, keys: Keys<'_>) -> bool {
+        keys.has(IndexKey::Port(10_050)) || keys.hides_tunnels()
+    }
+
+    fn add(&mut self, packet: &Packet<'_>, _: bool) {
+        self.0 += usize::from(packet.bytes[34..36] == 10_050_u16.to_be_bytes());
+    }
+}
+
+#[test]
+fn flow_history_keeps_its_newest_indexes_in_memory() {
+    let mut host = Host::new();
+    let ring = host.start(Settings {
+        flow_starts: Some(FlowStartLimits { daily_bytes: 1 << 40 }),
+        ..settings()
+    });
+    record(&ring, 0..20_000);
+    let search = || {
+        let (mut flow, deadline) = (OneFlow(0), std::time::Instant::now() + Duration::from_secs(600));
+        let scan = ring.snapshot().scan(stamp(0)..stamp(20_000), &mut flow, deadline);
+        assert_eq!(flow.0, 100);
+        (scan.read_bytes, ring.status(stamp(20_000)).index_bytes)
+    };
+    let (read_bytes, memory_bytes) = search();
+    ring.state.lock().limit_cached_indexes(memory_bytes / 2);
+    let cached = Vec::from_iter(ring.snapshot().segments().map(|segment| segment.cached.is_some()));
+    assert!(
+        cached.is_sorted() && !cached[1] && cached[cached.len() - 1],
+        "{cached:?}"
+    );
+    let later = search();
+    assert!(later.0 > read_bytes && later.1 < memory_bytes, "{later:?}");
+}

@@ -15,6 +15,8 @@ use crate::pages::{PAGE, Pages};
 use crate::ring::DiskRing;
 use crate::segment::{SUMMARY_BYTES, Segment};
 
+/// Each late alert searches the last minutes of the flow history, so the newest indexes of that stay in memory.
+const MAX_CACHED_INDEX_BYTES: u64 = 16 << 20;
 /// Bounds the index in memory on a quiet link, whose blocks are small.
 const MAX_BLOCKS: u64 = 4096;
 /// Packets outlive their age by the time that a segment covers, which is at most this share of the age.
@@ -165,10 +167,15 @@ impl<'a> Appender<'a> {
         if segment.is_empty() {
             self.ring.state.lock().segments.pop_back();
             let _ = std::fs::remove_file(&segment.path);
-        } else if let Ok(sealed) = segment.seal(&open.file)
-            && let Some(last) = self.ring.state.lock().segments.back_mut()
-        {
-            *last = Arc::new(sealed);
+        } else if let Ok(mut sealed) = segment.seal(&open.file) {
+            if self.ring.settings.flow_starts.is_some() {
+                sealed.cached = segment.index_to_cache();
+            }
+            let mut state = self.ring.state.lock();
+            if let Some(last) = state.segments.back_mut() {
+                *last = Arc::new(sealed);
+            }
+            state.limit_cached_indexes(MAX_CACHED_INDEX_BYTES);
         }
     }
 }

@@ -10,6 +10,7 @@ use trawl_history::{Keys, Packet, Selector};
 use super::FlowQuery;
 use crate::archive::frame_index::{FlowTag, TagMap};
 use crate::archive::{REORDER_NS, limit};
+use crate::past::host_filter::HostFilter;
 use crate::past::namer::FlowNamer;
 use crate::ring::flow_history::whole_second;
 
@@ -72,6 +73,8 @@ pub(super) struct FlowCollector<'a> {
     places: TagMap<Vec<usize>>,
     /// The places of the flows that have turned out to be tunnels.
     tunnels: Vec<usize>,
+    /// Has one host of each flow.
+    hosts: HostFilter,
     namer: FlowNamer,
     /// The stamp of the last fragment that it has taken.
     fragment_ns: u64,
@@ -94,7 +97,12 @@ impl<'a> FlowCollector<'a> {
                 .or_default()
                 .push(place);
         }
+        // The end with the higher port is mostly the client, which has fewer other flows.
+        let clients = flows
+            .iter()
+            .filter_map(|wanted| wanted.query.flow.endpoints.into_iter().max_by_key(|end| end.port));
         Self {
+            hosts: HostFilter::of(clients.map(|end| end.address)),
             flows,
             places,
             tunnels: Vec::new(),
@@ -119,6 +127,10 @@ impl Selector for FlowCollector<'_> {
     }
 
     fn add(&mut self, packet: &Packet<'_>, marks_bulk: bool) {
+        let may_concern_tunnel = marks_bulk && !self.tunnels.is_empty();
+        if !may_concern_tunnel && !self.hosts.may_match(packet.bytes) {
+            return;
+        }
         let flows = self.namer.flows(packet.bytes);
         let Some(innermost) = flows.last().map(|flow| FlowTag::of(flow_hash(flow))) else {
             return;
