@@ -18,6 +18,7 @@ pub(crate) mod limit;
 mod logged_frame;
 mod look_back;
 pub(crate) mod messages;
+mod pace;
 mod resolve;
 mod resume;
 pub(crate) mod sink;

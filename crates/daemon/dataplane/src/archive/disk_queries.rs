@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 use super::follower::{Follower, Now};
 use super::followers::Followers;
 use super::messages::FollowerId;
+use super::pace::ReadPace;
 use crate::past::PastReader;
 use crate::past::flows_on_disk::{FlowQuery, FoundFlow, PassLimits};
 use crate::past::worker::Worker;
@@ -18,32 +19,10 @@ const PASS_TIME: Duration = Duration::from_secs(9);
 const MAX_WAIT: Duration = Duration::from_secs(22);
 /// How long a ring may take to write a time.
 const WRITE_DELAY_NS: u64 = 2_500_000_000;
-/// A search of a longer period reads much of the memory. While a disk has that too, such searches wait for each other: so
-/// long for each chunk that the last one has read, which keeps them at a thousandth of a CPU.
+/// Periods up to this length are searched in memory at once. Longer ones wait for each other while a disk has them too.
 const SHORT_SEARCH_NS: u64 = 2_000_000_000;
-const PAUSE_PER_CHUNK: Duration = Duration::from_micros(700);
-const MAX_SEARCH_PAUSE: Duration = Duration::from_secs(3);
 /// With more bytes in all followers, none waits. The archiver must keep its room for live frames.
 const MAX_WAITING_BYTES: usize = 32 << 20;
-
-/// Keeps reading that no receipt waits for at a small share of a disk and of a CPU.
-#[derive(Debug, Default)]
-pub(super) struct ReadPace {
-    free_at: Option<Instant>,
-}
-
-impl ReadPace {
-    const BYTES_PER_SECOND: f64 = 32e6;
-
-    pub fn allows(&self, now: Instant) -> bool {
-        self.free_at <= Some(now)
-    }
-
-    pub fn count(&mut self, bytes: u64, now: Instant) {
-        let from = self.free_at.map_or(now, |at| at.max(now));
-        self.free_at = Some(from + Duration::from_secs_f64(bytes as f64 / Self::BYTES_PER_SECOND));
-    }
-}
 
 type Answers = (Vec<(FollowerId, FoundFlow)>, u64);
 
@@ -55,8 +34,8 @@ pub(super) struct DiskQueries {
     waiting: BTreeMap<FollowerId, (Instant, Option<FlowQuery>)>,
     began_at: Option<Instant>,
     advanced_at: Option<Instant>,
-    next_search_at: Option<Instant>,
-    pace: ReadPace,
+    memory_pace: ReadPace,
+    disk_pace: ReadPace,
 }
 
 impl DiskQueries {
@@ -68,8 +47,8 @@ impl DiskQueries {
             waiting: BTreeMap::new(),
             began_at: None,
             advanced_at: None,
-            next_search_at: None,
-            pace: ReadPace::default(),
+            memory_pace: ReadPace::OF_MEMORY,
+            disk_pace: ReadPace::OF_DISK,
         }
     }
 
@@ -82,12 +61,12 @@ impl DiskQueries {
         let wanted =
             |follower: &Follower| has_disk.then(|| follower.wanted_from_disk(history_ring.is_some()))?;
         let can_wait = has_disk && max_wait.is_zero() && followers.buffered_bytes <= MAX_WAITING_BYTES;
-        let waits = can_wait && Some(now.at) < self.next_search_at;
+        let waits = can_wait && !self.memory_pace.allows(now.at);
         let may_read =
             |period: &Range<u64>| !waits || period.end.saturating_sub(period.start) <= SHORT_SEARCH_NS;
         let (queries, chunks) = followers.read_flow_starts(&self.past.memory, reached_ns, may_read, wanted);
-        if !waits {
-            self.next_search_at = Some(now.at + MAX_SEARCH_PAUSE.min(PAUSE_PER_CHUNK * chunks as u32));
+        if self.memory_pace.allows(now.at) {
+            self.memory_pace.count(chunks as u64, now.at);
         }
         for (id, query) in queries {
             self.waiting.insert(id, (now.at, Some(query)));
@@ -134,7 +113,7 @@ impl DiskQueries {
         }
         let limits = PassLimits {
             deadline: Instant::now() + PASS_TIME,
-            looks_further: self.pace.allows(now),
+            looks_further: self.disk_pace.allows(now),
             needs_key: self.needs_key,
         };
         let past = Arc::clone(&self.past);
@@ -149,7 +128,7 @@ impl DiskQueries {
         let Some((answers, optional_bytes)) = self.worker.take(max_wait) else {
             return;
         };
-        self.pace.count(optional_bytes, now);
+        self.disk_pace.count(optional_bytes, now);
         for (id, found) in answers {
             if self.waiting.remove(&id).is_some() {
                 followers.finish_past(id, found);

@@ -236,7 +236,7 @@ impl Followers {
         deposits
     }
 
-    /// A sweep also ends the followers that are too many, which must not wait.
+    /// The time between two checks of all followers. It is short while they are too many, since the check ends the surplus.
     fn sweep_interval(&self) -> Duration {
         let seconds = match self.all.len() {
             count if count > MAX_FOLLOWERS => 1,

@@ -204,34 +204,31 @@ impl FrameIndex {
             let place = (first - self.frames.start) as usize;
             let page = &self.pages[place / PAGE_FRAMES];
             let entries = &page.entries[place % PAGE_FRAMES..];
-            if let Some(filter) = filter.filter(|_| page.outer.is_empty()) {
-                let length = entries.len().min((end - first) as usize);
-                let candidates = if filter.intersects(&page.tags) {
-                    &entries[..length]
-                } else {
-                    &[]
-                };
-                for (offset, entry) in candidates.iter().enumerate() {
-                    if filter.may_have(*entry) {
-                        each(first + offset as u64, FlowTag::of(*entry), *entry as u16);
-                    }
-                }
-            } else if filter.is_none_or(|filter| filter.intersects(&page.tags)) {
-                let mut outer = page.outer[page.outer_from(place % PAGE_FRAMES)..]
-                    .iter()
-                    .peekable();
-                for (number, entry) in (first..end).zip(entries) {
-                    while let Some(tunnel) = outer.next_if(|tunnel| {
-                        **tunnel & 0xffff == (number - self.frames.start) % PAGE_FRAMES as u64
-                    }) {
-                        if filter.is_none_or(|filter| filter.may_have(*tunnel))
-                            && FlowTag::of(*tunnel) != FlowTag::of(*entry)
-                        {
-                            each(number, FlowTag::of(*tunnel), *entry as u16);
+            let entries = &entries[..entries.len().min((end - first) as usize)];
+            let numbered = (first..).zip(entries);
+            match filter {
+                Some(filter) if !filter.intersects(&page.tags) => {}
+                // Most pages have no tunnel, and this loop is much faster than the general one.
+                Some(filter) if page.outer.is_empty() => numbered
+                    .filter(|(_, entry)| filter.may_have(**entry))
+                    .for_each(|(number, entry)| each(number, FlowTag::of(*entry), *entry as u16)),
+                _ => {
+                    let mut outer = page.outer[page.outer_from(place % PAGE_FRAMES)..]
+                        .iter()
+                        .peekable();
+                    for (number, entry) in numbered {
+                        while let Some(tunnel) = outer.next_if(|tunnel| {
+                            **tunnel & 0xffff == (number - self.frames.start) % PAGE_FRAMES as u64
+                        }) {
+                            if filter.is_none_or(|filter| filter.may_have(*tunnel))
+                                && FlowTag::of(*tunnel) != FlowTag::of(*entry)
+                            {
+                                each(number, FlowTag::of(*tunnel), *entry as u16);
+                            }
                         }
-                    }
-                    if filter.is_none_or(|filter| filter.may_have(*entry)) {
-                        each(number, FlowTag::of(*entry), *entry as u16);
+                        if filter.is_none_or(|filter| filter.may_have(*entry)) {
+                            each(number, FlowTag::of(*entry), *entry as u16);
+                        }
                     }
                 }
             }

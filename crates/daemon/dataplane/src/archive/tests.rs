@@ -157,6 +157,17 @@ fn silence_ends_a_flow_and_a_forward_clock_step_does_not() {
 }
 
 #[test]
+fn many_silent_flows_end_at_most_five_seconds_late() {
+    let events = (0..8000).map(|port| event(port, 1));
+    let mut harness = Harness::new(events.collect(), &Conversation::IP4.frames(&[])[..1]);
+    harness.pass(1);
+    harness.pass(658);
+    assert!(harness.pass(4).is_empty() && harness.forgotten().is_empty());
+    harness.pass(1);
+    assert_eq!(harness.forgotten().len(), 8000);
+}
+
+#[test]
 fn later_connection_on_the_same_ports_is_left_out() {
     let frames = Conversation::IP4.frames(&[]);
     // The event's own connection is absent, or has the same sequence numbers.

@@ -146,7 +146,7 @@ impl FlowWriter<'_> {
                 .last()
                 .is_none_or(|run| run.bytes() >= self.limits.bytes || run.frames() >= Run::FULL_FRAMES)
             {
-                runs.push(self.empty_run());
+                runs.push(self.reuse_run());
             }
             if let Some(run) = runs.last_mut() {
                 run.add_flow_start(&record.frame.packet(usize::MAX), record.marks_bulk);
@@ -166,7 +166,8 @@ impl FlowWriter<'_> {
         while self.writer.write_next() {}
     }
 
-    fn empty_run(&mut self) -> Run {
+    /// An empty run, in the memory of one that is written if there is any.
+    fn reuse_run(&mut self) -> Run {
         let mut written = self.latest_runs.extract_if(.., |run| Rc::strong_count(run) == 1);
         let mut run = written.next().and_then(Rc::into_inner).unwrap_or_default();
         run.begin(0);

@@ -16,18 +16,17 @@ use trawl_filter::{Endpoint, Flow, IndexKey};
 use trawl_history::archive::{Gap, Records};
 use trawl_history::{Keys, Packet, Selector};
 
-use super::plan::{Request, Side};
+use super::plan::{Request, SERVER_FLOWS, Side};
 use crate::archive::REORDER_NS;
 use crate::past::PastReader;
 use crate::past::host_filter::HostFilter;
 use crate::past::namer::FlowNamer;
+use crate::past::starts::StartsRead;
 
 /// A host with more clients on one port is a server.
 const MAX_CLIENTS: usize = 4;
 /// So many ports of a host are watched for that.
 const MAX_PORTS: usize = 1024;
-/// A server may begin its flows for others, so it keeps only so many of a period.
-const MAX_SERVER_FLOWS: usize = 64;
 /// About the memory of a watched port, or of a counted flow.
 const ENTRY_BYTES: usize = 128;
 /// Beyond this, the largest contexts wait for the next pass.
@@ -37,6 +36,8 @@ const MAX_BYTES: usize = 12 << 20;
 pub(super) struct Excerpt {
     pub request: Request,
     pub records: Records,
+    /// How many flows the host has begun in it, up to one more than a server keeps.
+    pub own_flows: usize,
     /// The part of the period that had room.
     pub kept: Range<u64>,
     /// Those within it.
@@ -108,7 +109,7 @@ impl Collected {
             }
             self.request.is_server = clients.len() > MAX_CLIENTS;
         }
-        if served_port.is_none() {
+        if served_port.is_none() && self.request.subject.peer.is_none() {
             let nearest_ns = self.own_flows.entry(flow).or_insert(packet.stamp_ns);
             *nearest_ns = match self.request.side {
                 Side::Before => packet.stamp_ns.max(*nearest_ns),
@@ -125,20 +126,44 @@ impl Collected {
         if self.request.is_server {
             self.served = Records::default();
         }
-        if self.own_flows.len() > 2 * MAX_SERVER_FLOWS {
-            self.limit_flows();
+        if self.own_flows.len() > 2 * SERVER_FLOWS {
+            self.keep_nearest_flows();
         }
         if self.bytes() > self.request.room * 3 / 2 + packet.bytes.len() {
             self.shrink();
         }
     }
 
+    /// `None` if it had no room in this pass.
+    fn finish(mut self, offered: &StartsRead) -> Option<Excerpt> {
+        self.keep_nearest_flows();
+        self.shrink();
+        let (kept, mut records) = (self.kept, self.own);
+        self.served.packets().for_each(|packet| records.push(&packet));
+        let unrecorded = offered.covered.missing_in(&kept).into_iter();
+        let mut gaps = Vec::from_iter(unrecorded.map(|period| Gap::new(OmissionCause::NotRecorded, period)));
+        if self.request.is_server {
+            gaps.push(Gap::new(OmissionCause::NoRoomForOtherFlows, kept.clone()));
+        }
+        (!self.is_deferred).then_some(Excerpt {
+            request: self.request,
+            records,
+            own_flows: self.own_flows.len(),
+            has_timed_out: kept.start < offered.unread_until_ns,
+            kept,
+            gaps,
+        })
+    }
+
     /// Keeps the nearest flows of a server. Any other host may yet turn out to be one, so its nearest stay counted.
-    fn limit_flows(&mut self) {
+    fn keep_nearest_flows(&mut self) {
         let mut flows = Vec::from_iter(self.own_flows.drain());
         flows.sort_unstable_by_key(|(_, ns)| ns.abs_diff(self.request.event_ns));
-        flows.truncate(MAX_SERVER_FLOWS + 1);
-        if let Some((_, ns)) = flows.get(MAX_SERVER_FLOWS).filter(|_| self.request.is_server) {
+        flows.truncate(self.request.server_flows + 1);
+        if let Some((_, ns)) = flows
+            .get(self.request.server_flows)
+            .filter(|_| self.request.is_server)
+        {
             self.cut_at(*ns);
         }
         self.own_flows.extend(flows);
@@ -275,35 +300,12 @@ pub(super) fn read(
     }
     let mut collector = Collector::new(requests);
     let offered = past.read_starts(&(from_ns..until_ns), &mut collector, Some(deadline));
-    let excerpt = |mut collected: Collected| {
-        collected.limit_flows();
-        collected.shrink();
-        let Collected {
-            request,
-            served,
-            own: mut records,
-            kept,
-            is_deferred,
-            ..
-        } = collected;
-        served.packets().for_each(|packet| records.push(&packet));
-        let unrecorded = offered.covered.missing_in(&kept).into_iter();
-        let mut gaps = Vec::from_iter(unrecorded.map(|period| Gap::new(OmissionCause::NotRecorded, period)));
-        gaps.extend(
-            request
-                .is_server
-                .then(|| Gap::new(OmissionCause::NoRoomForOtherFlows, kept.clone())),
-        );
-        (!is_deferred).then_some(Excerpt {
-            request,
-            records,
-            has_timed_out: kept.start < offered.unread_until_ns,
-            kept,
-            gaps,
-        })
-    };
     (
-        collector.all.into_iter().map(excerpt).collect(),
+        collector
+            .all
+            .into_iter()
+            .map(|one| one.finish(&offered))
+            .collect(),
         offered.read_bytes,
     )
 }

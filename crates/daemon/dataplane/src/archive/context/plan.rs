@@ -17,6 +17,8 @@ const MINUTE_NS: u64 = 60_000_000_000;
 pub(super) const REACH_NS: u64 = 10 * MINUTE_NS;
 /// The bytes for each side.
 const SIDE_BYTES: usize = 2 << 20;
+/// A server may begin its flows for others, so it keeps only so many on each side.
+pub(super) const SERVER_FLOWS: usize = 64;
 /// An export reads this much of a side first, which is enough for a busy host.
 const NEAR_NS: u64 = 2 * MINUTE_NS;
 /// Events of one subject that are this close share their bytes.
@@ -39,6 +41,8 @@ pub(super) struct Request {
     pub event_ns: u64,
     pub side: Side,
     pub room: usize,
+    /// The flows that it may still keep if the host is a server.
+    pub server_flows: usize,
     pub snaplen: usize,
     pub is_server: bool,
 }
@@ -63,6 +67,13 @@ struct EventGroup {
     last_ns: u64,
     /// The bytes that are left before, and after.
     room: [usize; 2],
+    /// The flows that the host has begun in what was read before, and after.
+    #[serde(default, skip_serializing_if = "are_zero")]
+    own_flows: [usize; 2],
+}
+
+fn are_zero(counts: &[usize; 2]) -> bool {
+    *counts == [0; 2]
 }
 
 impl EventGroup {
@@ -129,6 +140,7 @@ impl SubjectPlan {
                 first_ns: ns,
                 last_ns: ns,
                 room: [SIDE_BYTES; 2],
+                own_flows: [0; 2],
             }),
         }
     }
@@ -159,6 +171,7 @@ impl SubjectPlan {
             event_ns,
             side,
             room,
+            server_flows: SERVER_FLOWS.saturating_sub(group.own_flows[side as usize]),
             snaplen: if self.snaplen == 0 {
                 usize::MAX
             } else {
@@ -204,6 +217,12 @@ impl SubjectPlan {
         apart
     }
 
+    /// No request begins before this time.
+    pub(super) fn earliest_ns(&self) -> u64 {
+        let starts = self.groups.iter().map(|group| group.window(Side::Before).start);
+        starts.min().unwrap_or(u64::MAX)
+    }
+
     pub(super) fn is_done(&self) -> bool {
         self.requests(0).next().is_none()
     }
@@ -213,10 +232,12 @@ impl SubjectPlan {
         let groups = std::mem::take(&mut self.groups).into_iter();
         // An event far in the future is from before the clock was set back.
         let groups = groups.filter(|group| {
-            let has_work = [Side::Before, Side::After]
-                .iter()
-                .any(|side| self.request(group, *side, 0).is_some());
-            (has_work || group.first_ns + 2 * REACH_NS > now_ns) && group.first_ns <= now_ns + REACH_NS
+            let has_work = || {
+                [Side::Before, Side::After]
+                    .iter()
+                    .any(|side| self.request(group, *side, 0).is_some())
+            };
+            (group.first_ns + 2 * REACH_NS > now_ns || has_work()) && group.first_ns <= now_ns + REACH_NS
         });
         self.groups = groups.collect();
         let oldest_ns = self
@@ -247,6 +268,7 @@ impl SubjectPlan {
             .collect();
         if let Some(group) = self.groups.iter_mut().find(|group| group.first_ns == event_ns) {
             let bytes = packets.iter().map(|packet| packet.bytes.len()).sum();
+            group.own_flows[side as usize] += excerpt.own_flows;
             let room = &mut group.room[side as usize];
             *room = if excerpt.kept == period {
                 room.saturating_sub(bytes)

@@ -7,11 +7,11 @@ use std::time::{Duration, Instant};
 use super::PlanKey;
 use super::collector::Excerpt;
 use super::plan::{Request, SubjectPlan};
-use crate::archive::disk_queries::ReadPace;
+use crate::archive::pace::ReadPace;
 use crate::past::PastReader;
 
-/// At this interval, each frame is read about three times.
-const MAX_INTERVAL: Duration = Duration::from_secs(300);
+/// At this interval, each frame is read about twice.
+const MAX_INTERVAL: Duration = Duration::from_secs(600);
 /// Younger frames are never in danger, so that no context is stored in tiny parts.
 const MIN_AGE_NS: u64 = 60_000_000_000;
 const MAX_PASS_REQUESTS: usize = 4096;
@@ -45,7 +45,7 @@ impl Safety {
 }
 
 /// A round has the passes for all that was due when it began.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(super) struct Rounds {
     /// The subjects that the current round has not finished.
     open: BTreeSet<PlanKey>,
@@ -55,6 +55,17 @@ pub(super) struct Rounds {
     pace: ReadPace,
 }
 
+impl Default for Rounds {
+    fn default() -> Self {
+        Self {
+            open: BTreeSet::new(),
+            began: None,
+            interval: Duration::ZERO,
+            pace: ReadPace::OF_DISK,
+        }
+    }
+}
+
 impl Rounds {
     pub fn next_pass(
         &mut self,
@@ -62,6 +73,16 @@ impl Rounds {
         safety: Safety,
         now: Instant,
     ) -> Vec<(PlanKey, Request)> {
+        let is_in_round = self.began.is_some_and(|(at, _)| now - at < self.interval);
+        let is_resting = is_in_round
+            && self.open.is_empty()
+            && plans
+                .values()
+                .all(|plan| plan.earliest_ns() >= safety.endangered_ns);
+        // A pass over frames in danger may begin one interval before the pace allows another.
+        if is_resting || !self.pace.allows(now + MAX_INTERVAL) {
+            return Vec::new();
+        }
         let mut due = Vec::from_iter(plans.iter().flat_map(|(key, plan)| {
             let requests = plan.due(safety.reached_ns, safety.endangered_ns);
             requests.into_iter().map(|request| (*key, request))
@@ -69,13 +90,12 @@ impl Rounds {
         let is_urgent = due
             .iter()
             .any(|(_, request)| request.period.start < safety.endangered_ns);
-        // Frames in danger may borrow from the pace of one interval.
-        if !self.pace.allows(if is_urgent { now + MAX_INTERVAL } else { now }) {
+        if !is_urgent && !self.pace.allows(now) {
             return Vec::new();
         }
         match self.began {
             _ if due.is_empty() => {}
-            Some((at, began_ns)) if now - at < self.interval && !is_urgent => {
+            Some((_, began_ns)) if is_in_round && !is_urgent => {
                 due.retain(|(key, request)| self.open.contains(key) && request.period.end <= began_ns);
             }
             _ => {
@@ -121,6 +141,7 @@ mod tests {
             kept: request.period.clone(),
             request,
             records: Records::default(),
+            own_flows: 0,
             gaps: Vec::new(),
             has_timed_out,
         }
@@ -163,22 +184,22 @@ mod tests {
 
     #[test]
     fn first_context_is_read_at_once_and_later_ones_share_few_passes() {
-        assert_eq!(passes(DAY, 0).0, Vec::from_iter((0..=2400).step_by(300)));
+        assert_eq!(passes(DAY, 0).0, Vec::from_iter((0..=2400).step_by(600)));
     }
 
     #[test]
     fn context_is_read_before_a_short_history_loses_it() {
         for safe_seconds in [60, 400, 700] {
-            assert!(
-                passes(safe_seconds, 6_000_000_000).1 <= safe_seconds + 1,
-                "{safe_seconds}"
-            );
+            for first_bytes in [0, 6_000_000_000] {
+                let oldest = passes(safe_seconds, first_bytes).1;
+                assert!(oldest <= safe_seconds + 1, "{safe_seconds} {first_bytes}");
+            }
         }
     }
 
     #[test]
     fn long_pass_delays_the_next_while_nothing_is_in_danger() {
-        assert_eq!(passes(DAY, 16_000_000_000).0[..2], [0, 500]);
+        assert_eq!(passes(DAY, 25_600_000_000).0[..2], [0, 800]);
     }
 
     #[test]
