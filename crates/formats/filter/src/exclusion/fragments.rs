@@ -13,12 +13,15 @@ use crate::{Datagram, Fragment};
 /// The fragments of a datagram follow each other closely, so few are remembered.
 const MAX_DATAGRAMS: usize = 128;
 
+/// The copies of a first fragment that cannot be told apart.
 #[derive(Clone, Debug)]
 struct FirstFragment {
     datagram: Datagram,
-    path: u64,
+    encapsulation_hash: u64,
+    /// Whether any of the copies is.
     is_excluded: bool,
-    has_ended: bool,
+    /// The copies whose last fragment has not come. Without any, the next first fragment begins a new datagram.
+    open_copies: usize,
 }
 
 /// The oldest first.
@@ -32,44 +35,49 @@ impl FirstFragments {
             let Some(first) = Fragment::of(&packet).filter(|fragment| fragment.is_first) else {
                 continue;
             };
+            let first = FirstFragment {
+                datagram: first.datagram,
+                encapsulation_hash: hash_encapsulation(frame, depth),
+                is_excluded,
+                open_copies: 1,
+            };
+            let place = self.place_of(first.datagram, first.encapsulation_hash);
+            let earlier = place.map(|place| &mut self.0[place]);
+            // It keeps its place, so that it ages although a last fragment was lost.
+            if let Some(copies) = earlier.filter(|earlier| earlier.open_copies > 0) {
+                copies.is_excluded |= is_excluded;
+                copies.open_copies += 1;
+                continue;
+            }
             if self.0.len() == MAX_DATAGRAMS {
                 self.0.pop_front();
             }
-            self.0.push_back(FirstFragment {
-                datagram: first.datagram,
-                path: path_of(frame, depth),
-                is_excluded,
-                has_ended: false,
-            });
+            self.0.push_back(first);
         }
     }
 
     /// Whether to exclude a later fragment that lies so deep in its frame. `None` if nothing shows that.
     ///
-    /// It follows the first fragments on its path that still wait for their last, of which one excluded copy counts for
-    /// all. So a later datagram with the same ID has its own verdict.
+    /// It gets the verdict on the first fragment in the same encapsulation. Without one, it is excluded if a first fragment
+    /// in another encapsulation was.
     pub fn verdict_on(&mut self, later: &FragmentPart<'_>, frame: &[u8], depth: usize) -> Option<bool> {
-        let path = path_of(frame, depth);
-        let is_copy = |first: &FirstFragment| first.datagram == later.datagram;
-        let is_own = |first: &FirstFragment| is_copy(first) && first.path == path;
-        let is_waiting = |first: &FirstFragment| is_own(first) && !first.has_ended;
-        let first = (self.0.iter().find(|first| is_waiting(first) && first.is_excluded))
-            .or_else(|| self.0.iter().rfind(|first| is_own(first)))
-            .or_else(|| self.0.iter().find(|first| is_copy(first) && first.is_excluded));
-        let verdict = first.map(|first| first.is_excluded);
-        let waiting = self
-            .0
-            .iter_mut()
-            .filter(|first| later.is_last && is_waiting(first));
-        if let Some(ended) = waiting.min_by_key(|first| first.is_excluded) {
-            ended.has_ended = true;
-        }
-        verdict
+        let Some(place) = self.place_of(later.datagram, hash_encapsulation(frame, depth)) else {
+            let mut copies = self.0.iter().filter(|first| first.datagram == later.datagram);
+            return copies.any(|first| first.is_excluded).then_some(true);
+        };
+        let first = &mut self.0[place];
+        first.open_copies = first.open_copies.saturating_sub(later.is_last.into());
+        Some(first.is_excluded)
+    }
+
+    fn place_of(&self, datagram: Datagram, encapsulation_hash: u64) -> Option<usize> {
+        (self.0.iter())
+            .rposition(|first| first.encapsulation_hash == encapsulation_hash && first.datagram == datagram)
     }
 }
 
 /// A hash of the MAC addresses, VLAN tags and tunnel ends around the packet at this depth.
-fn path_of(frame: &[u8], depth: usize) -> u64 {
+fn hash_encapsulation(frame: &[u8], depth: usize) -> u64 {
     let mut hasher = DefaultHasher::new();
     for packet in Packets::of(frame).take(depth + 1) {
         let ethernet = packet.ethernet().unwrap_or_default();

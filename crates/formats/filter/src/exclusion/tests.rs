@@ -87,6 +87,13 @@ fn copy_of_a_datagram_in_another_tunnel_lets_no_excluded_fragment_through() {
     // Copies that differ only in a key cannot be told apart.
     let by_key = copies(&|key, frame| through(1, key, frame));
     assert_eq!(verdicts("ip[24:4] = 20", &by_key), [true, false, true, true]);
+    let mut middle = later.clone();
+    middle[20] |= 0x20;
+    let reordered = [&by_key[..], &[through(1, 20, &middle)]].concat();
+    assert_eq!(
+        verdicts("ip[24:4] = 20", &reordered),
+        [true, false, true, true, true]
+    );
 }
 
 #[test]
