@@ -31,6 +31,7 @@ enum Reference {
 
 /// Measures the file, compares, reports; fails when anything disagrees.
 pub async fn run(cluster_args: &ClusterArgs, mut args: VerifyArgs) -> Result<(), Failure> {
+    std::fs::metadata(&args.file).map_err(|error| unreadable(&args.file, &error))?;
     args.manifest = manifest_to_check(&args)?;
     let reference = reference(cluster_args, &args).await?;
     let file = args.file.clone();
@@ -186,7 +187,7 @@ fn warnings(comments: &[String], manifest: &Manifest) -> Vec<String> {
 
 /// Reads a capture file to its end.
 fn measure(path: &Path) -> Result<Measured, Failure> {
-    let fail = |error: std::io::Error| Failure::usage(format!("cannot read {}: {error}", path.display()));
+    let fail = |error: std::io::Error| unreadable(path, &error);
     let mut file = File::open(path).map_err(fail)?;
     let meta = file.metadata().map_err(fail)?;
     if meta.is_dir() {
@@ -206,6 +207,10 @@ fn measure(path: &Path) -> Result<Measured, Failure> {
     }
     progress.finish();
     Ok(verifier.measure())
+}
+
+fn unreadable(path: &Path, error: &std::io::Error) -> Failure {
+    Failure::usage(format!("cannot read {}: {error}", path.display()))
 }
 
 fn problems(reference: &Reference, measured: &Measured) -> Vec<String> {

@@ -146,6 +146,22 @@ async fn checking_nothing_is_no_success() {
 }
 
 #[tokio::test]
+async fn verify_names_a_missing_file_before_its_missing_manifest() {
+    let done = call(&[
+        "capture",
+        "verify",
+        "/nonexistent.pcapng",
+        "--manifest-key",
+        "key.pem",
+    ])
+    .await;
+    assert!(
+        done.code == 2 && done.err.contains("cannot read /nonexistent.pcapng"),
+        "{done:?}"
+    );
+}
+
+#[tokio::test]
 async fn lint_refuses_malformed_and_hostile_manifests_with_their_position() {
     let bomb = "a: &a [x,x,x,x,x,x,x,x,x]\nb: &b [*a,*a,*a,*a,*a,*a,*a,*a,*a]\nc: &c [*b,*b,*b,*b,*b,*b,*b,*b,*b]\n\
                 d: &d [*c,*c,*c,*c,*c,*c,*c,*c,*c]\ne: &e [*d,*d,*d,*d,*d,*d,*d,*d,*d]\nf: &f [*e,*e,*e,*e,*e,*e,*e,*e,*e]\n\
