@@ -61,11 +61,12 @@ impl DiskQueries {
         let wanted =
             |follower: &Follower| has_disk.then(|| follower.wanted_from_disk(history_ring.is_some()))?;
         let can_wait = has_disk && max_wait.is_zero() && followers.buffered_bytes <= MAX_WAITING_BYTES;
-        let waits = can_wait && !self.memory_pace.allows(now.at);
+        let is_due = self.memory_pace.allows(now.at);
+        let waits = can_wait && !is_due;
         let may_read =
             |period: &Range<u64>| !waits || period.end.saturating_sub(period.start) <= SHORT_SEARCH_NS;
         let (queries, chunks) = followers.read_flow_starts(&self.past.memory, reached_ns, may_read, wanted);
-        if self.memory_pace.allows(now.at) {
+        if is_due {
             self.memory_pace.count(chunks as u64, now.at);
         }
         for (id, query) in queries {

@@ -1,4 +1,4 @@
-//! Keeps reading that can wait at a small share of a disk or of a CPU.
+//! Spaces out reads that can wait, so that they take only a small share of a disk or of a CPU.
 
 use std::time::{Duration, Instant};
 

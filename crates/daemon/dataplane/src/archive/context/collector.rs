@@ -6,7 +6,8 @@
 #[cfg(test)]
 mod tests;
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::net::IpAddr;
 use std::ops::Range;
 use std::time::Instant;
@@ -16,7 +17,7 @@ use trawl_filter::{Endpoint, Flow, IndexKey};
 use trawl_history::archive::{Gap, Records};
 use trawl_history::{Keys, Packet, Selector};
 
-use super::plan::{Request, SERVER_FLOWS, Side};
+use super::plan::{MAX_SERVER_FLOWS, Request, Side};
 use crate::archive::REORDER_NS;
 use crate::past::PastReader;
 use crate::past::host_filter::HostFilter;
@@ -32,12 +33,19 @@ const ENTRY_BYTES: usize = 128;
 /// Beyond this, the largest contexts wait for the next pass.
 const MAX_BYTES: usize = 12 << 20;
 
+/// Tells a flow from the few others of a side. If an upgrade changes it, a flow only counts twice.
+pub(super) type FlowHash = u32;
+
+fn hash_flow(flow: &Flow) -> FlowHash {
+    BuildHasherDefault::<DefaultHasher>::default().hash_one(flow) as FlowHash
+}
+
 /// What was read for a request.
 pub(super) struct Excerpt {
     pub request: Request,
     pub records: Records,
-    /// How many flows the host has begun in it, up to one more than a server keeps.
-    pub own_flows: usize,
+    /// The further flows that the host has begun in it, up to one more than a server keeps.
+    pub initiated_flows: Vec<FlowHash>,
     /// The part of the period that had room.
     pub kept: Range<u64>,
     /// Those within it.
@@ -96,9 +104,7 @@ impl Collected {
         if !self.kept.contains(&packet.stamp_ns) || self.is_deferred {
             return;
         }
-        let served_port = own
-            .port
-            .filter(|_| own.port < peer.port && self.request.subject.peer.is_none());
+        let served_port = served_port([own, peer]).filter(|_| self.request.subject.peer.is_none());
         if let Some(port) = served_port
             && !self.request.is_server
             && (self.clients.len() < MAX_PORTS || self.clients.contains_key(&port))
@@ -109,7 +115,11 @@ impl Collected {
             }
             self.request.is_server = clients.len() > MAX_CLIENTS;
         }
-        if served_port.is_none() && self.request.subject.peer.is_none() {
+        let known = &self.request.known_flows;
+        if served_port.is_none()
+            && self.request.subject.peer.is_none()
+            && (known.is_empty() || !known.contains(&hash_flow(&flow)))
+        {
             let nearest_ns = self.own_flows.entry(flow).or_insert(packet.stamp_ns);
             *nearest_ns = match self.request.side {
                 Side::Before => packet.stamp_ns.max(*nearest_ns),
@@ -126,8 +136,8 @@ impl Collected {
         if self.request.is_server {
             self.served = Records::default();
         }
-        if self.own_flows.len() > 2 * SERVER_FLOWS {
-            self.keep_nearest_flows();
+        if self.own_flows.len() > 2 * MAX_SERVER_FLOWS {
+            self.drop_server_flows_far_from_event();
         }
         if self.bytes() > self.request.room * 3 / 2 + packet.bytes.len() {
             self.shrink();
@@ -136,7 +146,10 @@ impl Collected {
 
     /// `None` if it had no room in this pass.
     fn finish(mut self, offered: &StartsRead) -> Option<Excerpt> {
-        self.keep_nearest_flows();
+        if self.is_deferred {
+            return None;
+        }
+        self.drop_server_flows_far_from_event();
         self.shrink();
         let (kept, mut records) = (self.kept, self.own);
         self.served.packets().for_each(|packet| records.push(&packet));
@@ -145,23 +158,23 @@ impl Collected {
         if self.request.is_server {
             gaps.push(Gap::new(OmissionCause::NoRoomForOtherFlows, kept.clone()));
         }
-        (!self.is_deferred).then_some(Excerpt {
+        Some(Excerpt {
             request: self.request,
             records,
-            own_flows: self.own_flows.len(),
+            initiated_flows: self.own_flows.keys().map(hash_flow).collect(),
             has_timed_out: kept.start < offered.unread_until_ns,
             kept,
             gaps,
         })
     }
 
-    /// Keeps the nearest flows of a server. Any other host may yet turn out to be one, so its nearest stay counted.
-    fn keep_nearest_flows(&mut self) {
+    /// Any other host may yet turn out to be a server, so its nearest flows stay counted.
+    fn drop_server_flows_far_from_event(&mut self) {
         let mut flows = Vec::from_iter(self.own_flows.drain());
         flows.sort_unstable_by_key(|(_, ns)| ns.abs_diff(self.request.event_ns));
-        flows.truncate(self.request.server_flows + 1);
+        flows.truncate(self.request.server_flows_left() + 1);
         if let Some((_, ns)) = flows
-            .get(self.request.server_flows)
+            .get(self.request.server_flows_left())
             .filter(|_| self.request.is_server)
         {
             self.cut_at(*ns);
@@ -253,12 +266,7 @@ impl Selector for Collector {
         else {
             return;
         };
-        let [one, other] = flow.endpoints.map(|end| Endpoint {
-            address: end.address.to_canonical(),
-            ..end
-        });
-        let sides = if one.address == other.address { 1 } else { 2 };
-        for [own, peer] in [[one, other], [other, one]].into_iter().take(sides) {
+        for [own, peer] in ends_by_host(flow) {
             for &place in self.places.get(&own.address).into_iter().flatten() {
                 let collected = &mut self.all[place];
                 if collected
@@ -286,6 +294,32 @@ impl Selector for Collector {
             };
         }
     }
+}
+
+/// The ends of a flow once for each of its hosts, with the end of that host first.
+fn ends_by_host(flow: Flow) -> impl Iterator<Item = [Endpoint; 2]> {
+    let [one, other] = flow.endpoints.map(|end| Endpoint {
+        address: end.address.to_canonical(),
+        ..end
+    });
+    let hosts = if one.address == other.address { 1 } else { 2 };
+    [[one, other], [other, one]].into_iter().take(hosts)
+}
+
+/// The end with the lower port counts as the one that serves.
+fn served_port([own, peer]: [Endpoint; 2]) -> Option<u16> {
+    own.port.filter(|_| own.port < peer.port)
+}
+
+/// The flows that a host has begun among these packets, up to as many as a server keeps.
+pub(super) fn initiated_flows<'a>(host: IpAddr, packets: impl Iterator<Item = Packet<'a>>) -> Vec<FlowHash> {
+    let mut namer = FlowNamer::default();
+    let flows = packets.filter_map(|packet| namer.flows(packet.bytes).last().copied());
+    let is_initiator = |ends: [Endpoint; 2]| ends[0].address == host && served_port(ends).is_none();
+    let initiated: HashSet<Flow> = flows
+        .filter(|flow| ends_by_host(*flow).any(is_initiator))
+        .collect();
+    initiated.iter().take(MAX_SERVER_FLOWS).map(hash_flow).collect()
 }
 
 /// Returns an excerpt for each request that had room in this pass, and the bytes that were read. Blocks.

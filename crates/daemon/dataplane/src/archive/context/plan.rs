@@ -7,7 +7,7 @@ use trawl_control::OmissionCause;
 use trawl_history::archive::{FlowPart, Gap};
 use trawl_proof::Periods;
 
-use super::collector::Excerpt;
+use super::collector::{Excerpt, FlowHash, initiated_flows};
 use super::{PlanKey, Subject};
 use crate::archive::follower::divide;
 use crate::archive::gaps;
@@ -18,7 +18,7 @@ pub(super) const REACH_NS: u64 = 10 * MINUTE_NS;
 /// The bytes for each side.
 const SIDE_BYTES: usize = 2 << 20;
 /// A server may begin its flows for others, so it keeps only so many on each side.
-pub(super) const SERVER_FLOWS: usize = 64;
+pub(super) const MAX_SERVER_FLOWS: usize = 64;
 /// An export reads this much of a side first, which is enough for a busy host.
 const NEAR_NS: u64 = 2 * MINUTE_NS;
 /// Events of one subject that are this close share their bytes.
@@ -41,13 +41,18 @@ pub(super) struct Request {
     pub event_ns: u64,
     pub side: Side,
     pub room: usize,
-    /// The flows that it may still keep if the host is a server.
-    pub server_flows: usize,
+    /// The flows that the host has begun nearer to the event.
+    pub known_flows: Vec<FlowHash>,
     pub snaplen: usize,
     pub is_server: bool,
 }
 
 impl Request {
+    /// The further flows that it may keep if the host is a server.
+    pub fn server_flows_left(&self) -> usize {
+        MAX_SERVER_FLOWS.saturating_sub(self.known_flows.len())
+    }
+
     fn until(mut self, reached_ns: u64) -> Option<Self> {
         self.period.end = self.period.end.min(reached_ns);
         (!self.period.is_empty()).then_some(self)
@@ -67,13 +72,13 @@ struct EventGroup {
     last_ns: u64,
     /// The bytes that are left before, and after.
     room: [usize; 2],
-    /// The flows that the host has begun in what was read before, and after.
-    #[serde(default, skip_serializing_if = "are_zero")]
-    own_flows: [usize; 2],
+    /// The flows that the host has begun in what was read before, and after. They are dropped when their side is read.
+    #[serde(default, skip_serializing_if = "are_empty")]
+    initiated_flows: [Vec<FlowHash>; 2],
 }
 
-fn are_zero(counts: &[usize; 2]) -> bool {
-    *counts == [0; 2]
+fn are_empty(sides: &[Vec<FlowHash>; 2]) -> bool {
+    sides.iter().all(Vec::is_empty)
 }
 
 impl EventGroup {
@@ -114,12 +119,21 @@ impl SubjectPlan {
     pub(super) fn beside(subject: Subject, event_ns: u64, parts: &[FlowPart]) -> Self {
         let mut plan = Self::new(subject, 0, 0);
         plan.add_event(event_ns);
-        let packets = parts.iter().flat_map(|part| part.records.packets());
-        for packet in packets.filter(|packet| packet.stamp_ns.abs_diff(event_ns) <= REACH_NS) {
+        let packets = || parts.iter().flat_map(|part| part.records.packets());
+        for packet in packets().filter(|packet| packet.stamp_ns.abs_diff(event_ns) <= REACH_NS) {
             let room = &mut plan.groups[0].room[usize::from(packet.stamp_ns >= event_ns)];
             *room = room.saturating_sub(packet.bytes.len());
         }
         plan.read = parts.iter().map(|part| part.period.clone()).collect();
+        // Stored flows beyond the next period must not take the place of nearer ones.
+        for next in Vec::from_iter(plan.requests(0)) {
+            let nearer = match next.side {
+                Side::Before => next.period.end..event_ns,
+                Side::After => event_ns..next.period.start,
+            };
+            let stored = packets().filter(|packet| nearer.contains(&packet.stamp_ns));
+            plan.groups[0].initiated_flows[next.side as usize] = initiated_flows(subject.host, stored);
+        }
         plan
     }
 
@@ -140,7 +154,7 @@ impl SubjectPlan {
                 first_ns: ns,
                 last_ns: ns,
                 room: [SIDE_BYTES; 2],
-                own_flows: [0; 2],
+                initiated_flows: Default::default(),
             }),
         }
     }
@@ -171,7 +185,7 @@ impl SubjectPlan {
             event_ns,
             side,
             room,
-            server_flows: SERVER_FLOWS.saturating_sub(group.own_flows[side as usize]),
+            known_flows: group.initiated_flows[side as usize].clone(),
             snaplen: if self.snaplen == 0 {
                 usize::MAX
             } else {
@@ -259,16 +273,18 @@ impl SubjectPlan {
             excerpt.gaps,
         );
         self.is_server |= excerpt.request.is_server;
-        self.read = self
-            .read
-            .drain(..)
-            .chain([excerpt.kept.clone()])
-            .collect::<Periods>()
-            .iter()
-            .collect();
+        let read = Periods::from_iter(self.read.drain(..).chain([excerpt.kept.clone()]));
+        self.read = read.iter().collect();
         if let Some(group) = self.groups.iter_mut().find(|group| group.first_ns == event_ns) {
             let bytes = packets.iter().map(|packet| packet.bytes.len()).sum();
-            group.own_flows[side as usize] += excerpt.own_flows;
+            let is_finished = excerpt.kept != period || read.missing_in(&group.window(side)).is_empty();
+            let known = &mut group.initiated_flows[side as usize];
+            if is_finished {
+                *known = Vec::new();
+            } else {
+                known.extend(excerpt.initiated_flows);
+                known.truncate(MAX_SERVER_FLOWS);
+            }
             let room = &mut group.room[side as usize];
             *room = if excerpt.kept == period {
                 room.saturating_sub(bytes)

@@ -74,13 +74,13 @@ impl Rounds {
         now: Instant,
     ) -> Vec<(PlanKey, Request)> {
         let is_in_round = self.began.is_some_and(|(at, _)| now - at < self.interval);
-        let is_resting = is_in_round
+        let waits_for_next_round = is_in_round
             && self.open.is_empty()
             && plans
                 .values()
                 .all(|plan| plan.earliest_ns() >= safety.endangered_ns);
         // A pass over frames in danger may begin one interval before the pace allows another.
-        if is_resting || !self.pace.allows(now + MAX_INTERVAL) {
+        if waits_for_next_round || !self.pace.allows(now + MAX_INTERVAL) {
             return Vec::new();
         }
         let mut due = Vec::from_iter(plans.iter().flat_map(|(key, plan)| {
@@ -141,7 +141,7 @@ mod tests {
             kept: request.period.clone(),
             request,
             records: Records::default(),
-            own_flows: 0,
+            initiated_flows: Vec::new(),
             gaps: Vec::new(),
             has_timed_out,
         }

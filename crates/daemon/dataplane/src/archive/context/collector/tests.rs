@@ -17,28 +17,87 @@ fn add_datagram(collector: &mut Collector, stamp_ns: u64, from: (Ipv4Addr, u16),
     collector.add(&packet, false);
 }
 
+const RESOLVER: Ipv4Addr = Ipv4Addr::new(10, 0, 0, 53);
+
+/// What is kept of a resolver that is asked, and asks upstream, once in each nanosecond.
+fn read_resolver(request: Request) -> Excerpt {
+    let upstream = Ipv4Addr::new(192, 0, 2, 1);
+    let mut collector = Collector::new(vec![request.clone()]);
+    for ns in request.period.start..request.period.end.min(500) {
+        let client = Ipv4Addr::new(10, 0, 1, ns as u8);
+        add_datagram(&mut collector, ns, (client, 50_000), (RESOLVER, 53));
+        add_datagram(&mut collector, ns, (RESOLVER, 40_000 + ns as u16), (upstream, 53));
+    }
+    collector
+        .all
+        .pop()
+        .unwrap()
+        .finish(&StartsRead::default())
+        .unwrap()
+}
+
+fn resolver_plan(event_ns: u64) -> SubjectPlan {
+    let mut plan = SubjectPlan::new(Subject::of_host(RESOLVER.into()), 60, 0);
+    plan.add_event(event_ns);
+    plan
+}
+
+fn stamps(excerpt: &Excerpt) -> Vec<u64> {
+    excerpt.records.packets().map(|packet| packet.stamp_ns).collect()
+}
+
 #[test]
 fn server_keeps_its_nearest_flows_once_for_a_side_that_is_read_in_parts() {
-    let (resolver, upstream) = (Ipv4Addr::new(10, 0, 0, 53), Ipv4Addr::new(192, 0, 2, 1));
-    let mut plan = SubjectPlan::new(Subject::of_host(resolver.into()), 60, 0);
-    plan.add_event(0);
-    let offered = StartsRead::default();
-    let mut stamps = Vec::new();
+    let (mut plan, mut kept) = (resolver_plan(0), Vec::new());
     for until_ns in (50..=500).step_by(50) {
         let Some(request) = plan.nearest(until_ns) else {
             break;
         };
-        let mut collector = Collector::new(vec![request.clone()]);
-        for ns in request.period {
-            let client = Ipv4Addr::new(10, 0, 1, ns as u8);
-            add_datagram(&mut collector, ns, (client, 50_000), (resolver, 53));
-            add_datagram(&mut collector, ns, (resolver, 40_000 + ns as u16), (upstream, 53));
-        }
-        let excerpt = collector.all.pop().unwrap().finish(&offered).unwrap();
-        stamps.extend(excerpt.records.packets().map(|packet| packet.stamp_ns));
+        let excerpt = read_resolver(request);
+        kept.extend(stamps(&excerpt));
         plan.add_excerpt(excerpt, &[]);
     }
-    assert_eq!(stamps, Vec::from_iter(0..64));
+    assert_eq!(kept, Vec::from_iter(0..64));
+}
+
+#[test]
+fn flow_of_a_server_that_spans_several_reads_counts_once() {
+    let (mut plan, mut kept) = (resolver_plan(0), 0);
+    for until_ns in (50..=500).step_by(50) {
+        let request = plan.nearest(until_ns).unwrap();
+        let mut collector = Collector::new(vec![request.clone()]);
+        for ns in request.period {
+            let (client, database) = (Ipv4Addr::new(10, 0, 1, ns as u8), Ipv4Addr::new(10, 0, 0, 9));
+            add_datagram(&mut collector, ns, (client, 50_000), (RESOLVER, 53));
+            add_datagram(
+                &mut collector,
+                ns,
+                (RESOLVER, 40_000 + ns as u16 % 40),
+                (database, 5432),
+            );
+        }
+        let excerpt = collector
+            .all
+            .pop()
+            .unwrap()
+            .finish(&StartsRead::default())
+            .unwrap();
+        kept += stamps(&excerpt).len();
+        plan.add_excerpt(excerpt, &[]);
+    }
+    assert_eq!(kept, 500);
+}
+
+#[test]
+fn export_counts_the_stored_flows_of_a_server_that_are_nearer_than_what_it_reads() {
+    let mut plan = resolver_plan(0);
+    let stored = plan.add_excerpt(read_resolver(plan.nearest(50).unwrap()), &[]);
+    let exported = |event_ns, reached_ns| {
+        let plan = SubjectPlan::beside(Subject::of_host(RESOLVER.into()), event_ns, &stored);
+        stamps(&read_resolver(plan.nearest(reached_ns).unwrap()))
+    };
+    assert_eq!(exported(0, 500), Vec::from_iter(50..64));
+    assert_eq!(exported(300, 300), Vec::from_iter(236..300));
 }
 
 #[test]
@@ -50,7 +109,7 @@ fn ports_that_a_scan_touches_count_as_memory() {
         event_ns: 0,
         side: Side::After,
         room: 2 << 20,
-        server_flows: SERVER_FLOWS,
+        known_flows: Vec::new(),
         snaplen: 64,
         is_server: false,
     });
