@@ -150,9 +150,9 @@ impl FlowTracker {
     #[cold]
     fn flush(&mut self, now_ns: u64) {
         self.flows.add(self.queue, take(&mut self.chunk));
-        self.flows.retain_open_flows(self.queue, &mut self.chunk, |hash| {
-            self.table.is_open(hash, now_ns)
-        });
+        self.chunk = self
+            .flows
+            .retain_open_flows(self.queue, |hash| self.table.is_open(hash, now_ns));
     }
 
     /// Tells the flow history that it has all frames and losses of this queue until a time.

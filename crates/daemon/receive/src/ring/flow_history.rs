@@ -30,7 +30,7 @@ const OPEN_FLOWS_SHARE: u64 = 4;
 /// Chunks that are reduced at a time. After the budget has shrunk, all of them would hold up the receive thread.
 const MAX_REDUCED: usize = 4;
 const MAX_LOSSES: usize = 4096;
-/// What it leaves to the writer and the readers of a disk, and to the flows that only the disk has.
+/// The budget shrinks by this while the history continues on disk, because the disk's writer and readers need memory too.
 const DISK_BUFFER_BYTES: u64 = 128 << 20;
 
 /// The flow history of a tap.
@@ -208,19 +208,20 @@ impl FlowHistory {
     }
 
     /// Reduces the next chunks of a queue that have given way to the frames of the flows that are open, or were.
-    /// Leaves the memory of one in `empty`, since reusing that is much cheaper than allocating it.
-    pub fn retain_open_flows(&self, queue: usize, empty: &mut Chunk, is_open: impl Fn(u64) -> bool) {
+    /// Returns an empty chunk, in the memory of one of them if possible, since that is much cheaper than allocating.
+    pub fn retain_open_flows(&self, queue: usize, is_open: impl Fn(u64) -> bool) -> Chunk {
+        let mut spare = None;
         let is_done = |chunk: &Arc<Chunk>| chunk.has_only_open_flows;
         for _ in 0..MAX_REDUCED {
             let state = self.state.lock();
             let chunks = &state.open_flows.queues[queue];
             let Some(whole) = chunks.get(chunks.partition_point(is_done)).cloned() else {
-                return;
+                break;
             };
             let from_ns = state.open_flows.from_ns;
             drop(state);
             let Some(mut retained) = self.retained.try_lock() else {
-                return;
+                break;
             };
             retained.forget_before(from_ns);
             let part = whole.of_open_flows(|hash| retained.keeps(hash, whole.last_ns, &is_open));
@@ -238,12 +239,9 @@ impl FlowHistory {
                     chunks[place] = Arc::new(part);
                 }
             }
-            if let Some(unused) = Arc::into_inner(whole).and_then(Chunk::emptied)
-                && empty.is_empty()
-            {
-                *empty = unused;
-            }
+            spare = spare.or_else(|| Arc::into_inner(whole)?.into_reusable());
         }
+        spare.unwrap_or_default()
     }
 
     /// Notes frames that were lost before they were received, or may have been.

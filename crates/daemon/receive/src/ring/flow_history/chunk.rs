@@ -9,7 +9,7 @@ use crate::ring::queue::Frame;
 const FULL_BYTES: usize = 60 << 10;
 /// The room of a new chunk.
 const CAPACITY: usize = FULL_BYTES + (2 << 10);
-const MIN_HASHES: usize = FULL_BYTES / 256;
+const INITIAL_HASHES: usize = FULL_BYTES / 256;
 /// Stamp, length on the wire, and length with flag.
 const HEADER_BYTES: usize = 16;
 const BULK_FLAG: u32 = 1 << 31;
@@ -60,7 +60,7 @@ impl Chunk {
     ) {
         if self.bytes.is_empty() {
             self.bytes.reserve(CAPACITY);
-            self.hashes.reserve(MIN_HASHES);
+            self.hashes.reserve(INITIAL_HASHES);
             self.first_ns = frame.stamp_ns;
         }
         self.last_ns = frame.stamp_ns;
@@ -146,8 +146,9 @@ impl Chunk {
     }
 
     /// Keeps only its memory. `None` unless that suits a full chunk, so that a burst does not enlarge all later ones.
-    pub(super) fn emptied(mut self) -> Option<Self> {
-        if self.bytes.capacity() != CAPACITY || self.hashes.capacity() > 2 * self.hashes.len().max(MIN_HASHES)
+    pub(super) fn into_reusable(mut self) -> Option<Self> {
+        if self.bytes.capacity() != CAPACITY
+            || self.hashes.capacity() > 2 * self.hashes.len().max(INITIAL_HASHES)
         {
             return None;
         }

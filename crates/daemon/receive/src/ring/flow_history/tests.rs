@@ -22,7 +22,7 @@ fn fill(history: &FlowHistory, queue: usize, stamps: std::ops::Range<u64>) {
         }
         history.add(queue, chunk);
         history.complete_until(queue, stamp_ns + 1);
-        history.retain_open_flows(queue, &mut Chunk::default(), |hash| hash == OPEN_FLOW);
+        history.retain_open_flows(queue, |hash| hash == OPEN_FLOW);
     }
 }
 
@@ -60,8 +60,8 @@ fn chunk_in_reused_memory_has_only_its_own_frames() {
             marks_bulk: false,
         });
         if chunk.is_full() || stamp_ns == 4999 {
-            history.add(queue, std::mem::take(&mut chunk));
-            history.retain_open_flows(queue, &mut chunk, |hash| hash == OPEN_FLOW);
+            history.add(queue, chunk);
+            chunk = history.retain_open_flows(queue, |hash| hash == OPEN_FLOW);
             reused += usize::from(chunk.size() > Chunk::default().size());
         }
     }
