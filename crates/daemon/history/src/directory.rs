@@ -249,7 +249,7 @@ impl StoredRing {
             let sealed = place
                 .ok()
                 .map(|place| &known.segments[place])
-                .filter(|segment| segment.index.is_none());
+                .filter(|segment| segment.is_sealed);
             let read = || {
                 Segment::load(&self.directory, name, key.as_ref())
                     .ok()

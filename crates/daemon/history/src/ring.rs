@@ -104,6 +104,8 @@ pub(crate) struct State {
     pub attached_at: Option<Instant>,
     /// When the writer began, while there is one.
     pub writing_since: Option<Instant>,
+    /// The writer stores nothing from before this time.
+    pub writer_start_ns: u64,
     pub packets: u64,
     pub lost: u64,
     pub cut_off: u64,
@@ -129,13 +131,14 @@ impl State {
         self.segments.iter().map(|segment| segment.bytes).sum()
     }
 
-    /// Keeps the newest that have room.
+    /// Frees the indexes of the oldest sealed segments, so that the others take at most `max_bytes`.
     pub fn limit_cached_indexes(&mut self, max_bytes: u64) {
         let mut bytes = 0;
-        for segment in self.segments.iter_mut().rev() {
-            bytes += segment.cached.as_ref().map_or(0, |cached| cached.bytes);
-            if bytes > max_bytes && segment.cached.is_some() {
-                Arc::make_mut(segment).cached = None;
+        let newest_first = self.segments.iter_mut().rev();
+        for segment in newest_first.filter(|segment| segment.is_sealed && segment.index.is_some()) {
+            bytes += segment.index_bytes();
+            if bytes > max_bytes {
+                Arc::make_mut(segment).forget_index();
             }
         }
     }
@@ -191,11 +194,12 @@ impl DiskRing {
         self.snapshot()
     }
 
-    /// The end of the block that was written last, while a writer may add later ones.
+    /// The time before which the writer adds nothing more. `None` without a writer.
     #[must_use]
     pub fn written_until_ns(&self) -> Option<u64> {
         let state = self.state.lock();
-        state.writing_since.map(|_| state.until_ns().unwrap_or(0))
+        let until_ns = state.until_ns().unwrap_or(0).max(state.writer_start_ns);
+        state.writing_since.map(|_| until_ns)
     }
 
     /// Waits until the files of an earlier process were read, at most for `timeout`.
@@ -338,7 +342,7 @@ impl DiskRing {
 
     /// A segment that cannot be sealed keeps its index in memory.
     fn sealed(&self, segment: Segment) -> Segment {
-        if segment.index.is_none() {
+        if segment.is_sealed {
             return segment;
         }
         let file = segment.open(true, self.settings.key.as_ref());

@@ -33,16 +33,11 @@ pub struct Segment {
     /// Size of the file.
     pub bytes: u64,
     pub(crate) summary: Summary,
-    /// The index, until the segment is sealed.
+    pub(crate) is_sealed: bool,
+    /// The index in memory. Only a sealed segment can lack it.
     pub(crate) index: Option<Index>,
-    pub(crate) cached: Option<Arc<CachedIndex>>,
-}
-
-/// The index of a sealed segment that is searched often.
-#[derive(Debug)]
-pub(crate) struct CachedIndex {
-    entries: Index,
-    pub bytes: u64,
+    /// The memory of `index`.
+    entry_bytes: u64,
 }
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -62,8 +57,9 @@ impl Segment {
             name,
             bytes,
             summary: Summary::default(),
+            is_sealed: false,
             index: Some(Vec::new()),
-            cached: None,
+            entry_bytes: 0,
         }
     }
 
@@ -88,7 +84,7 @@ impl Segment {
         if let Ok(Some(mut summary)) = file.decode(Kind::Summary, summary_at) {
             segment.summary = summary.value;
             segment.summary.contents.extension = summary.extensions.pop().unwrap_or_default();
-            segment.index = None;
+            (segment.is_sealed, segment.index) = (true, None);
         } else {
             for entry in scan::scan(&file)? {
                 segment.add(Arc::clone(&entry), &entry.header.contents.keys);
@@ -123,6 +119,7 @@ impl Segment {
         all.extension.encrypted = optional_sum(all.extension.encrypted, block.extension.encrypted);
         block.losses.iter().for_each(|loss| all.losses.add(*loss));
         all.keys.union_with(keys);
+        self.entry_bytes += memory_bytes(block);
         self.index.get_or_insert_default().push(entry);
     }
 
@@ -135,9 +132,10 @@ impl Segment {
     pub(crate) fn seal_with(&self, file: &EnvelopeFile, keys: Bloom) -> io::Result<Self> {
         let entries: Vec<&IndexEntry> = self.index.iter().flatten().map(Arc::as_ref).collect();
         let mut sealed = Self {
-            index: None,
+            is_sealed: true,
             ..self.clone()
         };
+        sealed.forget_index();
         sealed.summary.contents.keys = keys;
         let extensions = Vec::from_iter(entries.iter().map(|entry| entry.header.contents.extension));
         let mut index = envelope::encode(&entries, &extensions)?;
@@ -157,21 +155,19 @@ impl Segment {
         Ok(sealed)
     }
 
-    /// The index of an open segment, to keep after it is sealed.
-    pub(crate) fn index_to_cache(&self) -> Option<Arc<CachedIndex>> {
-        Some(Arc::new(CachedIndex {
-            entries: self.index.clone()?,
-            bytes: self.index_bytes(),
-        }))
+    /// Takes the index that it had in memory before it was sealed.
+    pub(crate) fn keep_index_of(&mut self, open: &Self) {
+        (self.index, self.entry_bytes) = (open.index.clone(), open.entry_bytes);
+    }
+
+    /// Frees the index of a sealed segment, which is then read from the file.
+    pub(crate) fn forget_index(&mut self) {
+        (self.index, self.entry_bytes) = (None, 0);
     }
 
     /// The index: from memory, from the file, or rebuilt from the headers of the blocks.
     pub(crate) fn read_index(&self, file: &EnvelopeFile) -> io::Result<Index> {
-        if let Some(index) = self
-            .index
-            .as_ref()
-            .or(self.cached.as_ref().map(|cached| &cached.entries))
-        {
+        if let Some(index) = &self.index {
             return Ok(index.clone());
         }
         let Ok(Some(mut index)) = file.decode::<Vec<IndexEntry>>(Kind::Index, self.summary.end) else {
@@ -226,15 +222,12 @@ impl Segment {
 
     /// Memory that it takes.
     pub(crate) fn index_bytes(&self) -> u64 {
-        let of = |contents: &Contents| {
-            size_of::<Self>() + contents.keys.bytes() + contents.losses.iter().map(size_of_val).sum::<usize>()
-        };
-        let entries = self
-            .index
-            .iter()
-            .flatten()
-            .map(|entry| of(&entry.header.contents));
-        let uncached = (of(&self.summary.contents) + entries.sum::<usize>()) as u64;
-        self.cached.as_ref().map_or(uncached, |cached| cached.bytes)
+        memory_bytes(&self.summary.contents) + self.entry_bytes
     }
+}
+
+/// About the memory of a summary, or of an entry of the index.
+fn memory_bytes(contents: &Contents) -> u64 {
+    let loss_bytes: usize = contents.losses.iter().map(size_of_val).sum();
+    (size_of::<Segment>() + contents.keys.bytes() + loss_bytes) as u64
 }

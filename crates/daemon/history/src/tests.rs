@@ -391,3 +391,13 @@ fn second_daemon_cannot_use_the_directory() {
     let error = Directory::open(host.path.path(), settings()).unwrap_err();
     assert!(error.to_string().contains("another trawl-captured"));
 }
+
+#[test]
+fn new_writer_has_written_the_time_before_its_start() {
+    let mut host = Host::new();
+    let ring = host.start(settings());
+    record(&ring, 0..100);
+    assert_eq!(ring.written_until_ns(), None);
+    let _writer = write(&ring, 5000..5000);
+    assert_eq!(ring.written_until_ns(), Some(stamp(5000)));
+}

@@ -106,6 +106,7 @@ impl<'a, R: Deref<Target = Run>> Writer<'a, R> {
     /// Covers no time before this. Each queue must call it before anything else.
     pub fn start_at(&mut self, ns: u64) {
         self.start_ns = self.start_ns.max(ns);
+        self.ring.state.lock().writer_start_ns = self.start_ns;
         self.skip_to(self.start_ns);
     }
 
@@ -326,7 +327,9 @@ impl<'a, R: Deref<Target = Run>> Writer<'a, R> {
 
 impl<R> Drop for Writer<'_, R> {
     fn drop(&mut self) {
-        self.ring.state.lock().writing_since = None;
+        let mut state = self.ring.state.lock();
+        (state.writing_since, state.writer_start_ns) = (None, 0);
+        drop(state);
         self.ring.changed.notify_all();
     }
 }

@@ -90,6 +90,8 @@ struct FlowWriter<'a> {
 
 impl FlowWriter<'_> {
     fn run(mut self, woken: &Receiver<Sender<()>>, interval: Duration) {
+        // Readers of earlier times need not wait for its first block.
+        self.writer.start_at(self.opened_ns);
         // A disk that never catches up must not keep it writing what has come after its end.
         let mut end_ns = None;
         while end_ns.is_none() && self.flows.opened_ns() == self.opened_ns {
@@ -166,7 +168,7 @@ impl FlowWriter<'_> {
         while self.writer.write_next() {}
     }
 
-    /// An empty run, in the memory of one that is written if there is any.
+    /// Returns an empty run. It reuses the memory of a run that is on the disk, if there is one.
     fn reuse_run(&mut self) -> Run {
         let mut written = self.latest_runs.extract_if(.., |run| Rc::strong_count(run) == 1);
         let mut run = written.next().and_then(Rc::into_inner).unwrap_or_default();

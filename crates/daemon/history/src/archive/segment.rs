@@ -118,7 +118,7 @@ pub(super) fn read_block(file: &EnvelopeFile, entry: &IndexEntry, now: u64) -> O
 
 impl FlowSegment {
     fn new(group: Group, mut file: Segment, open_keys: Option<Vec<u64>>) -> Self {
-        if file.index.is_some() {
+        if !file.is_sealed {
             // Thousands of rules may have an open segment. The filters of its blocks serve until it is sealed.
             file.summary.contents.keys = Bloom::of(&[]);
         }

@@ -99,7 +99,7 @@ fn flow_history_keeps_its_newest_indexes_in_memory() {
     };
     let (read_bytes, memory_bytes) = search();
     ring.state.lock().limit_cached_indexes(memory_bytes / 2);
-    let cached = Vec::from_iter(ring.snapshot().segments().map(|segment| segment.cached.is_some()));
+    let cached = Vec::from_iter(ring.snapshot().segments().map(|segment| segment.index.is_some()));
     assert!(
         cached.is_sorted() && !cached[1] && cached[cached.len() - 1],
         "{cached:?}"

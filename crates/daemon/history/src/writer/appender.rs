@@ -169,7 +169,7 @@ impl<'a> Appender<'a> {
             let _ = std::fs::remove_file(&segment.path);
         } else if let Ok(mut sealed) = segment.seal(&open.file) {
             if self.ring.settings.flow_starts.is_some() {
-                sealed.cached = segment.index_to_cache();
+                sealed.keep_index_of(&segment);
             }
             let mut state = self.ring.state.lock();
             if let Some(last) = state.segments.back_mut() {
