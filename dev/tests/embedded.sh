@@ -129,6 +129,35 @@ lists_limited_alert() {
     trawlctl search --id "$ALERT" | grep RateLimited
 }
 
+# With the storage of the manual's example, a context has a flow from before a reboot.
+test_flow_history() {
+  local harmless known
+  shut_down
+  sensor_configuration '.policy.flowHistoryOnDisk = true | .history.size = "0"' | configure_container "$SENSOR"
+  boot embedded up
+  wait_for 120 "the flow history on disk" "$SENSOR" status_has 'flow history on disk .* back to'
+  harmless=$(openssl rand -hex 16)
+  in_office desk socat -u - "UDP-SENDTO:$WEB:7777" <<<"$harmless"
+  shut_down
+  boot embedded up
+  wait_for 120 "the earlier alerts" "$SENSOR" lists_alert
+  known=$(trawlctl alerts --rule 1000002 -o json | jq -s 'map(.id)')
+  alert
+  wait_for 120 "trawlctl alerts to list the alert" "$SENSOR" lists_new_alert "$known"
+  trawlctl capture create --for "$ALERT" --with-context --download "$S/context.pcapng"
+  grep -qaF "$MARK" "$S/context.pcapng" || die "the capture lacks the datagram that raised its alert"
+  grep -qaF "$harmless" "$S/context.pcapng" || die "the context lacks the flow from before the reboot"
+
+  shut_down
+  sensor_configuration | configure_container "$SENSOR"
+  boot embedded up
+}
+# lists_new_alert IDS: sets ALERT to an id that this JSON array lacks.
+lists_new_alert() {
+  sleep 2
+  ALERT=$(trawlctl alerts --rule 1000002 -o json | jq -ers --argjson known "$1" '(map(.id) - $known)[0]')
+}
+
 # fires_again FILE: whether Suricata raises the test's alert from the file alone.
 fires_again() {
   mkdir "$S/replay"
@@ -463,6 +492,6 @@ trap 'exit 130' INT TERM
 
 step "the stand-in"; prepare_stand_in; build_system embedded >/dev/null; site_up
 [ "$*" = previous_state ] || { step "the first boot"; test_first_boot; }
-[ $# -gt 0 ] || set -- archive firewall isolation link_down renewal start_without_link dhcp_without_router rollback restore sizing proxy join released_state previous_state
+[ $# -gt 0 ] || set -- archive flow_history firewall isolation link_down renewal start_without_link dhcp_without_router rollback restore sizing proxy join released_state previous_state
 for name; do step "${name//_/ }"; "test_$name"; done
 end_step
