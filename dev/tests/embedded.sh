@@ -124,9 +124,7 @@ overwrites_history() {
 }
 archive_has() { kube get networktap/mirror -o json | jq -e ".status.targets[0].archive | $1"; }
 lists_limited_alert() {
-  sleep 2
-  ALERT=$(trawlctl alerts --rule 1000002 -o json | jq -er --arg first "$FIRST_ALERT" '.id | select(. != $first)') &&
-    trawlctl search --id "$ALERT" | grep RateLimited
+  lists_new_alert "[\"$FIRST_ALERT\"]" && trawlctl search --id "$ALERT" | grep RateLimited
 }
 
 # With the storage of the manual's example, a context has a flow from before a reboot.

@@ -31,11 +31,11 @@ enum Reference {
 
 /// Measures the file, compares, reports; fails when anything disagrees.
 pub async fn run(cluster_args: &ClusterArgs, mut args: VerifyArgs) -> Result<(), Failure> {
-    std::fs::metadata(&args.file).map_err(|error| unreadable(&args.file, &error))?;
+    let file = File::open(&args.file).map_err(|error| unreadable(&args.file, &error))?;
     args.manifest = manifest_to_check(&args)?;
     let reference = reference(cluster_args, &args).await?;
-    let file = args.file.clone();
-    let measured = tokio::task::spawn_blocking(move || measure(&file))
+    let path = args.file.clone();
+    let measured = tokio::task::spawn_blocking(move || measure(file, &path))
         .await
         .map_err(|error| Failure::new(format!("reading stopped: {error}")))??;
     let problems = problems(&reference, &measured);
@@ -186,9 +186,8 @@ fn warnings(comments: &[String], manifest: &Manifest) -> Vec<String> {
 }
 
 /// Reads a capture file to its end.
-fn measure(path: &Path) -> Result<Measured, Failure> {
+fn measure(mut file: File, path: &Path) -> Result<Measured, Failure> {
     let fail = |error: std::io::Error| unreadable(path, &error);
-    let mut file = File::open(path).map_err(fail)?;
     let meta = file.metadata().map_err(fail)?;
     if meta.is_dir() {
         return Err(Failure::usage(format!("{} is a directory", path.display())));

@@ -61,12 +61,12 @@ impl DiskQueries {
         let wanted =
             |follower: &Follower| has_disk.then(|| follower.wanted_from_disk(history_ring.is_some()))?;
         let can_wait = has_disk && max_wait.is_zero() && followers.buffered_bytes <= MAX_WAITING_BYTES;
-        let is_due = self.memory_pace.allows(now.at);
-        let waits = can_wait && !is_due;
+        let pace_allows = self.memory_pace.allows(now.at);
+        let waits = can_wait && !pace_allows;
         let may_read =
             |period: &Range<u64>| !waits || period.end.saturating_sub(period.start) <= SHORT_SEARCH_NS;
         let (queries, chunks) = followers.read_flow_starts(&self.past.memory, reached_ns, may_read, wanted);
-        if is_due {
+        if pace_allows {
             self.memory_pace.count(chunks as u64, now.at);
         }
         for (id, query) in queries {

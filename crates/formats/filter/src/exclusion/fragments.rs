@@ -18,10 +18,10 @@ const MAX_DATAGRAMS: usize = 128;
 struct FirstFragment {
     datagram: Datagram,
     encapsulation_hash: u64,
-    /// Whether any of the copies is.
+    /// Whether the filter excludes any of the copies.
     is_excluded: bool,
-    /// The copies whose last fragment has not come. Without any, the next first fragment begins a new datagram.
-    open_copies: usize,
+    /// At 0, the next first fragment begins a new datagram.
+    copies_without_last_fragment: usize,
 }
 
 /// The oldest first.
@@ -39,14 +39,14 @@ impl FirstFragments {
                 datagram: first.datagram,
                 encapsulation_hash: hash_encapsulation(frame, depth),
                 is_excluded,
-                open_copies: 1,
+                copies_without_last_fragment: 1,
             };
-            let place = self.place_of(first.datagram, first.encapsulation_hash);
+            let place = self.position_of_newest(first.datagram, first.encapsulation_hash);
             let earlier = place.map(|place| &mut self.0[place]);
             // It keeps its place, so that it ages although a last fragment was lost.
-            if let Some(copies) = earlier.filter(|earlier| earlier.open_copies > 0) {
+            if let Some(copies) = earlier.filter(|earlier| earlier.copies_without_last_fragment > 0) {
                 copies.is_excluded |= is_excluded;
-                copies.open_copies += 1;
+                copies.copies_without_last_fragment += 1;
                 continue;
             }
             if self.0.len() == MAX_DATAGRAMS {
@@ -61,16 +61,18 @@ impl FirstFragments {
     /// It gets the verdict on the first fragment in the same encapsulation. Without one, it is excluded if a first fragment
     /// in another encapsulation was.
     pub fn verdict_on(&mut self, later: &FragmentPart<'_>, frame: &[u8], depth: usize) -> Option<bool> {
-        let Some(place) = self.place_of(later.datagram, hash_encapsulation(frame, depth)) else {
+        let Some(place) = self.position_of_newest(later.datagram, hash_encapsulation(frame, depth)) else {
             let mut copies = self.0.iter().filter(|first| first.datagram == later.datagram);
             return copies.any(|first| first.is_excluded).then_some(true);
         };
         let first = &mut self.0[place];
-        first.open_copies = first.open_copies.saturating_sub(later.is_last.into());
+        first.copies_without_last_fragment = first
+            .copies_without_last_fragment
+            .saturating_sub(later.is_last.into());
         Some(first.is_excluded)
     }
 
-    fn place_of(&self, datagram: Datagram, encapsulation_hash: u64) -> Option<usize> {
+    fn position_of_newest(&self, datagram: Datagram, encapsulation_hash: u64) -> Option<usize> {
         (self.0.iter())
             .rposition(|first| first.encapsulation_hash == encapsulation_hash && first.datagram == datagram)
     }

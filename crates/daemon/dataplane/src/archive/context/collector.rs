@@ -33,7 +33,7 @@ const ENTRY_BYTES: usize = 128;
 /// Beyond this, the largest contexts wait for the next pass.
 const MAX_BYTES: usize = 12 << 20;
 
-/// Tells a flow from the few others of a side. If an upgrade changes it, a flow only counts twice.
+/// A hash of a flow that outlasts a restart, unlike that of the flow table. If an upgrade changes it, a flow counts twice.
 pub(super) type FlowHash = u32;
 
 fn hash_flow(flow: &Flow) -> FlowHash {
@@ -62,7 +62,7 @@ struct Collected {
     kept: Range<u64>,
     clients: HashMap<u16, Vec<IpAddr>>,
     /// The nearest of the other flows, each with its stamp that is nearest to the event.
-    own_flows: HashMap<Flow, u64>,
+    initiated_flows: HashMap<Flow, u64>,
     is_deferred: bool,
 }
 
@@ -74,7 +74,7 @@ impl Collected {
             served: Records::default(),
             own: Records::default(),
             clients: HashMap::new(),
-            own_flows: HashMap::new(),
+            initiated_flows: HashMap::new(),
             is_deferred: false,
         }
     }
@@ -84,7 +84,7 @@ impl Collected {
     }
 
     fn memory_bytes(&self) -> usize {
-        self.bytes() + (self.clients.len() + self.own_flows.len()) * ENTRY_BYTES
+        self.bytes() + (self.clients.len() + self.initiated_flows.len()) * ENTRY_BYTES
     }
 
     fn may_match(&self, period: &Range<u64>, keys: Keys<'_>) -> bool {
@@ -115,12 +115,12 @@ impl Collected {
             }
             self.request.is_server = clients.len() > MAX_CLIENTS;
         }
-        let known = &self.request.known_flows;
+        let known = &self.request.initiated_flows;
         if served_port.is_none()
             && self.request.subject.peer.is_none()
             && (known.is_empty() || !known.contains(&hash_flow(&flow)))
         {
-            let nearest_ns = self.own_flows.entry(flow).or_insert(packet.stamp_ns);
+            let nearest_ns = self.initiated_flows.entry(flow).or_insert(packet.stamp_ns);
             *nearest_ns = match self.request.side {
                 Side::Before => packet.stamp_ns.max(*nearest_ns),
                 Side::After => packet.stamp_ns.min(*nearest_ns),
@@ -136,7 +136,7 @@ impl Collected {
         if self.request.is_server {
             self.served = Records::default();
         }
-        if self.own_flows.len() > 2 * MAX_SERVER_FLOWS {
+        if self.initiated_flows.len() > 2 * MAX_SERVER_FLOWS {
             self.drop_server_flows_far_from_event();
         }
         if self.bytes() > self.request.room * 3 / 2 + packet.bytes.len() {
@@ -161,16 +161,16 @@ impl Collected {
         Some(Excerpt {
             request: self.request,
             records,
-            initiated_flows: self.own_flows.keys().map(hash_flow).collect(),
+            initiated_flows: self.initiated_flows.keys().map(hash_flow).collect(),
             has_timed_out: kept.start < offered.unread_until_ns,
             kept,
             gaps,
         })
     }
 
-    /// Any other host may yet turn out to be a server, so its nearest flows stay counted.
+    /// Forgets all but the nearest flows, and ends the period of a server there. Any other host may yet prove to be a server.
     fn drop_server_flows_far_from_event(&mut self) {
-        let mut flows = Vec::from_iter(self.own_flows.drain());
+        let mut flows = Vec::from_iter(self.initiated_flows.drain());
         flows.sort_unstable_by_key(|(_, ns)| ns.abs_diff(self.request.event_ns));
         flows.truncate(self.request.server_flows_left() + 1);
         if let Some((_, ns)) = flows
@@ -179,7 +179,7 @@ impl Collected {
         {
             self.cut_at(*ns);
         }
-        self.own_flows.extend(flows);
+        self.initiated_flows.extend(flows);
     }
 
     /// Keeps the frames that are nearest to the event, as far as they have room.

@@ -42,7 +42,7 @@ pub(super) struct Request {
     pub side: Side,
     pub room: usize,
     /// The flows that the host has begun nearer to the event.
-    pub known_flows: Vec<FlowHash>,
+    pub initiated_flows: Vec<FlowHash>,
     pub snaplen: usize,
     pub is_server: bool,
 }
@@ -50,7 +50,7 @@ pub(super) struct Request {
 impl Request {
     /// The further flows that it may keep if the host is a server.
     pub fn server_flows_left(&self) -> usize {
-        MAX_SERVER_FLOWS.saturating_sub(self.known_flows.len())
+        MAX_SERVER_FLOWS.saturating_sub(self.initiated_flows.len())
     }
 
     fn until(mut self, reached_ns: u64) -> Option<Self> {
@@ -125,7 +125,7 @@ impl SubjectPlan {
             *room = room.saturating_sub(packet.bytes.len());
         }
         plan.read = parts.iter().map(|part| part.period.clone()).collect();
-        // Stored flows beyond the next period must not take the place of nearer ones.
+        // Counts only the stored flows between the event and the next period, because nearer flows come first.
         for next in Vec::from_iter(plan.requests(0)) {
             let nearer = match next.side {
                 Side::Before => next.period.end..event_ns,
@@ -185,7 +185,7 @@ impl SubjectPlan {
             event_ns,
             side,
             room,
-            known_flows: group.initiated_flows[side as usize].clone(),
+            initiated_flows: group.initiated_flows[side as usize].clone(),
             snaplen: if self.snaplen == 0 {
                 usize::MAX
             } else {
@@ -277,22 +277,17 @@ impl SubjectPlan {
         self.read = read.iter().collect();
         if let Some(group) = self.groups.iter_mut().find(|group| group.first_ns == event_ns) {
             let bytes = packets.iter().map(|packet| packet.bytes.len()).sum();
-            let is_finished = excerpt.kept != period || read.missing_in(&group.window(side)).is_empty();
+            let (is_cut, window) = (excerpt.kept != period, group.window(side));
             let known = &mut group.initiated_flows[side as usize];
-            if is_finished {
+            if is_cut || read.missing_in(&window).is_empty() {
                 *known = Vec::new();
             } else {
                 known.extend(excerpt.initiated_flows);
                 known.truncate(MAX_SERVER_FLOWS);
             }
             let room = &mut group.room[side as usize];
-            *room = if excerpt.kept == period {
-                room.saturating_sub(bytes)
-            } else {
-                0
-            };
+            *room = if is_cut { 0 } else { room.saturating_sub(bytes) };
             if *room == 0 {
-                let window = group.window(side);
                 period = match side {
                     Side::Before => window.start..period.end,
                     Side::After => period.start..window.end,

@@ -21,12 +21,22 @@ const RESOLVER: Ipv4Addr = Ipv4Addr::new(10, 0, 0, 53);
 
 /// What is kept of a resolver that is asked, and asks upstream, once in each nanosecond.
 fn read_resolver(request: Request) -> Excerpt {
+    read_resolver_with_ports(request, u16::MAX)
+}
+
+/// The resolver asks upstream from so many ports in turn.
+fn read_resolver_with_ports(request: Request, ports: u16) -> Excerpt {
     let upstream = Ipv4Addr::new(192, 0, 2, 1);
     let mut collector = Collector::new(vec![request.clone()]);
     for ns in request.period.start..request.period.end.min(500) {
         let client = Ipv4Addr::new(10, 0, 1, ns as u8);
         add_datagram(&mut collector, ns, (client, 50_000), (RESOLVER, 53));
-        add_datagram(&mut collector, ns, (RESOLVER, 40_000 + ns as u16), (upstream, 53));
+        add_datagram(
+            &mut collector,
+            ns,
+            (RESOLVER, 40_000 + ns as u16 % ports),
+            (upstream, 53),
+        );
     }
     collector
         .all
@@ -64,24 +74,7 @@ fn server_keeps_its_nearest_flows_once_for_a_side_that_is_read_in_parts() {
 fn flow_of_a_server_that_spans_several_reads_counts_once() {
     let (mut plan, mut kept) = (resolver_plan(0), 0);
     for until_ns in (50..=500).step_by(50) {
-        let request = plan.nearest(until_ns).unwrap();
-        let mut collector = Collector::new(vec![request.clone()]);
-        for ns in request.period {
-            let (client, database) = (Ipv4Addr::new(10, 0, 1, ns as u8), Ipv4Addr::new(10, 0, 0, 9));
-            add_datagram(&mut collector, ns, (client, 50_000), (RESOLVER, 53));
-            add_datagram(
-                &mut collector,
-                ns,
-                (RESOLVER, 40_000 + ns as u16 % 40),
-                (database, 5432),
-            );
-        }
-        let excerpt = collector
-            .all
-            .pop()
-            .unwrap()
-            .finish(&StartsRead::default())
-            .unwrap();
+        let excerpt = read_resolver_with_ports(plan.nearest(until_ns).unwrap(), 40);
         kept += stamps(&excerpt).len();
         plan.add_excerpt(excerpt, &[]);
     }
@@ -109,7 +102,7 @@ fn ports_that_a_scan_touches_count_as_memory() {
         event_ns: 0,
         side: Side::After,
         room: 2 << 20,
-        known_flows: Vec::new(),
+        initiated_flows: Vec::new(),
         snaplen: 64,
         is_server: false,
     });
