@@ -1193,6 +1193,11 @@ spec:
                           format: int64
                           minimum: 0
                           type: integer
+                        expectedReachSeconds:
+                          description: "How many seconds back it will reach at the present rate, within the retention. Absent: not known yet."
+                          format: int64
+                          minimum: 0
+                          type: integer
                         limitBytes:
                           description: "The most disk space that it may take. Absent: not known."
                           format: int64
@@ -1280,6 +1285,11 @@ spec:
                           format: int64
                           minimum: 0
                           type: integer
+                        expectedReachSeconds:
+                          description: "How many seconds back it will reach at the present rate, within its age limit. Absent: not known yet."
+                          format: int64
+                          minimum: 0
+                          type: integer
                         limitBytes:
                           description: Maximum disk space that the history may use, in bytes.
                           format: int64
@@ -1321,6 +1331,11 @@ spec:
                           properties:
                             bytes:
                               description: Disk space that it uses, in bytes.
+                              format: int64
+                              minimum: 0
+                              type: integer
+                            expectedReachSeconds:
+                              description: "How many seconds back it will reach at the present rate, within its age limit. Absent: not known yet."
                               format: int64
                               minimum: 0
                               type: integer

@@ -1,10 +1,12 @@
 //! The archive of alert flows: segments as a ring has them, whose blocks hold parts of flows.
 //!
 //! A ring gives up its oldest segment, so a scan would erase everything before it. Here each rule has segments of its own,
-//! in one directory for each deadline. Expiry and eviction thus delete whole files, and never rewrite one. The Bloom
-//! filters have the keys of events and flows. One thread writes for all taps, and nothing waits for it.
+//! in one directory for each deadline. Expiry and eviction thus delete whole files. A flow of several rules is stored under
+//! one of them, and the others have [`claims`] on it. The Bloom filters have the keys of events and flows. One thread writes
+//! for all taps, and nothing waits for it.
 
 mod backlog;
+mod claims;
 mod clock;
 mod fairness;
 mod flow_part;
@@ -13,6 +15,7 @@ mod lookup;
 mod losses;
 mod segment;
 mod state_file;
+mod stepped;
 #[cfg(test)]
 mod tests;
 mod writer;
@@ -25,18 +28,23 @@ use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use parking_lot::{Condvar, Mutex};
-use trawl_control::{ArchiveCause, ArchiveOutcome, ArchiveRule, ArchiveStatus, Receipt};
+use trawl_control::{ArchiveCause, ArchiveOutcome, ArchiveRule, ArchiveStatus, CaptureReserve, Receipt};
+use trawl_disk::{Demand, WriteRate};
 
 use crate::segment::SegmentName;
-use crate::{DiskSpace, EncryptionKey};
+use crate::{DiskSpace, EncryptionKey, FileSystem};
 use backlog::Backlog;
 pub use backlog::Deposit;
+pub use claims::Claim;
+use fairness::Usage;
 pub use fairness::weight;
 pub use flow_part::{FlowKey, FlowPart, Gap, Records, StoredEvent};
 pub use group::TapKey;
+use group::TapRule;
 pub use lookup::{LookupError, StoredContext, StoredFlow};
 use segment::FlowSegment;
 use state_file::SavedState;
+pub use stepped::SteppedArchive;
 
 /// A writer that has made no progress for so long is reported.
 const STALL: Duration = Duration::from_secs(5);
@@ -44,28 +52,48 @@ const STALL: Duration = Duration::from_secs(5);
 const OVERFLOW_SHOWN_FOR: Duration = Duration::from_secs(60);
 /// Of a tap whose client does not collect them.
 const MAX_RECEIPTS: usize = 32_768;
-const MAX_DEFAULT_RESERVE: u64 = 10 << 30;
 
 /// Where the archive is, and its limits.
 #[derive(Clone, Debug)]
 pub struct ArchiveSettings {
     pub directory: PathBuf,
     pub size: DiskSpace,
-    /// `None`: a tenth of the file system, but at most 10 GiB.
+    /// `None`: as [`trawl_disk::plan`] decides.
     pub keep_free: Option<DiskSpace>,
+    /// That of the history on disk, if there is one.
+    pub history_keep_free: Option<DiskSpace>,
     /// With an error, nothing is written.
     pub key: Result<Option<EncryptionKey>, String>,
 }
 
 impl ArchiveSettings {
-    pub const MIN_BYTES: u64 = 16 << 20;
+    pub const MIN_BYTES: u64 = trawl_disk::MIN_ARCHIVE_BYTES;
 
-    /// The space that the archive leaves free on a file system of this size.
+    /// Without a key, and alone on its disk.
     #[must_use]
-    pub fn reserve_bytes(keep_free: Option<DiskSpace>, disk_bytes: u64) -> u64 {
-        keep_free.map_or((disk_bytes / 10).min(MAX_DEFAULT_RESERVE), |own| {
-            own.bytes(disk_bytes)
-        })
+    pub fn new(directory: PathBuf, size: DiskSpace) -> Self {
+        Self {
+            directory,
+            size,
+            keep_free: None,
+            history_keep_free: None,
+            key: Ok(None),
+        }
+    }
+
+    /// What an empty archive asks of a file system.
+    #[must_use]
+    pub fn demand(&self, disk: FileSystem) -> Demand {
+        Demand {
+            size_bytes: match self.size {
+                // Such files count against the memory limit of the daemon.
+                DiskSpace::Percent(_) if disk.is_in_memory => Self::MIN_BYTES,
+                size => size.bytes(disk.bytes).max(Self::MIN_BYTES),
+            },
+            keep_free_bytes: self.keep_free.map(|own| own.bytes(disk.bytes)),
+            history_keep_free_bytes: self.history_keep_free.map_or(0, |own| own.bytes(disk.bytes)),
+            ..Demand::default()
+        }
     }
 
     fn key(&self) -> Option<&EncryptionKey> {
@@ -89,7 +117,13 @@ struct State {
     saved: SavedState,
     backlog: Backlog,
     receipts: HashMap<TapKey, VecDeque<Receipt>>,
+    /// Its size, and the part of that for which the disk has room.
     budget_bytes: u64,
+    limit_bytes: u64,
+    capture_reserve: Option<CaptureReserve>,
+    rate: WriteRate,
+    /// The time of the newest event that each rule has lost to eviction since the start.
+    evicted_until_ns: HashMap<TapRule, u64>,
     /// When the writer last made progress, unless it is idle.
     busy_since: Option<Instant>,
     overflowed_at: Option<Instant>,
@@ -121,6 +155,20 @@ impl ResumeState {
 impl State {
     fn bytes(&self) -> u64 {
         self.segments.values().map(|segment| segment.disk_bytes()).sum()
+    }
+
+    fn usage(&self) -> Usage {
+        Usage::of(
+            self.segments
+                .values()
+                .map(|segment| (segment.group, segment.disk_bytes())),
+        )
+    }
+
+    /// Offers a deposit whose rule has no room to the next rule of its flow. Returns false when none is left, and it is lost.
+    fn pass_on(&mut self, deposit: Deposit) -> bool {
+        let lost = self.backlog.push_for_next_rule(deposit);
+        lost.map(|deposit| self.issue_receipts(deposit, false)).is_none()
     }
 
     fn issue_receipts(&mut self, deposit: Deposit, is_stored: bool) {
@@ -166,14 +214,12 @@ impl Archive {
     /// Passes parts of flows to the writer. If too much waits for the disk, those of the noisiest rule are dropped.
     pub fn deposit(&self, deposits: Vec<Deposit>) {
         let mut state = self.state.lock();
-        deposits
-            .into_iter()
-            .for_each(|deposit| state.backlog.push(deposit));
+        state.backlog.extend(deposits);
         while let Some(dropped) = state.backlog.pop_excess() {
-            if dropped.terms.rule != ArchiveRule::CONTEXT {
+            let is_context = dropped.terms.rule == ArchiveRule::CONTEXT;
+            if !state.pass_on(dropped) && !is_context {
                 state.overflowed_at = Some(Instant::now());
             }
-            state.issue_receipts(dropped, false);
         }
         self.changed.notify_all();
     }
@@ -205,6 +251,17 @@ impl Archive {
     #[must_use]
     pub fn backlog_bytes(&self) -> usize {
         self.state.lock().backlog.bytes()
+    }
+
+    /// The rules of a tap that have lost events from this time on to eviction, each with the time of the newest.
+    #[must_use]
+    pub fn evicted_since(&self, tap: TapKey, ns: u64) -> HashMap<ArchiveRule, u64> {
+        let state = self.state.lock();
+        let own = state
+            .evicted_until_ns
+            .iter()
+            .filter(|(key, until_ns)| key.0 == tap && **until_ns > ns);
+        own.map(|(key, until_ns)| (key.1, *until_ns)).collect()
     }
 
     /// The receipts that were issued to a tap since the last call.
@@ -258,6 +315,12 @@ impl Archive {
                 .filter(|segment| segment.events() > 0)
                 .map(|segment| segment.file.period().start)
                 .min(),
+            expected_reach_seconds: own()
+                .map(|segment| segment.group.retention_seconds)
+                .max()
+                .and_then(|seconds| state.rate.reach(state.limit_bytes, Duration::from_secs(seconds)))
+                .map(|reach| reach.as_secs()),
+            capture_reserve: state.capture_reserve,
             is_encrypted: self.settings.key().is_some(),
             losses: state.saved.losses.of(tap),
             problem_cause: problem.is_some().then_some(cause),

@@ -47,6 +47,14 @@ impl FileSystem {
             is_in_memory: IN_MEMORY.contains(&(found.f_type as u32)),
         })
     }
+
+    #[must_use]
+    pub fn space(self) -> trawl_disk::Space {
+        trawl_disk::Space {
+            total_bytes: self.bytes,
+            free_bytes: self.free_bytes,
+        }
+    }
 }
 
 /// Creates a file with mode 0600, or truncates it if it exists.

@@ -50,6 +50,14 @@ pub struct FlowStartLimits {
     pub daily_bytes: u64,
 }
 
+/// When the present writer of a ring began.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct WriterStart {
+    pub at: Instant,
+    /// It stores nothing from before this time.
+    pub from_ns: u64,
+}
+
 impl Settings {
     /// Sixteen segments, each large enough for the largest block.
     pub const MIN_BYTES: u64 = 64 << 20;
@@ -102,10 +110,7 @@ pub(crate) struct State {
     pub is_recovered: bool,
     /// When its tap was last attached. The writer begins a moment later.
     pub attached_at: Option<Instant>,
-    /// When the writer began, while there is one.
-    pub writing_since: Option<Instant>,
-    /// The writer stores nothing from before this time.
-    pub writer_start_ns: u64,
+    pub writer: Option<WriterStart>,
     pub packets: u64,
     pub lost: u64,
     pub cut_off: u64,
@@ -138,7 +143,7 @@ impl State {
         for segment in newest_first.filter(|segment| segment.is_sealed && segment.index.is_some()) {
             bytes += segment.index_bytes();
             if bytes > max_bytes {
-                Arc::make_mut(segment).forget_index();
+                *segment = Arc::new(Segment::clone(segment).without_index());
             }
         }
     }
@@ -186,7 +191,7 @@ impl DiskRing {
         if !self.state.lock().is_recovered {
             self.recover_without_writer();
             let is_pending = |state: &mut State| {
-                !state.is_recovered && state.writing_since.is_some() && state.write_problem.is_none()
+                !state.is_recovered && state.writer.is_some() && state.write_problem.is_none()
             };
             self.changed
                 .wait_while_for(&mut self.state.lock(), is_pending, RECOVERY_TIMEOUT);
@@ -198,8 +203,9 @@ impl DiskRing {
     #[must_use]
     pub fn written_until_ns(&self) -> Option<u64> {
         let state = self.state.lock();
-        let until_ns = state.until_ns().unwrap_or(0).max(state.writer_start_ns);
-        state.writing_since.map(|_| until_ns)
+        state
+            .writer
+            .map(|writer| state.until_ns().unwrap_or(0).max(writer.from_ns))
     }
 
     /// Waits until the files of an earlier process were read, at most for `timeout`.
@@ -210,8 +216,7 @@ impl DiskRing {
 
     /// Waits until the writer has written everything up to a time or has ended, at most for `timeout`.
     pub fn wait_for(&self, until_ns: u64, timeout: Duration) {
-        let is_behind =
-            |state: &mut State| state.writing_since.is_some() && state.until_ns() < Some(until_ns);
+        let is_behind = |state: &mut State| state.writer.is_some() && state.until_ns() < Some(until_ns);
         self.changed
             .wait_while_for(&mut self.state.lock(), is_behind, timeout);
     }
@@ -219,7 +224,7 @@ impl DiskRing {
     /// Whether a [`crate::Writer`] of this ring exists.
     #[must_use]
     pub fn has_writer(&self) -> bool {
-        self.state.lock().writing_since.is_some()
+        self.state.lock().writer.is_some()
     }
 
     /// Whether the disk has taken a block in the last seconds.
@@ -252,7 +257,8 @@ impl DiskRing {
             .until_ns()
             .is_some_and(|until| now_ns.abs_diff(until) < STALL_NS);
         let is_starting = state
-            .writing_since
+            .writer
+            .map(|writer| writer.at)
             .or(state.attached_at)
             .is_some_and(|since| since.elapsed() < Duration::from_nanos(STALL_NS));
         let stalled = (!is_fresh && !is_starting).then(|| {
@@ -264,8 +270,9 @@ impl DiskRing {
             bytes: state.bytes(),
             budget_bytes: self.settings.bytes,
             index_bytes: state.segments.iter().map(|segment| segment.index_bytes()).sum(),
+            expected_reach_seconds: self.expected_reach(&state).map(|reach| reach.as_secs()),
             recorded: snapshot.recorded(),
-            is_recording: is_fresh && state.writing_since.is_some(),
+            is_recording: is_fresh && state.writer.is_some(),
             packets: state.packets,
             lost: state.lost,
             cut_off: state.cut_off,
@@ -277,6 +284,23 @@ impl DiskRing {
                 .or(stalled)
                 .or(state.space_problem.clone()),
         }
+    }
+
+    /// By the rate at which its segments were written. A ring that has evicted has all the room that it gets.
+    fn expected_reach(&self, state: &State) -> Option<Duration> {
+        let written = state.segments.iter().map(|segment| segment.summary.end).sum();
+        let periods = state.segments.iter().map(|segment| segment.period());
+        let window = Duration::from_nanos(
+            periods
+                .map(|period| period.end.saturating_sub(period.start))
+                .sum(),
+        );
+        let limit_bytes = if state.has_evicted {
+            state.bytes()
+        } else {
+            self.settings.bytes
+        };
+        trawl_disk::expected_reach(limit_bytes, written, window, self.settings.max_age)
     }
 
     /// Reads the files of an earlier process, once, and seals the segment that it was writing. Deletes segments that
@@ -346,7 +370,8 @@ impl DiskRing {
             return segment;
         }
         let file = segment.open(true, self.settings.key.as_ref());
-        file.and_then(|file| segment.seal(&file)).unwrap_or(segment)
+        file.and_then(|file| segment.seal(&file))
+            .map_or(segment, Segment::without_index)
     }
 
     /// Deletes the segments that are too old, except the newest `kept` ones.

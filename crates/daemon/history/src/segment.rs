@@ -36,8 +36,7 @@ pub struct Segment {
     pub(crate) is_sealed: bool,
     /// The index in memory. Only a sealed segment can lack it.
     pub(crate) index: Option<Index>,
-    /// The memory of `index`.
-    entry_bytes: u64,
+    index_memory_bytes: u64,
 }
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -59,7 +58,7 @@ impl Segment {
             summary: Summary::default(),
             is_sealed: false,
             index: Some(Vec::new()),
-            entry_bytes: 0,
+            index_memory_bytes: 0,
         }
     }
 
@@ -119,11 +118,11 @@ impl Segment {
         all.extension.encrypted = optional_sum(all.extension.encrypted, block.extension.encrypted);
         block.losses.iter().for_each(|loss| all.losses.add(*loss));
         all.keys.union_with(keys);
-        self.entry_bytes += memory_bytes(block);
+        self.index_memory_bytes += memory_bytes(block);
         self.index.get_or_insert_default().push(entry);
     }
 
-    /// Writes index and summary, and frees the room that is left. Returns the segment without its index in memory.
+    /// Writes index and summary, and frees the room that is left.
     pub(crate) fn seal(&self, file: &EnvelopeFile) -> io::Result<Self> {
         self.seal_with(file, self.summary.contents.keys.folded())
     }
@@ -135,7 +134,6 @@ impl Segment {
             is_sealed: true,
             ..self.clone()
         };
-        sealed.forget_index();
         sealed.summary.contents.keys = keys;
         let extensions = Vec::from_iter(entries.iter().map(|entry| entry.header.contents.extension));
         let mut index = envelope::encode(&entries, &extensions)?;
@@ -155,14 +153,13 @@ impl Segment {
         Ok(sealed)
     }
 
-    /// Takes the index that it had in memory before it was sealed.
-    pub(crate) fn keep_index_of(&mut self, open: &Self) {
-        (self.index, self.entry_bytes) = (open.index.clone(), open.entry_bytes);
-    }
-
     /// Frees the index of a sealed segment, which is then read from the file.
-    pub(crate) fn forget_index(&mut self) {
-        (self.index, self.entry_bytes) = (None, 0);
+    pub(crate) fn without_index(self) -> Self {
+        Self {
+            index: None,
+            index_memory_bytes: 0,
+            ..self
+        }
     }
 
     /// The index: from memory, from the file, or rebuilt from the headers of the blocks.
@@ -222,7 +219,7 @@ impl Segment {
 
     /// Memory that it takes.
     pub(crate) fn index_bytes(&self) -> u64 {
-        memory_bytes(&self.summary.contents) + self.entry_bytes
+        memory_bytes(&self.summary.contents) + self.index_memory_bytes
     }
 }
 

@@ -15,7 +15,7 @@ use crate::bloom::Bloom;
 use crate::gather::Gather;
 use crate::loss::{Loss, Stage};
 use crate::reader::RingAndNic;
-use crate::ring::DiskRing;
+use crate::ring::{DiskRing, WriterStart};
 use crate::run::Run;
 use appender::Appender;
 use backlog::Backlog;
@@ -81,7 +81,10 @@ impl<'a, R: Deref<Target = Run>> Writer<'a, R> {
     #[must_use]
     pub fn new(ring: &'a DiskRing, measured: RingAndNic<bool>, limits: RunLimits) -> Self {
         let (settings, files) = (&ring.settings, ring.files.lock());
-        ring.state.lock().writing_since = Some(Instant::now());
+        ring.state.lock().writer = Some(WriterStart {
+            at: Instant::now(),
+            from_ns: 0,
+        });
         Self {
             ring,
             appender: Appender::new(ring, files),
@@ -106,7 +109,9 @@ impl<'a, R: Deref<Target = Run>> Writer<'a, R> {
     /// Covers no time before this. Each queue must call it before anything else.
     pub fn start_at(&mut self, ns: u64) {
         self.start_ns = self.start_ns.max(ns);
-        self.ring.state.lock().writer_start_ns = self.start_ns;
+        if let Some(writer) = &mut self.ring.state.lock().writer {
+            writer.from_ns = self.start_ns;
+        }
         self.skip_to(self.start_ns);
     }
 
@@ -327,9 +332,7 @@ impl<'a, R: Deref<Target = Run>> Writer<'a, R> {
 
 impl<R> Drop for Writer<'_, R> {
     fn drop(&mut self) {
-        let mut state = self.ring.state.lock();
-        (state.writing_since, state.writer_start_ns) = (None, 0);
-        drop(state);
+        self.ring.state.lock().writer = None;
         self.ring.changed.notify_all();
     }
 }

@@ -81,12 +81,12 @@ kinds! {
     AnalyzerWarning: Analyzer, Warning, "it runs, but needs attention", "check its settings and its log";
     HistoryFailing: History, Warning, "captures may not reach as far back", "check the disk of the history";
     ArchiveFailing: Archive, Warning, "new alerts may have no packets", "check the disk, and the log of trawl-captured for errors and restarts";
-    FlowsLost: Archive, Warning, "some earlier alerts have no packets", "if the archive is full, enlarge it or silence noisy rules; if a file is damaged, check the disk";
+    FlowsLost: Archive, Warning, "some earlier alerts have no packets", "check the disk, because a file is damaged or was deleted";
     SearchDelayed: Search, Warning, "searches miss recent observations", "check the search engine, and the log of trawl-worker";
     ObservationsLost: Search, Warning, "no search finds those observations", "check the search engine, or enlarge the sensor's spool";
     PodNamesMissing: Search, Warning, "records and captures name no pods, and searches by pod miss them", "check that trawl-worker runs, and may list and watch pods";
-    DiskLow: Disk, Warning, "captures will soon be cut short or refused", "free disk space, or shorten the retention";
-    DiskFull: Disk, Degraded, "captures are cut short or refused", "free disk space, or shorten the retention";
+    DiskLow: Disk, Warning, "captures will soon be cut short or refused", "free disk space; a shorter retention applies only to new captures";
+    DiskFull: Disk, Degraded, "captures are cut short or refused", "free disk space; a shorter retention applies only to new captures";
     PolicyFailing: Policy, Degraded, "matching events may get no capture", "remove the cause that the message names";
     DrillFailed: Policy, Degraded, "matching events may get no capture", "remove the cause, and repeat the drill";
     PolicySuspect: Policy, Warning, "the policy may not do what was meant", "correct the policy";

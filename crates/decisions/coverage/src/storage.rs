@@ -27,7 +27,12 @@ pub fn of_archive(archive: &FlowArchive) -> Vec<Problem> {
         .as_deref()
         .or(unknown)
         .map(|message| Problem::new(Kind::ArchiveFailing, message));
-    let losses = Vec::from_iter(archive.losses.iter().map(describe_loss));
+    // Eviction is routine in a full archive. A disk that forces it is a problem of its own.
+    let damaged = archive
+        .losses
+        .iter()
+        .filter(|loss| loss.cause == FlowArchiveLossCause::Damaged);
+    let losses = Vec::from_iter(damaged.map(describe_loss));
     let lost = (!losses.is_empty()).then(|| Problem::new(Kind::FlowsLost, losses.join("; ")));
     failing.into_iter().chain(lost).collect()
 }
@@ -68,6 +73,18 @@ pub fn describe_loss(loss: &FlowArchiveLoss) -> String {
         "{amount} of {rule} from {:.0} to {:.0} {cause}",
         loss.from.0, loss.until.0
     )
+}
+
+/// How far back a store will reach, to follow its size. Empty while that is not known.
+pub fn describe_expected_reach(seconds: Option<impl TryInto<u64>>) -> String {
+    let amount = match seconds.and_then(|seconds| seconds.try_into().ok()) {
+        None => return String::new(),
+        Some(seconds @ ..120) => format!("{seconds} s"),
+        Some(seconds @ ..7200) => format!("{} minutes", seconds / 60),
+        Some(seconds @ ..172_800) => format!("{} hours", seconds / 3600),
+        Some(seconds) => format!("{} days", seconds / 86_400),
+    };
+    format!(", enough for {amount} at the present rate")
 }
 
 /// `reported` is the time of the report.

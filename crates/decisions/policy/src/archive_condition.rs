@@ -4,7 +4,9 @@ use std::time::Duration;
 
 use trawl_api::conditions::ConditionStatus::{False, True, Unknown};
 use trawl_api::conditions::{ConditionStatus, ObservedCondition, find};
-use trawl_api::{ConditionType, FlowArchiveCause, FlowArchiveLoss, Reason, TargetStatus, TriggerType};
+use trawl_api::{
+    ConditionType, FlowArchiveCause, FlowArchiveLoss, FlowArchiveLossCause, Reason, TargetStatus, TriggerType,
+};
 use trawl_coverage::storage::describe_loss;
 
 use crate::status::PolicyFacts;
@@ -110,7 +112,10 @@ fn observe(f: &PolicyFacts<'_>) -> (ConditionStatus, Reason, String) {
     parts.extend(
         is_on_drops.then(|| "drops at egress or within a node pass no tap, and are not archived".into()),
     );
-    let reason = if losses.is_empty() {
+    let reason = if losses
+        .iter()
+        .all(|(_, loss)| loss.cause == FlowArchiveLossCause::Evicted)
+    {
         Reason::FlowsArchived
     } else {
         Reason::FlowsLost

@@ -20,6 +20,9 @@ pub struct FlowArchive {
     /// Time of the oldest of these events. Absent: it has none, or that is not known.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub oldest_event_time: Option<Time>,
+    /// How many seconds back it will reach at the present rate, within the retention. Absent: not known yet.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub expected_reach_seconds: Option<i64>,
     /// Whether new flows are encrypted. Absent: false.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub encrypted: Option<bool>,

@@ -171,6 +171,9 @@ pub struct FlowHistoryDisk {
     pub bytes: i64,
     /// Maximum disk space that it may use, in bytes.
     pub limit_bytes: i64,
+    /// How many seconds back it will reach at the present rate, within its age limit. Absent: not known yet.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub expected_reach_seconds: Option<i64>,
     /// Why it is not recording, has a recent gap, or reaches less far than Suricata's timeout; at most 256 characters.
     /// Absent: there is no problem.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -185,6 +188,9 @@ pub struct DiskHistory {
     pub bytes: i64,
     /// Maximum disk space that the history may use, in bytes.
     pub limit_bytes: i64,
+    /// How many seconds back it will reach at the present rate, within its age limit. Absent: not known yet.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub expected_reach_seconds: Option<i64>,
     /// Packets that were received but not stored since trawl-captured started, because the disk or the CPU was too slow
     /// or a write failed.
     pub lost_packets: i64,

@@ -7,6 +7,7 @@
 mod pods;
 mod progress;
 mod retry;
+mod room;
 mod run;
 mod upload;
 

@@ -17,7 +17,7 @@ use trawl_store::Store;
 
 use crate::progress::ProgressRecords;
 use crate::retry::{StoreRetry, upload_failed};
-use crate::{Arguments, Failure, SigtermTime, pods, upload};
+use crate::{Arguments, Failure, SigtermTime, pods, room, upload};
 
 /// Paths and time limits of the Job.
 #[derive(Clone, Debug)]
@@ -154,6 +154,7 @@ async fn capture_and_store(
         .map_err(|e| Failure::internal(e.to_string()))?;
     let mut retry = StoreRetry::new(Duration::from_millis(job.upload_budget_ms), sigterm);
     let stored = async {
+        room::check(&job.store, &settings.socket, size).await?;
         // The check beside the capture fails when the store was unavailable.
         if !matches!(retry.until_deadline(store_check).await, Some(Ok(Ok(())))) {
             let check = async || store.check_conditional_writes().await;

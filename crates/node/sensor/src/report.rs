@@ -217,6 +217,7 @@ fn flow_history(attachment: &AttachmentStatus) -> Option<FlowHistory> {
     let disk = attachment.flows_on_disk.as_ref().map(|disk| FlowHistoryDisk {
         bytes: disk.bytes.try_into().unwrap_or(i64::MAX),
         limit_bytes: disk.budget_bytes.try_into().unwrap_or(i64::MAX),
+        expected_reach_seconds: disk.expected_reach_seconds.map(counter),
         problem: disk
             .problem
             .as_deref()
@@ -241,6 +242,7 @@ fn disk_history(status: &DiskHistoryStatus) -> DiskHistory {
     DiskHistory {
         bytes: counter(status.bytes),
         limit_bytes: counter(status.budget_bytes),
+        expected_reach_seconds: status.expected_reach_seconds.map(counter),
         lost_packets: counter(status.lost),
         cut_off_bytes: status.cut_off_bytes.map(counter),
         packets_cut_encrypted: status.encrypted.map(counter),

@@ -7,7 +7,9 @@ use anyhow::{Context as _, anyhow, ensure};
 use jiff::Timestamp;
 use tokio::sync::watch;
 use trawl_config::pods::ObjectIdentity;
-use trawl_control::{Attach, AttachmentStatus, Client, DEFAULT_SOCKET, InterfaceSpec, Source};
+use trawl_control::{
+    Attach, AttachmentStatus, CaptureReserve, Client, DEFAULT_SOCKET, InterfaceSpec, Source,
+};
 use trawl_coverage::{Kind, Problem, storage};
 use trawl_recorder::request::tap_identity;
 use trawl_tap::Tap;
@@ -20,12 +22,13 @@ use crate::own_daemon::{ARCHIVE, ArchivePaths, OwnDaemon, is_absent, wait_for_da
 
 const STATUS_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// What the checks of Suricata and of the policies need to know from the daemon.
+/// What the checks of Suricata, the policies and the disk need to know from the daemon.
 #[derive(Clone, Copy, Default)]
 pub struct TapFacts {
     pub packets: Option<u64>,
     /// `None` while the history still grows.
     pub history_reach: Option<Duration>,
+    pub capture_reserve: Option<CaptureReserve>,
 }
 
 pub struct Captured {
@@ -125,6 +128,7 @@ impl Captured {
             .filter(|_| own.disk_history.is_none());
         TapFacts {
             packets: Some(own.counters.packets),
+            capture_reserve: own.archive.as_ref().and_then(|archive| archive.capture_reserve),
             history_reach: [
                 of_full.map(Duration::from_nanos),
                 by_time.map(Duration::from_millis),

@@ -168,6 +168,9 @@ pub struct ExportArgs {
     /// Adds the starts of the other flows of the alert's hosts, from ten minutes before it to ten minutes after it
     #[arg(long, conflicts_with = "list")]
     pub context: bool,
+    /// Writes the files into this directory, which may be on another disk. Trawl never deletes them there
+    #[arg(long, value_name = "DIR", conflicts_with = "list")]
+    pub to: Option<PathBuf>,
     /// Prints the ID, time, flow and rule of each alert, and writes no file
     #[arg(long)]
     pub list: bool,

@@ -12,8 +12,10 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 use trawl_api::{FailureReason, StopReason};
 use trawl_config::pods::RecordingSpec;
-use trawl_coverage::disk::{Space, of_space};
+use trawl_control::CaptureReserve;
+use trawl_coverage::disk::of_room;
 use trawl_coverage::{Kind, Problem};
+use trawl_disk::{CaptureRoom, Space};
 use trawl_policy::sources::SHOWN_FOR;
 use trawl_recorder::{Failure, Recorder, Recording, SigtermTime};
 
@@ -24,6 +26,8 @@ pub struct DiskBudget {
     /// The size limits of the files that are being written.
     limits: Mutex<HashMap<PathBuf, u64>>,
     last_cut: Mutex<Option<Instant>>,
+    /// What the daemon last asked for. Exports leave only the plain reserve.
+    reserve: Mutex<Option<CaptureReserve>>,
 }
 
 impl DiskBudget {
@@ -32,30 +36,17 @@ impl DiskBudget {
             directory: directory.into(),
             limits: Mutex::default(),
             last_cut: Mutex::default(),
+            reserve: Mutex::default(),
         }
     }
 
-    fn space(&self) -> Result<Space, String> {
-        let found = rustix::fs::statvfs(&self.directory)
-            .map_err(|error| format!("cannot measure the free space of the output directory: {error}"))?;
-        if found.f_flag.contains(rustix::fs::StatVfsMountFlags::RDONLY) {
-            return Err("the disk is read-only".into());
-        }
-        // A file system without a limit reports a total of zero.
-        if found.f_files > 0 && found.f_favail == 0 {
-            return Err("the disk has no free inode".into());
-        }
-        let bytes = |blocks: u64| {
-            if found.f_blocks == 0 {
-                u64::MAX
-            } else {
-                blocks.saturating_mul(found.f_frsize)
-            }
-        };
-        Ok(Space {
-            total_bytes: bytes(found.f_blocks),
-            free_bytes: bytes(found.f_bavail),
-        })
+    pub fn set_reserve(&self, reserve: CaptureReserve) {
+        *self.reserve.lock() = Some(reserve);
+    }
+
+    fn room(&self) -> Result<CaptureRoom, String> {
+        let reserve = *self.reserve.lock();
+        measure(&self.directory, reserve)
     }
 
     pub fn has_cut_recently(&self) -> bool {
@@ -63,8 +54,8 @@ impl DiskBudget {
     }
 
     pub fn problem(&self) -> Option<Problem> {
-        self.space()
-            .map_or_else(|cause| Some(Problem::new(Kind::DiskFull, cause)), of_space)
+        self.room()
+            .map_or_else(|cause| Some(Problem::new(Kind::DiskFull, cause)), of_room)
             .or(self.has_cut_recently().then(|| {
                 Problem::new(
                     Kind::DiskLow,
@@ -79,7 +70,7 @@ impl DiskBudget {
             limit.saturating_sub(file.metadata().map_or(0, |file| file.len()))
         };
         let promised = self.limits.lock().iter().map(unwritten).sum();
-        let limit = self.space()?.size_limit(wanted_bytes, promised);
+        let limit = self.room()?.size_limit(wanted_bytes, promised);
         limit.ok_or_else(|| "the disk has no room beyond its reserve; free disk space".into())
     }
 
@@ -132,8 +123,35 @@ impl DiskBudget {
 
     /// Returns when no more than the reserve is free.
     async fn exhaustion(&self) {
-        while !self.space().is_ok_and(|space| space.room_bytes() == 0) {
+        while !self.room().is_ok_and(|room| room.bytes() == 0) {
             sleep(CHECK_INTERVAL).await;
         }
     }
+}
+
+pub fn measure(directory: &Path, reserve: Option<CaptureReserve>) -> Result<CaptureRoom, String> {
+    let found = rustix::fs::statvfs(directory)
+        .map_err(|error| format!("cannot measure the free space of the output directory: {error}"))?;
+    if found.f_flag.contains(rustix::fs::StatVfsMountFlags::RDONLY) {
+        return Err("the disk is read-only".into());
+    }
+    // A file system without a limit reports a total of zero.
+    if found.f_files > 0 && found.f_favail == 0 {
+        return Err("the disk has no free inode".into());
+    }
+    let bytes = |blocks: u64| {
+        if found.f_blocks == 0 {
+            u64::MAX
+        } else {
+            blocks.saturating_mul(found.f_frsize)
+        }
+    };
+    let space = Space {
+        total_bytes: bytes(found.f_blocks),
+        free_bytes: bytes(found.f_bavail),
+    };
+    Ok(CaptureRoom::new(
+        space,
+        reserve.and_then(|reserve| reserve.on_disk_of(space.total_bytes)),
+    ))
 }

@@ -7,7 +7,7 @@ mod writer;
 
 use std::fs;
 use std::io::ErrorKind;
-use std::os::unix::fs::MetadataExt;
+use std::os::unix::fs::{DirBuilderExt, MetadataExt, lchown};
 use std::path::Path;
 use std::process::ExitCode;
 
@@ -29,6 +29,7 @@ use writer::ExportWriter;
 
 const EXIT_NOT_FOUND: u8 = 3;
 const EXIT_INCOMPLETE: u8 = 4;
+const DENIED: &str = "it belongs to another user; run this with sudo";
 
 /// Exports or lists the selected alerts. Call it before the process has a second thread.
 ///
@@ -37,9 +38,14 @@ const EXIT_INCOMPLETE: u8 = 4;
 pub async fn export(args: ExportArgs) -> anyhow::Result<ExitCode> {
     args.logs.init();
     let mut signals = ShutdownSignals::new()?;
-    let mut source = become_owner(&args.output)
+    let of_output = || format!("--output {}", args.output.display());
+    let owner = owner_of(&args.output).with_context(of_output)?;
+    if let Some(target) = &args.to {
+        create_for(owner, target).with_context(|| format!("--to {}", target.display()))?;
+    }
+    let mut source = become_owner(owner)
         .and_then(|()| ArchiveSource::load(&args.output))
-        .with_context(|| format!("--output {}", args.output.display()))?;
+        .with_context(of_output)?;
     trawl_filter::decode::configure_ports(&source.tunnel_ports);
     let mut daemon = None;
     if let Some(socket) = &args.socket {
@@ -60,10 +66,7 @@ pub async fn export(args: ExportArgs) -> anyhow::Result<ExitCode> {
     result
 }
 
-/// Continues as the user who owns the directory. The service can then read and delete the exports, and root follows no path
-/// that the service has written.
-fn become_owner(output: &Path) -> anyhow::Result<()> {
-    const DENIED: &str = "it belongs to another user; run this with sudo";
+fn owner_of(output: &Path) -> anyhow::Result<(Uid, Gid)> {
     let state = match fs::symlink_metadata(output.join(STATE)) {
         Err(error) if error.kind() == ErrorKind::PermissionDenied => bail!(DENIED),
         Err(error) if error.kind() == ErrorKind::NotFound => {
@@ -71,7 +74,23 @@ fn become_owner(output: &Path) -> anyhow::Result<()> {
         }
         other => other?,
     };
-    let (user, group) = (Uid::from_raw(state.uid()), Gid::from_raw(state.gid()));
+    Ok((Uid::from_raw(state.uid()), Gid::from_raw(state.gid())))
+}
+
+/// Creates a directory for a user. One that exists keeps its owner.
+fn create_for((user, group): (Uid, Gid), directory: &Path) -> std::io::Result<()> {
+    match fs::DirBuilder::new().mode(0o700).create(directory) {
+        Err(error) if error.kind() == ErrorKind::AlreadyExists => return Ok(()),
+        created => created?,
+    }
+    // Some file systems have no owners. The first write shows whether that matters.
+    let _ = lchown(directory, Some(user.as_raw()), Some(group.as_raw()));
+    Ok(())
+}
+
+/// Continues as the user who owns the output directory. The service can then read and delete the exports, and root follows no
+/// path that the service has written.
+fn become_owner((user, group): (Uid, Gid)) -> anyhow::Result<()> {
     if user == geteuid() {
         return Ok(());
     }
@@ -93,19 +112,28 @@ async fn export_from(source: ArchiveSource, args: &ExportArgs) -> anyhow::Result
     let daemon = Client::new(&source.socket);
     let status = daemon.status().await.context("the archive is unavailable")?;
     ensure!(status.features.contains(&Feature::Archive), NO_ARCHIVE);
-    let listing = Listing::read(&daemon, &source.tap, args)
-        .await
-        .context("cannot read the archive")?;
-    let (tap, mut counts) = (source.tap.clone(), None);
+    let (taps, mut listing, mut counts) = (Vec::from_iter(source.taps().cloned()), Listing::default(), None);
+    for tap in &taps {
+        listing
+            .read_tap(&daemon, tap, args)
+            .await
+            .context("cannot read the archive")?;
+    }
     if args.list {
         listing.lines().for_each(|line| print(&line));
     } else if !listing.alerts.is_empty() {
-        let writer = ExportWriter::open(&args.output, source, args.context).await?;
+        let writer = ExportWriter::open(args, source).await?;
         let written = writer.write_all(listing.alerts.values().cloned()).await?;
         print(&counts.insert(written).to_string());
     }
     // Damage becomes known when its block is read, so this comes last.
-    let mut is_complete = warn_of_losses(listing::archive_status(&daemon, &tap).await?, &listing, args);
+    let mut status = listing::archive_status(&daemon, &taps[0]).await?;
+    for earlier in &taps[1..] {
+        status
+            .losses
+            .extend(listing::archive_status(&daemon, earlier).await?.losses);
+    }
+    let mut is_complete = warn_of_losses(status, &listing, args);
     let has_misses = warn_of_misses(&listing, args);
     if listing.alerts.is_empty() {
         ensure!(is_complete, "the readable part of the archive has no such alert");
@@ -113,7 +141,7 @@ async fn export_from(source: ArchiveSource, args: &ExportArgs) -> anyhow::Result
             !has_misses || args.id.is_some(),
             "the archive has stored no alert of that period"
         );
-        eprintln!("error: {}", listing::not_found(&tap, args));
+        eprintln!("error: {}", listing::not_found(&taps, args));
         return Ok(EXIT_NOT_FOUND.into());
     }
     if let Some(counts) = counts {

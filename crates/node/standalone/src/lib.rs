@@ -21,6 +21,7 @@ mod policies;
 mod status;
 #[cfg(test)]
 mod stored;
+mod stores;
 mod summary;
 mod suricata_monitor;
 pub mod views;
@@ -97,6 +98,7 @@ async fn watch(args: Args) -> anyhow::Result<()> {
     let mut captured =
         Captured::attach(&args, &tap, is_armed_with(CapturePolicySpec::keeps_flows_on_disk)).await?;
     let source = ArchiveSource {
+        earlier_taps: ArchiveSource::taps_before(&args.output, &tap),
         tap: tap.clone(),
         node,
         socket: std::path::absolute(captured.socket())?,

@@ -5,21 +5,18 @@ use std::fs;
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
-use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
-use jiff::Timestamp;
-use trawl_control::Client;
 
-use crate::directory::{ArchiveSource, STATE};
+use crate::directory::STATE;
 use crate::health::socket;
+use crate::stores::Stores;
 use crate::{StatusArgs, notifications, print, views};
 
 const SERVICE_OUTPUTS: &str = "/var/lib/trawl";
 const SENDER_CONFIG: &str = "/etc/trawl/notify.yaml";
 const SENDER_STATES: &str = "/var/lib/trawl-notify";
 const ENABLED_UNITS: &str = "/etc/systemd/system/multi-user.target.wants";
-const DAEMON_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Prints the state of each instance, and returns the exit code of the worst.
 ///
@@ -61,16 +58,18 @@ pub async fn status(args: StatusArgs) -> anyhow::Result<ExitCode> {
             code = code.max(views::WARNING_EXIT_CODE);
         }
         let delivery = delivery.map(|found| found.unwrap_or_else(|problems| format!("failing: {problems}")));
-        let flows_from = flows_on_disk_from(&directory).await;
+        let stores = Stores::read(&directory).await;
         if args.json {
             let mut instance = views::json(&problems);
             instance["directory"] = directory.to_string_lossy().into();
             instance["notifications"] = delivery.into();
-            instance["flowsOnDiskFrom"] = flows_from.map(|time| time.to_string()).into();
+            instance["flowsOnDiskFrom"] =
+                serde_json::json!(stores.flow_history.as_ref().and_then(|reach| reach.from));
+            instance["stores"] = serde_json::json!(stores);
             instances.push(instance);
         } else {
             let mut text = format!("{}: {}", directory.display(), views::text(&problems));
-            text.extend(flows_from.map(|time| format!("\n  flow history on disk: back to {time:.0}")));
+            text.extend(stores.lines().map(|line| format!("\n  {line}")));
             text.extend(delivery.map(|line| format!("\n  notifications: {line}")));
             text.lines()
                 .for_each(|line| print(&line.replace(char::is_control, " ")));
@@ -80,15 +79,6 @@ pub async fn status(args: StatusArgs) -> anyhow::Result<ExitCode> {
         print(&serde_json::json!({"instances": instances}).to_string());
     }
     Ok(code.into())
-}
-
-/// How far back the flow history on disk reaches. `None` while it is not recording, or the daemon does not answer.
-async fn flows_on_disk_from(output: &Path) -> Option<Timestamp> {
-    let source = ArchiveSource::load(output).ok()?;
-    let daemon = Client::new(&source.socket).with_answer_timeout(DAEMON_TIMEOUT);
-    let mut attachments = daemon.status().await.ok()?.attachments.into_iter();
-    let own = attachments.find(|own| own.tap.uid == source.tap.uid)?;
-    Timestamp::from_nanosecond(own.flows_on_disk?.from_ns?.into()).ok()
 }
 
 /// The directory of the `trawl-notify` service that should run for this output directory.

@@ -5,8 +5,9 @@ mod site;
 
 use serde_json::{Value, json};
 use trawl_api::{PolicyPhase, TapPhase};
-use trawl_coverage::disk::{Space, of_space};
+use trawl_coverage::disk::of_room;
 use trawl_coverage::{Area, Kind, Problem, Severity};
+use trawl_disk::{CaptureRoom, Space};
 use trawl_search::Filter;
 use trawl_search::answer::Coverage;
 use trawl_standalone::views as one_machine;
@@ -65,15 +66,15 @@ fn inject(kind: Kind, f: &mut Facts) {
         Kind::ArchiveFailing => f.report["archive"]["problem"] = "the disk hangs".into(),
         Kind::FlowsLost => {
             f.report["archive"]["losses"] =
-                json!([{"cause": "Evicted", "from": f.now, "until": f.now, "events": 3}]);
+                json!([{"cause": "Damaged", "from": f.now, "until": f.now, "events": 3}]);
         }
         Kind::SearchDelayed => f.report["search"]["problem"] = "no space".into(),
         Kind::ObservationsLost => f.report["search"]["lostObservations"] = 3.into(),
         Kind::PodNamesMissing => {
             f.report["problems"] = json!([{"kind": kind, "message": "pods is forbidden", "since": f.now}]);
         }
-        Kind::DiskLow => f.of_one_machine = of_space(space(80)),
-        Kind::DiskFull => f.of_one_machine = of_space(space(40)),
+        Kind::DiskLow => f.of_one_machine = of_room(CaptureRoom::new(space(80), None)),
+        Kind::DiskFull => f.of_one_machine = of_room(CaptureRoom::new(space(40), None)),
         Kind::PolicyFailing => f.reaches_worker = false,
         Kind::DrillFailed => {
             let result = json!({"policyUID": "p", "id": "1", "finishedAt": f.now, "problem": "no file"});

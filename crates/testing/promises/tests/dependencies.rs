@@ -18,6 +18,7 @@ const WITHOUT_KUBERNETES: &[&str] = &[
     "trawl-control",
     "trawl-dataplane",
     "trawl-decompress",
+    "trawl-disk",
     "trawl-events",
     "trawl-feed",
     "trawl-filter",

@@ -193,7 +193,11 @@ pub fn flow_history(target: &TargetStatus) -> Option<String> {
     let disk = flows.disk.as_ref().map(|disk| {
         let [used, limit] = [disk.bytes, disk.limit_bytes].map(|size| bytes(size.unsigned_abs()));
         let problem = disk.problem.as_ref().map(|problem| format!("; {problem}"));
-        format!("; on disk {used} of {limit}{}", problem.unwrap_or_default())
+        let reach = storage::describe_expected_reach(disk.expected_reach_seconds);
+        format!(
+            "; on disk {used} of {limit}{reach}{}",
+            problem.unwrap_or_default()
+        )
     });
     Some(format!("{all}, open flows {open}{}", disk.unwrap_or_default()))
 }
@@ -211,9 +215,10 @@ pub fn disk_history(disk: &DiskHistory) -> String {
         .map(|problem| format!("; {problem}"))
         .unwrap_or_default();
     format!(
-        "{} of {}, {} packets lost{encrypted}{problem}",
+        "{} of {}{}, {} packets lost{encrypted}{problem}",
         size(disk.bytes),
         size(disk.limit_bytes),
+        storage::describe_expected_reach(disk.expected_reach_seconds),
         disk.lost_packets
     )
 }

@@ -54,6 +54,7 @@ impl Attachment {
             let left = ring?.flows_status(clock::realtime_ns());
             return (left.bytes > 0).then_some(FlowsOnDiskStatus {
                 from_ns: None,
+                expected_reach_seconds: None,
                 problem: None,
                 ..left
             });

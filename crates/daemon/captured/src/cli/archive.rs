@@ -24,7 +24,8 @@ pub(crate) struct ArchiveArgs {
     /// Disk space for all taps: 16Mi or more, or a share of the file system. With 0, no flow is stored.
     #[arg(long, env = "TRAWL_ARCHIVE_SIZE", value_name = "SIZE", default_value = "10%", value_parser = parse_size)]
     pub archive_size: DiskSpace,
-    /// Stop growing when the file system has only this much room left: a size or a share [default: 10%, at most 10Gi].
+    /// Stop growing when the file system has only this much room left: a size or a share. Unless it is set, the guaranteed
+    /// part of the archive may pass the default [default: 10%, at most 10Gi].
     #[arg(long, env = "TRAWL_ARCHIVE_KEEP_FREE", value_name = "SIZE", value_parser = quantity::parse_disk_space)]
     pub archive_keep_free: Option<DiskSpace>,
     /// Encrypt new flows with the 32 random bytes in this file. Keep it on another disk than the archive.

@@ -90,14 +90,25 @@ impl Row {
 
 fn disk_history(disk: &DiskHistoryStatus) -> String {
     let (size, problem) = (
-        size(disk.bytes, disk.budget_bytes),
+        size(disk.bytes, disk.budget_bytes, disk.expected_reach_seconds),
         problem(disk.problem.as_deref()),
     );
     format!("; on disk {size}, lost {}{problem}", disk.lost)
 }
 
-fn size(bytes: u64, budget_bytes: u64) -> String {
-    format!("{} of {}", format_bytes(bytes), format_bytes(budget_bytes))
+fn size(bytes: u64, budget_bytes: u64, reach_seconds: Option<u64>) -> String {
+    let reach = reach_seconds.map(|seconds| {
+        format!(
+            ", enough for {}",
+            format_seconds(seconds.saturating_mul(1_000_000_000))
+        )
+    });
+    format!(
+        "{} of {}{}",
+        format_bytes(bytes),
+        format_bytes(budget_bytes),
+        reach.unwrap_or_default()
+    )
 }
 
 fn problem(problem: Option<&str>) -> String {
@@ -111,7 +122,7 @@ fn flows_on_disk(disk: &FlowsOnDiskStatus, now_ns: u64) -> String {
         .from_ns
         .map_or("none".into(), |ns| format_seconds(now_ns.saturating_sub(ns)));
     let (size, problem) = (
-        size(disk.bytes, disk.budget_bytes),
+        size(disk.bytes, disk.budget_bytes, disk.expected_reach_seconds),
         problem(disk.problem.as_deref()),
     );
     format!("; flow starts on disk {reach} in {size}{problem}")
@@ -256,13 +267,17 @@ fn write_row(text: &mut String, row: &Row) {
 }
 
 fn write_archive(text: &mut String, archive: &ArchiveStatus, now_ns: u64) {
-    let (bytes, budget) = (format_bytes(archive.bytes), format_bytes(archive.budget_bytes));
+    let size = size(
+        archive.bytes,
+        archive.budget_bytes,
+        archive.expected_reach_seconds,
+    );
     let reach = archive
         .oldest_ns
         .map(|ns| format!(", the oldest {} ago", format_seconds(now_ns.saturating_sub(ns))));
     let _ = writeln!(
         text,
-        "  archive   {} events{}; {bytes} of {budget}",
+        "  archive   {} events{}; {size}",
         archive.events,
         reach.unwrap_or_default()
     );

@@ -14,11 +14,12 @@ use trawl_control::{
     Reply, Started,
 };
 use trawl_dataplane::{clock, export_flow, read_context};
-use trawl_history::EncryptionKey;
 use trawl_history::archive::{Archive, ArchiveSettings, LookupError};
+use trawl_history::{DiskSpace, EncryptionKey};
 
 use crate::attachment::open;
 use crate::cli::archive::ArchiveArgs;
+use crate::cli::history::DiskArgs;
 use crate::daemon::capture::output;
 use crate::daemon::capture::request::CompiledRequest;
 use crate::daemon::registry::Registry;
@@ -33,14 +34,22 @@ const ARRIVAL_TIME: Duration = Duration::from_secs(1);
 static READERS: Semaphore = Semaphore::const_new(2);
 
 /// Starts the archive. A wrong directory or key is a problem in its status, so that it does not end live captures.
-pub(crate) fn start(args: &ArchiveArgs) -> io::Result<Arc<Archive>> {
+pub(crate) fn start(args: &ArchiveArgs, history: &DiskArgs) -> io::Result<Arc<Archive>> {
     let key = args.archive_key.as_deref().map(read_key).transpose();
     Archive::start(ArchiveSettings {
-        directory: args.archive_dir.clone(),
-        size: args.archive_size,
-        keep_free: args.archive_keep_free,
         key: key.inspect_err(|problem| tracing::error!(problem, "the archive stores no flows")),
+        ..settings(args, history)
     })
+}
+
+/// Without the key.
+pub(super) fn settings(args: &ArchiveArgs, history: &DiskArgs) -> ArchiveSettings {
+    let has_history = history.size.is_some_and(|size| size != DiskSpace::Bytes(0));
+    ArchiveSettings {
+        keep_free: args.archive_keep_free,
+        history_keep_free: has_history.then_some(history.keep_free),
+        ..ArchiveSettings::new(args.archive_dir.clone(), args.archive_size)
+    }
 }
 
 pub(super) fn read_key(path: &Path) -> Result<EncryptionKey, String> {

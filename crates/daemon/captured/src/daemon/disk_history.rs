@@ -96,12 +96,6 @@ pub(super) async fn finish(directory: Option<Arc<Directory>>) {
     let _ = tokio::task::spawn_blocking(wait).await;
 }
 
-/// The room that the history on disk leaves on a disk of this size. 0 while it is off.
-pub(super) fn reserve_bytes(args: &DiskArgs, disk_bytes: u64) -> u64 {
-    let size = args.size.filter(|size| *size != DiskSpace::Bytes(0));
-    size.map_or(0, |_| args.keep_free.bytes(disk_bytes))
-}
-
 fn open_directory(args: &DiskArgs, size: DiskSpace) -> io::Result<Directory> {
     Directory::create(&args.directory)?;
     let file_system = FileSystem::of(&args.directory)?;

@@ -6,17 +6,14 @@ use std::sync::{Arc, mpsc};
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
-use trawl_history::archive::ArchiveSettings;
 use trawl_history::{Directory, DiskSpace, EncryptionKey, FileSystem, FlowStartLimits, Settings};
 
 use crate::cli::archive::ArchiveArgs;
 use crate::cli::history::DiskArgs;
-use crate::daemon::archive::read_key;
-use crate::daemon::disk_history::{OPEN_TIMEOUT, reserve_bytes};
+use crate::daemon::archive::{read_key, settings};
+use crate::daemon::disk_history::OPEN_TIMEOUT;
 
 const RETRY_INTERVAL: Duration = Duration::from_secs(10);
-/// The flow history gives way this much before the other stores of its disk stop growing, or by a twentieth of a small disk.
-const MAX_MARGIN_BYTES: u64 = 2 << 30;
 
 enum State {
     Closed,
@@ -138,12 +135,11 @@ fn open(args: &ArchiveArgs, history: &DiskArgs) -> io::Result<Directory> {
             "it is in memory; mount a disk there, or give --flow-history-disk a size",
         ));
     }
-    let others = ArchiveSettings::reserve_bytes(args.archive_keep_free, disk.bytes)
-        .max(reserve_bytes(history, disk.bytes));
+    let plan = trawl_disk::plan(disk.space(), settings(args, history).demand(disk));
     let settings = Settings {
         bytes: args.flow_history_disk.bytes(disk.bytes).max(Settings::MIN_BYTES),
         max_age: history.max_age,
-        keep_free_bytes: others + (disk.bytes / 20).min(MAX_MARGIN_BYTES),
+        keep_free_bytes: plan.flow_history_keep_free_bytes,
         max_rate: None,
         max_cpu_percent: 100,
         cut_off_bytes: None,

@@ -65,7 +65,7 @@ pub(crate) async fn run(
         args.ring.history_limits(),
         history.clone(),
         Arc::clone(&flows),
-        archive::start(&args.archive).context("cannot start the archive")?,
+        archive::start(&args.archive, &args.disk).context("cannot start the archive")?,
         exclusions,
         args.pod_names,
     ));

@@ -12,7 +12,7 @@ use trawl_history::archive::{Archive, Deposit, Gap, TapKey};
 
 use super::context::Contexts;
 use super::disk_queries::DiskQueries;
-use super::follower::{Follower, Now, TapState};
+use super::follower::{Follower, MAX_SHARING_AGE_NS, Now, TapState};
 use super::followers::Followers;
 use super::messages::{SharedState, ToArchiver, ToSink, bytes_of};
 use super::resolve::{self, Resolver};
@@ -209,7 +209,7 @@ impl Archiver {
             flows,
             contexts: self.contexts.plans(),
         };
-        self.resume_file.save(&self.config.target, &state, now.at);
+        self.resume_file.save(&self.config.target, state, true, now.at);
     }
 
     fn handle(&mut self, message: ToArchiver, now: Now) {
@@ -290,6 +290,8 @@ impl Archiver {
         let mut deposits = self.resolve_due(now);
         let archive = &self.config.target.archive;
         self.ticked_at = now.at;
+        self.followers.evicted =
+            archive.evicted_since(self.tap.key, now.wall_ns.saturating_sub(MAX_SHARING_AGE_NS));
         self.shared
             .backlog
             .store(archive.backlog_bytes(), Ordering::Relaxed);
@@ -306,7 +308,7 @@ impl Archiver {
                 flows: self.followers.open_flows(),
                 contexts: self.contexts.plans(),
             };
-            self.resume_file.save(&self.config.target, &state, now.at);
+            self.resume_file.save(&self.config.target, state, false, now.at);
         }
     }
 }

@@ -1,16 +1,17 @@
-//! Follows one flow for one rule: takes its frames within the limit, and lets further events of that rule join.
+//! Follows one flow: takes its frames within the limit, and lets further events join.
 
 mod events;
 mod parts;
 mod past;
 mod resume;
+mod rules;
 mod vlans;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Instant;
 
-use trawl_control::{ArchiveEvent, ArchiveTerms, FlowIdentity};
+use trawl_control::{ArchiveEvent, ArchiveRule, ArchiveTerms, FlowIdentity};
 use trawl_filter::flow_table::flow_hash;
 use trawl_filter::{Endpoint, Flow};
 use trawl_history::archive::{FlowKey, Gap, Records};
@@ -25,12 +26,18 @@ pub(super) use parts::TapState;
 pub(super) use parts::divide;
 use past::PendingPast;
 pub(super) use resume::OpenFlow;
+use rules::FlowRules;
+pub(super) use rules::{EvictedRules, MAX_SHARING_AGE_NS};
 use vlans::VlanDirections;
 
 /// The analyzer may have missed the first packets of a flow. Where no SYN shows the start, losses count from so much earlier.
 const UNSEEN_START_NS: u64 = 5_000_000_000;
 /// How long before its event a flow is taken to begin when nothing shows its start.
 const ASSUMED_AGE_NS: u64 = 60_000_000_000;
+
+/// Events renew the room of a flow until it has taken this many times its limit. Each further one gets only a little.
+const TOTAL_LIMITS: u64 = 4;
+const BEYOND_TOTAL_BYTES: usize = 64 << 10;
 
 /// Both clocks at one moment. Timeouts use the monotonic one, so that a step of the other ends no flow.
 #[derive(Clone, Copy, Debug)]
@@ -56,7 +63,13 @@ fn flow_of(flow: &FlowIdentity) -> Flow {
 
 pub(super) struct Follower {
     pub tag: FlowTag,
+    /// With the rule under which it is stored.
     pub terms: ArchiveTerms,
+    pub rules: FlowRules,
+    /// What it and the earlier followers of its flow have deposited.
+    total_bytes: u64,
+    /// The limit for its past and its first room.
+    max_bytes: usize,
     flow: FlowIdentity,
     kind: FlowKind,
     key: FlowKey,
@@ -94,6 +107,8 @@ pub(super) struct Follower {
     last_event: Now,
     pub last_frame: Now,
     deposited_at: Instant,
+    /// Since when it has had something to deposit.
+    waiting_since_ns: Option<u64>,
     has_failed: Arc<AtomicBool>,
 }
 
@@ -105,6 +120,9 @@ impl Follower {
         Self {
             tag: FlowTag::of(hash_of(&event.flow)),
             terms: event.terms,
+            rules: FlowRules::new(event.terms.rule, event_ns),
+            total_bytes: 0,
+            max_bytes: event.terms.max_flow_bytes as usize,
             flow: event.flow.clone(),
             kind,
             key: if kind == FlowKind::Tcp {
@@ -138,26 +156,39 @@ impl Follower {
             },
             last_frame: now,
             deposited_at: now.at,
+            waiting_since_ns: None,
             has_failed: Arc::default(),
         }
     }
 
     /// Adds what a follower lacks for this one's event, and takes its place if that event is the newer one.
-    pub fn succeed(&mut self, earlier: &mut Self, now: Now) {
+    pub fn succeed(&mut self, earlier: &mut Self, evicted: &EvictedRules, now: Now) {
         if self.flow.start_ns.is_none() && self.last_event.wall_ns < earlier.covered_from_ns() {
             // Nothing says that both events are of one flow.
             return;
         }
         self.key = earlier.key;
         let covered_from_ns = earlier.covered_from_ns();
+        let rule = self.terms.rule;
+        self.total_bytes = earlier.total_bytes + earlier.records.bytes() as u64;
+        self.max_bytes = earlier.room_for(rule);
+        self.room = Some(self.max_bytes);
         if self.last_event.wall_ns < covered_from_ns {
+            earlier.add_rule(rule, covered_from_ns);
             return self.end_at(covered_from_ns);
         }
         earlier.end_at(now.wall_ns);
+        earlier
+            .rules
+            .all()
+            .iter()
+            .for_each(|rule| self.add_rule(*rule, u64::MAX));
         let cut_ns = earlier.uncut_until_ns;
         if earlier.is_dependable(now)
+            && earlier.may_share_with(rule, evicted, now)
             && (self.likely_from_ns() + 1..=self.last_event.wall_ns).contains(&cut_ns)
         {
+            self.rules.continue_from(&earlier.rules);
             self.start_ns = if earlier.past.is_some() {
                 self.stated_start_ns().min(cut_ns - 1)
             } else {
@@ -181,6 +212,32 @@ impl Follower {
     fn is_dependable(&self, now: Now) -> bool {
         !self.has_failed.load(Ordering::Relaxed)
             && (now.at - self.begun_at).as_secs() <= u64::from(self.terms.retention_seconds) / 8
+    }
+
+    /// Whether the event of this rule gets as much from its parts as from a copy of its own.
+    fn may_share_with(&self, rule: ArchiveRule, evicted: &EvictedRules, now: Now) -> bool {
+        let taken = self.total_bytes + self.records.bytes() as u64;
+        let is_thin = self.is_beyond_total()
+            || (self.uncut_from_ns > 0 && taken < u64::from(self.terms.max_flow_bytes) / 2);
+        self.rules.contains(rule) || (!is_thin && self.rules.may_be_claimed(evicted, now.wall_ns))
+    }
+
+    fn is_beyond_total(&self) -> bool {
+        self.max_bytes < self.terms.max_flow_bytes as usize
+    }
+
+    /// The limit for a further event. The first one of each rule gets all of it.
+    fn room_for(&self, rule: ArchiveRule) -> usize {
+        let limit = self.terms.max_flow_bytes;
+        match self.total_bytes >= TOTAL_LIMITS * u64::from(limit) && self.rules.contains(rule) {
+            true => BEYOND_TOTAL_BYTES.min(limit as usize),
+            false => limit as usize,
+        }
+    }
+
+    fn add_rule(&mut self, rule: ArchiveRule, event_ns: u64) {
+        self.rules.add(rule, event_ns);
+        self.terms.rule = self.rules.all()[0];
     }
 
     /// Keeps events from joining that come after live frames were dropped at this time.
@@ -211,14 +268,10 @@ impl Follower {
             from_ns: self.from_ns,
             likely_from_ns: self.likely_from_ns(),
             event_ns: self.last_event.wall_ns,
-            max_bytes: self.max_bytes(),
+            max_bytes: self.max_bytes,
             snaplen: self.snaplen(),
             severity: self.terms.rule.severity,
         }
-    }
-
-    fn max_bytes(&self) -> usize {
-        self.terms.max_flow_bytes as usize
     }
 
     fn snaplen(&self) -> usize {
@@ -241,7 +294,11 @@ impl Follower {
 
     /// Whether only a timeout can give it anything to do.
     pub fn is_idle(&self) -> bool {
-        self.past.is_none() && self.records.bytes() == 0 && self.gaps.is_empty() && self.events.is_empty()
+        self.past.is_none()
+            && self.records.bytes() == 0
+            && self.gaps.is_empty()
+            && self.events.is_empty()
+            && !self.rules.has_new()
     }
 
     pub fn is_full(&self) -> bool {
@@ -252,27 +309,38 @@ impl Follower {
         self.records.bytes() + self.past.as_ref().map_or(0, |past| past.buffered_bytes())
     }
 
-    /// Whether it follows the flow of an event with its tag, on the same terms. Only TCP shows where a new flow begins.
+    /// Whether it follows the flow of an event with its tag, with the same limits. Only TCP shows where a new flow begins.
     pub fn is_for(&self, ArchiveEvent { flow, terms, .. }: &ArchiveEvent) -> bool {
         let is_same_flow = flow.start_ns == self.flow.start_ns
             || (self.kind != FlowKind::Tcp
                 && self.flow.start_ns.is_some()
                 && flow.start_ns > self.flow.start_ns);
-        !self.is_ending() && *terms == self.terms && flow.vlans == self.flow.vlans && is_same_flow
+        let has_its_terms = ArchiveTerms {
+            rule: self.terms.rule,
+            ..*terms
+        } == self.terms
+            && self.rules.has_room_for(terms.rule);
+        !self.is_ending() && has_its_terms && flow.vlans == self.flow.vlans && is_same_flow
     }
 
     /// Takes a further event, or returns it if its packets may be missing. An event renews the room for what follows it.
-    pub fn join(&mut self, event: ArchiveEvent, now: Now) -> Option<ArchiveEvent> {
+    pub fn join(&mut self, event: ArchiveEvent, evicted: &EvictedRules, now: Now) -> Option<ArchiveEvent> {
         if let Some(past) = self.past.as_mut().filter(|past| past.awaits_queues()) {
             past.deferred.push(event);
             return None;
         }
         let event_ns = event.time_ns.min(now.wall_ns);
         let is_covered = self.covered_from_ns() <= event_ns && event_ns + SAME_STAMP_NS < self.uncut_until_ns;
-        if !is_covered || !self.is_dependable(now) {
+        let rule = event.terms.rule;
+        let lacks_sequel = self.is_full()
+            && !self.rules.contains(rule)
+            && event_ns > self.last_event.wall_ns + SAME_STAMP_NS;
+        if !is_covered || lacks_sequel || !self.is_dependable(now) || !self.may_share_with(rule, evicted, now)
+        {
             return Some(event);
         }
-        self.room = self.room.map(|room| room.max(self.max_bytes() / 4));
+        self.room = self.room.map(|room| room.max(self.room_for(rule) / 4));
+        self.add_rule(rule, event_ns);
         self.last_event = Now {
             wall_ns: self.last_event.wall_ns.max(event_ns),
             at: now.at,

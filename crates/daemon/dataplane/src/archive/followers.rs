@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use trawl_control::{ArchiveEvent, ArchiveRule};
 use trawl_history::archive::{Deposit, weight};
 
-use super::follower::{Follower, Now, OpenFlow, TapState, hash_of};
+use super::follower::{EvictedRules, Follower, Now, OpenFlow, TapState, hash_of};
 use super::frame_index::{FlowTag, TagMap};
 use super::messages::{FollowerId, QueuePast, ToSink, WantedPast};
 use crate::past::flows_in_memory::FlowsInMemory;
@@ -16,7 +16,7 @@ use crate::past::flows_on_disk::{FlowQuery, FoundFlow};
 use crate::ring::flow_history::{Chunk, FlowHistory};
 
 const MAX_FOLLOWERS: usize = 32_768;
-/// Each follower of a flow has its own copy.
+/// Events with other limits or another retention have a follower, and a copy, of their own.
 const MAX_PER_FLOW: usize = 32;
 /// With more bytes in all followers, none waits with its deposit.
 const MAX_WAITING_BYTES: usize = 8 << 20;
@@ -37,6 +37,7 @@ pub(super) struct Followers {
     /// When the last drops of live frames began, and the newest follower that they concern.
     dropped_ns: u64,
     dropped_for: FollowerId,
+    pub evicted: EvictedRules,
     /// What all queues must be told next.
     pub orders: Vec<ToSink>,
     /// The frames in all followers, and the events since the last deposits.
@@ -52,8 +53,10 @@ impl Followers {
     }
 
     /// Lets each event join the follower of its flow, or begins one.
-    pub fn add_events(&mut self, events: Vec<ArchiveEvent>, now: Now) {
+    pub fn add_events(&mut self, mut events: Vec<ArchiveEvent>, now: Now) {
         let mut wanted = Vec::new();
+        // In a storm, the severity of the event that begins a follower decides how much it gets of the past.
+        events.sort_by_key(|event| event.terms.rule.severity);
         for event in events {
             let ids = self.by_tag.entry(FlowTag::of(hash_of(&event.flow))).or_default();
             let own = ids.iter().rfind(|id| self.all[*id].is_for(&event));
@@ -64,11 +67,11 @@ impl Followers {
                     if own <= Some(&self.dropped_for) {
                         earlier.note_drop(self.dropped_ns);
                     }
-                    let Some(event) = earlier.join(event, now) else {
+                    let Some(event) = earlier.join(event, &self.evicted, now) else {
                         continue;
                     };
                     let mut follower = Follower::new(event, self.queues, now);
-                    follower.succeed(earlier, now);
+                    follower.succeed(earlier, &self.evicted, now);
                     follower
                 }
             };
@@ -254,9 +257,12 @@ impl Followers {
         followers.sort_by_cached_key(|follower| Reverse(follower.last_frame.at));
         let mut counts = HashMap::<ArchiveRule, u64>::new();
         let mut weighted = Vec::from_iter(followers.into_iter().map(|follower| {
-            let count = counts.entry(follower.terms.rule).or_default();
-            *count += 1;
-            (weight(follower.terms.rule, *count), follower)
+            let weights = follower.rules.all().iter().map(|rule| {
+                let count = counts.entry(*rule).or_default();
+                *count += 1;
+                weight(*rule, *count)
+            });
+            (weights.min(), follower)
         }));
         // An eighth at once, so that a storm does not repeat this at every sweep.
         let (.., surplus) = weighted.select_nth_unstable_by_key(MAX_FOLLOWERS / 8 * 7, |(weight, _)| *weight);

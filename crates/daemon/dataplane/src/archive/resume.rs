@@ -10,8 +10,8 @@ use super::follower::OpenFlow;
 
 /// A kill loses the flows that have begun within this time.
 const MIN_INTERVAL: Duration = Duration::from_secs(2);
-/// An unchanged state is saved again after this time, so that the archive does not take it for that of a deleted tap.
-const MAX_INTERVAL: Duration = Duration::from_secs(3600);
+/// The progress of the same flows is saved after this time. That also keeps the state from passing for that of a deleted tap.
+const MAX_INTERVAL: Duration = Duration::from_secs(600);
 /// A large state is saved less often.
 const BYTES_PER_SECOND: u32 = 50_000;
 
@@ -42,7 +42,7 @@ impl ArchiveTarget {
 
 #[derive(Default)]
 pub(super) struct ResumeFile {
-    /// What the archive has, and since when. `None` until that was loaded.
+    /// What the archive has, without the progress of its flows, and since when. `None` until that was loaded.
     saved: Option<(Vec<u8>, Instant)>,
     checked_at: Option<Instant>,
 }
@@ -65,16 +65,18 @@ impl ResumeFile {
         })
     }
 
-    /// Leaves the state of the last archiver as it is, unless it was loaded.
-    pub fn save(&mut self, target: &ArchiveTarget, state: &ResumeState, now: Instant) {
+    /// Leaves the state of the last archiver as it is, unless it was loaded. The last state is saved with its progress.
+    pub fn save(&mut self, target: &ArchiveTarget, mut state: ResumeState, is_last: bool, now: Instant) {
         self.checked_at = Some(now);
         let bytes = state.to_bytes();
+        state.flows = state.flows.into_iter().map(OpenFlow::without_progress).collect();
+        let outline = state.to_bytes();
         let is_current = |(saved, at): &(Vec<u8>, Instant)| {
-            *saved == bytes && (bytes.is_empty() || now - *at < MAX_INTERVAL)
+            *saved == outline && (bytes.is_empty() || (!is_last && now - *at < MAX_INTERVAL))
         };
         if !self.saved.as_ref().is_none_or(is_current) {
-            target.archive.set_resume_state(target.tap, bytes.clone());
-            self.saved = Some((bytes, now));
+            target.archive.set_resume_state(target.tap, bytes);
+            self.saved = Some((outline, now));
         }
     }
 }

@@ -278,6 +278,121 @@ fn event_looks_back_again_after_a_drop_or_a_long_time() {
     }
 }
 
+impl Harness {
+    /// A live frame of so many bytes, on the flow of this port.
+    fn receive(&mut self, port: u16, bytes: usize) {
+        let (mut live, mut frame) = (Chunk::default(), Conversation::IP4.frames(&[]).remove(2));
+        frame.resize(bytes, 0);
+        self.tap.reached_ns += 1000;
+        let frame = Frame {
+            bytes: &frame,
+            wire_length: bytes as u32,
+            stamp_ns: self.tap.reached_ns,
+            unfinished_checksum: false,
+        };
+        live.push(&Record {
+            hash: hash_of(&event(port, 1).flow),
+            frame,
+            marks_bulk: false,
+        });
+        self.followers.add_live(u64::MAX, &live, self.at);
+    }
+
+    /// Returns the limit of the past that it asks the queues for, unless it joins.
+    fn alert(&mut self, rule: ArchiveRule) -> Option<usize> {
+        let (mut event, time_ns) = (event(40_000, 0), self.tap.reached_ns);
+        (event.time_ns, event.terms.rule) = (time_ns, rule);
+        self.followers.orders.clear();
+        self.followers.add_events(
+            vec![event],
+            Now {
+                wall_ns: time_ns,
+                at: self.at,
+            },
+        );
+        match &self.followers.orders[..] {
+            [ToSink::Follow(wanted)] => Some(wanted[0].max_bytes),
+            _ => None,
+        }
+    }
+}
+
+const SEVERE: ArchiveRule = ArchiveRule { severity: 1, id: 1 };
+const MINOR: ArchiveRule = ArchiveRule { severity: 3, id: 3 };
+
+#[test]
+fn flow_is_stored_once_under_its_most_severe_rule_and_claimed_by_all() {
+    let (mut first, frames) = (event(40_000, 0), Conversation::IP4.frames(&[]));
+    first.terms.rule = MINOR;
+    let mut harness = Harness::new(vec![first], &frames[..4]);
+    assert_eq!(harness.pass(1)[0].parts[0].claims, []);
+    harness.receive(40_000, 100);
+    assert_eq!(harness.alert(SEVERE), None);
+    let [Deposit { terms, parts, .. }] = &harness.pass(1)[..] else {
+        panic!()
+    };
+    assert_eq!(
+        (
+            terms.rule,
+            parts[0].records.packets().count(),
+            parts[0].claimed_from_ns
+        ),
+        (SEVERE, 1, Some(EVENT_NS))
+    );
+    assert_eq!(
+        Vec::from_iter(parts[0].claims.iter().map(|claim| (claim.rule, claim.events))),
+        [(SEVERE, 1), (MINOR, 0)]
+    );
+}
+
+#[test]
+fn new_rule_gets_its_own_copy_of_a_flow_that_is_old_or_was_evicted() {
+    for (seconds, is_evicted, looks_back) in [(890, false, false), (910, false, true), (1, true, true)] {
+        let mut harness = Harness::new(vec![event(40_000, 1)], &Conversation::IP4.frames(&[])[..4]);
+        harness.pass(1);
+        harness.pass(seconds);
+        harness
+            .followers
+            .evicted
+            .extend(is_evicted.then_some((SEVERE, EVENT_NS + 1)));
+        assert_eq!(harness.alert(MINOR).is_some(), looks_back);
+    }
+}
+
+#[test]
+fn repeated_alerts_renew_the_room_of_a_flow_up_to_four_times_its_limit() {
+    let mut harness = Harness::new(vec![event(40_000, 1)], &Conversation::IP4.frames(&[])[..4]);
+    let mut stored = 0;
+    let limit = (0..100).find_map(|_| {
+        (0..25).for_each(|_| harness.receive(40_000, 8000));
+        let limit = harness.alert(SEVERE);
+        stored += harness
+            .pass(1)
+            .iter()
+            .flat_map(|deposit| &deposit.parts)
+            .map(|part| part.records.bytes())
+            .sum::<usize>();
+        limit
+    });
+    assert_eq!(limit, Some(64 << 10));
+    assert!((4 << 20..9 << 19).contains(&stored), "{stored}");
+}
+
+#[test]
+fn idle_connections_are_deposited_together_once_a_minute() {
+    let mut harness = Harness::new(
+        (0..20).map(|port| event(port, 1)).collect(),
+        &Conversation::IP4.frames(&[])[..4],
+    );
+    harness.pass(1);
+    harness.pass(300);
+    let counts = (0..200).map(|second| {
+        harness.receive(second % 20, 100);
+        harness.pass(1).len()
+    });
+    assert!((3..=4).contains(&counts.filter(|count| *count > 0).count()));
+}
+
 proptest! {
     #[test]
     fn limit_keeps_the_trigger_and_cuts_only_what_is_too_large(

@@ -5,11 +5,13 @@ use std::ops::Bound;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
-use trawl_control::{ArchiveTerms, Receipt};
+use trawl_control::{ArchiveRule, ArchiveTerms, Receipt};
 
+use super::claims::POOL;
 use super::fairness::noisiest;
 use super::group::TapRule;
 use super::{FlowPart, TapKey};
+use crate::PAGE;
 
 const MAX_BYTES: usize = 64 << 20;
 /// A turn ends with the deposit that reaches this size.
@@ -28,6 +30,26 @@ pub struct Deposit {
 }
 
 impl Deposit {
+    fn key(&self) -> QueueKey {
+        ((self.tap, self.terms.rule), self.terms.retention_seconds)
+    }
+
+    fn claimants(&self) -> Vec<ArchiveRule> {
+        let claims = self.parts.first().into_iter().flat_map(|part| &part.claims);
+        claims.map(|claim| claim.rule).collect()
+    }
+
+    /// The rule that follows its own among its claims.
+    pub(super) fn next_rule(&self) -> Option<ArchiveRule> {
+        let rules = self.claimants();
+        let own = rules.iter().position(|rule| *rule == self.terms.rule);
+        rules.get(own.map_or(0, |at| at + 1)).copied()
+    }
+
+    fn has_new_rule(&self) -> bool {
+        self.parts.iter().any(|part| part.claimed_from_ns.is_some())
+    }
+
     fn bytes(&self) -> usize {
         size_of::<Self>() + self.parts.iter().map(FlowPart::bytes).sum::<usize>()
     }
@@ -55,12 +77,69 @@ impl Backlog {
         self.bytes
     }
 
-    pub fn push(&mut self, deposit: Deposit) {
-        let key = ((deposit.tap, deposit.terms.rule), deposit.terms.retention_seconds);
-        let (queue, bytes) = (self.queues.entry(key).or_default(), deposit.bytes());
-        queue.deposits.push_back(deposit);
-        queue.bytes += bytes;
-        self.bytes += bytes;
+    /// Adds deposits that fell due together. A block takes at least two pages, so rules that fill none share one.
+    pub fn extend(&mut self, deposits: Vec<Deposit>) {
+        let mut small = BTreeMap::<QueueKey, usize>::new();
+        for deposit in &deposits {
+            let is_poolable = deposit.receipts.is_empty()
+                && !deposit.has_new_rule()
+                && deposit.terms.rule != ArchiveRule::CONTEXT;
+            let frames = deposit.parts.iter().map(|part| part.records.bytes()).sum();
+            *small.entry(deposit.key()).or_default() += if is_poolable { frames } else { PAGE };
+        }
+        small.retain(|_, bytes| *bytes < PAGE);
+        for mut deposit in deposits {
+            if small.len() > 1 && small.contains_key(&deposit.key()) {
+                let rule = std::mem::replace(&mut deposit.terms.rule, POOL);
+                deposit.parts.iter_mut().for_each(|part| part.add_claims([rule]));
+            }
+            let others = if deposit.has_new_rule() {
+                deposit.claimants()
+            } else {
+                Vec::new()
+            };
+            self.push(deposit, others);
+        }
+    }
+
+    /// Queues a deposit for the next rule of its flow. Returns it if there is none.
+    pub fn push_for_next_rule(&mut self, mut deposit: Deposit) -> Option<Deposit> {
+        let Some(next) = deposit.next_rule() else {
+            return Some(deposit);
+        };
+        let before = std::mem::replace(&mut deposit.terms.rule, next);
+        // Its follower and it have two of the references, and the search of a full queue is slow.
+        let has_earlier = Arc::strong_count(&deposit.has_failed) > 2;
+        self.push(deposit, Vec::from_iter(has_earlier.then_some(before)));
+        None
+    }
+
+    /// The deposits of its flow that wait for these rules or in the pool move ahead of it, and get its claims. No receipt is
+    /// then issued before they are on disk.
+    fn push(&mut self, deposit: Deposit, others: Vec<ArchiveRule>) {
+        let (key, rules, mut earlier) = (deposit.key(), deposit.claimants(), Vec::new());
+        let others = others
+            .into_iter()
+            .chain([POOL])
+            .map(|rule| ((deposit.tap, rule), key.1));
+        for other in others.filter(|other| *other != key && deposit.terms.rule != POOL) {
+            let is_of_flow = |waiting: &Deposit| Arc::ptr_eq(&waiting.has_failed, &deposit.has_failed);
+            earlier.extend(std::iter::from_fn(|| {
+                self.pop(other, |all| all.remove(all.iter().position(is_of_flow)?))
+            }));
+        }
+        for part in earlier.iter_mut().flat_map(|deposit| &mut deposit.parts) {
+            part.add_claims(rules.iter().copied());
+            part.claims
+                .sort_by_key(|claim| rules.iter().position(|rule| *rule == claim.rule));
+        }
+        for mut deposit in earlier.into_iter().chain([deposit]) {
+            deposit.terms.rule = key.0.1;
+            let (queue, bytes) = (self.queues.entry(key).or_default(), deposit.bytes());
+            queue.deposits.push_back(deposit);
+            queue.bytes += bytes;
+            self.bytes += bytes;
+        }
     }
 
     /// Takes the newest deposit of the noisiest rule, if the backlog is too large.
@@ -92,7 +171,11 @@ impl Backlog {
         std::iter::from_fn(next).collect()
     }
 
-    fn pop(&mut self, key: QueueKey, pop: fn(&mut VecDeque<Deposit>) -> Option<Deposit>) -> Option<Deposit> {
+    fn pop(
+        &mut self,
+        key: QueueKey,
+        pop: impl FnOnce(&mut VecDeque<Deposit>) -> Option<Deposit>,
+    ) -> Option<Deposit> {
         let queue = self.queues.get_mut(&key)?;
         let deposit = pop(&mut queue.deposits)?;
         queue.bytes -= deposit.bytes();

@@ -9,7 +9,9 @@ use super::group::{Group, TapRule};
 /// A severity may have this many times as much as the next lower one.
 const SEVERITY_FACTOR: u64 = 8;
 /// A group below this fraction of its rule's largest group is from a quiet time, and stays.
-const QUIET_SHARE: u64 = 8;
+const QUIET_FRACTION: u64 = 8;
+/// The minimum share of a rule is this fraction of the archive, while all such shares fit into half of it.
+const SHARE_FRACTION: u64 = 32;
 
 /// What an amount counts for when rules of different severities are compared.
 #[must_use]
@@ -29,20 +31,87 @@ pub(super) fn noisiest<K>(shares: impl Iterator<Item = (K, ArchiveRule, u64)> + 
         .map(|(key, ..)| key)
 }
 
-/// The group that loses its oldest segment, given the group and size of each. `None` when the new bytes give way themselves.
-pub(super) fn victim(segments: impl Iterator<Item = (Group, u64)>, new: (TapRule, u64)) -> Option<Group> {
-    let (mut rules, mut groups) = (BTreeMap::from([new]), BTreeMap::<Group, u64>::new());
-    for (group, bytes) in segments {
-        *rules.entry(group.tap_rule()).or_default() += bytes;
-        *groups.entry(group).or_default() += bytes;
+/// The disk space of each group and rule.
+#[derive(Debug, Default)]
+pub(super) struct Usage {
+    groups: BTreeMap<Group, u64>,
+    rules: BTreeMap<TapRule, u64>,
+}
+
+impl Usage {
+    pub fn of(segments: impl IntoIterator<Item = (Group, u64)>) -> Self {
+        let mut usage = Self::default();
+        for (group, bytes) in segments {
+            *usage.groups.entry(group).or_default() += bytes;
+            usage.add(group.tap_rule(), bytes);
+        }
+        usage
     }
-    let noisiest = noisiest(rules.iter().map(|(&key @ (_, rule), bytes)| (key, rule, *bytes)))?;
-    groups.retain(|group, _| group.tap_rule() == noisiest);
-    let largest = *groups.values().max()?;
-    groups
-        .into_iter()
-        .find(|(_, bytes)| *bytes >= largest / QUIET_SHARE)
-        .map(|(group, _)| group)
+
+    /// Counts bytes that are about to be written.
+    pub fn add(&mut self, rule: TapRule, bytes: u64) {
+        *self.rules.entry(rule).or_default() += bytes;
+    }
+
+    pub fn bytes(&self, rule: TapRule) -> u64 {
+        self.rules.get(&rule).copied().unwrap_or(0)
+    }
+
+    /// What each rule keeps in an archive of this size, however much the others write.
+    pub fn minimum_share(&self, archive_bytes: u64) -> u64 {
+        let rules = self
+            .rules
+            .iter()
+            .filter(|((_, rule), _)| *rule != ArchiveRule::CONTEXT);
+        let mut sizes = Vec::from_iter(rules.map(|(_, bytes)| *bytes));
+        sizes.sort_unstable();
+        let (mut left, most) = (archive_bytes / 2, archive_bytes / SHARE_FRACTION);
+        for (at, bytes) in sizes.iter().enumerate() {
+            let each = left / (sizes.len() - at) as u64;
+            if *bytes > each {
+                return each.min(most);
+            }
+            left -= bytes;
+        }
+        most
+    }
+
+    /// The group that loses its oldest segment to the `new` rule. `None` when the new bytes give way themselves.
+    /// `limit_bytes` is below `size_bytes` on a full disk. A group `is_cut` if it has lost flows to eviction.
+    pub fn victim(
+        &self,
+        new: TapRule,
+        size_bytes: u64,
+        limit_bytes: u64,
+        is_cut: impl Fn(Group) -> bool,
+    ) -> Option<Group> {
+        let loser = self.loser(new, size_bytes, limit_bytes)?;
+        let own = || self.groups.iter().filter(|(group, _)| group.tap_rule() == loser);
+        let largest = own().map(|(_, bytes)| *bytes).max()?;
+        // What is left of a loud day does not make it a quiet one.
+        let mut loud = own().filter(|(group, bytes)| **bytes >= largest / QUIET_FRACTION || is_cut(**group));
+        loud.next().map(|(group, _)| *group)
+    }
+
+    fn loser(&self, new: TapRule, size_bytes: u64, limit_bytes: u64) -> Option<TapRule> {
+        let (share, full_share) = (self.minimum_share(limit_bytes), self.minimum_share(size_bytes));
+        let is_new_quiet = self.bytes(new) <= share;
+        let rules = self.rules.iter().map(|(key, bytes)| (*key, key.1, *bytes));
+        let beyond_share = rules.clone().filter_map(|(key, rule, bytes)| {
+            // Only a rule within its share takes room from a more severe one, and only from a noisy one.
+            let may_lose = rule.severity >= new.1.severity || (is_new_quiet && bytes > full_share);
+            let kept = if rule == ArchiveRule::CONTEXT { 0 } else { share };
+            (may_lose && bytes > kept).then(|| (key, rule, bytes - kept))
+        });
+        let less_severe = rules.filter(|(_, rule, _)| rule.severity > new.1.severity);
+        noisiest(beyond_share).or_else(|| {
+            Some(
+                less_severe
+                    .max_by_key(|(_, rule, bytes)| (rule.severity, *bytes))?
+                    .0,
+            )
+        })
+    }
 }
 
 #[cfg(test)]

@@ -8,7 +8,11 @@ use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 use trawl_control::{CaptureMode, FlowIdentity, Omission, OmissionCause};
 
+use super::Claim;
 use crate::{Packet, RecordHeader};
+
+/// The expiry that marks an entry with the claims on the part before it. 0.3.0 skips it as expired.
+const CLAIMS: u64 = 0;
 
 /// Frames, one behind the other.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -203,6 +207,12 @@ pub struct FlowPart {
     pub event_ns: u64,
     #[serde(skip)]
     pub records: Records,
+    /// All rules of its flow, the most severe first. Empty for a flow of one rule.
+    #[serde(skip)]
+    pub claims: Vec<Claim>,
+    /// Present if the claims also hold for the earlier parts of the flow, whose events begin at this time.
+    #[serde(skip)]
+    pub claimed_from_ns: Option<u64>,
 }
 
 impl FlowPart {
@@ -227,29 +237,47 @@ impl FlowPart {
 
     /// Appends it to a block, with the second of the retention clock at which it expires.
     pub(super) fn encode(&self, expires_at: u64, block: &mut Vec<u8>) -> io::Result<()> {
-        block.extend(
-            postcard::to_allocvec(&(expires_at, self, self.records.bytes())).map_err(io::Error::other)?,
-        );
-        block.extend_from_slice(&self.records.0);
-        Ok(())
+        let mut add_entry = |expires_at: u64, part: &Self, bytes: &[u8]| {
+            block.extend(postcard::to_allocvec(&(expires_at, part, bytes.len()))?);
+            block.extend_from_slice(bytes);
+            postcard::Result::Ok(())
+        };
+        add_entry(expires_at, self, &self.records.0).map_err(io::Error::other)?;
+        if self.claims.is_empty() {
+            return Ok(());
+        }
+        postcard::to_allocvec(&(&self.claims, self.claimed_from_ns))
+            .and_then(|claims| add_entry(CLAIMS, &Self::default(), &claims))
+            .map_err(io::Error::other)
     }
 
     /// The parts of a block that have not expired at this second. `None` when the block is invalid.
     #[must_use]
-    pub fn decode(mut block: &[u8], now: u64) -> Option<Vec<Self>> {
-        let mut parts = Vec::new();
+    pub fn decode(block: &[u8], now: u64) -> Option<Vec<Self>> {
+        let entries = Self::decode_all(block)?.into_iter();
+        Some(
+            entries
+                .filter_map(|(expires_at, part)| (now < expires_at).then_some(part))
+                .collect(),
+        )
+    }
+
+    /// All parts of a block, each with the second at which it expires.
+    pub(super) fn decode_all(mut block: &[u8]) -> Option<Vec<(u64, Self)>> {
+        let mut entries: Vec<(u64, Self)> = Vec::new();
         while !block.is_empty() {
-            let ((expires_at, part, bytes), rest) =
+            let ((expires_at, mut part, length), rest) =
                 postcard::take_from_bytes::<(u64, Self, usize)>(block).ok()?;
-            let (records, rest) = rest.split_at_checked(bytes)?;
-            if now < expires_at {
-                parts.push(Self {
-                    records: Records(records.into()),
-                    ..part
-                });
+            let (bytes, rest) = rest.split_at_checked(length)?;
+            if expires_at == CLAIMS {
+                let (_, claimed) = entries.last_mut()?;
+                (claimed.claims, claimed.claimed_from_ns) = postcard::from_bytes(bytes).ok()?;
+            } else {
+                part.records = Records(bytes.into());
+                entries.push((expires_at, part));
             }
             block = rest;
         }
-        Some(parts)
+        Some(entries)
     }
 }

@@ -26,6 +26,9 @@ impl From<&TapIdentity> for TapKey {
 /// What gets a fair share of the archive.
 pub(super) type TapRule = (TapKey, ArchiveRule);
 
+/// That with the deadline of a group.
+pub(super) type RuleDay = (TapRule, u64);
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Group {
     pub tap: TapKey,
@@ -49,6 +52,17 @@ impl Group {
 
     pub fn tap_rule(self) -> TapRule {
         (self.tap, self.rule)
+    }
+
+    pub fn day(self) -> RuleDay {
+        (self.tap_rule(), self.deadline)
+    }
+
+    /// Whether another group of its tap and retention may have been written during it, or within an hour after it.
+    pub fn is_followed_closely_by(self, other: Self) -> bool {
+        let latest = self.deadline + span(self.retention_seconds) + 3600;
+        (other.tap, other.retention_seconds) == (self.tap, self.retention_seconds)
+            && (self.deadline..=latest).contains(&other.deadline)
     }
 
     /// The earliest second at which it can have been written.

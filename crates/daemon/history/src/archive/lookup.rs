@@ -29,7 +29,7 @@ const PAGE_BYTES: usize = 256 << 10;
 #[derive(Clone, Debug)]
 pub struct StoredFlow {
     pub event: StoredEvent,
-    /// In no order. Those of different rules overlap.
+    /// In no order. They may overlap.
     pub parts: Vec<FlowPart>,
     /// Whether parts far from the event were not read.
     pub is_cut: bool,
@@ -205,12 +205,7 @@ impl Archive {
                         .events
                         .into_iter()
                         .find(|event| event.fingerprint == fingerprint)?;
-                    Some((
-                        event,
-                        part.flow,
-                        block.segment.group.rule,
-                        block.is_authenticated(),
-                    ))
+                    Some((event, part.flow, block.is_authenticated()))
                 })
             });
         let error = if search.unreadable > 0 {
@@ -218,17 +213,16 @@ impl Archive {
         } else {
             LookupError::NotFound
         };
-        let (event, flow, rule, mut is_authenticated) = found.ok_or(error)?;
+        let (event, flow, mut is_authenticated) = found.ok_or(error)?;
         let mut blocks = search.with_key(&segments, flow.index_key());
         // The first block has the start of the flow.
         blocks.get_mut(1..).unwrap_or_default().sort_by_key(|block| {
             let Contents {
                 from_ns, until_ns, ..
             } = block.entry.header.contents;
-            let distance = from_ns
+            from_ns
                 .saturating_sub(event.time_ns)
-                .max(event.time_ns.saturating_sub(until_ns));
-            (block.segment.group.rule != rule, distance)
+                .max(event.time_ns.saturating_sub(until_ns))
         });
         let (mut unread, mut parts, mut bytes) = (blocks.iter().take(MAX_FLOW_BLOCKS), Vec::new(), 0);
         while bytes < MAX_FLOW_BYTES

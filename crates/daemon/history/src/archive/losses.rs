@@ -1,13 +1,15 @@
 //! Remembers which flows have left the archive early, until they would have expired.
 
 use std::cmp::Reverse;
+use std::collections::HashMap;
 use std::ops::Range;
 
 use serde::{Deserialize, Serialize};
 use trawl_control::{ArchiveLoss, ArchiveLossCause, ArchiveRule, ArchiveStatus, Period};
 
 use super::TapKey;
-use super::group::Group;
+use super::claims::POOL;
+use super::group::{Group, RuleDay};
 
 /// The events in some blocks.
 #[derive(Clone, Debug)]
@@ -32,7 +34,7 @@ impl Losses {
         if group.rule == ArchiveRule::CONTEXT {
             return;
         }
-        let (Group { tap, deadline, .. }, rule) = (group, Some(group.rule));
+        let (Group { tap, deadline, .. }, rule) = (group, (group.rule != POOL).then_some(group.rule));
         let period = Period {
             from_ns: events.period.start,
             until_ns: events.period.end,
@@ -47,7 +49,10 @@ impl Losses {
             (known.tap, known.deadline, known.loss.rule, known.loss.cause) == (tap, deadline, rule, cause)
         };
         let Some(known) = self.0.iter_mut().find(is_same) else {
-            tracing::warn!(%group, "{loss}");
+            match cause {
+                ArchiveLossCause::Evicted => tracing::info!(%group, "{loss}"),
+                ArchiveLossCause::Damaged => tracing::warn!(%group, "{loss}"),
+            }
             return self.0.push(GroupLoss { tap, deadline, loss });
         };
         let both = sum(known.loss, loss);
@@ -55,6 +60,21 @@ impl Losses {
         if cause == ArchiveLossCause::Evicted || both.period != known.loss.period {
             known.loss = both;
         }
+    }
+
+    /// For each group that has lost flows to eviction, the time of the newest.
+    pub fn evicted_until_ns(&self) -> HashMap<RuleDay, u64> {
+        let evicted = self
+            .0
+            .iter()
+            .filter(|known| known.loss.cause == ArchiveLossCause::Evicted);
+        let until_ns = |known: &GroupLoss| {
+            Some((
+                ((known.tap, known.loss.rule?), known.deadline),
+                known.loss.period.until_ns,
+            ))
+        };
+        evicted.filter_map(until_ns).collect()
     }
 
     pub fn expire(&mut self, now: u64) {

@@ -2,9 +2,11 @@
 //!
 //! The period in the header of a block is that of the events for which its parts are kept, and the header counts events
 //! where a ring counts packets. In place of a cut-off it has the tap, because no key protects the name of a directory.
+//! `cut_off` counts the parts with claims, and `earlier_losses_until_ns` is how far before its period those may reach.
 
 use std::fs::File;
 use std::io;
+use std::ops::Range;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -42,24 +44,25 @@ pub(super) struct Block {
 }
 
 impl Block {
-    /// Takes parts until it is full. `None` when none is left.
+    /// Takes parts, with the seconds at which they expire, until it is full. `None` when none is left.
     pub fn fill<'a>(
-        parts: &mut impl Iterator<Item = &'a FlowPart>,
+        parts: &mut impl Iterator<Item = (u64, &'a FlowPart)>,
         tap: TapKey,
-        expires_at: u64,
     ) -> io::Result<Option<Self>> {
-        let (mut keys, mut payload) = (Vec::new(), Vec::new());
+        let (mut keys, mut payload, mut claimed_from_ns) = (Vec::new(), Vec::new(), None);
         let mut contents = Contents {
             from_ns: u64::MAX,
             cut_off_bytes: Some(tap.0),
             ..Contents::default()
         };
         while payload.len() < FlowPart::FULL_BYTES
-            && let Some(part) = parts.next()
+            && let Some((expires_at, part)) = parts.next()
         {
             part.encode(expires_at, &mut payload)?;
             keys.extend(part.index_keys());
             contents.packets += part.events.len() as u64;
+            contents.cut_off += u64::from(!part.claims.is_empty());
+            claimed_from_ns = part.claimed_from_ns.into_iter().chain(claimed_from_ns).min();
             for time_ns in part
                 .events
                 .iter()
@@ -71,6 +74,8 @@ impl Block {
             }
         }
         contents.keys = Bloom::of(&keys);
+        contents.earlier_losses_until_ns =
+            claimed_from_ns.map_or(0, |ns| contents.from_ns.saturating_sub(ns) + 1);
         let header = BlockHeader {
             contents,
             length: gather(&payload).padded_length(),
@@ -106,6 +111,12 @@ pub(super) fn events_in(contents: &Contents) -> EventRange {
     }
 }
 
+/// Whether a block or a segment may have claims on earlier parts whose events lie in this period.
+pub(super) fn may_claim_earlier(contents: &Contents, period: &Range<u64>) -> bool {
+    let reach_ns = contents.earlier_losses_until_ns;
+    reach_ns > 0 && contents.from_ns.saturating_sub(reach_ns) < period.end && contents.until_ns > period.start
+}
+
 /// The parts of a block that have not expired at this second. `None` when it is damaged or cannot be read.
 pub(super) fn read_block(file: &EnvelopeFile, entry: &IndexEntry, now: u64) -> Option<Vec<FlowPart>> {
     let mut buffer = Pages::default();
@@ -121,6 +132,12 @@ impl FlowSegment {
         if !file.is_sealed {
             // Thousands of rules may have an open segment. The filters of its blocks serve until it is sealed.
             file.summary.contents.keys = Bloom::of(&[]);
+            let reaches = file
+                .index
+                .iter()
+                .flatten()
+                .map(|entry| entry.header.contents.earlier_losses_until_ns);
+            file.summary.contents.earlier_losses_until_ns = reaches.max().unwrap_or(0);
         }
         let memory_bytes = file.index_bytes() + open_keys.as_deref().map_or(0, size_of_val) as u64;
         Self {
@@ -255,7 +272,11 @@ impl FlowSegment {
                 .seal_with(&file, keys)
                 .inspect_err(|_| drop(file.file.set_len(self.file.bytes)))
         });
-        Self::new(self.group, sealed.unwrap_or_else(|_| self.file.clone()), None)
+        Self::new(
+            self.group,
+            sealed.map_or_else(|_| self.file.clone(), Segment::without_index),
+            None,
+        )
     }
 
     /// The segment as it is, but without room for more.
@@ -272,6 +293,33 @@ impl FlowSegment {
             Some(index) => index.iter().any(|entry| is_wanted(&entry.header.contents)),
             None => is_wanted(&self.file.summary.contents),
         }
+    }
+
+    /// Reads the wanted blocks one by one, and skips what is damaged. Each part has the second at which it expires.
+    pub fn blocks(
+        &self,
+        key: Option<&EncryptionKey>,
+        is_wanted: impl Fn(&Contents) -> bool,
+    ) -> impl Iterator<Item = (BlockHeader, Vec<(u64, FlowPart)>)> {
+        let file = self
+            .may_have(&is_wanted)
+            .then(|| self.open(false, key).ok())
+            .flatten();
+        let index = file
+            .as_ref()
+            .and_then(|file| self.file.read_index(file).ok())
+            .unwrap_or_default();
+        let mut buffer = Pages::default();
+        let wanted = index
+            .into_iter()
+            .filter(move |entry| is_wanted(&entry.header.contents));
+        wanted.filter_map(move |entry| {
+            let block = file
+                .as_ref()?
+                .read(Kind::Packets, entry.offset, entry.header.length, &mut buffer)
+                .ok()??;
+            Some((entry.header.clone(), FlowPart::decode_all(block)?))
+        })
     }
 
     pub fn events(&self) -> u64 {

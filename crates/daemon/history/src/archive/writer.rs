@@ -1,11 +1,13 @@
 //! The only thread that changes the files of the archive. It needs no orderly end: each start reads the open segments.
 
 mod directory;
+mod eviction;
 mod resume_files;
 mod space;
 
 use std::fs::File;
 use std::io;
+use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
@@ -16,22 +18,37 @@ use super::group::Group;
 use super::segment::{Block, FlowSegment};
 use super::state_file::SavedState;
 use super::{Archive, Deposit};
+use crate::FileSystem;
 use crate::encryption::{EncryptionKey, random};
 use crate::envelope::EnvelopeFile;
 use crate::pages::Pages;
-use crate::segment::SegmentName;
+use crate::segment::{SUMMARY_BYTES, SegmentName};
+use space::Space;
 
 const IDLE_INTERVAL: Duration = Duration::from_secs(1);
 /// For so many seconds a failed write is reported.
 const FAILURE_SECONDS: u64 = 60;
 
+type MeasureDisk = dyn Fn(&Path) -> io::Result<FileSystem> + Send;
+
+/// What became of the deposits of a turn.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Turn {
+    Stored,
+    NoRoom,
+    Failed,
+}
+
 pub(super) struct Writer {
+    pub measure_disk: Box<MeasureDisk>,
     archive: Arc<Archive>,
     /// The locked directory, once it exists.
     lock: Option<File>,
     next_sequence: u64,
-    /// The room that the archive has had. To use it again is no growth.
-    peak_bytes: u64,
+    /// An archive that was never used stays empty.
+    is_used: bool,
+    /// The room that it has had. To use it again is no growth.
+    room_bytes: u64,
     /// What the state file has, unless it is due.
     saved: Option<SavedState>,
     /// These two have seconds of the retention clock.
@@ -51,7 +68,9 @@ impl Writer {
             archive,
             lock: None,
             next_sequence: 0,
-            peak_bytes: 0,
+            measure_disk: Box::new(FileSystem::of),
+            is_used: false,
+            room_bytes: 0,
             saved: None,
             checked_at: 0,
             failure: None,
@@ -82,6 +101,7 @@ impl Writer {
         if state.saved.clock.advance(passed, wall, self.postponed) {
             self.saved = None;
         }
+        state.rate.pass(passed);
         let deposits = state.backlog.take_turn();
         if state.backlog.bytes() == 0 {
             // A state is saved after the parts that it continues.
@@ -91,9 +111,9 @@ impl Writer {
         }
         drop(state);
 
-        let (is_stored, problem) = self.work(&deposits, wall).unwrap_or_else(|error| {
+        let (turn, problem) = self.work(&deposits, wall).unwrap_or_else(|error| {
             (
-                false,
+                Turn::Failed,
                 Some(format!(
                     "cannot use {}: {error}",
                     archive.settings.directory.display()
@@ -102,22 +122,24 @@ impl Writer {
         });
 
         let mut state = archive.state.lock();
-        deposits
-            .into_iter()
-            .for_each(|deposit| state.issue_receipts(deposit, is_stored));
+        for deposit in deposits {
+            match turn {
+                Turn::NoRoom => drop(state.pass_on(deposit)),
+                _ => state.issue_receipts(deposit, turn == Turn::Stored),
+            }
+        }
         (state.problem, state.busy_since) = (problem, None);
         archive.changed.notify_all();
     }
 
-    /// Returns whether the deposits are on disk, and the problem for the status.
-    fn work(&mut self, deposits: &[Deposit], wall: Duration) -> io::Result<(bool, Option<String>)> {
+    /// Also returns the problem for the status.
+    fn work(&mut self, deposits: &[Deposit], wall: Duration) -> io::Result<(Turn, Option<String>)> {
         self.open(!deposits.is_empty(), wall)?;
         if self.lock.is_some() {
-            // An archive that was never used stays empty.
-            let is_used = self.next_sequence > 0
+            self.is_used = self.next_sequence > 0
                 || !deposits.is_empty()
                 || self.archive.settings.directory.join(trawl_clock::FILE).exists();
-            self.postponed = match is_used {
+            self.postponed = match self.is_used {
                 true => self.jumps.advance(SystemTime::UNIX_EPOCH + wall).skipped(),
                 false => Duration::ZERO,
             };
@@ -130,14 +152,17 @@ impl Writer {
         });
         // The next start would take an unsaved step of the clock for downtime.
         let space = space.inspect_err(|_| drop(self.save()))?;
-        let written = self.write(deposits, space.limit_bytes);
-        let (is_stored, now) = (written.is_ok(), self.now());
-        let is_context = deposits
-            .first()
-            .is_some_and(|first| first.terms.rule == ArchiveRule::CONTEXT);
-        // An archive that is full of flows has no room for contexts, and works as it should.
+        let (written, now) = (self.write(deposits, &space), self.now());
+        let turn = match &written {
+            Ok(()) => Turn::Stored,
+            Err(error) if error.kind() == io::ErrorKind::StorageFull => Turn::NoRoom,
+            Err(_) => Turn::Failed,
+        };
+        // A full archive works as it should when it refuses contexts, or leaves a flow to another of its rules.
+        let is_harmless =
+            |deposit: &Deposit| deposit.terms.rule == ArchiveRule::CONTEXT || deposit.next_rule().is_some();
         let written = written.or_else(|error| match error.kind() {
-            io::ErrorKind::StorageFull if is_context => Ok(()),
+            io::ErrorKind::StorageFull if deposits.iter().all(is_harmless) => Ok(()),
             _ => Err(error),
         });
         self.failure.take_if(|(at, _)| *at + FAILURE_SECONDS < now);
@@ -155,8 +180,9 @@ impl Writer {
             }
             self.failure = Some((now, problem));
         }
+        self.hold_room(&space);
         Ok((
-            is_stored,
+            turn,
             self.failure.clone().map(|(_, problem)| problem).or(space.problem),
         ))
     }
@@ -173,7 +199,7 @@ impl Writer {
         segment
     }
 
-    fn write(&mut self, deposits: &[Deposit], limit_bytes: u64) -> io::Result<()> {
+    fn write(&mut self, deposits: &[Deposit], space: &Space) -> io::Result<()> {
         let Some(first) = deposits.first() else {
             return Ok(());
         };
@@ -185,19 +211,30 @@ impl Writer {
             .clock
             .expiry(first.terms.retention_seconds);
         let group = Group::new(first.tap, first.terms, expires_at);
-        let (mut parts, mut last_file) = (deposits.iter().flat_map(|deposit| &deposit.parts), None);
-        while let Some(block) = Block::fill(&mut parts, first.tap, expires_at)? {
-            self.make_room(group, block.bytes()?, limit_bytes)?;
-            let (segment, file) = self.segment_for(group, &block, space::segment_bytes(limit_bytes))?;
-            let longer = segment.append(&file, block, &mut self.buffer)?;
-            self.publish(longer);
-            last_file = Some(file);
+        let mut parts = deposits
+            .iter()
+            .flat_map(|deposit| &deposit.parts)
+            .map(|part| (expires_at, part));
+        let mut last_file = None;
+        while let Some(block) = Block::fill(&mut parts, first.tap)? {
+            self.make_room(group, block.bytes()?, space)?;
+            self.archive.state.lock().rate.add(block.bytes()?);
+            last_file = Some(self.append(group, block, space)?);
         }
         // The others were flushed when they were sealed.
         last_file.map_or(Ok(()), |file| file.file.sync_data())
     }
 
-    /// The open segment of a rule if it takes the block. Otherwise seals it, and begins the next.
+    /// Writes a block, and returns its file, which is not flushed.
+    fn append(&mut self, group: Group, block: Block, space: &Space) -> io::Result<EnvelopeFile> {
+        self.release_room(block.bytes()?);
+        let (segment, file) = self.segment_for(group, &block, space.segment_bytes())?;
+        let longer = segment.append(&file, block, &mut self.buffer)?;
+        self.publish(longer);
+        Ok(file)
+    }
+
+    /// The open segment of a group if it takes the block. Otherwise seals it, and begins the next.
     fn segment_for(
         &mut self,
         group: Group,
@@ -206,21 +243,12 @@ impl Writer {
     ) -> io::Result<(Arc<FlowSegment>, EnvelopeFile)> {
         let settings = &self.archive.settings;
         let (key, key_id) = (settings.key(), settings.key().map(EncryptionKey::id));
-        let is_own = |segment: &&Arc<FlowSegment>| {
-            segment.is_open()
-                && Group {
-                    deadline: group.deadline,
-                    ..segment.group
-                } == group
-        };
+        let is_own = |segment: &&Arc<FlowSegment>| segment.is_open() && segment.group == group;
         let open = self.archive.state.lock().segments.values().rfind(is_own).cloned();
         if let Some(open) = open {
             if !directory::has_its_length(&open) {
                 self.publish(open.closed());
-            } else if open.group == group
-                && open.file.name.key_id == key_id
-                && open.has_room(block, max_bytes)
-            {
+            } else if open.file.name.key_id == key_id && open.has_room(block, max_bytes) {
                 return open.open(true, key).map(|file| (open, file));
             } else {
                 self.publish(open.sealed(key));
@@ -232,6 +260,7 @@ impl Writer {
             key_id,
         };
         self.next_sequence += 1;
+        self.archive.state.lock().rate.add(SUMMARY_BYTES);
         let new = self.publish(FlowSegment::create(&settings.directory, group, name)?);
         new.open(true, key).map(|file| (new, file))
     }

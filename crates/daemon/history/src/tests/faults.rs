@@ -141,7 +141,7 @@ fn a_ring_warns_only_when_its_writer_had_time_to_write() {
         assert!(is_stalled(&ring), "no writer has begun");
         let writer = write(&ring, numbers.clone());
         assert_eq!(problem(&ring), None);
-        ring.state.lock().writing_since = long_ago;
+        ring.state.lock().writer.as_mut().unwrap().at = long_ago.unwrap();
         ring.state.lock().attached_at = Some(Instant::now());
         assert!(
             is_stalled(&ring),

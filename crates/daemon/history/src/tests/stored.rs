@@ -40,6 +40,7 @@ fn open_copy(fixture: &str, directory: &Path) -> Arc<Archive> {
         directory: directory.into(),
         size: DiskSpace::Bytes(ArchiveSettings::MIN_BYTES),
         keep_free: Some(DiskSpace::Bytes(0)),
+        history_keep_free: None,
         key: Ok(EncryptionKey::read(&directory.join("test.key")).ok()),
     };
     Archive::start(settings).unwrap()

@@ -168,8 +168,8 @@ impl<'a> Appender<'a> {
             self.ring.state.lock().segments.pop_back();
             let _ = std::fs::remove_file(&segment.path);
         } else if let Ok(mut sealed) = segment.seal(&open.file) {
-            if self.ring.settings.flow_starts.is_some() {
-                sealed.keep_index_of(&segment);
+            if self.ring.settings.flow_starts.is_none() {
+                sealed = sealed.without_index();
             }
             let mut state = self.ring.state.lock();
             if let Some(last) = state.segments.back_mut() {

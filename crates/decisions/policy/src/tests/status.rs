@@ -328,10 +328,14 @@ fn spent_share_warns_and_leaves_the_policy_armed() {
 #[test]
 fn policy_shows_what_its_archive_misses_and_loses() {
     let mut scene = Scene::new(ON_ALERTS);
-    let loss = |rule, time| json!({"losses": [{"cause": "Evicted", "ruleID": rule, "from": time, "until": time, "events": 3}]});
+    let loss = |rule, time| json!({"losses": [{"cause": "Damaged", "ruleID": rule, "from": time, "until": time, "events": 3}]});
     for (archive, expected) in [
         (json!({}), "Armed True FlowsArchived"),
         (loss(7, at(0)), "Armed True FlowsLost"),
+        (
+            json!({"losses": [{"cause": "Evicted", "from": at(0), "until": at(0), "events": 3}]}),
+            "Armed True FlowsArchived",
+        ),
         (loss(0, at(0)), "Armed True FlowsArchived"),
         (loss(7, Timestamp::UNIX_EPOCH), "Armed True FlowsArchived"),
         (json!({"events": null}), "Armed Unknown ArchiveUnknown"),

@@ -117,8 +117,8 @@ words! {
     NoCaptures
     /// The archive works on every node of the tap. Do: nothing.
     FlowsArchived
-    /// The archive works, but flows have left it before their retention. Look: the message;
-    /// `status.targets[].archive.losses` of the tap. Do: silence noisy rules, or enlarge the archive: docs/investigate/archive.md.
+    /// The archive works, but a file with flows is damaged or was deleted. Look: the message;
+    /// `status.targets[].archive.losses` of the tap. Do: check the disk.
     FlowsLost
     /// The flow of an event of the last 15 minutes was not archived. Look: the message names the node and the cause.
     /// Do: raise `--history`; for drops, make sure that a current sensor of the tap runs on that node.

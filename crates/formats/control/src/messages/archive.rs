@@ -248,6 +248,12 @@ pub struct ArchiveStatus {
     pub events: u64,
     /// The time of the oldest event. Absent without one.
     pub oldest_ns: Option<u64>,
+    /// How far back it will reach at the present rate. Absent while that is not known.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub expected_reach_seconds: Option<u64>,
+    /// Absent until the archive has stored a flow.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub capture_reserve: Option<CaptureReserve>,
     pub is_encrypted: bool,
     /// What has left the archive before its retention, the newest first. At most [`Self::MAX_LOSSES`].
     pub losses: Vec<ArchiveLoss>,
@@ -260,6 +266,23 @@ pub struct ArchiveStatus {
 
 impl ArchiveStatus {
     pub const MAX_LOSSES: usize = 8;
+}
+
+/// What captures leave free on the file system of the archive.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct CaptureReserve {
+    /// The size of that file system. Its path and device differ between containers and subvolumes.
+    pub disk_bytes: u64,
+    pub keep_free_bytes: u64,
+}
+
+impl CaptureReserve {
+    /// The bytes to leave free, if it concerns a file system of this size.
+    #[must_use]
+    pub fn on_disk_of(self, disk_bytes: u64) -> Option<u64> {
+        (self.disk_bytes == disk_bytes).then_some(self.keep_free_bytes)
+    }
 }
 
 /// The worst cause among the problems of an archive.

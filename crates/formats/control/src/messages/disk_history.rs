@@ -11,6 +11,9 @@ pub struct DiskHistoryStatus {
     /// Disk space of the segments, and its limit.
     pub bytes: u64,
     pub budget_bytes: u64,
+    /// How far back it will reach at the present rate. Absent while that is not known.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub expected_reach_seconds: Option<u64>,
     /// Memory of the index.
     pub index_bytes: u64,
     /// The time that the ring has recorded without a gap, up to its newest block. Absent while it is empty.
@@ -40,6 +43,9 @@ pub struct FlowsOnDiskStatus {
     /// Disk space of the segments, and its limit.
     pub bytes: u64,
     pub budget_bytes: u64,
+    /// How far back it will reach at the present rate. Absent while that is not known.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub expected_reach_seconds: Option<u64>,
     /// The oldest time that it has. Restarts leave gaps after it. Absent while it is empty, or is not recording.
     pub from_ns: Option<u64>,
     pub is_encrypted: bool,

@@ -9,6 +9,7 @@ use trawl_events::observation::Flow;
 use trawl_policy::archive::ArchivedEvent;
 use trawl_policy::flow_filter;
 
+use super::listing::ListedAlert;
 use crate::directory::ArchiveSource;
 
 /// The most that the daemon exports of a flow.
@@ -19,7 +20,7 @@ pub fn name(alert: &ArchivedEvent, with_context: bool) -> String {
 }
 
 pub fn build(
-    alert: &ArchivedEvent,
+    ListedAlert { tap, event: alert }: &ListedAlert,
     source: &ArchiveSource,
     with_context: bool,
     now: Timestamp,
@@ -29,7 +30,7 @@ pub fn build(
     let filter = flow(alert).and_then(|flow| flow_filter(&flow, signature.as_ref()).ok());
     let spec = CaptureJobSpec {
         request_type: RequestType::Manual,
-        tap_ref: LocalRef::new(source.tap.name.clone()),
+        tap_ref: LocalRef::new(tap.name.clone()),
         target_node: Some(source.node.clone()),
         filter,
         filter_tunnels: Some(true),

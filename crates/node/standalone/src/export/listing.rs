@@ -15,10 +15,16 @@ use super::job;
 use crate::ExportArgs;
 use crate::cli::alert_id;
 
+#[derive(Clone)]
+pub struct ListedAlert {
+    pub tap: ObjectIdentity,
+    pub event: ArchivedEvent,
+}
+
 #[derive(Default)]
 pub struct Listing {
     /// By time and ID.
-    pub alerts: BTreeMap<(u64, String), ArchivedEvent>,
+    pub alerts: BTreeMap<(u64, String), ListedAlert>,
     /// The IDs of those whose packets were archived.
     with_packets: BTreeSet<String>,
     /// Blocks and descriptions that may hide further alerts.
@@ -26,8 +32,13 @@ pub struct Listing {
 }
 
 impl Listing {
-    pub async fn read(daemon: &Client, tap: &ObjectIdentity, args: &ExportArgs) -> Result<Self, ClientError> {
-        let (mut listing, mut next) = (Self::default(), Some(0));
+    pub async fn read_tap(
+        &mut self,
+        daemon: &Client,
+        tap: &ObjectIdentity,
+        args: &ExportArgs,
+    ) -> Result<(), ClientError> {
+        let mut next = Some(0);
         while let Some(cursor) = next {
             let request = ListArchive {
                 tap: tap_identity(tap),
@@ -36,15 +47,15 @@ impl Listing {
                 cursor,
             };
             let page = daemon.list_archive(request).await?;
-            page.events.iter().for_each(|event| listing.add(event));
-            listing.unreadable += page.unreadable;
+            page.events.iter().for_each(|event| self.add(tap, event));
+            self.unreadable += page.unreadable;
             next = page.next;
         }
-        Ok(listing)
+        Ok(())
     }
 
     /// An alert that several policies have archived gets the longest retention.
-    fn add(&mut self, listed: &ListedEvent) {
+    fn add(&mut self, tap: &ObjectIdentity, listed: &ListedEvent) {
         let alert = serde_json::from_str::<ArchivedEvent>(&listed.description).ok();
         // Any client of the daemon can store a description, and the ID becomes a file name.
         let Some(alert) = alert.filter(|alert| alert_id(&alert.id).is_ok()) else {
@@ -64,15 +75,21 @@ impl Listing {
         if self
             .alerts
             .get(&key)
-            .is_none_or(|other| retention(other) < retention(&alert))
+            .is_none_or(|other| retention(&other.event) < retention(&alert))
         {
-            self.alerts.insert(key, alert);
+            self.alerts.insert(
+                key,
+                ListedAlert {
+                    tap: tap.clone(),
+                    event: alert,
+                },
+            );
         }
     }
 
     /// A line for each alert, which begins with its ID.
     pub fn lines(&self) -> impl Iterator<Item = String> {
-        self.alerts.values().map(|alert| {
+        self.alerts.values().map(|ListedAlert { event: alert, .. }| {
             let flow = job::flow(alert).map_or_else(|| "no addresses".into(), |flow| flow.to_string());
             let rule = alert.trigger.suricata.as_ref().map(|rule| {
                 let message = rule.message.as_deref().unwrap_or_default();
@@ -97,7 +114,7 @@ impl Listing {
         let Some(((time_ns, _), alert)) = self.alerts.first_key_value().filter(|_| args.id.is_some()) else {
             return loss.period.until_ns > since_ns(args);
         };
-        let rules = loss.rule.zip(alert.trigger.suricata.as_ref());
+        let rules = loss.rule.zip(alert.event.trigger.suricata.as_ref());
         loss.cause == ArchiveLossCause::Damaged
             && rules.is_none_or(|(lost, own)| lost.id == own.rule_id)
             && (loss.period.from_ns..loss.period.until_ns).contains(time_ns)
@@ -121,13 +138,13 @@ pub async fn archive_status(daemon: &Client, tap: &ObjectIdentity) -> Result<Arc
     Ok(daemon.list_archive(no_events).await?.status)
 }
 
-pub fn not_found(tap: &ObjectIdentity, args: &ExportArgs) -> String {
+pub fn not_found(taps: &[ObjectIdentity], args: &ExportArgs) -> String {
     let selection = args
         .id
         .clone()
         .unwrap_or_else(|| format!("since {:.0}", args.since.unwrap_or_default()));
     format!(
         "the archive of {} has no alert {selection}; it has only the alerts of policies with archiveFlows that it could store, until they expire or give way",
-        tap.name
+        Vec::from_iter(taps.iter().map(|tap| tap.name.as_str())).join(" and ")
     )
 }

@@ -16,15 +16,15 @@ use trawl_clock::ClockFile;
 use trawl_config::installation::CaptureDefaults;
 use trawl_control::Client;
 use trawl_lifecycle::capture::recording;
-use trawl_policy::archive::ArchivedEvent;
 use trawl_recorder::Recorder;
 
 use super::job;
+use super::listing::ListedAlert;
 use super::replacement::{Comparison, Export, compare};
 use crate::directory::{ArchiveSource, Exports, STATE, read_key};
 use crate::disk_budget::DiskBudget;
 use crate::own_daemon::START_TIMEOUT;
-use crate::{print, summary};
+use crate::{ExportArgs, print, summary};
 
 /// The files that share one sync.
 const BATCH_FILES: usize = 256;
@@ -78,13 +78,19 @@ pub struct ExportWriter {
 }
 
 impl ExportWriter {
-    /// Waits for the end of another export into the directory, and deletes the expired exports.
-    pub async fn open(output: &Path, source: ArchiveSource, with_context: bool) -> anyhow::Result<Arc<Self>> {
+    /// Waits for the end of another export into the directory, and deletes the expired exports of the output directory.
+    pub async fn open(args: &ExportArgs, source: ArchiveSource) -> anyhow::Result<Arc<Self>> {
+        let (output, target) = (&args.output, args.to.as_ref().unwrap_or(&args.output));
+        let refusal = || match args.to {
+            Some(_) => format!(
+                "--to {}: the owner of the output directory cannot write there; name a new directory in a place that it can reach",
+                target.display()
+            ),
+            None => "cannot write into the output directory; --to names another place".into(),
+        };
         let mut is_waiting = false;
         let exports = loop {
-            if let Some(exports) =
-                Exports::try_open(output).context("cannot write into the output directory")?
-            {
+            if let Some(exports) = Exports::try_open(target).with_context(refusal)? {
                 break exports;
             }
             if !std::mem::replace(&mut is_waiting, true) {
@@ -92,13 +98,15 @@ impl ExportWriter {
             }
             tokio::time::sleep(LOCK_RETRY).await;
         };
-        delete_expired(&exports, output, Timestamp::now()).context("cannot delete expired exports")?;
+        if args.to.is_none() {
+            delete_expired(&exports, output, Timestamp::now()).context("cannot delete expired exports")?;
+        }
         Ok(Arc::new(Self {
             exports,
-            disk: DiskBudget::new(output),
+            disk: DiskBudget::new(target),
             key: read_key(output)?,
             source,
-            with_context,
+            with_context: args.context,
             slots: Semaphore::new(PARALLEL_FILES),
         }))
     }
@@ -106,7 +114,7 @@ impl ExportWriter {
     /// Prints the result for each alert when its file is in place.
     pub async fn write_all(
         self: Arc<Self>,
-        mut alerts: impl ExactSizeIterator<Item = ArchivedEvent>,
+        mut alerts: impl ExactSizeIterator<Item = ListedAlert>,
     ) -> anyhow::Result<ExportCounts> {
         let mut counts = ExportCounts::default();
         while alerts.len() > 0 {
@@ -135,12 +143,17 @@ impl ExportWriter {
 
     async fn write_batch(
         self: &Arc<Self>,
-        alerts: impl Iterator<Item = ArchivedEvent>,
+        alerts: impl Iterator<Item = ListedAlert>,
     ) -> anyhow::Result<Vec<(String, anyhow::Result<Option<ExportedFile>>)>> {
         self.exports.begin_batch()?;
         let mut running = JoinSet::from_iter(alerts.map(|alert| {
             let writer = self.clone();
-            async move { (job::name(&alert, writer.with_context), writer.write(&alert).await) }
+            async move {
+                (
+                    job::name(&alert.event, writer.with_context),
+                    writer.write(&alert).await,
+                )
+            }
         }));
         let mut results = Vec::new();
         while let Some((name, result)) = running.join_next().await.transpose()? {
@@ -155,14 +168,14 @@ impl ExportWriter {
     }
 
     /// `None` if the tap's filter has left nothing to write.
-    async fn write(&self, alert: &ArchivedEvent) -> anyhow::Result<Option<ExportedFile>> {
+    async fn write(&self, alert: &ListedAlert) -> anyhow::Result<Option<ExportedFile>> {
         let _slot = self.slots.acquire().await?;
         let job = job::build(alert, &self.source, self.with_context, Timestamp::now())?;
         let defaults = CaptureDefaults {
             drop_duplicates: self.source.drop_duplicates,
             ..CaptureDefaults::default()
         };
-        let spec = recording(&job, self.source.tap.clone(), defaults);
+        let spec = recording(&job, alert.tap.clone(), defaults);
         let recorder = Recorder {
             socket: self.source.socket.clone(),
             start_budget: START_TIMEOUT,

@@ -373,3 +373,44 @@ fn alert_on_traffic_that_is_never_recorded_is_explained_and_raises_no_alarm() {
         "packets 10, with 10 packets of other flows",
     );
 }
+
+#[test]
+fn flow_is_exported_to_another_directory_after_its_interface_was_renamed() {
+    let machine = Machine::archiving_only();
+    let running = machine.start(&mut machine.with_own_daemon());
+    machine.raise_alert(1);
+    running.terminate();
+    machine.namespace.shell(&format!(
+        "ip link set {NEAR} down; ip link set {NEAR} name renamed0 up"
+    ));
+    let mut renamed = machine.namespace.command(PROGRAM);
+    renamed.args([
+        "-f",
+        "policy.yaml",
+        "-i",
+        "renamed0",
+        "--eve",
+        "eve.json",
+        "-o",
+        NEAR,
+        "--history=8Mi",
+    ]);
+    machine.start(&mut renamed).terminate();
+    machine.export("--since 1h --to no/parent", 1, "--to no/parent: No such file");
+    machine.export("--since 1h --to elsewhere", 0, "1 written");
+    assert_eq!(machine.files("", ".pcapng"), [""; 0]);
+    let names = fs::read_dir(machine.path("elsewhere"))
+        .unwrap()
+        .map(|entry| entry.unwrap().file_name());
+    assert_eq!(
+        names
+            .filter(|name| name.to_string_lossy().contains(".pcapng"))
+            .count(),
+        2
+    );
+    machine.export(
+        &format!("--for {}", "0".repeat(32)),
+        3,
+        &format!("renamed0 and {NEAR}"),
+    );
+}

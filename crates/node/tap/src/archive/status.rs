@@ -88,6 +88,7 @@ impl ArchiveState {
             limit_bytes: open.map(|status| counter(status.budget_bytes)),
             events: open.map(|status| counter(status.events)),
             oldest_event_time: open.and_then(|status| time(status.oldest_ns? / SECOND_NS)),
+            expected_reach_seconds: open.and_then(|status| status.expected_reach_seconds.map(counter)),
             encrypted: daemon
                 .status
                 .and_then(|status| status.is_encrypted.then_some(true)),

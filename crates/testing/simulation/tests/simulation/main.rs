@@ -13,6 +13,7 @@ mod run;
 mod scenario;
 mod sensor;
 mod wire;
+mod year;
 
 use std::time::{Duration, Instant};
 

@@ -16,7 +16,7 @@ use trawl_dataplane::ring::history::QueueHistory;
 use trawl_dataplane::ring::queue::{Frame, Losses, ReceivedTotals, Ring};
 use trawl_dataplane::ring::{Guard, OpenRings};
 use trawl_dataplane::{ArchiveTarget, History, PastReader, SteppedEngine};
-use trawl_history::archive::{Archive, ArchiveSettings};
+use trawl_history::archive::{Archive, ArchiveSettings, SteppedArchive, TapKey};
 use trawl_history::{Directory, DiskRing, DiskSpace, FlowStartLimits, RingOwner, Settings};
 
 /// Small, so that little traffic overwrites them.
@@ -97,7 +97,9 @@ impl DiskImage {
             let path = below.join(entry.unwrap().file_name());
             if root.join(&path).is_dir() {
                 self.read(root, &path);
-            } else if let Ok(bytes) = fs::read(root.join(&path)) {
+            } else if !path.ends_with("reserved")
+                && let Ok(bytes) = fs::read(root.join(&path))
+            {
                 self.0.insert(path, bytes);
             }
         }
@@ -120,7 +122,9 @@ pub struct Sensor {
     engine: Option<SteppedEngine>,
     queues: Vec<Arc<Mutex<Queue>>>,
     pub target: ArchiveTarget,
-    directory: TempDir,
+    /// With the time that it has reached. Otherwise the archive has a thread, and the real clock.
+    stepped: Option<(SteppedArchive, u64)>,
+    directory: Arc<TempDir>,
     /// A killed process writes nothing more, while a dropped engine does.
     pub at_kill: Option<DiskImage>,
 }
@@ -157,8 +161,59 @@ impl Sensor {
             directory: directory.path().into(),
             size: DiskSpace::Bytes(1 << 30),
             keep_free: Some(DiskSpace::Bytes(0)),
+            history_keep_free: None,
             key: Ok(None),
         };
+        let archive = Archive::start(settings).unwrap();
+        archive.flush(Duration::from_secs(600));
+        Self::on(archive, directory.into(), queues, has_disk, now_ns)
+    }
+
+    pub fn start_stepped(open: impl FnOnce(&Path) -> SteppedArchive, now_ns: u64) -> Self {
+        Self::stepped_in(directory().into(), open, now_ns)
+    }
+
+    fn stepped_in(directory: Arc<TempDir>, open: impl FnOnce(&Path) -> SteppedArchive, now_ns: u64) -> Self {
+        let mut stepped = open(directory.path());
+        stepped.advance(Duration::ZERO, Duration::from_nanos(now_ns));
+        let sensor = Self::on(Arc::clone(&stepped.archive), directory, 1, false, now_ns);
+        Self {
+            stepped: Some((stepped, now_ns)),
+            ..sensor
+        }
+    }
+
+    pub fn restart_stepped(
+        &mut self,
+        open: impl FnOnce(&Path) -> SteppedArchive,
+        is_killed: bool,
+        now_ns: u64,
+    ) {
+        let (mut stepped, reached_ns) = self.stepped.take().unwrap();
+        if !is_killed {
+            self.stop();
+            stepped.advance(Duration::ZERO, Duration::from_nanos(reached_ns));
+        }
+        drop(stepped);
+        *self = Self::stepped_in(Arc::clone(&self.directory), open, now_ns);
+    }
+
+    pub fn tap() -> TapKey {
+        let [namespace, name, uid] = ["test", "test", ""].map(String::from);
+        (&TapIdentity { namespace, name, uid }).into()
+    }
+
+    pub fn path(&self) -> &Path {
+        self.directory.path()
+    }
+
+    fn on(
+        archive: Arc<Archive>,
+        directory: Arc<TempDir>,
+        queues: usize,
+        has_disk: bool,
+        now_ns: u64,
+    ) -> Self {
         let queues = Vec::from_iter((0..queues).map(|_| Arc::default()));
         let ring = |queue| {
             Box::new(SimulatedRing {
@@ -175,14 +230,9 @@ impl Sensor {
         };
         let mut history = History::of_blocks(HISTORY_BYTES >> 13, 1 << 13).unwrap();
         history.flows = Arc::new(FlowHistory::new(FLOW_HISTORY_BYTES as u64, None));
-        let tap = TapIdentity {
-            namespace: "test".into(),
-            name: "test".into(),
-            uid: String::new(),
-        };
         let target = ArchiveTarget {
-            archive: Archive::start(settings).unwrap(),
-            tap: (&tap).into(),
+            archive,
+            tap: Self::tap(),
             interface: "test0".into(),
         };
         let mut engine = SteppedEngine::new(rings, &history, now_ns).unwrap();
@@ -191,7 +241,6 @@ impl Sensor {
                 .start_flow_writer(&flow_ring(&directory.path().join("flows")))
                 .unwrap();
         }
-        target.archive.flush(Duration::from_secs(600));
         if target
             .archive
             .resume_state(target.tap)
@@ -203,6 +252,7 @@ impl Sensor {
             engine: Some(engine),
             queues,
             target,
+            stepped: None,
             directory,
             at_kill: None,
         }
@@ -231,7 +281,13 @@ impl Sensor {
             }
             engine.advance_to(now_ns);
         }
-        self.target.archive.flush(Duration::from_secs(600));
+        match &mut self.stepped {
+            Some((stepped, reached_ns)) => {
+                let passed_ns = now_ns - std::mem::replace(reached_ns, now_ns);
+                stepped.advance(Duration::from_nanos(passed_ns), Duration::from_nanos(now_ns));
+            }
+            None => self.target.archive.flush(Duration::from_secs(600)),
+        }
         self.target.archive.take_receipts(self.target.tap)
     }
 

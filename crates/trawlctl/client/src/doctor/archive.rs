@@ -49,7 +49,7 @@ mod tests {
 
     #[test]
     fn check_and_description_name_reach_losses_and_problems() {
-        let loss = json!({"cause": "Evicted", "ruleID": 7, "from": ago(60), "until": ago(0), "events": 3});
+        let loss = json!({"cause": "Damaged", "ruleID": 7, "from": ago(60), "until": ago(0), "events": 3});
         for (changes, outcome, words) in [
             (json!({}), "ok", "9 events, back to 7d"),
             (json!({"events": null}), "warn", "does not report what"),

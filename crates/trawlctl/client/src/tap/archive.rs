@@ -2,7 +2,7 @@
 
 use jiff::Timestamp;
 use trawl_api::FlowArchive;
-use trawl_coverage::storage::describe_loss;
+use trawl_coverage::storage::{describe_expected_reach, describe_loss};
 use trawl_view::table::{age, bytes, or_dash};
 
 use crate::resource::Description;
@@ -10,9 +10,13 @@ use crate::resource::Description;
 pub fn describe(description: &mut Description, archive: &FlowArchive, now: Timestamp) {
     let [used, limit] = [archive.bytes, archive.limit_bytes]
         .map(|count| or_dash(count.map(|count| bytes(count.unsigned_abs()))));
+    let expected = describe_expected_reach(archive.expected_reach_seconds);
     description
         .field("Reach", reach(archive, now))
-        .field("Size", format!("{used} of {limit}, for all taps of the node"))
+        .field(
+            "Size",
+            format!("{used} of {limit}, for all taps of the node{expected}"),
+        )
         .field("Encrypted", archive.encrypted.unwrap_or(false));
     for loss in archive.losses.iter().map(describe_loss) {
         description.field("Lost", loss);

@@ -19,7 +19,7 @@ impl Follower {
         tap: &TapState,
         parts: &mut Vec<FlowPart>,
     ) -> Vec<Receipt> {
-        let (mut receipts, mut overflow, mut logged_parts) = (Vec::new(), Vec::new(), Vec::new());
+        let (mut receipts, mut overflow, mut logged_parts) = (Vec::new(), Vec::<FlowPart>::new(), Vec::new());
         let without_period = || self.empty_part(self.start_ns..self.start_ns);
         for (event_ns, event) in events {
             let until_event =
@@ -50,13 +50,24 @@ impl Follower {
             let place = parts
                 .partition_point(|part| part.period.start <= event_ns)
                 .saturating_sub(1);
-            let own = &mut parts[place].events;
-            let list = if own.len() < MAX_PART_EVENTS {
-                own
-            } else {
-                &mut overflow
-            };
-            list.push(StoredEvent {
+            let mut part = &mut parts[place];
+            if part.events.len() >= MAX_PART_EVENTS {
+                if overflow
+                    .last()
+                    .is_none_or(|last| last.events.len() >= MAX_PART_EVENTS)
+                {
+                    overflow.push(without_period());
+                }
+                part = overflow.last_mut().unwrap_or(part);
+            }
+            if let Some(claim) = part
+                .claims
+                .iter_mut()
+                .find(|claim| claim.rule == event.terms.rule)
+            {
+                claim.events += 1;
+            }
+            part.events.push(StoredEvent {
                 fingerprint: event.fingerprint,
                 time_ns: event_ns,
                 is_late: event.is_late,
@@ -67,11 +78,7 @@ impl Follower {
                 has_packets: outcome != ArchiveOutcome::Missing,
             });
         }
-        let further = overflow.chunks(MAX_PART_EVENTS);
-        parts.extend(further.map(|events| FlowPart {
-            events: events.into(),
-            ..without_period()
-        }));
+        parts.extend(overflow);
         parts.extend(logged_parts);
         receipts
     }

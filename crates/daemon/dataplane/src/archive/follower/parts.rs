@@ -19,7 +19,8 @@ use crate::ring::queue::Frame;
 
 /// How long a silent connection is followed while it is open: a little longer than hosts wait with a keep-alive.
 pub(super) const OPEN_TIMEOUT: Duration = Duration::from_secs(7500);
-/// Each deposit can cost two pages of the disk. So frames wait for a quarter of the time since the last event, up to this.
+/// Each deposit can cost two pages of the disk. So frames wait for up to a quarter of the time since the last event, and at
+/// most this long.
 const MAX_DELAY: Duration = Duration::from_secs(60);
 /// Frames after a reset may refute the end that is stored, so they wait only this long.
 const MAX_DELAY_AFTER_END: Duration = Duration::from_secs(1);
@@ -94,12 +95,17 @@ impl Follower {
         }
         let is_last = self.end_ns <= tap.reached_ns;
         let has_timed_out = is_last && is_silent && !self.has_stated_end;
+        if !self.is_idle() {
+            self.waiting_since_ns.get_or_insert(tap.reached_ns);
+        }
         let has_waited = (self.has_stated_end && now - self.deposited_at >= MAX_DELAY_AFTER_END)
             || self.records.bytes() >= FlowPart::FULL_BYTES
-            || now - self.deposited_at >= (age / 4).min(MAX_DELAY);
+            || self
+                .waiting_since_ns
+                .is_some_and(|ns| has_passed_common_time(ns..tap.reached_ns, age));
         if !self.events.is_empty() || has_timed_out || (!self.is_idle() && (has_waited || is_last || hurries))
         {
-            self.deposited_at = now;
+            (self.deposited_at, self.waiting_since_ns) = (now, None);
             deposits.push(self.deposit(tap, has_timed_out));
         }
         self.end_ns > tap.reached_ns
@@ -216,6 +222,11 @@ impl Follower {
             .partition(|(ns, _)| is_last || ns + REORDER_NS < settled_ns);
         self.events = waiting;
         let receipts = self.add_events(due, packets, &gaps, tap, &mut parts);
+        self.rules.note_deposit(&mut parts[0]);
+        self.total_bytes += packets
+            .iter()
+            .map(|packet| packet.bytes.len() as u64)
+            .sum::<u64>();
         Deposit {
             tap: tap.key,
             terms: self.terms,
@@ -249,15 +260,26 @@ impl Follower {
     }
 
     pub(super) fn empty_part(&self, period: Range<u64>) -> FlowPart {
-        FlowPart {
+        let mut part = FlowPart {
             flow: self.key,
             period,
             lost_ring: Some(0),
             lost_nic: Some(0),
             event_ns: self.last_event.wall_ns,
             ..FlowPart::default()
-        }
+        };
+        self.rules.claim(&mut part);
+        part
     }
+}
+
+/// Whether frames that have waited for this period are due. Flows of a like age are due at the same times, and so share blocks.
+fn has_passed_common_time(waited: Range<u64>, age: Duration) -> bool {
+    let mut steps = std::iter::successors(Some(MAX_DELAY), |step| Some(*step / 2)).take(10);
+    steps.find(|step| *step <= age / 4).is_none_or(|step| {
+        let step_ns = step.as_nanos() as u64;
+        waited.start / step_ns != waited.end / step_ns
+    })
 }
 
 /// Divides an empty part, with these packets and gaps, into one or more parts, each between two different stamps.

@@ -137,7 +137,7 @@ impl Follower {
         let mut packets = self.records.sorted();
         let count = packets.len();
         // An earlier connection must not take the room.
-        if packets.iter().map(size).sum::<usize>() > self.max_bytes() / 2
+        if packets.iter().map(size).sum::<usize>() > self.max_bytes / 2
             && let Some(start_ns) = self
                 .find_start(&packets, event_ns)
                 .filter(|ns| *ns > packets[0].stamp_ns)
@@ -145,15 +145,15 @@ impl Follower {
             (self.start_ns, self.from_ns) = (start_ns, start_ns);
             packets.retain(|packet| packet.stamp_ns >= start_ns);
         }
-        let cuts = limit::apply(&mut packets, event_ns, self.max_bytes(), size);
-        let room = self.max_bytes().saturating_sub(packets.iter().map(size).sum());
+        let cuts = limit::apply(&mut packets, event_ns, self.max_bytes, size);
+        let room = self.max_bytes.saturating_sub(packets.iter().map(size).sum());
         if packets.len() < count {
             self.records = packets[..].into();
             self.gaps.extend(cuts);
         }
         self.note_cuts(event_ns);
         // Much room is left when only a storm has cut the past.
-        let goes_on = self.uncut_until_ns == u64::MAX || room > self.max_bytes() / 2;
+        let goes_on = self.uncut_until_ns == u64::MAX || room > self.max_bytes / 2;
         self.room = self.room.and(goes_on.then_some(room));
         deferred
     }
@@ -227,7 +227,7 @@ impl Follower {
             starts_until_ns: memory.sure_from_ns,
             until_ns: past.seam_ns(),
             event_ns: past.event_ns,
-            max_bytes: self.max_bytes(),
+            max_bytes: self.max_bytes,
             snaplen: self.snaplen(),
         })
     }
@@ -259,7 +259,7 @@ impl Follower {
             &in_order(packets.iter().copied(), &later),
             &later,
         );
-        let room = self.room.unwrap_or(0).max(START_BYTES.min(self.max_bytes() / 8));
+        let room = self.room.unwrap_or(0).max(START_BYTES.min(self.max_bytes / 8));
         self.gaps
             .extend(limit::apply(&mut packets, past.event_ns, room, size));
         self.gaps.extend(unsure);

@@ -3,11 +3,11 @@
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use trawl_control::{ArchiveEvent, ArchiveTerms, FlowIdentity};
+use trawl_control::{ArchiveEvent, ArchiveRule, ArchiveTerms, FlowIdentity};
 use trawl_history::archive::FlowKey;
 
 use super::parts::OPEN_TIMEOUT;
-use super::{Follower, Now};
+use super::{FlowRules, Follower, Now};
 
 /// A flow that was being followed. Its fields are a stored format.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -23,6 +23,21 @@ pub(in crate::archive) struct OpenFlow {
     last_ns: u64,
     event_ns: u64,
     is_open: bool,
+    /// Those that it has raised beside the rule of its terms.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    other_rules: Vec<ArchiveRule>,
+}
+
+impl OpenFlow {
+    /// Leaves out what changes with each packet. A follower that resumes from an earlier time only stores some packets twice.
+    pub fn without_progress(self) -> Self {
+        Self {
+            from_ns: 0,
+            last_ns: 0,
+            event_ns: 0,
+            ..self
+        }
+    }
 }
 
 impl Follower {
@@ -40,6 +55,7 @@ impl Follower {
             last_ns: self.last_frame.wall_ns,
             event_ns: self.last_event.wall_ns,
             is_open: self.is_open(),
+            other_rules: self.rules.all()[1..].into(),
         })
     }
 
@@ -62,7 +78,12 @@ impl Follower {
             context: Default::default(),
         };
         let event_at = now.at.checked_sub(age).unwrap_or(now.at);
+        let mut rules = FlowRules::new(open.terms.rule, open.event_ns);
+        open.other_rules
+            .into_iter()
+            .for_each(|rule| rules.add(rule, open.event_ns));
         Some(Self {
+            rules,
             key: open.key,
             start_ns: open.start_ns,
             from_ns: open.from_ns,

@@ -9,6 +9,7 @@ use std::time::Duration;
 use trawl_control::ArchiveLossCause;
 
 use super::Writer;
+use super::space::SEAL_BYTES;
 use crate::Directory;
 use crate::archive::clock::RetentionClock;
 use crate::archive::group::Group;
@@ -107,7 +108,7 @@ impl Writer {
         self.publish(segment)
     }
 
-    fn segments_where(&self, is_wanted: impl Fn(&FlowSegment) -> bool) -> Vec<Arc<FlowSegment>> {
+    pub(super) fn segments_where(&self, is_wanted: impl Fn(&FlowSegment) -> bool) -> Vec<Arc<FlowSegment>> {
         self.archive
             .state
             .lock()
@@ -146,7 +147,6 @@ impl Writer {
         let (now, mut result) = (self.now(), Ok(()));
         for segment in self.segments_where(|segment| segment.group.deadline <= now) {
             result = result.and(self.delete(&segment));
-            self.peak_bytes = self.peak_bytes.saturating_sub(segment.disk_bytes());
         }
         self.archive.state.lock().saved.losses.expire(now);
         if now.abs_diff(self.checked_at) >= CHECK_INTERVAL {
@@ -163,6 +163,11 @@ impl Writer {
             segment.is_open() && segment.group.deadline < now + segment.group.retention_seconds
         });
         for segment in finished.iter().take(MAX_SEALED) {
+            // What is left on a full disk is for new flows.
+            if self.available_bytes() < 2 * SEAL_BYTES {
+                return;
+            }
+            self.release_room(0);
             self.publish(segment.sealed(self.archive.settings.key()));
         }
     }
@@ -192,6 +197,7 @@ impl Writer {
         }
         let current = state.saved.clone();
         drop(state);
+        self.release_room(0);
         current.write(&self.archive.settings.directory)?;
         self.saved = Some(current);
         Ok(())

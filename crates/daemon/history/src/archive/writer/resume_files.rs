@@ -84,6 +84,7 @@ impl Writer {
                 _ => Err(error),
             });
         }
+        self.release_room(bytes.len() as u64);
         let (partial, mut buffer) = (path.with_added_extension("partial"), Pages::default());
         envelope::begin(&mut buffer);
         buffer.extend(bytes);

@@ -1,60 +1,68 @@
-//! Keeps the archive within its size, and out of the reserve of its disk.
+//! Keeps the archive within the plan of its disk, and holds its room against other programs.
 //!
-//! When another program fills the disk, the archive keeps the room that it has. To shrink would let that program erase it.
+//! The file `reserved` takes the room that no flow has yet. On a full disk it shrinks by what is about to be written.
 
+use std::fs::File;
 use std::io;
+use std::os::unix::fs::OpenOptionsExt;
+use std::path::PathBuf;
 
-use rustix::fs::Access;
-use trawl_control::ArchiveLossCause;
+use rustix::fs::{Access, FallocateFlags, fallocate};
+use trawl_control::CaptureReserve;
+use trawl_disk::{Demand, Plan};
 
 use super::Writer;
-use crate::archive::group::Group;
-use crate::archive::segment::events_in;
-use crate::archive::{ArchiveSettings, fairness};
+use crate::archive::ArchiveSettings;
 use crate::{DiskSpace, FileSystem};
 
+const RESERVED_FILE: &str = "reserved";
 /// More than the index and the summary of a segment take.
-const SEAL_BYTES: u64 = 256 << 10;
+pub(super) const SEAL_BYTES: u64 = 256 << 10;
+/// While the disk has room, the file changes in steps of this size.
+const RESERVED_STEP: u64 = 1 << 20;
 
 pub(super) struct Space {
-    budget_bytes: u64,
-    /// The size, or less when the disk has no room for that.
-    pub limit_bytes: u64,
+    disk: FileSystem,
+    pub size_bytes: u64,
+    pub plan: Plan,
     pub problem: Option<String>,
 }
 
-/// The archive gives up one segment at a time.
-pub(super) fn segment_bytes(limit_bytes: u64) -> u64 {
-    (limit_bytes / 64).clamp(512 << 10, 64 << 20)
-}
-
 impl Space {
-    /// For an archive that takes `used` bytes, and has taken `peak_bytes`.
-    fn on(disk: FileSystem, settings: &ArchiveSettings, used: u64, peak_bytes: u64) -> io::Result<Self> {
-        let size = match settings.size {
-            DiskSpace::Bytes(0) | DiskSpace::Percent(0) => {
-                return Err(io::Error::other("--archive-size is 0"));
-            }
-            // Such files count against the memory limit of the daemon.
-            DiskSpace::Percent(_) if disk.is_in_memory => ArchiveSettings::MIN_BYTES,
-            size => size.bytes(disk.bytes).max(ArchiveSettings::MIN_BYTES),
+    /// For an archive that has what the last three fields of `taken` say.
+    fn on(disk: FileSystem, settings: &ArchiveSettings, taken: Demand) -> io::Result<Self> {
+        let demand = Demand {
+            used_bytes: taken.used_bytes,
+            reserved_bytes: taken.reserved_bytes,
+            room_bytes: taken.room_bytes,
+            ..settings.demand(disk)
         };
-        let reserve = ArchiveSettings::reserve_bytes(settings.keep_free, disk.bytes);
-        let limit_bytes = size.min(peak_bytes.max(used + disk.free_bytes.saturating_sub(reserve)));
+        if matches!(settings.size, DiskSpace::Bytes(0) | DiskSpace::Percent(0)) {
+            return Err(io::Error::other("--archive-size is 0"));
+        }
+        let (plan, used) = (trawl_disk::plan(disk.space(), demand), demand.used_bytes);
         let directory = settings.directory.display();
         // The free space changes all the time, so it is a problem only when it is about to cost flows.
-        let is_short = limit_bytes < size && limit_bytes < used + used / 8 + ArchiveSettings::MIN_BYTES;
-        let short = is_short.then(|| {
+        let needed = (demand.size_bytes / 2)
+            .max(ArchiveSettings::MIN_BYTES)
+            .min(used + used / 8 + ArchiveSettings::MIN_BYTES);
+        let short = (plan.archive_limit_bytes < needed).then(|| {
             format!("the disk of {directory} is nearly full, so the archive cannot reach its size; free disk space, or lower --archive-keep-free")
         });
         let volatile = disk
             .is_in_memory
             .then(|| format!("{directory} is in memory, so a reboot erases it; mount a disk there"));
         Ok(Self {
-            budget_bytes: size,
-            limit_bytes,
+            disk,
+            size_bytes: demand.size_bytes,
+            plan,
             problem: short.or(volatile),
         })
+    }
+
+    /// The archive gives up one segment at a time.
+    pub fn segment_bytes(&self) -> u64 {
+        (self.plan.archive_limit_bytes / 64).clamp(512 << 10, 64 << 20)
     }
 }
 
@@ -68,48 +76,89 @@ impl Writer {
             .find(|path| path.exists())
             .unwrap_or(".".as_ref());
         rustix::fs::access(existing, Access::WRITE_OK)?;
-        let disk = FileSystem::of(existing)?;
+        let (disk, reserved_bytes) = ((self.measure_disk)(existing)?, self.reserved_bytes());
+        let used_bytes = self.archive.state.lock().bytes();
+        let room_bytes = if self.room_bytes > 0 {
+            self.room_bytes
+        } else {
+            used_bytes + reserved_bytes
+        };
+        let space = Space::on(
+            disk,
+            settings,
+            Demand {
+                used_bytes,
+                reserved_bytes,
+                room_bytes,
+                ..Demand::default()
+            },
+        );
+        let space = space.inspect_err(|_| self.resize_reserved(0))?;
         let mut state = self.archive.state.lock();
-        let used = state.bytes();
-        let space = Space::on(disk, settings, used, self.peak_bytes)?;
-        (state.budget_bytes, self.peak_bytes) = (space.budget_bytes, self.peak_bytes.max(used));
+        (state.budget_bytes, state.limit_bytes) = (space.size_bytes, space.plan.archive_limit_bytes);
+        state.capture_reserve = self.is_used.then_some(CaptureReserve {
+            disk_bytes: disk.bytes,
+            keep_free_bytes: space.plan.captures_keep_free_bytes,
+        });
         Ok(space)
     }
 
-    /// Evicts segments until a block of this size fits.
-    pub(super) fn make_room(&mut self, group: Group, bytes: u64, limit_bytes: u64) -> io::Result<()> {
-        let full = |why: &str| io::Error::new(io::ErrorKind::StorageFull, format!("no space left {why}"));
-        let others_bytes = limit_bytes
-            .checked_sub(bytes + SEAL_BYTES)
-            .ok_or_else(|| full("beyond --archive-keep-free"))?;
-        loop {
-            let mut state = self.archive.state.lock();
-            if state.bytes() <= others_bytes {
-                return Ok(());
-            }
-            let sizes = state
-                .segments
-                .values()
-                .map(|segment| (segment.group, segment.disk_bytes()));
-            let victim = fairness::victim(sizes, (group.tap_rule(), bytes));
-            let oldest = state
-                .segments
-                .values()
-                .find(|segment| Some(segment.group) == victim)
-                .cloned();
-            let oldest = oldest.ok_or_else(|| full("beside the flows of quieter or more severe rules"))?;
-            if oldest.file.bytes > 0 {
-                state.saved.losses.add(
-                    oldest.group,
-                    ArchiveLossCause::Evicted,
-                    events_in(&oldest.file.summary.contents),
-                );
-            }
-            drop(state);
-            // Saved first, so that no crash hides the loss. On a full disk the end of the step tries again.
-            let _ = self.save();
-            self.delete(&oldest)?;
+    /// What can be written, with the reserved room.
+    pub(super) fn available_bytes(&self) -> u64 {
+        self.free_bytes().saturating_add(self.reserved_bytes())
+    }
+
+    fn free_bytes(&self) -> u64 {
+        (self.measure_disk)(&self.archive.settings.directory).map_or(u64::MAX, |disk| disk.free_bytes)
+    }
+
+    /// Gives up so much of the reserved room that the disk takes these bytes, and those of a seal or a small file.
+    pub(super) fn release_room(&self, bytes: u64) {
+        let lacking = (bytes + SEAL_BYTES).saturating_sub(self.free_bytes());
+        if lacking > 0 {
+            self.resize_reserved(self.reserved_bytes().saturating_sub(lacking));
         }
+    }
+
+    /// Takes the room of the plan that no flow has. Remembers only what it has really held.
+    pub(super) fn hold_room(&mut self, space: &Space) {
+        let (used, room) = (self.archive.state.lock().bytes(), space.plan.archive_room_bytes);
+        let wanted = room.saturating_sub(used);
+        let is_due =
+            wanted.abs_diff(self.reserved_bytes()) >= RESERVED_STEP || space.disk.free_bytes < RESERVED_STEP;
+        if self.is_used && is_due && !space.disk.is_in_memory {
+            self.resize_reserved(wanted);
+            // Some file systems allocate all or nothing.
+            self.resize_reserved(wanted.min(self.available_bytes()));
+        }
+        let held = room.min(self.room_bytes.max(used + self.reserved_bytes()));
+        self.room_bytes = held.max(used);
+    }
+
+    fn reserved_path(&self) -> PathBuf {
+        self.archive.settings.directory.join(RESERVED_FILE)
+    }
+
+    fn reserved_bytes(&self) -> u64 {
+        self.reserved_path().metadata().map_or(0, |found| found.len())
+    }
+
+    /// Where the file system cannot allocate, the archive works without the file.
+    fn resize_reserved(&self, bytes: u64) {
+        let before = self.reserved_bytes();
+        if bytes == before || self.lock.is_none() {
+            return;
+        }
+        let file = File::options()
+            .write(true)
+            .create(true)
+            .truncate(false)
+            .mode(0o600)
+            .open(self.reserved_path());
+        let _ = file.and_then(|file| match bytes < before {
+            true => file.set_len(bytes),
+            false => Ok(fallocate(&file, FallocateFlags::empty(), before, bytes - before)?),
+        });
     }
 }
 

@@ -243,6 +243,10 @@ fn print_goals(rows: &[Row]) {
             100 * trawl.intrusions_with_all_steps >= 99 * trawl.intrusions,
         ),
         ("the ring loses no packet", trawl.run.lost_in_ring == Some(0)),
+        (
+            "the archive takes at most 1.5 times its frames",
+            trawl.run.archive_overhead.is_some_and(|ratio| ratio <= 1.5),
+        ),
     ] {
         println!("| {goal} | {} |", if is_met { "met" } else { "missed" });
     }

@@ -11,7 +11,7 @@ use serde::Serialize;
 use serde_json::Value;
 use trawl_traffic::pace::Plan;
 
-use super::files::{disk_bytes, wait_until, written_bytes};
+use super::files::{archive_overhead, disk_bytes, wait_until, written_bytes};
 use super::incidents::{Incident, Kind, number_of_server};
 use super::schedule::{CLOSED_TIMEOUT, Schedule};
 use super::trawl::{self, CAPTURES, LOG, PACKETS};
@@ -52,6 +52,8 @@ pub struct Run {
     /// Frames that did not reach Suricata, including those of the warm-up.
     pub not_analyzed: u64,
     pub disk_bytes: u64,
+    /// The bytes of the archive for each byte of its distinct frames. `None` for pcap-log.
+    pub archive_overhead: Option<f64>,
     /// By all of its programs, including Suricata's log.
     pub written_bytes: u64,
     /// How often trawl-standalone has logged each outcome of the archive.
@@ -116,6 +118,7 @@ impl Contender {
             lost_in_ring: (self == Self::Trawl).then_some(sensor.lost_in_ring),
             not_analyzed: sensor.setup.sender.total.saturating_sub(analyzed.unwrap_or(0)),
             disk_bytes: disk_bytes(&network.path(PACKETS))? + disk_bytes(&network.path(CAPTURES))?,
+            archive_overhead: archive_overhead(&network.path(PACKETS))?,
             written_bytes,
             outcomes: archive_outcomes(&trawl_log),
             alerted: log

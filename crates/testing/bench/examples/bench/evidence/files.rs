@@ -1,12 +1,16 @@
 //! The files that a contender has written.
 
+use std::collections::HashSet;
 use std::fs::{self, File};
+use std::hash::{BuildHasher, RandomState};
 use std::io::{self, BufReader};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use rustix::fs::{Advice, fadvise};
+use trawl_history::PAGE;
+use trawl_history::archive::FlowPart;
 use trawl_traffic::capture_file::PacketReader;
 
 use crate::Outcome;
@@ -27,11 +31,39 @@ pub fn files_below(directory: &Path) -> io::Result<Vec<PathBuf>> {
     Ok(files)
 }
 
+/// Without the empty room that the archive holds.
 pub fn disk_bytes(directory: &Path) -> io::Result<u64> {
     files_below(directory)?
         .iter()
+        .filter(|file| !file.ends_with("reserved"))
         .map(|file| Ok(512 * file.metadata()?.blocks()))
         .sum()
+}
+
+/// The bytes of an archive's segments for each byte of the distinct frames in them. `None` without any. It must have no key.
+pub fn archive_overhead(directory: &Path) -> Outcome<Option<f64>> {
+    const ENVELOPE_HEADER: usize = 36;
+    let is_own = |file: &PathBuf| {
+        file.extension().is_some_and(|own| own == "segment") && !file.starts_with(directory.join("flows"))
+    };
+    let (mut stored, mut frames, hasher) = (0, HashSet::new(), RandomState::new());
+    for file in files_below(directory)?.into_iter().filter(is_own) {
+        let bytes = fs::read(file)?;
+        stored += bytes.len();
+        let envelopes = (0..bytes.len()).step_by(PAGE).filter_map(|at| {
+            let length = u32::from_le_bytes(*bytes[at..].strip_prefix(b"TrP1")?.first_chunk()?);
+            bytes.get(at + ENVELOPE_HEADER..)?.get(..length as usize)
+        });
+        for part in envelopes.filter_map(|block| FlowPart::decode(block, 0)).flatten() {
+            frames.extend(
+                part.records
+                    .packets()
+                    .map(|frame| (frame.stamp_ns, frame.bytes.len(), hasher.hash_one(frame.bytes))),
+            );
+        }
+    }
+    let kept: usize = frames.iter().map(|(_, length, _)| length).sum();
+    Ok((kept > 0).then(|| stored as f64 / kept as f64))
 }
 
 pub fn read_frames(file: &Path, mut on_frame: impl FnMut(&[u8])) -> Outcome<()> {

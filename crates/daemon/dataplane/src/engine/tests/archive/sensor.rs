@@ -95,6 +95,7 @@ impl Sensor {
             directory: directory.path().into(),
             size: DiskSpace::Bytes(1 << 30),
             keep_free: Some(DiskSpace::Bytes(0)),
+            history_keep_free: None,
             key: Ok(None),
         };
         let tap = TapIdentity {

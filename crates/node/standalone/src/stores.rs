@@ -1,0 +1,181 @@
+//! How far back the stores of an instance reach, and how far they will at the present rate.
+
+use std::fs;
+use std::path::Path;
+use std::time::{Duration, SystemTime};
+
+use jiff::Timestamp;
+use serde::Serialize;
+use trawl_control::{AttachmentStatus, Client};
+use trawl_coverage::storage::describe_expected_reach;
+use trawl_disk::{CaptureRoom, expected_reach};
+
+use crate::directory::ArchiveSource;
+use crate::disk_budget::measure;
+
+const DAEMON_TIMEOUT: Duration = Duration::from_secs(1);
+const DAY: Duration = Duration::from_secs(86_400);
+
+#[derive(Debug, Default, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Reach {
+    pub from: Option<Timestamp>,
+    expected_reach_seconds: Option<u64>,
+    /// The time of the newest event whose flow has given way.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    lost_until: Option<Timestamp>,
+}
+
+/// A store is `None` if it is off or empty, or the daemon does not answer.
+#[derive(Debug, Default, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Stores {
+    history: Option<Reach>,
+    pub flow_history: Option<Reach>,
+    archive: Option<Reach>,
+    captures: Option<Reach>,
+}
+
+impl Stores {
+    pub async fn read(output: &Path) -> Self {
+        let own = attachment(output).await;
+        let reserve = own.as_ref().and_then(|own| own.archive.as_ref()?.capture_reserve);
+        let room = measure(output, reserve).ok();
+        Self {
+            captures: room.and_then(|room| of_captures(&capture_files(output), room, SystemTime::now())),
+            ..own.map(of_daemon).unwrap_or_default()
+        }
+    }
+
+    pub fn lines(&self) -> impl Iterator<Item = String> {
+        let all = [
+            ("history on disk", &self.history),
+            ("flow history on disk", &self.flow_history),
+            ("archive", &self.archive),
+            ("captures", &self.captures),
+        ];
+        all.into_iter().filter_map(|(name, reach)| {
+            let reach = reach.as_ref()?;
+            let lost = reach
+                .lost_until
+                .map(|time| format!(", without losses since {time:.0}"));
+            let expected = describe_expected_reach(reach.expected_reach_seconds);
+            Some(format!(
+                "{name}: back to {:.0}{}{expected}",
+                reach.from?,
+                lost.unwrap_or_default()
+            ))
+        })
+    }
+}
+
+async fn attachment(output: &Path) -> Option<AttachmentStatus> {
+    let source = ArchiveSource::load(output).ok()?;
+    let daemon = Client::new(&source.socket).with_answer_timeout(DAEMON_TIMEOUT);
+    let mut attachments = daemon.status().await.ok()?.attachments.into_iter();
+    attachments.find(|own| own.tap.uid == source.tap.uid)
+}
+
+fn of_daemon(own: AttachmentStatus) -> Stores {
+    let time = |ns: u64| Timestamp::from_nanosecond(ns.into()).ok();
+    let reach = |from_ns: Option<u64>, expected_reach_seconds| {
+        Some(Reach {
+            from: Some(time(from_ns?)?),
+            expected_reach_seconds,
+            lost_until: None,
+        })
+    };
+    Stores {
+        history: own.disk_history.and_then(|disk| {
+            reach(
+                disk.recorded.map(|period| period.from_ns),
+                disk.expected_reach_seconds,
+            )
+        }),
+        flow_history: own
+            .flows_on_disk
+            .and_then(|disk| reach(disk.from_ns, disk.expected_reach_seconds)),
+        archive: own.archive.and_then(|archive| {
+            let lost_until = archive
+                .losses
+                .iter()
+                .map(|loss| loss.period.until_ns)
+                .max()
+                .and_then(time);
+            Some(Reach {
+                lost_until,
+                ..reach(archive.oldest_ns, archive.expected_reach_seconds)?
+            })
+        }),
+        captures: None,
+    }
+}
+
+/// The time of the last change and the size of each.
+fn capture_files(output: &Path) -> Vec<(SystemTime, u64)> {
+    let entries = fs::read_dir(output).into_iter().flatten().flatten();
+    let captures = entries.filter(|entry| {
+        entry
+            .path()
+            .extension()
+            .is_some_and(|extension| extension == "pcapng")
+    });
+    let found = captures.filter_map(|entry| entry.metadata().ok());
+    found
+        .filter_map(|file| Some((file.modified().ok()?, file.len())))
+        .collect()
+}
+
+/// The rate is that of the last day.
+fn of_captures(files: &[(SystemTime, u64)], room: CaptureRoom, now: SystemTime) -> Option<Reach> {
+    let age = |time: SystemTime| now.duration_since(time).unwrap_or_default();
+    let bytes_within = |limit: Duration| {
+        files
+            .iter()
+            .filter(|(time, _)| age(*time) <= limit)
+            .map(|(_, bytes)| bytes)
+            .sum::<u64>()
+    };
+    let oldest = files.iter().map(|(time, _)| *time).min()?;
+    let limit_bytes = bytes_within(Duration::MAX).saturating_add(room.bytes());
+    let expected = expected_reach(
+        limit_bytes,
+        bytes_within(DAY),
+        age(oldest).min(DAY),
+        trawl_api::limits::RETENTION.max,
+    );
+    Some(Reach {
+        from: oldest.try_into().ok(),
+        expected_reach_seconds: expected.map(|reach| reach.as_secs()),
+        lost_until: None,
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use trawl_disk::Space;
+
+    use super::*;
+
+    #[test]
+    fn captures_reach_as_far_as_their_room_lasts_at_the_rate_of_the_last_day() {
+        let now = SystemTime::UNIX_EPOCH + 10 * DAY;
+        let room = CaptureRoom::new(
+            Space {
+                total_bytes: 1000,
+                free_bytes: 400,
+            },
+            Some(100),
+        );
+        let captures = of_captures(&[(now - 9 * DAY, 200), (now - DAY / 2, 100)], room, now);
+        let stores = Stores {
+            captures,
+            ..Stores::default()
+        };
+        assert_eq!(
+            Vec::from_iter(stores.lines()),
+            ["captures: back to 1970-01-02T00:00:00Z, enough for 6 days at the present rate"]
+        );
+        assert_eq!(of_captures(&[], room, now), None);
+    }
+}
