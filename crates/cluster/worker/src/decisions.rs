@@ -1,4 +1,4 @@
-//! Decides on one event after the other, and creates the jobs.
+//! Decides on one event after the other, the most severe first, and creates the jobs.
 //!
 //! An event is acknowledged, or passed by the cursor, only after its jobs exist. One that is delivered again finds them.
 
@@ -6,6 +6,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Instant;
 
+use futures::stream::{FuturesUnordered, StreamExt};
 use jiff::Timestamp;
 use kube::ResourceExt;
 use kube::api::PostParams;
@@ -17,13 +18,20 @@ use trawl_events::event::{Event, EventKind};
 use trawl_events::gap::{Gap, GapCause};
 use trawl_hubble::Update;
 use trawl_kube::apply::is_conflict;
-use trawl_policy::orders::Order;
+use trawl_policy::backlog::{Backlog, Question, RETRY_INTERVAL, Step, Undecided};
+use trawl_policy::orders::{Coverage, Order};
 use trawl_policy::sources::Source;
-use trawl_policy::{Failure, Outcome, Policy};
+use trawl_policy::{Failure, JoinWait, Outcome, Policy};
 
 use crate::create_error::{CreateError, is_final};
 use crate::leader::{Term, reason};
 use crate::record;
+
+/// With so many undecided events, further ones wait in their source.
+const MAX_UNDECIDED: usize = 8192;
+
+/// Shared by the events of a batch. The last one tells the sender.
+type Acknowledgement = Option<Arc<oneshot::Sender<()>>>;
 
 /// Events of one sender.
 pub struct Batch {
@@ -39,29 +47,71 @@ pub async fn submit(batches: &mpsc::Sender<Batch>, events: Vec<Event>) -> Option
 }
 
 pub async fn run(term: &Term, mut batches: mpsc::Receiver<Batch>, mut updates: mpsc::Receiver<Update>) {
+    term.worker.state.lock().engine.history.join_wait = JoinWait(term.worker.timing.join_wait);
     let mut decider = Decider {
         term,
+        backlog: Backlog::default(),
         refusals: HashMap::new(),
     };
-    let mut received = Vec::new();
+    let (mut received, mut questions, mut is_busy) = (Vec::new(), FuturesUnordered::new(), false);
     loop {
+        let (mut next, has_room) = (None, decider.backlog.unseen() < MAX_UNDECIDED);
+        // All events that have arrived are ranked before the next decision.
         tokio::select! {
-            Some(batch) = batches.recv() => {
-                for event in &batch.events {
-                    decider.process(event).await;
+            biased;
+            Some((question, answer)) = questions.next() => next = Some(decider.add_answer(question, answer)),
+            Some(batch) = batches.recv(), if has_room => decider.add_batch(batch),
+            1.. = updates.recv_many(&mut received, 1024), if has_room => received.drain(..).for_each(|update| decider.add_update(update)),
+            // Yields, so that a long batch does not delay the renewal of the Lease in this task.
+            () = tokio::task::consume_budget(), if is_busy => {
+                next = decider.backlog.pop(Timestamp::now());
+                if next.is_none() {
+                    is_busy = false;
+                    continue;
                 }
-                let _ = batch.decided.send(());
             }
-            1.. = updates.recv_many(&mut received, 1024) => for update in received.drain(..) {
-                decider.update(update).await;
-            },
+            () = tokio::time::sleep(RETRY_INTERVAL), if decider.backlog.undecided() > 0 => {}
             else => return,
         }
+        is_busy = true;
+        if let Some(undecided) = next {
+            questions.extend(
+                decider
+                    .process(undecided)
+                    .await
+                    .map(|question| ask_sensor(term, question)),
+            );
+        }
+        decider.advance_cursor();
+    }
+}
+
+/// Learns whether a capture on the event's node covers it.
+async fn ask_sensor(
+    term: &Term,
+    question: Question<Acknowledgement>,
+) -> (Question<Acknowledgement>, Option<Coverage>) {
+    let (worker, Ok(tap)) = (&term.worker, &question.policy.tap) else {
+        return (question, None);
+    };
+    let (node, request) = (question.undecided.event.node.as_str(), question.request.clone());
+    let answer = worker
+        .orders
+        .join(&tap.uid, node, request, worker.timing.join_timeout)
+        .await;
+    (question, answer)
+}
+
+fn acknowledge(batch: Acknowledgement) {
+    if let Some(decided) = batch.and_then(Arc::into_inner) {
+        let _ = decided.send(());
     }
 }
 
 struct Decider<'a> {
     term: &'a Term,
+    /// Its marks move Hubble's cursor.
+    backlog: Backlog<Acknowledgement, Update>,
     /// By the UID of the policy.
     refusals: HashMap<String, RecentRefusal>,
 }
@@ -73,51 +123,104 @@ struct RecentRefusal {
 }
 
 impl Decider<'_> {
-    async fn update(&mut self, update: Update) {
+    fn add_batch(&mut self, batch: Batch) {
+        let decided = Some(Arc::new(batch.decided));
+        for event in batch.events {
+            self.backlog.push(Box::new(event), decided.clone());
+        }
+        acknowledge(decided);
+    }
+
+    fn add_update(&mut self, update: Update) {
         let worker = &self.term.worker;
         match update {
-            Update::Drop(event) => {
-                self.process(&event).await;
-                worker
-                    .state
-                    .lock()
-                    .cursor
-                    .iter_mut()
-                    .for_each(|cursor| cursor.pass(&event));
+            Update::Drop(ref event) => {
+                self.backlog.push(Box::new(Event::clone(event)), None);
+                self.backlog.push_mark(update);
             }
+            Update::Cursor(_) => self.backlog.push_mark(update),
             Update::Replayed(event) => worker.state.lock().engine.refill_thresholds(&event),
             Update::Gap(gap) => worker.report_gap(Source::Hubble, gap),
             Update::Connection(nodes) => worker.state.lock().sources.hubble = nodes,
-            Update::Cursor(cursor) => worker.state.lock().cursor = Some(cursor),
         }
     }
 
-    async fn process(&mut self, event: &Event) {
-        // Yields, so that a long batch does not delay the renewal of the Lease in this task.
-        tokio::task::consume_budget().await;
-        let worker = &self.term.worker;
-        let Some(selected) = worker.state.lock().engine.select(event) else {
-            return;
-        };
-        worker.order_archiving(event, &selected);
-        let mut outcomes = Vec::new();
-        for policy in selected {
-            let outcome = self.decide(event, policy.clone()).await;
-            worker.state.lock().dependency = None;
-            if let Some(Outcome::Created(job)) = &outcome {
-                self.publish_capture(&policy, job);
+    fn advance_cursor(&mut self) {
+        while let Some(mark) = self.backlog.take_mark() {
+            match (mark, &mut self.term.worker.state.lock().cursor) {
+                (Update::Drop(event), Some(cursor)) => cursor.pass(&event),
+                (Update::Cursor(new), cursor) => *cursor = Some(new),
+                _ => {}
             }
-            outcomes.extend(outcome.map(|outcome| (policy, outcome)));
         }
+    }
+
+    fn add_answer(
+        &mut self,
+        question: Question<Acknowledgement>,
+        answer: Option<Coverage>,
+    ) -> Undecided<Acknowledgement> {
+        let (engine, now) = (&mut self.term.worker.state.lock().engine, Timestamp::now());
+        engine.add_answer(
+            &question.undecided.event,
+            &question.policy,
+            &question.request,
+            answer,
+            now,
+        );
+        self.backlog.answered(question, now)
+    }
+
+    /// Takes an event as far as it gets without an answer of its sensor. Returns the question, if it has one.
+    async fn process(
+        &mut self,
+        mut undecided: Undecided<Acknowledgement>,
+    ) -> Option<Question<Acknowledgement>> {
+        let worker = &self.term.worker;
+        let batch = loop {
+            let step = self
+                .backlog
+                .step(undecided, &mut worker.state.lock().engine, Timestamp::now());
+            undecided = match step {
+                Step::Selected(undecided, selected) => {
+                    worker.order_archiving(&undecided.event, &selected);
+                    undecided
+                }
+                Step::Decide(mut undecided, policy) => {
+                    let outcome = self.decide(&undecided.event, policy.clone()).await;
+                    worker.state.lock().dependency = None;
+                    if let Some(Outcome::Created(job)) = &outcome {
+                        self.publish_capture(&policy, job);
+                    }
+                    undecided
+                        .outcomes
+                        .extend(outcome.map(|outcome| (policy, outcome)));
+                    undecided
+                }
+                Step::Ask(question) => return Some(question),
+                Step::Waiting => return None,
+                Step::Known(batch) => break batch,
+                Step::Finished(decided) => {
+                    self.finish(&decided.event, &decided.outcomes);
+                    break decided.context;
+                }
+            };
+        };
+        acknowledge(batch);
+        None
+    }
+
+    fn finish(&self, event: &Event, outcomes: &[(Arc<Policy>, Outcome)]) {
+        let worker = &self.term.worker;
         let now = Timestamp::now();
-        let not_matched = worker.state.lock().engine.finish(event, &outcomes, now);
-        record::log(event, &outcomes, not_matched);
+        let not_matched = worker.state.lock().engine.finish(event, outcomes, now);
+        record::log(event, outcomes, not_matched);
         if let Some(id) = &event.drill {
             return worker.report_drill_outcome(id.as_str(), outcomes.first().map(|(_, outcome)| outcome));
         }
-        worker.metrics.count_event(event, &outcomes, not_matched, now);
+        worker.metrics.count_event(event, outcomes, not_matched, now);
         if let Some(search) = &worker.search {
-            search.add(event, &outcomes, not_matched, now);
+            search.add(event, outcomes, not_matched, now);
         }
         if outcomes
             .iter()
@@ -144,7 +247,6 @@ impl Decider<'_> {
         let timing = &self.term.worker.timing;
         let mut attempted: Option<Box<CaptureJob>> = None;
         loop {
-            self.ask_sensor(event, &policy).await;
             let outcome = state.lock().engine.decide(event, &policy, Timestamp::now())?;
             let job = match (outcome, attempted) {
                 // The last attempt succeeded although its answer was lost.
@@ -177,36 +279,6 @@ impl Decider<'_> {
                 .cloned();
             policy = current?;
             attempted = Some(job);
-        }
-    }
-
-    /// Learns whether a capture on the event's node covers it.
-    async fn ask_sensor(&self, event: &Event, policy: &Policy) {
-        let (worker, Ok(tap)) = (&self.term.worker, &policy.tap) else {
-            return;
-        };
-        let next = || {
-            worker
-                .state
-                .lock()
-                .engine
-                .join_request(event, policy, Timestamp::now())
-        };
-        while let Some(request) = next() {
-            let answer = worker
-                .orders
-                .join(
-                    &tap.uid,
-                    event.node.as_str(),
-                    request.clone(),
-                    worker.timing.join_timeout,
-                )
-                .await;
-            worker
-                .state
-                .lock()
-                .engine
-                .add_answer(event, policy, &request, answer, Timestamp::now());
         }
     }
 

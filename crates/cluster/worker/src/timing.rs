@@ -34,6 +34,8 @@ pub struct Timing {
     pub order_lifetime: Duration,
     /// How long a decision waits for a sensor to say whether a capture covers the event.
     pub join_timeout: Duration,
+    /// How long events wait for a running capture that confirms nothing. A sensor repeats its batch after 15 s.
+    pub join_wait: Duration,
     /// Pause between two attempts to read Hubble's stored cursor.
     pub cursor_retry: Duration,
     /// Interval between two checks for due drills, and between two reads of the job of a drill.
@@ -60,6 +62,7 @@ impl Default for Timing {
             poll_time: orders::POLL_TIME,
             order_lifetime: Duration::from_secs(10),
             join_timeout: Duration::from_secs(3),
+            join_wait: Duration::from_secs(10),
             cursor_retry: Duration::from_secs(2),
             drill_poll: Duration::from_millis(500),
             drill_retry: Duration::from_secs(5),

@@ -8,7 +8,7 @@ use trawl_api::conditions::{ObservedCondition, find};
 use trawl_api::{CaptureJobStatus, ConditionType, Reason};
 
 /// How long an incomplete capture is reported although complete ones have followed it.
-const REPORTED_FOR: Duration = Duration::from_secs(24 * 3600);
+pub(super) const REPORTED_FOR: Duration = Duration::from_secs(24 * 3600);
 
 /// What a finished capture holds of its event.
 #[derive(Clone, Debug, PartialEq, Eq)]

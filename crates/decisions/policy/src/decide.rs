@@ -148,10 +148,7 @@ pub(super) fn join_request(
     now: Timestamp,
 ) -> Option<JoinRequest> {
     let wanted = wanted_capture(event, policy, history).ok()?;
-    if event.drill.is_some()
-        || history.overloaded.contains(event.node.as_str(), now)
-        || job_of_event(&wanted, history).is_some()
-    {
+    if event.drill.is_some() || job_of_event(&wanted, history).is_some() {
         return None;
     }
     for (name, job, period) in history.joinable(&wanted) {
@@ -164,4 +161,20 @@ pub(super) fn join_request(
         }
     }
     None
+}
+
+/// The running capture that fits the event and has not confirmed it yet, if the outcome depends on that.
+pub(super) fn awaited_capture<'a>(
+    event: &Event,
+    policy: &Policy,
+    history: &'a DecisionHistory,
+    now: Timestamp,
+) -> Option<&'a str> {
+    let wanted = wanted_capture(event, policy, history)
+        .ok()
+        .filter(|_| event.drill.is_none())?;
+    let (name, ..) = history.joinable(&wanted).find(|(_, job, period)| {
+        job.is_active && job.joins.is_awaited(job.key.flow == wanted.key.flow, period, now)
+    })?;
+    by_earlier_job(&wanted, history).is_none().then_some(name)
 }

@@ -9,7 +9,7 @@ use trawl_api::{CaptureJob, CapturePolicyStatus, Decisions};
 use trawl_artifact::join::{Coverage, JoinRequest};
 use trawl_events::event::Event;
 
-use super::decide::{join_request, wanted_capture};
+use super::decide::{awaited_capture, join_request, wanted_capture};
 use super::index::Index;
 use super::known_events::KnownEvents;
 use super::{DecisionHistory, Failure, Outcome, Policy, decide};
@@ -139,7 +139,7 @@ impl Engine {
     /// The policies whose triggers list the values of the event, which is counted towards their thresholds. `None` for
     /// an event that was decided before.
     pub fn select(&mut self, event: &Event) -> Option<Vec<Arc<Policy>>> {
-        if self.known.contains(event.id) {
+        if self.has_decided(event) {
             return None;
         }
         let candidates = self
@@ -171,6 +171,15 @@ impl Engine {
     /// The next question to the capture daemon of the event's node. Call it, and [`Self::add_answer`], until it has none.
     pub fn join_request(&self, event: &Event, policy: &Policy, now: Timestamp) -> Option<JoinRequest> {
         join_request(event, policy, &self.history, now)
+    }
+
+    /// The capture for whose answer the decision should wait, when there is no question at this time.
+    pub fn awaited_capture(&self, event: &Event, policy: &Policy, now: Timestamp) -> Option<&str> {
+        awaited_capture(event, policy, &self.history, now)
+    }
+
+    pub fn has_decided(&self, event: &Event) -> bool {
+        self.known.contains(event.id)
     }
 
     /// `answer` is `None` when the daemon does not know the capture, or cannot be asked.
@@ -273,7 +282,7 @@ impl Engine {
         let mut selected = selected.into_iter().peekable();
         let outcomes = self.policies.iter().filter_map(|policy| {
             selected
-                .next_if(|(other, _)| Arc::ptr_eq(other, policy))
+                .next_if(|(other, _)| other.reference.uid == policy.reference.uid)
                 .or_else(|| Some((policy.clone(), self.decide(event, policy, now)?)))
         });
         outcomes.collect()

@@ -10,9 +10,9 @@ use trawl_api::{CaptureJob, FailureReason};
 use trawl_artifact::join::{Coverage, JoinRequest};
 use trawl_events::event::Event;
 
-use super::completeness::CheckedJob;
+use super::completeness::{CheckedJob, REPORTED_FOR};
 use super::job_record::{JobRecord, RepeatKey};
-use super::join::OverloadedNodes;
+use super::join::JoinWait;
 use super::threshold::DropCounts;
 use super::wanted::{WantedCapture, before};
 use super::{Policy, drill};
@@ -67,7 +67,7 @@ pub struct DecisionHistory {
     by_policy: Timelines<String>,
     /// When the capture daemon was first asked about a job.
     asked: HashMap<String, Timestamp>,
-    pub(super) overloaded: OverloadedNodes,
+    pub join_wait: JoinWait,
     /// By the UID of the policy.
     pub(super) thresholds: HashMap<String, DropCounts>,
 }
@@ -88,7 +88,9 @@ impl DecisionHistory {
             .insert(&record.bounds.filter, record.event_time, &name);
         self.by_policy
             .insert(&record.policy_uid, record.requested_at, &name);
+        let policy_uid = record.policy_uid.clone();
         self.jobs.insert(name, record);
+        self.forget_old_jobs(&policy_uid, now);
         self.forget_old_joins(now);
     }
 
@@ -119,17 +121,36 @@ impl DecisionHistory {
         let Some(record) = self.jobs.get_mut(&request.capture) else {
             return;
         };
-        self.overloaded
-            .add_answer(wanted.event.node.as_str(), request, answer, now);
         self.asked.entry(request.capture.clone()).or_insert(now);
-        if record.joins.add_answer(wanted.event.id, request, answer, now) {
+        if record
+            .joins
+            .add_answer(wanted.event.id, request, answer, self.join_wait, now)
+        {
             record.joins.named.push((wanted.key.clone(), wanted.event.time));
             self.by_repeat
                 .insert(&wanted.key, wanted.event.time, &request.capture);
         }
     }
 
-    /// Frees what was kept for joins to old jobs. The jobs themselves stay for their whole retention.
+    /// Keeps the jobs of a policy that its status reports on, its newest, and its newest checked one.
+    /// Ended jobs may stay in a cluster for years.
+    fn forget_old_jobs(&mut self, policy_uid: &String, now: Timestamp) {
+        let old = self
+            .by_policy
+            .within(policy_uid, Timestamp::MIN..now - 2 * REPORTED_FOR);
+        let mut ended = Vec::from_iter(old.filter(|name| !self.jobs[*name].is_active));
+        let checked = ended
+            .iter()
+            .copied()
+            .find(|name| self.jobs[*name].completeness.is_some());
+        let kept = [ended.first().copied(), checked];
+        ended.retain(|name| !kept.contains(&Some(name)));
+        for name in Vec::from_iter(ended.into_iter().map(String::from)) {
+            self.remove_job(&name);
+        }
+    }
+
+    /// Frees what was kept for joins to old jobs.
     fn forget_old_joins(&mut self, now: Timestamp) {
         for (name, _) in self.asked.extract_if(|_, since| *since < now - MAX_RELEVANT_AGE) {
             let Some(record) = self.jobs.get_mut(&name) else {
@@ -172,10 +193,10 @@ impl DecisionHistory {
     }
 
     /// The jobs whose bounds include the event, each with the period that it must cover.
-    pub(super) fn joinable(
-        &self,
+    pub(super) fn joinable<'a>(
+        &'a self,
         wanted: &WantedCapture<'_>,
-    ) -> impl Iterator<Item = (&str, &JobRecord, Range<Timestamp>)> {
+    ) -> impl Iterator<Item = (&'a str, &'a JobRecord, Range<Timestamp>)> {
         let names = wanted
             .filters()
             .flat_map(|filter| self.by_filter.within(&filter.into(), wanted.neighbourhood()));

@@ -3,7 +3,6 @@
 //! The status of a job shows only seconds later that its file is full. So no event counts as covered unless the daemon
 //! has said so. Its answer is a period, which also serves all other events of a storm that are waiting by then.
 
-use std::collections::HashMap;
 use std::ops::Range;
 use std::time::Duration;
 
@@ -13,39 +12,20 @@ use trawl_artifact::join::{ALWAYS_NAMED, Coverage, JoinRequest};
 use super::job_record::RepeatKey;
 use super::wanted::WantedCapture;
 
-/// The pause after the daemon has not known a capture, whose pod may be starting.
-const UNKNOWN_BACKOFF: Duration = Duration::from_secs(1);
-/// The pause after a capture has not reached an event. Such an answer may hold up all decisions for a second.
-const LAGGING_BACKOFF: Duration = Duration::from_secs(10);
+/// The pause after an answer that has confirmed nothing. The daemon may be slow, or the pod of the capture starting.
+const BACKOFF: Duration = Duration::from_millis(250);
+/// The same when events no longer wait for the capture.
+const LONG_BACKOFF: Duration = Duration::from_secs(10);
 /// More than a file has room for.
 const MAX_NAMED: usize = 128;
-/// An answer that takes this long and confirms nothing shows that its node is overloaded.
-const SLOW_ANSWER: Duration = Duration::from_millis(900);
-/// Such a node is not asked for this long, however many of its captures lag.
-const OVERLOAD_BACKOFF: Duration = Duration::from_secs(5);
 
-/// The nodes whose answers would hold up severe alerts.
-#[derive(Debug, Default)]
-pub(super) struct OverloadedNodes(HashMap<String, Range<Timestamp>>);
+/// For how long events wait for a running capture that confirms nothing. A slow daemon would only get more to do from others.
+#[derive(Clone, Copy, Debug)]
+pub struct JoinWait(pub Duration);
 
-impl OverloadedNodes {
-    pub fn contains(&self, node: &str, now: Timestamp) -> bool {
-        self.0.get(node).is_some_and(|paused| paused.contains(&now))
-    }
-
-    pub fn add_answer(
-        &mut self,
-        node: &str,
-        request: &JoinRequest,
-        answer: Option<Coverage>,
-        now: Timestamp,
-    ) {
-        if now > request.asked_at + SLOW_ANSWER
-            && !answer.is_some_and(|known| known.includes(&(request.from..request.until)))
-        {
-            self.0.retain(|_, paused| paused.contains(&now));
-            self.0.insert(node.into(), now..now + OVERLOAD_BACKOFF);
-        }
+impl Default for JoinWait {
+    fn default() -> Self {
+        Self(Duration::from_secs(30))
     }
 }
 
@@ -56,6 +36,8 @@ pub(super) struct Joins {
     /// The event of the last request.
     asked_for: Option<u128>,
     paused: Option<Range<Timestamp>>,
+    /// From the first of the answers that have confirmed nothing, until events no longer wait.
+    patience: Option<Range<Timestamp>>,
     /// The events that the file names.
     pub named: Vec<(RepeatKey, Timestamp)>,
 }
@@ -63,6 +45,17 @@ pub(super) struct Joins {
 impl Joins {
     pub fn covers(&self, is_same_flow: bool, period: &Range<Timestamp>) -> bool {
         self.confirmed[usize::from(is_same_flow)].is_some_and(|known| known.includes(period))
+    }
+
+    /// Whether a later answer may still cover the period, and is worth waiting for.
+    pub fn is_awaited(&self, is_same_flow: bool, period: &Range<Timestamp>, now: Timestamp) -> bool {
+        !self.rules_out(is_same_flow, period)
+            && self.patience.as_ref().is_some_and(|time| time.contains(&now))
+    }
+
+    fn rules_out(&self, is_same_flow: bool, period: &Range<Timestamp>) -> bool {
+        self.confirmed[usize::from(is_same_flow)]
+            .is_some_and(|known| known.is_final || period.start < known.from)
     }
 
     /// `None` when asking would neither change the decision nor name the event.
@@ -77,12 +70,14 @@ impl Joins {
         let is_new_rule = || self.named.iter().all(|(key, _)| key.rule != wanted.key.rule);
         let is_to_be_named =
             self.named.len() < ALWAYS_NAMED || (self.named.len() < MAX_NAMED && is_new_rule());
-        let known = self.confirmed[usize::from(is_same_flow)];
-        let is_settled = known.is_some_and(|known| known.is_final || period.start < known.from)
-            || self.asked_for == Some(wanted.event.id)
+        let has_asked = self.asked_for == Some(wanted.event.id);
+        let is_settled = self.rules_out(is_same_flow, &period)
             || match self.covers(is_same_flow, &period) {
-                true => !is_to_be_named,
-                false => self.paused.as_ref().is_some_and(|paused| paused.contains(&now)),
+                true => has_asked || !is_to_be_named,
+                false => {
+                    self.paused.as_ref().is_some_and(|paused| paused.contains(&now))
+                        || (has_asked && !self.is_awaited(is_same_flow, &period, now))
+                }
             };
         (!is_settled).then(|| JoinRequest {
             capture: job.into(),
@@ -100,17 +95,17 @@ impl Joins {
         event_id: u128,
         request: &JoinRequest,
         answer: Option<Coverage>,
+        JoinWait(wait): JoinWait,
         now: Timestamp,
     ) -> bool {
         self.asked_for = Some(event_id);
         self.confirmed[usize::from(request.is_same_flow)] = answer;
-        self.paused = match answer {
-            None => Some(now..now + UNKNOWN_BACKOFF),
-            Some(known) if known.from <= request.from && known.until < request.until => {
-                Some(now..now + LAGGING_BACKOFF)
-            }
-            Some(_) => None,
-        };
+        if answer.is_none_or(|known| known.from <= request.from && known.until < request.until) {
+            let is_patient = self.patience.get_or_insert(now..now + wait).contains(&now);
+            self.paused = Some(now..now + if is_patient { BACKOFF } else { LONG_BACKOFF });
+        } else {
+            (self.paused, self.patience) = (None, None);
+        }
         request.description.is_some() && self.covers(request.is_same_flow, &(request.from..request.until))
     }
 }

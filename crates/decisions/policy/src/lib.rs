@@ -8,6 +8,7 @@
 
 pub mod archive;
 mod archive_condition;
+pub mod backlog;
 pub mod clock;
 mod completeness;
 mod decide;
@@ -42,6 +43,7 @@ pub use engine::{Counts, Engine, FailedDecision};
 pub use filter::{RenderedFilter, flow_filter, selects_by_ports};
 pub use history::DecisionHistory;
 pub use job::{fingerprint, omit_description, trigger_snapshot};
+pub use join::JoinWait;
 pub use limits::{Limit, Rule};
 pub use outcome::{Failure, Mismatch, Outcome};
 pub use resolved::{Policy, Problem, ResolvedTap};

@@ -2,6 +2,7 @@
 
 mod alerts;
 mod archive;
+mod backlog;
 mod cases;
 mod laws;
 mod noise;

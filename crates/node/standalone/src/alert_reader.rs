@@ -24,8 +24,8 @@ use crate::other_interfaces::OtherInterfaces;
 use crate::suricata_monitor::SuricataMonitor;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
-/// The reader pauses when it is so far ahead of the decisions: a minute of 1,000 alerts a second.
-const MAX_UNDECIDED: usize = 65_536;
+/// So many alerts wait for their decision, and as many again before the reader pauses: a minute of 1,000 alerts a second.
+pub const MAX_UNDECIDED: usize = 32_768;
 /// At shutdown: the time for the rest of the log, and then again for the receipts of the archive.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
 

@@ -8,17 +8,20 @@ use std::time::Duration;
 use jiff::Timestamp;
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
-use tokio::time::{Instant, MissedTickBehavior, interval, timeout_at};
+use tokio::time::{Instant, MissedTickBehavior, interval, sleep, timeout_at};
 use trawl_api::CaptureJob;
+use trawl_artifact::join::Coverage;
 use trawl_config::installation::CaptureDefaults;
 use trawl_config::pods::ObjectIdentity;
 use trawl_control::Client;
 use trawl_events::event::Event;
 use trawl_lifecycle::capture::recording;
+use trawl_policy::backlog::{Backlog, Question, RETRY_INTERVAL, Step, Undecided};
 use trawl_policy::{Engine, Failure, Outcome, Policy, one_machine};
 use trawl_recorder::{Recorder, SigtermTime};
+use trawl_tail::Cursor;
 
-use crate::alert_reader::LogEntry;
+use crate::alert_reader::{LogEntry, MAX_UNDECIDED};
 use crate::captured::TapFacts;
 use crate::directory::{self, Directory};
 use crate::eve_log::CursorFile;
@@ -34,6 +37,11 @@ const START_WAIT: Duration = Duration::from_secs(2);
 
 pub struct Captures {
     engine: Engine,
+    /// Each alert with whether its flow goes to the archive, and the positions in the log between them.
+    backlog: Backlog<bool, Vec<Cursor>>,
+    questions: JoinSet<(Question<bool>, Option<Coverage>)>,
+    /// Whether a capture has an alert since the position was saved, which a restart should then not read again.
+    must_save: bool,
     other_interfaces: OtherInterfaces,
     directory: Arc<Directory>,
     cursor: CursorFile,
@@ -60,6 +68,9 @@ impl Captures {
     ) -> Self {
         Self {
             engine,
+            backlog: Backlog::default(),
+            questions: JoinSet::new(),
+            must_save: false,
             other_interfaces: OtherInterfaces::new(interfaces.to_vec()),
             cursor: CursorFile::new(directory.cursor_file()),
             directory: Arc::new(directory),
@@ -117,7 +128,7 @@ impl Captures {
         self.running.join_all().await;
     }
 
-    /// Returns when the reader of the log has ended.
+    /// Returns when the reader of the log has ended. The next start reads the alerts again that are not decided.
     pub async fn follow(
         &mut self,
         mut entries: mpsc::Receiver<LogEntry>,
@@ -129,32 +140,56 @@ impl Captures {
             timer.set_missed_tick_behavior(MissedTickBehavior::Delay);
             timer
         });
-        let mut must_save = false;
+        let mut is_busy = false;
         loop {
+            let has_room = self.backlog.unseen() < MAX_UNDECIDED;
+            // All alerts that have arrived are ranked before the next decision.
             tokio::select! {
-                entry = entries.recv() => match entry {
-                    Some(LogEntry::Alert { event, goes_to_archive }) => {
-                        must_save |= self.process(&event, goes_to_archive).await;
-                    }
-                    Some(LogEntry::Position(cursors)) => {
-                        self.cursor.advance(cursors);
-                        if std::mem::take(&mut must_save) {
-                            self.cursor.save();
-                        }
-                    }
-                    None => return,
-                },
+                biased;
                 _ = check_due.tick() => {
                     self.cursor.save();
                     self.report(*tap.borrow(), reports);
                 }
                 _ = retention_due.tick() => self.expire(),
+                Some(Ok((question, answer))) = self.questions.join_next() => {
+                    let now = Timestamp::now();
+                    self.engine.add_answer(&question.undecided.event, &question.policy, &question.request, answer, now);
+                    let undecided = self.backlog.answered(question, now);
+                    self.process(undecided).await;
+                }
+                entry = entries.recv(), if has_room => match entry {
+                    Some(LogEntry::Alert { event, goes_to_archive }) => self.backlog.push(event, goes_to_archive),
+                    Some(LogEntry::Position(cursors)) => self.backlog.push_mark(cursors),
+                    None => return,
+                },
+                () = tokio::task::consume_budget(), if is_busy => {
+                    let Some(undecided) = self.backlog.pop(Timestamp::now()) else {
+                        is_busy = false;
+                        continue;
+                    };
+                    self.process(undecided).await;
+                }
+                () = sleep(RETRY_INTERVAL), if self.backlog.undecided() > 0 => {}
+            }
+            is_busy = true;
+            self.advance_cursor();
+        }
+    }
+
+    fn advance_cursor(&mut self) {
+        if let Some(cursors) = std::iter::from_fn(|| self.backlog.take_mark()).last() {
+            self.cursor.advance(cursors);
+            if std::mem::take(&mut self.must_save) {
+                self.cursor.save();
             }
         }
     }
 
     fn report(&mut self, tap: TapFacts, reports: &Reports) {
         self.collect_ended();
+        if let Some(reserve) = tap.capture_reserve {
+            self.directory.disk.set_reserve(reserve);
+        }
         let mut problems = one_machine::problems(&self.engine, tap.history_reach, Timestamp::now());
         problems.extend(self.directory.disk.problem());
         problems.extend(self.cursor.problem());
@@ -188,41 +223,53 @@ impl Captures {
         }
     }
 
-    /// Returns whether a capture has the alert, which a restart should then not read again.
-    async fn process(&mut self, event: &Event, goes_to_archive: bool) -> bool {
-        self.collect_ended();
+    /// Takes an alert as far as it gets without an answer of the daemon.
+    async fn process(&mut self, mut undecided: Undecided<bool>) {
         self.other_interfaces
             .refresh(|names| self.engine.set_other_interfaces(names));
-        let Some(selected) = self.engine.select(event) else {
-            return false;
-        };
-        let mut outcomes = Vec::new();
-        for policy in selected {
-            outcomes.extend(self.decide(event, &policy).await.map(|outcome| (policy, outcome)));
+        loop {
+            self.collect_ended();
+            undecided = match self.backlog.step(undecided, &mut self.engine, Timestamp::now()) {
+                Step::Selected(undecided, _) => undecided,
+                Step::Decide(mut undecided, policy) => {
+                    let outcome = self.decide(&undecided.event, &policy).await;
+                    undecided
+                        .outcomes
+                        .extend(outcome.map(|outcome| (policy, outcome)));
+                    undecided
+                }
+                Step::Ask(question) => return self.ask(question),
+                Step::Finished(decided) => return self.finish(decided),
+                Step::Known(_) | Step::Waiting => return,
+            };
         }
-        let now = Timestamp::now();
-        self.engine.finish(event, &outcomes, now);
-        let outcomes = self.engine.with_mismatches(event, outcomes, now);
+    }
+
+    fn ask(&mut self, question: Question<bool>) {
+        let starting = self.starting.remove(&question.request.capture);
+        let (daemon, tap) = (Client::new(&self.socket), self.tap.clone());
+        self.questions.spawn(async move {
+            if let Some((deadline, mut has_answer)) = starting {
+                let _ = timeout_at(deadline, has_answer.wait_for(|has| *has)).await;
+            }
+            let answer = trawl_recorder::join(&daemon, &tap, &question.request).await;
+            (question, answer)
+        });
+    }
+
+    fn finish(&mut self, decided: Undecided<bool>) {
+        let (event, now) = (&decided.event, Timestamp::now());
+        self.engine.finish(event, &decided.outcomes, now);
+        let outcomes = self.engine.with_mismatches(event, decided.outcomes, now);
         self.other_interfaces
             .count(outcomes.iter().map(|(_, outcome)| outcome));
         for (policy, outcome) in &outcomes {
-            Self::log_decision(event, &policy.reference.name, outcome, goes_to_archive);
+            Self::log_decision(event, &policy.reference.name, outcome, decided.context);
+            self.must_save |= matches!(outcome, Outcome::Created(_) | Outcome::Duplicate { .. });
         }
-        outcomes
-            .iter()
-            .any(|(_, outcome)| matches!(outcome, Outcome::Created(_) | Outcome::Duplicate { .. }))
     }
 
     async fn decide(&mut self, event: &Event, policy: &Policy) -> Option<Outcome> {
-        while let Some(request) = self.engine.join_request(event, policy, Timestamp::now()) {
-            if let Some((deadline, mut has_answer)) = self.starting.remove(&request.capture) {
-                let _ = timeout_at(deadline, has_answer.wait_for(|has| *has)).await;
-            }
-            let answer = trawl_recorder::join(&Client::new(&self.socket), &self.tap, &request).await;
-            self.engine
-                .add_answer(event, policy, &request, answer, Timestamp::now());
-        }
-        self.collect_ended();
         let now = Timestamp::now();
         let outcome = self.engine.decide(event, policy, now)?;
         if let Outcome::Created(job) = &outcome {

@@ -158,6 +158,7 @@ async fn alert_is_a_duplicate_only_if_its_sensor_confirms_it() -> Result<()> {
             &sensor,
             Timing {
                 join_timeout: NEVER,
+                join_wait: NEVER,
                 ..short_timers()
             },
         )
@@ -170,6 +171,13 @@ async fn alert_is_a_duplicate_only_if_its_sensor_confirms_it() -> Result<()> {
     poll.after = worker.poll(&sensor, &poll).await?[0].0;
     for (is_full, outcome) in [(false, "Duplicate"), (true, "Cooldown")] {
         let answer = async {
+            if !is_full {
+                // The daemon does not know the capture yet.
+                let first =
+                    wait::until_some("an order", async || worker.poll(&sensor, &poll).await.ok()?.pop());
+                let (number, _) = first.await;
+                (poll.after, poll.joins) = (number, Some(vec![(number, None)]));
+            }
             let order =
                 wait::until_some("an order", async || worker.poll(&sensor, &poll).await.ok()?.pop()).await;
             let (number, Order::Join(request)) = order else {

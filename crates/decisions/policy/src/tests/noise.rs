@@ -320,20 +320,6 @@ fn storm_needs_few_answers_and_a_new_rule_is_still_named() {
 }
 
 #[test]
-fn node_that_answers_slowly_does_not_hold_up_every_alert() {
-    let mut engine = engine(ON_ALERTS, json!({}));
-    let to = |millis, host| alert(millis, json!({"dest_ip": format!("10.0.1.{host}")}));
-    (0..2).for_each(|host| drop(jobs(&mut engine, &to(0, host), at(0))));
-    let policy = engine.policies()[0].clone();
-    let request = engine.join_request(&to(1, 0), &policy, at(1)).unwrap();
-    engine.add_answer(&to(1, 0), &policy, &request, None, at(1500));
-    assert_eq!(
-        [2000, 7000].map(|now| engine.join_request(&to(2, 1), &policy, at(now)).is_some()),
-        [false, true]
-    );
-}
-
-#[test]
 fn job_without_a_node_covers_nothing_and_ends_its_cooldown_with_the_node() {
     let mut engine = Engine::default();
     let set_node = |engine: &mut Engine, node| {
@@ -368,4 +354,17 @@ fn connection_with_an_unknown_start_is_not_called_covered() {
     outcome(1, json!({}));
     assert!(outcome(2, json!({"start": at(20_000)})).starts_with("covered by"));
     assert!(outcome(3, json!({})).ends_with("may lack earlier packets of the flow"));
+}
+
+#[test]
+fn ended_jobs_of_past_days_are_forgotten() {
+    let mut engine = engine(ON_ALERTS, json!({}));
+    let mut job = jobs(&mut engine, &alert(0, json!({})), at(0)).remove(0);
+    for hour in 0..1000 {
+        job.metadata.name = Some(hour.to_string());
+        job.status =
+            serde_json::from_value(json!({"phase": "Expired", "requestedAt": at(hour * HOUR_MS)})).unwrap();
+        engine.add_job(&job, at(hour * HOUR_MS));
+    }
+    assert!((49..=52).contains(&engine.history.job_names().len()));
 }

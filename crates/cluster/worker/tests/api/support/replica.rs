@@ -42,6 +42,8 @@ pub fn short_timers() -> Timing {
         poll_time: short,
         order_lifetime: NEVER,
         drill_poll: short,
+        // Most of these sensors never answer.
+        join_wait: Duration::ZERO,
         ..Timing::default()
     }
 }
