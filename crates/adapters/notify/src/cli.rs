@@ -127,18 +127,21 @@ impl Source for Machine {
         Ok(replace_file(&self.state_file, state.as_bytes())?)
     }
 
-    async fn captures(&self, state: &State) -> Result<Vec<Message>> {
+    async fn captures(&self, is_wanted: &sender::IsWanted<'_>) -> Result<Vec<Message>> {
         let report = self.report.lock();
-        let new = report
-            .captures
-            .iter()
-            .filter(|message| state.is_new(&message.id, message.time));
+        let mut new = Vec::from_iter(
+            report
+                .captures
+                .iter()
+                .filter(|message| is_wanted(&message.id, message.time)),
+        );
+        new.sort_by_key(|message| (message.time, &message.id));
         // The tapRef of a policy has no meaning on one machine.
         let with_tap = |message: &Message| Message {
             tap: Some(self.tap.clone()),
             ..message.clone()
         };
-        Ok(new.take(CAPTURES_PER_POLL).map(with_tap).collect())
+        Ok(new.into_iter().take(CAPTURES_PER_POLL).map(with_tap).collect())
     }
 
     async fn taps(&self, _: &State) -> Result<Vec<TapCoverage>> {

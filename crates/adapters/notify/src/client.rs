@@ -24,6 +24,8 @@ pub struct Client {
     pub(crate) config: Notifications,
     /// The name of the installation, unless the configuration has one.
     default_name: String,
+    /// That of a cluster's installation.
+    pub namespace: Option<String>,
     /// Has a file for each secret that the configuration lacks. It is read for each request, so secrets can be rotated.
     secret_directory: Option<PathBuf>,
     /// By the name of the receiver, and whether its URL has TLS. One that got no response is not kept, so that the next
@@ -43,6 +45,7 @@ impl Client {
         Self {
             config,
             default_name,
+            namespace: None,
             secret_directory,
             http_clients: Mutex::default(),
         }
@@ -90,7 +93,8 @@ impl Client {
             MessageFormat::Json => format::webhook(message, self.installation()),
             MessageFormat::Slack => format::slack(message, self.installation()),
             MessageFormat::Alertmanager => {
-                format::alerts(message, self.installation(), is_delayed, now).into()
+                let alerts = format::alerts(message, self.installation(), is_delayed, now);
+                format::for_receiver(alerts, receiver, self.namespace.as_deref())
             }
         }
     }

@@ -4,8 +4,11 @@ use jiff::{SignedDuration, Timestamp};
 use serde::Serialize;
 use serde_json::{Value, json};
 
+use trawl_config::notifications::NotificationReceiver;
+
 use crate::{CaptureResult, Message, MessageKind};
 
+const CAPTURE_ALERT: &str = "TrawlCapture";
 /// How long the alert of a single event fires. It exceeds Alertmanager's default `group_interval`.
 const EVENT_LIFETIME: SignedDuration = SignedDuration::from_mins(15);
 /// How long an outage fires without being repeated, so that a stopped sender does not look like a recovery.
@@ -37,7 +40,32 @@ pub fn slack(message: &Message, installation: &str) -> Value {
     json!({"text": format!("```\n{text}\n```"), "unfurl_links": false, "unfurl_media": false})
 }
 
-/// Converts a message to alerts for Alertmanager. The end of an outage that `is_delayed` also raises `TrawlTapWasBlind`,
+/// Adapts alerts to a receiver. An `AlertmanagerConfig` routes only the alerts that have its `namespace`.
+pub fn for_receiver(
+    mut alerts: Vec<Value>,
+    receiver: &NotificationReceiver,
+    namespace: Option<&str>,
+) -> Value {
+    for labels in alerts.iter_mut().map(|alert| &mut alert["labels"]) {
+        if receiver.severity_in_name && labels["alertname"] == CAPTURE_ALERT {
+            let (first, rest) = labels["severity"]
+                .as_str()
+                .and_then(|word| word.split_at_checked(1))
+                .unwrap_or_default();
+            labels["alertname"] = format!("{CAPTURE_ALERT}{}{rest}", first.to_uppercase()).into();
+        }
+        let own = receiver
+            .labels
+            .iter()
+            .map(|(name, value)| (name.as_str(), value.as_str()));
+        for (name, value) in namespace.map(|name| ("namespace", name)).into_iter().chain(own) {
+            labels[name] = value.into();
+        }
+    }
+    alerts.into()
+}
+
+/// Converts a message to alerts for Alertmanager. The end of an outage that `is_delayed` also raises an alert of its own,
 /// because Alertmanager sends no notification for an alert that is resolved as soon as it has arrived.
 pub fn alerts(message: &Message, installation: &str, is_delayed: bool, now: Timestamp) -> Vec<Value> {
     let alert = |name: &str, severity: &str, start: Timestamp, end: Timestamp| {
@@ -46,6 +74,9 @@ pub fn alerts(message: &Message, installation: &str, is_delayed: bool, now: Time
         for (label, value) in [
             ("tap", message.tap.clone()),
             ("capture", capture.map(|capture| capture.name.clone())),
+            // Stock rules let a critical alert inhibit the warnings of its name, unless one of these two differs.
+            ("service", capture.map(|_| format!("trawl-{severity}"))),
+            ("instance", capture.map(|capture| capture.name.clone())),
             ("result", capture.map(|capture| capture.result.to_string())),
             ("policy", capture.and_then(|capture| capture.policy.clone())),
             (
@@ -66,18 +97,22 @@ pub fn alerts(message: &Message, installation: &str, is_delayed: bool, now: Time
     };
     let event = |name, severity| alert(name, severity, message.time, now + EVENT_LIFETIME);
     let outage = |end| {
-        alert(
-            "TrawlTapBlind",
-            "critical",
-            message.blind_since.unwrap_or(message.time),
-            end,
-        )
+        let (name, severity) = match message.kind {
+            MessageKind::SensorNotStoring | MessageKind::SensorStoring => ("TrawlTapNotStoring", "warning"),
+            _ => ("TrawlTapBlind", "critical"),
+        };
+        alert(name, severity, message.blind_since.unwrap_or(message.time), end)
     };
     match (message.kind, &message.capture) {
-        (MessageKind::SensorBlind, _) => vec![outage(now + OUTAGE_LIFETIME)],
-        (MessageKind::SensorRecovered | MessageKind::SensorRemoved, _) => {
+        (MessageKind::SensorBlind | MessageKind::SensorNotStoring, _) => vec![outage(now + OUTAGE_LIFETIME)],
+        (MessageKind::SensorRecovered | MessageKind::SensorRemoved | MessageKind::SensorStoring, _) => {
+            let name = if message.kind == MessageKind::SensorStoring {
+                "TrawlTapWasNotStoring"
+            } else {
+                "TrawlTapWasBlind"
+            };
             let mut alerts = vec![outage(message.time.min(now - CLOCK_SKEW))];
-            alerts.extend(is_delayed.then(|| event("TrawlTapWasBlind", "warning")));
+            alerts.extend(is_delayed.then(|| event(name, "warning")));
             alerts
         }
         (_, Some(capture)) => {
@@ -89,7 +124,7 @@ pub fn alerts(message: &Message, installation: &str, is_delayed: bool, now: Time
                 }
                 _ => "warning",
             };
-            vec![event("TrawlCapture", severity)]
+            vec![event(CAPTURE_ALERT, severity)]
         }
         (_, None) => vec![event("TrawlTest", "info")],
     }
@@ -160,6 +195,32 @@ mod tests {
             for markup in ["<", ">", "@", "`", "](", "\u{1b}", "\u{202e}", "\nHosts: forged"] {
                 assert!(text.contains("!channel") && !text.contains(markup), "{text}");
             }
+        }
+    }
+
+    #[test]
+    fn receiver_gets_the_namespace_its_labels_and_on_request_a_name_for_each_severity() {
+        let message = message("", json!({}));
+        for (settings, name, namespace) in [
+            (json!({}), "TrawlCapture", "trawl-system"),
+            (
+                json!({"severityInName": true, "labels": {"namespace": "own"}}),
+                "TrawlCaptureCritical",
+                "own",
+            ),
+        ] {
+            let mut receiver = settings;
+            (receiver["name"], receiver["format"]) = ("am".into(), "alertmanager".into());
+            let receiver = serde_json::from_value(receiver).unwrap();
+            let sent = for_receiver(
+                alerts(&message, "lab", false, message.time),
+                &receiver,
+                Some("trawl-system"),
+            );
+            assert_eq!(
+                [&sent[0]["labels"]["alertname"], &sent[0]["labels"]["namespace"]],
+                [name, namespace]
+            );
         }
     }
 

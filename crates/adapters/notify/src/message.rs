@@ -14,6 +14,10 @@ pub enum MessageKind {
     SensorRecovered,
     /// A tap was deleted while it was blind.
     SensorRemoved,
+    /// Captures or the archive fail.
+    SensorNotStoring,
+    /// That has ended, or its tap was deleted.
+    SensorStoring,
     Test,
 }
 

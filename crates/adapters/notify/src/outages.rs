@@ -22,6 +22,46 @@ pub struct TapCoverage {
     pub command: String,
 }
 
+/// The two kinds of outages.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Trouble {
+    Blind,
+    NotStoring,
+}
+
+impl Trouble {
+    fn is_shown_by(self, problem: &Problem, tap: &TapCoverage) -> bool {
+        match self {
+            Self::Blind => problem.severity() == Severity::Blind,
+            Self::NotStoring => {
+                matches!(
+                    problem.kind,
+                    Kind::DiskFull | Kind::PolicyFailing | Kind::ArchiveFailing
+                ) && !is_blind(tap, node_of(problem))
+            }
+        }
+    }
+
+    /// The kind and the words of the message about its start, its end, and the deletion of its tap.
+    fn messages(self) -> [(MessageKind, &'static str); 3] {
+        match self {
+            Self::Blind => [
+                (MessageKind::SensorBlind, "is blind"),
+                (MessageKind::SensorRecovered, "is no longer blind"),
+                (MessageKind::SensorRemoved, "was deleted while it was blind"),
+            ],
+            Self::NotStoring => [
+                (MessageKind::SensorNotStoring, "may fail to store packets"),
+                (MessageKind::SensorStoring, "no longer reports failures to store"),
+                (
+                    MessageKind::SensorStoring,
+                    "was deleted while it failed to store packets",
+                ),
+            ],
+        }
+    }
+}
+
 /// By the name of the tap, so that a fault of a thousand nodes is one message.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Outages(BTreeMap<String, Outage>);
@@ -58,25 +98,34 @@ impl Outages {
     }
 
     /// Returns the messages about the changes that have lasted for `delay`.
-    pub fn update(&mut self, taps: &[TapCoverage], delay: SignedDuration, now: Timestamp) -> Vec<Message> {
+    pub fn update(
+        &mut self,
+        trouble: Trouble,
+        taps: &[TapCoverage],
+        delay: SignedDuration,
+        now: Timestamp,
+    ) -> Vec<Message> {
         let (mut earlier, mut messages) = (std::mem::take(&mut self.0), Vec::new());
+        let [_, recovery, removal] = trouble.messages();
         for tap in taps {
             let mut blind = tap
                 .problems
                 .iter()
-                .filter(|problem| problem.severity() == Severity::Blind);
+                .filter(|problem| trouble.is_shown_by(problem, tap));
             let nodes = BTreeSet::from_iter(blind.clone().map(node_of));
             let count = nodes.iter().filter(|node| !node.is_empty()).count().max(1);
-            let current = blind.next().map(|problem| start(tap, problem, count, now));
+            let current = blind
+                .next()
+                .map(|problem| start(trouble, tap, problem, count, now));
             let Some(mut outage) = earlier
                 .remove(&tap.name)
                 .or_else(|| current.clone().map(Outage::new))
             else {
                 continue;
             };
-            let is_due = outage.update_nodes(tap, &nodes, delay, now);
+            let is_due = outage.update_nodes(trouble, tap, &nodes, delay, now);
             if outage.nodes.is_empty() {
-                messages.extend(outage.end(MessageKind::SensorRecovered, "is no longer blind", now - delay));
+                messages.extend(outage.end(recovery, now - delay));
                 continue;
             }
             if let Some(current) =
@@ -93,15 +142,22 @@ impl Outages {
             self.0.insert(tap.name.clone(), outage);
         }
         let removed = earlier.into_values();
-        messages.extend(removed.filter_map(|outage| {
-            outage.end(MessageKind::SensorRemoved, "was deleted while it was blind", now)
-        }));
+        messages.extend(removed.filter_map(|outage| outage.end(removal, now)));
         messages
     }
 }
 
 fn node_of(problem: &Problem) -> &str {
     problem.node.as_deref().unwrap_or_default()
+}
+
+/// A blind sensor has a message of its own, and says nothing about its stores.
+fn is_blind(tap: &TapCoverage, node: &str) -> bool {
+    let concerns_node = |problem: &&Problem| node.is_empty() || [node, ""].contains(&node_of(problem));
+    tap.problems
+        .iter()
+        .filter(concerns_node)
+        .any(|problem| problem.severity() == Severity::Blind)
 }
 
 /// A sensor that restarts has not recovered yet. A node's own report counts for more than the summary of its tap.
@@ -119,18 +175,19 @@ fn may_be_blind(tap: &TapCoverage, node: &str) -> bool {
     })
 }
 
-fn start(tap: &TapCoverage, problem: &Problem, nodes: usize, now: Timestamp) -> Message {
+fn start(trouble: Trouble, tap: &TapCoverage, problem: &Problem, nodes: usize, now: Timestamp) -> Message {
     let extent = match (nodes, &problem.node) {
         (1, None) => String::new(),
         (1, Some(node)) => format!(" on {node}"),
         _ => format!(" on {nodes} nodes"),
     };
+    let [(kind, words), ..] = trouble.messages();
     Message {
         id: format!("{}/{now}", tap.name),
-        kind: MessageKind::SensorBlind,
+        kind,
         time: now,
         tap: Some(tap.name.clone()),
-        summary: line(&format!("Tap {} is blind{extent}: {}", tap.name, problem.kind)),
+        summary: line(&format!("Tap {} {words}{extent}: {}", tap.name, problem.kind)),
         detail: format!("{}; {}", line(&problem.to_string()), problem.advice()),
         commands: vec![tap.command.clone()],
         capture: None,
@@ -150,6 +207,7 @@ impl Outage {
     /// Adds the `blind` nodes, and removes the recovered ones. Returns whether one is due to be announced.
     fn update_nodes(
         &mut self,
+        trouble: Trouble,
         tap: &TapCoverage,
         blind: &BTreeSet<&str>,
         delay: SignedDuration,
@@ -162,7 +220,11 @@ impl Outage {
         }
         let mut is_due = false;
         self.nodes.retain(|name, node| {
-            if !blind.contains(name.as_str()) && !may_be_blind(tap, name) {
+            let may_last = match trouble {
+                Trouble::Blind => may_be_blind(tap, name),
+                Trouble::NotStoring => node.is_announced && is_blind(tap, name),
+            };
+            if !blind.contains(name.as_str()) && !may_last {
                 return !has_lasted(&mut node.clear_since);
             }
             node.clear_since = None;
@@ -177,19 +239,32 @@ impl Outage {
         for node in self.nodes.values_mut() {
             node.is_announced |= node.clear_since.is_none();
         }
-        self.message.id = format!("{}/{now}", self.message.tap.as_deref().unwrap_or_default());
+        let suffix = if self.message.kind == MessageKind::SensorBlind {
+            ""
+        } else {
+            "/storage"
+        };
+        self.message.id = format!(
+            "{}/{now}{suffix}",
+            self.message.tap.as_deref().unwrap_or_default()
+        );
         self.message.clone()
     }
 
-    fn end(self, kind: MessageKind, words: &str, time: Timestamp) -> Option<Message> {
+    fn end(self, (kind, words): (MessageKind, &str), time: Timestamp) -> Option<Message> {
         let start = self.message;
         let since = start.blind_since.unwrap_or(start.time).min(time);
+        let lost = if start.kind == MessageKind::SensorBlind {
+            "Alerts"
+        } else {
+            "The packets of alerts"
+        };
         self.is_announced.then(|| Message {
             id: format!("{}/end", start.id),
             kind,
             time,
             summary: format!("Tap {} {words}", start.tap.as_deref().unwrap_or_default()),
-            detail: format!("Alerts from {since:.0} to {time:.0} may be missing."),
+            detail: format!("{lost} from {since:.0} to {time:.0} may be missing."),
             blind_since: Some(since),
             ..start
         })
@@ -204,6 +279,10 @@ mod tests {
 
     /// Each step lasts 30 s, and has one problem for each node. The tap is deleted after the last.
     fn summaries(steps: &[&[Kind]]) -> Vec<String> {
+        summaries_of(Trouble::Blind, steps)
+    }
+
+    fn summaries_of(trouble: Trouble, steps: &[&[Kind]]) -> Vec<String> {
         let (mut outages, mut messages) = (Outages::default(), Vec::new());
         for step in 0..=steps.len() {
             let problem = |(node, kind): (usize, &Kind)| Problem {
@@ -221,7 +300,7 @@ mod tests {
                 command: String::new(),
             });
             let now = Timestamp::from_second(30 * step as i64).unwrap();
-            messages.extend(outages.update(tap.as_slice(), SignedDuration::from_mins(1), now));
+            messages.extend(outages.update(trouble, tap.as_slice(), SignedDuration::from_mins(1), now));
         }
         messages
             .into_iter()
@@ -233,6 +312,26 @@ mod tests {
     fn short_outages_warnings_and_new_taps_send_nothing() {
         assert!(summaries(&[&[LinkDown], &[LinkDown], &[], &[], &[], &[LinkDown]]).is_empty());
         assert!(summaries(&[&[PacketLoss, TapNotReady][..]; 5]).is_empty());
+    }
+
+    #[test]
+    fn sensor_that_stores_nothing_is_announced_and_does_not_recover_while_it_is_blind() {
+        for kind in [Kind::DiskFull, Kind::PolicyFailing, Kind::ArchiveFailing] {
+            let failing = [kind];
+            let steps = [
+                [&failing[..]; 3],
+                [&[NoReport][..]; 3],
+                [&failing[..]; 3],
+                [&[PacketLoss][..]; 3],
+            ]
+            .concat();
+            let expected = [
+                format!("may fail to store packets on n0: {kind}"),
+                "no longer reports failures to store".into(),
+            ];
+            assert_eq!(summaries_of(Trouble::NotStoring, &steps), expected);
+            assert!(summaries_of(Trouble::NotStoring, &steps[2..6]).is_empty());
+        }
     }
 
     #[test]

@@ -23,6 +23,9 @@ const MAX_BACKOFF: Duration = Duration::from_secs(60);
 /// Alertmanager forgets its alerts when it restarts.
 const REPEAT_INTERVAL: Duration = Duration::from_secs(15);
 
+/// Takes the ID and the end of a capture.
+pub type IsWanted<'a> = dyn Fn(&str, Timestamp) -> bool + Sync + 'a;
+
 /// A cluster, or one machine.
 pub trait Source {
     fn now(&self) -> Timestamp {
@@ -31,8 +34,8 @@ pub trait Source {
     /// The stored state, if there is one.
     fn load(&self) -> impl Future<Output = Result<Option<Vec<u8>>>> + Send;
     fn save(&self, state: String) -> impl Future<Output = Result<()>> + Send;
-    /// The oldest captures for which [`State::is_new`] holds, in the order of their ends.
-    fn captures(&self, state: &State) -> impl Future<Output = Result<Vec<Message>>> + Send;
+    /// The first wanted captures in the order of their ends, and then of their IDs.
+    fn captures(&self, is_wanted: &IsWanted<'_>) -> impl Future<Output = Result<Vec<Message>>> + Send;
     /// All taps. Each poll asks for them before it asks for the captures.
     fn taps(&self, state: &State) -> impl Future<Output = Result<Vec<TapCoverage>>> + Send;
     fn measure(&self, _: Progress) {}
@@ -89,7 +92,10 @@ impl<'a> Schedule<'a> {
             let alerts = state
                 .firing()
                 .flat_map(|message| format::alerts(message, client.installation(), false, now));
-            (None, alerts.collect())
+            (
+                None,
+                format::for_receiver(alerts.collect(), self.receiver, client.namespace.as_deref()),
+            )
         };
         self.ready_at = None;
         Some(request)
@@ -211,9 +217,16 @@ async fn load(client: &Client, source: &impl Source) -> State {
 async fn poll(client: &Client, source: &impl Source, state: &mut State) -> Result<()> {
     let taps = with_timeout("cannot read the taps", source.taps(state)).await;
     let updated = taps.map(|taps| state.update_taps(&taps, &client.config, source.now()));
-    if !state.is_congested(source.now()) {
-        for message in with_timeout("cannot read the captures", source.captures(state)).await? {
-            state.add_capture(message, &client.config, source.now());
+    const UNREADABLE: &str = "cannot read the captures";
+    let new = with_timeout(UNREADABLE, source.captures(&|id, ended| state.is_new(id, ended))).await?;
+    for message in new {
+        state.add_capture(message, &client.config, source.now());
+    }
+    for receiver in &client.config.receivers {
+        if state.can_catch_up(&receiver.name) {
+            let is_owed = |id: &str, ended| state.is_owed(&receiver.name, id, ended);
+            let owed = with_timeout(UNREADABLE, source.captures(&is_owed)).await?;
+            state.catch_up(receiver, owed, source.now());
         }
     }
     updated.map(|()| state.finish_poll(source.now()))

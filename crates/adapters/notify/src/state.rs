@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use jiff::{SignedDuration, Timestamp};
 use serde::{Deserialize, Serialize};
-use trawl_config::notifications::Notifications;
+use trawl_config::notifications::{NotificationReceiver, Notifications};
 
 use crate::message::{Message, line};
-use crate::outages::{Outages, TapCoverage};
+use crate::outages::{Outages, TapCoverage, Trouble};
 
 /// The ConfigMap in which the operator stores the state, under the key [`STATE_FILE`].
 pub const CONFIG_MAP: &str = "trawl-notification-state";
@@ -17,6 +17,8 @@ pub const STATE_FILE: &str = "state.json";
 /// With these two limits the state fits into a ConfigMap.
 const MAX_WAITING: usize = 200;
 const MAX_SEEN: usize = 1000;
+/// Further captures stay in their source for a receiver that has so many messages waiting.
+const MAX_PER_RECEIVER: usize = 20;
 const MAX_AGE: SignedDuration = SignedDuration::from_hours(24);
 /// A capture may become visible after one that has ended so much later.
 const REORDERING: SignedDuration = SignedDuration::from_mins(10);
@@ -41,6 +43,8 @@ pub struct State {
     /// The IDs and ends of the handled captures from the cursor on.
     seen: BTreeMap<String, Timestamp>,
     outages: Outages,
+    #[serde(default, skip_serializing_if = "Outages::is_empty")]
+    storage_outages: Outages,
     queue: Vec<QueuedMessage>,
     receivers: BTreeMap<String, ReceiverState>,
     /// When an unreadable state was replaced.
@@ -66,6 +70,16 @@ struct ReceiverState {
     /// Begins at 0 after a day without a drop.
     dropped: u64,
     last_drop: Option<Timestamp>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    arrears: Option<Arrears>,
+}
+
+/// The captures that were handled while a receiver had too many messages waiting.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+struct Arrears {
+    /// They follow the capture with this end and ID.
+    after: (Timestamp, String),
+    count: u64,
 }
 
 /// Why a receiver has not accepted a request.
@@ -112,14 +126,61 @@ impl State {
         ended >= self.cursor && !self.seen.contains_key(id)
     }
 
-    /// Whether further captures should stay in their source, because a receiver is still working through a long queue.
-    pub fn is_congested(&self, now: Timestamp) -> bool {
-        self.receivers.iter().any(|(name, receiver)| {
-            let makes_progress = receiver
-                .last_delivery
-                .is_some_and(|time| now.duration_since(time).abs() < HEARTBEAT);
-            makes_progress && self.waiting(name).count() > MAX_WAITING * 3 / 4
-        })
+    /// Whether a receiver is behind, and has room for more.
+    pub fn can_catch_up(&self, name: &str) -> bool {
+        self.arrears(name).is_some() && self.waiting(name).count() <= MAX_PER_RECEIVER / 2
+    }
+
+    /// Whether a capture was handled without this receiver.
+    pub fn is_owed(&self, name: &str, id: &str, ended: Timestamp) -> bool {
+        self.arrears(name)
+            .is_some_and(|arrears| arrears.includes(id, ended))
+            && !self.is_new(id, ended)
+    }
+
+    fn arrears(&self, name: &str) -> Option<&Arrears> {
+        self.receivers.get(name)?.arrears.as_ref()
+    }
+
+    /// Queues the first captures that are owed to a receiver. With none, those that their source no longer has are dropped.
+    pub fn catch_up(&mut self, receiver: &NotificationReceiver, owed: Vec<Message>, now: Timestamp) {
+        let room = MAX_PER_RECEIVER.saturating_sub(self.waiting(&receiver.name).count());
+        let Some(mut arrears) = self
+            .receivers
+            .get_mut(&receiver.name)
+            .and_then(|own| own.arrears.take())
+        else {
+            return;
+        };
+        if owed.is_empty() {
+            return self.count_drops(&receiver.name, "", arrears.count, now);
+        }
+        for message in owed.into_iter().take(room) {
+            arrears.after = (message.time, message.id.clone());
+            if receiver.topics.contains(&message.topic()) {
+                arrears.count = arrears.count.saturating_sub(1);
+                self.queue.push(QueuedMessage {
+                    message,
+                    receivers: [receiver.name.clone()].into(),
+                });
+            }
+        }
+        self.receivers.entry(receiver.name.clone()).or_default().arrears = Some(arrears);
+    }
+
+    /// Notes a capture as owed if the receiver is behind or has no room. Returns whether it did.
+    fn defers(&mut self, name: &str, message: &Message) -> bool {
+        let newest = self.seen.iter().map(|(id, ended)| (*ended, id)).max();
+        let after = newest
+            .filter(|_| self.waiting(name).count() >= MAX_PER_RECEIVER)
+            .map(|(ended, id)| (ended, id.clone()));
+        let arrears = &mut self.receivers.entry(name.into()).or_default().arrears;
+        *arrears = arrears.take().or(after.map(|after| Arrears { after, count: 0 }));
+        // One that has become visible late is queued at once.
+        let owed = arrears
+            .as_mut()
+            .filter(|arrears| arrears.includes(&message.id, message.time));
+        owed.map(|arrears| arrears.count += 1).is_some()
     }
 
     /// Queues a message, unless it was queued before. Add the oldest first.
@@ -127,6 +188,8 @@ impl State {
         if !self.is_new(&message.id, message.time) {
             return;
         }
+        let mut receivers = subscribers(&message, config);
+        receivers.retain(|name| !self.defers(name, &message));
         self.seen.insert(message.id.clone(), message.time);
         self.cursor = self.cursor.max(message.time.min(now) - REORDERING);
         if let Some(excess) = self.seen.len().checked_sub(MAX_SEEN) {
@@ -134,24 +197,30 @@ impl State {
             self.cursor = self.cursor.max(*ends.select_nth_unstable(excess).1);
         }
         self.seen.retain(|_, ended| *ended >= self.cursor);
-        self.enqueue(message, config, now);
+        self.enqueue(message, receivers, now);
     }
 
     /// Queues the starts and ends of outages. A tap that is not listed was deleted.
     pub fn update_taps(&mut self, taps: &[TapCoverage], config: &Notifications, now: Timestamp) {
         let delay = SignedDuration::from_secs(config.blind_seconds.into());
-        for message in self.outages.update(taps, delay, now) {
-            self.enqueue(message, config, now);
+        let blind = self.outages.update(Trouble::Blind, taps, delay, now);
+        for message in
+            blind
+                .into_iter()
+                .chain(self.storage_outages.update(Trouble::NotStoring, taps, delay, now))
+        {
+            let receivers = subscribers(&message, config);
+            self.enqueue(message, receivers, now);
         }
     }
 
     pub fn has_outages(&self) -> bool {
-        !self.outages.is_empty()
+        !self.outages.is_empty() || !self.storage_outages.is_empty()
     }
 
     /// The outages that were announced and have not ended.
     pub fn firing(&self) -> impl Iterator<Item = &Message> {
-        self.outages.firing()
+        self.outages.firing().chain(self.storage_outages.firing())
     }
 
     /// Notes that captures and taps were read, and drops the messages that are too old.
@@ -168,12 +237,7 @@ impl State {
         }
     }
 
-    fn enqueue(&mut self, message: Message, config: &Notifications, now: Timestamp) {
-        let subscribed = config
-            .receivers
-            .iter()
-            .filter(|receiver| receiver.topics.contains(&message.topic()));
-        let receivers = BTreeSet::from_iter(subscribed.map(|receiver| receiver.name.clone()));
+    fn enqueue(&mut self, message: Message, receivers: BTreeSet<String>, now: Timestamp) {
         if !receivers.is_empty() {
             self.queue.push(QueuedMessage { message, receivers });
         }
@@ -199,18 +263,21 @@ impl State {
     fn drop_message(&mut self, index: usize, now: Timestamp) {
         let QueuedMessage { message, receivers } = self.queue.remove(index);
         for name in receivers {
-            self.count_drop(&name, &message.id, now);
+            self.count_drops(&name, &message.id, 1, now);
         }
     }
 
-    fn count_drop(&mut self, name: &str, id: &str, now: Timestamp) {
-        tracing::warn!(receiver = name, id, "a notification was dropped");
+    fn count_drops(&mut self, name: &str, id: &str, count: u64, now: Timestamp) {
+        if count == 0 {
+            return;
+        }
+        tracing::warn!(receiver = name, id, count, "a notification was dropped");
         let receiver = self.receivers.entry(name.into()).or_default();
         if !is_recent(receiver.last_drop.replace(now), now) {
             receiver.dropped = 0;
         }
-        receiver.dropped += 1;
-        self.uncounted_drops += 1;
+        receiver.dropped += count;
+        self.uncounted_drops += count;
     }
 
     /// The number of messages that were dropped since the last call.
@@ -218,12 +285,15 @@ impl State {
         std::mem::take(&mut self.uncounted_drops)
     }
 
-    /// The messages that wait for a receiver, the oldest first.
+    /// The messages that wait for a receiver: those of outages and then those of captures, each the oldest first.
     pub fn waiting(&self, receiver: &str) -> impl Iterator<Item = &Message> {
-        self.queue
+        let own = self
+            .queue
             .iter()
             .filter(move |queued| queued.receivers.contains(receiver))
-            .map(|queued| &queued.message)
+            .map(|queued| &queued.message);
+        let outages = own.clone().filter(|message| message.capture.is_none());
+        outages.chain(own.filter(|message| message.capture.is_some()))
     }
 
     /// Records an attempt to send the message `id`, or without one to repeat the firing alerts.
@@ -235,7 +305,7 @@ impl State {
                 receiver.failing_since.get_or_insert(now);
                 receiver.last_error.clone_from(&rejection.cause);
                 match id {
-                    Some(id) if rejection.is_final => self.count_drop(name, id, now),
+                    Some(id) if rejection.is_final => self.count_drops(name, id, 1, now),
                     _ => return,
                 }
             }
@@ -269,7 +339,8 @@ impl State {
         }
         for (name, receiver) in &self.receivers {
             if let Some(since) = receiver.failing_since {
-                let (cause, waiting) = (&receiver.last_error, self.waiting(name).count());
+                let owed = receiver.arrears.as_ref().map_or(0, |arrears| arrears.count);
+                let (cause, waiting) = (&receiver.last_error, self.waiting(name).count() as u64 + owed);
                 found.push(format!(
                     "{name} has been failing since {since:.0}, with {waiting} waiting: {cause}"
                 ));
@@ -304,6 +375,20 @@ impl State {
             });
         Ok(line(&Vec::from_iter(deliveries).join("; ")))
     }
+}
+
+impl Arrears {
+    fn includes(&self, id: &str, ended: Timestamp) -> bool {
+        (ended, id) > (self.after.0, self.after.1.as_str())
+    }
+}
+
+fn subscribers(message: &Message, config: &Notifications) -> BTreeSet<String> {
+    let subscribed = config
+        .receivers
+        .iter()
+        .filter(|receiver| receiver.topics.contains(&message.topic()));
+    subscribed.map(|receiver| receiver.name.clone()).collect()
 }
 
 fn is_recent(time: Option<Timestamp>, now: Timestamp) -> bool {

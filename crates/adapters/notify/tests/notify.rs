@@ -180,6 +180,10 @@ impl Alertmanager {
         );
         let config = json!({
             "route": {"receiver": "pager", "group_by": ["..."], "group_wait": "0s", "group_interval": "1s"},
+            // Those of Debian's package, and of Alertmanager's example.
+            "inhibit_rules": ([["alertname", "cluster", "service"], ["alertname", "dev", "instance"]].map(|equal| {
+                json!({"source_matchers": ["severity=critical"], "target_matchers": ["severity=warning"], "equal": equal})
+            })),
             "receivers": [{"name": "pager", "webhook_configs": [{"url": format!("http://{}", pager.address)}]}],
         });
         fs::write(machine.path("alertmanager.yml"), config.to_string()).unwrap();
@@ -226,12 +230,32 @@ async fn alertmanager_gets_what_happened_while_it_was_unavailable() {
     assert_eq!(
         pager.take_alert("TrawlCapture", "firing").await["commonLabels"],
         json!({"alertname": "TrawlCapture", "installation": "lab", "tap": "eth1", "capture": "new", "result": "Empty",
-            "policy": "on-high-severity-alert", "rule_id": "2024897", "severity": "critical"})
+            "policy": "on-high-severity-alert", "rule_id": "2024897", "severity": "critical", "service": "trawl-critical", "instance": "new"})
     );
     pager.take_alert("TrawlTapWasBlind", "firing").await;
     machine.until_status("am got its last message").await;
     assert!(machine.command("test").status().unwrap().success());
     pager.take_alert("TrawlTest", "firing").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn critical_capture_inhibits_no_other_and_a_full_disk_is_reported() {
+    let alertmanager = Alertmanager::new().await;
+    let Alertmanager { machine, pager, .. } = &alertmanager;
+    let (_running, _sender) = (alertmanager.start(), machine.start().await);
+    for (severity, name) in [(1, "critical"), (2, "warning")] {
+        let mut message = capture(name, Timestamp::now());
+        message.capture.as_mut().unwrap().severity = Some(severity);
+        machine.report.lock().add_capture(message);
+        assert_eq!(
+            pager.take_alert("TrawlCapture", "firing").await["commonLabels"]["severity"],
+            name
+        );
+    }
+    machine.report.lock().problems = vec![Problem::new(Kind::DiskFull, "no room")];
+    pager.take_alert("TrawlTapNotStoring", "firing").await;
+    machine.report.lock().problems.clear();
+    pager.take_alert("TrawlTapNotStoring", "resolved").await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -302,7 +326,7 @@ impl Source for SlowSource {
         Ok(())
     }
 
-    async fn captures(&self, _: &State) -> anyhow::Result<Vec<Message>> {
+    async fn captures(&self, _: &sender::IsWanted<'_>) -> anyhow::Result<Vec<Message>> {
         self.delay().await;
         let is_first = self.polls.lock().is_empty();
         Ok(Vec::from_iter(is_first.then(|| capture("new", Timestamp::now()))))

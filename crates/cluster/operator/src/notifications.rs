@@ -5,6 +5,7 @@ pub mod metrics;
 use std::sync::Arc;
 
 use anyhow::{Result, ensure};
+use futures::StreamExt;
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::ConfigMap;
 use kube::ResourceExt;
@@ -12,11 +13,13 @@ use kube::api::{DeleteParams, ListParams, Patch, PatchParams};
 use kube::runtime::reflector::Store;
 use serde_json::json;
 use trawl_api::names::OPERATOR_FIELD_MANAGER;
-use trawl_api::{CaptureJob, NetworkTap};
+use trawl_api::{CaptureJob, CapturePolicy, NetworkTap};
 use trawl_config::installation::Installation;
 use trawl_config::notifications::SECRET_DIRECTORY;
+use trawl_coverage::Kind;
+use trawl_kube::watch;
 use trawl_notify::client::Client;
-use trawl_notify::sender::{self, CAPTURES_PER_POLL, Progress, Source};
+use trawl_notify::sender::{self, CAPTURES_PER_POLL, IsWanted, Progress, Source};
 use trawl_notify::{CONFIG_MAP, Message, STATE_FILE, State, TapCoverage};
 
 use crate::cached_job::CachedJob;
@@ -24,11 +27,13 @@ use crate::config_map;
 use crate::context::Context;
 
 fn client(config: &Installation) -> Client {
-    Client::new(
+    let mut client = Client::new(
         config.notifications.clone(),
         config.namespace.clone(),
         Some(SECRET_DIRECTORY.into()),
-    )
+    );
+    client.namespace = Some(config.namespace.clone());
+    client
 }
 
 /// Sends a test message to each receiver.
@@ -49,7 +54,20 @@ pub(crate) async fn run(
     stop: impl Future<Output = ()>,
 ) {
     if !ctx.config.notifications.receivers.is_empty() {
-        return sender::run(&client(&ctx.config), &Cluster { ctx, jobs, taps }, stop).await;
+        let (policies, changes) = watch::cache(ctx.api::<CapturePolicy>(), watch::config());
+        let (client, cluster) = (
+            client(&ctx.config),
+            Cluster {
+                ctx,
+                jobs,
+                taps,
+                policies,
+            },
+        );
+        return tokio::select! {
+            () = sender::run(&client, &cluster, stop) => {}
+            () = changes.collect::<()>() => {}
+        };
     }
     // With an old cursor, a receiver that is added later would get the captures of the time in between.
     let maps = ctx.api::<ConfigMap>();
@@ -64,6 +82,7 @@ struct Cluster {
     ctx: Arc<Context>,
     jobs: Store<CachedJob>,
     taps: Store<NetworkTap>,
+    policies: Store<CapturePolicy>,
 }
 
 impl Cluster {
@@ -79,8 +98,19 @@ impl Cluster {
             report.heartbeat_time.0 = sent.checked_sub(skew).unwrap_or(sent);
             nodes.push(report.node_name.clone());
         }
+        let mut problems = trawl_coverage::of_tap(&tap, self.now());
+        for policy in self
+            .policies
+            .state_filter(|policy| policy.spec.tap_ref.name == name)
+        {
+            problems.extend(
+                trawl_coverage::of_policy(&policy)
+                    .into_iter()
+                    .filter(|problem| problem.kind == Kind::PolicyFailing),
+            );
+        }
         TapCoverage {
-            problems: trawl_coverage::of_tap(&tap, self.now()),
+            problems,
             command: self.command("tap describe", &name),
             name,
             nodes,
@@ -120,15 +150,17 @@ impl Source for Cluster {
         Ok(())
     }
 
-    async fn captures(&self, state: &State) -> Result<Vec<Message>> {
+    async fn captures(&self, is_wanted: &IsWanted<'_>) -> Result<Vec<Message>> {
+        // An empty answer would end the arrears of a receiver.
+        self.jobs.wait_until_ready().await?;
         let mut new = self.jobs.state();
         new.retain(|job| {
             job.completed_at()
-                .is_some_and(|ended| state.is_new(job.capture_uid(), ended))
+                .is_some_and(|ended| is_wanted(job.capture_uid(), ended))
                 && !job.adopts()
                 && !job.is_drill()
         });
-        new.sort_by_key(|job| job.completed_at());
+        new.sort_by_cached_key(|job| (job.completed_at(), job.capture_uid().to_owned()));
         let names = Vec::from_iter(new.iter().take(CAPTURES_PER_POLL).map(|job| job.name_any()));
         let api = self.ctx.api::<CaptureJob>();
         let reads = Vec::from_iter(names.iter().map(|name| api.get_opt(name)));

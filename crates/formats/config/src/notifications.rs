@@ -17,6 +17,19 @@ use crate::store::Problem;
 pub const SECRET: &str = "trawl-notifications";
 pub const SECRET_DIRECTORY: &str = "/notification-secrets";
 const MAX_RECEIVERS: usize = 8;
+const MAX_LABELS: usize = 16;
+/// These tell Trawl's alerts apart.
+const OWN_LABELS: [&str; 9] = [
+    "alertname",
+    "severity",
+    "installation",
+    "tap",
+    "capture",
+    "result",
+    "policy",
+    "rule_id",
+    "test",
+];
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase", deny_unknown_fields)]
@@ -67,6 +80,10 @@ pub struct NotificationReceiver {
     pub proxy: Option<String>,
     #[serde(default = "default_topics")]
     pub topics: Vec<Topic>,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub labels: BTreeMap<String, String>,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub severity_in_name: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -87,6 +104,14 @@ pub enum Topic {
 
 fn default_topics() -> Vec<Topic> {
     vec![Topic::Captures, Topic::Blindness]
+}
+
+fn is_label(name: &str, value: &str) -> bool {
+    name.starts_with(|first: char| first.is_ascii_alphabetic())
+        && name
+            .bytes()
+            .all(|byte| byte.is_ascii_alphanumeric() || byte == b'_')
+        && (1..=253).contains(&value.len())
 }
 
 fn problem(field: &str, problem: &str) -> Problem {
@@ -200,6 +225,17 @@ impl Notifications {
                 "must be http://HOST:PORT, without a user or password",
             );
             rule(!receiver.topics.is_empty(), "topics", "must not be empty");
+            rule(
+                receiver.labels.len() <= MAX_LABELS
+                    && receiver.labels.iter().all(|(name, value)| is_label(name, value)),
+                "labels",
+                "must be at most 16 names of a-z, A-Z, 0-9 and '_' that begin with a letter, each with 1 to 253 bytes",
+            );
+            rule(
+                !OWN_LABELS.iter().any(|name| receiver.labels.contains_key(*name)),
+                "labels",
+                &format!("must not replace {}", OWN_LABELS.join(", ")),
+            );
         }
         found
     }

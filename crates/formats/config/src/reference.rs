@@ -41,6 +41,7 @@ fn rows(page: &mut String, fields: &[Field], at: &str) {
         let (kind, inner) = match &field.value_type {
             ValueType::String | ValueType::Word(_) => ("string", None),
             ValueType::StringList | ValueType::WordList(_) => ("list of strings", None),
+            ValueType::StringMap => ("map of strings", None),
             ValueType::Bool => ("true or false", None),
             ValueType::Integer => ("number", None),
             ValueType::Object(fields) => ("object", Some(fields)),

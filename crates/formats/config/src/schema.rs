@@ -9,6 +9,8 @@ use crate::store::Problem;
 pub(crate) enum ValueType {
     String,
     StringList,
+    /// Names with strings.
+    StringMap,
     /// One of these strings.
     Word(&'static [&'static str]),
     WordList(&'static [&'static str]),
@@ -127,10 +129,21 @@ impl Field {
             ValueType::StringList if !value.as_array().is_some_and(|a| a.iter().all(Value::is_string)) => {
                 "must be a list of strings"
             }
+            ValueType::StringMap
+                if !value
+                    .as_object()
+                    .is_some_and(|map| map.values().all(Value::is_string)) =>
+            {
+                "must map names to strings; put each value in quotes"
+            }
             ValueType::Integer if value.as_u64().is_none_or(|n| n > u64::from(u32::MAX)) => {
                 "must be a whole number"
             }
-            ValueType::String | ValueType::StringList | ValueType::Bool | ValueType::Integer => return,
+            ValueType::String
+            | ValueType::StringList
+            | ValueType::StringMap
+            | ValueType::Bool
+            | ValueType::Integer => return,
             ValueType::Word(words) if is_among(words, value) => return,
             ValueType::Word(words) => &format!("must be one of: {}", words.join(", ")),
             ValueType::WordList(words) => match value.as_array() {

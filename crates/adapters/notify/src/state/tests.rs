@@ -17,14 +17,17 @@ fn at(second: i64) -> Timestamp {
     Timestamp::from_second(1_800_000_000 + second).unwrap()
 }
 
-fn add(state: &mut State, second: i64) {
+fn capture(second: i64) -> Message {
     static LARGE: LazyLock<Message> = LazyLock::new(|| message(&"\"".repeat(512), json!({})));
-    let message = Message {
+    Message {
         id: second.to_string(),
         time: at(second),
         ..LARGE.clone()
-    };
-    state.add_capture(message, &CONFIG, at(second));
+    }
+}
+
+fn add(state: &mut State, second: i64) {
+    state.add_capture(capture(second), &CONFIG, at(second));
 }
 
 fn ids(state: &State, receiver: &str) -> Vec<String> {
@@ -53,34 +56,68 @@ fn restart_neither_loses_nor_repeats_captures() {
     assert_eq!(ids(&state, "b"), ["0", "5000", "4990", "6000"]);
 }
 
-#[test]
-fn dead_receiver_loses_its_oldest_captures_visibly() {
+/// Receiver `b` takes no message, while `a` takes each at once.
+fn with_slow_receiver(captures: i64) -> State {
     let mut state = State::resume(None, &CONFIG, at(0));
+    for second in 0..captures {
+        add(&mut state, second);
+        assert_eq!(ids(&state, "a"), [second.to_string()]);
+        state.record("a", Some(&second.to_string()), &Ok(()), at(second));
+    }
+    state
+}
+
+/// Delivers to `b` all that a source with these captures has for it.
+fn catch_up(state: &mut State, source: std::ops::Range<i64>) -> Vec<String> {
+    let mut delivered = Vec::new();
+    loop {
+        for id in ids(state, "b") {
+            state.record("b", Some(&id), &Ok(()), at(2000));
+            delivered.push(id);
+        }
+        if !state.can_catch_up("b") {
+            return delivered;
+        }
+        let owed = source
+            .clone()
+            .filter(|second| state.is_owed("b", &second.to_string(), at(*second)));
+        state.catch_up(
+            &CONFIG.receivers[1],
+            owed.take(30).map(capture).collect(),
+            at(2000),
+        );
+    }
+}
+
+#[test]
+fn slow_receiver_holds_back_no_other_and_gets_an_outage_first() {
+    let mut state = with_slow_receiver(1200);
     let tap = TapCoverage {
         name: "t".into(),
         problems: vec![Problem::new(Kind::Silent, "")],
         nodes: Vec::new(),
         command: String::new(),
     };
-    state.update_taps(&[tap], &CONFIG, at(0));
-    state.record("b", None, &Err(Rejection::default()), at(0));
-    for second in 0..1199 {
-        add(&mut state, second);
-        for id in ids(&state, "a") {
-            state.record("a", Some(&id), &Ok(()), at(second));
-        }
-    }
+    state.update_taps(&[tap], &CONFIG, at(1200));
     assert_eq!(state.waiting("b").next().unwrap().kind, MessageKind::SensorBlind);
-    assert_eq!(ids(&state, "b")[1], "1000");
-    assert_eq!(state.take_drops(), 1000);
-    assert!(json!(state).to_string().len() < 700_000);
-    state.record("b", None, &Ok(()), at(1200));
-    state.finish_poll(at(90_000));
-    assert!(
-        check(&state, 90_000)
-            .unwrap_err()
-            .starts_with("b has missed 200 ")
+    let stored = serde_json::to_vec(&state).unwrap();
+    assert!(stored.len() < 200_000);
+    let mut state = State::resume(Some(&stored), &CONFIG, at(1300));
+    assert_eq!(
+        catch_up(&mut state, 0..1200)[1..],
+        Vec::from_iter((0..1200).map(|second| second.to_string()))
     );
+    assert_eq!(state.take_drops(), 0);
+}
+
+#[test]
+fn receiver_visibly_misses_what_its_source_no_longer_has_or_is_too_old() {
+    let mut state = with_slow_receiver(700);
+    assert_eq!(catch_up(&mut state, 200..700).len(), 520);
+    assert_eq!(state.take_drops(), 180);
+    let mut state = with_slow_receiver(5);
+    state.finish_poll(at(90_000));
+    assert!(check(&state, 90_000).unwrap_err().starts_with("b has missed 5 "));
     state.finish_poll(at(180_000));
     assert!(check(&state, 180_000).is_ok());
 }
@@ -121,15 +158,6 @@ fn absent_stale_or_damaged_state_is_not_healthy() {
     assert!(State::check(None, at(0)).is_err() && State::check(Some(b"{"), at(0)).is_err());
     let reset = State::resume(Some(b"{"), &CONFIG, at(0));
     assert!(check(&reset, 0).unwrap_err().contains("may be lost"));
-}
-
-#[test]
-fn slow_receiver_pauses_the_intake_and_a_dead_one_does_not() {
-    let mut state = State::resume(None, &CONFIG, at(0));
-    (0..160).for_each(|second| add(&mut state, second));
-    assert!(!state.is_congested(at(160)));
-    state.record("a", Some("0"), &Ok(()), at(160));
-    assert!(state.is_congested(at(170)) && !state.is_congested(at(230)));
 }
 
 #[test]

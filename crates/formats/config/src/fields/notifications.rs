@@ -49,7 +49,19 @@ const RECEIVER: &[Field] = &[
         "topics",
         ValueType::WordList(&["captures", "manualCaptures", "blindness"]),
         r#"["captures", "blindness"]"#,
-        "What the receiver gets: `captures` of policies, `manualCaptures`, and `blindness` of sensors.",
+        "What the receiver gets: `captures` of policies, `manualCaptures`, and `blindness` of sensors, which includes those that store nothing.",
+    ),
+    optional(
+        "labels",
+        ValueType::StringMap,
+        r#"{"team": "security"}"#,
+        "For Alertmanager: at most 16 further labels. They can replace `namespace`, `service` and `instance`, but no other label of Trawl.",
+    ),
+    optional(
+        "severityInName",
+        ValueType::Bool,
+        "true",
+        "For Alertmanager: names the alerts of captures `TrawlCaptureCritical`, `TrawlCaptureWarning` and `TrawlCaptureInfo`.",
     ),
 ];
 
