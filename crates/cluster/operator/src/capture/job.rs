@@ -181,7 +181,8 @@ impl JobBuilder<'_> {
             env,
             volume_mounts: Some(mounts),
             security_context: Some(pod::container_security()),
-            resources: Some(pod::resources("50m", "32Mi", "256Mi")),
+            // With the reporter's request, ten captures fit on a sensor with two CPUs and displace no other pod.
+            resources: Some(pod::resources("20m", "32Mi", "256Mi")),
             ..Container::default()
         })
     }
@@ -209,7 +210,7 @@ impl JobBuilder<'_> {
                 pod::mount("api-access", pod::TOKEN_DIR, true),
             ]),
             security_context: Some(pod::container_security()),
-            resources: Some(pod::resources("10m", "16Mi", "128Mi")),
+            resources: Some(pod::resources("5m", "16Mi", "128Mi")),
             ..Container::default()
         }
     }

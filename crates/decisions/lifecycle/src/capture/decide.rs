@@ -5,7 +5,7 @@ use trawl_api::validation::summary;
 use trawl_api::{CaptureJobStatus, FailureReason, JobPhase, Outcome};
 
 use super::decision::{After, Before, Decision, Transition};
-use super::facts::{ArtifactFact, CaptureFacts, JobFact, VerifiedArtifact};
+use super::facts::{ArtifactFact, CaptureFacts, JobFact, RunnerFact, VerifiedArtifact};
 use super::failure::Failure;
 use super::status::{StatusBuilder, ever_created};
 use super::{adoption, archived, cleanup, failure, start};
@@ -230,7 +230,17 @@ fn by_job(f: &CaptureFacts<'_>) -> Decision {
 
 /// The Job runs, or its last pod is terminating.
 fn wait_for_runner(f: &CaptureFacts<'_>) -> Decision {
-    Decision::wait(StatusBuilder::with_target(f).build(), f.timing.job_requeue)
+    let mut status = StatusBuilder::with_target(f);
+    if let (RunnerFact::Waiting(Some(why)), None) = (&f.runner, &f.status.started_at) {
+        let (type_, reason) = (ConditionType::TargetReady, Reason::DependencyUnavailable);
+        status.set_condition(
+            type_,
+            ConditionStatus::False,
+            reason,
+            format!("the pod of the capture waits: {why}"),
+        );
+    }
+    Decision::wait(status.build(), f.timing.job_requeue)
 }
 
 pub(super) fn verify(f: &CaptureFacts<'_>) -> Decision {

@@ -581,3 +581,17 @@ fn transition_is_recorded_once_but_job_creation_and_end_always() {
     fixture.recorded = failed;
     assert_eq!(fixture.decide().record, failed, "its reason may differ");
 }
+
+#[test]
+fn pending_capture_says_why_its_pod_waits() {
+    let mut fixture = Fixture::running();
+    (fixture.status.phase, fixture.status.started_at) = (Some(JobPhase::Pending), None);
+    fixture.runner = RunnerFact::Waiting(Some("not scheduled: Insufficient cpu".into()));
+    let status = fixture.decide().status.unwrap();
+    let target = trawl_api::conditions::find(&status.conditions, ConditionType::TargetReady).unwrap();
+    assert_eq!(
+        (status.phase, target.status.as_str()),
+        (Some(JobPhase::Pending), "False")
+    );
+    assert!(target.message.ends_with("Insufficient cpu"));
+}
