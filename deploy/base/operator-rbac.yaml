@@ -13,6 +13,10 @@ rules:
   - apiGroups: [trawl.cloud]
     resources: [networktaps, capturejobs]
     verbs: [get, list, watch, update, patch]
+  # For retention.deleteExpiredJobs. The webhook writes each deletion to the ledger, and refuses one under a legal hold.
+  - apiGroups: [trawl.cloud]
+    resources: [capturejobs]
+    verbs: [delete]
   # `get` and `patch` are also what it grants to the reporter of one job and the sensor of one tap: a Role can
   # be created only by a user who has the permissions that it grants.
   - apiGroups: [trawl.cloud]

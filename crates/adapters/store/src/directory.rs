@@ -148,7 +148,17 @@ impl Directory {
     pub(crate) async fn delete(&self, key: &Key) -> Result<(), StoreError> {
         self.abort_uploads(key).await?;
         match self.objects.delete(&key.path()).await {
-            Ok(()) | Err(object_store::Error::NotFound { .. }) => self.sync_directories(key).await,
+            Ok(()) | Err(object_store::Error::NotFound { .. }) => {
+                // That of a capture goes with its last object. Those above it are shared with uploads that may be beginning.
+                if let Some((directory, _)) = key
+                    .as_str()
+                    .rsplit_once('/')
+                    .filter(|(own, _)| own.matches('/').count() >= 2)
+                {
+                    let _ = fs::remove_dir(self.root.join(directory)).await;
+                }
+                self.sync_directories(key).await
+            }
             Err(error) => Err(error::from(key, &error)),
         }
     }

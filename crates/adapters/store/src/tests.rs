@@ -189,3 +189,21 @@ async fn directory_that_has_vanished_is_not_empty() {
         assert!(listed.is_err(), "{listed:?}");
     }
 }
+
+#[tokio::test]
+async fn directory_of_a_capture_goes_with_its_last_object() {
+    let root = tempfile::tempdir().unwrap();
+    let store = Store {
+        backend: Arc::new(Backend::Directory(
+            directory::Directory::open(root.path()).unwrap(),
+        )),
+    };
+    let keys = ["captures/ns/uid/capture.pcapng", "captures/ns/uid/manifest.json"];
+    for key in keys {
+        store.put_if_absent(key, "x".into()).await.unwrap();
+    }
+    for (key, left) in keys.into_iter().zip([1, 0]) {
+        store.delete(key).await.unwrap();
+        assert_eq!(root.path().join("captures/ns").read_dir().unwrap().count(), left);
+    }
+}

@@ -15,6 +15,9 @@ use trawl_api::names::{CAPTURE_UID_ANNOTATION, LEGAL_HOLD_ANNOTATION};
 use trawl_api::{CaptureJob, GoDuration, JobPhase, LegalHold, adopted_uid, limits};
 use trawl_lifecycle::timing::Timing;
 
+/// A CaptureJob stays in the cache for so long after its end, because its notification may still be due.
+const NOTIFIED_WITHIN: Duration = Duration::from_secs(25 * 3600);
+
 /// The cached fields of a CaptureJob.
 #[derive(Clone, Debug, Deserialize, Resource)]
 #[resource(inherit = CaptureJob)]
@@ -136,17 +139,30 @@ impl CachedJob {
         trawl_api::capture_uid(&self.metadata)
     }
 
-    /// The deadline in the status, unless it is outdated: a legal hold changes it without a new generation.
-    fn current_deadline(&self) -> Option<Timestamp> {
+    /// Whether nothing is left to do until it changes: it ended long ago, and has no stored capture.
+    pub fn is_dormant(&self, now: Timestamp, timing: &Timing) -> bool {
+        self.is_settled()
+            && !self.may_have_objects(now, timing)
+            && self
+                .completed_at()
+                .is_some_and(|ended| ended < now - NOTIFIED_WITHIN)
+    }
+
+    /// When its retention and its legal hold are over.
+    pub fn expiry(&self) -> Option<Timestamp> {
         let retention = self
             .spec
             .retention
             .as_ref()
             .map_or(limits::RETENTION.max, GoDuration::get);
         let held_until = LegalHold::of(&self.metadata).map(|hold| hold.until);
-        let wanted =
-            trawl_lifecycle::retention::deadline(self.status.completed_at.as_ref()?.0, retention, held_until);
-        wanted.filter(|wanted| self.status.retention_deadline == Some(Time(*wanted)))
+        trawl_lifecycle::retention::deadline(self.completed_at()?, retention, held_until)
+    }
+
+    /// The deadline in the status, unless it is outdated: a legal hold changes it without a new generation.
+    fn current_deadline(&self) -> Option<Timestamp> {
+        self.expiry()
+            .filter(|wanted| self.status.retention_deadline == Some(Time(*wanted)))
     }
 
     /// What to do at `now` about the retention of a settled CaptureJob.
@@ -253,6 +269,28 @@ mod tests {
         assert_eq!(
             waits(&job(json!({"phase": "Failed", "observedGeneration": 2})), 0),
             RetentionStep::Done
+        );
+    }
+
+    #[test]
+    fn job_leaves_the_cache_a_day_after_its_end_unless_it_has_a_capture() {
+        let is_dormant = |cached: &CachedJob| {
+            [86_400, 100_000].map(|second| cached.is_dormant(at(second), &Timing::default()))
+        };
+        assert_eq!(is_dormant(&kept(["True", "Expired"], 100)), [false, true]);
+        assert_eq!(
+            is_dormant(&kept(["False", "RetentionFailed"], 100)),
+            [false, false]
+        );
+        assert_eq!(
+            is_dormant(&job(
+                json!({"phase": "Failed", "observedGeneration": 2, "completedAt": at(0)})
+            )),
+            [false, true]
+        );
+        assert_eq!(
+            is_dormant(&job(json!({"phase": "Pending", "observedGeneration": 2}))),
+            [false, false]
         );
     }
 

@@ -2,6 +2,7 @@
 
 mod background;
 mod captures;
+mod job_cache;
 mod pacing;
 mod tap_triggers;
 mod taps;
@@ -17,11 +18,9 @@ use kube::runtime::reflector::{self, ObjectRef, Store};
 use kube::runtime::utils::Backoff;
 use kube::{Resource, ResourceExt};
 use trawl_api::NetworkTap;
-use trawl_kube::watch;
 use trawl_serve::health::Readiness;
 
 use crate::audit::replay::ConfigMapCursor;
-use crate::cached_job::CachedJob;
 use crate::context::Context;
 use crate::dependents::OWNER_ANNOTATION;
 use crate::error::Error;
@@ -55,10 +54,9 @@ where
     F: Future<Output = ()> + Send + Sync + 'static,
 {
     let stop = stop.shared();
-    let controller =
-        Controller::new(ctx.api::<CachedJob>(), watch::config()).trigger_backoff(ConstantBackoff);
+    let (cache, changes) = job_cache::watch(&ctx);
+    let controller = Controller::for_stream(changes, cache.clone()).trigger_backoff(ConstantBackoff);
     let (taps, tap_writer) = reflector::store::<NetworkTap>();
-    let cache = controller.store();
     let (settled, retention_queue) = mpsc::unbounded();
     futures::join!(
         notifications::run(ctx.clone(), cache.clone(), taps.clone(), stop.clone()),
@@ -72,6 +70,7 @@ where
         ),
         captures::run_retention(ctx.clone(), cache.clone(), retention_queue, stop.clone()),
         retention::clock::run(ctx.clone(), stop.clone()),
+        retention::expired_jobs::run(ctx.clone(), stop.clone()),
         sweep::run(ctx.clone(), cache, stop.clone()),
         replay(ctx.clone(), stop.clone()),
         policy::run(ctx.clone(), stop.clone()),

@@ -2,6 +2,7 @@
 
 mod backoff;
 pub mod clock;
+pub mod expired_jobs;
 
 use std::sync::Arc;
 
@@ -80,11 +81,16 @@ async fn read(ctx: &Context, cached: &CachedJob) -> Result<Option<CaptureJob>, E
     Ok(found.filter(|job| job.uid() == cached.uid()))
 }
 
+/// The time, and the clock that knows its jumps.
+async fn expiry_time(ctx: &Context) -> Result<(jiff::Timestamp, ExpiryClock), Error> {
+    match &ctx.expiry_clock {
+        Some(clock) => clock.advance(ctx).await,
+        None => Ok(((ctx.now)(), ExpiryClock::default())),
+    }
+}
+
 async fn decide_for(ctx: &Context, job: &CaptureJob, deletion: Deletion) -> Result<Decision, Error> {
-    let (now, clock) = match &ctx.expiry_clock {
-        Some(clock) => clock.advance(ctx).await?,
-        None => ((ctx.now)(), ExpiryClock::default()),
-    };
+    let (now, clock) = expiry_time(ctx).await?;
     let status = job.status.clone().unwrap_or_default();
     let completed = status.completed_at.as_ref().map_or(now, |time| time.0);
     Ok(decide(&RetentionFacts {

@@ -92,7 +92,7 @@ async fn select(
     orphans: HashMap<String, bool>,
     first_seen: &mut FirstSeen,
 ) -> Result<Selected, Error> {
-    let existing = list_capture_jobs(ctx).await?;
+    let existing = list_capture_jobs(ctx, &orphans).await?;
     let (mut ended, mut unknown, mut unclaimed) = (Vec::new(), Vec::new(), 0usize);
     let now = Instant::now();
     for (uid, has_manifest) in orphans {
@@ -149,14 +149,17 @@ async fn find_orphans(ctx: &Context, cache: &Cache<CachedJob>) -> Result<HashMap
     }
 }
 
-/// Every CaptureJob by the UID of its capture, and whether it may have stored objects.
-async fn list_capture_jobs(ctx: &Context) -> Result<HashMap<String, bool>, Error> {
+/// The CaptureJobs of these captures by their UIDs, and whether each may have stored objects.
+async fn list_capture_jobs(
+    ctx: &Context,
+    orphans: &HashMap<String, bool>,
+) -> Result<HashMap<String, bool>, Error> {
     let mut all = HashMap::new();
     let mut params = ListParams::default().limit(PAGE as u32);
     loop {
         let page = ctx.api::<CachedJob>().list(&params).await;
         let page = page.step("list the CaptureJobs")?;
-        for job in &page {
+        for job in page.iter().filter(|job| orphans.contains_key(job.capture_uid())) {
             let may_have_objects = job.may_have_objects((ctx.now)(), &ctx.timing);
             // Ignores jobs whose adoption failed, so that the capture stays unclaimed.
             if may_have_objects || !job.adopts() {

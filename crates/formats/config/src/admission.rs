@@ -32,6 +32,9 @@ pub struct Retention {
     pub ceiling: String,
     /// Groups whose members may change the retention of a CaptureJob.
     pub administrators: Vec<String>,
+    /// Absent: true, unless the installation already had CaptureJobs when it was upgraded.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub delete_expired_jobs: Option<bool>,
 }
 
 /// The admission webhooks.
@@ -87,6 +90,7 @@ impl Default for Retention {
         Self {
             ceiling: "30d".into(),
             administrators: vec!["trawl:retention-administrators".into()],
+            delete_expired_jobs: None,
         }
     }
 }

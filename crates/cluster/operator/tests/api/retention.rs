@@ -218,3 +218,44 @@ async fn wrong_clock_deletes_no_capture_until_it_is_released() {
     cluster.until_phase("kept", JobPhase::Expired).await;
     cluster.end().await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn expired_job_is_deleted_a_month_later_unless_the_installation_is_older() {
+    const MONTH: i64 = 30 * 24 * HOUR;
+    let (mut cluster, _) = completed("1h").await;
+    let maps = Api::<ConfigMap>::namespaced(cluster.client.clone(), &cluster.namespace);
+    let default =
+        async || Some(maps.get_opt("trawl-defaults").await.unwrap()?.data?["deleteExpiredJobs"].clone());
+    assert_eq!(wait::until_some("the default", default).await, "true");
+    cluster.timing.sweep_interval = Duration::from_millis(200);
+    cluster.clock.store(MONTH, Ordering::SeqCst);
+    cluster.restart_operator().await;
+    cluster.until_phase("kept", JobPhase::Expired).await;
+    cluster.wait_for_sweep().await;
+
+    cluster.kill_operator().await;
+    let mut map = maps.get("trawl-defaults").await.unwrap();
+    maps.delete("trawl-defaults", &Default::default()).await.unwrap();
+    cluster.clock.store(MONTH + 2 * HOUR, Ordering::SeqCst);
+    cluster.start_operator();
+    assert_eq!(wait::until_some("the default", default).await, "false");
+    cluster.wait_for_sweep().await;
+    assert!(cluster.captures().get_opt("kept").await.unwrap().is_some());
+
+    (map.metadata.resource_version, map.metadata.uid) = (None, None);
+    maps.replace("trawl-defaults", &Default::default(), &map)
+        .await
+        .unwrap();
+    cluster.restart_operator().await;
+    let is_gone = async || {
+        cluster
+            .captures()
+            .get_opt("kept")
+            .await
+            .unwrap()
+            .is_none()
+            .then_some(())
+    };
+    wait::until_some("the CaptureJob to be deleted", is_gone).await;
+    cluster.end().await;
+}
