@@ -15,6 +15,7 @@ use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
 use trawl_api::{AnalyzerStatus, FeedKind, TargetStatus};
+use trawl_config::pods::ObjectIdentity;
 use trawl_coverage::Problem;
 use trawl_search_engine::outbox::Outbox;
 use trawl_util::{Flush, replace_file};
@@ -27,6 +28,17 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(15);
 /// How long the start waits for the previous report. A version without checkpoints may have run since the last one.
 const REPORT_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// The end of the name of a checkpoint.
+pub const FILE: &str = "blind-periods.json";
+
+/// The checkpoint lies beside the state directory, under the tap's name. A tap that is restored or created again has another
+/// UID, and so still finds when its sensor last ran. Takes over the checkpoint that 0.3.0 kept within that directory.
+pub fn checkpoint_file(state: &Path, tap: &ObjectIdentity) -> PathBuf {
+    let file = state.with_file_name(format!("{}.{}.{FILE}", tap.namespace, tap.name));
+    let _ = fs::rename(state.join(FILE), &file);
+    file
+}
 
 /// The present state of the sensor.
 pub struct Sample {

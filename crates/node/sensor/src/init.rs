@@ -13,6 +13,8 @@ use trawl_config::volumes::{HOSTS_SUBPATH, Volumes};
 
 /// A running sensor changes its directory every few seconds.
 const ABANDONED_AFTER: Duration = Duration::from_secs(7 * 86_400);
+/// For so long a new tap of the same name learns since when there was no sensor.
+const CHECKPOINT_KEPT_FOR: Duration = Duration::from_secs(400 * 86_400);
 
 /// The directory of the node is a default of the chart, and must not stop a tap. It belongs to root if the kubelet has
 /// created it, as on a node whose capture daemon is upgraded later or runs outside the cluster.
@@ -69,7 +71,15 @@ fn remove_abandoned_siblings(own: &Path) {
             .starts_with(&tap_objects_name(""));
         // The lock protects a running sensor from a clock that was stepped.
         let is_unused = || fs::File::open(entry.path()).is_ok_and(|directory| directory.try_lock().is_ok());
-        if is_of_tap && entry.path() != own && age > Some(ABANDONED_AFTER) && is_unused() {
+        if entry
+            .file_name()
+            .to_string_lossy()
+            .ends_with(crate::blind_periods::FILE)
+        {
+            if age > Some(CHECKPOINT_KEPT_FOR) {
+                let _ = fs::remove_file(entry.path());
+            }
+        } else if is_of_tap && entry.path() != own && age > Some(ABANDONED_AFTER) && is_unused() {
             let _ = fs::remove_dir_all(entry.path());
         }
     }

@@ -85,7 +85,7 @@ impl Sensor {
         });
         let analyzers: Vec<_> = analyzers.collect();
         let record = blind_periods::run(
-            state.join("blind-periods.json"),
+            blind_periods::checkpoint_file(&state, &self.spec.tap),
             outbox.clone(),
             blind_periods::sampler(states.clone()),
             last_report,

@@ -232,3 +232,21 @@ mod stored {
         assert_whole(&json!(checkpoint), &released);
     }
 }
+
+#[test]
+fn restored_tap_finds_the_checkpoint_of_its_name() {
+    let root = tempfile::tempdir().unwrap();
+    let file = |name: &str, uid: &str| {
+        let tap = ObjectIdentity {
+            namespace: "ns".into(),
+            name: name.into(),
+            uid: uid.into(),
+        };
+        checkpoint_file(&root.path().join(uid), &tap)
+    };
+    fs::create_dir(root.path().join("old")).unwrap();
+    fs::write(root.path().join("old/blind-periods.json"), "of 0.3.0").unwrap();
+    let before = file("north", "old");
+    assert_eq!(fs::read_to_string(file("north", "new")).unwrap(), "of 0.3.0");
+    assert_ne!(file("south", "other"), before);
+}
