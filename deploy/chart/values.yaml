@@ -36,6 +36,7 @@ audit:
 
 retention:
   ceiling: 30d
+  # deleteExpiredJobs: true deletes a CaptureJob 30 days after its retention has ended. New installations do that by default.
 
 # Without publicKeys, the operator generates the signing key. `trawlctl keys generate` makes a key of your own.
 signing:
@@ -101,15 +102,15 @@ monitoring:
 
 # The last packets of each tap in memory: docs/investigate/history.md.
 history:
-  # Memory for each tap, up to 4Gi, or auto for a share of memoryLimit. Empty: 64Mi, or auto with a time. The capture
-  # daemon requests memory for one such tap.
+  # Memory for each tap, up to 4Gi, or auto for a share of memoryLimit. Empty: 64Mi, or auto with a time or a memoryLimit.
+  # The capture daemon requests memory for one such tap.
   size: ""
   # The most memory for the starts of each tap's flows, as far as memoryLimit leaves room. "0" turns it off.
   # Empty: twice the size, but at most 64Mi more than the size.
   flowsSize: ""
   # How long packets stay, such as 30s, as far as the size allows. Empty: as long as there is room.
   time: ""
-  # The memory limit of the capture daemon. docs/install/requirements.md has the sum, which exceeds twice the size for each tap. Empty: 896Mi.
+  # The memory limit of the capture daemon. It is the only setting needed, because the daemon divides it. Empty: 896Mi.
   memoryLimit: ""
 
 # The capture daemon: docs/install/requirements.md.

@@ -34,6 +34,8 @@ images=$(grep -rhoP --exclude-dir=templates --exclude=engine.yaml '\b(image|newN
 empty "every image in deploy/ names its registry, as CRI-O demands" "$(grep -vE '^(localhost|[^/]+\.[^/]+)/' <<<"$images")"
 state() { echo "$(sed -n 's/^  stateDirectory: //p' "$WORK/trawl.yaml") $(pod DaemonSet captured '[.initContainers[]?.args[] | select(test("sensor|own"))]')"; }
 equal "a new pod has the last good rules" "$(state)" '/var/lib/trawl/sensor ["/var/lib/trawl/sensor"]'
+render --set history.memoryLimit=8Gi
+check "a memory limit alone sizes the history" 'history=auto' pod DaemonSet captured '.containers[0].args'
 render --set dataDirectory=/var/mnt/trawl,config.sensor.spoolMiB=8
 equal "also beside other settings of the sensor, and in another dataDirectory" "$(state)" '/var/mnt/trawl/sensor ["/var/mnt/trawl/sensor"]'
 render --set config.sensor.stateDirectory=/var/lib/trawl/own

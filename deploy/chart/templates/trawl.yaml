@@ -43,7 +43,7 @@
       {{- $captured := first $object.spec.template.spec.containers }}
       {{- $_ := unset $captured "env" }}
       {{- if $v.diskHistory.size }}{{ $_ := set $captured "env" (include "trawl.diskHistory" $v.diskHistory | fromYamlArray) }}{{ end }}
-      {{- if or $history.size $history.time }}
+      {{- if or $history.size $history.time $history.memoryLimit }}
         {{- $args := append (without $captured.args "--history=64Mi") (printf "--history=%v" ($history.size | default "auto")) }}
         {{- with $history.time }}{{ $args = append $args (printf "--history-time=%v" .) }}{{ end }}
         {{- $_ := set $captured "args" $args }}
@@ -56,7 +56,7 @@
       {{- range $v.tunnelPorts }}{{ $_ := set $captured "args" (append $captured.args (printf "--tunnel-port=%v" .)) }}{{ end }}
       {{- with $history.memoryLimit }}{{ $_ := set $captured.resources.limits "memory" . }}{{ end }}
       {{- /* A patch that has the containers replaces all of this. */}}
-      {{- if and (or $history.size $history.time) (not (dig $name "spec" "template" "spec" "containers" "" $v.patches)) }}
+      {{- if and (or $history.size $history.time $history.memoryLimit) (not (dig $name "spec" "template" "spec" "containers" "" $v.patches)) }}
         {{- $limit := include "trawl.mebibytes" $captured.resources.limits.memory | int }}
         {{- $size := $history.size | default "auto" | toString }}
         {{- $tap := eq $size "auto" | ternary (printf "%dMi" (min 4096 (div $limit 4))) $size | include "trawl.mebibytes" | int }}
