@@ -227,7 +227,8 @@ async fn expired_job_is_deleted_a_month_later_unless_the_installation_is_older()
     let default =
         async || Some(maps.get_opt("trawl-defaults").await.unwrap()?.data?["deleteExpiredJobs"].clone());
     assert_eq!(wait::until_some("the default", default).await, "true");
-    cluster.timing.sweep_interval = Duration::from_millis(200);
+    (cluster.timing.sweep_interval, cluster.timing.sweep_grace) =
+        (Duration::from_millis(200), Duration::ZERO);
     cluster.clock.store(MONTH, Ordering::SeqCst);
     cluster.restart_operator().await;
     cluster.until_phase("kept", JobPhase::Expired).await;

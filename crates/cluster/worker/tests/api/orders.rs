@@ -192,7 +192,11 @@ async fn alert_is_a_duplicate_only_if_its_sensor_confirms_it() -> Result<()> {
             (poll.after, poll.joins) = (number, Some(vec![(number, Some(coverage))]));
             worker.poll(&sensor, &poll).await
         };
-        let alert = sensor.alert(1);
+        // A repeat of the first alert need not wait, because its cooldown decides.
+        let port = if is_full { 40_000 } else { 40_001 };
+        let alert = sensor
+            .alert(1)
+            .replace(r#""port":40000"#, &format!(r#""port":{port}"#));
         tokio::try_join!(worker.push(&sensor, &alert), answer)?;
         let series =
             format!(r#"trawl_trigger_decisions_total{{source="SuricataAlert",outcome="{outcome}"}}"#);

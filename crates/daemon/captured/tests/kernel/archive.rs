@@ -225,13 +225,17 @@ async fn storm_on_a_hanging_disk_costs_no_packet_and_is_reported() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn full_disk_costs_only_the_flows_of_that_time() {
+async fn full_disk_costs_flows_only_when_the_reserved_room_is_gone() {
     let host = TestHost::new();
     let disk = Mount::ext4(host.path("disk"), 64);
     let sensor = Sensor::start(&host, &disk.0, &[]).await;
     sensor.archive(sensor.incident(80)).await;
+    let fill = format!("cat /dev/zero >>{}/other 2>/dev/null || true", disk.0.display());
+    host.shell(&fill);
+    assert_eq!(sensor.archive(sensor.incident(79)).await, ArchiveOutcome::Whole);
+    // Its blocks stay taken, and the archive cannot take back what is freed.
     host.shell(&format!(
-        "cat /dev/zero >{}/other 2>/dev/null || true",
+        "cd {}; mv reserved taken; ln -s /dev/null reserved; {fill}",
         disk.0.display()
     ));
     assert_eq!(
@@ -239,7 +243,10 @@ async fn full_disk_costs_only_the_flows_of_that_time() {
         ArchiveOutcome::NotStored
     );
     sensor.wait_for_problem("no space left").await;
-    host.shell(&format!("rm {0}/other; sync -f {0}", disk.0.display()));
+    host.shell(&format!(
+        "rm {0}/other {0}/reserved; sync -f {0}",
+        disk.0.display()
+    ));
     assert_eq!(sensor.archive(sensor.incident(82)).await, ArchiveOutcome::Whole);
     assert_whole(&host, 80).await;
     assert_whole(&host, 82).await;
@@ -265,7 +272,7 @@ async fn damage_is_named_and_flows_of_a_deleted_tap_expire() {
         .losses[0];
     assert_eq!((loss.cause, loss.events), (ArchiveLossCause::Damaged, 1));
 
-    let entries = || std::fs::read_dir(&directory).unwrap().count();
+    let entries = || segments(&directory).len();
     let (before, mut short) = (entries(), sensor.incident(82));
     short.terms.retention_seconds = 1;
     assert_eq!(sensor.archive(short).await, ArchiveOutcome::Whole);

@@ -89,7 +89,9 @@ impl Backlog {
         }
         small.retain(|_, bytes| *bytes < PAGE);
         for mut deposit in deposits {
-            if small.len() > 1 && small.contains_key(&deposit.key()) {
+            let own @ ((tap, _), retention) = deposit.key();
+            let may_share = |other: &QueueKey| *other != own && (other.0.0, other.1) == (tap, retention);
+            if small.contains_key(&own) && small.keys().any(may_share) {
                 let rule = std::mem::replace(&mut deposit.terms.rule, POOL);
                 deposit.parts.iter_mut().for_each(|part| part.add_claims([rule]));
             }

@@ -57,6 +57,11 @@ impl Usage {
         self.rules.get(&rule).copied().unwrap_or(0)
     }
 
+    /// Whether it is a context, or beyond its minimum share.
+    pub fn is_noise(&self, rule: TapRule, archive_bytes: u64) -> bool {
+        rule.1 == ArchiveRule::CONTEXT || self.bytes(rule) > self.minimum_share(archive_bytes)
+    }
+
     /// What each rule keeps in an archive of this size, however much the others write.
     pub fn minimum_share(&self, archive_bytes: u64) -> u64 {
         let rules = self

@@ -49,6 +49,8 @@ pub(super) struct Writer {
     is_used: bool,
     /// The room that it has had. To use it again is no growth.
     room_bytes: u64,
+    /// The last eviction has freed nothing that it can use, as when root has filled the blocks that ext4 keeps for root.
+    is_eviction_futile: bool,
     /// What the state file has, unless it is due.
     saved: Option<SavedState>,
     /// These two have seconds of the retention clock.
@@ -71,6 +73,7 @@ impl Writer {
             measure_disk: Box::new(FileSystem::of),
             is_used: false,
             room_bytes: 0,
+            is_eviction_futile: false,
             saved: None,
             checked_at: 0,
             failure: None,

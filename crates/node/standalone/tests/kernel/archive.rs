@@ -379,6 +379,7 @@ fn flow_is_exported_to_another_directory_after_its_interface_was_renamed() {
     let machine = Machine::archiving_only();
     let running = machine.start(&mut machine.with_own_daemon());
     machine.raise_alert(1);
+    machine.wait_printed("ArchiveOnly");
     running.terminate();
     machine.namespace.shell(&format!(
         "ip link set {NEAR} down; ip link set {NEAR} name renamed0 up"

@@ -71,7 +71,7 @@ fn archive_on(others_bytes: &Arc<AtomicU64>) -> impl FnOnce(&Path) -> SteppedArc
     }
 }
 
-/// The number and the size of the files below a directory.
+/// The number and the size of the files below a directory. Like the archive, it adds a page to each segment.
 fn files_in(directory: &Path) -> (u64, u64) {
     let found = fs::read_dir(directory)
         .unwrap()
@@ -80,7 +80,11 @@ fn files_in(directory: &Path) -> (u64, u64) {
         if path.is_dir() {
             files_in(&path)
         } else {
-            (1, path.metadata().unwrap().len())
+            (
+                1,
+                path.metadata().unwrap().len()
+                    + u64::from(path.extension().is_some_and(|own| own == "segment")) * 4096,
+            )
         }
     });
     each.fold((1, 0), |sum, one| (sum.0 + one.0, sum.1 + one.1))
@@ -114,15 +118,20 @@ impl Year {
     fn share_disk(&mut self) -> u64 {
         self.captures.retain(|(expiry_ns, _)| *expiry_ns > self.now_ns);
         let left = DISK_BYTES - files_in(self.sensor.path()).1 - self.capture_bytes();
-        // Pages of directories and the small files are not modelled.
+        // Nothing refuses an allocation here, so the archive can take back the last step of its reserved room.
         assert!(
-            left + (64 << 10) >= self.filler_bytes,
-            "the archive has written more than was free"
+            left + (1 << 20) >= self.filler_bytes,
+            "the archive has written more than was free: {left} {}",
+            self.filler_bytes
         );
-        self.filler_bytes = if self.is_filled { left } else { 0 };
+        self.filler_bytes = if self.is_filled {
+            left.max(self.filler_bytes)
+        } else {
+            0
+        };
         self.others_bytes
             .store(self.filler_bytes + self.capture_bytes(), Relaxed);
-        left - self.filler_bytes
+        left.saturating_sub(self.filler_bytes)
     }
 
     fn pass(&mut self, ns: u64, mut events: Vec<ArchiveEvent>) -> Vec<ArchiveOutcome> {

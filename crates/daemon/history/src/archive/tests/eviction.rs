@@ -243,3 +243,43 @@ fn archive_holds_its_room_before_it_needs_it() {
     assert!((reserved.len() + node.status().bytes).abs_diff(32 << 20) < 1 << 20);
     assert!(std::os::unix::fs::MetadataExt::blocks(&reserved) * 512 >= reserved.len());
 }
+
+#[test]
+fn room_that_another_program_has_taken_costs_noise_while_that_helps() {
+    for is_freed_for_others in [false, true] {
+        let mut node = Node::new();
+        let disk = |free_bytes, is_in_memory| FileSystem {
+            bytes: 1 << 30,
+            free_bytes,
+            is_in_memory,
+        };
+        node.writer.measure_disk = Box::new(move |_| Ok(disk(1 << 29, false)));
+        node.store(MINOR, 0..1, 1000);
+        node.store(SEVERE, 1..50, 100_000);
+        fs::remove_file(node.settings.directory.join("reserved")).unwrap();
+        let (capacity, archive) = (node.status().bytes, node.archive.clone());
+        let free =
+            move || capacity.saturating_sub(archive.status(key()).bytes) * u64::from(!is_freed_for_others);
+        node.writer.measure_disk = Box::new(move |_| Ok(disk(free(), true)));
+        node.store(SEVERE, 50..100, 100_000);
+        assert!(node.has(0) && !node.has(1));
+        assert_eq!(
+            (node.status().bytes <= capacity, node.has(20)),
+            (!is_freed_for_others, is_freed_for_others)
+        );
+    }
+}
+
+#[test]
+fn full_archive_without_a_reserved_file_loses_nothing_at_a_start() {
+    let mut node = Node::new();
+    node.store(SEVERE, 0..200, 100_000);
+    let before = node.status();
+    let _ = fs::remove_file(node.settings.directory.join("reserved"));
+    node.restart();
+    node.pass(HOUR);
+    assert_eq!(
+        (node.status().events, node.status().losses),
+        (before.events, before.losses)
+    );
+}

@@ -33,14 +33,22 @@ impl Writer {
             .ok_or_else(|| full("beyond --archive-keep-free"))?;
         let first_new = self.next_sequence;
         loop {
+            // Another program may have taken room that the archive counts on.
+            let available = self.available_bytes();
+            self.is_eviction_futile &= available == 0;
             let state = self.archive.state.lock();
-            if state.bytes() <= others_bytes {
+            let is_full = state.bytes() > others_bytes;
+            if !is_full && (available >= bytes + SEAL_BYTES || self.is_eviction_futile) {
                 return Ok(());
             }
             let (mut usage, evicted) = (state.usage(), state.saved.losses.evicted_until_ns());
             usage.add(group.tap_rule(), bytes);
             let is_cut = |group: Group| group.rule == POOL || evicted.contains_key(&group.day());
             let victim = usage.victim(group.tap_rule(), space.size_bytes, limit_bytes, is_cut);
+            // That costs only noise, so that the other program cannot erase the archive.
+            if !is_full && !victim.is_some_and(|victim| usage.is_noise(victim.tap_rule(), space.size_bytes)) {
+                return Ok(());
+            }
             let oldest = state
                 .segments
                 .values()
@@ -52,6 +60,7 @@ impl Writer {
             let may_move = oldest.file.sequence() < first_new;
             let heirs = may_move.then(|| Heirs::new(oldest.group, usage, limit_bytes, evicted));
             self.evict(&oldest, heirs, space)?;
+            self.is_eviction_futile = self.available_bytes() == 0;
         }
     }
 
