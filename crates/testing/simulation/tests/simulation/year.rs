@@ -334,11 +334,12 @@ fn every_rare_alert_lasts_exactly_its_retention_and_nothing_grows() {
     }));
     // The planted frames that the test keeps take 10 MiB.
     for (kind, slack) in [0, 0, 12 << 10, 0].into_iter().enumerate() {
+        // Two equal parts of the cycle of noise, each with a full disk.
         let [early, late] =
-            [31..140, 140..400].map(|days| usage[days].iter().map(|day| day[kind]).max().unwrap());
-        println!("usage {kind}: {early}, later {late}");
+            [31..190, 241..400].map(|days| usage[days].iter().map(|day| day[kind]).sum::<u64>() / 159);
+        println!("usage {kind}: on average {early}, and later {late}");
         assert!(
-            late <= early + early / 8 + slack,
+            late <= early + early / 16 + slack,
             "usage {kind} has grown from {early} to {late}"
         );
     }
