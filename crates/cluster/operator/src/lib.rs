@@ -16,6 +16,7 @@ pub mod context;
 pub mod controllers;
 pub mod dependents;
 pub mod error;
+mod job_list;
 pub mod leader_election;
 pub mod metrics;
 pub mod notifications;

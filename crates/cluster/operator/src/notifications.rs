@@ -151,7 +151,7 @@ impl Source for Cluster {
     }
 
     async fn captures(&self, is_wanted: &IsWanted<'_>) -> Result<Vec<Message>> {
-        // An empty answer would end the arrears of a receiver.
+        // An empty answer would drop the captures that a receiver has skipped.
         self.jobs.wait_until_ready().await?;
         let mut new = self.jobs.state();
         new.retain(|job| {

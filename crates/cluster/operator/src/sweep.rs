@@ -7,10 +7,10 @@
 
 use std::collections::{HashMap, HashSet};
 use std::future::Future;
+use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::time::Instant;
 
-use kube::api::ListParams;
 use kube::runtime::reflector::Store as Cache;
 use trawl_api::conditions::Reason;
 use trawl_artifact::keys::{manifest_key, uid_in};
@@ -20,6 +20,7 @@ use crate::audit::record::CaptureRef;
 use crate::cached_job::CachedJob;
 use crate::context::Context;
 use crate::error::{Error, Step};
+use crate::job_list;
 
 /// Objects and CaptureJobs per list request.
 const PAGE: usize = 500;
@@ -155,20 +156,14 @@ async fn list_capture_jobs(
     orphans: &HashMap<String, bool>,
 ) -> Result<HashMap<String, bool>, Error> {
     let mut all = HashMap::new();
-    let mut params = ListParams::default().limit(PAGE as u32);
-    loop {
-        let page = ctx.api::<CachedJob>().list(&params).await;
-        let page = page.step("list the CaptureJobs")?;
-        for job in page.iter().filter(|job| orphans.contains_key(job.capture_uid())) {
-            let may_have_objects = job.may_have_objects((ctx.now)(), &ctx.timing);
-            // Ignores jobs whose adoption failed, so that the capture stays unclaimed.
-            if may_have_objects || !job.adopts() {
-                *all.entry(job.capture_uid().to_owned()).or_default() |= may_have_objects;
-            }
+    job_list::for_each(ctx, |job| {
+        let may_have_objects = job.may_have_objects((ctx.now)(), &ctx.timing);
+        // Ignores jobs whose adoption failed, so that the capture stays unclaimed.
+        if orphans.contains_key(job.capture_uid()) && (may_have_objects || !job.adopts()) {
+            *all.entry(job.capture_uid().to_owned()).or_default() |= may_have_objects;
         }
-        match page.metadata.continue_.filter(|token| !token.is_empty()) {
-            Some(token) => params = params.continue_token(&token),
-            None => return Ok(all),
-        }
-    }
+        ControlFlow::Continue(())
+    })
+    .await?;
+    Ok(all)
 }

@@ -1,5 +1,6 @@
 //! Deletes CaptureJobs a month after their retention has ended. The ledger remains as their record.
 
+use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -8,15 +9,16 @@ use kube::ResourceExt;
 use kube::api::{DeleteParams, ListParams, PostParams, Preconditions};
 
 use crate::cached_job::CachedJob;
-use crate::config_map;
 use crate::context::Context;
 use crate::error::{Error, Step};
+use crate::{config_map, job_list};
 
 const KEPT_FOR: Duration = Duration::from_secs(30 * 86_400);
 /// Remembers the default of `retention.deleteExpiredJobs`, which the first start decides.
 const CONFIG_MAP: &str = "trawl-defaults";
 const ENTRY: &str = "deleteExpiredJobs";
-const PAGE: u32 = 500;
+/// So many names are held at a time.
+const MAX_DUE: usize = 10_000;
 const RETRY_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Deletes at the interval of the sweep until `stop` resolves.
@@ -72,33 +74,41 @@ async fn default_of_installation(ctx: &Context) -> Result<bool, Error> {
 
 /// One after the other, because each deletion is written to the ledger. A refusal spares only its own CaptureJob.
 async fn delete_due(ctx: &Context) -> Result<(), Error> {
-    let (api, mut params, mut result) = (ctx.api::<CachedJob>(), ListParams::default().limit(PAGE), Ok(()));
     loop {
-        let page = api.list(&params).await.step("list the CaptureJobs")?;
-        let (now, clock) = super::expiry_time(ctx).await?;
-        let is_due = |job: &&CachedJob| {
-            let kept = |expiry: jiff::Timestamp| KEPT_FOR.saturating_add(clock.skipped_since(expiry.into()));
-            let due_at = job
-                .expiry()
-                .and_then(|expiry| expiry.checked_add(kept(expiry)).ok());
-            job.is_dormant(now, &ctx.timing) && due_at.is_some_and(|at| at <= now)
-        };
-        for job in page.items.iter().filter(is_due) {
+        let (due, mut result, mut has_deleted) = (list_due(ctx).await?, Ok(()), false);
+        let is_all = due.len() < MAX_DUE;
+        for (name, preconditions) in due {
+            let params = DeleteParams::default().preconditions(preconditions);
+            let deleted = ctx.api::<CachedJob>().delete(&name, &params).await;
+            has_deleted |= deleted.is_ok();
+            result = result.and(deleted.map(drop).step("delete a CaptureJob"));
+        }
+        if is_all || !has_deleted {
+            return result;
+        }
+    }
+}
+
+async fn list_due(ctx: &Context) -> Result<Vec<(String, Preconditions)>, Error> {
+    let ((now, clock), mut due) = (super::expiry_time(ctx).await?, Vec::new());
+    let kept = |expiry: jiff::Timestamp| KEPT_FOR.saturating_add(clock.skipped_since(expiry.into()));
+    job_list::for_each(ctx, |job| {
+        let due_at = job
+            .expiry()
+            .and_then(|expiry| expiry.checked_add(kept(expiry)).ok());
+        if job.is_dormant(now, &ctx.timing) && due_at.is_some_and(|at| at <= now) {
             let preconditions = Preconditions {
                 uid: job.uid(),
                 resource_version: job.resource_version(),
             };
-            let deleted = api
-                .delete(
-                    &job.name_any(),
-                    &DeleteParams::default().preconditions(preconditions),
-                )
-                .await;
-            result = result.and(deleted.map(drop).step("delete a CaptureJob"));
+            due.push((job.name_any(), preconditions));
         }
-        match page.metadata.continue_.filter(|token| !token.is_empty()) {
-            Some(token) => params = params.continue_token(&token),
-            None => return result,
+        if due.len() < MAX_DUE {
+            ControlFlow::Continue(())
+        } else {
+            ControlFlow::Break(())
         }
-    }
+    })
+    .await?;
+    Ok(due)
 }
