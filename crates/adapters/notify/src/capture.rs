@@ -95,7 +95,11 @@ fn judge(status: &CaptureJobStatus) -> (CaptureResult, &str, &str) {
         return (Failed, failure.reason.as_str(), &failure.message);
     }
     if status.phase == Some(JobPhase::Failed) {
-        return (Failed, "CaptureFailed", "the capture failed before its end");
+        return (
+            Failed,
+            "CaptureFailed",
+            "the capture ended early, as it does on a full disk; the log has the cause",
+        );
     }
     let condition = |type_| find(&status.conditions, type_);
     let warning = status

@@ -24,12 +24,12 @@ pub struct TapCoverage {
 
 /// The two kinds of outages.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Trouble {
+pub(crate) enum OutageKind {
     Blind,
     NotStoring,
 }
 
-impl Trouble {
+impl OutageKind {
     fn is_shown_by(self, problem: &Problem, tap: &TapCoverage) -> bool {
         match self {
             Self::Blind => problem.severity() == Severity::Blind,
@@ -100,30 +100,30 @@ impl Outages {
     /// Returns the messages about the changes that have lasted for `delay`.
     pub fn update(
         &mut self,
-        trouble: Trouble,
+        outage_kind: OutageKind,
         taps: &[TapCoverage],
         delay: SignedDuration,
         now: Timestamp,
     ) -> Vec<Message> {
         let (mut earlier, mut messages) = (std::mem::take(&mut self.0), Vec::new());
-        let [_, recovery, removal] = trouble.messages();
+        let [_, recovery, removal] = outage_kind.messages();
         for tap in taps {
             let mut blind = tap
                 .problems
                 .iter()
-                .filter(|problem| trouble.is_shown_by(problem, tap));
+                .filter(|problem| outage_kind.is_shown_by(problem, tap));
             let nodes = BTreeSet::from_iter(blind.clone().map(node_of));
             let count = nodes.iter().filter(|node| !node.is_empty()).count().max(1);
             let current = blind
                 .next()
-                .map(|problem| start(trouble, tap, problem, count, now));
+                .map(|problem| start(outage_kind, tap, problem, count, now));
             let Some(mut outage) = earlier
                 .remove(&tap.name)
                 .or_else(|| current.clone().map(Outage::new))
             else {
                 continue;
             };
-            let is_due = outage.update_nodes(trouble, tap, &nodes, delay, now);
+            let is_due = outage.update_nodes(outage_kind, tap, &nodes, delay, now);
             if outage.nodes.is_empty() {
                 messages.extend(outage.end(recovery, now - delay));
                 continue;
@@ -175,13 +175,19 @@ fn may_be_blind(tap: &TapCoverage, node: &str) -> bool {
     })
 }
 
-fn start(trouble: Trouble, tap: &TapCoverage, problem: &Problem, nodes: usize, now: Timestamp) -> Message {
+fn start(
+    outage_kind: OutageKind,
+    tap: &TapCoverage,
+    problem: &Problem,
+    nodes: usize,
+    now: Timestamp,
+) -> Message {
     let extent = match (nodes, &problem.node) {
         (1, None) => String::new(),
         (1, Some(node)) => format!(" on {node}"),
         _ => format!(" on {nodes} nodes"),
     };
-    let [(kind, words), ..] = trouble.messages();
+    let [(kind, words), ..] = outage_kind.messages();
     Message {
         id: format!("{}/{now}", tap.name),
         kind,
@@ -207,7 +213,7 @@ impl Outage {
     /// Adds the `blind` nodes, and removes the recovered ones. Returns whether one is due to be announced.
     fn update_nodes(
         &mut self,
-        trouble: Trouble,
+        outage_kind: OutageKind,
         tap: &TapCoverage,
         blind: &BTreeSet<&str>,
         delay: SignedDuration,
@@ -220,9 +226,9 @@ impl Outage {
         }
         let mut is_due = false;
         self.nodes.retain(|name, node| {
-            let may_last = match trouble {
-                Trouble::Blind => may_be_blind(tap, name),
-                Trouble::NotStoring => node.is_announced && is_blind(tap, name),
+            let may_last = match outage_kind {
+                OutageKind::Blind => may_be_blind(tap, name),
+                OutageKind::NotStoring => node.is_announced && is_blind(tap, name),
             };
             if !blind.contains(name.as_str()) && !may_last {
                 return !has_lasted(&mut node.clear_since);
@@ -279,10 +285,10 @@ mod tests {
 
     /// Each step lasts 30 s, and has one problem for each node. The tap is deleted after the last.
     fn summaries(steps: &[&[Kind]]) -> Vec<String> {
-        summaries_of(Trouble::Blind, steps)
+        summaries_of(OutageKind::Blind, steps)
     }
 
-    fn summaries_of(trouble: Trouble, steps: &[&[Kind]]) -> Vec<String> {
+    fn summaries_of(outage_kind: OutageKind, steps: &[&[Kind]]) -> Vec<String> {
         let (mut outages, mut messages) = (Outages::default(), Vec::new());
         for step in 0..=steps.len() {
             let problem = |(node, kind): (usize, &Kind)| Problem {
@@ -300,7 +306,7 @@ mod tests {
                 command: String::new(),
             });
             let now = Timestamp::from_second(30 * step as i64).unwrap();
-            messages.extend(outages.update(trouble, tap.as_slice(), SignedDuration::from_mins(1), now));
+            messages.extend(outages.update(outage_kind, tap.as_slice(), SignedDuration::from_mins(1), now));
         }
         messages
             .into_iter()
@@ -329,8 +335,8 @@ mod tests {
                 format!("may fail to store packets on n0: {kind}"),
                 "no longer reports failures to store".into(),
             ];
-            assert_eq!(summaries_of(Trouble::NotStoring, &steps), expected);
-            assert!(summaries_of(Trouble::NotStoring, &steps[2..6]).is_empty());
+            assert_eq!(summaries_of(OutageKind::NotStoring, &steps), expected);
+            assert!(summaries_of(OutageKind::NotStoring, &steps[2..6]).is_empty());
         }
     }
 

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use trawl_config::notifications::{NotificationReceiver, Notifications};
 
 use crate::message::{Message, line};
-use crate::outages::{Outages, TapCoverage, Trouble};
+use crate::outages::{OutageKind, Outages, TapCoverage};
 
 /// The ConfigMap in which the operator stores the state, under the key [`STATE_FILE`].
 pub const CONFIG_MAP: &str = "trawl-notification-state";
@@ -71,12 +71,12 @@ struct ReceiverState {
     dropped: u64,
     last_drop: Option<Timestamp>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    arrears: Option<Arrears>,
+    skipped: Option<SkippedCaptures>,
 }
 
 /// The captures that were handled while a receiver had too many messages waiting.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-struct Arrears {
+struct SkippedCaptures {
     /// They follow the capture with this end and ID.
     after: (Timestamp, String),
     count: u64,
@@ -128,59 +128,60 @@ impl State {
 
     /// Whether a receiver is behind, and has room for more.
     pub fn can_catch_up(&self, name: &str) -> bool {
-        self.arrears(name).is_some() && self.waiting(name).count() <= MAX_PER_RECEIVER / 2
+        self.skipped(name).is_some() && self.waiting(name).count() <= MAX_PER_RECEIVER / 2
     }
 
     /// Whether a capture was handled without this receiver.
     pub fn is_owed(&self, name: &str, id: &str, ended: Timestamp) -> bool {
-        self.arrears(name)
-            .is_some_and(|arrears| arrears.includes(id, ended))
+        self.skipped(name)
+            .is_some_and(|skipped| skipped.includes(id, ended))
             && !self.is_new(id, ended)
     }
 
-    fn arrears(&self, name: &str) -> Option<&Arrears> {
-        self.receivers.get(name)?.arrears.as_ref()
+    fn skipped(&self, name: &str) -> Option<&SkippedCaptures> {
+        self.receivers.get(name)?.skipped.as_ref()
     }
 
     /// Queues the first captures that are owed to a receiver. With none, those that their source no longer has are dropped.
     pub fn catch_up(&mut self, receiver: &NotificationReceiver, owed: Vec<Message>, now: Timestamp) {
         let room = MAX_PER_RECEIVER.saturating_sub(self.waiting(&receiver.name).count());
-        let Some(mut arrears) = self
+        let Some(mut skipped) = self
             .receivers
             .get_mut(&receiver.name)
-            .and_then(|own| own.arrears.take())
+            .and_then(|own| own.skipped.take())
         else {
             return;
         };
         if owed.is_empty() {
-            return self.count_drops(&receiver.name, "", arrears.count, now);
+            return self.count_drops(&receiver.name, "", skipped.count, now);
         }
         for message in owed.into_iter().take(room) {
-            arrears.after = (message.time, message.id.clone());
+            skipped.after = (message.time, message.id.clone());
             if receiver.topics.contains(&message.topic()) {
-                arrears.count = arrears.count.saturating_sub(1);
+                skipped.count = skipped.count.saturating_sub(1);
                 self.queue.push(QueuedMessage {
                     message,
                     receivers: [receiver.name.clone()].into(),
                 });
             }
         }
-        self.receivers.entry(receiver.name.clone()).or_default().arrears = Some(arrears);
+        self.receivers.entry(receiver.name.clone()).or_default().skipped = Some(skipped);
     }
 
     /// Notes a capture as owed if the receiver is behind or has no room. Returns whether it did.
     fn defers(&mut self, name: &str, message: &Message) -> bool {
-        let newest = self.seen.iter().map(|(id, ended)| (*ended, id)).max();
-        let after = newest
-            .filter(|_| self.waiting(name).count() >= MAX_PER_RECEIVER)
-            .map(|(ended, id)| (ended, id.clone()));
-        let arrears = &mut self.receivers.entry(name.into()).or_default().arrears;
-        *arrears = arrears.take().or(after.map(|after| Arrears { after, count: 0 }));
+        let falls_behind = self.skipped(name).is_none() && self.waiting(name).count() >= MAX_PER_RECEIVER;
+        let newest = falls_behind.then(|| self.seen.iter().map(|(id, ended)| (*ended, id)).max());
+        let after = newest.flatten().map(|(ended, id)| (ended, id.clone()));
+        let skipped = &mut self.receivers.entry(name.into()).or_default().skipped;
+        *skipped = skipped
+            .take()
+            .or(after.map(|after| SkippedCaptures { after, count: 0 }));
         // One that has become visible late is queued at once.
-        let owed = arrears
+        let owed = skipped
             .as_mut()
-            .filter(|arrears| arrears.includes(&message.id, message.time));
-        owed.map(|arrears| arrears.count += 1).is_some()
+            .filter(|skipped| skipped.includes(&message.id, message.time));
+        owed.map(|skipped| skipped.count += 1).is_some()
     }
 
     /// Queues a message, unless it was queued before. Add the oldest first.
@@ -203,11 +204,12 @@ impl State {
     /// Queues the starts and ends of outages. A tap that is not listed was deleted.
     pub fn update_taps(&mut self, taps: &[TapCoverage], config: &Notifications, now: Timestamp) {
         let delay = SignedDuration::from_secs(config.blind_seconds.into());
-        let blind = self.outages.update(Trouble::Blind, taps, delay, now);
+        let blind = self.outages.update(OutageKind::Blind, taps, delay, now);
         for message in
-            blind
-                .into_iter()
-                .chain(self.storage_outages.update(Trouble::NotStoring, taps, delay, now))
+            blind.into_iter().chain(
+                self.storage_outages
+                    .update(OutageKind::NotStoring, taps, delay, now),
+            )
         {
             let receivers = subscribers(&message, config);
             self.enqueue(message, receivers, now);
@@ -339,7 +341,7 @@ impl State {
         }
         for (name, receiver) in &self.receivers {
             if let Some(since) = receiver.failing_since {
-                let owed = receiver.arrears.as_ref().map_or(0, |arrears| arrears.count);
+                let owed = receiver.skipped.as_ref().map_or(0, |skipped| skipped.count);
                 let (cause, waiting) = (&receiver.last_error, self.waiting(name).count() as u64 + owed);
                 found.push(format!(
                     "{name} has been failing since {since:.0}, with {waiting} waiting: {cause}"
@@ -377,7 +379,7 @@ impl State {
     }
 }
 
-impl Arrears {
+impl SkippedCaptures {
     fn includes(&self, id: &str, ended: Timestamp) -> bool {
         (ended, id) > (self.after.0, self.after.1.as_str())
     }
