@@ -27,9 +27,6 @@ use crate::create_error::{CreateError, is_final};
 use crate::leader::{Term, reason};
 use crate::record;
 
-/// With so many undecided events, further ones wait in their source.
-const MAX_UNDECIDED: usize = 8192;
-
 /// Shared by the events of a batch. The last one tells the sender.
 type Acknowledgement = Option<Arc<oneshot::Sender<()>>>;
 
@@ -55,7 +52,7 @@ pub async fn run(term: &Term, mut batches: mpsc::Receiver<Batch>, mut updates: m
     };
     let (mut received, mut questions, mut is_busy) = (Vec::new(), FuturesUnordered::new(), false);
     loop {
-        let (mut next, has_room) = (None, decider.backlog.unseen() < MAX_UNDECIDED);
+        let (mut next, has_room) = (None, decider.backlog.has_room());
         // All events that have arrived are ranked before the next decision.
         tokio::select! {
             biased;

@@ -16,8 +16,8 @@ use crate::{Engine, Outcome, Policy};
 pub const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 /// More than a question takes that gets no answer.
 const ANSWER_TIME: Duration = Duration::from_secs(5);
-/// With so many events waiting, further ones are decided without an answer.
-const MAX_WAITING: usize = 16_384;
+/// With so many undecided events, further ones wait in their source.
+const MAX_UNDECIDED: usize = 20_000;
 /// Where a dropped packet ranks among alerts.
 const DROP_SEVERITY: u8 = 3;
 
@@ -93,9 +93,9 @@ impl<T, M> Backlog<T, M> {
         self.open.len()
     }
 
-    /// Those that have not been looked at yet.
-    pub fn unseen(&self) -> usize {
-        self.new.len()
+    /// Whether it takes further events.
+    pub fn has_room(&self) -> bool {
+        self.open.len() < MAX_UNDECIDED
     }
 
     pub fn push(&mut self, event: Box<Event>, context: T) {
@@ -178,9 +178,8 @@ impl<T, M> Backlog<T, M> {
             return Step::Finished(undecided);
         };
         // The capture that replaces an unconfirmed one gets its time too, but no third one does.
-        let patience = 2 * engine.history.join_wait.0 + ANSWER_TIME;
-        let may_wait = self.open.len() - self.new.len() <= MAX_WAITING
-            && undecided.waiting_since.is_none_or(|since| now < since + patience);
+        let max_wait = 2 * engine.history.join_wait.0 + ANSWER_TIME;
+        let may_wait = undecided.waiting_since.is_none_or(|since| now < since + max_wait);
         let waiting = if let Some(request) = engine
             .join_request(&undecided.event, &policy, now)
             .filter(|_| may_wait)

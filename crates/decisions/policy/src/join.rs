@@ -37,7 +37,7 @@ pub(super) struct Joins {
     asked_for: Option<u128>,
     paused: Option<Range<Timestamp>>,
     /// From the first of the answers that have confirmed nothing, until events no longer wait.
-    patience: Option<Range<Timestamp>>,
+    waited_for: Option<Range<Timestamp>>,
     /// The events that the file names.
     pub named: Vec<(RepeatKey, Timestamp)>,
 }
@@ -50,7 +50,7 @@ impl Joins {
     /// Whether a later answer may still cover the period, and is worth waiting for.
     pub fn is_awaited(&self, is_same_flow: bool, period: &Range<Timestamp>, now: Timestamp) -> bool {
         !self.rules_out(is_same_flow, period)
-            && self.patience.as_ref().is_some_and(|time| time.contains(&now))
+            && self.waited_for.as_ref().is_some_and(|time| time.contains(&now))
     }
 
     fn rules_out(&self, is_same_flow: bool, period: &Range<Timestamp>) -> bool {
@@ -101,10 +101,10 @@ impl Joins {
         self.asked_for = Some(event_id);
         self.confirmed[usize::from(request.is_same_flow)] = answer;
         if answer.is_none_or(|known| known.from <= request.from && known.until < request.until) {
-            let is_patient = self.patience.get_or_insert(now..now + wait).contains(&now);
-            self.paused = Some(now..now + if is_patient { BACKOFF } else { LONG_BACKOFF });
+            let is_waited_for = self.waited_for.get_or_insert(now..now + wait).contains(&now);
+            self.paused = Some(now..now + if is_waited_for { BACKOFF } else { LONG_BACKOFF });
         } else {
-            (self.paused, self.patience) = (None, None);
+            (self.paused, self.waited_for) = (None, None);
         }
         request.description.is_some() && self.covers(request.is_same_flow, &(request.from..request.until))
     }

@@ -25,7 +25,7 @@ use crate::suricata_monitor::SuricataMonitor;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// So many alerts wait for their decision, and as many again before the reader pauses: a minute of 1,000 alerts a second.
-pub const MAX_UNDECIDED: usize = 32_768;
+const MAX_READ_AHEAD: usize = 32_768;
 /// At shutdown: the time for the rest of the log, and then again for the receipts of the archive.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -55,7 +55,7 @@ impl AlertReader {
         reports: Reports,
     ) -> (Self, mpsc::Receiver<LogEntry>) {
         let policies = Vec::from_iter(policies.policies().iter().map(|policy| Policy::clone(policy)));
-        let ((stop, stopped), (entries, inbox)) = (oneshot::channel(), mpsc::channel(MAX_UNDECIDED));
+        let ((stop, stopped), (entries, inbox)) = (oneshot::channel(), mpsc::channel(MAX_READ_AHEAD));
         let (archiver, deliver) = Archiver::new(daemon, tap, log_outcomes);
         archiver.set_policies(&policies, None);
         let delivery = archiver.subscribe();

@@ -21,7 +21,7 @@ use trawl_policy::{Engine, Failure, Outcome, Policy, one_machine};
 use trawl_recorder::{Recorder, SigtermTime};
 use trawl_tail::Cursor;
 
-use crate::alert_reader::{LogEntry, MAX_UNDECIDED};
+use crate::alert_reader::LogEntry;
 use crate::captured::TapFacts;
 use crate::directory::{self, Directory};
 use crate::eve_log::CursorFile;
@@ -142,7 +142,7 @@ impl Captures {
         });
         let mut is_busy = false;
         loop {
-            let has_room = self.backlog.unseen() < MAX_UNDECIDED;
+            let has_room = self.backlog.has_room();
             // All alerts that have arrived are ranked before the next decision.
             tokio::select! {
                 biased;

@@ -84,6 +84,23 @@ fn stalled_daemon_gets_one_capture_for_a_scan_and_holds_up_no_other_alert() {
 }
 
 #[test]
+fn scan_that_fills_the_backlog_still_waits_for_its_one_capture() {
+    let mut decider = Decider::new();
+    let probe = alert(0, json!({}));
+    for number in 0.. {
+        if !decider.backlog.has_room() {
+            break;
+        }
+        let mut event = Box::new(probe.clone());
+        event.id += u128::from(number);
+        event.flow.as_mut().unwrap().source.port = Port::new(1000 + number).ok();
+        decider.backlog.push(event, number.into());
+    }
+    (1..3).for_each(|second| decider.run(second * 1000, false));
+    assert_eq!(decider.decided, [(0, "Created")]);
+}
+
+#[test]
 fn capture_that_is_never_confirmed_is_replaced_once_for_all_that_wait() {
     let mut decider = Decider::new();
     (0..8).for_each(|number| decider.push(number, json!({})));
