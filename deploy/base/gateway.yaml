@@ -61,6 +61,7 @@ spec:
             - {name: credentials, mountPath: /credentials, readOnly: true}
             - {name: tls, mountPath: /tls, readOnly: true}
             - {name: audit-tls, mountPath: /audit-tls, readOnly: true}
+            - {name: worker-access, mountPath: /worker, readOnly: true}
             - {name: api-access, mountPath: /var/run/secrets/kubernetes.io/serviceaccount, readOnly: true}
       volumes:
         - name: config
@@ -79,6 +80,13 @@ spec:
               - {key: ca.crt, path: ca.crt}
               - {key: tls.crt, path: tls.crt}
               - {key: tls.key, path: tls.key}
+        # For searches in the archives of the sensors. The operator writes the ConfigMap.
+        - name: worker-access
+          projected:
+            defaultMode: 0440
+            sources:
+              - serviceAccountToken: {path: token, audience: trawl-worker, expirationSeconds: 3600}
+              - configMap: {name: trawl-worker, optional: true}
         - name: api-access
           projected:
             defaultMode: 0440

@@ -85,7 +85,8 @@ spec:
       ports:
         - {protocol: TCP, port: 9444}
 ---
-# Sensors push alerts to the worker. The analyzers in their pods reach it too, but hold no token.
+# Sensors push alerts to the worker. The analyzers in their pods reach it too, but hold no token. The gateway searches the
+# sensors' archives through it.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
@@ -95,7 +96,9 @@ spec:
     matchLabels: {app.kubernetes.io/name: trawl-worker}
   policyTypes: [Ingress]
   ingress:
-    - from: [{podSelector: {matchLabels: {app.kubernetes.io/name: trawl-tap}}}]
+    - from:
+        - podSelector:
+            matchExpressions: [{key: app.kubernetes.io/name, operator: In, values: [trawl-tap, trawl-gateway]}]
       ports: [{protocol: TCP, port: 8443}]
 ---
 apiVersion: networking.k8s.io/v1
@@ -104,7 +107,7 @@ metadata:
   name: trawl-worker-client
 spec:
   podSelector:
-    matchLabels: {app.kubernetes.io/name: trawl-tap}
+    matchExpressions: [{key: app.kubernetes.io/name, operator: In, values: [trawl-tap, trawl-gateway]}]
   policyTypes: [Egress]
   egress:
     - to: [{podSelector: {matchLabels: {app.kubernetes.io/name: trawl-worker}}}]

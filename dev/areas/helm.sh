@@ -1,7 +1,7 @@
 # shellcheck shell=bash
 about="the chart's values, and the manual's commands on two fresh clusters, one of them with IPv6 only"
 tiers='due:40'
-budget=520 whole_budget=990
+budget=600 whole_budget=1070
 needs='root go helm'
 packages='@installation'
 libraries='release-tests'
@@ -13,7 +13,7 @@ area_helm() {
   run_step "helm: network values" "$DEV_DIR/tests/chart-network.sh" "$TRAWL_CHART"
   run_step "helm: search values" "$DEV_DIR/tests/chart-search.sh" "$TRAWL_CHART"
   run_step "helm: platform values" "$DEV_DIR/tests/chart-platform.sh" "$TRAWL_CHART"
-  run_step "helm: installation" "$DEV_DIR/tests/helm.sh" upgrades policy_and_troubleshooting key_and_address pods_and_notifications reinstallation
+  run_step "helm: installation" "$DEV_DIR/tests/helm.sh" upgrades ten_captures policy_and_troubleshooting key_and_address pods_and_notifications reinstallation
   [ -z "$SHORT" ] || return 0
   down_all
   area_helm_tunnel

@@ -167,8 +167,37 @@ policy_and_troubleshooting() {
   succeeds "an alert of low severity is archived, and encrypted" patiently 30 sends_and_archives
 
   troubleshooting
+  archive_outlives_the_engine
   succeeds "the policy and its captures are deleted" delete_policy
 }
+
+# An alert from the archive names no version of Suricata.
+archived_alerts() { trawlctl alerts --rule $HOME_RULE -o json | jq -r 'select(.source.version == null) | .id' | grep .; }
+describes() { trawlctl tap describe $TAP | grep "$1"; }
+archive_outlives_the_engine() {
+  succeeds "the tap says how far the engine reaches" patiently 60 describes 'the engine reaches .* back, and holds'
+  succeeds "doctor says the same of the captures" doctor_says 'the store reaches .* back, and holds'
+  kube scale deployment trawl-search --replicas=0 >/dev/null
+  kube wait pods -l app.kubernetes.io/name=trawl-search --for=delete --timeout=60s >/dev/null || true
+  succeeds "doctor names an engine that does not run" doctor_says 'no pod of trawl-search is ready'
+  find "$DATA_DIR/search" -mindepth 1 -delete
+  kube scale deployment trawl-search --replicas=1 >/dev/null
+  succeeds "an engine without the alerts starts" kube rollout status deployment/trawl-search --timeout=180s
+  succeeds "the archive still lists them" patiently 15 archived_alerts
+  succeeds "and one is exported by its ID" trawlctl capture create --for "$(archived_alerts | sed -n 1p)" --download archived.pcapng
+  succeeds "with packets from the archive" jq -e '.archive and .packetCount > 0' archived.pcapng.manifest.json
+}
+
+# On a node with two CPUs, the most captures that the sample policy starts must leave the engine its place.
+ten_captures() {
+  local engine=(kube get pods -l app.kubernetes.io/name=trawl-search -o name) before number
+  before=$("${engine[@]}")
+  for number in {1..10}; do trawlctl capture create "many-$number" --tap $TAP --duration 10m --filter 'port 1' >/dev/null; done
+  succeeds "ten captures run at once" kube wait capturejob/many-{1..10} --for=condition=CaptureStarted --timeout=120s
+  equal "and have not preempted the search engine" "$("${engine[@]}")" "$before"
+  kube delete capturejob/many-{1..10} --timeout=120s >/dev/null
+}
+
 sends_and_archives() { sends_and_alerts && kube get networktap $TAP -o json | jq -e '.status.targets[0].archive | debug | .events > 0 and .encrypted'; }
 delete_policy() { kube delete capturepolicies --all && kube delete capturejobs -l trawl.cloud/policy-uid --timeout=60s; }
 

@@ -126,8 +126,8 @@ impl Engine {
         let counts =
             counts.filter_map(|(receipt, count)| Some((receipt, count.min(*visible.get(&receipt)?))));
         Ok(Checked {
-            in_memory: false,
             rows: counts.collect(),
+            ..Checked::default()
         })
     }
 

@@ -12,6 +12,7 @@ mod ingest;
 mod logsql;
 pub mod outbox;
 pub mod search;
+mod usage;
 
 pub use args::EngineArgs;
 pub use engine::{Engine, EngineError};

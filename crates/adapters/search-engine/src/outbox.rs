@@ -25,7 +25,7 @@ use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
 use trawl_search::backlog::Backlog;
-use trawl_search::delivery::{BATCH_BYTES, Check, Checked, Receipt, Span};
+use trawl_search::delivery::{BATCH_BYTES, Check, Checked, Receipt, Span, Usage};
 use trawl_search::row::Head;
 use trawl_spool::Spool;
 
@@ -98,6 +98,8 @@ pub struct OutboxState {
     pub spool_bytes: u64,
     /// Why the last request failed.
     pub problem: Option<String>,
+    /// From the last check. `None` while requests fail.
+    pub usage: Option<Usage>,
 }
 
 /// What [`OutboxState`] is made from. Fields of the same name have the same meaning.
@@ -109,6 +111,7 @@ struct Progress {
     last_loss: Option<(Timestamp, Loss)>,
     spool_bytes: u64,
     problem: Option<String>,
+    usage: Option<Usage>,
     /// Rows that are in no batch yet.
     in_journals: u64,
     backlog: Backlog,
@@ -208,6 +211,7 @@ impl Outbox {
         let progress = self.progress.lock();
         OutboxState {
             has_engine: progress.has_engine,
+            usage: progress.usage.filter(|_| progress.problem.is_none()),
             stored: progress.stored,
             lost: progress.lost,
             last_loss: progress.last_loss,

@@ -141,12 +141,33 @@ impl<'a> Search<'a> {
         })
     }
 
-    async fn coverage(&self, filter: &Filter) -> Result<Coverage, EngineError> {
-        let oldest = format!(
-            "{{format={},observation_type!={}}} | stats min(_time) oldest",
+    /// A coverage with only the times of the oldest and the newest observations.
+    pub(crate) async fn stored_times(&self) -> Result<Coverage, EngineError> {
+        let query = format!(
+            "{{format={},observation_type!={}}} | stats by (tap.name) min(_time) oldest, max(_time) newest",
             logsql::quote(FORMAT),
             logsql::quote(row::BLIND)
         );
+        let rows = self.rows(&query).await?;
+        let oldest = rows.iter().filter_map(|row| {
+            Some((
+                text(row, "tap.name").to_owned(),
+                value::<Timestamp>(row, "oldest")?,
+            ))
+        });
+        Ok(Coverage {
+            stored_since: oldest.clone().map(|(_, time)| time).min(),
+            taps_stored_since: oldest.filter(|(tap, _)| !tap.is_empty()).collect(),
+            stored_until: rows.iter().filter_map(|row| value(row, "newest")).max(),
+            ..Coverage::default()
+        })
+    }
+
+    /// What the engine lacks of a search.
+    ///
+    /// # Errors
+    /// A query failed.
+    pub async fn coverage(&self, filter: &Filter) -> Result<Coverage, EngineError> {
         let second = |time: Option<Timestamp>, default| time.map_or(default, Timestamp::as_second).max(0);
         // The worker's gaps have no tap, and can concern any.
         let sensors = match logsql::sensors(filter) {
@@ -161,20 +182,19 @@ impl<'a> Search<'a> {
             second(filter.since, 0),
             second(filter.until, Timestamp::MAX.as_second()),
         );
-        let (oldest, gaps, blind, without_pod_names) = tokio::try_join!(
-            self.rows(&oldest),
+        let (times, gaps, blind, without_pod_names) = tokio::try_join!(
+            self.stored_times(),
             self.top(&gaps, MAX_GAPS, read_gap),
             self.blind_periods(filter, 0),
             self.unnamed(filter)
         )?;
         Ok(Coverage {
-            stored_since: oldest.first().and_then(|row| value(row, "oldest")),
             gaps: gaps.items,
-            unreadable: 0,
             blind_periods: blind.items,
             blind_periods_truncated: blind.truncated,
             without_pod_names,
             includes_eve_logs: filter.types.iter().any(|type_| type_.eve_log().is_some()),
+            ..times
         })
     }
 

@@ -1,14 +1,14 @@
 //! Divides a file system among the stores of a sensor.
 //!
 //! The stores belong to different programs, so the [`Plan`] tells each how much to leave free. The flow history gives way
-//! first, then new captures are cut or refused, and the archive goes on longest. It also holds room against other programs.
+//! first, and then new captures are cut or refused. The archive and the observations go on longest.
 #![forbid(unsafe_code)]
 
 mod reach;
 #[cfg(test)]
 mod tests;
 
-pub use reach::{WriteRate, expected_reach};
+pub use reach::{StoredCaptures, WriteRate, describe_expected_reach, expected_reach};
 
 const MIB: u64 = 1 << 20;
 const GIB: u64 = 1 << 30;
@@ -17,7 +17,7 @@ pub const MIN_CAPTURE_BYTES: u64 = MIB;
 pub const MIN_ARCHIVE_BYTES: u64 = 16 * MIB;
 /// Large captures leave room for so many of the smallest.
 const SMALL_CAPTURES: u64 = 128;
-/// The other stores leave the archive half of its size, up to this.
+/// The other stores leave the archive half of its size, and the observations their growth, each up to this.
 const MAX_GUARANTEED: u64 = 10 * GIB;
 /// The archive holds this much beyond its flows.
 const ARCHIVE_HEADROOM: u64 = 256 * MIB;
@@ -40,19 +40,27 @@ impl Space {
     }
 }
 
-/// What is set for the archive on a file system, and what it has.
+/// What the stores of a file system ask for.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Demand {
-    pub size_bytes: u64,
+    pub archive_bytes: u64,
     /// `None` unless a user has set it.
-    pub keep_free_bytes: Option<u64>,
+    pub archive_keep_free_bytes: Option<u64>,
     /// What a history on disk leaves free. 0 without one.
     pub history_keep_free_bytes: u64,
-    /// Its flows, and its empty file.
-    pub used_bytes: u64,
+    /// What the search engine leaves free, and what it will still add. Both are 0 without one.
+    pub observations_keep_free_bytes: u64,
+    pub observations_growth_bytes: u64,
+}
+
+/// What the archive has of its file system.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct ArchiveUsage {
+    pub flow_bytes: u64,
+    /// The size of its file `reserved`.
     pub reserved_bytes: u64,
-    /// What it has held of its last plans. To use that room again is no growth.
-    pub room_bytes: u64,
+    /// What it has held under its last plans. To use that much again is no growth.
+    pub held_bytes: u64,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -61,50 +69,64 @@ pub struct Plan {
     pub flow_history_keep_free_bytes: u64,
     /// Below this, new captures are refused.
     pub captures_keep_free_bytes: u64,
+    /// The other stores leave the archive so much.
+    pub archive_guaranteed_bytes: u64,
     /// Beyond this, the archive evicts.
     pub archive_limit_bytes: u64,
-    /// What its flows and its empty file take together.
-    pub archive_room_bytes: u64,
+    /// What its flows and its file `reserved` take together.
+    pub archive_held_bytes: u64,
 }
 
 #[must_use]
-pub fn plan(space: Space, archive: Demand) -> Plan {
-    let size = archive.size_bytes;
+pub fn plan(space: Space, demand: Demand, archive: ArchiveUsage) -> Plan {
+    let size = demand.archive_bytes;
     let guaranteed = (size / 2).clamp(MIN_ARCHIVE_BYTES, MAX_GUARANTEED).min(size);
-    let keep_free = archive
-        .keep_free_bytes
+    let keep_free = demand
+        .archive_keep_free_bytes
         .unwrap_or((space.total_bytes / 10).min(10 * GIB));
-    let guaranteed_keep_free = archive
-        .keep_free_bytes
+    let guaranteed_keep_free = demand
+        .archive_keep_free_bytes
         .unwrap_or(space.reserve_bytes().min(keep_free));
+    // An engine that is set to stop before the archive is meant to give way.
+    let growth = demand
+        .observations_growth_bytes
+        .min(MAX_GUARANTEED)
+        .min(space.total_bytes / 10);
+    let for_observations = match demand.observations_keep_free_bytes <= keep_free {
+        true => demand.observations_keep_free_bytes.saturating_add(growth),
+        false => 0,
+    };
+    let keep_free = keep_free.max(for_observations);
 
-    let available = (archive.used_bytes + archive.reserved_bytes).saturating_add(space.free_bytes);
+    let taken = archive.flow_bytes + archive.reserved_bytes;
+    let available = taken.saturating_add(space.free_bytes);
     let limit = (available.saturating_sub(keep_free))
         .max(available.saturating_sub(guaranteed_keep_free).min(guaranteed))
-        .max(archive.room_bytes)
-        .max(archive.used_bytes)
+        .max(archive.held_bytes)
+        .max(archive.flow_bytes)
         .min(size);
-    let room = (archive.used_bytes + ARCHIVE_HEADROOM)
-        .max(archive.room_bytes.min(guaranteed))
+    let held = (archive.flow_bytes + ARCHIVE_HEADROOM)
+        .max(archive.held_bytes.min(guaranteed))
         .min(limit);
 
     // A history fills its disk down to its own limit, so captures get half of what lies between the two.
-    let beside_history = match archive.history_keep_free_bytes > guaranteed_keep_free {
-        true => archive.history_keep_free_bytes.midpoint(guaranteed_keep_free),
+    let beside_history = match demand.history_keep_free_bytes > guaranteed_keep_free {
+        true => demand.history_keep_free_bytes.midpoint(guaranteed_keep_free),
         false => u64::MAX,
     };
-    let for_captures = |room: u64| {
-        let for_archive = guaranteed_keep_free.saturating_add(guaranteed.saturating_sub(room));
-        for_archive.min(beside_history).max(space.reserve_bytes())
+    let for_captures = |taken: u64| {
+        let for_others = guaranteed_keep_free
+            .max(for_observations)
+            .saturating_add(guaranteed.saturating_sub(taken));
+        for_others.min(beside_history).max(space.reserve_bytes())
     };
-    let others = keep_free
-        .max(archive.history_keep_free_bytes)
-        .max(for_captures(0));
+    let others = keep_free.max(demand.history_keep_free_bytes).max(for_captures(0));
     Plan {
         flow_history_keep_free_bytes: others.saturating_add((space.total_bytes / 20).min(2 * GIB)),
-        captures_keep_free_bytes: for_captures(archive.used_bytes + archive.reserved_bytes),
+        captures_keep_free_bytes: for_captures(taken),
+        archive_guaranteed_bytes: guaranteed,
         archive_limit_bytes: limit,
-        archive_room_bytes: room,
+        archive_held_bytes: held,
     }
 }
 

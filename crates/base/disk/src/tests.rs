@@ -14,7 +14,7 @@ fn space(total_bytes: u64, free_bytes: u64) -> Space {
 
 fn by_default(total_bytes: u64) -> Demand {
     Demand {
-        size_bytes: (total_bytes / 10).max(MIN_ARCHIVE_BYTES),
+        archive_bytes: (total_bytes / 10).max(MIN_ARCHIVE_BYTES),
         ..Demand::default()
     }
 }
@@ -22,18 +22,21 @@ fn by_default(total_bytes: u64) -> Demand {
 #[test]
 fn captures_that_take_all_they_may_leave_the_archive_its_guaranteed_room() {
     for total in &SIZES[1..] {
-        for keep_free_bytes in [None, Some(0), Some(total / 100 * 17)] {
-            let mut archive = Demand {
-                keep_free_bytes,
+        for archive_keep_free_bytes in [None, Some(0), Some(total / 100 * 17)] {
+            let demand = Demand {
+                archive_keep_free_bytes,
                 ..by_default(*total)
             };
-            let first = plan(space(*total, *total), archive);
-            (archive.reserved_bytes, archive.room_bytes) =
-                (first.archive_room_bytes, first.archive_room_bytes);
-            let left = plan(space(*total, total - archive.reserved_bytes), archive).captures_keep_free_bytes;
-            let full = plan(space(*total, left), archive);
+            let held_bytes = plan(space(*total, *total), demand, ArchiveUsage::default()).archive_held_bytes;
+            let archive = ArchiveUsage {
+                flow_bytes: 0,
+                reserved_bytes: held_bytes,
+                held_bytes,
+            };
+            let left = plan(space(*total, total - held_bytes), demand, archive).captures_keep_free_bytes;
+            let full = plan(space(*total, left), demand, archive);
             assert!(
-                full.archive_limit_bytes >= (archive.size_bytes / 2).min(10 * GIB),
+                full.archive_limit_bytes >= (demand.archive_bytes / 2).min(10 * GIB),
                 "{total} {full:?}"
             );
             assert!(full.flow_history_keep_free_bytes > full.captures_keep_free_bytes);
@@ -43,17 +46,13 @@ fn captures_that_take_all_they_may_leave_the_archive_its_guaranteed_room() {
 
 #[test]
 fn only_the_guaranteed_part_of_the_archive_passes_the_default_limit() {
-    let limit = |free, keep_free_bytes| {
-        plan(
-            space(256 * GIB, free * GIB),
-            Demand {
-                size_bytes: 24 * GIB,
-                keep_free_bytes,
-                ..Demand::default()
-            },
-        )
-        .archive_limit_bytes
-            / GIB
+    let limit = |free, archive_keep_free_bytes| {
+        let demand = Demand {
+            archive_bytes: 24 * GIB,
+            archive_keep_free_bytes,
+            ..Demand::default()
+        };
+        plan(space(256 * GIB, free * GIB), demand, ArchiveUsage::default()).archive_limit_bytes / GIB
     };
     assert_eq!(
         [100, 30, 15, 9, 1].map(|free| limit(free, None)),
@@ -64,30 +63,53 @@ fn only_the_guaranteed_part_of_the_archive_passes_the_default_limit() {
 
 #[test]
 fn archive_keeps_its_room_on_a_full_disk_and_its_guarantee_when_flows_expire() {
-    let room = |used: u64, room: u64| {
-        let archive = Demand {
-            used_bytes: used * GIB,
-            room_bytes: room * GIB,
-            ..by_default(240 * GIB)
+    let held = |flows: u64, held: u64| {
+        let archive = ArchiveUsage {
+            flow_bytes: flows * GIB,
+            reserved_bytes: 0,
+            held_bytes: held * GIB,
         };
-        plan(space(240 * GIB, 0), archive).archive_room_bytes
+        plan(space(240 * GIB, 0), by_default(240 * GIB), archive).archive_held_bytes
     };
-    assert_eq!(room(20, 20), 20 * GIB);
-    assert_eq!(room(15, 20), 15 * GIB + ARCHIVE_HEADROOM);
-    assert_eq!([room(0, 20), room(0, 3)], [10 * GIB, 3 * GIB]);
+    assert_eq!(held(20, 20), 20 * GIB);
+    assert_eq!(held(15, 20), 15 * GIB + ARCHIVE_HEADROOM);
+    assert_eq!([held(0, 20), held(0, 3)], [10 * GIB, 3 * GIB]);
 }
 
 #[test]
 fn captures_have_room_beside_a_full_history() {
-    let archive = Demand {
-        keep_free_bytes: Some(17 * GIB),
+    let demand = Demand {
+        archive_keep_free_bytes: Some(17 * GIB),
         history_keep_free_bytes: 20 * GIB,
         ..by_default(100 * GIB)
     };
-    assert_eq!(
-        plan(space(100 * GIB, 20 * GIB), archive).captures_keep_free_bytes,
-        37 * GIB / 2
-    );
+    let plan = plan(space(100 * GIB, 20 * GIB), demand, ArchiveUsage::default());
+    assert_eq!(plan.captures_keep_free_bytes, 37 * GIB / 2);
+}
+
+#[test]
+fn observations_get_their_growth_from_all_but_the_guaranteed_room() {
+    // What the flow history and captures leave free, and the archive's limit with 52 GiB free.
+    let gibibytes = |keep_free: u64, growth: u64| {
+        let demand = Demand {
+            archive_keep_free_bytes: Some(34 * GIB),
+            observations_keep_free_bytes: keep_free * GIB,
+            observations_growth_bytes: growth * GIB,
+            ..by_default(200 * GIB)
+        };
+        let plan = plan(space(200 * GIB, 52 * GIB), demand, ArchiveUsage::default());
+        [
+            plan.flow_history_keep_free_bytes,
+            plan.captures_keep_free_bytes,
+            plan.archive_limit_bytes,
+        ]
+        .map(|bytes| bytes / GIB)
+    };
+    assert_eq!(gibibytes(0, 0), [46, 44, 18]);
+    assert_eq!(gibibytes(33, 6), [51, 49, 13]);
+    assert_eq!(gibibytes(33, 500), [55, 53, 10]);
+    assert_eq!(gibibytes(10, 6), gibibytes(0, 0), "it has room below the others");
+    assert_eq!(gibibytes(40, 6), gibibytes(0, 0), "it is set to stop first");
 }
 
 #[test]

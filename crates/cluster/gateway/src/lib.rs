@@ -18,6 +18,7 @@ pub mod request;
 pub mod request_id;
 pub mod run;
 pub mod search;
+mod sources;
 pub mod tickets;
 
 pub use trawl_serve::tls;

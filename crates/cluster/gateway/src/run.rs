@@ -67,6 +67,8 @@ pub enum RunError {
     },
 }
 
+/// Where the Deployment mounts its access to the worker.
+const WORKER_DIR: &str = "/worker";
 const CONNECTIONS: Limits = Limits {
     total: 1024,
     per_source: 128,
@@ -114,8 +116,9 @@ pub async fn run(options: Options) -> Result<(), RunError> {
         store_profile: installation.store.profile,
         keys: TrustedKeys::parse(&installation.signing.public_keys)?,
     };
-    let app =
-        App::new(services, installation.namespace, trust, measured).with_engine(Engine::new(&options.search));
+    let app = App::new(services, installation.namespace, trust, measured)
+        .with_engine(Engine::new(&options.search))
+        .with_worker(Some(PathBuf::from(WORKER_DIR)).filter(|directory| directory.exists()));
     let mut signals = ShutdownSignals::new()?;
     serve(
         app,

@@ -1,4 +1,4 @@
-//! Finds the sensor or capture that a token belongs to, by TokenReview.
+//! Finds the sensor, capture or gateway that a token belongs to, by TokenReview.
 
 use std::collections::{HashMap, HashSet};
 use std::net::IpAddr;
@@ -23,6 +23,7 @@ const MAX_REVIEWS: usize = 4;
 const MAX_TOKEN_BYTES: usize = 8192;
 /// The API server sets it for a token that is bound to a pod.
 const NODE_CLAIM: &str = "authentication.kubernetes.io/node-name";
+const GATEWAY_ACCOUNT: &str = "trawl-gateway";
 const NO_TAP: Refusal = Refusal::Forbidden("the token does not belong to the ServiceAccount of a NetworkTap");
 
 /// An authenticated sensor.
@@ -37,6 +38,8 @@ pub(crate) enum Caller {
     Sensor(SensorIdentity),
     /// May only ask for pods.
     Capture,
+    /// May only search archives.
+    Gateway,
 }
 
 pub struct Authenticator {
@@ -78,7 +81,7 @@ impl Authenticator {
     pub(crate) async fn authenticate(&self, peer: IpAddr, token: &str) -> Result<SensorIdentity, Refusal> {
         match self.caller(peer, token).await? {
             Caller::Sensor(sensor) => Ok(sensor),
-            Caller::Capture => Err(NO_TAP),
+            Caller::Capture | Caller::Gateway => Err(NO_TAP),
         }
     }
 
@@ -142,6 +145,9 @@ impl Authenticator {
             .as_ref()
             .and_then(|name| name.strip_prefix(&prefix))
             .ok_or(NO_TAP)?;
+        if account == GATEWAY_ACCOUNT {
+            return Ok(Caller::Gateway);
+        }
         if account.starts_with(&capture_objects_name("")) {
             return Ok(Caller::Capture);
         }

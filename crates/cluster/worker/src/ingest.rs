@@ -1,5 +1,7 @@
 //! The endpoints for sensors: alerts, which are acknowledged once they are decided, orders, reports, observations and pods.
+//! The gateway has one, by which it searches their archives.
 
+mod archives;
 mod observations;
 
 use std::net::SocketAddr;
@@ -19,10 +21,11 @@ use trawl_lifecycle::tap::relay::{self, Report, Stored};
 use trawl_pods::sync;
 use trawl_policy::orders::{self, NumberedOrder, Poll};
 use trawl_policy::sources::Source;
+use trawl_search::archives::{ANSWER_PATH, SEARCH_PATH};
 use trawl_search::delivery;
 
 use crate::archive_orders::Recipient;
-use crate::authenticate::{Authenticator, SensorIdentity};
+use crate::authenticate::{Authenticator, Caller, SensorIdentity};
 use crate::decisions::{Batch, submit};
 use crate::{PodWatch, Refusal, Worker, batch};
 
@@ -38,6 +41,7 @@ struct Ingest {
     pods: Option<PodWatch>,
     permits: Semaphore,
     engine_permits: Semaphore,
+    answer_permits: Semaphore,
 }
 
 pub fn router(authenticator: Authenticator, worker: Arc<Worker>, pods: Option<PodWatch>) -> Router {
@@ -47,6 +51,7 @@ pub fn router(authenticator: Authenticator, worker: Arc<Worker>, pods: Option<Po
         pods,
         permits: Semaphore::new(MAX_BATCHES),
         engine_permits: Semaphore::new(observations::MAX_REQUESTS),
+        answer_permits: Semaphore::new(archives::MAX_ANSWERS),
     };
     Router::new()
         .route(push::PATH, post(receive_alerts))
@@ -54,6 +59,8 @@ pub fn router(authenticator: Authenticator, worker: Arc<Worker>, pods: Option<Po
         .route(relay::PATH, post(receive_report))
         .route(delivery::INSERT_PATH, post(observations::insert))
         .route(delivery::CHECK_PATH, post(observations::check))
+        .route(SEARCH_PATH, post(archives::search))
+        .route(ANSWER_PATH, post(archives::answer))
         .route(sync::PATH, post(send_pods))
         .with_state(Arc::new(ingest))
 }
@@ -87,7 +94,8 @@ async fn send_orders(
     body: Body,
 ) -> Result<Json<Vec<NumberedOrder>>, Refusal> {
     let (sensor, batches) = ingest.authenticate(peer, &headers).await?;
-    let poll: Poll = serde_json::from_slice(&read(body, MAX_POLL_BYTES).await?).map_err(|_| Refusal::Poll)?;
+    let mut poll: Poll =
+        serde_json::from_slice(&read(body, MAX_POLL_BYTES).await?).map_err(|_| Refusal::Poll)?;
     let (worker, tap_uid) = (&ingest.worker, sensor.tap.uid.as_str());
     let gap = worker
         .state
@@ -98,7 +106,7 @@ async fn send_orders(
         worker.report_gap(Source::Sensors(tap_uid.into()), gap);
     }
     worker.orders.add_poll(&sensor, &poll);
-    for report in poll.drills {
+    for report in std::mem::take(&mut poll.drills) {
         worker.report_drill_sample(&sensor, report);
     }
     let recipient = Recipient {
@@ -109,7 +117,7 @@ async fn send_orders(
     tokio::select! {
         // Reservations go first.
         biased;
-        orders = tokio::time::timeout(worker.timing.poll_time, worker.orders.next(&sensor, poll.after)) => Ok(Json(orders.unwrap_or_default())),
+        orders = tokio::time::timeout(worker.timing.poll_time, worker.orders.next(&sensor, &poll)) => Ok(Json(orders.unwrap_or_default())),
         orders = archive_orders => Ok(Json(orders)),
         () = batches.closed() => Err(Refusal::NotLeading),
     }
@@ -142,10 +150,13 @@ async fn send_pods(
     body: Body,
 ) -> Result<Json<sync::Update>, Refusal> {
     let pods = ingest.pods.as_ref().ok_or(Refusal::NoPodNames)?;
-    ingest
+    if let Caller::Gateway = ingest
         .authenticator
         .caller(peer.ip(), bearer_token(&headers)?)
-        .await?;
+        .await?
+    {
+        return Err(Refusal::Forbidden("the gateway may only search archives"));
+    }
     let cursor = serde_json::from_slice(&read(body, MAX_POLL_BYTES).await?).map_err(|_| Refusal::Cursor)?;
     Ok(Json(pods.changes(cursor).await))
 }

@@ -1,15 +1,27 @@
 //! The orders that wait for sensors. Each stays for a while, so that a lost answer loses none.
 
-use std::collections::{HashSet, VecDeque};
-use std::time::Duration;
+use std::collections::{HashMap, VecDeque};
+use std::time::{Duration, Instant};
 
 use jiff::Timestamp;
 use parking_lot::Mutex;
 use tokio::sync::{oneshot, watch};
 
 use trawl_policy::orders::{Coverage, JoinRequest, NumberedOrder, Order, Poll};
+use trawl_search::answer::Records;
+use trawl_search::archives::ArchiveQuery;
 
 use crate::authenticate::SensorIdentity;
+
+/// So long a sensor that misses a join is remembered, if it never polls again.
+const SILENCE_KEPT_FOR: Duration = Duration::from_secs(3600);
+
+/// Takes the answer to an order.
+enum Reply {
+    Join(oneshot::Sender<Option<Coverage>>),
+    /// `None` from a sensor that is too old for searches.
+    Search(oneshot::Sender<Option<Records>>),
+}
 
 struct Entry {
     /// Microseconds since the epoch, so that the numbers of the next leader are higher.
@@ -17,8 +29,7 @@ struct Entry {
     tap_uid: String,
     node: String,
     order: Order,
-    /// Takes the answer to a join.
-    reply: Option<oneshot::Sender<Option<Coverage>>>,
+    reply: Option<Reply>,
 }
 
 impl Entry {
@@ -26,9 +37,26 @@ impl Entry {
         self.tap_uid == sensor.tap.uid.as_str() && self.node == sensor.node
     }
 
-    /// A join is not sent once its event is decided.
+    /// A question is not sent once nobody waits for its answer.
     fn is_open(&self) -> bool {
-        !matches!(self.order, Order::Join(_)) || self.reply.as_ref().is_some_and(|reply| !reply.is_closed())
+        match &self.reply {
+            Some(Reply::Join(reply)) => !reply.is_closed(),
+            Some(Reply::Search(reply)) => !reply.is_closed(),
+            None => !matches!(self.order, Order::Join(_) | Order::SearchArchive(_)),
+        }
+    }
+
+    /// Passes on the answer that a poll of its sensor has, or that the sensor is too old to give one.
+    fn answer(&mut self, poll: &Poll) {
+        let coverage = poll.joins.as_ref().map_or(Some(None), |answers| {
+            let own = answers.iter().find(|(number, _)| *number == self.number);
+            own.map(|(_, answer)| *answer)
+        });
+        match (self.reply.take(), coverage) {
+            (Some(Reply::Join(reply)), Some(coverage)) => drop(reply.send(coverage)),
+            (Some(Reply::Search(reply)), _) if !poll.searches_archive => drop(reply.send(None)),
+            (unanswered, _) => self.reply = unanswered,
+        }
     }
 }
 
@@ -37,7 +65,7 @@ pub struct Orders {
     lifetime: Duration,
     /// Tap UID and node of the sensors that are too old for joins, or have missed one since their last poll. A
     /// sensor that has not polled yet is asked, because its backlog of alerts may reach a new leader first.
-    silent: Mutex<HashSet<(String, String)>>,
+    silent: Mutex<HashMap<(String, String), Instant>>,
 }
 
 fn number_at(time: Timestamp) -> u64 {
@@ -69,8 +97,8 @@ impl Orders {
         let (reply, answer) = oneshot::channel();
         {
             let silent = self.silent.lock();
-            (!silent.contains(&sensor))
-                .then(|| self.push(tap_uid, node, Order::Join(request), Some(reply)))?;
+            (!silent.contains_key(&sensor))
+                .then(|| self.push(tap_uid, node, Order::Join(request), Some(Reply::Join(reply))))?;
         }
         let answer = tokio::time::timeout(timeout, answer).await;
         if answer.is_err() {
@@ -78,47 +106,62 @@ impl Orders {
                 node,
                 "a sensor has not said in time whether a capture covers an event"
             );
-            self.silent.lock().insert(sensor);
+            self.add_silent(sensor);
         }
         answer.ok()?.ok()?
+    }
+
+    fn add_silent(&self, sensor: (String, String)) {
+        let mut silent = self.silent.lock();
+        silent.retain(|_, since| since.elapsed() < SILENCE_KEPT_FOR);
+        silent.insert(sensor, Instant::now());
+    }
+
+    /// Has a sensor search its archive. The error says why there is no answer.
+    pub async fn search(
+        &self,
+        tap_uid: &str,
+        node: &str,
+        query: &ArchiveQuery,
+    ) -> Result<Records, &'static str> {
+        let (reply, answer) = oneshot::channel();
+        let order = Order::SearchArchive(Box::new(query.clone()));
+        self.push(tap_uid, node, order, Some(Reply::Search(reply)));
+        match tokio::time::timeout(self.lifetime, answer).await {
+            Ok(Ok(records)) => records.ok_or("its sensor is too old for searches"),
+            _ => Err("its sensor has not answered in time"),
+        }
+    }
+
+    /// Passes on what a sensor has found for one of its own orders.
+    pub fn add_found(&self, sensor: &SensorIdentity, number: u64, records: Records) {
+        self.entries.send_if_modified(|entries| {
+            let own = entries
+                .iter_mut()
+                .find(|entry| entry.number == number && entry.is_for(sensor));
+            let reply = own.and_then(|entry| entry.reply.take_if(|reply| matches!(reply, Reply::Search(_))));
+            if let Some(Reply::Search(reply)) = reply {
+                let _ = reply.send(Some(records));
+            }
+            false
+        });
     }
 
     /// Passes on the answers in a poll.
     pub fn add_poll(&self, sensor: &SensorIdentity, poll: &Poll) {
         let key = (sensor.tap.uid.as_str().to_owned(), sensor.node.clone());
         match poll.joins {
-            Some(_) => self.silent.lock().remove(&key),
-            None => self.silent.lock().insert(key),
-        };
+            Some(_) => drop(self.silent.lock().remove(&key)),
+            None => self.add_silent(key),
+        }
         self.entries.send_if_modified(|entries| {
-            for entry in entries
-                .iter_mut()
-                .filter(|entry| entry.reply.is_some() && entry.is_for(sensor))
-            {
-                let answer = match &poll.joins {
-                    Some(answers) => answers
-                        .iter()
-                        .find(|(number, _)| *number == entry.number)
-                        .map(|(_, answer)| *answer),
-                    None => Some(None),
-                };
-                if let Some(answer) = answer
-                    && let Some(reply) = entry.reply.take()
-                {
-                    let _ = reply.send(answer);
-                }
-            }
+            let own = entries.iter_mut().filter(|entry| entry.is_for(sensor));
+            own.for_each(|entry| entry.answer(poll));
             false
         });
     }
 
-    fn push(
-        &self,
-        tap_uid: &str,
-        node: &str,
-        order: Order,
-        reply: Option<oneshot::Sender<Option<Coverage>>>,
-    ) {
+    fn push(&self, tap_uid: &str, node: &str, order: Order, reply: Option<Reply>) {
         let now = Timestamp::now();
         self.entries.send_modify(|entries| {
             let number = number_at(now).max(entries.back().map_or(0, |last| last.number + 1));
@@ -133,8 +176,9 @@ impl Orders {
         });
     }
 
-    /// Waits for the orders of a sensor that follow the one with the number `after`.
-    pub async fn next(&self, sensor: &SensorIdentity, after: u64) -> Vec<NumberedOrder> {
+    /// Waits for the orders that follow the last one of a poll, and that its sensor can read.
+    pub async fn next(&self, sensor: &SensorIdentity, poll: &Poll) -> Vec<NumberedOrder> {
+        let after = poll.after;
         // A number that is not here is that of an expired order, or of another leader with another clock.
         let after = if self.entries.borrow().iter().any(|entry| entry.number == after) {
             after
@@ -142,7 +186,10 @@ impl Orders {
             0
         };
         let after = after.max(number_at(Timestamp::now() - self.lifetime));
-        let is_new = |entry: &Entry| entry.number > after && entry.is_for(sensor) && entry.is_open();
+        let is_readable = |order: &Order| poll.searches_archive || !matches!(order, Order::SearchArchive(_));
+        let is_new = |entry: &Entry| {
+            entry.number > after && entry.is_for(sensor) && entry.is_open() && is_readable(&entry.order)
+        };
         let mut changes = self.entries.subscribe();
         let Ok(entries) = changes.wait_for(|entries| entries.iter().any(is_new)).await else {
             return Vec::new();

@@ -25,6 +25,12 @@ pub enum Refusal {
     NoPodNames,
     #[error("the body is not a valid request for pods; caller and worker must have the same version")]
     Cursor,
+    #[error(
+        "the body is not a valid search of archives, or answer to one; caller and worker must have the same version"
+    )]
+    ArchiveSearch,
+    #[error("no sensor has an archive")]
+    NoArchive,
     #[error("{0}")]
     Engine(String),
     #[error("this replica is not the leader")]
@@ -49,14 +55,19 @@ impl Refusal {
         match self {
             Self::Unauthenticated => "unauthenticated",
             Self::Forbidden(_) => "forbidden",
-            Self::Body | Self::Poll | Self::Report | Self::Observations | Self::Check | Self::Cursor => {
-                "invalid"
-            }
+            Self::Body
+            | Self::Poll
+            | Self::Report
+            | Self::Observations
+            | Self::Check
+            | Self::Cursor
+            | Self::ArchiveSearch => "invalid",
             Self::NotLeading => "not_leading",
             Self::ReviewPending
             | Self::Unavailable(_)
             | Self::NoEngine
             | Self::NoPodNames
+            | Self::NoArchive
             | Self::Engine(_) => "unavailable",
         }
     }
@@ -79,8 +90,10 @@ impl IntoResponse for Refusal {
         let status = match self {
             Self::Unauthenticated => StatusCode::UNAUTHORIZED,
             Self::Forbidden(_) => StatusCode::FORBIDDEN,
-            Self::Poll | Self::Report | Self::Check | Self::Cursor => StatusCode::BAD_REQUEST,
-            Self::NoEngine | Self::NoPodNames => StatusCode::NOT_FOUND,
+            Self::Poll | Self::Report | Self::Check | Self::Cursor | Self::ArchiveSearch => {
+                StatusCode::BAD_REQUEST
+            }
+            Self::NoEngine | Self::NoPodNames | Self::NoArchive => StatusCode::NOT_FOUND,
             Self::Engine(_) => StatusCode::BAD_GATEWAY,
             Self::NotLeading => StatusCode::MISDIRECTED_REQUEST,
             Self::ReviewPending => StatusCode::TOO_MANY_REQUESTS,

@@ -2,13 +2,16 @@
 
 use std::path::Path;
 use std::sync::Arc;
+use std::time::Duration;
 
 use jiff::Timestamp;
 use kube::ResourceExt;
+use parking_lot::Mutex;
 use tokio_util::sync::CancellationToken;
 use trawl_events::event::{Event, EventKind};
 use trawl_policy::{Outcome, Policy};
 use trawl_search::answer::{Decision, PolicyOutcome};
+use trawl_search::delivery::Usage;
 use trawl_search::filter::Id;
 use trawl_search::row;
 use trawl_search_engine::outbox::{self, Outbox};
@@ -18,12 +21,15 @@ use trawl_search_engine::{Engine, Sender};
 const SPOOL_BYTES: u64 = 32 << 20;
 /// Keeps the row of a decision far below the engine's limit for a line.
 const MAX_OUTCOMES: usize = 64;
+const USAGE_INTERVAL: Duration = Duration::from_secs(30);
 
 /// The engine, and the spool of the worker's own rows.
 #[derive(Clone, Debug)]
 pub struct Search {
     pub(crate) engine: Arc<Engine>,
     pub(crate) outbox: Arc<Outbox>,
+    /// `None` while the engine does not answer.
+    pub(crate) usage: Arc<Mutex<Option<Usage>>>,
     namespace: String,
 }
 
@@ -32,17 +38,41 @@ impl Search {
         Self {
             engine: Arc::new(engine),
             outbox: Outbox::open(spool, SPOOL_BYTES),
+            usage: Arc::default(),
             namespace: namespace.into(),
         }
     }
 
-    /// Delivers the worker's rows until `stop`.
+    /// Delivers the worker's rows, and measures the engine, until `stop`.
     pub async fn run(self, timing: outbox::Timing, stop: impl Future<Output = ()>) {
-        let (destination, stopping) = (self.engine.destination(Sender::Worker), CancellationToken::new());
-        tokio::join!(self.outbox.run(destination, timing, stopping.clone()), async {
-            stop.await;
-            stopping.cancel();
-        });
+        let (destination, stopping) = (
+            self.engine.clone().destination(Sender::Worker),
+            CancellationToken::new(),
+        );
+        tokio::join!(
+            self.outbox.clone().run(destination, timing, stopping.clone()),
+            async {
+                tokio::select! {
+                    () = stop => stopping.cancel(),
+                    () = self.measure() => {}
+                }
+            }
+        );
+    }
+
+    /// Never returns.
+    async fn measure(&self) {
+        loop {
+            let usage = self.engine.usage(Timestamp::now()).await.ok();
+            *self.usage.lock() = usage;
+            let has_rows = usage.is_some_and(|usage| usage.stored_since.is_some());
+            tokio::time::sleep(if has_rows {
+                USAGE_INTERVAL
+            } else {
+                USAGE_INTERVAL / 6
+            })
+            .await;
+        }
     }
 
     /// Stores a decided event. An alert itself comes from its sensor. Drops can be many, so their decision is stored only

@@ -28,8 +28,10 @@ use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use parking_lot::{Condvar, Mutex};
-use trawl_control::{ArchiveCause, ArchiveOutcome, ArchiveRule, ArchiveStatus, CaptureReserve, Receipt};
-use trawl_disk::{Demand, WriteRate};
+use trawl_control::{
+    ArchiveCause, ArchiveOutcome, ArchiveRule, ArchiveStatus, CaptureReserve, Receipt, ShareDisk,
+};
+use trawl_disk::{Demand, Plan, WriteRate};
 
 use crate::segment::SegmentName;
 use crate::{DiskSpace, EncryptionKey, FileSystem};
@@ -52,6 +54,8 @@ const STALL: Duration = Duration::from_secs(5);
 const OVERFLOW_SHOWN_FOR: Duration = Duration::from_secs(60);
 /// Of a tap whose client does not collect them.
 const MAX_RECEIPTS: usize = 32_768;
+/// Sensors repeat what the search engine needs. Without that for so long, the plan leaves the engine out.
+const SHARED_FOR: Duration = Duration::from_secs(300);
 
 /// Where the archive is, and its limits.
 #[derive(Clone, Debug)]
@@ -60,7 +64,7 @@ pub struct ArchiveSettings {
     pub size: DiskSpace,
     /// `None`: as [`trawl_disk::plan`] decides.
     pub keep_free: Option<DiskSpace>,
-    /// That of the history on disk, if there is one.
+    /// What the history on disk leaves free, if there is one.
     pub history_keep_free: Option<DiskSpace>,
     /// With an error, nothing is written.
     pub key: Result<Option<EncryptionKey>, String>,
@@ -81,16 +85,16 @@ impl ArchiveSettings {
         }
     }
 
-    /// What an empty archive asks of a file system.
+    /// What the archive and the history on disk ask of a file system.
     #[must_use]
     pub fn demand(&self, disk: FileSystem) -> Demand {
         Demand {
-            size_bytes: match self.size {
+            archive_bytes: match self.size {
                 // Such files count against the memory limit of the daemon.
                 DiskSpace::Percent(_) if disk.is_in_memory => Self::MIN_BYTES,
                 size => size.bytes(disk.bytes).max(Self::MIN_BYTES),
             },
-            keep_free_bytes: self.keep_free.map(|own| own.bytes(disk.bytes)),
+            archive_keep_free_bytes: self.keep_free.map(|own| own.bytes(disk.bytes)),
             history_keep_free_bytes: self.history_keep_free.map_or(0, |own| own.bytes(disk.bytes)),
             ..Demand::default()
         }
@@ -117,9 +121,11 @@ struct State {
     saved: SavedState,
     backlog: Backlog,
     receipts: HashMap<TapKey, VecDeque<Receipt>>,
-    /// Its size, and the part of that for which the disk has room.
+    /// Its size.
     budget_bytes: u64,
-    limit_bytes: u64,
+    /// `None` until its disk is measured.
+    plan: Option<Plan>,
+    search_engine: Option<(ShareDisk, Instant)>,
     capture_reserve: Option<CaptureReserve>,
     rate: WriteRate,
     /// The time of the newest event that each rule has lost to eviction since the start.
@@ -157,6 +163,18 @@ impl State {
         self.segments.values().map(|segment| segment.disk_bytes()).sum()
     }
 
+    /// What the stores of its disk ask for.
+    fn demand(&self, settings: &ArchiveSettings, disk: FileSystem) -> Demand {
+        let engine = self
+            .search_engine
+            .filter(|(engine, at)| engine.disk_bytes == disk.bytes && at.elapsed() < SHARED_FOR);
+        Demand {
+            observations_keep_free_bytes: engine.map_or(0, |(engine, _)| engine.keep_free_bytes),
+            observations_growth_bytes: engine.map_or(0, |(engine, _)| engine.growth_bytes),
+            ..settings.demand(disk)
+        }
+    }
+
     fn usage(&self) -> Usage {
         Usage::of(
             self.segments
@@ -166,7 +184,7 @@ impl State {
     }
 
     /// Offers a deposit whose rule has no room to the next rule of its flow. Returns false when none is left, and it is lost.
-    fn pass_on(&mut self, deposit: Deposit) -> bool {
+    fn offer_to_next_rule(&mut self, deposit: Deposit) -> bool {
         let lost = self.backlog.push_for_next_rule(deposit);
         lost.map(|deposit| self.issue_receipts(deposit, false)).is_none()
     }
@@ -217,7 +235,7 @@ impl Archive {
         state.backlog.extend(deposits);
         while let Some(dropped) = state.backlog.pop_excess() {
             let is_context = dropped.terms.rule == ArchiveRule::CONTEXT;
-            if !state.pass_on(dropped) && !is_context {
+            if !state.offer_to_next_rule(dropped) && !is_context {
                 state.overflowed_at = Some(Instant::now());
             }
         }
@@ -239,6 +257,17 @@ impl Archive {
         let state = self.state.lock();
         let own = state.resume_states.get(&tap).map(|own| Arc::clone(&own.bytes));
         state.is_open.then(|| own.unwrap_or_default())
+    }
+
+    /// Puts the search engine into the plan, if it has the same disk.
+    pub fn share_disk(&self, engine: ShareDisk) {
+        self.state.lock().search_engine = Some((engine, Instant::now()));
+    }
+
+    /// The present plan of its disk.
+    #[must_use]
+    pub fn plan(&self) -> Option<Plan> {
+        self.state.lock().plan
     }
 
     /// Whether a key vouches for what it stores.
@@ -318,7 +347,11 @@ impl Archive {
             expected_reach_seconds: own()
                 .map(|segment| segment.group.retention_seconds)
                 .max()
-                .and_then(|seconds| state.rate.reach(state.limit_bytes, Duration::from_secs(seconds)))
+                .and_then(|seconds| {
+                    state
+                        .rate
+                        .reach(state.plan?.archive_limit_bytes, Duration::from_secs(seconds))
+                })
                 .map(|reach| reach.as_secs()),
             capture_reserve: state.capture_reserve,
             is_encrypted: self.settings.key().is_some(),

@@ -124,6 +124,13 @@ impl Directory {
         Ok(directory)
     }
 
+    /// Changes how much its present rings leave free.
+    pub fn set_keep_free(&self, bytes: u64) {
+        for ring in self.rings.lock().values() {
+            ring.state.lock().keep_free_bytes = Some(bytes);
+        }
+    }
+
     /// Creates the directory, for its owner alone.
     ///
     /// # Errors

@@ -71,15 +71,20 @@ impl DiskRing {
         self.note_shortfall(Shortfall::Damage, self.snapshot().until_ns().unwrap_or(0));
     }
 
+    pub(crate) fn keep_free_bytes(&self) -> u64 {
+        self.state
+            .lock()
+            .keep_free_bytes
+            .unwrap_or(self.settings.keep_free_bytes)
+    }
+
     /// Deletes the oldest segments, except the newest `kept` ones, while the disk has less than its reserve.
     pub(crate) fn evict_for_reserve(&self, kept: usize) {
         let disk = self
             .settings
             .flow_starts
             .and_then(|_| FileSystem::of(&self.directory).ok());
-        let mut lacking = disk.map_or(0, |disk| {
-            self.settings.keep_free_bytes.saturating_sub(disk.free_bytes)
-        });
+        let mut lacking = disk.map_or(0, |disk| self.keep_free_bytes().saturating_sub(disk.free_bytes));
         while lacking > 0 {
             let mut state = self.state.lock();
             let Some(oldest) = (state.segments.len() > kept)

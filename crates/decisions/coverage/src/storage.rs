@@ -75,18 +75,6 @@ pub fn describe_loss(loss: &FlowArchiveLoss) -> String {
     )
 }
 
-/// How far back a store will reach, to follow its size. Empty while that is not known.
-pub fn describe_expected_reach(seconds: Option<impl TryInto<u64>>) -> String {
-    let amount = match seconds.and_then(|seconds| seconds.try_into().ok()) {
-        None => return String::new(),
-        Some(seconds @ ..120) => format!("{seconds} s"),
-        Some(seconds @ ..7200) => format!("{} minutes", seconds / 60),
-        Some(seconds @ ..172_800) => format!("{} hours", seconds / 3600),
-        Some(seconds) => format!("{} days", seconds / 86_400),
-    };
-    format!(", enough for {amount} at the present rate")
-}
-
 /// `reported` is the time of the report.
 pub fn of_search(delivery: &SearchDelivery, reported: Timestamp) -> Vec<Problem> {
     let (waiting, since) = (

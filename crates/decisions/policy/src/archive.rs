@@ -1,5 +1,7 @@
 //! Which flows the policies want archived. No cooldown or hourly limit applies to them.
 
+mod event;
+
 use std::net::IpAddr;
 use std::sync::Arc;
 

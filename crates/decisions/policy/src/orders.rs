@@ -9,6 +9,7 @@ use trawl_artifact::archive::ArchiveRequest;
 pub use trawl_artifact::join::{Coverage, JoinRequest};
 use trawl_config::installation::CaptureDefaults;
 use trawl_events::observation::Flow;
+use trawl_search::archives::ArchiveQuery;
 
 /// Key of [`ArmedPolicies`] in the tap's ConfigMap. The other keys are names of nodes, which have no underscore.
 pub const POLICIES_KEY: &str = "_policies";
@@ -94,6 +95,9 @@ pub struct Poll {
     /// Number of the last [`Order::Archive`] that it got, or 0. Absent from older sensors, which cannot read that order.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub archive_after: Option<u64>,
+    /// False for older sensors, which cannot read [`Order::SearchArchive`].
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub searches_archive: bool,
 }
 
 /// An order and its number, which grows.
@@ -111,6 +115,8 @@ pub enum Order {
     Join(JoinRequest),
     /// Archive the flow of a dropped packet. These orders have their own queue and numbers.
     Archive(Box<ArchiveRequest>),
+    /// Find events in the archive, and post them to [`trawl_search::archives::ANSWER_PATH`].
+    SearchArchive(Box<ArchiveQuery>),
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]

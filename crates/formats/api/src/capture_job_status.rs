@@ -187,6 +187,10 @@ pub struct RunnerResult {
     /// SHA-256 that the runner computed, as 64 lower-case hex digits. Absent: not reported.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub sha256: Option<String>,
+    /// Bytes that further captures could still take on the disk of the store. Absent: the store is not a directory, or
+    /// not reported.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub store_room_bytes: Option<i64>,
     /// Exit code that the runner reported, 0 to 255; 0 is success.
     pub exit_code: i32,
     /// What happened, at most 512 bytes and without secrets. Absent: no details.

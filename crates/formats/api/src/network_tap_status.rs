@@ -227,6 +227,12 @@ pub struct SearchDelivery {
     /// Why observations were last lost, at most 256 characters. Absent: none were lost.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_loss_reason: Option<String>,
+    /// The time of the oldest observation in the search engine, of any sensor. Absent: it has none, or not known.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub oldest_time: Option<Time>,
+    /// How far back the search engine will reach at its present rate. Absent: not known.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub expected_reach_seconds: Option<i64>,
     /// Why delivery fails now, at most 256 characters. Absent: it works.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub problem: Option<String>,

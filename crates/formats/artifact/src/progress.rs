@@ -121,6 +121,9 @@ pub struct CaptureResult {
     pub size_bytes: Option<u64>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub sha256: Option<String>,
+    /// What a directory store has left for captures beside this one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub store_room_bytes: Option<u64>,
     pub exit_code: i32,
     /// Sanitized, at most 512 bytes.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -14,7 +14,7 @@ use crate::connection::{Connection, ConnectionError};
 use crate::messages::{
     ArchiveFlows, ArchivePage, Attach, AttachmentStatus, Capture, Coverage, DaemonStatus, Detach, ErrorReply,
     ExportFlow, Feed, FeedStatus, Join, ListArchive, PROTOCOL_VERSION, Receipt, Reply, Request, RequestBody,
-    Reservation, SharedFeed, TapIdentity,
+    Reservation, ShareDisk, SharedFeed, TapIdentity,
 };
 
 /// Default timeout of one reply. Opening an interface may retry a busy queue for seconds.
@@ -248,6 +248,18 @@ impl Client {
         let mut connection = self.send_request(RequestBody::ListArchive(request)).await?;
         match self.receive_reply(&mut connection).await? {
             Reply::ArchivePage(page) => Ok(page),
+            _ => Err(ClientError::Unexpected),
+        }
+    }
+
+    /// Tells the daemon what the search engine needs of its disk.
+    ///
+    /// # Errors
+    /// See [`ClientError`].
+    pub async fn share_disk(&self, request: ShareDisk) -> Result<(), ClientError> {
+        let mut connection = self.send_request(RequestBody::ShareDisk(request)).await?;
+        match self.receive_reply(&mut connection).await? {
+            Reply::DiskShared => Ok(()),
             _ => Err(ClientError::Unexpected),
         }
     }

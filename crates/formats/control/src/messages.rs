@@ -89,6 +89,8 @@ pub enum RequestBody {
     /// The output file is sent with this message, and the replies are those of a capture.
     ExportFlow(ExportFlow),
     ListArchive(ListArchive),
+    /// Holds for five minutes. Only for daemons with [`Feature::ShareDisk`].
+    ShareDisk(ShareDisk),
 }
 
 /// A capture whose packets wait in memory, so that the history may be recycled. The first `Capture` with the same filter,
@@ -294,6 +296,7 @@ pub enum Reply {
     Receipts(Vec<Receipt>),
     /// Answers `ListArchive`.
     ArchivePage(ArchivePage),
+    DiskShared,
     Error(ErrorReply),
 }
 

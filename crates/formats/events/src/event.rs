@@ -113,6 +113,36 @@ impl Event {
         })
     }
 
+    /// The observation that it comes from, as far as it tells. `None` for a packet without IP addresses.
+    pub fn observation(self, namespace: &str, interface: &str) -> Option<Observation> {
+        let EventKind::Alert { tap, signature } = self.kind else {
+            return self.drop_observation(namespace);
+        };
+        let details = match self.flow {
+            Some(_) => Details::Signature(signature),
+            None => Details::Log(AddresslessAlert::log(signature)),
+        };
+        Some(Observation {
+            schema_version: SchemaVersion::V1Alpha1,
+            id: format!("{:032x}", self.id),
+            event_time: self.time,
+            observed_at: self.observed_at,
+            source: Source {
+                kind: SourceKind::Suricata,
+                version: None,
+            },
+            tap,
+            target: Target {
+                node: self.node,
+                interface: interface.into(),
+            },
+            observation_type: details.observation_type(),
+            details,
+            flow: self.flow,
+            duplication: None,
+        })
+    }
+
     /// An alert without addresses, which only the archive takes. `None` for every other observation.
     pub fn from_addressless(observation: &Observation) -> Option<Self> {
         let Details::Log(log) = &observation.details else {

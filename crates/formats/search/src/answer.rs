@@ -17,6 +17,12 @@ use crate::filter::{Filter, selects};
 pub struct Coverage {
     /// The time of the oldest stored observation. Absent: the engine has none.
     pub stored_since: Option<Timestamp>,
+    /// The same for each tap. Older gateways do not state it.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub taps_stored_since: BTreeMap<String, Timestamp>,
+    /// The time of the newest observation. Only the gateway knows it.
+    #[serde(skip)]
+    pub stored_until: Option<Timestamp>,
     /// Losses that overlap the period, on the searched taps and nodes.
     pub gaps: Vec<Gap>,
     /// Matching rows that are no valid observations, and are left out.
@@ -33,6 +39,44 @@ pub struct Coverage {
     /// Whether Suricata's `log` records were searched under their own types. Older gateways do not do that.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub includes_eve_logs: bool,
+    /// Present if the archives of sensors were searched for the times that the engine lacks.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub archives: Option<ArchiveCoverage>,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ArchiveCoverage {
+    /// Whether the installation has no engine, so that the answer has only what is archived.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub without_engine: bool,
+    /// Why events of an archive may be missing.
+    pub problems: Vec<ArchiveProblem>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ArchiveProblem {
+    /// Both are empty if the problem concerns all archives.
+    pub tap: Text,
+    pub node: Text,
+    pub message: Text<512>,
+}
+
+impl Coverage {
+    /// The coverage of an archive that was searched with this problem.
+    pub fn of_archive(tap: &str, node: &str, problem: Option<&str>) -> Self {
+        let problem = problem.map(|message| ArchiveProblem {
+            tap: tap.into(),
+            node: node.into(),
+            message: message.into(),
+        });
+        Self {
+            archives: Some(ArchiveCoverage {
+                without_engine: false,
+                problems: Vec::from_iter(problem),
+            }),
+            ..Self::default()
+        }
+    }
 }
 
 /// The records of one tap that match the other filters, and whose pods are not all known.

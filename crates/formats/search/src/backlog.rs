@@ -208,8 +208,8 @@ mod tests {
             backlog.mark_sent(backlog.next_unsent().unwrap().sequence, 77, now);
             backlog.next_check(now + SETTLE, SETTLE).unwrap();
             let checked = Checked {
-                in_memory: false,
                 rows: [(77, *kept)].into(),
+                ..Checked::default()
             };
             Some((attempt + 1, backlog.finish_check(&checked).pop()?.lost))
         })

@@ -65,4 +65,27 @@ pub struct Checked {
     pub in_memory: bool,
     /// The rows of each insert. One without rows is left out.
     pub rows: BTreeMap<Receipt, u64>,
+    /// What the worker has last learned of the engine.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub usage: Option<Usage>,
+}
+
+/// How far the engine reaches, and what it needs of its disk.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Usage {
+    /// The time of the oldest observation. Absent: it has none.
+    pub stored_since: Option<Timestamp>,
+    /// These two are absent if the engine does not show its metrics.
+    pub expected_reach_seconds: Option<u64>,
+    pub disk: Option<DiskUsage>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DiskUsage {
+    /// The size of its file system.
+    pub total_bytes: u64,
+    /// With less free space, it stops storing.
+    pub keep_free_bytes: u64,
+    /// What it will add at its present rate, until it has reached its size or its retention.
+    pub growth_bytes: u64,
 }

@@ -1,5 +1,7 @@
 //! What a search selects. Every value is parsed into a type, so none can become syntax of the engine.
 
+mod matching;
+
 use std::fmt;
 use std::net::IpAddr;
 use std::str::FromStr;

@@ -4,12 +4,14 @@
 //! |---|---|
 //! | [`filter`], [`request`] | what a user asks the gateway, as typed values and as a URL |
 //! | [`answer`] | what the gateway answers |
+//! | [`archives`] | how the sensors' archives add the alerts that the engine lacks |
 //! | [`join`] | which records belong to an alert or a connection |
 //! | [`row`] | how observations, decisions, archive outcomes, gaps and blind periods are stored in the engine |
 //! | [`delivery`], [`backlog`] | how sensors hand rows to the worker, and learn that they are on the engine's disk |
 #![forbid(unsafe_code)]
 
 pub mod answer;
+pub mod archives;
 pub mod backlog;
 pub mod delivery;
 pub mod filter;

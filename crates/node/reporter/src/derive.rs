@@ -124,6 +124,7 @@ fn runner_result(result: &CaptureResult) -> RunnerResult {
         packet_count: count(result.packet_count),
         size_bytes: count(result.size_bytes),
         sha256: result.sha256.clone(),
+        store_room_bytes: count(result.store_room_bytes),
         exit_code: result.exit_code,
         // The runner reads hostile traffic, so its messages are sanitized again.
         message: result
@@ -190,6 +191,7 @@ mod tests {
             packet_count: None,
             size_bytes: None,
             sha256: None,
+            store_room_bytes: None,
             exit_code: reason.exit_code(),
             message: Some("what happened".into()),
         })

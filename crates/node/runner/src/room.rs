@@ -12,17 +12,14 @@ use crate::Failure;
 
 const DAEMON_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Refuses a file for which the store has no room. A disk that cannot be measured is left to the upload.
-pub(crate) async fn check(store: &StoreConfig, socket: &Path, bytes: u64) -> Result<(), Failure> {
+/// `None` for a bucket, and for a disk that cannot be measured.
+pub(crate) async fn measure(store: &StoreConfig, socket: &Path) -> Option<CaptureRoom> {
     let StoreBackend::Directory(directory) = &store.backend else {
-        return Ok(());
+        return None;
     };
-    let Some(disk) = rustix::fs::statvfs(&directory.path)
+    let disk = rustix::fs::statvfs(&directory.path)
         .ok()
-        .filter(|disk| disk.f_blocks > 0)
-    else {
-        return Ok(());
-    };
+        .filter(|disk| disk.f_blocks > 0)?;
     let space = Space {
         total_bytes: disk.f_blocks * disk.f_frsize,
         free_bytes: disk.f_bavail * disk.f_frsize,
@@ -33,10 +30,11 @@ pub(crate) async fn check(store: &StoreConfig, socket: &Path, bytes: u64) -> Res
         .await;
     let mut attachments = status.into_iter().flat_map(|status| status.attachments);
     let planned = attachments.find_map(|own| own.archive?.capture_reserve?.on_disk_of(space.total_bytes));
-    refusal(CaptureRoom::new(space, planned), bytes).map_or(Ok(()), Err)
+    Some(CaptureRoom::new(space, planned))
 }
 
-fn refusal(room: CaptureRoom, bytes: u64) -> Option<Failure> {
+/// Why a file of this size is not stored.
+pub(crate) fn refusal(room: CaptureRoom, bytes: u64) -> Option<Failure> {
     (bytes > room.bytes()).then(|| {
         let [free, reserve] = [room.space.free_bytes, room.keep_free_bytes].map(|bytes| bytes >> 20);
         let message = format!("the disk of the store has {free} MiB free, and captures leave {reserve} MiB; free disk space, or delete captures");

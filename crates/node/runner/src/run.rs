@@ -56,6 +56,7 @@ struct FileFacts {
     packet_count: Option<u64>,
     size_bytes: Option<u64>,
     sha256: Option<String>,
+    store_room_bytes: Option<u64>,
 }
 
 /// Runs the Job, writes the result record and returns the exit code that agrees with it. SIGTERM cancels a running
@@ -101,6 +102,7 @@ fn result(outcome: Result<(), Failure>, facts: FileFacts) -> CaptureResult {
         packet_count: facts.packet_count,
         size_bytes: facts.size_bytes,
         sha256: facts.sha256,
+        store_room_bytes: facts.store_room_bytes,
         exit_code: failure.as_ref().map_or(0, |f| f.reason.exit_code()),
         message: failure.map(|f| f.message),
     }
@@ -138,7 +140,9 @@ async fn capture_and_store(
     } = recorder
         .record_with_pods(&job.recording, &path, &progress, sigterm.clone(), pods)
         .await?;
+    let room = room::measure(&job.store, &settings.socket).await;
     *facts = FileFacts {
+        store_room_bytes: room.map(|room| room.bytes().saturating_sub(manifest.size_bytes)),
         stop_reason: Some(manifest.stop_reason),
         packet_count: Some(manifest.packet_count),
         size_bytes: Some(manifest.size_bytes),
@@ -154,7 +158,8 @@ async fn capture_and_store(
         .map_err(|e| Failure::internal(e.to_string()))?;
     let mut retry = StoreRetry::new(Duration::from_millis(job.upload_budget_ms), sigterm);
     let stored = async {
-        room::check(&job.store, &settings.socket, size).await?;
+        room.and_then(|room| room::refusal(room, size))
+            .map_or(Ok(()), Err)?;
         // The check beside the capture fails when the store was unavailable.
         if !matches!(retry.until_deadline(store_check).await, Some(Ok(Ok(())))) {
             let check = async || store.check_conditional_writes().await;

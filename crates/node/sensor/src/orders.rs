@@ -1,23 +1,81 @@
 //! Asks the worker for orders, and carries them out.
 
 use futures::StreamExt;
+use futures::future::join;
 use futures::stream::FuturesUnordered;
+use tokio::sync::mpsc;
+use trawl_events::observation::{Tap, Target};
 use trawl_policy::orders::{DrillReport, NumberedOrder, Order, PATH, Poll};
 use trawl_policy::sources::SHOWN_FOR;
+use trawl_search::archives::{ANSWER_PATH, ArchiveAnswer, ArchiveQuery};
 use trawl_worker_client::WorkerClient;
 
 use crate::alerts::AlertState;
+use crate::archive_search::ArchiveSearch;
 use crate::context::Sensor;
 use crate::drill;
 use crate::reservations::Reservations;
 use crate::states::States;
 
+/// Searches that run at a time, and that wait. The worker reports further ones as unanswered.
+const MAX_SEARCHES: usize = 4;
+
+/// With the number of its order.
+type Search = (u64, Box<ArchiveQuery>);
+
 /// Runs until it is dropped.
 pub async fn run(sensor: &Sensor, reservations: &Reservations, states: &States) {
+    let (searches, waiting) = mpsc::channel(MAX_SEARCHES);
+    join(
+        take_orders(sensor, reservations, states, searches),
+        answer_searches(sensor, waiting),
+    )
+    .await;
+}
+
+async fn answer_searches(sensor: &Sensor, mut waiting: mpsc::Receiver<Search>) {
+    let mut running = FuturesUnordered::new();
+    loop {
+        tokio::select! {
+            Some(search) = waiting.recv(), if running.len() < MAX_SEARCHES => running.push(answer_search(sensor, search)),
+            Some(()) = running.next() => {}
+            else => return,
+        }
+    }
+}
+
+async fn answer_search(sensor: &Sensor, (order, query): Search) {
+    let own = &sensor.spec.tap;
+    let tap = Tap {
+        namespace: own.namespace.as_str().into(),
+        name: own.name.as_str().into(),
+        uid: own.uid.as_str().into(),
+    };
+    let target = Target {
+        node: sensor.node.as_str().into(),
+        interface: sensor.spec.interface.as_str().into(),
+    };
+    let records = ArchiveSearch::new(&sensor.captured, tap, target, &query)
+        .run()
+        .await;
+    let body = serde_json::json!(ArchiveAnswer { order, records }).to_string();
+    let mut worker = WorkerClient::new(&sensor.volumes.worker());
+    if let Err(error) = worker.post::<()>(ANSWER_PATH, body.as_bytes()).await {
+        tracing::warn!(error = %error.root_cause(), "cannot answer a search of the archive");
+    }
+}
+
+async fn take_orders(
+    sensor: &Sensor,
+    reservations: &Reservations,
+    states: &States,
+    searches: mpsc::Sender<Search>,
+) {
     let mut worker = WorkerClient::new(&sensor.volumes.worker());
     let (mut poll, mut drills, mut last_error) = (Poll::default(), FuturesUnordered::new(), None);
     poll.joins = Some(Vec::new());
     poll.archive_after = Some(0);
+    poll.searches_archive = true;
     let retry = sensor.timing.worker_retry;
     loop {
         poll.lost_alerts = recent_losses(&states.alerts.borrow());
@@ -52,6 +110,7 @@ pub async fn run(sensor: &Sensor, reservations: &Reservations, states: &States) 
             }
             match order {
                 Order::Archive(request) => states.archiver.add_request(*request),
+                Order::SearchArchive(query) => drop(searches.try_send((number, query))),
                 Order::Reserve(job) => reservations.add_job(job),
                 Order::Join(request) => joins.push((number, reservations.join(request).await)),
                 Order::Drill { id, policy } => drills.push(async move {

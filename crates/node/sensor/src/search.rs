@@ -1,19 +1,46 @@
 //! Delivers observations to the search engine through the worker, and reports what became of them.
 
 use std::path::Path;
+use std::time::Duration;
 
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use reqwest::StatusCode;
 use trawl_api::{SearchDelivery, TargetStatus};
+use trawl_control::{Client, Feature, ShareDisk};
 use trawl_search::delivery::{CHECK_PATH, Check, Checked, INSERT_PATH, Inserted, Receipt, Span};
 use trawl_search_engine::outbox::{Destination, Outbox, OutboxState, Undelivered};
 use trawl_worker_client::{Refused, WorkerClient};
 
 use crate::report::counter;
+use crate::states::States;
 
 /// Longer than a batch waits while delivery works.
 const TOLERANCE: SignedDuration = SignedDuration::from_secs(5);
+
+const SHARE_INTERVAL: Duration = Duration::from_secs(20);
+
+/// Tells the capture daemon what the engine needs of its disk, which they may share. Never returns.
+pub(crate) async fn share_disk(daemon: &Client, outbox: &Outbox, states: &States) {
+    loop {
+        tokio::time::sleep(SHARE_INTERVAL).await;
+        let is_supported = states.interface.borrow().has(Feature::ShareDisk) == Some(true);
+        if let Some(disk) = outbox
+            .state()
+            .usage
+            .and_then(|usage| usage.disk)
+            .filter(|_| is_supported)
+        {
+            let request = ShareDisk {
+                disk_bytes: disk.total_bytes,
+                keep_free_bytes: disk.keep_free_bytes,
+                growth_bytes: disk.growth_bytes,
+            };
+            // The status of the interface shows a daemon that does not answer.
+            let _ = daemon.share_disk(request).await;
+        }
+    }
+}
 
 /// The way to the engine.
 pub struct ThroughWorker(WorkerClient);
@@ -57,6 +84,10 @@ pub(crate) fn status(state: &OutboxState) -> Option<SearchDelivery> {
         waiting_since: state.waiting_since.map(Time),
         last_loss_time: state.last_loss.map(|(time, _)| Time(time)),
         last_loss_reason: state.last_loss.map(|(_, loss)| loss.to_string()),
+        oldest_time: state.usage.and_then(|usage| usage.stored_since.map(Time)),
+        expected_reach_seconds: state
+            .usage
+            .and_then(|usage| usage.expected_reach_seconds.map(counter)),
         problem: state
             .problem
             .as_ref()

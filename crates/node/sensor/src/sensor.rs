@@ -5,7 +5,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::future::{join, join3, try_join, try_join_all};
+use futures::future::{join, join4, try_join, try_join_all};
 use tokio::sync::{oneshot, watch};
 use tokio_util::sync::CancellationToken;
 use trawl_analyzer::managed::state::state_directory;
@@ -22,7 +22,7 @@ use crate::interface::{Interface, InterfaceState};
 use crate::reservations::Reservations;
 use crate::search::ThroughWorker;
 use crate::states::States;
-use crate::{blind_periods, orders, policies};
+use crate::{blind_periods, orders, policies, search};
 
 impl Sensor {
     /// Runs until `stop` resolves.
@@ -61,7 +61,7 @@ impl Sensor {
         let [stopping, analyzers_stopped, ended] = [(); 3].map(|()| CancellationToken::new());
         let (reservations, place_reservations) = Reservations::new(&self);
         let flows_on_disk = watch::Sender::default();
-        let for_policies = join3(
+        let for_policies = join4(
             policies::follow(
                 &self,
                 Some(state.join("policies.json")),
@@ -71,6 +71,7 @@ impl Sensor {
             ),
             place_reservations,
             orders::run(&self, &reservations, &states),
+            search::share_disk(&self.captured, &outbox, &states),
         );
         let destinations = Destinations::new(
             alerts.clone(),
@@ -101,7 +102,7 @@ impl Sensor {
         let (queue, worker, stop_pushing) =
             (alerts.clone(), self.volumes.worker(), analyzers_stopped.clone());
         let timing = self.timing;
-        let deliver = outbox.run(
+        let deliver = outbox.clone().run(
             ThroughWorker::new(&worker),
             timing.search,
             analyzers_stopped.clone(),

@@ -25,6 +25,7 @@ use crate::misses::Misses;
 use crate::own_daemon::{OwnDaemon, is_absent};
 use crate::{ExportArgs, print};
 use listing::Listing;
+pub use listing::archive_status;
 use writer::ExportWriter;
 
 const EXIT_NOT_FOUND: u8 = 3;
@@ -127,11 +128,11 @@ async fn export_from(source: ArchiveSource, args: &ExportArgs) -> anyhow::Result
         print(&counts.insert(written).to_string());
     }
     // Damage becomes known when its block is read, so this comes last.
-    let mut status = listing::archive_status(&daemon, &taps[0]).await?;
+    let mut status = archive_status(&daemon, &taps[0]).await?;
     for earlier in &taps[1..] {
         status
             .losses
-            .extend(listing::archive_status(&daemon, earlier).await?.losses);
+            .extend(archive_status(&daemon, earlier).await?.losses);
     }
     let mut is_complete = warn_of_losses(status, &listing, args);
     let has_misses = warn_of_misses(&listing, args);

@@ -107,7 +107,7 @@ async fn watch(args: Args) -> anyhow::Result<()> {
         drop_duplicates: args.drop_duplicates,
     };
     if let Err(error) = source.save(&args.output) {
-        tracing::warn!(%error, "cannot record where the archive is; export may fail until the next start");
+        tracing::warn!(%error, "cannot record where the archive is; export may fail until the disk has room");
     }
     let (eve, daemon) = (log.pattern().clone(), Client::new(captured.socket()));
     let (reports, suricata) = (
@@ -153,6 +153,7 @@ async fn watch(args: Args) -> anyhow::Result<()> {
         () = misses.save_on_change(), if archives_flows => Ok(()),
         error = analyzer.wait() => Err(error),
         result = suricata.run(&eve, writer, feed_facts, &reports) => result.context("cannot check Suricata"),
+        () = source.keep_saved(&args.output) => Ok(()),
         () = reports.publish(&args.output, &suspects) => Ok(()),
         () = report_file.write_periodically(&reports) => Ok(()),
         () = signals.recv() => Ok(()),

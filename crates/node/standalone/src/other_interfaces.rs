@@ -43,7 +43,9 @@ impl OtherInterfaces {
             .is_none_or(|at| at.elapsed() >= REFRESH_INTERVAL)
         {
             self.refreshed_at = Some(Instant::now());
-            apply(others(&read_links(SYSFS.as_ref()), &self.tapped));
+            let others = others(&read_links(SYSFS.as_ref()), &self.tapped);
+            self.skipped.retain(|name, _| others.contains(name));
+            apply(others);
         }
     }
 

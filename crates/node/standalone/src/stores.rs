@@ -6,15 +6,14 @@ use std::time::{Duration, SystemTime};
 
 use jiff::Timestamp;
 use serde::Serialize;
-use trawl_control::{AttachmentStatus, Client};
-use trawl_coverage::storage::describe_expected_reach;
-use trawl_disk::{CaptureRoom, expected_reach};
+use trawl_control::{ArchiveStatus, AttachmentStatus, Client};
+use trawl_disk::{CaptureRoom, StoredCaptures, describe_expected_reach};
 
 use crate::directory::ArchiveSource;
 use crate::disk_budget::measure;
+use crate::export::archive_status;
 
 const DAEMON_TIMEOUT: Duration = Duration::from_secs(1);
-const DAY: Duration = Duration::from_secs(86_400);
 
 #[derive(Debug, Default, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
@@ -38,12 +37,14 @@ pub struct Stores {
 
 impl Stores {
     pub async fn read(output: &Path) -> Self {
-        let own = attachment(output).await;
+        let (own, earlier) = daemon_status(output).await.unzip();
         let reserve = own.as_ref().and_then(|own| own.archive.as_ref()?.capture_reserve);
         let room = measure(output, reserve).ok();
         Self {
             captures: room.and_then(|room| of_captures(&capture_files(output), room, SystemTime::now())),
-            ..own.map(of_daemon).unwrap_or_default()
+            ..own
+                .map(|own| of_daemon(own, earlier.unwrap_or_default()))
+                .unwrap_or_default()
         }
     }
 
@@ -58,7 +59,7 @@ impl Stores {
             let reach = reach.as_ref()?;
             let lost = reach
                 .lost_until
-                .map(|time| format!(", without losses since {time:.0}"));
+                .map(|time| format!(", nothing evicted or damaged since {time:.0}"));
             let expected = describe_expected_reach(reach.expected_reach_seconds);
             Some(format!(
                 "{name}: back to {:.0}{}{expected}",
@@ -69,14 +70,21 @@ impl Stores {
     }
 }
 
-async fn attachment(output: &Path) -> Option<AttachmentStatus> {
+/// The instance's attachment, and the archives of the interfaces that it had before.
+async fn daemon_status(output: &Path) -> Option<(AttachmentStatus, Vec<ArchiveStatus>)> {
     let source = ArchiveSource::load(output).ok()?;
     let daemon = Client::new(&source.socket).with_answer_timeout(DAEMON_TIMEOUT);
     let mut attachments = daemon.status().await.ok()?.attachments.into_iter();
-    attachments.find(|own| own.tap.uid == source.tap.uid)
+    let (own, mut earlier) = (attachments.find(|own| own.tap.uid == source.tap.uid)?, Vec::new());
+    for tap in &source.earlier_taps {
+        earlier.extend(archive_status(&daemon, tap).await);
+    }
+    Some((own, earlier))
 }
 
-fn of_daemon(own: AttachmentStatus) -> Stores {
+fn of_daemon(own: AttachmentStatus, earlier: Vec<ArchiveStatus>) -> Stores {
+    let archives = Vec::from_iter(own.archive.into_iter().chain(earlier));
+    let losses = archives.iter().flat_map(|archive| &archive.losses);
     let time = |ns: u64| Timestamp::from_nanosecond(ns.into()).ok();
     let reach = |from_ns: Option<u64>, expected_reach_seconds| {
         Some(Reach {
@@ -95,17 +103,13 @@ fn of_daemon(own: AttachmentStatus) -> Stores {
         flow_history: own
             .flows_on_disk
             .and_then(|disk| reach(disk.from_ns, disk.expected_reach_seconds)),
-        archive: own.archive.and_then(|archive| {
-            let lost_until = archive
-                .losses
-                .iter()
-                .map(|loss| loss.period.until_ns)
-                .max()
-                .and_then(time);
-            Some(Reach {
-                lost_until,
-                ..reach(archive.oldest_ns, archive.expected_reach_seconds)?
-            })
+        archive: reach(
+            archives.iter().filter_map(|archive| archive.oldest_ns).min(),
+            archives.iter().find_map(|archive| archive.expected_reach_seconds),
+        )
+        .map(|reach| Reach {
+            lost_until: losses.map(|loss| loss.period.until_ns).max().and_then(time),
+            ..reach
         }),
         captures: None,
     }
@@ -126,23 +130,14 @@ fn capture_files(output: &Path) -> Vec<(SystemTime, u64)> {
         .collect()
 }
 
-/// The rate is that of the last day.
 fn of_captures(files: &[(SystemTime, u64)], room: CaptureRoom, now: SystemTime) -> Option<Reach> {
-    let age = |time: SystemTime| now.duration_since(time).unwrap_or_default();
-    let bytes_within = |limit: Duration| {
-        files
-            .iter()
-            .filter(|(time, _)| age(*time) <= limit)
-            .map(|(_, bytes)| bytes)
-            .sum::<u64>()
-    };
-    let oldest = files.iter().map(|(time, _)| *time).min()?;
-    let limit_bytes = bytes_within(Duration::MAX).saturating_add(room.bytes());
-    let expected = expected_reach(
-        limit_bytes,
-        bytes_within(DAY),
-        age(oldest).min(DAY),
-        trawl_api::limits::RETENTION.max,
+    let mut stored = StoredCaptures::default();
+    for (time, bytes) in files {
+        stored.add(now.duration_since(*time).unwrap_or_default(), *bytes);
+    }
+    let (oldest, expected) = (
+        now - stored.max_age?,
+        stored.reach(room.bytes(), trawl_api::limits::RETENTION.max),
     );
     Some(Reach {
         from: oldest.try_into().ok(),
@@ -156,6 +151,8 @@ mod tests {
     use trawl_disk::Space;
 
     use super::*;
+
+    const DAY: Duration = Duration::from_secs(86_400);
 
     #[test]
     fn captures_reach_as_far_as_their_room_lasts_at_the_rate_of_the_last_day() {
@@ -174,7 +171,7 @@ mod tests {
         };
         assert_eq!(
             Vec::from_iter(stores.lines()),
-            ["captures: back to 1970-01-02T00:00:00Z, enough for 6 days at the present rate"]
+            ["captures: back to 1970-01-02T00:00:00Z, and holds 6 days at the present rate"]
         );
         assert_eq!(of_captures(&[], room, now), None);
     }

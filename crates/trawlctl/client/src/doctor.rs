@@ -14,6 +14,7 @@ mod refused_pods;
 mod rights;
 mod search;
 mod sensor_nodes;
+mod stored_captures;
 mod tickets;
 mod workloads;
 

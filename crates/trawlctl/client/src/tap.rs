@@ -193,7 +193,7 @@ pub fn flow_history(target: &TargetStatus) -> Option<String> {
     let disk = flows.disk.as_ref().map(|disk| {
         let [used, limit] = [disk.bytes, disk.limit_bytes].map(|size| bytes(size.unsigned_abs()));
         let problem = disk.problem.as_ref().map(|problem| format!("; {problem}"));
-        let reach = storage::describe_expected_reach(disk.expected_reach_seconds);
+        let reach = trawl_disk::describe_expected_reach(disk.expected_reach_seconds);
         format!(
             "; on disk {used} of {limit}{reach}{}",
             problem.unwrap_or_default()
@@ -218,7 +218,7 @@ pub fn disk_history(disk: &DiskHistory) -> String {
         "{} of {}{}, {} packets lost{encrypted}{problem}",
         size(disk.bytes),
         size(disk.limit_bytes),
-        storage::describe_expected_reach(disk.expected_reach_seconds),
+        trawl_disk::describe_expected_reach(disk.expected_reach_seconds),
         disk.lost_packets
     )
 }
@@ -241,6 +241,10 @@ pub fn search_delivery(target: &TargetStatus, now: Timestamp) -> String {
         state,
         Some(counts),
         Some(storage::lost_observations(delivery).map_or("none lost".into(), |lost| lost.message)),
+        delivery.oldest_time.as_ref().map(|oldest| {
+            let expected = trawl_disk::describe_expected_reach(delivery.expected_reach_seconds);
+            format!("the engine reaches {} back{expected}", age(oldest.0, now))
+        }),
     ];
     Vec::from_iter(parts.into_iter().flatten()).join("; ")
 }

@@ -143,7 +143,7 @@ async fn lists_records_and_says_what_the_result_lacks() {
         ])
         .await;
 
-    let table = desk.run("alerts").await;
+    let table = desk.run("alerts --since 1m").await;
     assert_eq!(
         (table.out.lines().count(), table.err.as_str()),
         (5, ""),

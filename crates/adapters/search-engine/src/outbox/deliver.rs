@@ -6,7 +6,7 @@ use std::time::Instant;
 use jiff::Timestamp;
 use tokio::time::{sleep, timeout};
 use trawl_search::backlog::UnsentBatch;
-use trawl_search::delivery::{Check, Span};
+use trawl_search::delivery::{Check, Checked, Span};
 
 use super::batch::{self, Draft};
 use super::{Destination, Loss, Outbox, Progress, Timing, Undelivered};
@@ -65,7 +65,7 @@ impl Outbox {
             span: Span::at(Timestamp::now()),
         };
         match now >= schedule.probe_at {
-            true => Some(destination.check(&probe).await.map(drop)),
+            true => Some(self.check(destination, &probe).await.map(drop)),
             false => None,
         }
     }
@@ -128,12 +128,18 @@ impl Outbox {
         )
     }
 
+    async fn check(&self, destination: &mut impl Destination, check: &Check) -> Result<Checked, Undelivered> {
+        let checked = destination.check(check).await?;
+        self.progress.lock().usage = checked.usage;
+        Ok(checked)
+    }
+
     async fn confirm(
         self: &Arc<Self>,
         destination: &mut impl Destination,
         check: &Check,
     ) -> Result<(), Undelivered> {
-        let checked = destination.check(check).await?;
+        let checked = self.check(destination, check).await?;
         let finished = self.progress.lock().backlog.finish_check(&checked);
         for batch in &finished {
             self.count_lost(Loss::Discarded, batch.lost, batch.summary.span);

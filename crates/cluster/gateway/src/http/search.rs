@@ -18,7 +18,6 @@ use tokio::time::{Instant, sleep, timeout};
 use trawl_search::Request;
 use trawl_search::answer::Update;
 use trawl_search::request::Kind;
-use trawl_search_engine::Engine;
 use trawl_search_engine::search::{Follower, Search};
 use trawl_serve::connections::Source;
 use trawl_serve::shares::{Permit, Shares};
@@ -26,9 +25,10 @@ use trawl_serve::shares::{Permit, Shares};
 use super::{App, Delivery, finish};
 use crate::authorize::{authenticate, check_identity};
 use crate::checks::Identity;
-use crate::error::{ApiError, ErrorCode};
+use crate::error::ApiError;
 use crate::request::{self, Access, BearerToken};
 use crate::search::{self, SearchContext};
+use crate::sources::Sources;
 use crate::{decision_log, request_id};
 
 /// Searches at a time, from their first query until their answer is sent. The largest takes about 45 MiB.
@@ -44,9 +44,9 @@ const REVIEW_INTERVAL: Duration = Duration::from_secs(20);
 const FOLLOW_TIME: Duration = Duration::from_secs(300);
 const CHUNK_BYTES: usize = 32 << 10;
 
-/// The engine, and the limits on its use.
+/// The engine and the archives, and the limits on their use.
 pub(super) struct Searches {
-    pub engine: Option<Engine>,
+    pub sources: Sources,
     running: Shares<String>,
     followers: Shares<String>,
     polls: Semaphore,
@@ -57,21 +57,12 @@ pub(super) struct Searches {
 impl Default for Searches {
     fn default() -> Self {
         Self {
-            engine: None,
+            sources: Sources::default(),
             running: Shares::new(MAX_SEARCHES, MAX_SEARCHES / 2),
             followers: Shares::new(MAX_FOLLOWERS, MAX_FOLLOWERS / 2),
             polls: Semaphore::new(MAX_POLLS),
             is_stopping: watch::Sender::new(false),
         }
-    }
-}
-
-impl Searches {
-    fn engine(&self) -> Result<&Engine, ApiError> {
-        let message = "this installation has no search engine, so it keeps no observations";
-        self.engine
-            .as_ref()
-            .ok_or_else(|| ApiError::new(ErrorCode::SearchDisabled, message))
     }
 }
 
@@ -151,7 +142,7 @@ async fn answer<B: Delivery>(
         request: &request,
     };
     search::authorize(&app.backend, context).await?;
-    let (engine, now) = (app.searches.engine()?, app.backend.now());
+    let (sources, now) = (&app.searches.sources, app.backend.now());
     let slots = match request {
         Request::Follow { .. } => &app.searches.followers,
         _ => &app.searches.running,
@@ -159,20 +150,16 @@ async fn answer<B: Delivery>(
     let slot = timeout(QUEUE_TIMEOUT, slots.acquire(caller.username.clone(), 1)).await;
     let busy = || ApiError::rate_limited("this gateway is running too many searches", QUEUE_TIMEOUT);
     let slot = slot.ok().ok_or_else(busy)?;
-    let search = Search::new(engine, now);
+    let search = || sources.engine().map(|engine| Search::new(engine, now));
     let json = match request {
-        Request::Records { filter, limit } => to_json(&search.records(&filter, limit).await?),
-        Request::Alerts { filter } => to_json(&search.alerts(&filter).await?),
+        Request::Records { filter, limit } => to_json(&sources.records(&filter, limit, now).await?),
+        Request::Alerts { filter } => to_json(&search()?.alerts(&filter).await?),
         Request::Host {
             address,
             since,
             until,
-        } => to_json(&search.host(address, since, until).await?),
-        Request::Context { id } => to_json(&search.context(id).await?.ok_or_else(|| {
-            let message =
-                "no observation has this id; it may have expired, or still be on its way from the sensor";
-            ApiError::new(ErrorCode::NotFound, message)
-        })?),
+        } => to_json(&search()?.host(address, since, until).await?),
+        Request::Context { id } => to_json(&sources.context(id, now).await?),
         Request::Follow { filter, cursor } => {
             let following = Following {
                 app: app.clone(),
@@ -233,7 +220,7 @@ impl<B: Delivery> Following<B> {
 
     async fn poll(&mut self) -> Result<Update, ApiError> {
         let _permit = self.app.searches.polls.acquire().await;
-        Ok(self.follower.poll(self.app.searches.engine()?).await?)
+        Ok(self.follower.poll(self.app.searches.sources.engine()?).await?)
     }
 
     async fn next(&mut self) -> Option<Update> {

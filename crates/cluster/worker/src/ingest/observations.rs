@@ -72,9 +72,16 @@ pub(super) async fn check(
     let turn = ingest.turn(peer, &headers).await?;
     let check = serde_json::from_slice::<Check>(&read(body, MAX_CHECK_BYTES).await?).ok();
     let check = check.filter(|check| check.receipts.len() <= MAX_RECEIPTS);
-    Ok(Json(
-        turn.engine
-            .check(&turn.sender, &check.ok_or(Refusal::Check)?)
-            .await?,
-    ))
+    let checked = turn
+        .engine
+        .check(&turn.sender, &check.ok_or(Refusal::Check)?)
+        .await?;
+    Ok(Json(Checked {
+        usage: ingest
+            .worker
+            .search
+            .as_ref()
+            .and_then(|search| *search.usage.lock()),
+        ..checked
+    }))
 }

@@ -4,6 +4,7 @@
 //! as soon as it has the answer.
 
 mod alerts;
+mod archives;
 mod creation;
 mod leader;
 mod orders;

@@ -97,17 +97,11 @@ fn disk_history(disk: &DiskHistoryStatus) -> String {
 }
 
 fn size(bytes: u64, budget_bytes: u64, reach_seconds: Option<u64>) -> String {
-    let reach = reach_seconds.map(|seconds| {
-        format!(
-            ", enough for {}",
-            format_seconds(seconds.saturating_mul(1_000_000_000))
-        )
-    });
     format!(
         "{} of {}{}",
         format_bytes(bytes),
         format_bytes(budget_bytes),
-        reach.unwrap_or_default()
+        trawl_disk::describe_expected_reach(reach_seconds)
     )
 }
 

@@ -119,6 +119,7 @@ pub(crate) async fn export(
             tap: tap.clone(),
             fingerprint: Some(fingerprint.clone()),
             since_ns: 0,
+            until_ns: None,
             cursor: 0,
         },
     )

@@ -135,7 +135,11 @@ fn open(args: &ArchiveArgs, history: &DiskArgs) -> io::Result<Directory> {
             "it is in memory; mount a disk there, or give --flow-history-disk a size",
         ));
     }
-    let plan = trawl_disk::plan(disk.space(), settings(args, history).demand(disk));
+    let plan = trawl_disk::plan(
+        disk.space(),
+        settings(args, history).demand(disk),
+        trawl_disk::ArchiveUsage::default(),
+    );
     let settings = Settings {
         bytes: args.flow_history_disk.bytes(disk.bytes).max(Settings::MIN_BYTES),
         max_age: history.max_age,

@@ -211,12 +211,17 @@ impl Registry {
                 Feature::FlowHints,
                 Feature::FlowsOnDisk,
                 Feature::NeverRecord,
+                Feature::ArchiveSearch,
+                Feature::ShareDisk,
             ],
         }
     }
 
     /// Closes attachments whose linger time is over, checks the others, and reopens those that need it.
     pub async fn supervise(&self) {
+        if let Some((flows, plan)) = self.flows.directory(false).zip(self.archive.plan()) {
+            flows.set_keep_free(plan.flow_history_keep_free_bytes);
+        }
         let _opening = self.opening.lock().await;
         let now = Instant::now();
         let expired: Vec<_> = self

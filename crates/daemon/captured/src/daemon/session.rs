@@ -80,6 +80,11 @@ async fn answer(
             .await;
             Ok(())
         }
+        RequestBody::ShareDisk(request) => {
+            registry.archive.share_disk(request);
+            send_reply(connection, &Reply::DiskShared).await;
+            Ok(())
+        }
         RequestBody::ExportFlow(request) => archive::export(connection, registry, request, fds.pop()).await,
         RequestBody::Feed(request) => feed::veth::serve(connection, registry, request, fds.pop()).await,
         RequestBody::SharedFeed(request) => feed::shared::serve(connection, registry, request, fds).await,

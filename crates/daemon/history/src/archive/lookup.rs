@@ -338,13 +338,15 @@ impl Archive {
     pub fn list(&self, request: &ListArchive) -> Result<ArchivePage, LookupError> {
         let (mut search, segments) = self.search((&request.tap).into(), OPEN_TIMEOUT)?;
         let key = request.fingerprint.as_deref().map(event_key);
+        let period = request.since_ns..request.until_ns.unwrap_or(u64::MAX);
         let may_have = |contents: &Contents| {
             contents.packets > 0
-                && contents.until_ns > request.since_ns
+                && contents.until_ns > period.start
+                && contents.from_ns < period.end
                 && key.is_none_or(|key| contents.keys.contains(key))
         };
         let is_wanted = |event: &StoredEvent| {
-            event.time_ns >= request.since_ns
+            period.contains(&event.time_ns)
                 && request
                     .fingerprint
                     .as_ref()
@@ -377,6 +379,7 @@ impl Archive {
                         time_ns: event.time_ns,
                         description: event.description,
                         has_packets: event.has_packets,
+                        retention_seconds: segment.group.retention_seconds,
                     });
                 }
             }

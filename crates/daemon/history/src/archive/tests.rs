@@ -232,13 +232,33 @@ fn flows_of_sealed_and_open_segments_survive_restarts() {
                 tap: tap(),
                 fingerprint: None,
                 since_ns: 500,
+                until_ns: Some(7900),
                 cursor,
             })
             .unwrap();
         listed.extend(page.events.iter().map(|event| event.time_ns));
         (next, pages) = (page.next, pages + 1);
     }
-    assert!(pages > 1 && listed.into_iter().eq(500..8001));
+    assert!(pages > 1 && listed.into_iter().eq(500..7900));
+}
+
+#[test]
+fn captures_leave_a_search_engine_on_the_same_disk_its_growth() {
+    let mut node = Node::new();
+    node.store(SEVERE, 1..2, 60);
+    node.pass(Duration::ZERO);
+    let alone = node.status().capture_reserve.unwrap();
+    let mut keep_free = |disk_bytes| {
+        node.archive.share_disk(ShareDisk {
+            disk_bytes,
+            keep_free_bytes: 0,
+            growth_bytes: u64::MAX,
+        });
+        node.pass(Duration::ZERO);
+        node.status().capture_reserve.unwrap().keep_free_bytes
+    };
+    assert!(keep_free(alone.disk_bytes) >= (alone.disk_bytes / 10).min(10 << 30));
+    assert_eq!(keep_free(alone.disk_bytes + 1), alone.keep_free_bytes);
 }
 
 #[test]
@@ -506,6 +526,7 @@ fn truncation_is_listed_for_every_event_that_it_costs() {
             tap: tap(),
             fingerprint: None,
             since_ns: 0,
+            until_ns: None,
             cursor: 0,
         };
         let period = node.archive.list(&request).unwrap().status.losses[0].period;

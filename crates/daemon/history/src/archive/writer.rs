@@ -33,7 +33,7 @@ type MeasureDisk = dyn Fn(&Path) -> io::Result<FileSystem> + Send;
 
 /// What became of the deposits of a turn.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Turn {
+enum WriteOutcome {
     Stored,
     NoRoom,
     Failed,
@@ -48,9 +48,11 @@ pub(super) struct Writer {
     /// An archive that was never used stays empty.
     is_used: bool,
     /// The room that it has had. To use it again is no growth.
-    room_bytes: u64,
+    held_bytes: u64,
     /// The last eviction has freed nothing that it can use, as when root has filled the blocks that ext4 keeps for root.
-    is_eviction_futile: bool,
+    eviction_frees_nothing: bool,
+    /// What it has evicted for room that another program has taken, less what it has stored since. It fades with time.
+    lost_bytes: u64,
     /// What the state file has, unless it is due.
     saved: Option<SavedState>,
     /// These two have seconds of the retention clock.
@@ -72,8 +74,9 @@ impl Writer {
             next_sequence: 0,
             measure_disk: Box::new(FileSystem::of),
             is_used: false,
-            room_bytes: 0,
-            is_eviction_futile: false,
+            held_bytes: 0,
+            eviction_frees_nothing: false,
+            lost_bytes: 0,
             saved: None,
             checked_at: 0,
             failure: None,
@@ -114,9 +117,9 @@ impl Writer {
         }
         drop(state);
 
-        let (turn, problem) = self.work(&deposits, wall).unwrap_or_else(|error| {
+        let (outcome, problem) = self.work(&deposits, passed, wall).unwrap_or_else(|error| {
             (
-                Turn::Failed,
+                WriteOutcome::Failed,
                 Some(format!(
                     "cannot use {}: {error}",
                     archive.settings.directory.display()
@@ -126,9 +129,9 @@ impl Writer {
 
         let mut state = archive.state.lock();
         for deposit in deposits {
-            match turn {
-                Turn::NoRoom => drop(state.pass_on(deposit)),
-                _ => state.issue_receipts(deposit, turn == Turn::Stored),
+            match outcome {
+                WriteOutcome::NoRoom => drop(state.offer_to_next_rule(deposit)),
+                _ => state.issue_receipts(deposit, outcome == WriteOutcome::Stored),
             }
         }
         (state.problem, state.busy_since) = (problem, None);
@@ -136,7 +139,12 @@ impl Writer {
     }
 
     /// Also returns the problem for the status.
-    fn work(&mut self, deposits: &[Deposit], wall: Duration) -> io::Result<(Turn, Option<String>)> {
+    fn work(
+        &mut self,
+        deposits: &[Deposit],
+        passed: Duration,
+        wall: Duration,
+    ) -> io::Result<(WriteOutcome, Option<String>)> {
         self.open(!deposits.is_empty(), wall)?;
         if self.lock.is_some() {
             self.is_used = self.next_sequence > 0
@@ -155,11 +163,13 @@ impl Writer {
         });
         // The next start would take an unsaved step of the clock for downtime.
         let space = space.inspect_err(|_| drop(self.save()))?;
+        let faded = space.daily_loss_bytes() as f64 * passed.as_secs_f64() / 86_400.0;
+        self.lost_bytes = self.lost_bytes.saturating_sub(faded as u64);
         let (written, now) = (self.write(deposits, &space), self.now());
-        let turn = match &written {
-            Ok(()) => Turn::Stored,
-            Err(error) if error.kind() == io::ErrorKind::StorageFull => Turn::NoRoom,
-            Err(_) => Turn::Failed,
+        let outcome = match &written {
+            Ok(()) => WriteOutcome::Stored,
+            Err(error) if error.kind() == io::ErrorKind::StorageFull => WriteOutcome::NoRoom,
+            Err(_) => WriteOutcome::Failed,
         };
         // A full archive works as it should when it refuses contexts, or leaves a flow to another of its rules.
         let is_harmless =
@@ -185,7 +195,7 @@ impl Writer {
         }
         self.hold_room(&space);
         Ok((
-            turn,
+            outcome,
             self.failure.clone().map(|(_, problem)| problem).or(space.problem),
         ))
     }
@@ -220,9 +230,11 @@ impl Writer {
             .map(|part| (expires_at, part));
         let mut last_file = None;
         while let Some(block) = Block::fill(&mut parts, first.tap)? {
-            self.make_room(group, block.bytes()?, space)?;
-            self.archive.state.lock().rate.add(block.bytes()?);
+            let bytes = block.bytes()?;
+            self.make_room(group, bytes, space)?;
+            self.archive.state.lock().rate.add(bytes);
             last_file = Some(self.append(group, block, space)?);
+            self.lost_bytes = self.lost_bytes.saturating_sub(bytes);
         }
         // The others were flushed when they were sealed.
         last_file.map_or(Ok(()), |file| file.file.sync_data())

@@ -73,6 +73,7 @@ fn archives_list_every_event_and_loss() {
             tap: tap(),
             fingerprint: None,
             since_ns: 0,
+            until_ns: None,
             cursor: 0,
         };
         let page = open_copy(fixture, directory.path()).list(&request).unwrap();

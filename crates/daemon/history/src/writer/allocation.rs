@@ -41,16 +41,17 @@ pub(super) fn allocate(ring: &DiskRing) -> io::Result<EnvelopeFile> {
 /// Takes the oldest segments out of the ring until another one fits into its size and into the disk.
 fn make_room(ring: &DiskRing) -> io::Result<Vec<Arc<Segment>>> {
     let (settings, needed) = (&ring.settings, ring.settings.segment_bytes());
-    let free = FileSystem::of(&ring.directory)?.free_bytes;
+    let (free, keep_free) = (
+        FileSystem::of(&ring.directory)?.free_bytes,
+        ring.keep_free_bytes(),
+    );
     let mut state = ring.state.lock();
     let mut used = state.bytes();
     // What it had before is not growth, although a segment that ended early has given its room back.
     state.peak_bytes = state.peak_bytes.max(used.next_multiple_of(needed));
     let allowed = match settings.flow_starts {
-        Some(_) => (used + free).saturating_sub(settings.keep_free_bytes),
-        None => state
-            .peak_bytes
-            .max(used + free.saturating_sub(settings.keep_free_bytes)),
+        Some(_) => (used + free).saturating_sub(keep_free),
+        None => state.peak_bytes.max(used + free.saturating_sub(keep_free)),
     };
     let limit = settings.bytes.min(allowed).min(used + free);
     state.space_problem = (limit + needed < settings.bytes && settings.flow_starts.is_none()).then(|| {

@@ -224,6 +224,7 @@ impl Fixture {
             packet_count: None,
             size_bytes: None,
             sha256: None,
+            store_room_bytes: None,
             exit_code,
             message: None,
         });

@@ -555,6 +555,7 @@ fn runner_message_is_sanitized_before_it_enters_the_status() {
         packet_count: None,
         size_bytes: None,
         sha256: None,
+        store_room_bytes: None,
         exit_code: 15,
         message: Some(format!("line\nbreak {}", "x".repeat(600))),
     });

@@ -146,7 +146,7 @@ fn status(status: &mut SchemaNode<'_>) {
     status.at("failure.attempts").counter();
 
     let mut result = status.at("runnerResult");
-    for counter in ["packetCount", "sizeBytes"] {
+    for counter in ["packetCount", "sizeBytes", "storeRoomBytes"] {
         result.at(counter).counter();
     }
     shared::sha256(&mut result.at("sha256"));

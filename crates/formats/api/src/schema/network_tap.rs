@@ -246,6 +246,7 @@ fn status(status: &mut SchemaNode<'_>) {
         "archive.events",
         "archive.missedEvents",
         "archive.losses.[].events",
+        "search.expectedReachSeconds",
         "search.storedObservations",
         "search.lostObservations",
         "search.waitingObservations",

@@ -54,6 +54,7 @@ fn result(reason: Option<FailureReason>) -> ProgressBody {
         packet_count: Some(0),
         size_bytes: None,
         sha256: None,
+        store_room_bytes: None,
         exit_code: reason.map_or(0, FailureReason::exit_code),
         message: None,
     })

@@ -169,6 +169,9 @@ pub struct ListArchive {
     /// Absent: all events.
     pub fingerprint: Option<String>,
     pub since_ns: u64,
+    /// The first time that is too late. Only for daemons with [`Feature::ArchiveSearch`](super::Feature::ArchiveSearch).
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub until_ns: Option<u64>,
     /// [`ArchivePage::next`] of the previous answer, or 0.
     pub cursor: u64,
 }
@@ -194,6 +197,9 @@ pub struct ListedEvent {
     pub description: String,
     /// False when its outcome was [`ArchiveOutcome::Missing`].
     pub has_packets: bool,
+    /// For how long it was stored. 0 from a daemon without [`Feature::ArchiveSearch`](super::Feature::ArchiveSearch).
+    #[serde(default)]
+    pub retention_seconds: u64,
 }
 
 /// What a file from the archive has of the end of its flow.
@@ -283,6 +289,18 @@ impl CaptureReserve {
     pub fn on_disk_of(self, disk_bytes: u64) -> Option<u64> {
         (self.disk_bytes == disk_bytes).then_some(self.keep_free_bytes)
     }
+}
+
+/// What the search engine needs of its file system, which may be that of the archive.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct ShareDisk {
+    /// As in [`CaptureReserve`].
+    pub disk_bytes: u64,
+    /// With less free space, the engine stops storing.
+    pub keep_free_bytes: u64,
+    /// What it will still add.
+    pub growth_bytes: u64,
 }
 
 /// The worst cause among the problems of an archive.

@@ -61,6 +61,10 @@ pub enum Feature {
     FlowsOnDisk,
     /// `neverRecord` in `Attach`.
     NeverRecord,
+    /// `untilNs` in `ListArchive`, and `retentionSeconds` in its events.
+    ArchiveSearch,
+    /// The request `ShareDisk`.
+    ShareDisk,
     /// A feature of a later version.
     #[serde(other)]
     Unknown,

@@ -38,6 +38,11 @@ impl LinkMonitors {
 }
 
 pub(super) fn add_all(checks: &mut Vec<Check>, facts: &Facts, monitors: &mut LinkMonitors) {
+    if let Ok(attachments) = &facts.attachments {
+        monitors
+            .0
+            .retain(|(uid, _), _| attachments.iter().any(|attachment| attachment.tap.uid == *uid));
+    }
     for attachment in facts.attachments.iter().flatten() {
         let problems = monitors
             .observe(attachment, facts.now)

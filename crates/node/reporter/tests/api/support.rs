@@ -268,6 +268,7 @@ pub fn finish(directory: &Path, job: &CaptureJob) {
             packet_count: Some(42),
             size_bytes: Some(4_242),
             sha256: Some(sha256),
+            store_room_bytes: None,
             exit_code: 0,
             message: None,
         }),

@@ -2,7 +2,9 @@
 
 use std::fs;
 use std::io::ErrorKind;
+use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use anyhow::{Context as _, bail};
 use serde::{Deserialize, Serialize};
@@ -13,6 +15,7 @@ use crate::own_daemon::ArchivePaths;
 
 const FILE: &str = "source.json";
 const MAX_EARLIER_TAPS: usize = 16;
+const RETRY_INTERVAL: Duration = Duration::from_secs(5);
 
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -44,8 +47,18 @@ impl ArchiveSource {
         others.take(MAX_EARLIER_TAPS).cloned().collect()
     }
 
+    /// On a full disk it overwrites the old file, whose block has room for the new one.
     pub fn save(&self, output: &Path) -> std::io::Result<()> {
-        write_if_changed(&output.join(STATE).join(FILE), &serde_json::to_vec(self)?)
+        let (path, bytes) = (output.join(STATE).join(FILE), serde_json::to_vec(self)?);
+        write_if_changed(&path, &bytes).or_else(|error| overwrite(&path, bytes).map_err(|_| error))
+    }
+
+    /// Repeats a [`Self::save`] that has failed. Never returns.
+    pub async fn keep_saved(&self, output: &Path) {
+        while self.save(output).is_err() {
+            tokio::time::sleep(RETRY_INTERVAL).await;
+        }
+        std::future::pending::<()>().await;
     }
 
     pub fn load(output: &Path) -> anyhow::Result<Self> {
@@ -61,5 +74,37 @@ impl ArchiveSource {
             .with_context(|| {
                 format!("cannot read {STATE}/{FILE}, which each start of trawl-standalone writes")
             })
+    }
+}
+
+/// Pads with spaces, so that one write replaces all of the old JSON.
+fn overwrite(path: &Path, mut bytes: Vec<u8>) -> std::io::Result<()> {
+    let file = fs::File::options().write(true).open(path)?;
+    bytes.resize(bytes.len().max(file.metadata()?.len() as usize), b' ');
+    file.write_all_at(&bytes, 0)?;
+    file.sync_all()
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn renamed_tap_is_saved_when_no_new_file_can_be_written() {
+        let output = tempfile::tempdir().unwrap();
+        let state = output.path().join(STATE);
+        fs::create_dir(&state).unwrap();
+        for name in ["enp5s0f1", "a-much-longer-name", "rx1"] {
+            let source = json!({"tap": {"namespace": "n", "name": name, "uid": name}, "node": "n", "socket": "s",
+                "tunnelPorts": [], "dropDuplicates": false});
+            ArchiveSource::deserialize(source)
+                .unwrap()
+                .save(output.path())
+                .unwrap();
+            assert_eq!(ArchiveSource::load(output.path()).unwrap().tap.name, name);
+            fs::create_dir_all(state.join(FILE).with_extension("partial")).unwrap();
+        }
     }
 }

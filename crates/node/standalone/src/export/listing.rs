@@ -44,6 +44,7 @@ impl Listing {
                 tap: tap_identity(tap),
                 fingerprint: args.id.as_deref().map(fingerprint),
                 since_ns: since_ns(args),
+                until_ns: None,
                 cursor,
             };
             let page = daemon.list_archive(request).await?;
@@ -133,6 +134,7 @@ pub async fn archive_status(daemon: &Client, tap: &ObjectIdentity) -> Result<Arc
         tap: tap_identity(tap),
         fingerprint: None,
         since_ns: u64::MAX,
+        until_ns: None,
         cursor: 0,
     };
     Ok(daemon.list_archive(no_events).await?.status)

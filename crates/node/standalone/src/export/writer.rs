@@ -83,7 +83,7 @@ impl ExportWriter {
         let (output, target) = (&args.output, args.to.as_ref().unwrap_or(&args.output));
         let refusal = || match args.to {
             Some(_) => format!(
-                "--to {}: the owner of the output directory cannot write there; name a new directory in a place that it can reach",
+                "--to {}: not a directory with free space that the owner of the output directory can write; name a new one in a place that this user can reach",
                 target.display()
             ),
             None => "cannot write into the output directory; --to names another place".into(),
@@ -181,6 +181,9 @@ impl ExportWriter {
             start_budget: START_TIMEOUT,
             has_first_answer: watch::Sender::default(),
         };
+        if let Err(cause) = self.disk.size_limit(spec.max_size_bytes) {
+            anyhow::bail!("{cause}, or write to another disk with --to");
+        }
         let (staged, no_sigterm) = (self.exports.staged_file(&job), watch::Sender::default());
         let mut new = self
             .disk

@@ -396,7 +396,16 @@ fn flow_is_exported_to_another_directory_after_its_interface_was_renamed() {
         NEAR,
         "--history=8Mi",
     ]);
-    machine.start(&mut renamed).terminate();
+    let running = machine.start(&mut renamed);
+    wait::blocking::until_true("the status has the archive", || {
+        let status = machine
+            .namespace
+            .command(PROGRAM)
+            .args(["status", "-o", NEAR])
+            .output();
+        String::from_utf8_lossy(&status.unwrap().stdout).contains("archive: back to")
+    });
+    running.terminate();
     machine.export("--since 1h --to no/parent", 1, "--to no/parent: No such file");
     machine.export("--since 1h --to elsewhere", 0, "1 written");
     assert_eq!(machine.files("", ".pcapng"), [""; 0]);

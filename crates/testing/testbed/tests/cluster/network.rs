@@ -184,7 +184,7 @@ async fn attempts(cluster: &Cluster) -> Result<Vec<Attempt>> {
         (
             "gateway",
             gateway_pid,
-            &[api, store, sink, engine],
+            &[api, store, sink, engine, alerts],
             &[kubelet, webhooks, measures, sensors],
         ),
         (

@@ -127,3 +127,26 @@ async fn server_that_answers_everything_is_no_empty_engine() {
         Err(EngineError::Malformed)
     );
 }
+
+#[tokio::test]
+async fn engine_tells_how_far_it_reaches_and_what_it_leaves_free() {
+    let mut engine = TestEngine::start();
+    engine.process.restart(&[
+        "-retentionPeriod=30d",
+        "-retention.maxDiskSpaceUsageBytes=100MiB",
+        "-storage.minFreeDiskSpaceBytes=2MiB",
+    ]);
+    assert_eq!(engine.client.usage(ago(0)).await.unwrap().stored_since, None);
+    let oldest = ago(86_400);
+    engine.add([alert(1, oldest), alert(2, ago(5))]).await;
+    let usage = engine.client.usage(ago(0)).await.unwrap();
+    assert_eq!(
+        (usage.stored_since, usage.expected_reach_seconds),
+        (Some(oldest), Some(30 * 86_400))
+    );
+    let disk = usage.disk.unwrap();
+    assert!(
+        disk.keep_free_bytes == 2 << 20 && (1..100 << 20).contains(&disk.growth_bytes),
+        "{disk:?}"
+    );
+}

@@ -1,10 +1,11 @@
 //! What comes back from the engine, and what each field of a filter selects.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 
 use serde_json::json;
-use trawl_events::{Format, Normalized, Normalizer, Origin, Retained};
+use trawl_events::details::Details;
+use trawl_events::{AddresslessAlert, Format, Normalized, Normalizer, Origin, Retained};
 use trawl_fixtures::observations::{COMMUNITY_ID, alert, observation};
 use trawl_testbed::gateway::TestEngine;
 
@@ -150,6 +151,58 @@ async fn each_field_selects_what_it_says() {
     ];
     for (query, ids) in table {
         assert_eq!(found(&engine.client, &filter(query)).await, *ids, "{query}");
+    }
+}
+
+#[tokio::test]
+async fn archives_apply_a_filter_as_the_engine_does() {
+    let mut engine = TestEngine::start();
+    engine
+        .process
+        .restart(&["-retentionPeriod=50y", "-futureRetention=50y"]);
+    let is_event = |record: &Observation| {
+        matches!(record.details, Details::Signature(_) | Details::ClusterFlow(_))
+            || AddresslessAlert::of(record).is_some()
+    };
+    let events = Vec::from_iter(recorded().into_iter().filter(is_event));
+    engine.add(events.iter().map(|one| json!(one))).await;
+    let mut queries =
+        BTreeSet::from(["type=alert", "type=log", "type=cluster_flow", "tap=t", "node=n"].map(String::from));
+    for record in &events {
+        queries.extend(["since", "until"].map(|name| format!("{name}={}", record.event_time)));
+        let mut values = Vec::new();
+        if let Some(flow) = &record.flow {
+            let (source, destination) = (flow.source.ip, flow.destination.ip);
+            queries.insert(format!("address={destination}&peer={source}"));
+            queries.insert(format!("address={source}/8&peer={source}"));
+            values.push(format!("address={destination}/24"));
+            values.extend(flow.destination.port.map(|port| format!("port={}", port.get())));
+        }
+        if let Details::Signature(alert) = &record.details {
+            queries.insert(format!("severity={}", alert.severity.get()));
+            let word = alert.message.as_str().rsplit(' ').next().unwrap().to_uppercase();
+            values.extend([format!("rule={}", alert.rule_id), format!("message={word}")]);
+        }
+        queries.extend(
+            values
+                .iter()
+                .flat_map(|value| [value.clone(), format!("exclude_{value}")]),
+        );
+    }
+    assert!(queries.len() > 30, "{queries:?}");
+    for query in &queries {
+        let filter = filter(query);
+        let matching = BTreeSet::from_iter(
+            events
+                .iter()
+                .filter(|record| filter.matches_event(record))
+                .map(id),
+        );
+        assert_eq!(
+            found(&engine.client, &filter).await,
+            Vec::from_iter(matching),
+            "{query}"
+        );
     }
 }
 

@@ -11,6 +11,7 @@ use trawl_lifecycle::timing::Timing;
 use super::CheckContext;
 use super::check::Check;
 use super::coverage::{POLICIES, TAPS, check_policies, check_taps};
+use super::stored_captures::CaptureReach;
 use crate::resource;
 
 const CAPTURES: &str = "captures";
@@ -36,16 +37,17 @@ pub async fn check_all(context: &CheckContext) -> Vec<Check> {
         },
     );
     // Keeps only the jobs that a check reports: 10,000 whole ones take 200 MB.
-    let (mut suspects, mut total) = (Vec::new(), 0);
+    let (mut suspects, mut total, mut reach) = (Vec::new(), 0, CaptureReach::default());
     let visit = |job: CaptureJob| {
         total += 1;
+        reach.add(&job, now);
         if is_stuck(&job, now) || is_kept_late(&job, LATE, now) || waits_for_ledger(&job) {
             suspects.push(job);
         }
     };
     match resource::for_each(&context.client, &context.namespace, "", visit).await {
         Ok(()) => checks.extend([
-            check_stuck(&suspects, total, now),
+            check_stuck(&suspects, total, reach.describe(now), now),
             check_retention(&suspects, now),
             check_ledger(&suspects),
         ]),
@@ -54,14 +56,15 @@ pub async fn check_all(context: &CheckContext) -> Vec<Check> {
     checks
 }
 
-fn check_stuck(jobs: &[CaptureJob], total: usize, now: Timestamp) -> Check {
+fn check_stuck(jobs: &[CaptureJob], total: usize, reach: Option<String>, now: Timestamp) -> Check {
     let late: Vec<String> = jobs
         .iter()
         .filter(|job| is_stuck(job, now))
         .map(ResourceExt::name_any)
         .collect();
     if late.is_empty() {
-        return Check::ok(CAPTURES, format!("none of {total} is stuck"));
+        let reach = reach.map(|reach| format!("; {reach}")).unwrap_or_default();
+        return Check::ok(CAPTURES, format!("none of {total} is stuck{reach}"));
     }
     Check::fail(
         CAPTURES,
@@ -208,7 +211,7 @@ mod tests {
             ("2026-03-01T00:00:00Z", json!({"phase": "Failed"}), Outcome::Ok),
         ] {
             assert_eq!(
-                check_stuck(&[job(created, status.clone())], 1, now).outcome,
+                check_stuck(&[job(created, status.clone())], 1, None, now).outcome,
                 expected,
                 "{created} {status}"
             );
@@ -217,7 +220,7 @@ mod tests {
         going.metadata.deletion_timestamp = Some(k8s_openapi::apimachinery::pkg::apis::meta::v1::Time(
             "2026-03-02T11:00:00Z".parse().expect("time"),
         ));
-        assert_eq!(check_stuck(&[going], 1, now).outcome, Outcome::Fail);
+        assert_eq!(check_stuck(&[going], 1, None, now).outcome, Outcome::Fail);
     }
 
     #[test]

@@ -16,9 +16,9 @@ const WEBHOOKS: &str = "webhooks";
 /// Name of both webhook configurations in `deploy/`.
 const NAME: &str = "trawl-cloud";
 
-/// The operator, the gateway, the worker, captured, and the webhooks.
+/// The operator, the gateway, the worker, captured, the webhooks, and the search engine.
 pub async fn check_all(context: &CheckContext) -> Vec<Check> {
-    vec![
+    let mut checks = vec![
         check_deployment(
             context,
             "operator",
@@ -42,7 +42,21 @@ pub async fn check_all(context: &CheckContext) -> Vec<Check> {
         .await,
         check_captured(context).await,
         check_webhooks(context).await,
-    ]
+    ];
+    let api: Api<Deployment> = Api::namespaced(context.client.clone(), &context.namespace);
+    let engine = api.get_opt("trawl-search").await.ok().flatten();
+    checks.extend(engine.and_then(|engine| stopped_engine(&engine.status?, &context.namespace)));
+    checks
+}
+
+/// Only a warning, because detection and captures go on.
+fn stopped_engine(status: &DeploymentStatus, namespace: &str) -> Option<Check> {
+    (status.ready_replicas.unwrap_or(0) == 0).then(|| {
+        let advice = format!(
+            "on a full node, taps and captures preempt it; see why: kubectl -n {namespace} describe pods -l app.kubernetes.io/name=trawl-search"
+        );
+        Check::warn("search engine", "no pod of trawl-search is ready, so searches fail", advice)
+    })
 }
 
 async fn check_deployment(context: &CheckContext, name: &'static str, object: &str, meaning: &str) -> Check {
@@ -201,6 +215,14 @@ async fn check_webhooks(context: &CheckContext) -> Check {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn names_a_search_engine_without_a_ready_pod() {
+        let mut status = DeploymentStatus::default();
+        assert!(stopped_engine(&status, "n").unwrap().text().contains("preempt"));
+        status.ready_replicas = Some(1);
+        assert_eq!(stopped_engine(&status, "n"), None);
+    }
 
     #[test]
     fn warns_when_a_new_pod_fails_beside_the_old_one() {

@@ -158,7 +158,7 @@ impl<'a> Client<'a> {
 /// The failure for an id that [`Client::context`] did not find.
 pub fn unknown_id(id: Id) -> Failure {
     Failure::new(format!("the search engine has no observation with the id {id}"))
-        .hint("it may be older than the engine's retention, or not delivered yet; trawlctl search lists ids")
+        .hint("it may be too old, not delivered yet, or only in the archive of a sensor that does not answer; trawlctl search lists ids")
 }
 
 /// Refusals that share their error code with others.

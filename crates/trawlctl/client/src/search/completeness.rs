@@ -13,17 +13,15 @@ use kube::ResourceExt;
 use trawl_api::{NetworkTap, TargetStatus};
 use trawl_events::details::ObservationType;
 use trawl_search::Filter;
-use trawl_search::answer::{Context, Coverage, Gap};
+use trawl_search::answer::{ArchiveProblem, Context, Coverage, Gap};
 use trawl_search::filter::{MESSAGE_TYPES, selects};
 use trawl_search::join::{self, JOIN_WINDOW, shift};
 
 use super::describe::visible;
 pub use sensors::{blind_periods, describe, is_total};
 
-/// An engine whose oldest observation came this soon after the first tap has all that there ever was.
-const FIRST_RECORD_DELAY: SignedDuration = SignedDuration::from_mins(10);
-/// An observation that is older than the first tap by more than this is of a tap that no longer exists, or of Hubble.
-const CLOCK_TOLERANCE: SignedDuration = SignedDuration::from_mins(1);
+/// A tap that began this soon after the engine's oldest observation gets no warning of its own.
+const SAME_START: SignedDuration = SignedDuration::from_mins(10);
 /// Most warnings about gaps, and about sensors.
 const MAX_OF_A_KIND: usize = 5;
 
@@ -49,6 +47,11 @@ pub fn warnings(outcome: &SearchOutcome<'_>) -> Vec<String> {
             .map(String::from),
     );
     warnings.extend(limited(coverage.gaps.iter().map(gap).collect(), "losses"));
+    let problems = coverage.archives.iter().flat_map(|archives| &archives.problems);
+    warnings.extend(limited(
+        problems.map(archive_problem).collect(),
+        "problems of archives",
+    ));
     if coverage.unreadable > 0 {
         warnings.push(format!(
             "{} matching rows of the search engine are not valid observations, and are left out",
@@ -81,25 +84,56 @@ pub fn scope_of(context: &Context) -> Filter {
 }
 
 fn retention(outcome: &SearchOutcome<'_>) -> Option<String> {
+    let archives = outcome.coverage.archives.as_ref();
+    if archives.is_some_and(|archives| archives.without_engine) {
+        return Some("this installation has no search engine, so only alerts and drops with an archived flow are known".into());
+    }
     let Some(oldest) = outcome.coverage.stored_since else {
         return Some("the search engine has no observations at all".into());
     };
-    let created = outcome
-        .taps
-        .into_iter()
-        .flatten()
-        .filter_map(ResourceExt::creation_timestamp);
-    let first_tap = created.map(|time| time.0).min();
-    let has_everything = first_tap.is_some_and(|created| {
-        (shift(created, -CLOCK_TOLERANCE)..=shift(created, FIRST_RECORD_DELAY)).contains(&oldest)
-    });
-    let matters = match outcome.filter.since {
-        Some(since) => since < oldest && (outcome.is_empty || !has_everything),
-        None => outcome.is_empty,
+    let earlier = match archives {
+        Some(_) => "of earlier times, only alerts and drops with an archived flow are known",
+        None => "nothing is known about earlier times",
     };
-    matters.then(|| {
-        format!("the oldest stored observation is from {oldest:.0}; nothing is known about earlier times")
-    })
+    let matters = outcome
+        .filter
+        .since
+        .map_or(outcome.is_empty, |since| since < oldest);
+    matters.then(|| format!("the oldest stored observation is from {oldest:.0}; {earlier}"))
+}
+
+/// The searched taps that began within the period, and later than the engine.
+fn late_taps(outcome: &SearchOutcome<'_>, taps: &[&NetworkTap]) -> Vec<String> {
+    let Coverage {
+        stored_since,
+        taps_stored_since,
+        ..
+    } = outcome.coverage;
+    let late = taps
+        .iter()
+        .filter(|_| !taps_stored_since.is_empty())
+        .filter_map(|tap| {
+            let (name, created) = (tap.name_any(), tap.creation_timestamp()?.0);
+            // A restored tap is younger than its observations.
+            let began = taps_stored_since
+                .get(&name)
+                .map_or(created, |oldest| created.min(*oldest));
+            let matters = outcome
+                .filter
+                .since
+                .map_or(outcome.is_empty, |since| since < began);
+            (matters && began > shift((*stored_since)?, SAME_START))
+                .then(|| format!("tap {name} saw nothing before {began:.0}, when it was created"))
+        });
+    limited(late.collect(), "new taps")
+}
+
+fn archive_problem(ArchiveProblem { tap, node, message }: &ArchiveProblem) -> String {
+    let place = match tap.as_str() {
+        "" => "the archives".into(),
+        tap => format!("the archive of tap {tap} on {}", node.as_str()),
+    };
+    format!("alerts in {place} may be missing: {}", message.as_str())
 }
 
 /// A name on the wire can have a `*`, so it is not refused.
@@ -196,6 +230,7 @@ fn of_taps(outcome: &SearchOutcome<'_>, all: &[NetworkTap]) -> Vec<String> {
             warnings.push(format!("no searched tap has a sensor on the node \"{node}\""));
         }
     }
+    warnings.extend(late_taps(outcome, &taps));
     warnings.extend(missing_analyzer(outcome, &taps));
     warnings
 }

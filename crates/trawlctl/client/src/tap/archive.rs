@@ -2,7 +2,8 @@
 
 use jiff::Timestamp;
 use trawl_api::FlowArchive;
-use trawl_coverage::storage::{describe_expected_reach, describe_loss};
+use trawl_coverage::storage::describe_loss;
+use trawl_disk::describe_expected_reach;
 use trawl_view::table::{age, bytes, or_dash};
 
 use crate::resource::Description;

@@ -102,7 +102,7 @@ impl Follower {
             || self.records.bytes() >= FlowPart::FULL_BYTES
             || self
                 .waiting_since_ns
-                .is_some_and(|ns| has_passed_common_time(ns..tap.reached_ns, age));
+                .is_some_and(|ns| is_at_shared_write(ns..tap.reached_ns, age));
         if !self.events.is_empty() || has_timed_out || (!self.is_idle() && (has_waited || is_last || hurries))
         {
             (self.deposited_at, self.waiting_since_ns) = (now, None);
@@ -274,7 +274,7 @@ impl Follower {
 }
 
 /// Whether frames that have waited for this period are due. Flows of a like age are due at the same times, and so share blocks.
-fn has_passed_common_time(waited: Range<u64>, age: Duration) -> bool {
+fn is_at_shared_write(waited: Range<u64>, age: Duration) -> bool {
     let mut steps = std::iter::successors(Some(MAX_DELAY), |step| Some(*step / 2)).take(10);
     steps.find(|step| *step <= age / 4).is_none_or(|step| {
         let step_ns = step.as_nanos() as u64;

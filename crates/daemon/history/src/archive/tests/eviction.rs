@@ -239,9 +239,38 @@ fn archive_holds_its_room_before_it_needs_it() {
         })
     });
     node.store(SEVERE, 0..100, 100_000);
-    let reserved = node.settings.directory.join("reserved").metadata().unwrap();
-    assert!((reserved.len() + node.status().bytes).abs_diff(32 << 20) < 1 << 20);
-    assert!(std::os::unix::fs::MetadataExt::blocks(&reserved) * 512 >= reserved.len());
+    let path = node.settings.directory.join("reserved");
+    for _ in ["as written", "with holes"] {
+        let reserved = path.metadata().unwrap();
+        assert!((reserved.len() + node.status().bytes).abs_diff(32 << 20) < 1 << 20);
+        assert!(std::os::unix::fs::MetadataExt::blocks(&reserved) * 512 >= reserved.len());
+        File::create(&path).unwrap().set_len(reserved.len()).unwrap();
+        node.pass(Duration::ZERO);
+    }
+    let outside = node.root.path().join("outside");
+    fs::write(&outside, "text").unwrap();
+    fs::remove_file(&path).unwrap();
+    std::os::unix::fs::symlink(&outside, &path).unwrap();
+    node.pass(Duration::ZERO);
+    assert_eq!(outside.metadata().unwrap().len(), 4);
+}
+
+#[test]
+fn program_that_takes_every_freed_block_gets_little_of_the_severe_flows() {
+    let mut node = Node::new();
+    let disk = |free_bytes| FileSystem {
+        bytes: 1 << 30,
+        free_bytes,
+        is_in_memory: true,
+    };
+    node.writer.measure_disk = Box::new(move |_| Ok(disk(1 << 29)));
+    node.store(SEVERE, 0..140, 100_000);
+    node.writer.measure_disk = Box::new(move |_| Ok(disk(1000)));
+    for number in 1000..1050 {
+        node.store(MINOR, number..number + 1, 100);
+    }
+    let kept = (0..140).filter(|number| node.has(*number)).count();
+    assert!(kept >= 90, "{kept}");
 }
 
 #[test]

@@ -35,18 +35,24 @@ impl Writer {
         loop {
             // Another program may have taken room that the archive counts on.
             let available = self.available_bytes();
-            self.is_eviction_futile &= available == 0;
+            self.eviction_frees_nothing &= available == 0;
             let state = self.archive.state.lock();
             let is_full = state.bytes() > others_bytes;
-            if !is_full && (available >= bytes + SEAL_BYTES || self.is_eviction_futile) {
+            if !is_full && (available >= bytes + SEAL_BYTES || self.eviction_frees_nothing) {
                 return Ok(());
             }
             let (mut usage, evicted) = (state.usage(), state.saved.losses.evicted_until_ns());
             usage.add(group.tap_rule(), bytes);
             let is_cut = |group: Group| group.rule == POOL || evicted.contains_key(&group.day());
             let victim = usage.victim(group.tap_rule(), space.size_bytes, limit_bytes, is_cut);
-            // That costs only noise, so that the other program cannot erase the archive.
-            if !is_full && !victim.is_some_and(|victim| usage.is_noise(victim.tap_rule(), space.size_bytes)) {
+            // The other program may also take what is evicted, so that costs only noise, and little of equal worth.
+            let is_noise = |group: Group| usage.is_noise(group.tap_rule(), space.size_bytes);
+            let allowed_bytes = space.daily_loss_bytes() * if is_noise(group) { 1 } else { 2 };
+            let may_go = |victim: Group| {
+                is_noise(victim)
+                    && (victim.rule.severity > group.rule.severity || self.lost_bytes < allowed_bytes)
+            };
+            if !is_full && !victim.is_some_and(may_go) {
                 return Ok(());
             }
             let oldest = state
@@ -60,7 +66,10 @@ impl Writer {
             let may_move = oldest.file.sequence() < first_new;
             let heirs = may_move.then(|| Heirs::new(oldest.group, usage, limit_bytes, evicted));
             self.evict(&oldest, heirs, space)?;
-            self.is_eviction_futile = self.available_bytes() == 0;
+            if !is_full && oldest.group.rule.severity <= group.rule.severity {
+                self.lost_bytes += oldest.disk_bytes();
+            }
+            self.eviction_frees_nothing = self.available_bytes() == 0;
         }
     }
 

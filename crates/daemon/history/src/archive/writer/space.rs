@@ -2,14 +2,14 @@
 //!
 //! The file `reserved` takes the room that no flow has yet. On a full disk it shrinks by what is about to be written.
 
-use std::fs::File;
+use std::fs::{File, Metadata};
 use std::io;
-use std::os::unix::fs::OpenOptionsExt;
+use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
 use std::path::PathBuf;
 
-use rustix::fs::{Access, FallocateFlags, fallocate};
+use rustix::fs::{Access, FallocateFlags, OFlags, fallocate};
 use trawl_control::CaptureReserve;
-use trawl_disk::{Demand, Plan};
+use trawl_disk::{ArchiveUsage, Demand, Plan};
 
 use super::Writer;
 use crate::archive::ArchiveSettings;
@@ -29,22 +29,20 @@ pub(super) struct Space {
 }
 
 impl Space {
-    /// For an archive that has what the last three fields of `taken` say.
-    fn on(disk: FileSystem, settings: &ArchiveSettings, taken: Demand) -> io::Result<Self> {
-        let demand = Demand {
-            used_bytes: taken.used_bytes,
-            reserved_bytes: taken.reserved_bytes,
-            room_bytes: taken.room_bytes,
-            ..settings.demand(disk)
-        };
+    fn on(
+        disk: FileSystem,
+        settings: &ArchiveSettings,
+        demand: Demand,
+        usage: ArchiveUsage,
+    ) -> io::Result<Self> {
         if matches!(settings.size, DiskSpace::Bytes(0) | DiskSpace::Percent(0)) {
             return Err(io::Error::other("--archive-size is 0"));
         }
-        let (plan, used) = (trawl_disk::plan(disk.space(), demand), demand.used_bytes);
+        let (plan, used) = (trawl_disk::plan(disk.space(), demand, usage), usage.flow_bytes);
         let directory = settings.directory.display();
-        // The free space changes all the time, so it is a problem only when it is about to cost flows.
-        let needed = (demand.size_bytes / 2)
-            .max(ArchiveSettings::MIN_BYTES)
+        // The free space changes all the time, so it is a problem only when it is about to cost guaranteed room.
+        let needed = plan
+            .archive_guaranteed_bytes
             .min(used + used / 8 + ArchiveSettings::MIN_BYTES);
         let short = (plan.archive_limit_bytes < needed).then(|| {
             format!("the disk of {directory} is nearly full, so the archive cannot reach its size; free disk space, or lower --archive-keep-free")
@@ -54,10 +52,15 @@ impl Space {
             .then(|| format!("{directory} is in memory, so a reboot erases it; mount a disk there"));
         Ok(Self {
             disk,
-            size_bytes: demand.size_bytes,
+            size_bytes: demand.archive_bytes,
             plan,
             problem: short.or(volatile),
         })
+    }
+
+    /// So much a day may go to another program that takes whatever the archive evicts.
+    pub fn daily_loss_bytes(&self) -> u64 {
+        4 * self.segment_bytes()
     }
 
     /// The archive gives up one segment at a time.
@@ -77,25 +80,23 @@ impl Writer {
             .unwrap_or(".".as_ref());
         rustix::fs::access(existing, Access::WRITE_OK)?;
         let (disk, reserved_bytes) = ((self.measure_disk)(existing)?, self.reserved_bytes());
-        let used_bytes = self.archive.state.lock().bytes();
-        let room_bytes = if self.room_bytes > 0 {
-            self.room_bytes
-        } else {
-            used_bytes + reserved_bytes
+        let (flow_bytes, demand) = {
+            let state = self.archive.state.lock();
+            (state.bytes(), state.demand(settings, disk))
         };
-        let space = Space::on(
-            disk,
-            settings,
-            Demand {
-                used_bytes,
-                reserved_bytes,
-                room_bytes,
-                ..Demand::default()
+        let usage = ArchiveUsage {
+            flow_bytes,
+            reserved_bytes,
+            held_bytes: if self.held_bytes > 0 {
+                self.held_bytes
+            } else {
+                flow_bytes + reserved_bytes
             },
-        );
+        };
+        let space = Space::on(disk, settings, demand, usage);
         let space = space.inspect_err(|_| self.resize_reserved(0))?;
         let mut state = self.archive.state.lock();
-        (state.budget_bytes, state.limit_bytes) = (space.size_bytes, space.plan.archive_limit_bytes);
+        (state.budget_bytes, state.plan) = (space.size_bytes, Some(space.plan));
         state.capture_reserve = self.is_used.then_some(CaptureReserve {
             disk_bytes: disk.bytes,
             keep_free_bytes: space.plan.captures_keep_free_bytes,
@@ -122,7 +123,7 @@ impl Writer {
 
     /// Takes the room of the plan that no flow has. Remembers only what it has really held.
     pub(super) fn hold_room(&mut self, space: &Space) {
-        let (used, room) = (self.archive.state.lock().bytes(), space.plan.archive_room_bytes);
+        let (used, room) = (self.archive.state.lock().bytes(), space.plan.archive_held_bytes);
         let wanted = room.saturating_sub(used);
         let is_due =
             wanted.abs_diff(self.reserved_bytes()) >= RESERVED_STEP || space.disk.free_bytes < RESERVED_STEP;
@@ -131,16 +132,19 @@ impl Writer {
             // Some file systems allocate all or nothing.
             self.resize_reserved(wanted.min(self.available_bytes()));
         }
-        let held = room.min(self.room_bytes.max(used + self.reserved_bytes()));
-        self.room_bytes = held.max(used);
+        let held = room.min(self.held_bytes.max(used + self.reserved_bytes()));
+        self.held_bytes = held.max(used);
     }
 
     fn reserved_path(&self) -> PathBuf {
         self.archive.settings.directory.join(RESERVED_FILE)
     }
 
+    /// A copy of the file may have holes, and then holds no room.
     fn reserved_bytes(&self) -> u64 {
-        self.reserved_path().metadata().map_or(0, |found| found.len())
+        let found = self.reserved_path().symlink_metadata().ok();
+        let is_allocated = |found: &Metadata| found.is_file() && found.blocks() * 512 >= found.len();
+        found.filter(is_allocated).map_or(0, |found| found.len())
     }
 
     /// Where the file system cannot allocate, the archive works without the file.
@@ -152,7 +156,8 @@ impl Writer {
         let file = File::options()
             .write(true)
             .create(true)
-            .truncate(false)
+            .truncate(before == 0)
+            .custom_flags(OFlags::NOFOLLOW.bits().cast_signed())
             .mode(0o600)
             .open(self.reserved_path());
         let _ = file.and_then(|file| match bytes < before {

@@ -239,6 +239,7 @@ fn look_up(number: u32, daemon: &Daemon, network: &BenchNetwork) -> Outcome<f64>
             tap: tap(),
             fingerprint: Some(fingerprint(number)),
             since_ns: 0,
+            until_ns: None,
             cursor,
         };
         let page = daemon.request(async |client| client.list_archive(request).await)?;

@@ -187,7 +187,12 @@ fn of_delivery(outcome: &SearchOutcome<'_>, tap: &NetworkTap) -> Vec<String> {
         },
         name,
     ) = (outcome.filter, tap.name_any());
-    let is_searched = selects(taps, &name) && outcome.filter.depends_on(None);
+    let has_engine = outcome
+        .coverage
+        .archives
+        .as_ref()
+        .is_none_or(|archives| !archives.without_engine);
+    let is_searched = has_engine && selects(taps, &name) && outcome.filter.depends_on(None);
     let mut warnings = Vec::new();
     for target in targets(tap).filter(|target| is_searched && selects(nodes, &target.node_name)) {
         let place = place(&name, &target.node_name);

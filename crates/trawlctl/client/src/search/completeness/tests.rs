@@ -3,7 +3,7 @@ use serde_json::json;
 use super::*;
 use trawl_testbed::reports::{ago, blind, delivery, tap};
 
-/// A search of the last day on an installation that is an hour old.
+/// A search of the last day, in an engine that reaches further.
 struct Case {
     filter: Filter,
     coverage: Coverage,
@@ -18,7 +18,7 @@ fn warnings_after(change: impl FnOnce(&mut Case)) -> Vec<String> {
             ..Filter::default()
         },
         coverage: Coverage {
-            stored_since: Some(ago(3550)),
+            stored_since: Some(ago(90_000)),
             ..Coverage::default()
         },
         taps: Some(vec![tap(json!({}))]),
@@ -52,7 +52,7 @@ fn lost(count: u64) -> Gap {
 }
 
 #[test]
-fn healthy_young_installation_gives_no_warning() {
+fn healthy_installation_gives_no_warning() {
     assert_eq!(warnings_after(|_| {}), [""; 0]);
     let briefly = delivery(json!({"waitingObservations": 3, "waitingSince": ago(12)}));
     let waiting = warnings_after(|case| case.taps = Some(vec![tap(json!({"search": briefly}))]));
@@ -61,7 +61,9 @@ fn healthy_young_installation_gives_no_warning() {
 
 #[test]
 fn names_the_oldest_observation_when_the_period_begins_earlier() {
-    assert_warns("is from 2026-03-01T11:00:50Z", |case| case.is_empty = true);
+    assert_warns("is from 2026-03-01T11:00:50Z", |case| {
+        case.coverage.stored_since = Some(ago(3550));
+    });
     assert_warns("is from 2026-03-01T11:50:00Z", |case| {
         case.coverage.stored_since = Some(ago(600));
     });
@@ -74,14 +76,32 @@ fn names_the_oldest_observation_when_the_period_begins_earlier() {
 }
 
 #[test]
-fn names_the_oldest_observation_when_the_taps_are_newer() {
-    assert_warns("is from 2026-03-01T10:00:00Z", |case| {
-        case.coverage.stored_since = Some(ago(7200));
+fn names_a_tap_that_began_within_the_period_unless_it_was_restored() {
+    let with_rows = |case: &mut Case, seconds| {
+        case.coverage.taps_stored_since = [("north-south".into(), ago(seconds))].into();
+    };
+    assert_warns("north-south saw nothing before 2026-03-01T11:00:00Z", |case| {
+        with_rows(case, 3550);
     });
-    assert_eq!(
-        warnings_after(|case| case.coverage.stored_since = Some(ago(3605))),
-        [""; 0]
+    assert_eq!(warnings_after(|case| with_rows(case, 90_000)), [""; 0]);
+}
+
+#[test]
+fn says_what_the_archives_add_and_which_could_not_be_searched() {
+    let searched = |problem| Coverage::of_archive("a", "n", problem).archives;
+    assert_warns(
+        "of earlier times, only alerts and drops with an archived flow",
+        |case| {
+            (case.coverage.stored_since, case.coverage.archives) = (Some(ago(600)), searched(None));
+        },
     );
+    assert_warns("archive of tap a on n may be missing: why", |case| {
+        case.coverage.archives = searched(Some("why"));
+    });
+    assert_warns("has no search engine", |case| {
+        case.coverage.archives.get_or_insert_default().without_engine = true;
+        case.taps = Some(vec![tap(json!({"search": null}))]);
+    });
 }
 
 #[test]

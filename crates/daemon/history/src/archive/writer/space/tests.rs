@@ -4,15 +4,11 @@ const MIB: u64 = 1 << 20;
 
 fn space(size: DiskSpace, disk: FileSystem, used_mib: u64) -> Option<Space> {
     let settings = ArchiveSettings::new("archive".into(), size);
-    Space::on(
-        disk,
-        &settings,
-        Demand {
-            used_bytes: used_mib * MIB,
-            ..Demand::default()
-        },
-    )
-    .ok()
+    let usage = ArchiveUsage {
+        flow_bytes: used_mib * MIB,
+        ..ArchiveUsage::default()
+    };
+    Space::on(disk, &settings, settings.demand(disk), usage).ok()
 }
 
 fn disk(mib: u64, free_mib: u64) -> FileSystem {
@@ -73,4 +69,15 @@ fn full_disk_is_a_problem_shortly_before_it_costs_guaranteed_room() {
             (limit * MIB, warns)
         );
     }
+}
+
+#[test]
+fn large_archive_with_its_guaranteed_room_has_no_problem_on_a_full_disk() {
+    let has_problem = |used_gib: u64| {
+        space(DiskSpace::Percent(10), disk(1 << 20, 1024), used_gib << 10)
+            .unwrap()
+            .problem
+            .is_some()
+    };
+    assert_eq!([9, 10].map(has_problem), [true, false]);
 }

@@ -1,0 +1,139 @@
+//! Reads from the engine's metrics how far it will reach, and how much it will still grow.
+
+use std::time::Duration;
+
+use jiff::Timestamp;
+use trawl_search::delivery::{DiskUsage, Usage};
+
+use crate::engine::{Engine, EngineError, send};
+use crate::search::{Search, TIMEOUT};
+
+const MAX_METRICS_BYTES: usize = 1 << 20;
+const HOUR: u64 = 3600;
+const DAY: u64 = 24 * HOUR;
+/// The units of `-retentionPeriod`. A number without one means months.
+const TIME_UNITS: [(&str, u64); 6] = [
+    ("", 31 * DAY),
+    ("M", 31 * DAY),
+    ("h", HOUR),
+    ("d", DAY),
+    ("w", 7 * DAY),
+    ("y", 365 * DAY),
+];
+const SIZE_UNITS: [(&str, u64); 9] = [
+    ("", 1),
+    ("KB", 1000),
+    ("MB", 1000_u64.pow(2)),
+    ("GB", 1000_u64.pow(3)),
+    ("TB", 1000_u64.pow(4)),
+    ("KiB", 1 << 10),
+    ("MiB", 1 << 20),
+    ("GiB", 1 << 30),
+    ("TiB", 1 << 40),
+];
+
+impl Engine {
+    /// # Errors
+    /// The query failed. It is no error if only the metrics are unavailable, as behind a proxy.
+    pub async fn usage(&self, now: Timestamp) -> Result<Usage, EngineError> {
+        let stored_since = Search::new(self, now).stored_times().await?.stored_since;
+        let estimate = self.metrics().await.and_then(|metrics| estimate(&metrics, now));
+        Ok(Usage {
+            stored_since,
+            ..estimate.unwrap_or_default()
+        })
+    }
+
+    async fn metrics(&self) -> Option<String> {
+        let mut response = send(self.post(&self.select_url, "metrics").ok()?, TIMEOUT)
+            .await
+            .ok()?;
+        let mut body = Vec::new();
+        while let Some(chunk) = response.chunk().await.ok()? {
+            body.extend_from_slice(&chunk);
+            if body.len() > MAX_METRICS_BYTES {
+                return None;
+            }
+        }
+        String::from_utf8(body).ok()
+    }
+}
+
+/// The rate is the average over what the engine has.
+fn estimate(metrics: &str, now: Timestamp) -> Option<Usage> {
+    let used = sum(metrics, "vl_data_size_bytes")?;
+    let keep_free_bytes = flag(metrics, "storage.minFreeDiskSpaceBytes", &SIZE_UNITS)?;
+    let retention = Duration::from_secs(flag(metrics, "retentionPeriod", &TIME_UNITS)?);
+    let size = sum(metrics, "vl_max_disk_space_usage_bytes").filter(|size| *size > 0);
+    let size = size.unwrap_or(u64::MAX);
+    let room = used.saturating_add(sum(metrics, "vl_free_disk_space_bytes")?.saturating_sub(keep_free_bytes));
+    let oldest = sum(metrics, "vl_storage_log_min_timestamp_seconds").filter(|second| *second > 0)?;
+    let window = Duration::from_secs(now.as_second().unsigned_abs().saturating_sub(oldest));
+    let reach = trawl_disk::expected_reach(size.min(room), used, window, retention);
+    let for_retention = used as f64 * retention.div_duration_f64(window);
+    let disk = sum(metrics, "vl_total_disk_space_bytes").map(|total_bytes| DiskUsage {
+        total_bytes,
+        keep_free_bytes,
+        growth_bytes: reach.map_or(0, |_| (for_retention as u64).min(size).saturating_sub(used)),
+    });
+    Some(Usage {
+        stored_since: None,
+        expected_reach_seconds: reach.map(|reach| reach.as_secs()),
+        disk,
+    })
+}
+
+/// Over all series of a metric.
+fn sum(metrics: &str, name: &str) -> Option<u64> {
+    let series = metrics.lines().filter_map(|line| line.strip_prefix(name));
+    let values = series
+        .filter(|rest| rest.starts_with(['{', ' ']))
+        .filter_map(|rest| rest.rsplit(' ').next()?.parse::<f64>().ok());
+    values.map(|value| value as u64).reduce(u64::saturating_add)
+}
+
+fn flag(metrics: &str, name: &str, units: &[(&str, u64)]) -> Option<u64> {
+    let start = format!("flag{{name=\"{name}\", value=\"");
+    let (value, _) = metrics
+        .lines()
+        .find_map(|line| line.strip_prefix(&start))?
+        .split_once('"')?;
+    let (number, unit) = value.split_at(value.find(char::is_alphabetic).unwrap_or(value.len()));
+    let (_, factor) = units.iter().find(|(known, _)| *known == unit)?;
+    Some((number.parse::<f64>().ok()? * *factor as f64) as u64)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const GIB: u64 = 1 << 30;
+
+    /// For an engine of 10 GiB and 30 days that has stored for two days.
+    fn days_and_growth(used: u64, free: u64) -> (u64, u64) {
+        let metrics = format!(
+            "vl_max_disk_space_usage_bytes{{path=\"/my data\"}} 10737418240\nvl_free_disk_space_bytes{{path=\"/\"}} {free}\n\
+             vl_total_disk_space_bytes{{path=\"/\"}} 1e+11\nvl_data_size_bytes{{type=\"indexdb\"}} 0\n\
+             vl_data_size_bytes{{type=\"storage\"}} {used}\nvl_storage_log_min_timestamp_seconds 1.8e+09\n\
+             flag{{name=\"retentionPeriod\", value=\"30d\", is_set=\"true\"}} 1\n\
+             flag{{name=\"storage.minFreeDiskSpaceBytes\", value=\"1GiB\", is_set=\"true\"}} 1\n"
+        );
+        let usage = estimate(
+            &metrics,
+            Timestamp::from_second(1_800_000_000 + 2 * 86_400).unwrap(),
+        )
+        .unwrap();
+        (
+            usage.expected_reach_seconds.unwrap() / DAY,
+            usage.disk.unwrap().growth_bytes,
+        )
+    }
+
+    #[test]
+    fn reach_ends_at_the_retention_the_size_or_the_free_space() {
+        assert_eq!(days_and_growth(GIB / 2, 50 * GIB), (30, 7 * GIB));
+        assert_eq!(days_and_growth(4 * GIB, 50 * GIB), (5, 6 * GIB));
+        assert_eq!(days_and_growth(4 * GIB, 3 * GIB), (3, 6 * GIB));
+        assert_eq!(estimate("<html>", Timestamp::UNIX_EPOCH), None);
+    }
+}

@@ -1,0 +1,171 @@
+//! Searches in the sensors' archives, for the alerts and drops that the engine lacks.
+//!
+//! The gateway posts an [`ArchiveQuery`] to the worker, which passes it on to the sensors as an order. Each posts an
+//! [`ArchiveAnswer`], and the worker answers with the sum of their [`Records`].
+
+#[cfg(test)]
+mod tests;
+
+use std::cmp::Reverse;
+use std::collections::HashSet;
+use std::ops::Range;
+
+use jiff::{SignedDuration, Timestamp};
+use serde::{Deserialize, Serialize};
+use trawl_events::Observation;
+use trawl_events::details::ObservationType::{ClusterFlow, Log, Signature};
+
+use crate::Filter;
+use crate::answer::{Coverage, Records};
+use crate::filter::Id;
+use crate::join::shift;
+
+/// For the gateway. Without any archive, the worker answers with 404.
+pub const SEARCH_PATH: &str = "/v1/archives/search";
+/// For sensors.
+pub const ANSWER_PATH: &str = "/v1/archives/answer";
+/// Most records of one search, and the bytes that they can take.
+pub const MAX_RECORDS: usize = 1000;
+pub const MAX_ANSWER_BYTES: usize = 4 << 20;
+/// The oldest of further periods become one.
+const MAX_PERIODS: usize = 8;
+/// An engine without a row for so long may have stopped storing.
+const MAX_SILENCE: SignedDuration = SignedDuration::from_mins(1);
+const SECOND: SignedDuration = SignedDuration::from_secs(1);
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ArchiveQuery {
+    #[serde(with = "as_query")]
+    pub filter: Filter,
+    /// The `id` of the only wanted observation.
+    pub id: Option<String>,
+    /// The newest first. They do not overlap.
+    pub periods: Vec<Range<Timestamp>>,
+    pub limit: usize,
+}
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct ArchiveAnswer {
+    /// The number of the order.
+    pub order: u64,
+    pub records: Records,
+}
+
+impl ArchiveQuery {
+    pub fn by_id(id: Id) -> Self {
+        Self {
+            filter: Filter::default(),
+            id: Some(id.to_string()),
+            periods: Vec::from([Timestamp::UNIX_EPOCH..Timestamp::MAX]),
+            limit: 1,
+        }
+    }
+
+    /// For the times of a search that the engine's answer does not cover. `None` if no archive can add to that answer.
+    pub fn beyond(found: &Records, filter: &Filter, limit: usize, now: Timestamp) -> Option<Self> {
+        let has_events = [Signature, ClusterFlow, Log]
+            .iter()
+            .any(|type_| filter.includes(*type_));
+        // An archive stores neither with its events.
+        let needs_names = !filter.names.is_empty() || !filter.pods.is_empty();
+        let since = found.cut_at().max(filter.since).unwrap_or(Timestamp::UNIX_EPOCH);
+        let until = filter.until.unwrap_or(Timestamp::MAX);
+        let mut uncovered = uncovered_periods(&found.coverage, now);
+        uncovered.sort_by_key(|period| Reverse(period.end));
+        let mut periods: Vec<Range<Timestamp>> = Vec::new();
+        for period in uncovered {
+            let period = period.start.max(since)..period.end.min(until);
+            let is_full = periods.len() == MAX_PERIODS;
+            match periods.last_mut() {
+                _ if period.is_empty() => {}
+                Some(last) if is_full || period.end >= last.start => {
+                    last.start = last.start.min(period.start);
+                }
+                _ => periods.push(period),
+            }
+        }
+        (has_events && !needs_names && !periods.is_empty()).then(|| Self {
+            filter: filter.clone(),
+            id: None,
+            periods,
+            limit: limit.min(MAX_RECORDS),
+        })
+    }
+
+    /// The end of its newest period.
+    pub fn until(&self) -> Timestamp {
+        self.periods.first().map_or(Timestamp::MIN, |period| period.end)
+    }
+
+    pub fn matches(&self, record: &Observation) -> bool {
+        self.id.as_ref().is_none_or(|id| *id == record.id) && self.filter.matches_event(record)
+    }
+}
+
+fn uncovered_periods(coverage: &Coverage, now: Timestamp) -> Vec<Range<Timestamp>> {
+    let before = Timestamp::MIN..coverage.stored_since.unwrap_or(Timestamp::MAX);
+    let newest = coverage
+        .stored_until
+        .filter(|time| shift(*time, MAX_SILENCE) < now);
+    // The times of a gap are whole seconds.
+    let gaps = coverage.gaps.iter().map(|gap| gap.from..shift(gap.to, SECOND));
+    gaps.chain([before])
+        .chain(newest.map(|time| time..Timestamp::MAX))
+        .collect()
+}
+
+impl Records {
+    /// The time before which records were cut off.
+    fn cut_at(&self) -> Option<Timestamp> {
+        Some(self.observations.last().filter(|_| self.truncated)?.event_time)
+    }
+
+    /// Adds the records that it lacks, and keeps the newest `limit`. The result has no hole where one list was cut.
+    pub fn merge(&mut self, other: Self, limit: usize) {
+        let cut_at = self.cut_at().max(other.cut_at());
+        let has_others = !other.observations.is_empty();
+        self.observations.extend(other.observations);
+        let mut ids = HashSet::new();
+        self.observations.retain(|record| ids.insert(record.id.clone()));
+        self.observations.sort_by_key(|record| Reverse(record.event_time));
+        let unbroken = self
+            .observations
+            .partition_point(|record| Some(record.event_time) >= cut_at);
+        self.truncated |= other.truncated || unbroken > limit;
+        for cut in self.observations.drain(unbroken.min(limit)..) {
+            ids.remove(&cut.id);
+        }
+        for (id, stored) in other.packets {
+            let known = &mut self.packets.entry(id).or_default().archive;
+            *known = known.take().or(stored.archive);
+        }
+        self.packets.retain(|id, _| ids.contains(id));
+        // They were counted for the engine's list.
+        self.unlisted_rules.take_if(|_| has_others);
+        if let Some(archives) = other.coverage.archives {
+            let own = self.coverage.archives.get_or_insert_default();
+            own.problems.extend(archives.problems);
+        }
+    }
+}
+
+/// A filter as the query of a URL, whose parser checks every value.
+mod as_query {
+    use serde::de::Error;
+    use serde::{Deserialize, Deserializer, Serializer};
+
+    use crate::request::Kind;
+    use crate::{Filter, Request};
+
+    pub fn serialize<S: Serializer>(filter: &Filter, serializer: S) -> Result<S::Ok, S::Error> {
+        let filter = filter.clone();
+        serializer.serialize_str(&Request::Alerts { filter }.query())
+    }
+
+    pub fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Filter, D::Error> {
+        match Request::parse(Kind::Alerts, &String::deserialize(deserializer)?) {
+            Ok(Request::Alerts { filter }) => Ok(filter),
+            _ => Err(D::Error::custom("not a valid filter")),
+        }
+    }
+}

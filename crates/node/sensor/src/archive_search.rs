@@ -1,0 +1,191 @@
+//! Finds the alerts and drops of a search in the tap's archive.
+
+use std::cmp::Reverse;
+use std::ops::Range;
+use std::time::Duration;
+
+use jiff::{SignedDuration, Timestamp};
+use trawl_control::{Client, ClientError, Feature, ListArchive, ListedEvent};
+use trawl_events::observation::{Tap, Target};
+use trawl_policy::archive::{ArchiveOutcome, ArchivedEvent};
+use trawl_search::answer::{Archived, Coverage, Records};
+use trawl_search::archives::ArchiveQuery;
+use trawl_search::join::shift;
+
+/// Less than the worker waits for an answer.
+const TIME_LIMIT: Duration = Duration::from_secs(7);
+/// The daemon lists events in no order, so the newest are found in windows that grow into the past.
+const FIRST_WINDOW: SignedDuration = SignedDuration::from_mins(1);
+const WINDOW_GROWTH: i32 = 4;
+
+pub struct ArchiveSearch<'a> {
+    daemon: &'a Client,
+    tap: Tap,
+    target: Target,
+    query: &'a ArchiveQuery,
+    found: Records,
+    /// All from this time on has been read.
+    searched_since: Timestamp,
+    unreadable: u64,
+}
+
+impl<'a> ArchiveSearch<'a> {
+    pub fn new(daemon: &'a Client, tap: Tap, target: Target, query: &'a ArchiveQuery) -> Self {
+        Self {
+            daemon,
+            tap,
+            target,
+            query,
+            found: Records::default(),
+            searched_since: query.until().min(Timestamp::now()),
+            unreadable: 0,
+        }
+    }
+
+    /// The newest events that match, and why others may be missing.
+    pub async fn run(mut self) -> Records {
+        let problem = match tokio::time::timeout(TIME_LIMIT, self.read_periods()).await {
+            Ok(Ok(true)) => {
+                (self.unreadable > 0).then(|| "a part of it is damaged, or has another key".into())
+            }
+            Ok(Ok(false)) => Some("its capture daemon is too old for searches; update it".into()),
+            Ok(Err(error)) => Some(error.to_string()),
+            Err(_) => Some(format!(
+                "it was searched only back to {:.0} within {} s; end the search at that time for older events",
+                self.searched_since,
+                TIME_LIMIT.as_secs()
+            )),
+        };
+        self.found.coverage = Coverage::of_archive(
+            self.tap.name.as_str(),
+            self.target.node.as_str(),
+            problem.as_deref(),
+        );
+        self.found
+    }
+
+    /// Returns false if the daemon cannot search.
+    async fn read_periods(&mut self) -> Result<bool, ClientError> {
+        if !self
+            .daemon
+            .status()
+            .await?
+            .features
+            .contains(&Feature::ArchiveSearch)
+        {
+            return Ok(false);
+        }
+        for period in &self.query.periods {
+            // The index finds an ID at once.
+            let first = self
+                .query
+                .id
+                .as_ref()
+                .map_or(FIRST_WINDOW, |_| SignedDuration::MAX);
+            for window in windows(period, first, Timestamp::now()) {
+                self.read(&window).await?;
+                self.searched_since = window.start;
+                if self.found.truncated {
+                    return Ok(true);
+                }
+            }
+        }
+        Ok(true)
+    }
+
+    async fn read(&mut self, window: &Range<Timestamp>) -> Result<(), ClientError> {
+        let nanoseconds = |time: Timestamp| u64::try_from(time.as_nanosecond().max(0)).unwrap_or(u64::MAX);
+        let mut next = Some(0);
+        while let Some(cursor) = next {
+            let request = ListArchive {
+                tap: trawl_control::TapIdentity {
+                    namespace: self.tap.namespace.as_str().into(),
+                    name: self.tap.name.as_str().into(),
+                    uid: self.tap.uid.as_str().into(),
+                },
+                fingerprint: self.query.id.as_deref().map(trawl_policy::fingerprint),
+                since_ns: nanoseconds(window.start),
+                until_ns: Some(nanoseconds(window.end)),
+                cursor,
+            };
+            let page = self.daemon.list_archive(request).await?;
+            self.unreadable += page.unreadable;
+            self.add(page.events);
+            next = page.next;
+        }
+        Ok(())
+    }
+
+    fn add(&mut self, mut events: Vec<ListedEvent>) {
+        let mut page = Records::default();
+        // Of an event that several policies have archived, the best copy counts.
+        events.sort_by_key(|listed| Reverse((listed.has_packets, listed.retention_seconds)));
+        for listed in events {
+            let archived = serde_json::from_str::<ArchivedEvent>(&listed.description).ok();
+            let event = archived.and_then(|archived| archived.event(&self.tap, self.target.node.as_str()));
+            let record = event.and_then(|event| {
+                event.observation(self.tap.namespace.as_str(), self.target.interface.as_str())
+            });
+            let Some(record) = record.filter(|record| self.query.matches(record)) else {
+                continue;
+            };
+            let retention =
+                SignedDuration::from_secs(listed.retention_seconds.try_into().unwrap_or(i64::MAX));
+            let copy = Archived {
+                tap: self.tap.name.clone(),
+                // Only the export shows whether the flow is whole.
+                outcome: if listed.has_packets {
+                    ArchiveOutcome::Partial
+                } else {
+                    ArchiveOutcome::Missing
+                },
+                // What is listed has not expired, even if downtime has postponed that.
+                expires_at: shift(record.event_time, retention).max(shift(Timestamp::now(), FIRST_WINDOW)),
+            };
+            page.packets
+                .entry(record.id.clone())
+                .or_default()
+                .archive
+                .get_or_insert(copy);
+            page.observations.push(record);
+        }
+        self.found.merge(page, self.query.limit);
+    }
+}
+
+/// Divides a period, from its end. The first window also has all of the future.
+fn windows(period: &Range<Timestamp>, mut length: SignedDuration, now: Timestamp) -> Vec<Range<Timestamp>> {
+    let (mut end, mut windows) = (period.end, Vec::new());
+    while end > period.start {
+        let start = end
+            .min(now)
+            .checked_sub(length)
+            .map_or(period.start, |start| start.max(period.start));
+        windows.push(start..end);
+        (end, length) = (start, length.saturating_mul(WINDOW_GROWTH));
+    }
+    windows
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn windows_cover_a_period_once_from_its_end() {
+        let at = |second| Timestamp::from_second(second).unwrap();
+        let starts = |period: Range<i64>, first| {
+            Vec::from_iter(
+                windows(&(at(period.start)..at(period.end)), first, at(1000))
+                    .iter()
+                    .map(|window| (window.start.as_second(), window.end.as_second())),
+            )
+        };
+        assert_eq!(
+            starts(10..5000, FIRST_WINDOW),
+            [(940, 5000), (700, 940), (10, 700)]
+        );
+        assert_eq!(starts(10..5000, SignedDuration::MAX), [(10, 5000)]);
+        assert_eq!(starts(2000..5000, FIRST_WINDOW), [(2000, 5000)]);
+    }
+}
