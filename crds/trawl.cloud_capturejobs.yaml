@@ -1073,6 +1073,11 @@ spec:
                     - Cancelled
                     - Error
                     type: string
+                  storeRoomBytes:
+                    description: "Bytes that further captures could still take on the disk of the store. Absent: the store is not a directory, or not reported."
+                    format: int64
+                    minimum: 0
+                    type: integer
                 required:
                 - exitCode
                 - outcome

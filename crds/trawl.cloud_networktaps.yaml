@@ -1497,6 +1497,11 @@ spec:
                     search:
                       description: "The delivery of observations to the search engine. Absent: the installation has no search engine, or the sensor has not reached the worker yet."
                       properties:
+                        expectedReachSeconds:
+                          description: "How far back the search engine will reach at its present rate. Absent: not known."
+                          format: int64
+                          minimum: 0
+                          type: integer
                         lastLossReason:
                           description: "Why observations were last lost, at most 256 characters. Absent: none were lost."
                           maxLength: 256
@@ -1510,6 +1515,10 @@ spec:
                           format: int64
                           minimum: 0
                           type: integer
+                        oldestTime:
+                          description: "The time of the oldest observation in the search engine, of any sensor. Absent: it has none, or not known."
+                          format: date-time
+                          type: string
                         problem:
                           description: "Why delivery fails now, at most 256 characters. Absent: it works."
                           maxLength: 256

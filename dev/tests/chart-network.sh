@@ -47,7 +47,7 @@ NO_METADATA=('0.0.0.0/0-100.100.100.200/32-168.63.129.16/32-169.254.0.0/16' '::/
 INSIDE='audit-client own/trawl-operator TCP:9444
 audit-sink own/trawl-gateway|trawl-mirror TCP:9444
 gateway-clients anywhere TCP:8443
-worker own/trawl-tap TCP:8443
+worker own/trawl-tap|trawl-gateway TCP:8443
 worker-client own/trawl-worker TCP:8443'
 
 defaults() {

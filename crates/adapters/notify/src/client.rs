@@ -24,7 +24,7 @@ pub struct Client {
     pub(crate) config: Notifications,
     /// The name of the installation, unless the configuration has one.
     default_name: String,
-    /// That of a cluster's installation.
+    /// The namespace of a cluster's installation.
     pub namespace: Option<String>,
     /// Has a file for each secret that the configuration lacks. It is read for each request, so secrets can be rotated.
     secret_directory: Option<PathBuf>,

@@ -180,7 +180,7 @@ impl Alertmanager {
         );
         let config = json!({
             "route": {"receiver": "pager", "group_by": ["..."], "group_wait": "0s", "group_interval": "1s"},
-            // Those of Debian's package, and of Alertmanager's example.
+            // The inhibition rules of Debian's package, and of Alertmanager's example.
             "inhibit_rules": ([["alertname", "cluster", "service"], ["alertname", "dev", "instance"]].map(|equal| {
                 json!({"source_matchers": ["severity=critical"], "target_matchers": ["severity=warning"], "equal": equal})
             })),

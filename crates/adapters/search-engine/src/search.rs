@@ -9,13 +9,14 @@ mod packets;
 mod pods;
 mod rules;
 
-use std::collections::HashSet;
+use std::collections::{BTreeMap, HashSet};
 use std::str::FromStr;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use jiff::{SignedDuration, Timestamp};
 use trawl_events::Observation;
+use trawl_events::details::ObservationType::{ClusterFlow, Signature};
 use trawl_search::Filter;
 use trawl_search::answer::{Coverage, Gap, Ranking, Records};
 use trawl_search::join::shift;
@@ -144,20 +145,30 @@ impl<'a> Search<'a> {
     /// A coverage with only the times of the oldest and the newest observations.
     pub(crate) async fn stored_times(&self) -> Result<Coverage, EngineError> {
         let query = format!(
-            "{{format={},observation_type!={}}} | stats by (tap.name) min(_time) oldest, max(_time) newest",
+            "{{format={},observation_type!={}}} | stats by (tap.name, observation_type) min(_time) oldest, max(_time) newest",
             logsql::quote(FORMAT),
             logsql::quote(row::BLIND)
         );
         let rows = self.rows(&query).await?;
-        let oldest = rows.iter().filter_map(|row| {
-            Some((
-                text(row, "tap.name").to_owned(),
-                value::<Timestamp>(row, "oldest")?,
-            ))
-        });
+        let oldest = |row: &Fields| value::<Timestamp>(row, "oldest");
+        let is_event = |row: &&Fields| {
+            [Signature, ClusterFlow]
+                .iter()
+                .any(|type_| type_.as_str() == text(row, "observation_type"))
+        };
+        let mut taps = BTreeMap::new();
+        for (tap, time) in rows
+            .iter()
+            .filter_map(|row| Some((row.get("tap.name")?, oldest(row)?)))
+        {
+            let known = taps.entry(tap.clone()).or_insert(time);
+            *known = time.min(*known);
+        }
+        taps.remove("");
         Ok(Coverage {
-            stored_since: oldest.clone().map(|(_, time)| time).min(),
-            taps_stored_since: oldest.filter(|(tap, _)| !tap.is_empty()).collect(),
+            stored_since: rows.iter().filter_map(oldest).min(),
+            taps_stored_since: taps,
+            events_since: rows.iter().filter(is_event).filter_map(oldest).min(),
             stored_until: rows.iter().filter_map(|row| value(row, "newest")).max(),
             ..Coverage::default()
         })

@@ -149,7 +149,7 @@ impl Directory {
         self.abort_uploads(key).await?;
         match self.objects.delete(&key.path()).await {
             Ok(()) | Err(object_store::Error::NotFound { .. }) => {
-                // That of a capture goes with its last object. Those above it are shared with uploads that may be beginning.
+                // The directory of a capture goes with its last object. The directories above it are shared with uploads that may be beginning.
                 if let Some((directory, _)) = key
                     .as_str()
                     .rsplit_once('/')

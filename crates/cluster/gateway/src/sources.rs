@@ -6,7 +6,7 @@ use http::StatusCode;
 use k8s_openapi::jiff::Timestamp;
 use trawl_events::details::ObservationType::{ClusterFlow, Signature};
 use trawl_search::Filter;
-use trawl_search::answer::{Context, Coverage, Records};
+use trawl_search::answer::{ArchiveCoverage, Context, Coverage, Records};
 use trawl_search::archives::{ArchiveQuery, SEARCH_PATH};
 use trawl_search::filter::Id;
 use trawl_search_engine::Engine;
@@ -55,34 +55,40 @@ impl Sources {
         Ok(found)
     }
 
+    /// An archived event is also found while the engine fails.
     pub async fn context(&self, id: Id, now: Timestamp) -> Result<Context, ApiError> {
-        if let Some(engine) = &self.engine
-            && let Some(context) = Search::new(engine, now).context(id).await?
-        {
-            return Ok(context);
-        }
+        let stored = match self.engine() {
+            Ok(engine) => Search::new(engine, now).context(id).await.map_err(ApiError::from),
+            Err(error) => Err(error),
+        };
+        let failure = match stored {
+            Ok(Some(context)) => return Ok(context),
+            other => other.err(),
+        };
         let mut found = self
             .search_archives(&ArchiveQuery::by_id(id))
             .await
             .unwrap_or_default();
-        let mut archives = found.coverage.archives.unwrap_or_default();
         let Some(observation) = found.observations.pop() else {
-            self.engine()?;
+            let problem = found
+                .coverage
+                .archives
+                .and_then(|mut archives| archives.problems.pop());
             let message =
                 "no observation has this id; it may have expired, or still be on its way from the sensor";
-            return Err(ApiError::new(ErrorCode::NotFound, message));
+            return Err(match problem.filter(|_| self.engine.is_none()) {
+                Some(problem) => ApiError::unavailable("an archive", problem.message.as_str().to_owned()),
+                None => failure.unwrap_or_else(|| ApiError::new(ErrorCode::NotFound, message)),
+            });
         };
-        // The other archives do not matter for this record.
-        archives.problems.clear();
-        archives.without_engine = self.engine.is_none();
         let around = Filter {
             since: Some(observation.event_time),
             until: Some(observation.event_time),
             ..Filter::default()
         };
-        let of_engine = match &self.engine {
-            Some(engine) => Search::new(engine, now).coverage(&around).await?,
-            None => Coverage::default(),
+        let of_engine = match (&self.engine, failure) {
+            (Some(engine), None) => Search::new(engine, now).coverage(&around).await.ok(),
+            _ => None,
         };
         Ok(Context {
             observation,
@@ -91,8 +97,11 @@ impl Sources {
             decision: None,
             packets: found.packets,
             coverage: Coverage {
-                archives: Some(archives),
-                ..of_engine
+                archives: Some(ArchiveCoverage {
+                    without_engine: of_engine.is_none(),
+                    problems: Vec::new(),
+                }),
+                ..of_engine.unwrap_or_default()
             },
         })
     }

@@ -1,7 +1,7 @@
 //! The endpoints for sensors: alerts, which are acknowledged once they are decided, orders, reports, observations and pods.
 //! The gateway has one, by which it searches their archives.
 
-mod archives;
+mod archive_search;
 mod observations;
 
 use std::net::SocketAddr;
@@ -21,8 +21,7 @@ use trawl_lifecycle::tap::relay::{self, Report, Stored};
 use trawl_pods::sync;
 use trawl_policy::orders::{self, NumberedOrder, Poll};
 use trawl_policy::sources::Source;
-use trawl_search::archives::{ANSWER_PATH, SEARCH_PATH};
-use trawl_search::delivery;
+use trawl_search::{archives, delivery};
 
 use crate::archive_orders::Recipient;
 use crate::authenticate::{Authenticator, Caller, SensorIdentity};
@@ -51,7 +50,7 @@ pub fn router(authenticator: Authenticator, worker: Arc<Worker>, pods: Option<Po
         pods,
         permits: Semaphore::new(MAX_BATCHES),
         engine_permits: Semaphore::new(observations::MAX_REQUESTS),
-        answer_permits: Semaphore::new(archives::MAX_ANSWERS),
+        answer_permits: Semaphore::new(archive_search::MAX_ANSWERS),
     };
     Router::new()
         .route(push::PATH, post(receive_alerts))
@@ -59,8 +58,8 @@ pub fn router(authenticator: Authenticator, worker: Arc<Worker>, pods: Option<Po
         .route(relay::PATH, post(receive_report))
         .route(delivery::INSERT_PATH, post(observations::insert))
         .route(delivery::CHECK_PATH, post(observations::check))
-        .route(SEARCH_PATH, post(archives::search))
-        .route(ANSWER_PATH, post(archives::answer))
+        .route(archives::SEARCH_PATH, post(archive_search::search))
+        .route(archives::ANSWER_PATH, post(archive_search::answer))
         .route(sync::PATH, post(send_pods))
         .with_state(Arc::new(ingest))
 }

@@ -107,7 +107,7 @@ pub(crate) struct State {
     pub next_sequence: u64,
     /// The most that the segments have taken.
     pub peak_bytes: u64,
-    /// Replaces that of the settings, once the plan of the disk has set it.
+    /// Replaces [`Settings::keep_free_bytes`], once the plan of the disk has set it.
     pub keep_free_bytes: Option<u64>,
     pub is_recovered: bool,
     /// When its tap was last attached. The writer begins a moment later.

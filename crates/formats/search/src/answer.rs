@@ -20,7 +20,9 @@ pub struct Coverage {
     /// The same for each tap. Older gateways do not state it.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub taps_stored_since: BTreeMap<String, Timestamp>,
-    /// The time of the newest observation. Only the gateway knows it.
+    /// The times of the oldest alert or drop, and of the newest observation. Only the gateway knows them.
+    #[serde(skip)]
+    pub events_since: Option<Timestamp>,
     #[serde(skip)]
     pub stored_until: Option<Timestamp>,
     /// Losses that overlap the period, on the searched taps and nodes.
@@ -46,7 +48,7 @@ pub struct Coverage {
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ArchiveCoverage {
-    /// Whether the installation has no engine, so that the answer has only what is archived.
+    /// Whether no engine has answered, so that the answer has only what is archived.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub without_engine: bool,
     /// Why events of an archive may be missing.

@@ -103,7 +103,8 @@ impl ArchiveQuery {
 }
 
 fn uncovered_periods(coverage: &Coverage, now: Timestamp) -> Vec<Range<Timestamp>> {
-    let before = Timestamp::MIN..coverage.stored_since.unwrap_or(Timestamp::MAX);
+    // The record of a connection has the time of its start, which can be long before the engine's.
+    let before = Timestamp::MIN..coverage.events_since.unwrap_or(Timestamp::MAX);
     let newest = coverage
         .stored_until
         .filter(|time| shift(*time, MAX_SILENCE) < now);

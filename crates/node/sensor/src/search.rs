@@ -22,15 +22,17 @@ const SHARE_INTERVAL: Duration = Duration::from_secs(20);
 
 /// Tells the capture daemon what the engine needs of its disk, which they may share. Never returns.
 pub(crate) async fn share_disk(daemon: &Client, outbox: &Outbox, states: &States) {
+    let mut last = None;
     loop {
         tokio::time::sleep(SHARE_INTERVAL).await;
-        let is_supported = states.interface.borrow().has(Feature::ShareDisk) == Some(true);
-        if let Some(disk) = outbox
+        // An engine that is down will need its room again.
+        last = outbox
             .state()
             .usage
-            .and_then(|usage| usage.disk)
-            .filter(|_| is_supported)
-        {
+            .map_or(last, |usage| usage.disk)
+            .filter(|_| outbox.may_have_engine());
+        let is_supported = states.interface.borrow().has(Feature::ShareDisk) == Some(true);
+        if let Some(disk) = last.filter(|_| is_supported) {
             let request = ShareDisk {
                 disk_bytes: disk.total_bytes,
                 keep_free_bytes: disk.keep_free_bytes,

@@ -132,18 +132,18 @@ async fn next_line(lines: &mut Lines<BufReader<impl AsyncRead + Unpin>>) -> Stri
 async fn lists_records_and_says_what_the_result_lacks() {
     let engine = TestEngine::start();
     let desk = Desk::new(Some(&engine)).await;
-    let time = ago(58);
+    let (first, time) = (ago(59), ago(58));
     engine
         .add([
             desk.connection(1, 60),
-            alert(2, ago(59)),
+            alert(2, first),
             alert(3, time),
             alert(4, time),
             alert(5, ago(57)),
         ])
         .await;
 
-    let table = desk.run("alerts --since 1m").await;
+    let table = desk.run(&format!("alerts --since {first}")).await;
     assert_eq!(
         (table.out.lines().count(), table.err.as_str()),
         (5, ""),

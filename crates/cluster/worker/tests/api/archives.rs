@@ -32,6 +32,7 @@ async fn only_the_gateway_searches_and_each_sensor_answers_for_itself() -> Resul
     site.add_pod("trawl-gateway").await?;
     let gateway = site.token("trawl-gateway", WORKER_AUDIENCE, None).await?;
     let query = ArchiveQuery {
+        id: None,
         limit: 10,
         ..ArchiveQuery::by_id(Id(1))
     };

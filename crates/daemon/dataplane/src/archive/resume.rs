@@ -70,13 +70,13 @@ impl ResumeFile {
         self.checked_at = Some(now);
         let bytes = state.to_bytes();
         state.flows = state.flows.into_iter().map(OpenFlow::without_progress).collect();
-        let outline = state.to_bytes();
+        let without_progress = state.to_bytes();
         let is_current = |(saved, at): &(Vec<u8>, Instant)| {
-            *saved == outline && (bytes.is_empty() || (!is_last && now - *at < MAX_INTERVAL))
+            *saved == without_progress && (bytes.is_empty() || (!is_last && now - *at < MAX_INTERVAL))
         };
         if !self.saved.as_ref().is_none_or(is_current) {
             target.archive.set_resume_state(target.tap, bytes);
-            self.saved = Some((outline, now));
+            self.saved = Some((without_progress, now));
         }
     }
 }

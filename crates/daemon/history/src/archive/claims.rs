@@ -19,7 +19,7 @@ pub(super) const POOL: ArchiveRule = ArchiveRule {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Claim {
     pub rule: ArchiveRule,
-    /// Those of the part's events that are its own.
+    /// How many of the part's events the rule has raised.
     pub events: u32,
 }
 

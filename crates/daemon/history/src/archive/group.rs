@@ -26,7 +26,7 @@ impl From<&TapIdentity> for TapKey {
 /// What gets a fair share of the archive.
 pub(super) type TapRule = (TapKey, ArchiveRule);
 
-/// That with the deadline of a group.
+/// A rule of a tap, with the deadline of a group.
 pub(super) type RuleDay = (TapRule, u64);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

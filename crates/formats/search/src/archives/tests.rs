@@ -30,7 +30,8 @@ fn seconds(records: &Records) -> Vec<i64> {
 /// A search of the seconds 100 to 1000, in an engine that has rows in this period.
 fn periods(stored: Range<i64>, change: impl FnOnce(&mut Records, &mut Filter)) -> Vec<(i64, i64)> {
     let mut found = Records::default();
-    (found.coverage.stored_since, found.coverage.stored_until) =
+    found.coverage.stored_since = Some(at(1));
+    (found.coverage.events_since, found.coverage.stored_until) =
         (Some(at(stored.start)), Some(at(stored.end)));
     let mut filter = Filter {
         since: Some(at(100)),

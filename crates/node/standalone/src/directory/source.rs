@@ -21,7 +21,7 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(5);
 #[serde(rename_all = "camelCase")]
 pub struct ArchiveSource {
     pub tap: ObjectIdentity,
-    /// Those of earlier starts with another interface, the latest first. The archive has their flows under their names.
+    /// The taps of earlier starts with another interface, the latest first. The archive has their flows under their names.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub earlier_taps: Vec<ObjectIdentity>,
     pub node: String,

@@ -397,7 +397,7 @@ fn flow_is_exported_to_another_directory_after_its_interface_was_renamed() {
         "--history=8Mi",
     ]);
     let running = machine.start(&mut renamed);
-    wait::blocking::until_true("the status has the archive", || {
+    blocking::until_true("the status has the archive", || {
         let status = machine
             .namespace
             .command(PROGRAM)

@@ -86,7 +86,9 @@ pub fn scope_of(context: &Context) -> Filter {
 fn retention(outcome: &SearchOutcome<'_>) -> Option<String> {
     let archives = outcome.coverage.archives.as_ref();
     if archives.is_some_and(|archives| archives.without_engine) {
-        return Some("this installation has no search engine, so only alerts and drops with an archived flow are known".into());
+        return Some(
+            "no search engine is available, so only alerts and drops with an archived flow are known".into(),
+        );
     }
     let Some(oldest) = outcome.coverage.stored_since else {
         return Some("the search engine has no observations at all".into());

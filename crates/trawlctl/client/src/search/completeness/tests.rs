@@ -98,7 +98,7 @@ fn says_what_the_archives_add_and_which_could_not_be_searched() {
     assert_warns("archive of tap a on n may be missing: why", |case| {
         case.coverage.archives = searched(Some("why"));
     });
-    assert_warns("has no search engine", |case| {
+    assert_warns("no search engine is available", |case| {
         case.coverage.archives.get_or_insert_default().without_engine = true;
         case.taps = Some(vec![tap(json!({"search": null}))]);
     });

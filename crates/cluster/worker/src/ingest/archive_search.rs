@@ -89,10 +89,14 @@ async fn ask(worker: &Worker, tap: &NetworkTap, report: &TargetStatus, query: &A
                 .await
         }
     };
-    answer.unwrap_or_else(|problem| Records {
+    let mut records = answer.unwrap_or_else(|problem| Records {
         coverage: Coverage::of_archive(&tap.name_any(), node, Some(problem)),
         ..Records::default()
-    })
+    });
+    records.observations.retain(|record| query.matches(record));
+    // A cut list also cuts those of the other sensors.
+    records.truncated &= records.observations.len() >= query.limit;
+    records
 }
 
 pub(super) async fn answer(
