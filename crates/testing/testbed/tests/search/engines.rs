@@ -139,7 +139,16 @@ async fn engine_tells_how_far_it_reaches_and_what_it_leaves_free() {
     assert_eq!(engine.client.usage(ago(0)).await.unwrap().stored_since, None);
     let oldest = ago(86_400);
     engine.add([alert(1, oldest), alert(2, ago(5))]).await;
-    let usage = engine.client.usage(ago(0)).await.unwrap();
+    // The engine keeps its metrics for a second.
+    let usage = wait::until_some("the metrics", async || {
+        engine
+            .client
+            .usage(ago(0))
+            .await
+            .ok()
+            .filter(|usage| usage.disk.is_some())
+    })
+    .await;
     assert_eq!(
         (usage.stored_since, usage.expected_reach_seconds),
         (Some(oldest), Some(30 * 86_400))
