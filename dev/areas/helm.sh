@@ -1,7 +1,7 @@
 # shellcheck shell=bash
 about="the chart's values, and the manual's commands on two fresh clusters, one of them with IPv6 only"
 tiers='due:40'
-budget=600 whole_budget=1070
+budget=520 whole_budget=990
 needs='root go helm'
 packages='@installation'
 libraries='release-tests'

@@ -174,8 +174,14 @@ policy_and_troubleshooting() {
 # An alert from the archive names no version of Suricata.
 archived_alerts() { trawlctl alerts --rule $HOME_RULE -o json | jq -r 'select(.source.version == null) | .id' | grep .; }
 describes() { trawlctl tap describe $TAP | grep "$1"; }
+# Without the engine, captures would leave just the archive's guaranteed room, because its keepFree and its file 'reserved' are equal.
+engine_has_room() {
+  kube exec daemonset/trawl-captured -c captured -- /usr/bin/trawl-captured status |
+    jq -e '.attachments[0].archive | debug | .captureReserve.keepFreeBytes > ([.budgetBytes / 2, 10 * pow(2; 30)] | min) + pow(2; 24)'
+}
 archive_outlives_the_engine() {
   succeeds "the tap says how far the engine reaches" patiently 60 describes 'the engine reaches .* back, and holds'
+  succeeds "captures leave the engine room to grow" patiently 30 engine_has_room
   succeeds "doctor says the same of the captures" doctor_says 'the store reaches .* back, and holds'
   kube scale deployment trawl-search --replicas=0 >/dev/null
   kube wait pods -l app.kubernetes.io/name=trawl-search --for=delete --timeout=60s >/dev/null || true

@@ -136,4 +136,18 @@ mod tests {
         assert_eq!(days_and_growth(4 * GIB, 3 * GIB), (3, 6 * GIB));
         assert_eq!(estimate("<html>", Timestamp::UNIX_EPOCH), None);
     }
+
+    proptest::proptest! {
+        #[test]
+        fn any_values_give_a_reach_within_the_retention(values in proptest::array::uniform5(r"-?[0-9]{1,20}(e[0-9]{1,3})?|NaN|\+Inf|\PC{0,4}"), days in 0..40_000_u64) {
+            let [used, free, size, oldest, keep_free] = values;
+            let metrics = format!(
+                "vl_data_size_bytes {used}\nvl_data_size_bytes {used}\nvl_free_disk_space_bytes {free}\nvl_total_disk_space_bytes {free}\n\
+                 vl_max_disk_space_usage_bytes {size}\nvl_storage_log_min_timestamp_seconds {oldest}\n\
+                 flag{{name=\"retentionPeriod\", value=\"{days}d\"}} 1\nflag{{name=\"storage.minFreeDiskSpaceBytes\", value=\"{keep_free}\"}} 1\n"
+            );
+            let reach = estimate(&metrics, Timestamp::now()).and_then(|usage| usage.expected_reach_seconds);
+            assert!(reach <= Some(days * DAY));
+        }
+    }
 }

@@ -1,7 +1,9 @@
-//! Any bytes as the query of a search, as a row of the engine, as a line of a spool, and as messages of the delivery.
+//! Any bytes as the query of a search, as a row of the engine, as a line of a spool, and as messages of the delivery
+//! and of searches in archives.
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;
+use trawl_search::archives::{ArchiveAnswer, ArchiveQuery};
 use trawl_search::delivery::{Check, Checked};
 use trawl_search::request::{Kind, Request};
 use trawl_search::{join, row};
@@ -15,6 +17,12 @@ fuzz_target!(|bytes: &[u8]| {
     let _ = row::Head::of(bytes);
     let _ = serde_json::from_slice::<Check>(bytes);
     let _ = serde_json::from_slice::<Checked>(bytes);
+    let query = serde_json::from_slice::<ArchiveQuery>(bytes).ok();
+    let _ = query.map(|query| query.until());
+    if let Ok(ArchiveAnswer { mut records, .. }) = serde_json::from_slice(bytes) {
+        records.merge(records.clone(), 2);
+        assert!(records.observations.len() <= 2);
+    }
     let rows = bytes
         .split(|byte| *byte == b'\n')
         .filter_map(|line| serde_json::from_slice(line).ok());
