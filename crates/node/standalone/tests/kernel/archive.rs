@@ -401,6 +401,7 @@ fn flow_is_exported_to_another_directory_after_its_interface_was_renamed() {
         let status = machine
             .namespace
             .command(PROGRAM)
+            .current_dir(machine.root.path())
             .args(["status", "-o", NEAR])
             .output();
         String::from_utf8_lossy(&status.unwrap().stdout).contains("archive: back to")
