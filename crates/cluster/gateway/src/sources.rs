@@ -4,11 +4,11 @@ use std::path::PathBuf;
 
 use http::StatusCode;
 use k8s_openapi::jiff::Timestamp;
-use trawl_events::details::ObservationType::{ClusterFlow, Signature};
+use trawl_events::details::ObservationType::{self, Log};
 use trawl_search::Filter;
-use trawl_search::answer::{ArchiveCoverage, Context, Coverage, Records};
+use trawl_search::answer::{ArchiveCoverage, ArchiveProblem, Context, Coverage, Records};
 use trawl_search::archives::{ArchiveQuery, SEARCH_PATH};
-use trawl_search::filter::Id;
+use trawl_search::filter::{EVENT_TYPES, Id};
 use trawl_search_engine::Engine;
 use trawl_search_engine::search::Search;
 use trawl_worker_client::{Refused, WorkerClient};
@@ -24,46 +24,43 @@ pub struct Sources {
 
 impl Sources {
     pub fn engine(&self) -> Result<&Engine, ApiError> {
-        let message = "this installation has no search engine, so it keeps no observations";
-        self.engine
-            .as_ref()
-            .ok_or_else(|| ApiError::new(ErrorCode::SearchDisabled, message))
+        self.engine.as_ref().ok_or_else(no_engine)
     }
 
     /// Without an engine, only a search for alerts or drops has an answer.
     pub async fn records(&self, filter: &Filter, limit: usize, now: Timestamp) -> Result<Records, ApiError> {
-        let wants_events = !filter.types.is_empty()
-            && filter
-                .types
-                .iter()
-                .all(|type_| [Signature, ClusterFlow].contains(type_));
-        let mut found = match self.engine {
-            None if wants_events => Records::default(),
-            _ => Search::new(self.engine()?, now).records(filter, limit).await?,
+        let Some(engine) = &self.engine else {
+            return self
+                .archived_records(filter, limit, now)
+                .await
+                .ok_or_else(no_engine);
         };
-        let archived = match ArchiveQuery::beyond(&found, filter, limit, now) {
-            Some(query) => self.search_archives(&query).await,
-            None => None,
-        };
-        match archived {
-            Some(archived) => found.merge(archived, limit),
-            None => drop(self.engine()?),
-        }
-        if self.engine.is_none() {
-            found.coverage.archives.get_or_insert_default().without_engine = true;
+        let mut found = Search::new(engine, now).records(filter, limit).await?;
+        if let Some(query) = ArchiveQuery::for_uncovered_times(&found, filter, limit, now)
+            && let Some(archived) = self.search_archives(&query).await
+        {
+            found.merge(archived, limit, now);
         }
         Ok(found)
     }
 
+    async fn archived_records(&self, filter: &Filter, limit: usize, now: Timestamp) -> Option<Records> {
+        // An alert without addresses has the type `log`.
+        let is_archived = |type_: &ObservationType| EVENT_TYPES.contains(type_) || *type_ == Log;
+        let wants_events = !filter.types.is_empty() && filter.types.iter().all(is_archived);
+        let query = ArchiveQuery::for_uncovered_times(&Records::default(), filter, limit, now);
+        let mut found = self.search_archives(&query.filter(|_| wants_events)?).await?;
+        found.coverage.archives.get_or_insert_default().without_engine = true;
+        Some(found)
+    }
+
     /// An archived event is also found while the engine fails.
     pub async fn context(&self, id: Id, now: Timestamp) -> Result<Context, ApiError> {
-        let stored = match self.engine() {
-            Ok(engine) => Search::new(engine, now).context(id).await.map_err(ApiError::from),
-            Err(error) => Err(error),
-        };
-        let failure = match stored {
+        let stored = async { Ok::<_, ApiError>(Search::new(self.engine()?, now).context(id).await?) };
+        let working_engine = match stored.await {
             Ok(Some(context)) => return Ok(context),
-            other => other.err(),
+            Ok(None) => self.engine(),
+            Err(error) => Err(error),
         };
         let mut found = self
             .search_archives(&ArchiveQuery::by_id(id))
@@ -74,21 +71,16 @@ impl Sources {
                 .coverage
                 .archives
                 .and_then(|mut archives| archives.problems.pop());
-            let message =
-                "no observation has this id; it may have expired, or still be on its way from the sensor";
-            return Err(match problem.filter(|_| self.engine.is_none()) {
-                Some(problem) => ApiError::unavailable("an archive", problem.message.as_str().to_owned()),
-                None => failure.unwrap_or_else(|| ApiError::new(ErrorCode::NotFound, message)),
-            });
+            return Err(unknown_id(working_engine.err(), problem));
         };
         let around = Filter {
             since: Some(observation.event_time),
             until: Some(observation.event_time),
             ..Filter::default()
         };
-        let of_engine = match (&self.engine, failure) {
-            (Some(engine), None) => Search::new(engine, now).coverage(&around).await.ok(),
-            _ => None,
+        let of_engine = match working_engine {
+            Ok(engine) => Search::new(engine, now).coverage(&around).await.ok(),
+            Err(_) => None,
         };
         Ok(Context {
             observation,
@@ -124,5 +116,94 @@ impl Sources {
             coverage: Coverage::of_archive("", "", Some(&problem)),
             ..Records::default()
         })
+    }
+}
+
+fn no_engine() -> ApiError {
+    let message = "this installation has no search engine, so it keeps no observations";
+    ApiError::new(ErrorCode::SearchDisabled, message)
+}
+
+/// With a working engine it is a 404 even if an archive has not answered, because a sensor can be down for weeks.
+fn unknown_id(engine_error: Option<ApiError>, problem: Option<ArchiveProblem>) -> ApiError {
+    let message = match (engine_error, problem) {
+        (Some(error), Some(problem)) if error.code == ErrorCode::SearchDisabled => {
+            return ApiError::unavailable("an archive", problem.message.as_str());
+        }
+        (Some(error), _) => return error,
+        (None, Some(_)) => {
+            "the search engine has no observation with this id, and not every archive could be searched"
+        }
+        (None, None) => {
+            "no observation has this id; it may have expired, or still be on its way from the sensor"
+        }
+    };
+    ApiError::new(ErrorCode::NotFound, message)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn id_is_not_called_unknown_while_an_archive_is_unread() {
+        let problem = || {
+            Coverage::of_archive("tap", "node", Some("no answer"))
+                .archives?
+                .problems
+                .pop()
+        };
+        assert!(
+            unknown_id(None, None)
+                .message
+                .starts_with("no observation has this id")
+        );
+        let unread = unknown_id(None, problem());
+        assert_eq!(unread.code, ErrorCode::NotFound);
+        assert!(unread.message.ends_with("not every archive could be searched"));
+        assert_eq!(unknown_id(Some(no_engine()), None), no_engine());
+        assert_eq!(
+            unknown_id(Some(no_engine()), problem()).code,
+            ErrorCode::Unavailable
+        );
+    }
+
+    #[tokio::test]
+    async fn alerts_without_engine_and_worker_are_no_empty_success() {
+        let (directory, now) = (tempfile::tempdir().unwrap(), Timestamp::now());
+        let sources = Sources {
+            engine: None,
+            worker: Some(directory.path().into()),
+        };
+        let alerts = Filter {
+            types: [&EVENT_TYPES[..], &[Log]].concat(),
+            ..Filter::default()
+        };
+        let archives = sources
+            .records(&alerts, 10, now)
+            .await
+            .unwrap()
+            .coverage
+            .archives
+            .unwrap();
+        assert!(archives.without_engine);
+        assert!(
+            archives.problems[0]
+                .message
+                .as_str()
+                .starts_with("the worker is unavailable")
+        );
+        assert_eq!(
+            sources.records(&Filter::default(), 10, now).await,
+            Err(no_engine())
+        );
+        assert_eq!(
+            Sources::default().records(&alerts, 10, now).await,
+            Err(no_engine())
+        );
+        assert_eq!(
+            sources.context(Id(1), now).await.unwrap_err().code,
+            ErrorCode::Unavailable
+        );
     }
 }

@@ -1,5 +1,6 @@
 //! The answers of the gateway's search API, as JSON. All text in them comes from the network or from rules.
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
@@ -162,6 +163,21 @@ pub struct StoredPackets {
     /// The CaptureJobs that had its flow already.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub joined: Vec<Text>,
+}
+
+impl StoredPackets {
+    /// Keeps the best copy. Policies with different retentions archive an event twice, and so does a restart.
+    pub fn add_copy(&mut self, copy: Archived, now: Timestamp) {
+        let copies = self.archive.take().into_iter().chain([copy]);
+        self.archive = copies.min_by_key(|copy| {
+            (
+                !copy.was_stored(),
+                copy.expires_at <= now,
+                copy.outcome,
+                Reverse(copy.expires_at),
+            )
+        });
+    }
 }
 
 /// What a sensor has archived of the flow of an event.

@@ -13,11 +13,11 @@ use std::ops::Range;
 use jiff::{SignedDuration, Timestamp};
 use serde::{Deserialize, Serialize};
 use trawl_events::Observation;
-use trawl_events::details::ObservationType::{ClusterFlow, Log, Signature};
+use trawl_events::details::ObservationType::Log;
 
 use crate::Filter;
 use crate::answer::{Coverage, Records};
-use crate::filter::Id;
+use crate::filter::{EVENT_TYPES, Id};
 use crate::join::shift;
 
 /// For the gateway. Without any archive, the worker answers with 404.
@@ -61,12 +61,18 @@ impl ArchiveQuery {
         }
     }
 
-    /// For the times of a search that the engine's answer does not cover. `None` if no archive can add to that answer.
-    pub fn beyond(found: &Records, filter: &Filter, limit: usize, now: Timestamp) -> Option<Self> {
-        let has_events = [Signature, ClusterFlow, Log]
-            .iter()
-            .any(|type_| filter.includes(*type_));
-        // An archive stores neither with its events.
+    /// The query for the times of a search that the engine's answer does not cover. `None` if no archive can add to that answer.
+    pub fn for_uncovered_times(
+        found: &Records,
+        filter: &Filter,
+        limit: usize,
+        now: Timestamp,
+    ) -> Option<Self> {
+        let has_events = EVENT_TYPES
+            .into_iter()
+            .chain([Log])
+            .any(|type_| filter.includes(type_));
+        // An archived event has neither host names nor pods.
         let needs_names = !filter.names.is_empty() || !filter.pods.is_empty();
         let since = found.cut_at().max(filter.since).unwrap_or(Timestamp::UNIX_EPOCH);
         let until = filter.until.unwrap_or(Timestamp::MAX);
@@ -122,7 +128,7 @@ impl Records {
     }
 
     /// Adds the records that it lacks, and keeps the newest `limit`. The result has no hole where one list was cut.
-    pub fn merge(&mut self, other: Self, limit: usize) {
+    pub fn merge(&mut self, other: Self, limit: usize, now: Timestamp) {
         let cut_at = self.cut_at().max(other.cut_at());
         let has_others = !other.observations.is_empty();
         self.observations.extend(other.observations);
@@ -137,8 +143,9 @@ impl Records {
             ids.remove(&cut.id);
         }
         for (id, stored) in other.packets {
-            let known = &mut self.packets.entry(id).or_default().archive;
-            *known = known.take().or(stored.archive);
+            if let Some(copy) = stored.archive {
+                self.packets.entry(id).or_default().add_copy(copy, now);
+            }
         }
         self.packets.retain(|id, _| ids.contains(id));
         // They were counted for the engine's list.

@@ -57,6 +57,8 @@ pub struct Exclusions {
     pub messages: Vec<Word>,
 }
 
+/// The types that policies decide on: alerts and drops.
+pub const EVENT_TYPES: [ObservationType; 2] = [ObservationType::Signature, ObservationType::ClusterFlow];
 /// The types that have a message.
 pub const MESSAGE_TYPES: [ObservationType; 2] = [ObservationType::Signature, ObservationType::Notice];
 

@@ -1,6 +1,5 @@
 //! Finds the alerts and drops of a search in the tap's archive.
 
-use std::cmp::Reverse;
 use std::ops::Range;
 use std::time::Duration;
 
@@ -17,6 +16,8 @@ const TIME_LIMIT: Duration = Duration::from_secs(7);
 /// The daemon lists events in no order, so the newest are found in windows that grow into the past.
 const FIRST_WINDOW: SignedDuration = SignedDuration::from_mins(1);
 const WINDOW_GROWTH: i32 = 4;
+/// A listed event has not expired, even if downtime has postponed that. It counts as kept for at least this long.
+const MIN_TIME_LEFT: SignedDuration = SignedDuration::from_mins(1);
 
 pub struct ArchiveSearch<'a> {
     daemon: &'a Client,
@@ -45,9 +46,7 @@ impl<'a> ArchiveSearch<'a> {
     /// The newest events that match, and why others may be missing.
     pub async fn run(mut self) -> Records {
         let problem = match tokio::time::timeout(TIME_LIMIT, self.read_periods()).await {
-            Ok(Ok(true)) => {
-                (self.unreadable > 0).then(|| "a part of it is damaged, or has another key".into())
-            }
+            Ok(Ok(true)) => self.damage(),
             Ok(Ok(false)) => Some("its capture daemon is too old for searches; update it".into()),
             Ok(Err(error)) => Some(error.to_string()),
             Err(_) => Some(format!(
@@ -62,6 +61,10 @@ impl<'a> ArchiveSearch<'a> {
             problem.as_deref(),
         );
         self.found
+    }
+
+    fn damage(&self) -> Option<String> {
+        (self.unreadable > 0).then(|| "a part of it is damaged, or has another key".into())
     }
 
     /// Returns false if the daemon cannot search.
@@ -110,22 +113,23 @@ impl<'a> ArchiveSearch<'a> {
             };
             let page = self.daemon.list_archive(request).await?;
             self.unreadable += page.unreadable;
-            self.add(page.events);
+            self.add(&page.events, Timestamp::now());
             next = page.next;
         }
         Ok(())
     }
 
-    fn add(&mut self, mut events: Vec<ListedEvent>) {
+    fn add(&mut self, events: &[ListedEvent], now: Timestamp) {
         let mut page = Records::default();
-        // Of an event that several policies have archived, the best copy counts.
-        events.sort_by_key(|listed| Reverse((listed.has_packets, listed.retention_seconds)));
         for listed in events {
             let archived = serde_json::from_str::<ArchivedEvent>(&listed.description).ok();
-            let event = archived.and_then(|archived| archived.event(&self.tap, self.target.node.as_str()));
-            let record = event.and_then(|event| {
-                event.observation(self.tap.namespace.as_str(), self.target.interface.as_str())
-            });
+            let Some(event) =
+                archived.and_then(|archived| archived.event(&self.tap, self.target.node.as_str()))
+            else {
+                self.unreadable += 1;
+                continue;
+            };
+            let record = event.observation(self.tap.namespace.as_str(), self.target.interface.as_str());
             let Some(record) = record.filter(|record| self.query.matches(record)) else {
                 continue;
             };
@@ -139,17 +143,15 @@ impl<'a> ArchiveSearch<'a> {
                 } else {
                     ArchiveOutcome::Missing
                 },
-                // What is listed has not expired, even if downtime has postponed that.
-                expires_at: shift(record.event_time, retention).max(shift(Timestamp::now(), FIRST_WINDOW)),
+                expires_at: shift(record.event_time, retention).max(shift(now, MIN_TIME_LEFT)),
             };
             page.packets
                 .entry(record.id.clone())
                 .or_default()
-                .archive
-                .get_or_insert(copy);
+                .add_copy(copy, now);
             page.observations.push(record);
         }
-        self.found.merge(page, self.query.limit);
+        self.found.merge(page, self.query.limit, now);
     }
 }
 
@@ -170,6 +172,38 @@ fn windows(period: &Range<Timestamp>, mut length: SignedDuration, now: Timestamp
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn description_that_cannot_be_read_is_a_problem() {
+        let alert = trawl_fixtures::observations::alert(7, "2026-03-01T12:00:00Z");
+        let alert: trawl_events::Observation = serde_json::from_value(alert).unwrap();
+        let archived = ArchivedEvent {
+            id: alert.id.clone(),
+            trigger: trawl_policy::trigger_snapshot(
+                &trawl_events::event::Event::from_observation(alert.clone()).unwrap(),
+            ),
+            ipv4_mapped: false,
+            retention: None,
+        };
+        let valid = serde_json::to_string(&archived).unwrap();
+        let (daemon, query) = (
+            Client::new(std::path::Path::new("unused")),
+            ArchiveQuery::by_id(trawl_search::filter::Id(7)),
+        );
+        for (description, is_readable) in [
+            (valid.clone(), true),
+            ("{".into(), false),
+            (valid.replace(&alert.id, "no id"), false),
+        ] {
+            let mut search = ArchiveSearch::new(&daemon, alert.tap.clone(), alert.target.clone(), &query);
+            let listed = serde_json::json!({"fingerprint": "", "timeNs": 0, "description": description, "hasPackets": true});
+            search.add(&[serde_json::from_value(listed).unwrap()], Timestamp::now());
+            assert_eq!(
+                (search.found.observations.len(), search.damage().is_none()),
+                (is_readable.into(), is_readable)
+            );
+        }
+    }
 
     #[test]
     fn windows_cover_a_period_once_from_its_end() {

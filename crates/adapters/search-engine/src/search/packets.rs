@@ -1,20 +1,18 @@
 //! Finds where the packets of listed events were stored: in a sensor's archive, or in the captures of policies.
 
-use std::cmp::Reverse;
 use std::collections::HashMap;
 
 use jiff::Timestamp;
-use trawl_events::details::ObservationType::{self, ClusterFlow, Log, Signature};
+use trawl_events::details::ObservationType::Log;
 use trawl_events::{AddresslessAlert, Observation};
 use trawl_search::answer::{Archived, Decision, PacketIndex, PolicyOutcome, StoredPackets};
 use trawl_search::delivery::Span;
+use trawl_search::filter::EVENT_TYPES;
 use trawl_search::row::{self, Fields};
 
 use super::{Search, text};
 use crate::engine::EngineError;
 use crate::logsql;
-
-const EVENT_TYPES: [ObservationType; 2] = [Signature, ClusterFlow];
 
 impl Search<'_> {
     /// Takes one query. `listed` are the newest observations that `matching` selects.
@@ -60,12 +58,7 @@ fn index(events: &HashMap<&str, &Observation>, rows: &[Fields], now: Timestamp) 
             continue;
         };
         if let Some(archived) = archived(row, event) {
-            let best = &mut index.entry(event.id.clone()).or_default().archive;
-            *best = best
-                .take()
-                .into_iter()
-                .chain([archived])
-                .min_by_key(|copy| rank(copy, now));
+            index.entry(event.id.clone()).or_default().add_copy(archived, now);
         } else if let Some(decision) = decision(row) {
             add_decision(index.entry(event.id.clone()).or_default(), decision);
         }
@@ -96,14 +89,4 @@ fn decision(row: &Fields) -> Option<Decision> {
     serde_json::from_str(text(row, "_msg"))
         .ok()
         .filter(|_| text(row, "sender") == logsql::WORKER)
-}
-
-/// The best comes first. Policies with different retentions archive an event twice, and so does a restart.
-fn rank(copy: &Archived, now: Timestamp) -> impl Ord + use<> {
-    (
-        !copy.was_stored(),
-        copy.expires_at <= now,
-        copy.outcome,
-        Reverse(copy.expires_at),
-    )
 }

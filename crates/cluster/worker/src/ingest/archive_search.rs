@@ -58,12 +58,12 @@ pub(super) async fn search(
     let mut answers = FuturesUnordered::new();
     for (tap, report) in archives {
         if may_have(tap, report, &query) {
-            answers.push(ask(&ingest.worker, tap, report, &query));
+            answers.push(search_target(&ingest.worker, tap, report, &query));
         }
     }
     let mut all = Records::default();
     while let Some(found) = answers.next().await {
-        all.merge(found, query.limit.min(MAX_RECORDS));
+        all.merge(found, query.limit.min(MAX_RECORDS), Timestamp::now());
     }
     Ok(Json(all))
 }
@@ -78,7 +78,12 @@ fn may_have(tap: &NetworkTap, report: &TargetStatus, query: &ArchiveQuery) -> bo
         && oldest.is_none_or(|oldest| oldest.0 < query.until())
 }
 
-async fn ask(worker: &Worker, tap: &NetworkTap, report: &TargetStatus, query: &ArchiveQuery) -> Records {
+async fn search_target(
+    worker: &Worker,
+    tap: &NetworkTap,
+    report: &TargetStatus,
+    query: &ArchiveQuery,
+) -> Records {
     let node = &report.node_name;
     let answer = match trawl_coverage::is_stale(report, Timestamp::now()) {
         true => Err("its sensor does not report"),
@@ -94,7 +99,7 @@ async fn ask(worker: &Worker, tap: &NetworkTap, report: &TargetStatus, query: &A
         ..Records::default()
     });
     records.observations.retain(|record| query.matches(record));
-    // A cut list also cuts those of the other sensors.
+    // A cut list also cuts the lists of the other sensors.
     records.truncated &= records.observations.len() >= query.limit;
     records
 }
@@ -109,13 +114,13 @@ pub(super) async fn answer(
     let _permit = ingest.answer_permits.acquire().await;
     let answer: ArchiveAnswer =
         serde_json::from_slice(&read(body, MAX_ANSWER_BYTES).await?).or(Err(Refusal::ArchiveSearch))?;
-    let records = of_sensor(answer.records, &sensor);
+    let records = keep_own_records(answer.records, &sensor);
     ingest.worker.orders.add_found(&sensor, answer.order, records);
     Ok(Json(()))
 }
 
 /// Keeps a sensor from speaking for another.
-fn of_sensor(mut records: Records, sensor: &SensorIdentity) -> Records {
+fn keep_own_records(mut records: Records, sensor: &SensorIdentity) -> Records {
     records.observations.retain(|record| {
         let is_drop =
             matches!(record.details, Details::ClusterFlow(_)) && record.tap.name.as_str().is_empty();

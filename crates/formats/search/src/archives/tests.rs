@@ -39,7 +39,7 @@ fn periods(stored: Range<i64>, change: impl FnOnce(&mut Records, &mut Filter)) -
         ..Filter::default()
     };
     change(&mut found, &mut filter);
-    let query = ArchiveQuery::beyond(&found, &filter, 10, at(1000));
+    let query = ArchiveQuery::for_uncovered_times(&found, &filter, 10, at(1000));
     assert_eq!(
         serde_json::from_value::<Option<ArchiveQuery>>(json!(query)).unwrap(),
         query
@@ -100,7 +100,31 @@ fn merged_list_has_each_record_once_and_no_hole() {
         (&[8, 4], true, 10, &[9, 8, 5, 4], true),
     ] {
         let mut merged = records(&[9, 5, 2], false);
-        merged.merge(records(other, is_cut), limit);
+        merged.merge(records(other, is_cut), limit, at(10));
         assert_eq!((&seconds(&merged)[..], merged.truncated), (expected, truncated));
+    }
+}
+
+#[test]
+fn merged_event_has_its_best_copy_in_either_order() {
+    let with_copy = |outcome: &str, expiry| {
+        let mut found = records(&[5], false);
+        let copy = json!({"archive": {"tap": "tap", "outcome": outcome, "expires_at": at(expiry)}});
+        found.packets.insert(
+            found.observations[0].id.clone(),
+            serde_json::from_value(copy).unwrap(),
+        );
+        found
+    };
+    for (best, other) in [
+        (with_copy("Partial", 20), with_copy("Missing", 90)),
+        (with_copy("Partial", 90), with_copy("Partial", 20)),
+        (with_copy("Partial", 90), with_copy("Whole", 9)),
+        (with_copy("Whole", 20), with_copy("Partial", 20)),
+    ] {
+        for (mut merged, added) in [(best.clone(), other.clone()), (other, best.clone())] {
+            merged.merge(added, 10, at(10));
+            assert_eq!(merged, best);
+        }
     }
 }

@@ -20,7 +20,7 @@ fuzz_target!(|bytes: &[u8]| {
     let query = serde_json::from_slice::<ArchiveQuery>(bytes).ok();
     let _ = query.map(|query| query.until());
     if let Ok(ArchiveAnswer { mut records, .. }) = serde_json::from_slice(bytes) {
-        records.merge(records.clone(), 2);
+        records.merge(records.clone(), 2, Default::default());
         assert!(records.observations.len() <= 2);
     }
     let rows = bytes
