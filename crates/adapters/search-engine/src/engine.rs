@@ -158,27 +158,33 @@ impl Engine {
             .finish();
         let request = self.post(&self.select_url, "select/logsql/query")?;
         let request = request.header(CONTENT_TYPE, "application/x-www-form-urlencoded");
-        let mut response = send(request.body(form), timeout).await?;
+        let response = send(request.body(form), timeout).await?;
         // The page of a proxy or of another server must not count as an empty result.
         let media_type = response.headers().get(CONTENT_TYPE);
         if !media_type.is_some_and(|media_type| media_type.as_bytes().starts_with(b"application/stream+json"))
         {
             return Err(EngineError::Malformed);
         }
-        let mut body = Vec::new();
-        while let Some(chunk) = response
-            .chunk()
+        let mut body = read_body(response, MAX_RESPONSE_BYTES)
             .await
-            .map_err(|error| classify(&error, timeout))?
-        {
-            body.extend_from_slice(&chunk);
-            if body.len() > MAX_RESPONSE_BYTES {
-                body.truncate(body.iter().rposition(|byte| *byte == b'\n').unwrap_or(0));
-                return parse_rows(&body, true);
-            }
+            .map_err(|error| classify(&error, timeout))?;
+        let is_cut = body.len() > MAX_RESPONSE_BYTES;
+        if is_cut {
+            body.truncate(body.iter().rposition(|byte| *byte == b'\n').unwrap_or(0));
         }
-        parse_rows(&body, false)
+        parse_rows(&body, is_cut)
     }
+}
+
+/// Stops once it has more than `max_bytes`.
+pub(crate) async fn read_body(mut response: Response, max_bytes: usize) -> reqwest::Result<Vec<u8>> {
+    let mut body = Vec::new();
+    while body.len() <= max_bytes
+        && let Some(chunk) = response.chunk().await?
+    {
+        body.extend_from_slice(&chunk);
+    }
+    Ok(body)
 }
 
 fn parse_rows(body: &[u8], is_cut: bool) -> Result<Rows, EngineError> {
@@ -193,17 +199,12 @@ fn parse_rows(body: &[u8], is_cut: bool) -> Result<Rows, EngineError> {
 
 pub(crate) async fn send(request: RequestBuilder, timeout: Duration) -> Result<Response, EngineError> {
     let response = request.timeout(timeout).send().await;
-    let mut response = response.map_err(|error| classify(&error, timeout))?;
+    let response = response.map_err(|error| classify(&error, timeout))?;
     match response.status() {
         StatusCode::OK => Ok(response),
         status @ (StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN) => Err(EngineError::Credentials(status)),
         status => {
-            let mut body = Vec::new();
-            while body.len() < MAX_REFUSAL_BYTES
-                && let Ok(Some(chunk)) = response.chunk().await
-            {
-                body.extend_from_slice(&chunk);
-            }
+            let body = read_body(response, MAX_REFUSAL_BYTES).await.unwrap_or_default();
             Err(refusal(status, &String::from_utf8_lossy(&body)))
         }
     }

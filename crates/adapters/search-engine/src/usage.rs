@@ -5,7 +5,7 @@ use std::time::Duration;
 use jiff::Timestamp;
 use trawl_search::delivery::{DiskUsage, Usage};
 
-use crate::engine::{Engine, EngineError, send};
+use crate::engine::{Engine, EngineError, read_body, send};
 use crate::search::{Search, TIMEOUT};
 
 const MAX_METRICS_BYTES: usize = 1 << 20;
@@ -45,17 +45,13 @@ impl Engine {
     }
 
     async fn metrics(&self) -> Option<String> {
-        let mut response = send(self.post(&self.select_url, "metrics").ok()?, TIMEOUT)
+        let response = send(self.post(&self.select_url, "metrics").ok()?, TIMEOUT)
             .await
             .ok()?;
-        let mut body = Vec::new();
-        while let Some(chunk) = response.chunk().await.ok()? {
-            body.extend_from_slice(&chunk);
-            if body.len() > MAX_METRICS_BYTES {
-                return None;
-            }
-        }
-        String::from_utf8(body).ok()
+        let body = read_body(response, MAX_METRICS_BYTES).await.ok()?;
+        String::from_utf8(body)
+            .ok()
+            .filter(|text| text.len() <= MAX_METRICS_BYTES)
     }
 }
 

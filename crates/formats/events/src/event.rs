@@ -88,59 +88,45 @@ impl Event {
             source_namespace: packet.source.namespace.clone(),
             destination_namespace: packet.destination.namespace.clone(),
         });
-        Some(Observation {
-            schema_version: SchemaVersion::V1Alpha1,
-            id: format!("{:032x}", self.id),
-            event_time: self.time,
-            observed_at: self.observed_at,
-            source: Source {
-                kind: SourceKind::Hubble,
-                version: None,
-            },
-            tap: Tap {
-                namespace: namespace.into(),
-                name: Text::default(),
-                uid: Text::default(),
-            },
-            target: Target {
-                node: self.node.clone(),
-                interface: Text::default(),
-            },
-            observation_type: details.observation_type(),
-            details,
-            flow: Some(self.flow.clone()?),
-            duplication: None,
-        })
+        let tap = Tap {
+            namespace: namespace.into(),
+            name: Text::default(),
+            uid: Text::default(),
+        };
+        self.flow
+            .is_some()
+            .then(|| self.with_details(SourceKind::Hubble, tap, "", details))
     }
 
-    /// The observation that it comes from, as far as it tells. `None` for a packet without IP addresses.
-    pub fn observation(self, namespace: &str, interface: &str) -> Option<Observation> {
-        let EventKind::Alert { tap, signature } = self.kind else {
+    /// The observation that it comes from, as far as it tells. `None` for a dropped packet without IP addresses.
+    pub fn observation(&self, namespace: &str, interface: &str) -> Option<Observation> {
+        let EventKind::Alert { tap, signature } = &self.kind else {
             return self.drop_observation(namespace);
         };
         let details = match self.flow {
-            Some(_) => Details::Signature(signature),
-            None => Details::Log(AddresslessAlert::log(signature)),
+            Some(_) => Details::Signature(signature.clone()),
+            None => Details::Log(AddresslessAlert::log(signature.clone())),
         };
-        Some(Observation {
+        Some(self.with_details(SourceKind::Suricata, tap.clone(), interface, details))
+    }
+
+    fn with_details(&self, kind: SourceKind, tap: Tap, interface: &str, details: Details) -> Observation {
+        Observation {
             schema_version: SchemaVersion::V1Alpha1,
             id: format!("{:032x}", self.id),
             event_time: self.time,
             observed_at: self.observed_at,
-            source: Source {
-                kind: SourceKind::Suricata,
-                version: None,
-            },
+            source: Source { kind, version: None },
             tap,
             target: Target {
-                node: self.node,
+                node: self.node.clone(),
                 interface: interface.into(),
             },
             observation_type: details.observation_type(),
             details,
-            flow: self.flow,
+            flow: self.flow.clone(),
             duplication: None,
-        })
+        }
     }
 
     /// An alert without addresses, which only the archive takes. `None` for every other observation.

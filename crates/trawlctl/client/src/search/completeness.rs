@@ -97,15 +97,20 @@ fn retention(outcome: &SearchOutcome<'_>) -> Option<String> {
         Some(_) => "of earlier times, only alerts and drops with an archived flow are known",
         None => "nothing is known about earlier times",
     };
-    let matters = outcome
-        .filter
-        .since
-        .map_or(outcome.is_empty, |since| since < oldest);
-    matters.then(|| format!("the oldest stored observation is from {oldest:.0}; {earlier}"))
+    asks_about_times_before(outcome, oldest)
+        .then(|| format!("the oldest stored observation is from {oldest:.0}; {earlier}"))
 }
 
-/// The searched taps that began within the period, and later than the engine.
-fn late_taps(outcome: &SearchOutcome<'_>, taps: &[&NetworkTap]) -> Vec<String> {
+/// A search without a start asks about them only if it has found nothing.
+fn asks_about_times_before(outcome: &SearchOutcome<'_>, time: Timestamp) -> bool {
+    outcome
+        .filter
+        .since
+        .map_or(outcome.is_empty, |since| since < time)
+}
+
+/// Warns of the searched taps that began within the period, and later than the engine.
+fn of_new_taps(outcome: &SearchOutcome<'_>, taps: &[&NetworkTap]) -> Vec<String> {
     let Coverage {
         stored_since,
         taps_stored_since,
@@ -120,11 +125,7 @@ fn late_taps(outcome: &SearchOutcome<'_>, taps: &[&NetworkTap]) -> Vec<String> {
             let began = taps_stored_since
                 .get(&name)
                 .map_or(created, |oldest| created.min(*oldest));
-            let matters = outcome
-                .filter
-                .since
-                .map_or(outcome.is_empty, |since| since < began);
-            (matters && began > shift((*stored_since)?, SAME_START))
+            (asks_about_times_before(outcome, began) && began > shift((*stored_since)?, SAME_START))
                 .then(|| format!("tap {name} saw nothing before {began:.0}, when it was created"))
         });
     limited(late.collect(), "new taps")
@@ -232,7 +233,7 @@ fn of_taps(outcome: &SearchOutcome<'_>, all: &[NetworkTap]) -> Vec<String> {
             warnings.push(format!("no searched tap has a sensor on the node \"{node}\""));
         }
     }
-    warnings.extend(late_taps(outcome, &taps));
+    warnings.extend(of_new_taps(outcome, &taps));
     warnings.extend(missing_analyzer(outcome, &taps));
     warnings
 }
