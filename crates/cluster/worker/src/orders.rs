@@ -13,7 +13,7 @@ use trawl_search::archives::ArchiveQuery;
 
 use crate::authenticate::SensorIdentity;
 
-/// So long a sensor that misses a join is remembered, if it never polls again.
+/// How long a sensor counts as silent, if it misses a join and never polls again.
 const SILENCE_KEPT_FOR: Duration = Duration::from_secs(3600);
 
 /// Takes the answer to an order.
@@ -37,7 +37,7 @@ impl Entry {
         self.tap_uid == sensor.tap.uid.as_str() && self.node == sensor.node
     }
 
-    /// A question is not sent once nobody waits for its answer.
+    /// Whether it is still to be sent. A join or a search is not, after its caller has stopped waiting.
     fn is_open(&self) -> bool {
         match &self.reply {
             Some(Reply::Join(reply)) => !reply.is_closed(),

@@ -55,7 +55,7 @@ const OVERFLOW_SHOWN_FOR: Duration = Duration::from_secs(60);
 /// Of a tap whose client does not collect them.
 const MAX_RECEIPTS: usize = 32_768;
 /// Sensors repeat what the search engine needs. Without that for so long, the plan leaves the engine out.
-const SHARED_FOR: Duration = Duration::from_secs(300);
+const ENGINE_DEMAND_LIFETIME: Duration = Duration::from_secs(300);
 
 /// Where the archive is, and its limits.
 #[derive(Clone, Debug)]
@@ -167,7 +167,7 @@ impl State {
     fn demand(&self, settings: &ArchiveSettings, disk: FileSystem) -> Demand {
         let engine = self
             .search_engine
-            .filter(|(engine, at)| engine.disk_bytes == disk.bytes && at.elapsed() < SHARED_FOR);
+            .filter(|(engine, at)| engine.disk_bytes == disk.bytes && at.elapsed() < ENGINE_DEMAND_LIFETIME);
         Demand {
             observations_keep_free_bytes: engine.map_or(0, |(engine, _)| engine.keep_free_bytes),
             observations_growth_bytes: engine.map_or(0, |(engine, _)| engine.growth_bytes),

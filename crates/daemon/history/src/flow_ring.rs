@@ -71,6 +71,7 @@ impl DiskRing {
         self.note_shortfall(Shortfall::Damage, self.snapshot().until_ns().unwrap_or(0));
     }
 
+    /// What it leaves free: as the plan of the disk says, and as its settings say before there is a plan.
     pub(crate) fn keep_free_bytes(&self) -> u64 {
         self.state
             .lock()

@@ -42,7 +42,7 @@ impl Spool {
         Ok(Self {
             file: EnvelopeFile::new(file, u64::from_le_bytes(random()?), ring.settings.key.as_ref()),
             directory: ring.directory.clone(),
-            keep_free_bytes: ring.settings.keep_free_bytes,
+            keep_free_bytes: ring.keep_free_bytes(),
             end: 0,
             buffer: Pages::default(),
         })

@@ -37,7 +37,7 @@ pub(super) struct Joins {
     asked_for: Option<u128>,
     paused: Option<Range<Timestamp>>,
     /// From the first of the answers that have confirmed nothing, until events no longer wait.
-    waited_for: Option<Range<Timestamp>>,
+    waiting_period: Option<Range<Timestamp>>,
     /// The events that the file names.
     pub named: Vec<(RepeatKey, Timestamp)>,
 }
@@ -50,7 +50,10 @@ impl Joins {
     /// Whether a later answer may still cover the period, and is worth waiting for.
     pub fn is_awaited(&self, is_same_flow: bool, period: &Range<Timestamp>, now: Timestamp) -> bool {
         !self.rules_out(is_same_flow, period)
-            && self.waited_for.as_ref().is_some_and(|time| time.contains(&now))
+            && self
+                .waiting_period
+                .as_ref()
+                .is_some_and(|time| time.contains(&now))
     }
 
     fn rules_out(&self, is_same_flow: bool, period: &Range<Timestamp>) -> bool {
@@ -101,10 +104,10 @@ impl Joins {
         self.asked_for = Some(event_id);
         self.confirmed[usize::from(request.is_same_flow)] = answer;
         if answer.is_none_or(|known| known.from <= request.from && known.until < request.until) {
-            let is_waited_for = self.waited_for.get_or_insert(now..now + wait).contains(&now);
-            self.paused = Some(now..now + if is_waited_for { BACKOFF } else { LONG_BACKOFF });
+            let do_events_wait = self.waiting_period.get_or_insert(now..now + wait).contains(&now);
+            self.paused = Some(now..now + if do_events_wait { BACKOFF } else { LONG_BACKOFF });
         } else {
-            (self.paused, self.waited_for) = (None, None);
+            (self.paused, self.waiting_period) = (None, None);
         }
         request.description.is_some() && self.covers(request.is_same_flow, &(request.from..request.until))
     }

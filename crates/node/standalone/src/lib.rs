@@ -153,7 +153,7 @@ async fn watch(args: Args) -> anyhow::Result<()> {
         () = misses.save_on_change(), if archives_flows => Ok(()),
         error = analyzer.wait() => Err(error),
         result = suricata.run(&eve, writer, feed_facts, &reports) => result.context("cannot check Suricata"),
-        () = source.keep_saved(&args.output) => Ok(()),
+        () = source.retry_save(&args.output) => Ok(()),
         () = reports.publish(&args.output, &suspects) => Ok(()),
         () = report_file.write_periodically(&reports) => Ok(()),
         () = signals.recv() => Ok(()),

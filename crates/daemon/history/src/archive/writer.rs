@@ -52,7 +52,7 @@ pub(super) struct Writer {
     /// The last eviction has freed nothing that it can use, as when root has filled the blocks that ext4 keeps for root.
     eviction_frees_nothing: bool,
     /// What it has evicted for room that another program has taken, less what it has stored since. It fades with time.
-    lost_bytes: u64,
+    ceded_bytes: u64,
     /// What the state file has, unless it is due.
     saved: Option<SavedState>,
     /// These two have seconds of the retention clock.
@@ -76,7 +76,7 @@ impl Writer {
             is_used: false,
             held_bytes: 0,
             eviction_frees_nothing: false,
-            lost_bytes: 0,
+            ceded_bytes: 0,
             saved: None,
             checked_at: 0,
             failure: None,
@@ -163,8 +163,8 @@ impl Writer {
         });
         // The next start would take an unsaved step of the clock for downtime.
         let space = space.inspect_err(|_| drop(self.save()))?;
-        let faded = space.daily_loss_bytes() as f64 * passed.as_secs_f64() / 86_400.0;
-        self.lost_bytes = self.lost_bytes.saturating_sub(faded as u64);
+        let faded = space.max_daily_ceded_bytes() as f64 * passed.as_secs_f64() / 86_400.0;
+        self.ceded_bytes = self.ceded_bytes.saturating_sub(faded as u64);
         let (written, now) = (self.write(deposits, &space), self.now());
         let outcome = match &written {
             Ok(()) => WriteOutcome::Stored,
@@ -234,7 +234,7 @@ impl Writer {
             self.make_room(group, bytes, space)?;
             self.archive.state.lock().rate.add(bytes);
             last_file = Some(self.append(group, block, space)?);
-            self.lost_bytes = self.lost_bytes.saturating_sub(bytes);
+            self.ceded_bytes = self.ceded_bytes.saturating_sub(bytes);
         }
         // The others were flushed when they were sealed.
         last_file.map_or(Ok(()), |file| file.file.sync_data())

@@ -54,7 +54,7 @@ impl ArchiveSource {
     }
 
     /// Repeats a [`Self::save`] that has failed. Never returns.
-    pub async fn keep_saved(&self, output: &Path) {
+    pub async fn retry_save(&self, output: &Path) {
         while self.save(output).is_err() {
             tokio::time::sleep(RETRY_INTERVAL).await;
         }

@@ -47,12 +47,12 @@ impl Writer {
             let victim = usage.victim(group.tap_rule(), space.size_bytes, limit_bytes, is_cut);
             // The other program may also take what is evicted, so that costs only noise, and little of equal worth.
             let is_noise = |group: Group| usage.is_noise(group.tap_rule(), space.size_bytes);
-            let allowed_bytes = space.daily_loss_bytes() * if is_noise(group) { 1 } else { 2 };
-            let may_go = |victim: Group| {
+            let allowed_bytes = space.max_daily_ceded_bytes() * if is_noise(group) { 1 } else { 2 };
+            let may_evict = |victim: Group| {
                 is_noise(victim)
-                    && (victim.rule.severity > group.rule.severity || self.lost_bytes < allowed_bytes)
+                    && (victim.rule.severity > group.rule.severity || self.ceded_bytes < allowed_bytes)
             };
-            if !is_full && !victim.is_some_and(may_go) {
+            if !is_full && !victim.is_some_and(may_evict) {
                 return Ok(());
             }
             let oldest = state
@@ -67,7 +67,7 @@ impl Writer {
             let heirs = may_move.then(|| Heirs::new(oldest.group, usage, limit_bytes, evicted));
             self.evict(&oldest, heirs, space)?;
             if !is_full && oldest.group.rule.severity <= group.rule.severity {
-                self.lost_bytes += oldest.disk_bytes();
+                self.ceded_bytes += oldest.disk_bytes();
             }
             self.eviction_frees_nothing = self.available_bytes() == 0;
         }

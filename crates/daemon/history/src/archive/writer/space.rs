@@ -58,8 +58,8 @@ impl Space {
         })
     }
 
-    /// So much a day may go to another program that takes whatever the archive evicts.
-    pub fn daily_loss_bytes(&self) -> u64 {
+    /// The most that the archive evicts in a day while another program takes each block that it frees.
+    pub fn max_daily_ceded_bytes(&self) -> u64 {
         4 * self.segment_bytes()
     }
 
