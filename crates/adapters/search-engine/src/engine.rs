@@ -165,7 +165,8 @@ impl Engine {
         {
             return Err(EngineError::Malformed);
         }
-        let mut body = read_body(response, MAX_RESPONSE_BYTES)
+        let mut body = Vec::new();
+        read_body(response, &mut body, MAX_RESPONSE_BYTES)
             .await
             .map_err(|error| classify(&error, timeout))?;
         let is_cut = body.len() > MAX_RESPONSE_BYTES;
@@ -176,15 +177,18 @@ impl Engine {
     }
 }
 
-/// Stops once it has more than `max_bytes`.
-pub(crate) async fn read_body(mut response: Response, max_bytes: usize) -> reqwest::Result<Vec<u8>> {
-    let mut body = Vec::new();
+/// Appends the body of a response to `body`, until that has more than `max_bytes`. An error leaves what has arrived.
+pub(crate) async fn read_body(
+    mut response: Response,
+    body: &mut Vec<u8>,
+    max_bytes: usize,
+) -> reqwest::Result<()> {
     while body.len() <= max_bytes
         && let Some(chunk) = response.chunk().await?
     {
         body.extend_from_slice(&chunk);
     }
-    Ok(body)
+    Ok(())
 }
 
 fn parse_rows(body: &[u8], is_cut: bool) -> Result<Rows, EngineError> {
@@ -204,7 +208,9 @@ pub(crate) async fn send(request: RequestBuilder, timeout: Duration) -> Result<R
         StatusCode::OK => Ok(response),
         status @ (StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN) => Err(EngineError::Credentials(status)),
         status => {
-            let body = read_body(response, MAX_REFUSAL_BYTES).await.unwrap_or_default();
+            // A text that breaks off can still name the cause.
+            let mut body = Vec::new();
+            let _ = read_body(response, &mut body, MAX_REFUSAL_BYTES).await;
             Err(refusal(status, &String::from_utf8_lossy(&body)))
         }
     }
@@ -248,5 +254,30 @@ fn read_secret(directory: &std::path::Path, file: &'static str) -> Result<Option
             file,
             cause: error.to_string(),
         }),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn refusal_that_breaks_off_keeps_its_cause() {
+        use std::io::{BufRead, BufReader, Write};
+        let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+        let url = format!("http://{}", listener.local_addr().unwrap());
+        std::thread::spawn(move || {
+            let (mut socket, _) = listener.accept().unwrap();
+            BufReader::new(&socket)
+                .lines()
+                .find(|line| line.as_ref().unwrap().is_empty());
+            socket
+                .write_all(b"HTTP/1.1 429 No\r\nContent-Length: 99\r\n\r\nin read-only mode")
+                .unwrap();
+        });
+        let _ = rustls::crypto::ring::default_provider().install_default();
+        let request = Client::builder().no_proxy().build().unwrap().get(url);
+        let refusal = send(request, Duration::from_secs(60)).await.unwrap_err();
+        assert_eq!(refusal, EngineError::DiskFull);
     }
 }

@@ -48,7 +48,8 @@ impl Engine {
         let response = send(self.post(&self.select_url, "metrics").ok()?, TIMEOUT)
             .await
             .ok()?;
-        let body = read_body(response, MAX_METRICS_BYTES).await.ok()?;
+        let mut body = Vec::new();
+        read_body(response, &mut body, MAX_METRICS_BYTES).await.ok()?;
         String::from_utf8(body)
             .ok()
             .filter(|text| text.len() <= MAX_METRICS_BYTES)

@@ -4,11 +4,10 @@ use std::path::PathBuf;
 
 use http::StatusCode;
 use k8s_openapi::jiff::Timestamp;
-use trawl_events::details::ObservationType::{self, Log};
 use trawl_search::Filter;
 use trawl_search::answer::{ArchiveCoverage, ArchiveProblem, Context, Coverage, Records};
 use trawl_search::archives::{ArchiveQuery, SEARCH_PATH};
-use trawl_search::filter::{EVENT_TYPES, Id};
+use trawl_search::filter::{ARCHIVED_TYPES, Id};
 use trawl_search_engine::Engine;
 use trawl_search_engine::search::Search;
 use trawl_worker_client::{Refused, WorkerClient};
@@ -45,11 +44,11 @@ impl Sources {
     }
 
     async fn archived_records(&self, filter: &Filter, limit: usize, now: Timestamp) -> Option<Records> {
-        // An alert without addresses has the type `log`.
-        let is_archived = |type_: &ObservationType| EVENT_TYPES.contains(type_) || *type_ == Log;
-        let wants_events = !filter.types.is_empty() && filter.types.iter().all(is_archived);
-        let query = ArchiveQuery::for_uncovered_times(&Records::default(), filter, limit, now);
-        let mut found = self.search_archives(&query.filter(|_| wants_events)?).await?;
+        if filter.types.is_empty() || !filter.types.iter().all(|type_| ARCHIVED_TYPES.contains(type_)) {
+            return None;
+        }
+        let query = ArchiveQuery::for_uncovered_times(&Records::default(), filter, limit, now)?;
+        let mut found = self.search_archives(&query).await?;
         found.coverage.archives.get_or_insert_default().without_engine = true;
         Some(found)
     }
@@ -124,7 +123,8 @@ fn no_engine() -> ApiError {
     ApiError::new(ErrorCode::SearchDisabled, message)
 }
 
-/// With a working engine it is a 404 even if an archive has not answered, because a sensor can be down for weeks.
+/// The error for an ID that was not found. With a working engine it is a 404 even if an archive has not answered,
+/// because a sensor can be down for weeks.
 fn unknown_id(engine_error: Option<ApiError>, problem: Option<ArchiveProblem>) -> ApiError {
     let message = match (engine_error, problem) {
         (Some(error), Some(problem)) if error.code == ErrorCode::SearchDisabled => {
@@ -176,7 +176,7 @@ mod tests {
             worker: Some(directory.path().into()),
         };
         let alerts = Filter {
-            types: [&EVENT_TYPES[..], &[Log]].concat(),
+            types: ARCHIVED_TYPES.into(),
             ..Filter::default()
         };
         let archives = sources

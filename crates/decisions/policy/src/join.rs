@@ -104,8 +104,8 @@ impl Joins {
         self.asked_for = Some(event_id);
         self.confirmed[usize::from(request.is_same_flow)] = answer;
         if answer.is_none_or(|known| known.from <= request.from && known.until < request.until) {
-            let do_events_wait = self.waiting_period.get_or_insert(now..now + wait).contains(&now);
-            self.paused = Some(now..now + if do_events_wait { BACKOFF } else { LONG_BACKOFF });
+            let is_waiting = self.waiting_period.get_or_insert(now..now + wait).contains(&now);
+            self.paused = Some(now..now + if is_waiting { BACKOFF } else { LONG_BACKOFF });
         } else {
             (self.paused, self.waiting_period) = (None, None);
         }

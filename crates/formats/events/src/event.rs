@@ -95,7 +95,7 @@ impl Event {
         };
         self.flow
             .is_some()
-            .then(|| self.with_details(SourceKind::Hubble, tap, "", details))
+            .then(|| self.to_observation(SourceKind::Hubble, tap, "", details))
     }
 
     /// The observation that it comes from, as far as it tells. `None` for a dropped packet without IP addresses.
@@ -107,10 +107,10 @@ impl Event {
             Some(_) => Details::Signature(signature.clone()),
             None => Details::Log(AddresslessAlert::log(signature.clone())),
         };
-        Some(self.with_details(SourceKind::Suricata, tap.clone(), interface, details))
+        Some(self.to_observation(SourceKind::Suricata, tap.clone(), interface, details))
     }
 
-    fn with_details(&self, kind: SourceKind, tap: Tap, interface: &str, details: Details) -> Observation {
+    fn to_observation(&self, kind: SourceKind, tap: Tap, interface: &str, details: Details) -> Observation {
         Observation {
             schema_version: SchemaVersion::V1Alpha1,
             id: format!("{:032x}", self.id),

@@ -13,11 +13,10 @@ use std::ops::Range;
 use jiff::{SignedDuration, Timestamp};
 use serde::{Deserialize, Serialize};
 use trawl_events::Observation;
-use trawl_events::details::ObservationType::Log;
 
 use crate::Filter;
 use crate::answer::{Coverage, Records};
-use crate::filter::{EVENT_TYPES, Id};
+use crate::filter::{ARCHIVED_TYPES, Id};
 use crate::join::shift;
 
 /// For the gateway. Without any archive, the worker answers with 404.
@@ -68,10 +67,7 @@ impl ArchiveQuery {
         limit: usize,
         now: Timestamp,
     ) -> Option<Self> {
-        let has_events = EVENT_TYPES
-            .into_iter()
-            .chain([Log])
-            .any(|type_| filter.includes(type_));
+        let has_events = ARCHIVED_TYPES.into_iter().any(|type_| filter.includes(type_));
         // An archived event has neither host names nor pods.
         let needs_names = !filter.names.is_empty() || !filter.pods.is_empty();
         let since = found.cut_at().max(filter.since).unwrap_or(Timestamp::UNIX_EPOCH);

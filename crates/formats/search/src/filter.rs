@@ -59,6 +59,8 @@ pub struct Exclusions {
 
 /// The types that policies decide on: alerts and drops.
 pub const EVENT_TYPES: [ObservationType; 2] = [ObservationType::Signature, ObservationType::ClusterFlow];
+/// The types that archives have. An alert without addresses has the type `log`.
+pub const ARCHIVED_TYPES: [ObservationType; 3] = [EVENT_TYPES[0], EVENT_TYPES[1], ObservationType::Log];
 /// The types that have a message.
 pub const MESSAGE_TYPES: [ObservationType; 2] = [ObservationType::Signature, ObservationType::Notice];
 

@@ -16,7 +16,7 @@ const TIME_LIMIT: Duration = Duration::from_secs(7);
 /// The daemon lists events in no order, so the newest are found in windows that grow into the past.
 const FIRST_WINDOW: SignedDuration = SignedDuration::from_mins(1);
 const WINDOW_GROWTH: i32 = 4;
-/// A listed event has not expired, even if downtime has postponed that. It counts as kept for at least this long.
+/// The shortest remaining retention of a listed event. It has not expired, even if downtime has postponed that.
 const MIN_TIME_LEFT: SignedDuration = SignedDuration::from_mins(1);
 
 pub struct ArchiveSearch<'a> {
@@ -46,7 +46,7 @@ impl<'a> ArchiveSearch<'a> {
     /// The newest events that match, and why others may be missing.
     pub async fn run(mut self) -> Records {
         let problem = match tokio::time::timeout(TIME_LIMIT, self.read_periods()).await {
-            Ok(Ok(true)) => self.damage(),
+            Ok(Ok(true)) => self.unreadable_problem(),
             Ok(Ok(false)) => Some("its capture daemon is too old for searches; update it".into()),
             Ok(Err(error)) => Some(error.to_string()),
             Err(_) => Some(format!(
@@ -63,7 +63,7 @@ impl<'a> ArchiveSearch<'a> {
         self.found
     }
 
-    fn damage(&self) -> Option<String> {
+    fn unreadable_problem(&self) -> Option<String> {
         (self.unreadable > 0).then(|| "a part of it is damaged, or has another key".into())
     }
 
@@ -199,7 +199,10 @@ mod tests {
             let listed = serde_json::json!({"fingerprint": "", "timeNs": 0, "description": description, "hasPackets": true});
             search.add(&[serde_json::from_value(listed).unwrap()], Timestamp::now());
             assert_eq!(
-                (search.found.observations.len(), search.damage().is_none()),
+                (
+                    search.found.observations.len(),
+                    search.unreadable_problem().is_none()
+                ),
                 (is_readable.into(), is_readable)
             );
         }

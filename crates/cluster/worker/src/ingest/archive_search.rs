@@ -114,13 +114,13 @@ pub(super) async fn answer(
     let _permit = ingest.answer_permits.acquire().await;
     let answer: ArchiveAnswer =
         serde_json::from_slice(&read(body, MAX_ANSWER_BYTES).await?).or(Err(Refusal::ArchiveSearch))?;
-    let records = keep_own_records(answer.records, &sensor);
+    let records = drop_foreign_records(answer.records, &sensor);
     ingest.worker.orders.add_found(&sensor, answer.order, records);
     Ok(Json(()))
 }
 
 /// Keeps a sensor from speaking for another.
-fn keep_own_records(mut records: Records, sensor: &SensorIdentity) -> Records {
+fn drop_foreign_records(mut records: Records, sensor: &SensorIdentity) -> Records {
     records.observations.retain(|record| {
         let is_drop =
             matches!(record.details, Details::ClusterFlow(_)) && record.tap.name.as_str().is_empty();

@@ -101,7 +101,7 @@ fn retention(outcome: &SearchOutcome<'_>) -> Option<String> {
         .then(|| format!("the oldest stored observation is from {oldest:.0}; {earlier}"))
 }
 
-/// A search without a start asks about them only if it has found nothing.
+/// Whether a search covers times before this one. Without a start, it does only if it has found nothing.
 fn asks_about_times_before(outcome: &SearchOutcome<'_>, time: Timestamp) -> bool {
     outcome
         .filter
@@ -110,7 +110,7 @@ fn asks_about_times_before(outcome: &SearchOutcome<'_>, time: Timestamp) -> bool
 }
 
 /// Warns of the searched taps that began within the period, and later than the engine.
-fn of_new_taps(outcome: &SearchOutcome<'_>, taps: &[&NetworkTap]) -> Vec<String> {
+fn new_tap_warnings(outcome: &SearchOutcome<'_>, taps: &[&NetworkTap]) -> Vec<String> {
     let Coverage {
         stored_since,
         taps_stored_since,
@@ -233,7 +233,7 @@ fn of_taps(outcome: &SearchOutcome<'_>, all: &[NetworkTap]) -> Vec<String> {
             warnings.push(format!("no searched tap has a sensor on the node \"{node}\""));
         }
     }
-    warnings.extend(of_new_taps(outcome, &taps));
+    warnings.extend(new_tap_warnings(outcome, &taps));
     warnings.extend(missing_analyzer(outcome, &taps));
     warnings
 }
