@@ -29,13 +29,17 @@ const MAX_READ_AHEAD: usize = 32_768;
 /// At shutdown: the time for the rest of the log, and then again for the receipts of the archive.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
 
-pub enum LogEntry {
-    Alert {
-        event: Box<Event>,
-        goes_to_archive: bool,
-    },
-    /// The position in the log after the preceding alerts.
-    Position(Vec<Cursor>),
+/// An alert, a new position in the log, or both.
+#[derive(Default)]
+pub struct LogEntry {
+    pub alert: Option<Alert>,
+    /// After this alert and the preceding ones.
+    pub position: Option<Vec<Cursor>>,
+}
+
+pub struct Alert {
+    pub event: Box<Event>,
+    pub goes_to_archive: bool,
 }
 
 pub struct AlertReader {
@@ -142,15 +146,21 @@ impl ReaderThread {
         let mut entries = Vec::from_iter(alerts.into_iter().filter_map(|(event, frame)| {
             let goes_to_archive = self.archive(&event, frame);
             // No capture can select the packets of an alert without addresses.
-            event.flow.is_some().then_some(LogEntry::Alert {
-                event,
-                goes_to_archive,
+            event.flow.is_some().then_some(LogEntry {
+                alert: Some(Alert {
+                    event,
+                    goes_to_archive,
+                }),
+                position: None,
             })
         }));
         let position = self.log.cursors();
         if self.position.as_ref() != Some(&position) {
             self.position = Some(position.clone());
-            entries.push(LogEntry::Position(position));
+            // With the last alert, or a stop between the two would make the next start repeat a decided alert.
+            let mut last = entries.pop().unwrap_or_default();
+            last.position = Some(position);
+            entries.push(last);
         }
         for entry in entries {
             // Fails at shutdown. The next start reads those alerts again.

@@ -157,11 +157,15 @@ impl Captures {
                     let undecided = self.backlog.answered(question, now);
                     self.process(undecided).await;
                 }
-                entry = entries.recv(), if has_room => match entry {
-                    Some(LogEntry::Alert { event, goes_to_archive }) => self.backlog.push(event, goes_to_archive),
-                    Some(LogEntry::Position(cursors)) => self.backlog.push_mark(cursors),
-                    None => return,
-                },
+                entry = entries.recv(), if has_room => {
+                    let Some(LogEntry { alert, position }) = entry else { return };
+                    if let Some(alert) = alert {
+                        self.backlog.push(alert.event, alert.goes_to_archive);
+                    }
+                    if let Some(cursors) = position {
+                        self.backlog.push_mark(cursors);
+                    }
+                }
                 () = tokio::task::consume_budget(), if is_busy => {
                     let Some(undecided) = self.backlog.pop(Timestamp::now()) else {
                         is_busy = false;
