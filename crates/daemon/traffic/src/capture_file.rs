@@ -7,6 +7,7 @@ mod pcap;
 mod pcapng;
 
 use std::io::{self, Read};
+use std::time::Duration;
 
 /// Largest block or record that is read, in bytes.
 pub const MAX_BLOCK: u32 = 16 << 20;
@@ -54,6 +55,26 @@ pub struct Packet<'a> {
     pub wire_length: u32,
     /// What is there of it.
     pub bytes: &'a [u8],
+}
+
+/// A pcap file of Ethernet frames that follow each other with this pause.
+#[must_use]
+pub fn pcap_of(frames: &[Vec<u8>], pause: Duration) -> Vec<u8> {
+    const HEADER: [u32; 6] = [0xa1b2_c3d4, 0x0004_0002, 0, 0, 65_535, 1];
+    let mut file = HEADER.map(u32::to_le_bytes).concat();
+    for (frame, number) in frames.iter().zip(0..) {
+        let (time, length) = (
+            Duration::from_secs(1_800_000_000) + pause * number,
+            frame.len() as u32,
+        );
+        file.extend(
+            [time.as_secs() as u32, time.subsec_micros(), length, length]
+                .map(u32::to_le_bytes)
+                .concat(),
+        );
+        file.extend(frame);
+    }
+    file
 }
 
 /// The byte order of numbers.

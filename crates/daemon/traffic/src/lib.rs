@@ -13,6 +13,7 @@ pub mod frame;
 pub mod mix;
 pub mod numbered;
 pub mod pace;
+pub mod recorded;
 mod replay;
 #[allow(unsafe_code, reason = "rings are memory that the kernel shares")]
 pub mod sender;

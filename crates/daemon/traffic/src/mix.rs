@@ -1,5 +1,5 @@
-//! Traffic that resembles a link: DNS, HTTP, TLS and QUIC conversations whose sizes have a heavy tail, among many idle
-//! connections. The same seed gives the same frames.
+//! Traffic that resembles a link: DNS, HTTP, TLS, SSH and QUIC conversations whose sizes have a heavy tail, among many idle
+//! connections. Those over TCP begin as the [recorded](crate::recorded) ones do. The same seed gives the same frames.
 //!
 //! A run of seconds is too short to meet the rare large flows by chance. So each class of sizes has its own transfers, and
 //! gets the share of the bytes that it has in the long run.
@@ -36,7 +36,7 @@ pub struct Mix {
     random: Random,
     payloads: Payloads,
     classes: Vec<Class>,
-    /// TCP connections whose transfer is over, the oldest first. HTTP and TLS are kept apart.
+    /// TCP connections whose transfer is over, the oldest first. Plain and encrypted ones are kept apart.
     idle: [VecDeque<Connection>; 2],
     open_connections: usize,
     connections: u32,
@@ -130,10 +130,10 @@ impl Mix {
         );
         class.sent_bytes += class.transfers[place].advance(&mut self.payloads, &mut self.ready);
         if class.transfers[place].is_done()
-            && let Some((is_tls, connection)) = class.transfers.swap_remove(place).into_idle()
+            && let Some((is_encrypted, connection)) = class.transfers.swap_remove(place).into_idle()
         {
             let excess = self.idle.iter().map(VecDeque::len).sum::<usize>() >= self.open_connections;
-            let idle = &mut self.idle[usize::from(is_tls)];
+            let idle = &mut self.idle[usize::from(is_encrypted)];
             idle.push_back(connection);
             if excess && let Some(mut oldest) = idle.pop_front() {
                 let closing = oldest.close();

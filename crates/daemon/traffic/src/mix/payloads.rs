@@ -17,11 +17,10 @@ pub(super) struct Payloads {
     sites: Vec<Site>,
 }
 
-/// A server name, and the first payloads of client and server.
+/// A server name, and the first payloads of client and server in QUIC.
 #[derive(Debug)]
 pub(super) struct Site {
     pub name: String,
-    pub tls: [Vec<u8>; 2],
     pub quic: [Vec<u8>; 2],
     ids: [ConnectionId; 2],
 }
@@ -30,10 +29,8 @@ impl Site {
     fn new(number: usize, random: &mut Random) -> Self {
         let name = format!("w{number:02}.example.com");
         let ids = [random.next(), random.next()].map(u64::to_be_bytes);
-        let over_tcp = tls::hellos(&name, *b"h2", &random.bytes(32), random);
-        let over_quic = tls::hellos(&name, *b"h3", &[], random);
+        let over_quic = tls::hellos(&name, random);
         Self {
-            tls: over_tcp.map(|hello| tls::record(tls::HANDSHAKE, &hello)),
             quic: [Client, Server].map(|side| quic::initial(side, ids, &over_quic[side as usize])),
             name,
             ids,
@@ -61,13 +58,14 @@ impl Payloads {
         excerpt(&self.text, length, &mut self.random)
     }
 
+    pub fn ciphertext(&mut self, length: usize) -> &[u8] {
+        excerpt(&self.noise, length, &mut self.random)
+    }
+
     /// A record of application data with so many bytes in all.
     pub fn tls_record(&mut self, length: usize) -> Vec<u8> {
         let length = length.max(MIN_BYTES) - tls::RECORD_HEADER_BYTES;
-        tls::record(
-            tls::APPLICATION_DATA,
-            excerpt(&self.noise, length, &mut self.random),
-        )
+        tls::application_data(self.ciphertext(length))
     }
 
     /// A packet with a short header and so many bytes in all.

@@ -56,7 +56,7 @@ fn as_many_connections_stay_open_as_were_asked_for() {
 #[test]
 fn a_few_requests_ask_for_the_needles() {
     for needle in [NEEDLE_PATH.as_bytes(), b"\x03bad\x07example\x03net"] {
-        let short = Mix::new(1, 10).take(300_000).filter(|frame| frame.len() < 120);
+        let short = Mix::new(1, 10).take(300_000).filter(|frame| frame.len() < 160);
         let found = short.filter(|frame| frame.windows(needle.len()).any(|bytes| bytes == needle));
         assert!((1..60).contains(&found.count()));
     }

@@ -1,10 +1,8 @@
-//! The messages of TLS 1.3 that are not encrypted (RFC 8446).
+//! The hellos of TLS 1.3 inside QUIC, and records of application data (RFC 8446).
 
 use super::Random;
 
-pub(super) const HANDSHAKE: u8 = 22;
-pub(super) const APPLICATION_DATA: u8 = 23;
-pub(super) const CHANGE_CIPHER_SPEC: &[u8] = &[20, 3, 3, 0, 1, 1];
+const APPLICATION_DATA: u8 = 23;
 pub(super) const RECORD_HEADER_BYTES: usize = 5;
 /// Browsers pad their ClientHello to this size.
 const CLIENT_HELLO_BYTES: usize = 512;
@@ -29,14 +27,14 @@ impl Extension {
     }
 }
 
-pub(super) fn record(kind: u8, body: &[u8]) -> Vec<u8> {
-    with_length(&[kind, 3, 3], body)
+pub(super) fn application_data(body: &[u8]) -> Vec<u8> {
+    with_length(&[APPLICATION_DATA, 3, 3], body)
 }
 
 /// The ClientHello and the ServerHello, without their records.
-pub(super) fn hellos(name: &str, alpn: [u8; 2], session: &[u8], random: &mut Random) -> [Vec<u8>; 2] {
+pub(super) fn hellos(name: &str, random: &mut Random) -> [Vec<u8>; 2] {
     let list = |items: &[u8]| with_length(&[], items);
-    let mut start = || [LEGACY_VERSION, &random.bytes(32), &[session.len() as u8], session].concat();
+    let mut start = || [LEGACY_VERSION, &random.bytes(32), &[0]].concat();
     // Each ends with its cipher suites and its methods of compression.
     let client = [&start()[..], &list(AES_128_GCM), &[1, 0]].concat();
     let server = [&start(), AES_128_GCM, &[0]].concat();
@@ -45,7 +43,7 @@ pub(super) fn hellos(name: &str, alpn: [u8; 2], session: &[u8], random: &mut Ran
         Extension::ServerName.with(&list(&with_length(&[0], name.as_bytes()))),
         Extension::SupportedGroups.with(&list(X25519)),
         Extension::SignatureAlgorithms.with(&list(&[4, 3, 8, 4])),
-        Extension::Alpn.with(&list(&[2, alpn[0], alpn[1]])),
+        Extension::Alpn.with(&list(b"\x02h3")),
         Extension::SupportedVersions.with(&[2, 3, 4]),
         Extension::KeyShare.with(&list(&key())),
     ]

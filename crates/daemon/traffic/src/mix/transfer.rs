@@ -4,13 +4,15 @@ use std::collections::VecDeque;
 use std::net::{Ipv4Addr, SocketAddrV4};
 
 use super::payloads::Payloads;
-use super::tls::CHANGE_CIPHER_SPEC;
 use super::{NEEDLE_NAME, NEEDLE_PATH, Random, dns};
 use crate::conversation::Side::{Client, Server};
 use crate::conversation::{Connection, Packet, Side};
+use crate::recorded::Dialogue;
 
 const MAX_DNS_BYTES: u64 = 700;
-const MIN_ENCRYPTED_BYTES: u64 = 4000;
+/// The sizes of the recorded conversations.
+const MIN_ENCRYPTED_BYTES: u64 = 8000;
+const MIN_SSH_BYTES: u64 = 14_000;
 const SERVERS: u64 = 2000;
 /// Packets of a response that follow each other.
 const TRAIN: usize = 8;
@@ -25,7 +27,8 @@ const NEEDLE_EVERY: u32 = 199;
 enum Protocol {
     Dns,
     Http,
-    Tls,
+    /// TLS or SSH, which begin with this dialogue.
+    Encrypted(Dialogue),
     Quic,
 }
 
@@ -68,7 +71,9 @@ impl Transfer {
             (..=MAX_DNS_BYTES, _) => (Protocol::Dns, 53),
             (..MIN_ENCRYPTED_BYTES, _) | (_, 0..15) => (Protocol::Http, 80),
             (_, 15..40) => (Protocol::Quic, 443),
-            _ => (Protocol::Tls, 443),
+            (MIN_SSH_BYTES.., 40..43) => (Protocol::Encrypted(Dialogue::Ssh), 22),
+            (_, 40..55) => (Protocol::Encrypted(Dialogue::Tls12), 443),
+            _ => (Protocol::Encrypted(Dialogue::Tls13), 443),
         };
         let reused = idle
             .filter(|_| protocol == Protocol::Http)
@@ -76,7 +81,7 @@ impl Transfer {
         Self {
             number,
             protocol,
-            needs_handshake: reused.is_none() && matches!(protocol, Protocol::Http | Protocol::Tls),
+            needs_handshake: reused.is_none() && matches!(protocol, Protocol::Http | Protocol::Encrypted(_)),
             connection: reused.unwrap_or_else(|| Connection::to(server(port, random), number)),
             has_begun: false,
             left_bytes: bytes,
@@ -87,10 +92,10 @@ impl Transfer {
         self.has_begun && self.left_bytes == 0
     }
 
-    /// Whether it is TLS, and its connection. `None` for UDP.
+    /// Whether it is encrypted, and its connection. `None` for UDP.
     pub fn into_idle(self) -> Option<(bool, Connection)> {
-        matches!(self.protocol, Protocol::Http | Protocol::Tls)
-            .then_some((self.protocol == Protocol::Tls, self.connection))
+        matches!(self.protocol, Protocol::Http | Protocol::Encrypted(_))
+            .then_some((self.protocol != Protocol::Http, self.connection))
     }
 
     /// Adds the request, or a train of the response. Returns their bytes on the wire.
@@ -133,17 +138,12 @@ impl Transfer {
                 self.left_bytes = (self.left_bytes * 94 / 100).saturating_sub(600);
                 let head = format!("HTTP/1.1 200 OK\r\nContent-Length: {}\r\n\r\n", self.left_bytes);
                 let path = if is_needle { NEEDLE_PATH } else { "/index.html" };
-                let request = format!("GET {path} HTTP/1.1\r\nHost: {}\r\n\r\n", site.name);
-                in_turn([request.into(), head.into()])
+                let recorded = Dialogue::Http.segments_for(&site.name).swap_remove(0).1;
+                let headers = recorded.split_inclusive(|byte| *byte == b'\n').skip(1).flatten();
+                let request = format!("GET {path} HTTP/1.1\r\n").into_bytes();
+                in_turn([request.iter().chain(headers).copied().collect(), head.into()])
             }
-            Protocol::Tls => {
-                let mut messages = in_turn(site.tls.clone());
-                for (side, length) in [(Server, 1400), (Client, 300)] {
-                    let record = payloads.tls_record(length - CHANGE_CIPHER_SPEC.len());
-                    messages.push((side, [CHANGE_CIPHER_SPEC, &record].concat()));
-                }
-                messages
-            }
+            Protocol::Encrypted(dialogue) => dialogue.segments_for(&site.name),
             Protocol::Quic => in_turn(site.quic.clone()),
         };
         out.extend(messages.iter().map(|(side, payload)| self.send(*side, payload)));
@@ -159,7 +159,8 @@ impl Transfer {
             };
             let length = left.min(most) as usize;
             let payload: &[u8] = match self.protocol {
-                Protocol::Tls => &payloads.tls_record(length),
+                Protocol::Encrypted(Dialogue::Ssh) => payloads.ciphertext(length),
+                Protocol::Encrypted(_) => &payloads.tls_record(length),
                 Protocol::Quic => &payloads.quic_packet(self.number, Server, length),
                 Protocol::Http | Protocol::Dns => payloads.text(length),
             };
@@ -183,7 +184,7 @@ impl Transfer {
     fn send(&mut self, side: Side, payload: &[u8]) -> Packet {
         match self.protocol {
             Protocol::Dns | Protocol::Quic => self.connection.datagram(side, payload),
-            Protocol::Http | Protocol::Tls => self.connection.send(side, payload),
+            Protocol::Http | Protocol::Encrypted(_) => self.connection.send(side, payload),
         }
     }
 }
