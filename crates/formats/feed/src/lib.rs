@@ -9,6 +9,7 @@
 
 mod client;
 mod command;
+mod cuts;
 pub mod format;
 mod install;
 mod memory;
@@ -23,6 +24,7 @@ mod writer;
 
 pub use client::{FeedError, OpenFeed};
 pub use command::end_with_parent;
+pub use cuts::{CUT_RULES_FILE, Cuts, is_suricata, loads_cut_rules};
 pub use format::{DEFAULT_RING_BYTES, Geometry, INTERFACE};
 pub use install::{LIBRARY, PROBE_FILE, environment, install_library, probe_environment};
 pub use memory::FeedFiles;
