@@ -18,7 +18,7 @@ rules:
     resources: [configmaps]
     resourceNames: [trawl-notification-state]
     verbs: [get]
-  # The way to the gateway, which refuses this role and records the attempt in the audit ledger.
+  # The way to the gateway, which refuses the searches of this role and records them in the audit ledger.
   - apiGroups: [gateway.trawl.cloud]
     resources: [downloadtickets]
     verbs: [create]

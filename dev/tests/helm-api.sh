@@ -97,7 +97,7 @@ new_installation() {
   run_operator_until "a new installation gets its key and certificates" is_filled
   equal "its gateway is not open to all users" "$(is_open_to_all)" no
   empty "the operator's other state is in no manifest" \
-    "$("$HELM_3" get manifest trawl -n trawl-system | grep -E '^  name: trawl-(clock|notification-state|audit-replay|webhook-proofs)$')"
+    "$("$HELM_3" get manifest trawl -n trawl-system | grep -E '^  name: trawl-(clock|notification-queue|notification-state|audit-replay|webhook-proofs)$')"
   remember_keys
   kube patch secret trawl-generated-key -p '{"data": null}' >/dev/null
   run_operator_until "the key is rotated" public_keys_changed

@@ -74,7 +74,7 @@ diagnose_pods_and_notifications() {
   tail -n 20 messages receiver.log
   kube get pods -o wide
   kube get events --field-selector type=Warning --sort-by=.lastTimestamp | tail -n 15
-  kube get networkpolicy/trawl-notifications configmap/trawl-notification-state -o json | jq -c '.items[] | .spec // .data'
+  kube get networkpolicy/trawl-notifications configmap/trawl-notification-queue -o json | jq -c '.items[] | .spec // .data'
   trawlctl tap describe $NODE_TAP
   trawlctl capture describe $POD_CAPTURE
   trawlctl capture view pod.pcapng

@@ -123,8 +123,8 @@ impl Source for Machine {
         }
     }
 
-    async fn save(&self, state: String) -> Result<()> {
-        Ok(replace_file(&self.state_file, state.as_bytes())?)
+    async fn save(&self, state: &State) -> Result<()> {
+        Ok(replace_file(&self.state_file, &serde_json::to_vec(state)?)?)
     }
 
     async fn captures(&self, is_wanted: &sender::IsWanted<'_>) -> Result<Vec<Message>> {

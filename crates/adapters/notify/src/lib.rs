@@ -21,4 +21,4 @@ mod state;
 pub use capture::{CaptureResult, FinishedCapture};
 pub use message::{Message, MessageKind};
 pub use outages::TapCoverage;
-pub use state::{CONFIG_MAP, Rejection, STATE_FILE, State};
+pub use state::{CONFIG_MAP, QUEUE_CONFIG_MAP, Rejection, STATE_FILE, State};

@@ -33,7 +33,7 @@ pub trait Source {
     }
     /// The stored state, if there is one.
     fn load(&self) -> impl Future<Output = Result<Option<Vec<u8>>>> + Send;
-    fn save(&self, state: String) -> impl Future<Output = Result<()>> + Send;
+    fn save(&self, state: &State) -> impl Future<Output = Result<()>> + Send;
     /// The first wanted captures in the order of their ends, and then of their IDs.
     fn captures(&self, is_wanted: &IsWanted<'_>) -> impl Future<Output = Result<Vec<Message>>> + Send;
     /// All taps. Each poll asks for them before it asks for the captures.
@@ -234,11 +234,7 @@ async fn poll(client: &Client, source: &impl Source, state: &mut State) -> Resul
 
 async fn save(source: &impl Source, state: &State, saved: &mut State) -> Result<()> {
     if state != saved {
-        with_timeout(
-            "cannot store the queue",
-            source.save(serde_json::to_string(state)?),
-        )
-        .await?;
+        with_timeout("cannot store the queue", source.save(state)).await?;
         saved.clone_from(state);
     }
     Ok(())

@@ -10,7 +10,9 @@ use trawl_config::notifications::{NotificationReceiver, Notifications};
 use crate::message::{Message, line};
 use crate::outages::{OutageKind, Outages, TapCoverage};
 
-/// The ConfigMap in which the operator stores the state, under the key [`STATE_FILE`].
+/// The ConfigMap in which the operator stores the state, under the key [`STATE_FILE`]. No role for people may read it.
+pub const QUEUE_CONFIG_MAP: &str = "trawl-notification-queue";
+/// The ConfigMap with [`State::summary`] under that key. Up to version 0.3.0, it has the whole state.
 pub const CONFIG_MAP: &str = "trawl-notification-state";
 pub const STATE_FILE: &str = "state.json";
 
@@ -49,6 +51,9 @@ pub struct State {
     receivers: BTreeMap<String, ReceiverState>,
     /// When an unreadable state was replaced.
     reset_at: Option<Timestamp>,
+    /// Whether this is a [summary](Self::summary), from which no sender can go on.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    is_summary: bool,
     /// Dropped messages that no metric counts yet.
     #[serde(skip)]
     uncounted_drops: u64,
@@ -102,8 +107,11 @@ impl State {
             ..Self::default()
         };
         let mut state = stored.map_or(new(None), |bytes| {
-            serde_json::from_slice(bytes).unwrap_or_else(|error| {
-                tracing::warn!(%error, "the queue is damaged and is replaced; its messages are lost");
+            let whole = serde_json::from_slice::<Self>(bytes)
+                .ok()
+                .filter(|state| !state.is_summary);
+            whole.unwrap_or_else(|| {
+                tracing::warn!("the queue is damaged or gone, and is replaced; its messages are lost");
                 new(Some(now))
             })
         });
@@ -119,6 +127,17 @@ impl State {
             !queued.receivers.is_empty()
         });
         state
+    }
+
+    /// Which of the two ConfigMaps to resume from. A whole state in [`CONFIG_MAP`] is that of an older version, which has
+    /// run last.
+    pub fn choose(queue: Option<Vec<u8>>, other: Option<Vec<u8>>) -> Option<Vec<u8>> {
+        let is_whole =
+            |bytes: &Vec<u8>| serde_json::from_slice::<Self>(bytes).is_ok_and(|state| !state.is_summary);
+        match other.as_ref().is_some_and(is_whole) {
+            true => other,
+            false => queue.or(other),
+        }
     }
 
     /// Whether the capture with this ID and end has not been handled yet.
@@ -355,6 +374,33 @@ impl State {
             }
         }
         found
+    }
+
+    /// All that [`Self::check`] needs, in the same format. It has no message, and nothing of a capture.
+    #[must_use]
+    pub fn summary(&self) -> Self {
+        let counted = |(name, receiver): (&String, &ReceiverState)| {
+            let owed = receiver.skipped.as_ref().map_or(0, |skipped| skipped.count);
+            let skipped = Some(SkippedCaptures {
+                after: (self.cursor, String::new()),
+                count: self.waiting(name).count() as u64 + owed,
+            });
+            (
+                name.clone(),
+                ReceiverState {
+                    skipped,
+                    ..receiver.clone()
+                },
+            )
+        };
+        Self {
+            heartbeat: self.heartbeat,
+            cursor: self.cursor,
+            receivers: self.receivers.iter().map(counted).collect(),
+            reset_at: self.reset_at,
+            is_summary: true,
+            ..Self::default()
+        }
     }
 
     /// One line about a stored state, for an installation that has receivers.

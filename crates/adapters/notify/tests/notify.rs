@@ -322,7 +322,7 @@ impl Source for SlowSource {
         Ok(None)
     }
 
-    async fn save(&self, _: String) -> anyhow::Result<()> {
+    async fn save(&self, _: &State) -> anyhow::Result<()> {
         Ok(())
     }
 

@@ -1,4 +1,4 @@
-//! Runs the sender of notifications on the leader's caches, with its state in a ConfigMap.
+//! Runs the sender of notifications on the leader's caches, with its state in two ConfigMaps.
 
 pub mod metrics;
 
@@ -20,7 +20,7 @@ use trawl_coverage::Kind;
 use trawl_kube::watch;
 use trawl_notify::client::Client;
 use trawl_notify::sender::{self, CAPTURES_PER_POLL, IsWanted, Progress, Source};
-use trawl_notify::{CONFIG_MAP, Message, STATE_FILE, State, TapCoverage};
+use trawl_notify::{CONFIG_MAP, Message, QUEUE_CONFIG_MAP, STATE_FILE, State, TapCoverage};
 
 use crate::cached_job::CachedJob;
 use crate::config_map;
@@ -71,10 +71,12 @@ pub(crate) async fn run(
     }
     // With an old cursor, a receiver that is added later would get the captures of the time in between.
     let maps = ctx.api::<ConfigMap>();
-    if let Ok(Some(_)) = maps.get_metadata_opt(CONFIG_MAP).await
-        && let Err(error) = maps.delete(CONFIG_MAP, &DeleteParams::default()).await
-    {
-        tracing::warn!(%error, "cannot delete the ConfigMap {CONFIG_MAP}");
+    for name in [CONFIG_MAP, QUEUE_CONFIG_MAP] {
+        if let Ok(Some(_)) = maps.get_metadata_opt(name).await
+            && let Err(error) = maps.delete(name, &DeleteParams::default()).await
+        {
+            tracing::warn!(%error, "cannot delete the ConfigMap {name}");
+        }
     }
 }
 
@@ -136,17 +138,28 @@ impl Source for Cluster {
     }
 
     async fn load(&self) -> Result<Option<Vec<u8>>> {
-        let stored = self.ctx.api::<ConfigMap>().get_opt(CONFIG_MAP).await?;
-        Ok(stored.map(|map| config_map::entry(&map, STATE_FILE).into()))
+        let read = async |name| {
+            let map = self.ctx.api::<ConfigMap>().get_opt(name).await?;
+            anyhow::Ok(map.map(|map| Vec::from(config_map::entry(&map, STATE_FILE))))
+        };
+        Ok(State::choose(
+            read(QUEUE_CONFIG_MAP).await?,
+            read(CONFIG_MAP).await?,
+        ))
     }
 
-    async fn save(&self, state: String) -> Result<()> {
-        let map = json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": CONFIG_MAP}, "data": {STATE_FILE: state}});
-        let params = PatchParams::apply(OPERATOR_FIELD_MANAGER).force();
-        self.ctx
-            .api::<ConfigMap>()
-            .patch(CONFIG_MAP, &params, &Patch::Apply(map))
-            .await?;
+    async fn save(&self, state: &State) -> Result<()> {
+        // In this order, the whole state of an older version is replaced only when it is stored elsewhere.
+        for (name, state) in [(QUEUE_CONFIG_MAP, state), (CONFIG_MAP, &state.summary())] {
+            let data = json!({STATE_FILE: serde_json::to_string(state)?});
+            let map =
+                json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": name}, "data": data});
+            let params = PatchParams::apply(OPERATOR_FIELD_MANAGER).force();
+            self.ctx
+                .api::<ConfigMap>()
+                .patch(name, &params, &Patch::Apply(map))
+                .await?;
+        }
         Ok(())
     }
 

@@ -8,7 +8,7 @@ use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::core::v1::ConfigMap;
 use parking_lot::Mutex;
 use serde_json::Value;
-use trawl_notify::{CONFIG_MAP, STATE_FILE, State};
+use trawl_notify::{CONFIG_MAP, QUEUE_CONFIG_MAP, STATE_FILE, State};
 
 use crate::support::prelude::*;
 
@@ -65,7 +65,28 @@ async fn new_captures_are_sent_once_after_outage_and_restart() {
     until_status(&cluster, "with 1 waiting: HTTP 503").await;
     let is_failing = async || cluster.registry.text().contains("trawl_notifications_failing 1");
     wait::until_true("the metric", is_failing).await;
+    let maps: Api<ConfigMap> = Api::namespaced(cluster.client.clone(), &cluster.namespace);
+    let text = async |name| {
+        maps.get(name)
+            .await
+            .unwrap()
+            .data
+            .unwrap()
+            .remove(STATE_FILE)
+            .unwrap()
+    };
+    let (queue, for_viewers) = (text(QUEUE_CONFIG_MAP).await, text(CONFIG_MAP).await);
+    assert!(
+        queue.contains("first") && !for_viewers.contains("first"),
+        "{for_viewers}"
+    );
 
+    // As 0.3.0 has left it.
+    let patch = kube::api::Patch::Merge(json!({"data": {STATE_FILE: queue}}));
+    maps.patch(CONFIG_MAP, &Default::default(), &patch).await.unwrap();
+    maps.delete(QUEUE_CONFIG_MAP, &DeleteParams::default())
+        .await
+        .unwrap();
     cluster.restart_operator().await;
     *inbox.lock() = Some(Vec::new());
     cluster.complete_capture("second").await;
@@ -76,6 +97,7 @@ async fn new_captures_are_sent_once_after_outage_and_restart() {
         ["first", "second"].map(|name| format!("trawlctl -n {} capture describe {name}", cluster.namespace))
     );
     until_status(&cluster, "hook got its last message").await;
+    assert!(text(CONFIG_MAP).await.contains("isSummary"));
 
     cluster.config.notifications.receivers.clear();
     cluster.restart_operator().await;
