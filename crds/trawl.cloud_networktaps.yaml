@@ -52,6 +52,18 @@ spec:
           spec:
             description: "Where to observe traffic, and which analyzers process it. Observation is passive: no field can change, delay or drop the traffic."
             properties:
+              acceptedProblems:
+                description: "Kinds of problems that are normal on this link, such as OneDirection. They stay listed, but change no phase or exit code, and send no notification. A change restarts the pods of the tap. Absent: none."
+                items:
+                  maxLength: 64
+                  type: string
+                  x-kubernetes-validations:
+                  - message: "must be one of these kinds: BroadcastsOnly, MostlyBroadcasts, OneDirection, FramesCut, FramesDoubled, PacketLoss, AnalyzerWarning, FlowsLost"
+                    rule: >-
+                      self.matches(r'^(BroadcastsOnly|MostlyBroadcasts|OneDirection|FramesCut|FramesDoubled|PacketLoss|AnalyzerWarning|FlowsLost)$')
+                maxItems: 32
+                type: array
+                x-kubernetes-list-type: set
               analyzers:
                 description: >-
                   The analyzers that process the traffic. At least one must be enabled. Both may
@@ -171,7 +183,7 @@ spec:
                         description: "Whether observations of extraLogs keep fields that can contain credentials or payload. Absent: false."
                         type: boolean
                       mutes:
-                        description: "Suppressions with a reason and an expiry. Each is a suppress line of threshold.config until it expires. A muted rule raises no alerts and starts no captures, but still sets its flowbits. Absent: none."
+                        description: "Suppressions with a reason and an expiry. The sensor drops the alerts that they cover, in both directions. A muted rule raises no alerts and starts no captures, but still sets its flowbits. Absent: none."
                         items:
                           description: A rule that raises no alerts, for all hosts or for one network.
                           properties:
@@ -1086,7 +1098,7 @@ spec:
                             minimum: 0
                             type: integer
                           mutesDigest:
-                            description: "Identifies the mutes that Suricata has loaded; trawlctl compares it with the spec. Absent: it has loaded none."
+                            description: "Identifies the mutes that the sensor applies; trawlctl compares it with the spec. Absent: it applies none."
                             maxLength: 64
                             type: string
                           name:
@@ -1456,6 +1468,9 @@ spec:
                       items:
                         description: A problem of one node.
                         properties:
+                          accepted:
+                            description: "Whether acceptedProblems of the tap has its kind. Absent: false."
+                            type: boolean
                           analyzer:
                             description: Name of an analyzer.
                             enum:

@@ -25,6 +25,25 @@ jobs:
       - uses: dtolnay/rust-toolchain@stable
       - run: cargo run --locked --package trawlctl -- --version
 
+  # The analyzers that users get: the programs of the chart's default images.
+  analyzers:
+    runs-on: ubuntu-latest
+    timeout-minutes: 120
+    container:
+      image: debian:12
+      options: --privileged --cgroupns=host --init --volume /mnt:/var/tmp
+    env:
+      TRAWL_ANALYZER_IMAGES: chart
+    steps:
+      - run: apt-get update && apt-get install --yes --no-install-recommends build-essential bzip2 ca-certificates curl git skopeo
+      - uses: actions/checkout@v4
+      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - uses: dtolnay/rust-toolchain@stable
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          init-shell: none
+      - run: bash .ci/run zeek cuts evidence updates connections
+
   all:
     runs-on: ubuntu-latest
     timeout-minutes: ${{ (github.event_name == 'push' || github.event_name == 'pull_request') && 90 || 360 }}

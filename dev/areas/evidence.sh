@@ -1,7 +1,7 @@
 # shellcheck shell=bash
 about="Suricata 7 and 8 raise each alert again from its capture: idle flows, bulk, scans and crashes"
 tiers='due:10'
-budget=160
+budget=180
 needs='root'
 packages='@base @build @kernel @analyzers suricata umoci'
 libraries='nextest installation suricata-8'

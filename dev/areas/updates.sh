@@ -9,5 +9,5 @@ libraries='nextest installation suricata-8'
 area_updates() {
   set_up "updates: programs" test_programs
   set_up "updates: Suricata 8" export_suricata_8
-  run_step updates nextest --profile hours --test updates --no-capture
+  run_step updates nextest_of 'test(/^updates::/)' --profile hours --test analyzers --no-capture
 }

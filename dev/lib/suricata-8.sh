@@ -1,17 +1,22 @@
 # shellcheck shell=bash
 # Suricata 8 for tests and benchmarks on one machine. Callers have loaded packages.sh, and set WORK.
 
-# export_suricata_8: sets TRAWL_SURICATA_8 to a script that runs it outside a container.
+. "$DEV_DIR/lib/analyzer-images.sh"
+
+# export_suricata_8: sets TRAWL_SURICATA_8 to a script that runs it outside a container, and TRAWL_SURICATA_8_RULES to the
+# directory of its event rules.
 export_suricata_8() {
-  local libraries lib
+  local lib
   for lib in suites ../../images/{oci,suricata}; do
     # shellcheck disable=SC1090 # our own libraries
     . "$DEV_DIR/lib/$lib.sh"
   done
-  need_suricata
-  libraries=$SURICATA_ROOT/usr/lib/$(uname -m)-linux-gnu
-  export TRAWL_SURICATA_8=$WORK/suricata-8
-  printf '#!/usr/bin/env bash\nexec %q --library-path %q %q "$@"\n' "$libraries"/ld-linux-*.so.? "$libraries" \
-    "$SURICATA_ROOT/usr/bin/suricata" >"$TRAWL_SURICATA_8"
-  chmod +x "$TRAWL_SURICATA_8"
+  if uses_chart_images; then
+    unpack_chart_image suricata
+  else
+    need_suricata
+    IMAGE_ROOT=$SURICATA_ROOT
+  fi
+  export TRAWL_SURICATA_8=$WORK/suricata-8 TRAWL_SURICATA_8_RULES=$IMAGE_ROOT/usr/share/suricata/rules
+  write_launcher "$TRAWL_SURICATA_8" "$IMAGE_ROOT" /usr/bin/suricata
 }

@@ -183,6 +183,13 @@ run_area() {
   [ "$FAILED" != 0 ] || echo "$AREA $REVISION, $(date +%F)" >>"$PASSED_AREAS"
 }
 
+# skip_area REASON: ends an area that cannot run here. It neither fails nor counts as passed.
+skip_area() {
+  report_step "$AREA" skipped "not run: $1"
+  FINISHED=1
+  exit 0
+}
+
 # end_area EXIT-CODE: ends the shell, with 0 only if the area has reached its end without a failure.
 end_area() {
   set +e

@@ -28,6 +28,7 @@ SETTINGS = {
     "{flow-mib}": "320",
     "{stream-mib}": "320",
     "{reassembly-mib}": "448",
+    "{http-mib}": "448",
     "{defrag-mib}": "64",
     "{flow-buckets}": "16384",
     "{extra-types}": "",

@@ -75,6 +75,15 @@ stream:
 flow:
   memcap: {flow-mib}mb
   hash-size: {flow-buckets}
+  # The emergency mode begins only when these spare flows are used up.
+  prealloc: 200
+flow-timeouts:
+  tcp:
+    # Suricata misses the end of a bypassed connection, and also a new one on the same ports. Hosts reuse ports after 60 s.
+    bypassed: 60
+    # The sensor starts the emergency mode when a memory cap is nearly full, so that idle connections make room.
+    emergency-established: 10
+    emergency-bypassed: 30
 defrag:
   memcap: {defrag-mib}mb
 vlan:
@@ -82,8 +91,11 @@ vlan:
   use-for-tracking: false
 app-layer:
   protocols:
+    # Otherwise each open connection keeps the buffers of its handshake and its largest answer.
+    tls: {enabled: yes, encryption-handling: bypass}
     http:
       enabled: yes
+      memcap: {http-mib}mb
       libhtp:
         default-config:
           personality: IDS

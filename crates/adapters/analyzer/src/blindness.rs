@@ -1,5 +1,5 @@
-//! Finds what hides traffic from an analyzer that gets all its packets: missing rules, memory caps, gaps, and records that
-//! are rejected.
+//! Finds what hides traffic from an analyzer that gets all its packets: missing rules, memory caps, checksums, gaps, and
+//! records that are rejected.
 
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
@@ -11,11 +11,14 @@ use crate::statistics::{Sign, StatisticsTotals};
 const MEMCAP_WINDOW: Duration = Duration::from_secs(60);
 /// Zeek reports its gaps once a minute.
 const GAP_WINDOW: Duration = Duration::from_secs(130);
-/// For rejected records and dropped alerts. No window is longer.
+/// For rejected records, dropped alerts and checksums. No window is longer.
 const RECORD_WINDOW: Duration = Duration::from_secs(300);
 /// Every network has some gaps. So many, in so large a share of the connections or acknowledgments, are not normal.
 const MIN_GAPS: u64 = 20;
 const GAP_PERCENT: u64 = 10;
+/// A wire damages far fewer packets. Checksum offload at a sender affects all that it sends.
+const MIN_INVALID_CHECKSUMS: u64 = 20;
+const CHECKSUM_PERCENT: u64 = 1;
 
 /// Totals since the sensor started.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -43,6 +46,7 @@ pub struct Remedies {
     pub failed_rules: &'static str,
     pub memory_cap: &'static str,
     pub gaps: &'static str,
+    pub checksums: &'static str,
     pub dropped_alerts: &'static str,
 }
 
@@ -117,7 +121,9 @@ impl Blindness {
         }
         let latest = self.record.blindness;
         (latest.emergencies > latest.emergencies_over || recent(Sign::Emergency) > 0).then(|| {
-            format!("it is in emergency mode at flow.memcap, and forgets connections early; {remedy}")
+            format!(
+                "it is short of memory, and forgets idle connections early in its emergency mode; {remedy}"
+            )
         })
     }
 
@@ -129,6 +135,15 @@ impl Blindness {
         let all = rejected + self.increase(now, RECORD_WINDOW, |counts| counts.observed);
         (rejected >= MIN_REJECTED && rejected * 100 >= all * REJECTED_PERCENT).then(|| {
             format!("{rejected} of its {all} records of the last 5 minutes were rejected: {problem}; check whether its content changes the log format")
+        })
+    }
+
+    pub fn checksums(&self, now: Instant) -> Option<String> {
+        let recent = |sign: Sign| self.increase(now, RECORD_WINDOW, |counts| counts.signs[sign as usize]);
+        let invalid = recent(Sign::InvalidChecksum);
+        let percent = invalid.saturating_mul(100).checked_div(recent(Sign::TcpPacket))?;
+        (invalid >= MIN_INVALID_CHECKSUMS && percent >= CHECKSUM_PERCENT).then(|| {
+            format!("it ignored {percent} % of the TCP packets of the last 5 minutes for wrong checksums, so most rules cannot fire on their connections; {}", self.remedies.checksums)
         })
     }
 

@@ -28,6 +28,7 @@ const REMEDIES: Remedies = Remedies {
     failed_rules: "see suricata.log",
     memory_cap: "raise that setting in suricata.yaml",
     gaps: "check the load of the mirror port, and the drops of the interface",
+    checksums: "set stream.checksum-validation to no in suricata.yaml",
     dropped_alerts: "raise packet-alert-max in suricata.yaml",
 };
 const CHECK_SERVICE: &str = "run systemctl status suricata";
@@ -43,11 +44,15 @@ pub struct ExternalFacts {
     pub has_log_open: Option<bool>,
     /// The total of the interface that Suricata should read.
     pub tap_packets: Option<u64>,
+    /// Whether almost no traffic is to or from its `HOME_NET`.
+    pub misses_home: bool,
 }
 
 #[derive(Debug)]
 pub struct ExternalMonitor {
     created: Instant,
+    /// How long the link may carry only packets that Suricata filters.
+    max_link_silence: Duration,
     expects_statistics: bool,
     totals: StatisticsTotals,
     statistics_at: Option<Instant>,
@@ -69,11 +74,15 @@ pub struct ExternalMonitor {
 }
 
 impl ExternalMonitor {
-    pub fn new(now: Instant) -> Self {
+    /// `own_rules` are those that Trawl adds for a cut.
+    pub fn new(now: Instant, max_link_silence: Duration, own_rules: u64) -> Self {
+        let mut totals = StatisticsTotals::new(true);
+        totals.own_rules = own_rules;
         Self {
             created: now,
+            max_link_silence,
             expects_statistics: false,
-            totals: StatisticsTotals::new(true),
+            totals,
             statistics_at: None,
             intervals: Vec::new(),
             record_at: None,
@@ -115,10 +124,7 @@ impl ExternalMonitor {
     /// Has the gravest problem as its reason. Call it every few seconds, because it also samples the counters.
     pub fn status(&mut self, facts: ExternalFacts) -> AnalyzerStatus {
         self.observe(facts);
-        let (state, reason) = self
-            .silence(facts.now)
-            .or_else(|| self.problem(facts.now))
-            .unzip();
+        let (state, reason) = self.silence(facts.now).or_else(|| self.problem(facts)).unzip();
         let (state, totals) = (state.unwrap_or(Running), &self.totals);
         AnalyzerStatus {
             healthy: state == Running,
@@ -205,12 +211,15 @@ impl ExternalMonitor {
         )
     }
 
-    fn problem(&self, now: Instant) -> Option<(AnalyzerState, String)> {
-        if self.intake.unreceived(self.statistics_at).is_some() {
-            return Some((
-                Failed,
-                format!("it counts none of the packets of the interface; {CHECK_INTERFACE}"),
-            ));
+    fn problem(&self, facts: ExternalFacts) -> Option<(AnalyzerState, String)> {
+        let now = facts.now;
+        let stall = (self.intake.unreceived(self.statistics_at))
+            .map(|_| format!("it counts none of the packets of the interface; {CHECK_INTERFACE}"));
+        // Until then it is a warning, because its filter may exclude the only hosts that talk.
+        if (self.intake.suspected_at()).is_some_and(|at| now - at > self.max_link_silence)
+            && let Some(stall) = stall
+        {
+            return Some((Failed, stall));
         }
         let rules = self
             .blindness
@@ -223,13 +232,17 @@ impl ExternalMonitor {
         let loss = (self.drops.problem())
             .map(|loss| format!("{loss}; raise threads or ring-size in suricata.yaml, or load fewer rules"))
             .or_else(|| self.blindness.memcap(now))
+            .or_else(|| self.blindness.checksums(now))
             .or_else(|| self.blindness.gaps(now));
         (loss.map(|reason| (Degraded, reason)))
             .or(rules)
-            .or_else(|| Some((Running, self.warning(now)?)))
+            .or_else(|| Some((Running, stall.or_else(|| self.warning(facts))?)))
     }
 
-    fn warning(&self, now: Instant) -> Option<String> {
+    fn warning(&self, ExternalFacts { now, misses_home, .. }: ExternalFacts) -> Option<String> {
+        if misses_home {
+            return Some("almost no traffic is to or from its HOME_NET, so most rules cannot fire; set HOME_NET in suricata.yaml".into());
+        }
         // Only a warning, because a filter or a bypass may be meant to do that.
         if let Some(percent @ 50..) = self.intake.uncounted_percent() {
             return Some(format!(

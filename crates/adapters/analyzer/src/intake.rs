@@ -94,6 +94,11 @@ impl Intake {
         (reported? - self.suspected_at? > STALL_AFTER).then_some(self.unreceived)
     }
 
+    /// Since when it has counted none of the packets that were fed.
+    pub fn suspected_at(&self) -> Option<Instant> {
+        self.suspected_at
+    }
+
     /// At least this percentage of the fed packets is in no counter of the analyzer, as when one of its threads hangs.
     pub fn uncounted_percent(&self) -> Option<u64> {
         let (first, last) = self.reports.front().zip(self.reports.back())?;

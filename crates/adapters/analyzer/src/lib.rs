@@ -3,11 +3,14 @@
 
 mod blindness;
 pub mod external;
+pub mod home_networks;
 mod intake;
 #[cfg(feature = "managed")]
 pub mod logs;
 #[cfg(feature = "managed")]
 pub mod managed;
+#[cfg(feature = "managed")]
+mod note;
 pub mod settings;
 pub mod statistics;
 pub mod timed_message;

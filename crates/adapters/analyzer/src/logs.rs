@@ -2,6 +2,7 @@
 
 mod diagnostic;
 mod directory;
+mod mutes;
 mod output;
 #[cfg(test)]
 mod tests;
@@ -10,13 +11,16 @@ mod volume;
 use std::ffi::OsString;
 use std::io::{self, Write};
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::thread;
 use std::time::{Duration, Instant};
 
 use jiff::Timestamp;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
+use trawl_api::Suppressions;
 use trawl_config::pods::Analyzer;
+use trawl_events::details::ObservationType;
 use trawl_events::{Counters, Format, Normalized, Normalizer, Origin, Rejection, Retained};
 use trawl_tail::Line;
 
@@ -25,6 +29,7 @@ use crate::timed_message::TimedMessage;
 use diagnostic::Report;
 pub(crate) use diagnostic::content_file;
 use directory::LogDirectory;
+pub(crate) use mutes::Mutes;
 use output::Output;
 pub use output::Sink;
 use volume::LogVolume;
@@ -39,6 +44,10 @@ pub struct LogState {
     pub records: Counters,
     /// When the newest observation was read.
     pub last_record: Option<Timestamp>,
+    /// The time of the newest alert on IP traffic, muted or not.
+    pub last_alert: Option<Timestamp>,
+    /// Those that hide the alerts that are read now.
+    pub mutes: Arc<Suppressions>,
     /// When a malformed record was read last, and what was wrong with it.
     pub last_malformed: Option<TimedMessage>,
     /// When Zeek has last reported an input file that it cannot read, an error in the content, and anything else.
@@ -77,6 +86,7 @@ pub struct LogReader<W> {
     /// One for each process. All are on the same volume.
     directories: Vec<LogDirectory>,
     records: Records<W>,
+    mutes: Option<Mutes>,
 }
 
 struct Records<W> {
@@ -107,6 +117,7 @@ impl<W: Write> LogReader<W> {
                 output: Output::new(output, sink),
                 state,
             },
+            mutes: None,
         }
     }
 
@@ -120,6 +131,15 @@ impl<W: Write> LogReader<W> {
             mounted,
             cursor_file,
         ));
+    }
+
+    pub(crate) fn set_mutes(&mut self, mutes: Mutes) {
+        self.mutes = Some(mutes);
+    }
+
+    /// See [`StatisticsTotals::own_rules`].
+    pub(crate) fn set_own_rules(&mut self, count: u64) {
+        self.records.state.statistics.own_rules = count;
     }
 
     /// Chooses the further logs that become observations.
@@ -154,6 +174,9 @@ impl<W: Write> LogReader<W> {
     /// The output cannot be written.
     pub fn read(&mut self) -> io::Result<bool> {
         let (began, now) = (Instant::now(), Timestamp::now());
+        if let Some(mutes) = &mut self.mutes {
+            self.records.state.mutes = mutes.update(now);
+        }
         let mut read = Ok(false);
         for directory in &mut self.directories {
             let own = directory
@@ -214,13 +237,22 @@ impl<W: Write> Records<W> {
                 None,
             );
         };
+        let counters = self.normalizer.counters;
         match self.normalizer.normalize(format, bytes, now) {
             Ok(Normalized::Observation(mut observation)) => {
+                let frame = self.normalizer.take_frame();
+                if observation.observation_type == ObservationType::Signature && !observation.is_drill() {
+                    self.state.last_alert = Some(observation.event_time.min(now));
+                }
+                if mutes::is_muted(&self.state.mutes, &observation) {
+                    self.normalizer.counters = counters;
+                    return;
+                }
                 self.output.sink.enrich(&mut observation);
                 if !observation.is_drill() {
                     self.state.last_record = Some(now);
                 }
-                self.output.write(&observation, self.normalizer.take_frame());
+                self.output.write(&observation, frame);
             }
             Ok(Normalized::Statistics(statistics)) => {
                 self.state.statistics.add(statistics);

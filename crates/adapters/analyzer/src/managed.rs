@@ -5,12 +5,9 @@ mod context;
 mod control;
 mod feed;
 mod feed_choice;
-mod home_networks;
 pub mod image_check;
 mod input_names;
 mod monitor;
-mod mutes;
-mod note;
 mod program;
 mod report;
 mod rule_check;
@@ -28,7 +25,8 @@ use trawl_config::volumes::mounted_workers;
 use trawl_events::observation::{Source, SourceKind, Tap, Target};
 use trawl_events::{Origin, Retained};
 
-use crate::logs::{LogReader, LogState, Sink};
+use crate::logs::{LogReader, LogState, Mutes, Sink};
+use crate::note::Note;
 use content::ContentState;
 pub use context::{AlertState, Context, Link};
 use control::Control;
@@ -87,7 +85,8 @@ pub async fn run(
             .await;
     });
 
-    let cursors = state_directory(&context.spec, &context.volumes).join(format!("{name}-cursors.json"));
+    let state = state_directory(&context.spec, &context.volumes);
+    let cursors = state.join(format!("{name}-cursors.json"));
     let mut reader = LogReader::new(
         name,
         context.volumes.logs(name),
@@ -100,6 +99,11 @@ pub async fn run(
         logs: spec.extra_logs.clone(),
         sensitive: spec.include_sensitive_fields,
     });
+    if name == Analyzer::Suricata {
+        let note = Note::open(state.join(format!("{name}-mutes.txt")));
+        reader.set_mutes(Mutes::new(context.mutes.clone(), note));
+        reader.set_own_rules(feed::cuts(spec).rules().len() as u64);
+    }
     for number in spec.further_workers() {
         reader.add_worker(
             context.volumes.worker_logs(name, number),

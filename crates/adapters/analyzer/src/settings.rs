@@ -11,6 +11,7 @@ pub struct MemoryCaps {
     pub flow_mib: u64,
     pub stream_mib: u64,
     pub reassembly_mib: u64,
+    pub http_mib: u64,
     pub defrag_mib: u64,
     pub flow_buckets: u64,
 }
@@ -26,6 +27,7 @@ pub fn suricata<'a>(
         .map(|name| match name {
             // Otherwise these lack the method and the status, and the server name.
             "http" | "tls" => format!("\n        - {name}: {{extended: yes}}"),
+            "files" => "\n        - files: {force-hash: [sha256]}".into(),
             _ => format!("\n        - {}", serde_json::json!(name)),
         })
         .collect();
@@ -34,6 +36,7 @@ pub fn suricata<'a>(
         ("{flow-mib}", caps.flow_mib),
         ("{stream-mib}", caps.stream_mib),
         ("{reassembly-mib}", caps.reassembly_mib),
+        ("{http-mib}", caps.http_mib),
         ("{defrag-mib}", caps.defrag_mib),
         ("{flow-buckets}", caps.flow_buckets),
     ];

@@ -13,6 +13,7 @@ const HIGH_PRESSURE: u64 = 80;
 pub enum Sign {
     SessionMemcap,
     SegmentMemcap,
+    HttpMemcap,
     FlowMemcap,
     FlowEvicted,
     DefragMemcap,
@@ -21,12 +22,15 @@ pub enum Sign {
     Gap,
     /// What gaps are a share of: sessions of Suricata, and acknowledgments of Zeek.
     ChanceOfGap,
+    InvalidChecksum,
+    TcpPacket,
 }
 
 impl Sign {
-    pub const ALL: [Self; 9] = [
+    pub const ALL: [Self; 12] = [
         Self::SessionMemcap,
         Self::SegmentMemcap,
+        Self::HttpMemcap,
         Self::FlowMemcap,
         Self::FlowEvicted,
         Self::DefragMemcap,
@@ -34,11 +38,14 @@ impl Sign {
         Self::AlertOverflow,
         Self::Gap,
         Self::ChanceOfGap,
+        Self::InvalidChecksum,
+        Self::TcpPacket,
     ];
     /// Those that count what was dropped at a memory cap, with Suricata's name of that.
-    pub const MEMCAPS: [(Self, &'static str); 5] = [
+    pub const MEMCAPS: [(Self, &'static str); 6] = [
         (Self::SessionMemcap, "stream.memcap"),
         (Self::SegmentMemcap, "stream.reassembly.memcap"),
+        (Self::HttpMemcap, "http.memcap"),
         (Self::FlowMemcap, "flow.memcap"),
         (Self::FlowEvicted, "flow.memcap"),
         (Self::DefragMemcap, "defrag.memcap"),
@@ -48,6 +55,9 @@ impl Sign {
         match self {
             Self::SessionMemcap => blindness.session_memcap,
             Self::SegmentMemcap => blindness.segment_memcap,
+            Self::HttpMemcap => blindness.http_memcap,
+            Self::InvalidChecksum => blindness.invalid_checksums,
+            Self::TcpPacket => blindness.tcp_packets,
             Self::FlowMemcap => blindness.flow_memcap,
             Self::FlowEvicted => blindness.flow_evicted,
             Self::DefragMemcap => blindness.defrag_memcap,
@@ -67,6 +77,8 @@ pub struct StatisticsTotals {
     pub drops: Option<u64>,
     signs: [Option<u64>; Sign::ALL.len()],
     pub latest: Statistics,
+    /// The rules that Trawl adds for a cut. They must not hide that Suricata has no others.
+    pub own_rules: u64,
     /// Whether the next totals of Suricata reach back before the start of the sensor.
     needs_baseline: bool,
     /// The failed inserts of the latest record that no memory cap explains.
@@ -81,7 +93,8 @@ impl StatisticsTotals {
         }
     }
 
-    pub fn add(&mut self, new: Statistics) {
+    pub fn add(&mut self, mut new: Statistics) {
+        new.rules_loaded = new.rules_loaded.map(|all| all.saturating_sub(self.own_rules));
         let old = std::mem::replace(&mut self.latest, new);
         let mut counted = match new.uptime {
             Some(_) if std::mem::take(&mut self.needs_baseline) => new,

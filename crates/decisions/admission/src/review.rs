@@ -1,6 +1,8 @@
 //! `AdmissionReview` of `admission.k8s.io/v1`: the request of the API server and the response to it, as far as webhooks of
 //! Trawl need them.
 
+use std::collections::BTreeSet;
+
 use base64::Engine as _;
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -50,6 +52,9 @@ pub struct AdmissionRequest {
     /// Whether nothing may be changed.
     #[serde(default)]
     pub dry_run: Option<bool>,
+    /// The IDs for which a sensor of the tap has reported that it has no rule.
+    #[serde(skip)]
+    pub unknown_rules: BTreeSet<i64>,
 }
 
 #[derive(Clone, Debug, Deserialize)]
@@ -105,10 +110,21 @@ impl AdmissionRequest {
         if request.uid.is_empty() || request.uid.len() > MAX_UID_BYTES || !request.uid.bytes().all(plain) {
             return Err(malformed("request.uid must be 1 to 128 letters, digits and '-'"));
         }
+        fn items(list: &Value) -> impl Iterator<Item = &Value> {
+            list.as_array().into_iter().flatten()
+        }
+        let targets = request
+            .old_object
+            .iter()
+            .flat_map(|old| items(&old["status"]["targets"]));
+        let analyzers = targets.flat_map(|target| items(&target["analyzers"]));
+        let unknown = analyzers.flat_map(|analyzer| items(&analyzer["unknownRules"]));
+        request.unknown_rules = unknown.filter_map(Value::as_i64).collect();
         for object in request.object.iter_mut().chain(&mut request.old_object) {
-            for field in ["/metadata/managedFields", "/status/targets"] {
-                if let Some(value) = object.pointer_mut(field) {
-                    *value = Value::Null;
+            for (parent, field) in [("metadata", "managedFields"), ("status", "targets")] {
+                // A null in its place would keep the object from being parsed.
+                if let Some(parent) = object.get_mut(parent).and_then(Value::as_object_mut) {
+                    parent.remove(field);
                 }
             }
         }

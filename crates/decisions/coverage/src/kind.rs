@@ -5,6 +5,8 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 /// The mildest comes first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Severity {
+    /// The site has accepted it, so it is only listed. No kind has this severity by itself.
+    Accepted,
     /// It needs attention, and changes no phase.
     Warning,
     /// A part of the sensor does not work.
@@ -13,7 +15,7 @@ pub enum Severity {
     Blind,
 }
 
-trawl_text::wire_names!(Severity: Warning Degraded Blind);
+trawl_text::wire_names!(Severity: Accepted Warning Degraded Blind);
 
 /// The part that has a problem, in the order in which packets pass them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -64,6 +66,7 @@ kinds! {
     Silent: Link, Blind, "no traffic is seen", "check the mirror session, or raise maxSilence (--max-silence) for a quiet link";
     BroadcastsOnly: Link, Blind, "no traffic between hosts is seen", "restore the mirror session, or raise maxSilence (--max-silence) for a quiet link";
     InterfaceDown: Link, Degraded, "a part of the traffic is missing", "check the cable of that interface";
+    MostlyBroadcasts: Link, Warning, "traffic between hosts may not be mirrored", "check the mirror session, or accept the problem if the link is like that";
     OneDirection: Link, Warning, "most rules cannot fire on those connections", "mirror both directions";
     FramesCut: Link, Warning, "rules and captures lack payload", "turn off truncation in the mirror, and check the MTU of its path";
     FramesDoubled: Link, Warning, "counts are too high, and the history is shorter", "mirror each packet at one port only";
@@ -124,6 +127,16 @@ impl<'de> Deserialize<'de> for Kind {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_warnings_and_broadcasts_can_be_accepted() {
+        for kind in trawl_api::limits::ACCEPTABLE_PROBLEMS
+            .split(' ')
+            .map(Kind::from_wire)
+        {
+            assert!(kind.severity() == Severity::Warning || kind == Kind::BroadcastsOnly);
+        }
+    }
 
     #[test]
     fn remedies_hold_for_damage_and_with_an_archive() {

@@ -24,6 +24,6 @@ mod tap;
 pub use kind::{Area, Kind, Severity};
 pub use link::{DEFAULT_MAX_SILENCE, LinkMonitor};
 pub use policy::{of_policy, of_policy_condition};
-pub use problem::{Problem, Tracker, sort, worst};
+pub use problem::{Problem, Tracker, accept, sort, worst};
 pub use report::{list_problems, of_analyzer, of_report, outage_of};
 pub use tap::{is_stale, of_node, of_tap};

@@ -31,6 +31,9 @@ pub struct LinkMonitor {
     last_packet: Option<Timestamp>,
     last_unicast: Option<Timestamp>,
     last_outage: Option<Timestamp>,
+    last_alert: Option<Timestamp>,
+    /// Whether an earlier process knew of a recent alert.
+    had_alert: bool,
     /// The start of a silence that was reported, and has not ended.
     silent_since: Option<Timestamp>,
     had_no_packet: bool,
@@ -47,6 +50,8 @@ impl LinkMonitor {
             last_packet: None,
             last_unicast: None,
             last_outage: None,
+            last_alert: None,
+            had_alert: false,
             silent_since: None,
             had_no_packet: false,
             is_losing: false,
@@ -59,9 +64,17 @@ impl LinkMonitor {
     /// Takes what an earlier process knew, so that a restart does not make a dead mirror look healthy.
     pub fn resume(&mut self, earlier: &[Problem], last_packet: Option<Timestamp>) {
         let since = |kind| earlier.iter().find(|problem| problem.kind == kind)?.since;
-        self.silent_since = since(Kind::Silent).or(since(Kind::BroadcastsOnly));
+        self.silent_since = [Kind::Silent, Kind::BroadcastsOnly, Kind::MostlyBroadcasts]
+            .into_iter()
+            .find_map(since);
+        self.had_alert = since(Kind::MostlyBroadcasts).is_some();
         self.last_packet = last_packet.or(since(Kind::Silent));
         self.last_unicast = self.silent_since.into_iter().chain(last_packet).min();
+    }
+
+    /// Takes the time of the newest alert on the IP traffic of this link, if one is known.
+    pub fn note_alert(&mut self, time: Option<Timestamp>) {
+        self.last_alert = self.last_alert.max(time);
     }
 
     /// The problems of the link. The error says why the daemon has no status of it.
@@ -80,7 +93,8 @@ impl LinkMonitor {
             match silence {
                 _ if is_down => {}
                 // The samples of the traffic are from before the silence.
-                Some(silence) => found.push(silence),
+                Some(silence) if silence.kind == Kind::Silent => found.push(silence),
+                Some(broadcasts) => found.extend([broadcasts].into_iter().chain(loss)),
                 None => found.extend(loss.into_iter().chain(faults)),
             }
         }
@@ -111,8 +125,17 @@ impl LinkMonitor {
         self.silent_since = unicast.and(self.silent_since.or(unicast.max(up_since).filter(|_| is_settled)));
         // The daemon counts the first frames after a silence before it has examined them.
         let had_no_packet = std::mem::replace(&mut self.had_no_packet, any.is_some());
+        let resumed_alert = std::mem::take(&mut self.had_alert).then_some(now);
+        self.last_alert = self.last_alert.max(resumed_alert).map(|at| at.min(now));
+        let has_alerts =
+            (self.last_alert).is_some_and(|at| now.duration_since(at).unsigned_abs() <= self.max_silence);
         let problem = match any.is_some() || had_no_packet {
             true => silent(),
+            // It stays a warning, because rules also fire on the broadcasts that every switch port gets.
+            false if has_alerts => Problem::new(
+                Kind::MostlyBroadcasts,
+                "alerts are raised, but nearly all frames are broadcasts or multicasts",
+            ),
             false => Problem::new(Kind::BroadcastsOnly, "only broadcast and multicast frames arrive"),
         };
         Some(problem.since(self.silent_since?))
@@ -203,6 +226,24 @@ mod tests {
             assert_eq!(next.observe(Ok(&status(500, None)), at(500)), expected);
             assert_eq!(next.observe(Ok(&status(500, Some(501))), at(501)), []);
         }
+    }
+
+    #[test]
+    fn broadcasts_are_a_warning_while_alerts_are_raised_and_across_a_restart() {
+        let observe = |monitor: &mut LinkMonitor, second| {
+            let mut status = status(0, Some(second));
+            status.mirror = Some(Default::default());
+            monitor.observe(Ok(&status), at(second))
+        };
+        let [mut monitor, mut next] = [(); 2].map(|()| LinkMonitor::new(DEFAULT_MAX_SILENCE));
+        assert_eq!(observe(&mut monitor, 301)[0].kind, Kind::BroadcastsOnly);
+        monitor.note_alert(Some(at(302)));
+        let found = observe(&mut monitor, 602);
+        assert_eq!(found[0].kind, Kind::MostlyBroadcasts);
+        assert_eq!(observe(&mut monitor, 603)[0].kind, Kind::BroadcastsOnly);
+        next.resume(&found, None);
+        assert_eq!(observe(&mut next, 610)[0].kind, Kind::MostlyBroadcasts);
+        assert_eq!(observe(&mut next, 911)[0].kind, Kind::BroadcastsOnly);
     }
 
     #[test]

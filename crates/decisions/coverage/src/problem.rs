@@ -23,6 +23,9 @@ pub struct Problem {
     pub message: String,
     /// Absent when it is not known.
     pub since: Option<Timestamp>,
+    /// See [`accept`].
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub accepted: bool,
 }
 
 impl Problem {
@@ -33,6 +36,7 @@ impl Problem {
             subject: None,
             message: clean(message.as_ref(), MAX_MESSAGE_BYTES),
             since: None,
+            accepted: false,
         }
     }
 
@@ -67,6 +71,7 @@ impl Problem {
     /// Alerts do not depend on Zeek.
     pub fn severity(&self) -> Severity {
         match self.is_of_analyzer(AnalyzerName::Zeek) {
+            _ if self.accepted => Severity::Accepted,
             true => self.kind.severity().min(Severity::Degraded),
             false => self.kind.severity(),
         }
@@ -80,6 +85,11 @@ impl Problem {
     /// Whether it is more than a warning.
     pub fn degrades(&self) -> bool {
         self.severity() > Severity::Warning
+    }
+
+    /// Whether searches must warn of it.
+    pub fn hides_traffic(&self) -> bool {
+        self.kind.hides_traffic() && !self.accepted
     }
 
     /// Whether both are the same problem, perhaps at different times.
@@ -113,9 +123,19 @@ pub fn sort(problems: &mut [Problem]) {
     problems.sort_by_key(Problem::rank);
 }
 
-/// `None` without a problem.
+/// Marks the problems whose kinds the site has accepted. They stay listed, and change no state.
+pub fn accept(problems: &mut [Problem], kinds: &[String]) {
+    let has = |kind: Kind| kinds.iter().any(|name| name == kind.as_str());
+    for problem in problems {
+        problem.accepted =
+            has(problem.kind) || problem.kind == Kind::MostlyBroadcasts && has(Kind::BroadcastsOnly);
+    }
+}
+
+/// `None` if there is no problem, or all are accepted.
 pub fn worst<'a>(problems: impl IntoIterator<Item = &'a Problem>) -> Option<Severity> {
-    problems.into_iter().map(Problem::severity).max()
+    let worst = problems.into_iter().map(Problem::severity).max();
+    worst.filter(|severity| *severity != Severity::Accepted)
 }
 
 /// Remembers when each lasting problem was first found.

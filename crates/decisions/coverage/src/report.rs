@@ -8,7 +8,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use trawl_api::limits::MAX_PROBLEMS;
 use trawl_api::{AnalyzerName, AnalyzerState, AnalyzerStatus, Duplication, TargetProblem, TargetStatus};
 
-use crate::{Area, DEFAULT_MAX_SILENCE, Kind, Problem, Tracker, link, mirror, sort, storage};
+use crate::{Area, DEFAULT_MAX_SILENCE, Kind, Problem, Tracker, accept, link, mirror, sort, storage};
 
 /// The gravest problem of an analyzer.
 pub fn of_analyzer(analyzer: &AnalyzerStatus) -> Option<Problem> {
@@ -50,8 +50,9 @@ pub fn of_report(report: &TargetStatus) -> Vec<Problem> {
         )
         .since(entry.since.0);
         listed.subject = entry.analyzer.map(|name| name.as_str().into());
+        listed.accepted = entry.accepted;
         match problems.iter_mut().find(|found| found.is_same(&listed)) {
-            Some(found) => found.since = listed.since,
+            Some(found) => (found.since, found.accepted) = (listed.since, listed.accepted),
             None => problems.push(listed),
         }
     }
@@ -88,11 +89,18 @@ fn of_older_link(report: &TargetStatus) -> impl Iterator<Item = Problem> {
 }
 
 /// Fills the field `problems` of a new report. `own` has those that follow from no field, such as the result of the
-/// [`crate::LinkMonitor`].
-pub fn list_problems(report: &mut TargetStatus, own: Vec<Problem>, tracker: &mut Tracker) {
+/// [`crate::LinkMonitor`]. `accepted` has the kinds that the tap accepts.
+pub fn list_problems(
+    report: &mut TargetStatus,
+    own: Vec<Problem>,
+    accepted: &[String],
+    tracker: &mut Tracker,
+) {
     report.problems = Some(Vec::new());
     let own = own.into_iter().map(|problem| problem.on_node(&report.node_name));
-    let problems = tracker.update(own.chain(of_report(report)).collect(), report.heartbeat_time.0);
+    let mut all = Vec::from_iter(own.chain(of_report(report)));
+    accept(&mut all, accepted);
+    let problems = tracker.update(all, report.heartbeat_time.0);
     let entry = |problem: &Problem| {
         Some(TargetProblem {
             kind: problem.kind.as_str().into(),
@@ -103,6 +111,7 @@ pub fn list_problems(report: &mut TargetStatus, own: Vec<Problem>, tracker: &mut
             message: (problem.kind.area() == Area::Link || problem.kind == Kind::PodNamesMissing)
                 .then(|| trawl_api::clean(&problem.message, 256)),
             since: Time(Timestamp::from_second(problem.since?.as_second()).ok()?),
+            accepted: problem.accepted,
         })
     };
     report.problems = Some(problems.iter().filter_map(entry).take(MAX_PROBLEMS).collect());

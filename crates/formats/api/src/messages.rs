@@ -91,6 +91,13 @@ pub const MUTE_REASON: &str = "must be one line of 1 to 200 characters, without 
 pub const THRESHOLD: &str = "must be one line of printable ASCII that begins with threshold, suppress, event_filter or rate_filter, and has no backslash";
 pub const LOG_NAME: &str = "must be * or the name of a log without its extension, such as ssh or smb_files";
 
+pub fn acceptable_problem() -> String {
+    format!(
+        "must be one of these kinds: {}",
+        limits::ACCEPTABLE_PROBLEMS.replace(' ', ", ")
+    )
+}
+
 pub fn eve_type() -> String {
     format!(
         "must be * or one of these EVE types: {}",

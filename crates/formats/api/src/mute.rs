@@ -2,13 +2,14 @@
 
 use std::collections::BTreeSet;
 use std::fmt;
+use std::net::IpAddr;
 
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::{Network, NetworkTap};
+use crate::{AnalyzerConfig, Network, NetworkTap};
 
 /// The key of the mutes in the ConfigMap of a tap. No node can have this name.
 pub const MUTES_KEY: &str = "_mutes";
@@ -45,16 +46,21 @@ impl Mute {
         scope(self) == scope(other)
     }
 
-    /// Built from numbers alone, so that no text of a user reaches Suricata. An invalid mute suppresses nothing.
-    fn suppression(&self) -> Option<String> {
-        // To Suricata, the ID 0 means every rule.
-        let sid = u32::try_from(self.rule_id).ok().filter(|sid| *sid > 0)?;
-        let hosts = match &self.network {
-            Some(text) => format!(", track by_either, ip {}", Network::parse(text)?),
-            None => String::new(),
+    /// `None` for an invalid mute, which hides nothing.
+    fn scope(&self) -> Option<Scope> {
+        let network = match &self.network {
+            Some(text) => Some(Network::parse(text)?),
+            None => None,
         };
-        Some(format!("suppress gen_id 1, sig_id {sid}{hosts}\n"))
+        let rule = u32::try_from(self.rule_id).ok().filter(|rule| *rule > 0)?;
+        Some(Scope { rule, network })
     }
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Scope {
+    rule: u32,
+    network: Option<Network>,
 }
 
 /// Names the rule and the hosts.
@@ -65,29 +71,43 @@ impl fmt::Display for Mute {
     }
 }
 
-/// The lines of threshold.config for the mutes that have not expired.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Suppressions(String);
+/// The mutes that have not expired.
+#[derive(Clone, Debug, Default)]
+pub struct Suppressions(Vec<Scope>);
 
 impl Suppressions {
-    /// Sorted, so that only a change of what is suppressed makes Suricata reload.
+    /// Those of this time.
     #[must_use]
     pub fn of(mutes: &[Mute], now: Timestamp) -> Self {
         let active = mutes.iter().filter(|mute| !mute.is_expired(now));
-        let lines: BTreeSet<_> = active.filter_map(Mute::suppression).collect();
-        Self(lines.into_iter().collect())
+        Self(active.filter_map(Mute::scope).collect())
     }
 
-    /// The lines, each with its line end.
+    /// Whether they hide an alert of this rule between these hosts.
     #[must_use]
-    pub fn as_str(&self) -> &str {
-        &self.0
+    pub fn covers(&self, rule: u32, hosts: &[IpAddr]) -> bool {
+        let has_host = |network: Network| hosts.iter().any(|host| network.contains(*host));
+        (self.0.iter()).any(|scope| scope.rule == rule && scope.network.is_none_or(has_host))
     }
 
-    /// The `mutesDigest` of an analyzer that has loaded them.
+    /// The rule of each.
+    pub fn rule_ids(&self) -> impl Iterator<Item = i64> {
+        self.0.iter().map(|scope| scope.rule.into())
+    }
+
+    /// The `mutesDigest` of a sensor that applies them.
     #[must_use]
     pub fn digest(&self) -> Option<String> {
-        (!self.0.is_empty()).then(|| trawl_text::short_digest(&self.0))
+        (!self.0.is_empty()).then(|| trawl_text::short_digest(self.lines()))
+    }
+
+    /// What the digest covers. Sensors and clients of all versions must agree on this text.
+    fn lines(&self) -> String {
+        let line = |Scope { rule, network }: &Scope| match network {
+            Some(network) => format!("suppress gen_id 1, sig_id {rule}, track by_either, ip {network}\n"),
+            None => format!("suppress gen_id 1, sig_id {rule}\n"),
+        };
+        BTreeSet::from_iter(self.0.iter().map(line)).into_iter().collect()
     }
 }
 
@@ -96,6 +116,16 @@ impl Suppressions {
 pub fn rule_of_threshold(line: &str) -> Option<i64> {
     let id = line.split_once("sig_id")?.1.split(',').next()?;
     id.trim().parse().ok().filter(|id| *id > 0)
+}
+
+impl AnalyzerConfig {
+    /// Whether it disables, mutes or limits the rule with this ID.
+    #[must_use]
+    pub fn names_rule(&self, id: i64) -> bool {
+        self.disabled_rules.iter().flatten().any(|named| *named == id)
+            || self.mutes.iter().flatten().any(|mute| mute.rule_id == id)
+            || (self.thresholds.iter().flatten()).any(|line| rule_of_threshold(line) == Some(id))
+    }
 }
 
 impl NetworkTap {
@@ -108,21 +138,11 @@ impl NetworkTap {
     /// The IDs that its settings name, and for which a sensor has reported that it has no rule.
     #[must_use]
     pub fn unknown_rules(&self) -> BTreeSet<i64> {
-        let suricata = &self.spec.analyzers.suricata;
-        let is_named = |id: &i64| {
-            suricata.disabled_rules.iter().flatten().any(|named| named == id)
-                || self.mutes().iter().any(|mute| mute.rule_id == *id)
-                || suricata
-                    .thresholds
-                    .iter()
-                    .flatten()
-                    .any(|line| rule_of_threshold(line) == Some(*id))
-        };
         let targets = self.status.iter().flat_map(|status| &status.targets);
         let analyzers = targets.flat_map(|target| &target.analyzers);
         let mut reported =
             BTreeSet::from_iter(analyzers.flat_map(|analyzer| &analyzer.unknown_rules).copied());
-        reported.retain(is_named);
+        reported.retain(|id| self.spec.analyzers.suricata.names_rule(*id));
         reported
     }
 }
@@ -135,7 +155,7 @@ mod tests {
 
     fn lines(mutes: Value) -> String {
         let mutes: Vec<Mute> = serde_json::from_value(mutes).unwrap();
-        Suppressions::of(&mutes, "2026-03-01T12:00:00Z".parse().unwrap()).0
+        Suppressions::of(&mutes, "2026-03-01T12:00:00Z".parse().unwrap()).lines()
     }
 
     #[test]

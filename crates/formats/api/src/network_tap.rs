@@ -56,6 +56,10 @@ pub struct NetworkTapSpec {
     /// Raise it for a quiet link. A change restarts the pods of the tap. Absent: 5m.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub max_silence: Option<GoDuration>,
+    /// Kinds of problems that are normal on this link, such as OneDirection. They stay listed, but change no phase
+    /// or exit code, and send no notification. A change restarts the pods of the tap. Absent: none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub accepted_problems: Option<Vec<String>>,
     /// Packets that match this BPF filter, such as "net 10.9.0.0/24", enter no history, archive or capture, also when they are
     /// inside a tunnel. The analyzers still get them. It erases nothing that was recorded before. A change restarts the pods
     /// of the tap. Absent: all packets may be recorded.
@@ -159,7 +163,7 @@ pub struct AnalyzerConfig {
     /// none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub thresholds: Option<Vec<String>>,
-    /// Suppressions with a reason and an expiry. Each is a suppress line of threshold.config until it expires. A muted
+    /// Suppressions with a reason and an expiry. The sensor drops the alerts that they cover, in both directions. A muted
     /// rule raises no alerts and starts no captures, but still sets its flowbits. Absent: none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub mutes: Option<Vec<Mute>>,

@@ -134,6 +134,9 @@ pub struct TargetProblem {
     pub message: Option<String>,
     /// When the problem began, or when the sensor first found it.
     pub since: Time,
+    /// Whether acceptedProblems of the tap has its kind. Absent: false.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub accepted: bool,
 }
 
 /// One of several interfaces of a tap on a node.
@@ -310,7 +313,7 @@ pub struct AnalyzerStatus {
     /// Number of rules that Suricata reports as loaded. Absent: not reported; Zeek has no rules.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rules_loaded: Option<i64>,
-    /// Identifies the mutes that Suricata has loaded; trawlctl compares it with the spec. Absent: it has loaded none.
+    /// Identifies the mutes that the sensor applies; trawlctl compares it with the spec. Absent: it applies none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub mutes_digest: Option<String>,
     /// Up to 16 signature IDs in mutes, thresholds or disabledRules that no rule of the content has. Absent: none is known.

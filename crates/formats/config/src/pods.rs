@@ -146,6 +146,8 @@ pub struct SensorSpec {
     pub promiscuous: bool,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub max_silence_seconds: Option<u64>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub accepted_problems: Vec<String>,
     /// An older sensor refuses the field, and so never records that traffic.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub never_record: Option<String>,

@@ -225,8 +225,9 @@ object! {
         from_source: bool,
         md5: Text<32>,
         sha1: Text<40>,
-        /// Only when a script of the content has Zeek compute it.
         sha256: Text<64>,
+        /// True when the analyzer has seen only a part of the file. The record then has no hashes.
+        truncated: bool,
     }
 }
 

@@ -8,6 +8,7 @@ mod packet;
 use std::borrow::Cow;
 
 use jiff::Timestamp;
+use serde_json::{Map, Value};
 
 pub use self::blindness::Blindness;
 pub use self::packet::LoggedFrame;
@@ -83,10 +84,28 @@ fn extra_log(name: &str, time: Timestamp, record: &Fields, retained: &Retained) 
             log.add(field, raw, "");
         }
     }
+    let mut log = log.finish();
+    mark_limited_file(&mut log.fields);
     Record::Event {
         time: Some(time),
         flow,
-        details: Details::Log(log.finish()),
+        details: Details::Log(log),
+    }
+}
+
+/// Suricata calls a file whole, and hashes its beginning, if it ends just beyond the limit on the bodies of HTTP.
+fn mark_limited_file(fields: &mut Map<String, Value>) {
+    /// As in Trawl's `suricata.yaml` and in Suricata's own.
+    const BODY_LIMIT: u64 = 100 << 10;
+    let may_be_longer = fields
+        .get("http")
+        .is_some_and(|http| http["length"] != BODY_LIMIT);
+    if let Some(Value::Object(file)) = fields.get_mut("fileinfo")
+        && may_be_longer
+        && file.get("size").is_some_and(|size| *size == BODY_LIMIT)
+    {
+        file.retain(|name, _| !["md5", "sha1", "sha256"].contains(&name.as_str()));
+        file.insert("state".into(), "TRUNCATED".into());
     }
 }
 
@@ -148,4 +167,24 @@ fn statistics(stats: &Fields) -> Result<Statistics, Rejection> {
         rules_failed: rules("rules_failed"),
         blindness: Blindness::from_stats(stats, detect.as_ref()),
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn file_that_ends_just_beyond_the_limit_has_no_hash() {
+        for (size, length, is_whole) in [(102_400, 102_500, false), (102_400, 102_400, true), (9, 0, true)] {
+            let mut record = json!({"http": {"length": length}, "fileinfo": {"size": size, "state": "CLOSED", "sha256": "a"}});
+            mark_limited_file(record.as_object_mut().unwrap());
+            let file = &record["fileinfo"];
+            assert_eq!(
+                (file["state"] == "CLOSED", file["sha256"] == "a"),
+                (is_whole, is_whole)
+            );
+        }
+    }
 }

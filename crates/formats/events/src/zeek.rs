@@ -256,6 +256,7 @@ fn file(record: &Fields) -> Result<Details, Rejection> {
         md5: record.if_valid("md5").filter(|_| is_whole),
         sha1: record.if_valid("sha1").filter(|_| is_whole),
         sha256: record.if_valid("sha256").filter(|_| is_whole),
+        truncated: (!is_whole).then_some(true),
     }))
 }
 

@@ -26,7 +26,9 @@ const NODE_NAME: &str = "node-name";
 const FIRST_FIELDS: &str = "name management server token publicName sshKeys";
 const LATER_FIELDS: &str = "tap policy rules retention search store notifications history archive memoryHistory captured sizing dataDisk proxy firewall update install usb";
 /// Fields that are younger than the object that has them, or that accept more than they did at first.
-const INNER_FIELDS: [&str; 12] = [
+const INNER_FIELDS: [&str; 14] = [
+    "tap.acceptedProblems",
+    "tap.disabledRules",
     "tap.additionalInterfaces",
     "tap.maxSilence",
     "tap.neverRecord",

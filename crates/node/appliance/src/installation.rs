@@ -188,6 +188,9 @@ fn network_tap(tap: &StarterTap, node_name: &str, sizing: &Sizing) -> Value {
             analyzers[name]["cutEncrypted"] = true.into();
         }
     }
+    if !tap.disabled_rules.is_empty() {
+        analyzers["suricata"]["disabledRules"] = json!(tap.disabled_rules);
+    }
     if !tap.home_networks.is_empty() {
         analyzers["homeNetworks"] = json!(tap.home_networks);
     }
@@ -204,6 +207,9 @@ fn network_tap(tap: &StarterTap, node_name: &str, sizing: &Sizing) -> Value {
     });
     if let Some(silence) = &tap.max_silence {
         spec["maxSilence"] = json!(GoDuration::from_input(silence).ok());
+    }
+    if !tap.accepted_problems.is_empty() {
+        spec["acceptedProblems"] = json!(tap.accepted_problems);
     }
     if let Some(filter) = &tap.never_record {
         spec["neverRecord"] = filter.as_str().into();
@@ -277,10 +283,21 @@ mod tests {
     }
 
     #[test]
+    fn tap_gets_its_disabled_rules_and_accepted_problems() {
+        let tap = json!({"interface": "a", "disabledRules": [7], "acceptedProblems": ["OneDirection"]});
+        let spec = &of(&json!({"tap": tap}))["starter"][0]["spec"];
+        assert_eq!(
+            spec["analyzers"]["suricata"]["disabledRules"],
+            tap["disabledRules"]
+        );
+        assert_eq!(spec["acceptedProblems"], tap["acceptedProblems"]);
+    }
+
+    #[test]
     fn analyzers_get_their_sizes_and_the_cut() {
         let found =
             of(&json!({"tap": {"interface": "a", "cutEncrypted": true}, "sizing": {"peakMbps": 1000}}));
-        let resources = json!({"requests": {"cpu": "1000m", "memory": "1128Mi"}, "limits": {"cpu": "2", "memory": "2256Mi"}});
+        let resources = json!({"requests": {"cpu": "1000m", "memory": "1056Mi"}, "limits": {"cpu": "2", "memory": "2112Mi"}});
         assert_eq!(
             found["starter"][0]["spec"]["analyzers"],
             json!({"suricata": {"enabled": true, "cutEncrypted": true, "resources": resources}})

@@ -78,21 +78,28 @@ pub struct Allocation {
 }
 
 impl Allocation {
-    fn new(analyzer: Analyzer, cpus: u64, tap: &StarterTap) -> Self {
-        // Each further thread needs memory for itself, and for the connections in its share of the traffic.
-        let (thread_mbps, first_mib, further_mib) = match (analyzer, tap.cut_encrypted) {
-            (Analyzer::Suricata, false) => (200, 2048, 96),
-            (Analyzer::Suricata, true) => (910, 2048, 208),
-            (Analyzer::Zeek, false) => (200, 1024, ZEEK_PROCESS_MIB + 128),
-            (Analyzer::Zeek, true) => (670, 1024, ZEEK_PROCESS_MIB + 400),
+    fn new(analyzer: Analyzer, cpus: u64, tap: &StarterTap, link_mbps: Option<u64>) -> Self {
+        let mbps = cpus
+            * match (analyzer, tap.cut_encrypted) {
+                (_, false) => 200,
+                (Analyzer::Suricata, true) => 910,
+                (Analyzer::Zeek, true) => 670,
+            };
+        // Each further thread needs memory for itself, and the traffic for its open connections.
+        let limit_mib = match analyzer {
+            Analyzer::Suricata => {
+                1024 + (mbps.min(link_mbps.unwrap_or(mbps)) * 1024 / 1000).max(1024) + (cpus - 1) * 64
+            }
+            Analyzer::Zeek => {
+                1024 + (cpus - 1) * (ZEEK_PROCESS_MIB + if tap.cut_encrypted { 400 } else { 128 })
+            }
         };
-        let limit_mib = first_mib + (cpus - 1) * further_mib;
         Self {
             analyzer,
             cpus,
             limit_mib,
             request_mib: limit_mib / 2,
-            mbps: cpus * thread_mbps,
+            mbps,
         }
     }
 
@@ -100,7 +107,7 @@ impl Allocation {
     fn fixed(analyzer: Analyzer, tap: &StarterTap) -> Self {
         Self {
             request_mib: FIXED_REQUEST_MIB,
-            ..Self::new(analyzer, 1, tap)
+            ..Self::new(analyzer, 1, tap, None)
         }
     }
 
@@ -128,8 +135,8 @@ impl Candidate<'_> {
     }
 
     /// With one more CPU, if the file and the operator allow that.
-    fn grown(&self, tap: &StarterTap) -> Option<Self> {
-        let size = Allocation::new(self.size.analyzer, self.size.cpus + 1, tap);
+    fn grown(&self, tap: &StarterTap, link_mbps: Option<u64>) -> Option<Self> {
+        let size = Allocation::new(self.size.analyzer, self.size.cpus + 1, tap, link_mbps);
         let has_memory = self.stated.memory_mib().is_none_or(|mib| size.limit_mib <= mib);
         (self.stated.cpus.is_none() && size.cpus <= MAX_THREADS && has_memory)
             .then_some(Self { size, ..*self })
@@ -152,20 +159,18 @@ pub fn decide(machine: Machine, settings: &Settings, file: &Configuration) -> Si
         shortage: None,
     };
     let Some(tap) = &file.tap else { return sizing };
+    let link_mbps = overrides.peak_mbps.or(machine.nic_mbps);
     let chosen = [(Analyzer::Suricata, &overrides.suricata)]
         .into_iter()
         .chain(tap.zeek.then_some((Analyzer::Zeek, &overrides.zeek)));
     let mut candidates = Vec::from_iter(chosen.map(|(analyzer, stated)| Candidate {
-        size: Allocation::new(analyzer, stated.cpus.unwrap_or(1), tap),
+        size: Allocation::new(analyzer, stated.cpus.unwrap_or(1), tap, link_mbps),
         stated,
     }));
     sizing.shortage = sizing.shortage_of(&candidates);
 
     if sizing.is_automatic {
-        let (link_mbps, nics) = (
-            overrides.peak_mbps.or(machine.nic_mbps),
-            tap.interfaces().count() as u64,
-        );
+        let nics = tap.interfaces().count() as u64;
         // By the link and not by the analyzers, because captures need the packets that an analyzer drops.
         let wanted = link_mbps.map_or(UNKNOWN_LINK_QUEUES, |mbps| mbps.div_ceil(QUEUE_MBPS * nics));
         let queues = wanted.min(machine.cpus / 2 / nics).max(1);
@@ -204,7 +209,7 @@ fn grow_slowest<'a>(
     let (grown, slowest) = larger
         .iter_mut()
         .filter(|candidate| link_mbps.is_none_or(|link| candidate.size.mbps < HEADROOM * link))
-        .filter_map(|candidate| Some((candidate.grown(tap)?, candidate)))
+        .filter_map(|candidate| Some((candidate.grown(tap, link_mbps)?, candidate)))
         .min_by_key(|(_, candidate)| candidate.size.mbps)?;
     *slowest = grown;
     Some(larger)

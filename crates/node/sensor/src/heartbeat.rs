@@ -199,7 +199,7 @@ impl Heartbeat {
         }
         let mut problems = interface.problems.clone();
         problems.extend(self.states.pods.problem(Timestamp::now()));
-        list_problems(&mut target, problems, &mut self.problems);
+        list_problems(&mut target, problems, &self.states.accepted, &mut self.problems);
         target
     }
 

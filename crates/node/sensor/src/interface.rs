@@ -12,6 +12,7 @@ use trawl_control::{AttachmentStatus, Feature};
 use trawl_coverage::{Problem, of_report};
 use trawl_tap::{DaemonArchive, Tap, TapStatus};
 
+use crate::analyzer::AnalyzerReport;
 use crate::context::{READY, Sensor};
 use crate::health::{Health, attach_request};
 use crate::totals::{CounterEpoch, RunningTotals, Totals};
@@ -58,6 +59,7 @@ pub struct Interface<'a> {
     previous: oneshot::Receiver<Option<TargetStatus>>,
     /// `None` until the policies are known, so that the daemon goes on as it was told by the pod before.
     flows_on_disk: watch::Receiver<Option<bool>>,
+    analyzers: Vec<watch::Receiver<AnalyzerReport>>,
     totals: RunningTotals,
     tap: Tap,
 }
@@ -68,6 +70,7 @@ impl<'a> Interface<'a> {
         published: watch::Sender<InterfaceState>,
         previous: oneshot::Receiver<Option<TargetStatus>>,
         flows_on_disk: watch::Receiver<Option<bool>>,
+        analyzers: Vec<watch::Receiver<AnalyzerReport>>,
     ) -> Self {
         Self {
             sensor,
@@ -75,6 +78,7 @@ impl<'a> Interface<'a> {
             state: InterfaceState::default(),
             previous,
             flows_on_disk,
+            analyzers,
             totals: RunningTotals::default(),
             tap: Tap::new(
                 sensor.captured.clone(),
@@ -129,6 +133,9 @@ impl<'a> Interface<'a> {
             tracing::info!(%health, "the state of the interface changed");
         }
         self.sensor.readiness.set(READY, health.readiness());
+        for report in &self.analyzers {
+            self.tap.note_alert(report.borrow().last_alert);
+        }
         self.state.problems = self.tap.link_problems(&polled, Timestamp::now());
         self.state.attachment = polled.ok().and_then(|status| status.attachment);
         self.state.health = health;

@@ -75,7 +75,7 @@ impl Collector for States {
         }
         exporter.archive(&self.archiver.state(), &latest)?;
         exporter.totals(latest.totals)?;
-        exporter.link_problems(&latest.problems)?;
+        exporter.link_problems(&self.problems())?;
         let attached = latest
             .attachment
             .as_ref()
@@ -131,11 +131,15 @@ impl Exporter<'_, '_> {
     fn link_problems(&mut self, problems: &[Problem]) -> fmt::Result {
         self.family(
             "problem",
-            "1 while the link has this problem",
+            "1 while the link has this problem, unless the tap accepts it",
             MetricType::Gauge,
             |e| {
                 for kind in Kind::ALL.iter().filter(|kind| kind.area() == Area::Link) {
-                    let value = f64::from(problems.iter().any(|problem| problem.kind == *kind));
+                    let value = f64::from(
+                        problems
+                            .iter()
+                            .any(|problem| problem.kind == *kind && !problem.accepted),
+                    );
                     e.encode_family(&[("kind", kind.as_str())])?
                         .encode_gauge(&value)?;
                 }
@@ -383,6 +387,7 @@ mod tests {
         let (metrics, attachment) = (Metrics::default(), Some(attachment));
         let states = States {
             pods: Default::default(),
+            accepted: Vec::new(),
             outbox: None,
             archiver: archiver(),
             interface: watch::channel(InterfaceState {
@@ -422,6 +427,7 @@ mod tests {
         report.status.packets_cut_encrypted = Some(5);
         let states = States {
             pods: Default::default(),
+            accepted: Vec::new(),
             outbox: None,
             archiver: archiver(),
             interface: watch::channel(interface).1,
@@ -451,6 +457,7 @@ mod tests {
         (report.status.feed_drops, report.records.by_severity[1]) = (Some(3), 5);
         let states = States {
             pods: Default::default(),
+            accepted: Vec::new(),
             outbox: None,
             archiver: archiver(),
             interface: interface.subscribe(),

@@ -48,6 +48,7 @@ impl Sensor {
         );
         let states = States {
             pods: Default::default(),
+            accepted: self.spec.accepted_problems.clone(),
             archiver,
             interface: interface.subscribe(),
             analyzers: reports.iter().map(watch::Sender::subscribe).collect(),
@@ -122,8 +123,14 @@ impl Sensor {
             on_thread(async move || queue.push_to_worker(&worker, timing, &stop_pushing).await),
             // The last report says what is left in the spool.
             async {
-                let attached = Interface::new(&self, interface, previous, flows_on_disk.subscribe())
-                    .run(&analyzers_stopped);
+                let attached = Interface::new(
+                    &self,
+                    interface,
+                    previous,
+                    flows_on_disk.subscribe(),
+                    states.analyzers.clone(),
+                )
+                .run(&analyzers_stopped);
                 then_cancel(join(attached, on_thread(async move || deliver.await)), &ended)
                     .await?
                     .1

@@ -29,6 +29,7 @@ impl Sensor {
         let (interface, analyzer) = (watch::Sender::new(interface), watch::Sender::new(analyzer));
         let states = States {
             pods: Default::default(),
+            accepted: self.spec.accepted_problems.clone(),
             outbox: None,
             archiver: Archiver::new(self.captured.clone(), &self.spec.tap, |_| {}).0,
             interface: interface.subscribe(),

@@ -36,12 +36,19 @@ pub async fn follow(
         tokio::select! {
             Some(found) = own.next() => {
                 let mut data = found.and_then(|own| own.data).unwrap_or_default();
-                let text = data.remove(SITE_KEY);
-                let Some(new) = text.and_then(|text| serde_json::from_str::<TapSite>(&text).ok()) else {
-                    continue;
+                let Some(new) = data.remove(SITE_KEY) else { continue };
+                // Mutes that cannot be read stay as they are, and so show as unconfirmed.
+                match serde_json::from_str(data.get(MUTES_KEY).map_or("[]", String::as_str)) {
+                    Ok(listed) => drop(mutes.send_replace(Some(listed))),
+                    Err(error) => tracing::warn!(%error, "cannot read the mutes of the tap"),
+                }
+                let new = match serde_json::from_str::<TapSite>(&new) {
+                    Ok(new) => new,
+                    Err(error) => {
+                        layer.send_replace(Some(Err(format!("the settings of the tap cannot be read: {error}"))));
+                        continue;
+                    }
                 };
-                let listed = data.get(MUTES_KEY).and_then(|text| serde_json::from_str(text).ok());
-                mutes.send_replace(Some(listed.unwrap_or_default()));
                 let old = std::mem::replace(&mut site, new.of(analyzer));
                 if old.config_map != site.config_map {
                     let named = site.config_map.as_ref().map(|name| states(versions(api.clone(), name)));

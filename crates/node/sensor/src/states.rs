@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use tokio::sync::watch;
 use trawl_analyzer::managed::{AlertState, AnalyzerReport};
-use trawl_coverage::{Problem, of_analyzer};
+use trawl_coverage::{Problem, accept, of_analyzer};
 use trawl_search_engine::outbox::Outbox;
 use trawl_tap::Archiver;
 
@@ -19,6 +19,8 @@ pub(crate) struct States {
     pub alerts: watch::Receiver<AlertState>,
     pub archiver: Archiver,
     pub pods: PodNames,
+    /// The kinds of problems that the tap accepts.
+    pub accepted: Vec<String>,
     /// Absent in a simulated sensor, which has no observations.
     pub outbox: Option<Arc<Outbox>>,
 }
@@ -32,6 +34,7 @@ impl States {
                 .iter()
                 .filter_map(|report| of_analyzer(&report.borrow().status)),
         );
+        accept(&mut problems, &self.accepted);
         problems
     }
 }

@@ -173,6 +173,9 @@ impl ReaderThread {
     fn archive(&mut self, event: &Event, frame: Option<LoggedFrame>) -> bool {
         self.other_interfaces
             .refresh(|names| self.archiver.set_other_interfaces(names));
+        if event.flow.is_some() && !self.other_interfaces.have_raised(event) {
+            self.suricata.add_alert(event.time);
+        }
         self.archiver.add_alert(event, frame)
     }
 }

@@ -19,6 +19,7 @@ use crate::directory::STATE;
 use crate::health::{CHECK_INTERVAL, Part, Reports, saved_problems};
 use crate::misses::MissRecord;
 use crate::own_daemon::{ARCHIVE, ArchivePaths, OwnDaemon, is_absent, wait_for_daemon};
+use crate::suricata_monitor::SuricataMonitor;
 
 const STATUS_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -91,12 +92,18 @@ impl Captured {
 
     /// Reports the problems of the tap, and attaches it again when the daemon restarts. Returns when our own has ended.
     /// `archive` is `None` unless a policy archives flows.
-    pub async fn supervise(&mut self, archive: Option<&MissRecord>, reports: &Reports) -> anyhow::Error {
+    pub async fn supervise(
+        &mut self,
+        archive: Option<&MissRecord>,
+        suricata: &SuricataMonitor,
+        reports: &Reports,
+    ) -> anyhow::Error {
         loop {
             self.tap.pause(CHECK_INTERVAL).await;
             if self.daemon.is_some() && !self.tap.is_attached() {
                 return anyhow!("trawl-captured has ended");
             }
+            self.tap.note_alert(suricata.last_alert());
             reports.set(Part::Daemon, self.poll(archive).await);
         }
     }

@@ -5,10 +5,16 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::CommandFactory;
+use clap::builder::PossibleValuesParser;
 use jiff::Timestamp;
+use trawl_api::limits::ACCEPTABLE_PROBLEMS;
 use trawl_control::validation::{HISTORY_MS, MAX_HISTORY_BYTES};
+use trawl_coverage::Kind;
 use trawl_serve::logs::LogArgs;
 use trawl_text::parse_duration;
+
+/// The log of the Suricata that Debian installs.
+pub const DEFAULT_EVE: &str = "/var/log/suricata/eve.json";
 
 /// Turns the alerts of a Suricata on this machine into captures that begin before them. Needs no cluster.
 #[derive(Debug, clap::Parser)]
@@ -43,7 +49,7 @@ pub struct Args {
     pub mirror: bool,
     /// Suricata's EVE log, with the eve.N.json of its threads. May have date fields or wildcards, such as
     /// 'eve-%Y%m%d.json' or 'eve-*.json'. It is only read; the first start begins at its end
-    #[arg(long, value_name = "FILE", default_value = "/var/log/suricata/eve.json")]
+    #[arg(long, value_name = "FILE", default_value = DEFAULT_EVE)]
     pub eve: PathBuf,
     /// Directory for the captures
     #[arg(short, long, value_name = "DIR")]
@@ -58,6 +64,10 @@ pub struct Args {
     /// Reports a link that carries no unicast frame for this long. Raise it for a quiet link [default: 5m]
     #[arg(long, value_name = "TIME", value_parser = max_silence)]
     pub max_silence: Option<Duration>,
+    /// Accepts a kind of problem that is normal here, such as OneDirection; may be repeated. It stays listed, but changes
+    /// neither the state nor the exit code of status
+    #[arg(long, value_name = "KIND", value_delimiter = ',', value_parser = acceptable_kinds())]
+    pub accept: Vec<String>,
     /// Keeps packets that match this filter, such as 'net 10.9.0.0/24', out of every history, archive and capture, also inside
     /// tunnels. Suricata still gets them
     #[arg(long, value_name = "EXPR", value_parser = exclusion)]
@@ -118,6 +128,24 @@ impl FeedArgs {
     pub fn omits_packets(&self) -> bool {
         self.feed_filter.is_some() || self.cut_off.is_some() || self.cut_encrypted
     }
+
+    /// The number of rules that `trawl-captured feed` adds for the cuts. It does not depend on the size of the cut-off.
+    pub fn cut_rules(&self) -> u64 {
+        let cuts = trawl_feed::Cuts {
+            cut_off_bytes: self.cut_off.as_ref().map(|_| u64::MAX),
+            cut_encrypted: self.cut_encrypted,
+        };
+        match trawl_feed::loads_cut_rules(&self.program) {
+            true => cuts.rules().len() as u64,
+            false => 0,
+        }
+    }
+}
+
+/// Those of a tap, and the warnings of policies that can last.
+fn acceptable_kinds() -> PossibleValuesParser {
+    let of_policies = [Kind::PolicySuspect, Kind::LimitReached, Kind::HistoryTooShort].map(Kind::as_str);
+    PossibleValuesParser::new(ACCEPTABLE_PROBLEMS.split(' ').chain(of_policies))
 }
 
 /// Says whether trawl-standalone is watching, and lists its problems

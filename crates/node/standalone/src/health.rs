@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 use jiff::Timestamp;
 use parking_lot::Mutex;
 use tokio::time::sleep;
-use trawl_coverage::{Kind, Problem, Tracker};
+use trawl_coverage::{Kind, Problem, Tracker, accept};
 
 use crate::directory::{STATE, write_durably};
 use crate::views;
@@ -47,19 +47,30 @@ struct Report {
 
 /// The last report of each part. Cheap to clone.
 #[derive(Clone, Default)]
-pub struct Reports(Arc<Mutex<BTreeMap<Part, Report>>>);
+pub struct Reports {
+    parts: Arc<Mutex<BTreeMap<Part, Report>>>,
+    /// The kinds of `--accept`.
+    accepted: Vec<String>,
+}
 
 impl Reports {
+    pub fn accepting(kinds: Vec<String>) -> Self {
+        Self {
+            parts: Arc::default(),
+            accepted: kinds,
+        }
+    }
+
     pub fn set(&self, part: Part, problems: impl IntoIterator<Item = Problem>) {
         let report = Report {
             at: Instant::now(),
             problems: Vec::from_iter(problems),
         };
-        self.0.lock().insert(part, report);
+        self.parts.lock().insert(part, report);
     }
 
     pub fn problems(&self, now: Instant) -> Vec<Problem> {
-        let reports = self.0.lock();
+        let reports = self.parts.lock();
         let is_stalled = |part| {
             reports
                 .get(part)
@@ -77,26 +88,30 @@ impl Reports {
                 format!("trawl-standalone makes no progress in {}", stalled.join(", ")),
             )
         });
-        reports
-            .values()
-            .flat_map(|report| report.problems.clone())
-            .chain(stall)
-            .collect()
+        let mut all = Vec::from_iter(
+            reports
+                .values()
+                .flat_map(|report| report.problems.clone())
+                .chain(stall),
+        );
+        accept(&mut all, &self.accepted);
+        all
     }
 
     /// Shows the reported problems, and the `permanent` ones, until it is dropped.
     pub async fn publish(&self, output: &Path, permanent: &[Problem]) {
         let socket = StatusSocket::bind(output)
             .inspect_err(|error| tracing::warn!(%error, "cannot create the socket of the command status"));
-        let began = Instant::now();
-        while self.0.lock().len() < PARTS.len() && began.elapsed() < STALL_TIMEOUT {
+        let (began, permanent) = (Instant::now(), &mut *permanent.to_vec());
+        accept(permanent, &self.accepted);
+        while self.parts.lock().len() < PARTS.len() && began.elapsed() < STALL_TIMEOUT {
             sleep(Duration::from_millis(20)).await;
         }
         let (mut tracker, mut journal) = (Tracker::default(), Journal::default());
         let mut saved = tracker.update(saved_problems(output), Timestamp::now()).to_vec();
         loop {
             let problems = tracker.update(
-                [&self.problems(Instant::now()), permanent].concat(),
+                [&self.problems(Instant::now())[..], permanent].concat(),
                 Timestamp::now(),
             );
             journal.log(problems, Instant::now());

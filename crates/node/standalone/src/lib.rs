@@ -24,6 +24,7 @@ mod stored;
 mod stores;
 mod summary;
 mod suricata_monitor;
+mod suricata_settings;
 pub mod views;
 
 use std::io::Write;
@@ -51,6 +52,7 @@ use notifications::ReportFile;
 use open_files::WriterSearch;
 pub use status::status;
 use suricata_monitor::SuricataMonitor;
+use suricata_settings::SuricataCommand;
 
 /// Runs until a signal arrives, and then finishes the running captures.
 ///
@@ -111,8 +113,8 @@ async fn watch(args: Args) -> anyhow::Result<()> {
     }
     let (eve, daemon) = (log.pattern().clone(), Client::new(captured.socket()));
     let (reports, suricata) = (
-        Reports::default(),
-        SuricataMonitor::new(health::saved_problems(&args.output)),
+        Reports::accepting(args.accept.clone()),
+        SuricataMonitor::new(&args, health::saved_problems(&args.output)),
     );
     let (reader, entries) = AlertReader::start(
         log,
@@ -122,6 +124,15 @@ async fn watch(args: Args) -> anyhow::Result<()> {
         &tap,
         suricata.clone(),
         reports.clone(),
+    );
+    // A service cannot inspect the process of Suricata.
+    let command = (args.eve == std::path::Path::new(cli::DEFAULT_EVE)).then(SuricataCommand::default);
+    let command = tokio::sync::watch::Sender::new(command);
+    let home_networks = suricata.watch_home_networks(
+        Client::new(captured.socket()),
+        trawl_recorder::request::tap_identity(&tap),
+        captured.facts(),
+        command.subscribe(),
     );
     let misses = MissRecord::open(&args.output, reader.delivery.clone());
     let defaults = CaptureDefaults {
@@ -149,10 +160,11 @@ async fn watch(args: Args) -> anyhow::Result<()> {
     let feed_facts = (!args.feed.omits_packets()).then(|| captured.facts());
     let result = tokio::select! {
         () = captures.follow(entries, tap_facts, &reports) => Ok(()),
-        error = captured.supervise(archives_flows.then_some(&misses), &reports) => Err(error),
+        error = captured.supervise(archives_flows.then_some(&misses), &suricata, &reports) => Err(error),
         () = misses.save_on_change(), if archives_flows => Ok(()),
         error = analyzer.wait() => Err(error),
-        result = suricata.run(&eve, writer, feed_facts, &reports) => result.context("cannot check Suricata"),
+        result = suricata.run(&eve, writer, feed_facts, &command, &reports) => result.context("cannot check Suricata"),
+        () = home_networks => Ok(()),
         () = source.retry_save(&args.output) => Ok(()),
         () = reports.publish(&args.output, &suspects) => Ok(()),
         () = report_file.write_periodically(&reports) => Ok(()),

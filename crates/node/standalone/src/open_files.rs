@@ -21,6 +21,11 @@ impl WriterSearch {
         }
     }
 
+    /// The directory in `/proc` of the writer that was found last.
+    pub fn process(&self) -> Option<&Path> {
+        self.descriptor.as_ref()?.parent()?.parent()
+    }
+
     /// Whether one of the files has a writer. `None` when a process cannot be inspected.
     pub fn has_writer(&mut self, files: &[PathBuf]) -> Option<bool> {
         let identity = |path: &Path| fs::metadata(path).map(|found| (found.dev(), found.ino()));

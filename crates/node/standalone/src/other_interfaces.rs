@@ -9,6 +9,7 @@ use std::fs;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
+use trawl_events::event::{Event, EventKind};
 use trawl_policy::{Mismatch, Outcome};
 
 /// Not netlink, which the systemd unit does not allow.
@@ -23,6 +24,7 @@ type Links = BTreeMap<String, Vec<String>>;
 pub struct OtherInterfaces {
     tapped: Vec<String>,
     refreshed_at: Option<Instant>,
+    others: BTreeSet<String>,
     /// Alerts that were not captured, by interface.
     skipped: BTreeMap<String, u64>,
 }
@@ -32,6 +34,7 @@ impl OtherInterfaces {
         Self {
             tapped,
             refreshed_at: None,
+            others: BTreeSet::new(),
             skipped: BTreeMap::new(),
         }
     }
@@ -43,10 +46,18 @@ impl OtherInterfaces {
             .is_none_or(|at| at.elapsed() >= REFRESH_INTERVAL)
         {
             self.refreshed_at = Some(Instant::now());
-            let others = others(&read_links(SYSFS.as_ref()), &self.tapped);
-            self.skipped.retain(|name, _| others.contains(name));
-            apply(others);
+            self.others = others(&read_links(SYSFS.as_ref()), &self.tapped);
+            self.skipped.retain(|name, _| self.others.contains(name));
+            apply(self.others.clone());
         }
+    }
+
+    /// Whether an alert is from one of them.
+    pub fn have_raised(&self, event: &Event) -> bool {
+        let EventKind::Alert { signature, .. } = &event.kind else {
+            return false;
+        };
+        (signature.interface.as_ref()).is_some_and(|name| self.others.contains(name.as_str()))
     }
 
     /// Counts an alert that its interface kept from being captured, and warns at each power of two.

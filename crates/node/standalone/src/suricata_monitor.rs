@@ -1,4 +1,4 @@
-//! Gathers the facts about Suricata: its records, its statistics, and whether it has its log open.
+//! Gathers the facts about Suricata: its records, its statistics, its home networks, and whether it has its log open.
 
 use std::fs::File;
 use std::io::{self, Read, Seek, SeekFrom};
@@ -11,16 +11,22 @@ use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::task::{JoinError, spawn_blocking};
 use trawl_analyzer::external::{ExternalFacts, ExternalMonitor};
+use trawl_analyzer::home_networks::{self, Samples};
 use trawl_api::AnalyzerName;
-use trawl_coverage::{Kind, Problem, of_analyzer};
+use trawl_control::{Client, TapIdentity};
+use trawl_coverage::{DEFAULT_MAX_SILENCE, Kind, Problem, of_analyzer};
 
+use crate::Args;
 use crate::captured::TapFacts;
 use crate::eve_log::{Activity, LogPattern};
 use crate::health::{Part, Reports};
 use crate::open_files::WriterSearch;
+use crate::suricata_settings::SuricataCommand;
 
 /// A check may have to look at every process.
 const CHECK_INTERVAL: Duration = Duration::from_secs(2);
+/// Its files can change while its command stays the same.
+const SETTINGS_INTERVAL: Duration = Duration::from_secs(60);
 /// Suricata writes statistics when it stops, so the end of its log has some.
 const TAIL_BYTES: u64 = 1 << 20;
 
@@ -31,19 +37,27 @@ pub struct SuricataMonitor(Arc<Mutex<State>>);
 struct State {
     monitor: ExternalMonitor,
     last_record: Option<Timestamp>,
+    last_alert: Option<Timestamp>,
+    misses_home: bool,
     /// Lasts until a sign of life, because a Suricata that never logs looks like one without statistics.
     earlier_outage: Option<Problem>,
 }
 
 impl SuricataMonitor {
     /// Takes the last problems of an earlier process.
-    pub fn new(earlier: Vec<Problem>) -> Self {
+    pub fn new(args: &Args, earlier: Vec<Problem>) -> Self {
         let is_outage = |problem: &Problem| {
             problem.kind == Kind::AnalyzerDown && problem.is_of_analyzer(AnalyzerName::Suricata)
         };
         Self(Arc::new(Mutex::new(State {
-            monitor: ExternalMonitor::new(Instant::now()),
+            monitor: ExternalMonitor::new(
+                Instant::now(),
+                args.max_silence.unwrap_or(DEFAULT_MAX_SILENCE),
+                args.feed.cut_rules(),
+            ),
             last_record: None,
+            last_alert: None,
+            misses_home: false,
             earlier_outage: earlier.into_iter().find(is_outage),
         })))
     }
@@ -53,6 +67,7 @@ impl SuricataMonitor {
             monitor,
             last_record,
             earlier_outage,
+            ..
         } = &mut *self.0.lock();
         if activity.has_record {
             (*earlier_outage, *last_record) = (None, Some(Timestamp::now()));
@@ -60,6 +75,53 @@ impl SuricataMonitor {
         }
         if let Some(statistics) = &activity.statistics {
             monitor.add_statistics(statistics, now);
+        }
+    }
+
+    /// Notes an alert on the IP traffic of the tap.
+    pub fn add_alert(&self, time: Timestamp) {
+        self.0.lock().last_alert = Some(time);
+    }
+
+    pub fn last_alert(&self) -> Option<Timestamp> {
+        self.0.lock().last_alert
+    }
+
+    /// Compares the traffic with `HOME_NET`, until it is dropped. `command` says how Suricata was started, if that is known.
+    pub async fn watch_home_networks(
+        &self,
+        daemon: Client,
+        tap: TapIdentity,
+        facts: watch::Receiver<TapFacts>,
+        command: watch::Receiver<Option<SuricataCommand>>,
+    ) {
+        let (mut samples, mut home) = (Samples::default(), None);
+        // The command that was asked last, and when.
+        let mut asked: Option<(SuricataCommand, Instant)> = None;
+        loop {
+            tokio::time::sleep(home_networks::INTERVAL).await;
+            let (packets, command) = (facts.borrow().packets, command.borrow().clone());
+            let Some((packets, command)) = packets.zip(command) else {
+                continue;
+            };
+            samples.take(&daemon, &tap, packets).await;
+            let is_new = asked.as_ref().is_none_or(|(known, _)| *known != command);
+            if is_new
+                || asked
+                    .as_ref()
+                    .is_some_and(|(_, at)| at.elapsed() > SETTINGS_INTERVAL)
+            {
+                home = command.home_networks().await.unwrap_or_else(|error| {
+                    if is_new {
+                        tracing::warn!(
+                            "cannot check whether the HOME_NET of Suricata fits the traffic: {error:#}"
+                        );
+                    }
+                    None
+                });
+                asked = Some((command, Instant::now()));
+            }
+            self.0.lock().misses_home = home.as_deref().is_some_and(|home| samples.miss(home));
         }
     }
 
@@ -73,12 +135,14 @@ impl SuricataMonitor {
         state.earlier_outage.clone().or(present)
     }
 
-    /// Reports until it is dropped. `tap` is `None` when Suricata is not meant to get all of the tap's packets.
+    /// Reports until it is dropped. `tap` is `None` when Suricata is not meant to get all of the tap's packets. The
+    /// `command` of the writer of the log is passed on.
     pub async fn run(
         &self,
         eve: &LogPattern,
         mut search: WriterSearch,
         tap: Option<watch::Receiver<TapFacts>>,
+        command: &watch::Sender<Option<SuricataCommand>>,
         reports: &Reports,
     ) -> Result<(), JoinError> {
         let pattern = eve.clone();
@@ -97,9 +161,14 @@ impl SuricataMonitor {
             let has_log_open;
             (has_log_open, search) =
                 spawn_blocking(move || (search.has_writer(&eve.list().files), search)).await?;
+            if let Some(found) = search.process().and_then(SuricataCommand::of_process) {
+                command.send_replace(Some(found));
+            }
+            let misses_home = self.0.lock().misses_home;
             let problem = self.problem(ExternalFacts {
                 now: Instant::now(),
                 has_log_open,
+                misses_home,
                 tap_packets: tap.as_ref().and_then(|tap| tap.borrow().packets),
             });
             reports.set(Part::Analyzer, problem);

@@ -22,6 +22,9 @@ fn state(problems: &[Problem]) -> &'static str {
 pub fn text(problems: &[Problem]) -> String {
     problems.iter().fold(state(problems).into(), |text, problem| {
         let (effect, remedy) = (problem.kind.effect(), problem.kind.remedy());
+        if problem.accepted {
+            return format!("{text}\n  accepted: {problem}");
+        }
         format!("{text}\n  {problem}\n    effect: {effect}\n    remedy: {remedy}")
     })
 }
@@ -50,7 +53,7 @@ pub fn systemd_status(problems: &[Problem]) -> String {
 /// The codes 1 and 2 are for a command that fails, and for wrong usage.
 pub fn exit_code(problems: &[Problem]) -> u8 {
     match worst(problems) {
-        None => 0,
+        None | Some(Severity::Accepted) => 0,
         Some(Severity::Warning) => WARNING_EXIT_CODE,
         Some(Severity::Degraded) => 4,
         Some(Severity::Blind) => 5,

@@ -82,6 +82,11 @@ impl Tap {
         self.link.resume(earlier, last_packet);
     }
 
+    /// See [`LinkMonitor::note_alert`].
+    pub fn note_alert(&mut self, time: Option<Timestamp>) {
+        self.link.note_alert(time);
+    }
+
     /// Does nothing while the tap is attached with this request: the daemon itself reopens an interface that has a problem.
     ///
     /// # Errors

@@ -35,6 +35,9 @@ fn inject(kind: Kind, f: &mut Facts) {
             ) = (Value::Null, Value::Null);
         }
         Kind::BroadcastsOnly => f.attachment["mirror"]["lastUnicastNs"] = Value::Null,
+        Kind::MostlyBroadcasts => {
+            (f.attachment["mirror"]["lastUnicastNs"], f.raises_alerts) = (Value::Null, true)
+        }
         Kind::InterfaceDown => {
             let one = |problem: Option<&str>| json!({"name": "a", "ifindex": 1, "mode": "copy", "linkUp": true, "counters": f.attachment["counters"], "problem": problem});
             f.link(json!({"problem": "b is silent", "interfaces": [one(None), one(Some("b is silent"))]}));
@@ -235,5 +238,38 @@ fn severity_decides_phases_and_exit_codes() {
             assert_eq!(policy == PolicyPhase::Degraded, degrades, "{kind}");
             assert_ne!(one_machine::exit_code(&site.local), 0, "{kind}");
         }
+    }
+}
+
+#[test]
+fn accepted_problem_stays_listed_and_changes_no_state() {
+    for kind in trawl_api::limits::ACCEPTABLE_PROBLEMS
+        .split(' ')
+        .map(Kind::from_wire)
+    {
+        let mut site = Site::new();
+        site.run(360, |facts| {
+            inject(kind, facts);
+            facts.accepted = vec![kind.to_string()];
+        });
+        for (view, _, text) in views(&site, kind) {
+            let is_list = ["report", "standalone status", "standalone JSON"].contains(&view);
+            assert!(
+                !is_list || text.contains(kind.as_str()) && text.contains("ccepted"),
+                "{view}: {text}"
+            );
+            assert!(
+                view != "search" || !text.contains(kind.as_str()),
+                "{kind}: {text}"
+            );
+        }
+        let checks = doctor(&site);
+        assert!(
+            checks.iter().all(|check| check.outcome == Outcome::Ok),
+            "{checks:?}"
+        );
+        assert!(format!("{checks:?}").contains(kind.as_str()), "{checks:?}");
+        assert_eq!(site.phases(), (TapPhase::Active, PolicyPhase::Armed), "{kind}");
+        assert_eq!(one_machine::exit_code(&site.local), 0, "{kind}");
     }
 }

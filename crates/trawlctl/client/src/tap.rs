@@ -34,7 +34,10 @@ impl Printable for NetworkTap {
             .iter()
             .map(|target| target.node_name.as_str())
             .collect();
-        let mut kinds = Vec::from_iter(of_tap(self, now).iter().map(|problem| problem.kind.as_str()));
+        let mut kinds = Vec::from_iter(of_tap(self, now).iter().map(|problem| match problem.accepted {
+            true => format!("{}(accepted)", problem.kind),
+            false => problem.kind.to_string(),
+        }));
         kinds.dedup();
         vec![
             self.name_any(),
@@ -71,6 +74,10 @@ impl Printable for NetworkTap {
                     || format!("{}m", trawl_coverage::DEFAULT_MAX_SILENCE.as_secs() / 60),
                     ToString::to_string,
                 ),
+            )
+            .optional(
+                "Accepted problems",
+                self.spec.accepted_problems.as_ref().map(|kinds| kinds.join(", ")),
             )
             .optional("Never record", self.spec.never_record.as_ref())
             .optional("Phase", status.phase)

@@ -152,6 +152,7 @@ impl Analysis<'_> {
             (blindness.session_memcap, "stream.memcap"),
             (blindness.segment_memcap, "stream.reassembly.memcap"),
             (blindness.flow_memcap.max(blindness.flow_evicted), "flow.memcap"),
+            (blindness.http_memcap, "app-layer.protocols.http.memcap"),
             (blindness.defrag_memcap, "defrag.memcap"),
             (blindness.alert_queue_overflow, "packet-alert-max"),
         ] {
@@ -227,7 +228,7 @@ impl Analysis<'_> {
             (
                 counter("/tcp/stream_depth_reached"),
                 "TCP stream",
-                "inspected only up to stream.reassembly.depth; raise it with --config",
+                "inspected only up to stream.reassembly.depth of --config",
             ),
         ] {
             if let Some(count @ 1..) = count {

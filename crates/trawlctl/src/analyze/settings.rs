@@ -1,4 +1,4 @@
-//! The files and arguments that make Suricata treat a capture as a sensor treats a link.
+//! The files and arguments that make Suricata treat a capture as a sensor treats a link, but without its limits.
 
 use std::path::Path;
 use std::{fs, io};
@@ -18,14 +18,22 @@ const CAPS: MemoryCaps = MemoryCaps {
     flow_mib: 512,
     stream_mib: 512,
     reassembly_mib: 1024,
+    http_mib: 1024,
     defrag_mib: 128,
     flow_buckets: 262_144,
 };
-/// Read before `--config`, which may name other files.
+/// Read before `--config`, which may name other files and set limits. A limit of 0 is none.
 const DEFAULTS: &str = "\
 classification-file: classification.config
 reference-config-file: reference.config
 threshold-file: threshold.config
+stream.reassembly.depth: 0
+app-layer.protocols.http.libhtp.default-config.request-body-limit: 0
+app-layer.protocols.http.libhtp.default-config.response-body-limit: 0
+app-layer.protocols.smtp.enabled: yes
+app-layer.protocols.smtp.mime: {decode-mime: yes, decode-base64: yes, decode-quoted-printable: yes}
+app-layer.protocols.smtp.inspected-tracker: {content-limit: 0, content-inspect-min-size: 32768, content-inspect-window: 4096}
+app-layer.protocols.tls.encryption-handling: track-only
 ";
 /// Read after `--config`. Alerts carry no packet, because eve.json has a name and so outlives a SIGKILL.
 const OVERRIDES: &str = "\

@@ -26,11 +26,12 @@ impl Fixture {
         };
         let now = Instant::now();
         Self {
-            monitor: ExternalMonitor::new(now),
+            monitor: ExternalMonitor::new(now, Duration::from_secs(300), 0),
             facts: ExternalFacts {
                 now,
                 has_log_open: Some(true),
                 tap_packets: Some(7000),
+                misses_home: false,
             },
             statistics,
             interval,
@@ -112,7 +113,15 @@ fn bursts_quiet_times_long_intervals_and_old_losses_are_no_problem() {
 #[test]
 fn each_fault_in_the_statistics_is_reported_until_a_restart_mends_it() {
     type Fault = fn(&mut Statistics);
-    let faults: [(Fault, _, _); 9] = [
+    let faults: [(Fault, _, _); 10] = [
+        (
+            |s| {
+                add(&mut s.blindness.tcp_packets, 100);
+                add(&mut s.blindness.invalid_checksums, 50);
+            },
+            Degraded,
+            "50 % of the TCP packets",
+        ),
         (|s| s.rules_loaded = Some(0), ContentStale, "run suricata-update"),
         (|s| s.rules_failed = Some(3), ContentStale, "3 rules failed"),
         (|s| s.rules_loaded = None, Running, "whether it has rules"),
@@ -204,4 +213,18 @@ fn quick_restart_is_a_warning() {
     let mut f = Fixture::healthy();
     (f.statistics.uptime, f.statistics.packets) = (Some(0), Some(0));
     f.run(8, analyze).expect(Running, "restarted");
+}
+
+#[test]
+fn filtered_packets_are_a_warning_for_as_long_as_the_link_may_be_silent() {
+    let mut f = Fixture::healthy();
+    f.run(290, |_, _| {}).expect(Running, "counts none");
+    f.run(30, |_, _| {}).expect(Failed, "counts none");
+}
+
+#[test]
+fn rules_of_a_cut_do_not_hide_that_there_are_no_others() {
+    let mut f = Fixture::healthy();
+    f.monitor.totals.own_rules = f.statistics.rules_loaded.unwrap();
+    f.run(10, analyze).expect(ContentStale, "no rules");
 }

@@ -8,7 +8,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
-use trawl_api::{AnalyzerStatus, FeedKind, Suppressions, clean, sanitize};
+use trawl_api::{AnalyzerStatus, FeedKind, clean, sanitize};
 use trawl_config::pods::Analyzer;
 use trawl_content::{Applied, CURRENT};
 use trawl_control::Feature;
@@ -20,22 +20,18 @@ use super::feed::{self, FeedState, Feeder};
 use super::feed_choice::{FeedChoice, ReportedFeed};
 use super::input_names::InputNames;
 use super::monitor::{Action, Facts, KILLED, Monitor, Process, exit};
-use super::mutes::Mutes;
-use super::note::Note;
 use super::program::Program;
 use super::state::state_directory;
-use super::{AnalyzerReport, home_networks, suricata};
+use super::suricata::relief::Relief;
+use super::suricata::socket;
+use super::{AnalyzerReport, suricata};
+use crate::home_networks::{self, Samples};
 use crate::logs::{LogState, Sign};
+use crate::note::Note;
 use crate::statistics::counter;
 
 /// Longest `reason` in the status.
 const MAX_REASON_BYTES: usize = 256;
-
-/// What Suricata was told to load.
-struct Reload {
-    content: Applied,
-    suppressions: Suppressions,
-}
 
 pub struct Control<'a> {
     context: &'a Context,
@@ -49,18 +45,13 @@ pub struct Control<'a> {
     no_home_traffic: watch::Sender<bool>,
     /// The content that the analyzer is known to run with.
     loaded: Option<Applied>,
-    /// `None` for Zeek.
-    mutes: Option<Mutes>,
-    /// The mutes that Suricata runs with. `None` while they are those of an earlier sensor.
-    suppressions: Option<Suppressions>,
-    /// Why a reload cannot begin.
-    reload_problem: Option<String>,
+    relief: Relief,
     /// Whether Suricata lacks the memory to reload its changed rules.
     needs_restart: bool,
     /// Whether the running Suricata has reloaded its rules, and so takes more memory.
     has_reloaded: bool,
-    /// A command that Suricata is working on.
-    command: Option<AbortOnDropHandle<io::Result<Option<Reload>>>>,
+    /// A command that Suricata is working on. A reload returns its content.
+    command: Option<AbortOnDropHandle<io::Result<Option<Applied>>>>,
 }
 
 impl<'a> Control<'a> {
@@ -78,20 +69,13 @@ impl<'a> Control<'a> {
         );
         let state = state_directory(&context.spec, &context.volumes);
         let note = |name| Note::open(state.join(format!("{}-{name}.txt", program.spec.name)));
-        let mutes = (program.spec.name == Analyzer::Suricata).then(|| {
-            Mutes::new(
-                context.mutes.clone(),
-                note("mutes"),
-                context.volumes.config(Analyzer::Suricata),
-            )
-        });
         Self {
             input_names: InputNames::default(),
             unreadable_input: note("unreadable-input"),
             stopped_log: note("stopped-log"),
-            suppressions: (!mutes.as_ref().is_some_and(Mutes::are_in_file)).then(Suppressions::default),
-            mutes,
-            reload_problem: None,
+            relief: Relief::Watching {
+                since: Instant::now(),
+            },
             context,
             program,
             content,
@@ -109,7 +93,7 @@ impl<'a> Control<'a> {
     pub async fn run(mut self, report: &watch::Sender<AnalyzerReport>, stop: &CancellationToken) {
         let (feed, tap) = (Feeder::new(self.context, &self.program.spec), &self.context.link);
         let (no_home_traffic, content) = (self.no_home_traffic.clone(), self.content.clone());
-        let home_task = home_networks::watch(self.context, tap.clone(), content, &no_home_traffic);
+        let home_task = watch_home_networks(self.context, content, &no_home_traffic);
         // It stays open until the analyzer has exited.
         let feed_task = feed.run(tap.clone());
         tokio::pin!(feed_task);
@@ -163,13 +147,6 @@ impl<'a> Control<'a> {
         };
         let site = |content: &Applied| content.site.clone();
         content.is_checking_site |= self.loaded.as_ref().map(site) != content.current.as_ref().map(site);
-        if let Some(mutes) = &mut self.mutes {
-            mutes.update(Timestamp::now());
-            content.is_checking_site |= Some(mutes.wanted()) != self.suppressions.as_ref();
-        }
-        if let Some(problem) = &self.reload_problem {
-            (content.lacks_site, content.problem) = (true, Some(problem.clone()));
-        }
         // A layer that was missing counts only when the analyzer has loaded it.
         let layers = |content: &Applied| (content.upstream.is_some(), content.overlay.is_some());
         content.is_complete &= self.loaded.as_ref().map(layers) == content.current.as_ref().map(layers);
@@ -233,10 +210,12 @@ impl<'a> Control<'a> {
                 self.terminate().await;
             }
             Action::Start => {
-                let Some(suppressions) = self.write_thresholds(facts.now) else {
+                if let Err(error) = self.program.write_cut_rules() {
+                    let cause = format!("could not be given the rules for its cut: {error}");
+                    self.monitor.record_failure(cause, facts.now);
                     return;
-                };
-                (self.suppressions, self.reload_problem) = (Some(suppressions), None);
+                }
+                self.relief = Relief::Watching { since: facts.now };
                 self.needs_restart = false;
                 self.program.known_version.clone_from(&facts.content.version);
                 self.has_reloaded = false;
@@ -252,27 +231,12 @@ impl<'a> Control<'a> {
         }
     }
 
-    /// Returns the mutes that Suricata will load. `None` after a failure, which the status then names.
-    fn write_thresholds(&mut self, now: Instant) -> Option<Suppressions> {
-        match self.mutes.as_ref().map(Mutes::write_thresholds).transpose() {
-            Ok(written) => Some(written.unwrap_or_default()),
-            Err(error) => {
-                self.monitor
-                    .record_failure(format!("could not be given its thresholds: {error}"), now);
-                None
-            }
-        }
-    }
-
-    /// Tells Suricata to reload changed rules or mutes, and to reopen a renamed log.
+    /// Tells Suricata to make room for new connections, to reload changed rules, and to reopen a renamed log.
     async fn maintain(&mut self, facts: &Facts) {
         if let Some(command) = self.command.take_if(|command| command.is_finished()) {
             match command.await.unwrap_or_else(|panic| Err(panic.into())) {
                 Ok(None) => {}
-                Ok(Some(reload)) => {
-                    self.has_reloaded = true;
-                    (self.loaded, self.suppressions) = (Some(reload.content), Some(reload.suppressions));
-                }
+                Ok(Some(content)) => (self.has_reloaded, self.loaded) = (true, Some(content)),
                 Err(error) => {
                     self.monitor.record_failure(
                         format!("did not answer on its command socket: {error}"),
@@ -290,41 +254,43 @@ impl<'a> Control<'a> {
             // The same files can have been fetched again. Zeek runs with no others, also when an earlier sensor started it.
             self.loaded.clone_from(current);
         }
-        if let Some(mutes) = &self.mutes
-            && self.command.is_none()
-        {
-            let is_loaded = is_loaded && Some(mutes.wanted()) == self.suppressions.as_ref();
-            let rules = facts.logs.statistics.latest.rules_loaded.unwrap_or(0);
-            if (!is_loaded || self.has_reloaded)
-                && !suricata::memory::can_reload(self.program.spec.memory_bytes, rules)
-            {
-                tracing::info!(
-                    rules,
-                    "restarting Suricata for new rules; with a higher memory limit it reloads them"
-                );
-                self.needs_restart = true;
-                return;
-            }
-            let written = (!is_loaded).then(|| mutes.write_thresholds()).transpose();
-            self.reload_problem = written
-                .as_ref()
-                .err()
-                .map(|error| format!("cannot write its thresholds: {error}"));
-            let (name, reloaded) = match (written.unwrap_or_default(), facts.logs.needs_reopen) {
-                (Some(suppressions), _) => (
-                    "reload-rules",
-                    current.clone().map(|content| Reload {
-                        content,
-                        suppressions,
-                    }),
-                ),
-                (None, true) => ("reopen-log-files", None),
-                (None, false) => return,
-            };
-            let logs = self.program.logs.clone();
-            let command = async move { suricata::command(&logs, name).await.map(|()| reloaded) };
-            self.command = Some(AbortOnDropHandle::new(tokio::spawn(command)));
+        if self.program.spec.name == Analyzer::Zeek || self.command.is_some() {
+            return;
         }
+        let latest = &facts.logs.statistics.latest;
+        let rules = latest.rules_loaded.unwrap_or(0);
+        if (!is_loaded || self.has_reloaded)
+            && !suricata::memory::can_reload(self.program.spec.memory_bytes, rules)
+        {
+            tracing::info!(
+                rules,
+                "restarting Suricata for new rules; with a higher memory limit it reloads them"
+            );
+            self.needs_restart = true;
+            return;
+        }
+        // A reload takes minutes, and must not begin with a lowered cap.
+        let cap = match is_loaded {
+            true => self
+                .relief
+                .decide(facts.now, &latest.blindness, facts.logs.statistics_at),
+            false => self.relief.end(facts.now),
+        };
+        let (name, reloaded) = match (cap, is_loaded) {
+            (Some(cap), _) => {
+                let logs = self.program.logs.clone();
+                return self.send(async move { socket::set_flow_cap(&logs, cap).await.map(|()| None) });
+            }
+            (None, false) => ("reload-rules", current.clone()),
+            (None, true) if facts.logs.needs_reopen => ("reopen-log-files", None),
+            (None, true) => return,
+        };
+        let logs = self.program.logs.clone();
+        self.send(async move { socket::command(&logs, name).await.map(|()| reloaded) });
+    }
+
+    fn send(&mut self, command: impl Future<Output = io::Result<Option<Applied>>> + Send + 'static) {
+        self.command = Some(AbortOnDropHandle::new(tokio::spawn(command)));
     }
 
     fn update(&self, report: &mut AnalyzerReport, facts: &Facts) {
@@ -372,14 +338,10 @@ impl<'a> Control<'a> {
             feed_drops: losses.feed_drops().map(counter),
             packets_missed: losses.missed().map(counter),
             rules_loaded: statistics.latest.rules_loaded.map(counter),
-            mutes_digest: self
-                .suppressions
-                .as_ref()
-                .map_or_else(|| Some("unknown".into()), Suppressions::digest),
-            unknown_rules: match (&facts.content.rule_ids, &self.mutes) {
-                (Some(ids), Some(mutes)) => ids.unknown(mutes.rule_ids(Timestamp::now())),
-                _ => Vec::new(),
-            },
+            mutes_digest: facts.logs.mutes.digest(),
+            unknown_rules: (facts.content.rule_ids.as_ref())
+                .map(|ids| ids.unknown(facts.logs.mutes.rule_ids()))
+                .unwrap_or_default(),
             feed,
             feed_reason: feed_reason.map(|reason| clean(reason, MAX_REASON_BYTES)),
             threads: feed.map(|kind| self.program.threads(kind).into()),
@@ -395,9 +357,31 @@ impl<'a> Control<'a> {
             reassembly_gaps: statistics.sign(Sign::Gap).map(counter),
         };
         report.statistics = statistics;
+        report.last_alert = facts.logs.last_alert;
         report.records = facts.logs.records;
         report.restarts = self.monitor.restarts();
         report.log_volume_usage = facts.logs.volume_usage;
+    }
+}
+
+/// Never returns.
+async fn watch_home_networks(
+    context: &Context,
+    content: watch::Receiver<ContentState>,
+    is_missed: &watch::Sender<bool>,
+) {
+    let mut samples = Samples::default();
+    loop {
+        tokio::time::sleep(home_networks::INTERVAL).await;
+        let packets = {
+            let link = context.link.borrow();
+            (link.has(Feature::SampleAddresses) == Some(true)).then_some(link.packets)
+        };
+        if let Some(packets) = packets {
+            samples.take(&context.captured, &context.tap, packets).await;
+        }
+        let home = content.borrow().home_networks.clone();
+        is_missed.send_replace(home.is_some_and(|home| samples.miss(&home)));
     }
 }
 

@@ -12,7 +12,9 @@ use trawl_config::volumes::{self, FEED_SOCKET, SUPERVISOR_SOCKET, Volumes};
 use trawl_content::layer::LayerWriter;
 use trawl_content::rules::SkippedRule;
 use trawl_content::{CURRENT, ContentError, Origins, STAGED, network, tree};
+use trawl_feed::CUT_RULES_FILE;
 use trawl_supervisor::{Client, ClientError, Exit, Invocation, ProcessState, ProcessStatus, STDOUT};
+use trawl_util::{Flush, replace_file};
 
 use super::{feed, rule_check, site, suricata, zeek};
 
@@ -119,13 +121,25 @@ impl Program {
         }
     }
 
+    /// Writes the file beside the content, where no check counts its rules and no update replaces it.
+    pub fn write_cut_rules(&self) -> io::Result<()> {
+        let (text, path) = (
+            feed::cuts(&self.spec).rules().concat(),
+            self.config.join(CUT_RULES_FILE),
+        );
+        // Without a change, Suricata can also start on a full volume.
+        match fs::read_to_string(&path).unwrap_or_default() == text {
+            true => Ok(()),
+            false => replace_file(&path, text.as_bytes(), 0o666, Flush::Nothing),
+        }
+    }
+
     pub async fn start(&self, kind: FeedKind, label: String) -> Result<(), ClientError> {
         let config = self.mounted(CURRENT);
         let veth = (kind == FeedKind::Veth).then(|| feed::name(&self.spec));
         let mut command = self.command(match self.spec.name {
             Analyzer::Suricata => suricata::run_arguments(
                 &config,
-                &self.mounted(suricata::THRESHOLDS),
                 &self.spec.settings.log_directory,
                 veth.as_deref(),
                 self.spec.threads,
@@ -133,6 +147,9 @@ impl Program {
             Analyzer::Zeek => zeek::run_arguments(&config, veth.as_deref()),
         });
         command.words.extend(self.cache_arguments());
+        command
+            .words
+            .extend(feed::cuts(&self.spec).arguments(&self.mounted(CUT_RULES_FILE)));
         let mut directories = Vec::new();
         if kind == FeedKind::SharedMemory {
             command.environment = trawl_feed::environment(&library(), self.mounted(FEED_SOCKET).as_ref());

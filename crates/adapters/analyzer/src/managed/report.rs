@@ -1,5 +1,6 @@
 //! What an analyzer publishes.
 
+use jiff::Timestamp;
 use trawl_api::{AnalyzerName, AnalyzerState, AnalyzerStatus};
 use trawl_config::pods::Analyzer;
 use trawl_events::Counters;
@@ -12,6 +13,8 @@ pub struct AnalyzerReport {
     pub status: AnalyzerStatus,
     pub records: Counters,
     pub statistics: StatisticsTotals,
+    /// The time of the newest alert on IP traffic.
+    pub last_alert: Option<Timestamp>,
     pub restarts: u64,
     pub log_volume_usage: Option<f64>,
 }
@@ -28,6 +31,7 @@ impl AnalyzerReport {
             status,
             records: Counters::default(),
             statistics: StatisticsTotals::default(),
+            last_alert: None,
             restarts: 0,
             log_volume_usage: None,
         }

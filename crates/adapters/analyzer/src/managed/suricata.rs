@@ -1,20 +1,20 @@
-//! Configuration, command line and command socket of Suricata.
+//! Configuration and command line of Suricata.
 
 pub mod memory;
+pub mod relief;
 pub mod rule_ids;
 pub mod site;
+pub mod socket;
 pub mod updated;
 
-use std::io;
 use std::path::Path;
-use std::time::Duration;
 
-use serde_json::{Value, json};
+use serde_json::json;
 use trawl_config::pods::AnalyzerSpec;
 use trawl_content::ContentError;
 use trawl_content::rules::CheckLog;
 use trawl_events::{category, references};
-use trawl_supervisor::{Output, connect_untrusted, receive, send};
+use trawl_supervisor::Output;
 
 use super::program::{GeneratedFile, loadable};
 use super::state::SCRATCH;
@@ -23,7 +23,7 @@ use crate::settings::{self, YAML_HEADER};
 const RULE_FILES: &str = "rule-files.yaml";
 /// The networks of the tap. Suricata reads it after all other files, and again when it reloads its rules.
 const NETWORKS: &str = "trawl-networks.yaml";
-pub const THRESHOLDS: &str = "threshold.config";
+const THRESHOLDS: &str = "threshold.config";
 /// The rules that are disabled unless the content replaces this file.
 const DISABLED_SIDS: &str = "disabled-sids.txt";
 /// What [`logged_check_arguments`] and [`analysis_arguments`] make Suricata write.
@@ -31,9 +31,6 @@ pub const CHECK_LOG: &str = "check.log";
 pub const ANALYSIS_REPORT: &str = "rules_fast_pattern.txt";
 /// The EVE types that Suricata 7 and 8 both have, for `extraLogs: ["*"]`. `files` writes the type `fileinfo`.
 const WILDCARD_EVE_TYPES: &str = "http dns tls files smtp ftp rdp nfs smb tftp ike dcerpc krb5 snmp rfb sip quic dhcp ssh mqtt http2 dnp3 modbus flow";
-const COMMAND_SOCKET: &str = ".suricata.sock";
-/// Reloading a large rule set on a fraction of a CPU takes minutes.
-const COMMAND_TIMEOUT: Duration = Duration::from_secs(900);
 /// What `suricata-update` writes.
 pub const UPDATED_RULES: &str = "suricata.rules";
 
@@ -99,16 +96,10 @@ pub fn is_configuration(file: &Path) -> bool {
 }
 
 /// Without the interface of a veth feed it reads rings.
-pub fn run_arguments(
-    config: &str,
-    thresholds: &str,
-    logs: &str,
-    veth: Option<&str>,
-    threads: u32,
-) -> Vec<String> {
-    let mut arguments = paths(config, thresholds, logs);
+pub fn run_arguments(config: &str, logs: &str, veth: Option<&str>, threads: u32) -> Vec<String> {
+    let mut arguments = paths(config, logs);
     arguments.extend([
-        format!("--set=unix-command.filename={logs}/{COMMAND_SOCKET}"),
+        format!("--set=unix-command.filename={logs}/{}", socket::NAME),
         "--set=unix-command.enabled=yes".into(),
         "--set=stats.interval=2".into(),
     ]);
@@ -221,11 +212,11 @@ pub fn check_outputs(settings: &str, extra_logs: &[String]) -> Result<(), String
 }
 
 fn check_paths(config: &str) -> Vec<String> {
-    paths(config, &format!("{config}/{THRESHOLDS}"), ".")
+    paths(config, ".")
 }
 
 /// These are arguments, so that the same files serve as staged and as current content.
-fn paths(config: &str, thresholds: &str, logs: &str) -> Vec<String> {
+fn paths(config: &str, logs: &str) -> Vec<String> {
     vec![
         "-c".into(),
         format!("{config}/suricata.yaml"),
@@ -236,7 +227,7 @@ fn paths(config: &str, thresholds: &str, logs: &str) -> Vec<String> {
         format!("--set=default-rule-path={config}"),
         format!("--set=classification-file={config}/classification.config"),
         format!("--set=reference-config-file={config}/reference.config"),
-        format!("--set=threshold-file={thresholds}"),
+        format!("--set=threshold-file={config}/{THRESHOLDS}"),
     ]
 }
 
@@ -297,21 +288,6 @@ pub fn invalid_rule(errors: &[String]) -> Option<String> {
     ))
 }
 
-/// Sends a command to the socket in `logs`, and waits until it is done.
-pub async fn command(logs: &Path, name: &str) -> io::Result<()> {
-    let exchange = async {
-        let mut socket = connect_untrusted(&logs.join(COMMAND_SOCKET)).await?;
-        for message in [json!({"version": "0.2"}), json!({"command": name})] {
-            send(&mut socket, &message).await?;
-            if receive::<Value>(&mut socket).await?["return"] != "OK" {
-                return Err(io::Error::other("refused"));
-            }
-        }
-        Ok(())
-    };
-    tokio::time::timeout(COMMAND_TIMEOUT, exchange).await?
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -328,7 +304,7 @@ mod tests {
             settings::DEFAULT_HOME_NETWORKS.join(",")
         )));
         assert!(
-            text.contains("- stats\n        - \"files\"\n        - http: {extended: yes}\n        - \"http2\"\n        - \"ssh\"\nlogging"),
+            text.contains("- stats\n        - files: {force-hash: [sha256]}\n        - http: {extended: yes}\n        - \"http2\"\n        - \"ssh\"\nlogging"),
             "{text}"
         );
         assert!(mentions(&text, "af-packet") && !mentions("a: 1 # af-packet", "af-packet"));

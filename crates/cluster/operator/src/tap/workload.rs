@@ -138,6 +138,7 @@ impl WorkloadBuilder<'_> {
     fn sensor_spec(&self, analyzers: Vec<AnalyzerSpec>) -> SensorSpec {
         SensorSpec {
             max_silence_seconds: self.spec.max_silence.as_ref().map(|time| time.get().as_secs()),
+            accepted_problems: self.spec.accepted_problems.clone().unwrap_or_default(),
             never_record: self
                 .spec
                 .never_record

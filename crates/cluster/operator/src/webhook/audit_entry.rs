@@ -149,7 +149,8 @@ fn allowed_message(
     let rules = match (kind, &request.object) {
         (Kind::NetworkTap, Some(tap)) => {
             let old = request.old.as_ref();
-            exclusion_change(old, tap) + &silenced_rules::changes(old, tap, request.now)
+            exclusion_change(old, tap)
+                + &silenced_rules::changes(old, tap, &admission.unknown_rules, request.now)
         }
         _ => String::new(),
     };

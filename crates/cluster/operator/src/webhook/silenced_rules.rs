@@ -1,9 +1,11 @@
 //! Names the rules that a change of a tap mutes, suppresses or disables, for its audit record.
 
+use std::collections::BTreeSet;
+
 use jiff::Timestamp;
 use serde::Deserialize;
 use serde_json::Value;
-use trawl_api::{MAX_MESSAGE_BYTES, Mute, NetworkTap, clean, rule_of_threshold};
+use trawl_api::{AnalyzerConfig, MAX_MESSAGE_BYTES, Mute, clean, rule_of_threshold};
 
 /// Leaves room in the message for its beginning, and for the count of what is left out.
 const MAX_BYTES: usize = MAX_MESSAGE_BYTES - 128;
@@ -11,14 +13,16 @@ const MAX_BYTES: usize = MAX_MESSAGE_BYTES - 128;
 const MAX_IDS: usize = 12;
 const MAX_THRESHOLD_BYTES: usize = 120;
 
-/// Continues the message of the record. Empty when no such setting changes.
-pub fn changes(old: Option<&Value>, new: &Value, now: Timestamp) -> String {
-    let Ok(tap) = NetworkTap::deserialize(new) else {
-        return String::new();
+/// Continues the message of the record. Empty when no such setting changes. Sensors have no rule for the IDs in `unknown`.
+pub fn changes(old: Option<&Value>, new: &Value, unknown: &BTreeSet<i64>, now: Timestamp) -> String {
+    // Only this part is parsed, so that no other field of the tap can keep a change out of the record.
+    let settings = |tap: Option<&Value>| {
+        let settings = tap.and_then(|tap| tap.pointer("/spec/analyzers/suricata"));
+        settings.map_or(Ok(AnalyzerConfig::default()), AnalyzerConfig::deserialize)
     };
-    let old = old.and_then(|old| NetworkTap::deserialize(old).ok());
-    let old = old.map(|old| old.spec.analyzers.suricata).unwrap_or_default();
-    let new = &tap.spec.analyzers.suricata;
+    let (Ok(old), Ok(new)) = (settings(old), settings(Some(new))) else {
+        return "; its silenced rules may have changed, but cannot be read".into();
+    };
 
     let muted = added(&old.mutes, &new.mutes);
     let disabled = ids("disables", added(&old.disabled_rules, &new.disabled_rules));
@@ -32,8 +36,9 @@ pub fn changes(old: Option<&Value>, new: &Value, now: Timestamp) -> String {
     for line in &thresholds {
         parts.push(format!("adds {}", quoted(line)));
     }
-    let is_lifted =
-        |mute: &&Mute| !mute.is_expired(now) && !tap.mutes().iter().any(|kept| kept.has_scope_of(mute));
+    let is_lifted = |mute: &&Mute| {
+        !mute.is_expired(now) && !new.mutes.iter().flatten().any(|kept| kept.has_scope_of(mute))
+    };
     parts.extend(
         old.mutes
             .iter()
@@ -46,7 +51,10 @@ pub fn changes(old: Option<&Value>, new: &Value, now: Timestamp) -> String {
         parts.push(format!("removes {}", quoted(line)));
     }
     if !parts.is_empty() {
-        parts.extend(ids("sensors do not have", tap.unknown_rules().iter().collect()));
+        parts.extend(ids(
+            "sensors do not have",
+            unknown.iter().filter(|id| new.names_rule(**id)).collect(),
+        ));
     }
     // Reasons come last and in quotes, so that they can neither displace nor imitate a change.
     for mute in &muted {
@@ -107,18 +115,13 @@ fn join_within_limit(parts: &[String]) -> String {
 #[cfg(test)]
 mod tests {
     use serde_json::json;
-    use trawl_testbed::reports::{self, ago};
+    use trawl_testbed::reports::ago;
 
     use super::*;
 
     fn message(old: &Value, new: &Value) -> String {
-        let [old, new] = [old, new].map(|suricata| {
-            let report = json!({"analyzers": [{"name": "Suricata", "healthy": true, "unknownRules": [99]}]});
-            let mut tap = json!(reports::tap(report));
-            tap["spec"]["analyzers"]["suricata"] = suricata.clone();
-            tap
-        });
-        changes(Some(&old), &new, ago(0))
+        let [old, new] = [old, new].map(|suricata| json!({"spec": {"analyzers": {"suricata": suricata}}}));
+        changes(Some(&old), &new, &[99, 100_000].into(), ago(0))
     }
 
     #[test]
@@ -137,6 +140,7 @@ mod tests {
             "; unmutes rule 7 for 10.0.0.5; enables rules 8, 99; removes \"suppress gen_id 1, sig_id 9\""
         );
         assert_eq!(message(&silenced, &silenced), "");
+        assert!(message(&json!({"mutes": 1}), &silenced).ends_with("cannot be read"));
     }
 
     #[test]

@@ -17,6 +17,10 @@ pub fn overlay(root: &mut SchemaNode<'_>) {
     }
     site_settings(&mut spec.at("analyzers"));
     shared::duration(&mut spec.at("maxSilence"), limits::MAX_SILENCE);
+    let mut accepted = spec.at("acceptedProblems");
+    accepted.items(0, limits::MAX_ACCEPTED_PROBLEMS).is_set();
+    let kind = format!("^({})$", limits::ACCEPTABLE_PROBLEMS.replace(' ', "|"));
+    accepted.at("[]").form(64, &kind, messages::acceptable_problem());
     shared::filter(&mut spec, ".neverRecord");
     shared::branch(&mut spec, "type", "MirrorInterface", ".mirrorInterface");
     shared::branch(&mut spec, "type", "NodeInterface", ".nodeInterface");

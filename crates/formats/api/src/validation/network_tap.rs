@@ -33,6 +33,19 @@ impl NetworkTapSpec {
         if let Some(silence) = &self.max_silence {
             problems.duration("spec.maxSilence", silence, limits::MAX_SILENCE);
         }
+        let (field, accepted) = (
+            "spec.acceptedProblems",
+            self.accepted_problems.as_deref().unwrap_or_default(),
+        );
+        problems.set(field, accepted, 0, limits::MAX_ACCEPTED_PROBLEMS);
+        let is_acceptable = |kind: &String| limits::ACCEPTABLE_PROBLEMS.split(' ').any(|name| name == kind);
+        each(
+            &mut problems,
+            field,
+            accepted,
+            is_acceptable,
+            &messages::acceptable_problem(),
+        );
         problems.filter("spec.neverRecord", self.never_record.as_deref());
         let (suricata, zeek) = (&self.analyzers.suricata, &self.analyzers.zeek);
         problems.require(

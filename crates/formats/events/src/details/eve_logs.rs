@@ -168,5 +168,6 @@ fn file(body: &Value, log: &Log) -> File {
         md5: text(&body["md5"]).filter(|_| is_whole),
         sha1: text(&body["sha1"]).filter(|_| is_whole),
         sha256: text(&body["sha256"]).filter(|_| is_whole),
+        truncated: (!is_whole).then_some(true),
     }
 }

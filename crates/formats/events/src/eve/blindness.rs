@@ -15,6 +15,10 @@ pub struct Blindness {
     pub pressure: Option<u64>,
     /// The highest `pressure` so far.
     pub peak_pressure: Option<u64>,
+    /// Allocations for HTTP that failed, at `app-layer.protocols.http.memcap`.
+    pub http_memcap: Option<u64>,
+    /// The memory that is in use under `flow.memcap`.
+    pub flow_bytes: Option<u64>,
     /// Packets that got no flow, at `flow.memcap`.
     pub flow_memcap: Option<u64>,
     /// Live flows that were reused for new ones, at `flow.memcap`.
@@ -29,14 +33,19 @@ pub struct Blindness {
     pub reassembly_gaps: Option<u64>,
     /// All TCP sessions, as a measure for the other counters.
     pub tcp_sessions: Option<u64>,
+    /// TCP packets that were not reassembled because of their checksum.
+    pub invalid_checksums: Option<u64>,
+    /// All TCP packets, as a measure for those.
+    pub tcp_packets: Option<u64>,
     /// Alerts beyond `packet-alert-max` for one packet.
     pub alert_queue_overflow: Option<u64>,
 }
 
 impl Blindness {
     pub(super) fn from_stats(stats: &Fields, detect: Option<&Fields>) -> Self {
-        let [tcp, flow, defrag] = ["tcp", "flow", "defrag"].map(|name| stats.if_valid::<Fields>(name));
-        let (tcp, flow, defrag) = (tcp.as_ref(), flow.as_ref(), defrag.as_ref());
+        let sections =
+            ["tcp", "flow", "defrag", "http", "decoder"].map(|name| stats.if_valid::<Fields>(name));
+        let [tcp, flow, defrag, http, decoder] = sections.each_ref().map(Option::as_ref);
         let failed_inserts = sum(tcp, &["insert_data_normal_fail", "insert_data_overlap_fail"]);
         // Suricata 8 moved the pressure into a section.
         let memcap = stats.if_valid::<Fields>("memcap");
@@ -55,6 +64,8 @@ impl Blindness {
             failed_inserts,
             pressure: pressure("memcap_pressure", "pressure"),
             peak_pressure: pressure("memcap_pressure_max", "pressure_max"),
+            http_memcap: sum(http, &["memcap"]),
+            flow_bytes: sum(flow, &["memuse"]),
             // When no flow can be reused, Suricata 7 counts only `get_used_failed`, and Suricata 8 counts both.
             flow_memcap: sum(flow, &["memcap"]).max(sum(flow, &["get_used_failed"])),
             flow_evicted: sum(flow, &["get_used"]),
@@ -67,6 +78,8 @@ impl Blindness {
             ),
             reassembly_gaps: sum(tcp, &["reassembly_gap"]),
             tcp_sessions: sum(tcp, &["sessions"]),
+            invalid_checksums: sum(tcp, &["invalid_checksum"]),
+            tcp_packets: sum(decoder, &["tcp"]),
             alert_queue_overflow: sum(detect, &["alert_queue_overflow"]),
         }
     }

@@ -30,7 +30,7 @@ fn zeek_fields_appear_under_their_documented_names() {
         (
             "files",
             r#""fuid":"F1","is_orig":true,"missing_bytes":3,"timedout":false"#,
-            json!({"file_id": "F1", "from_source": true, "missing_bytes": 3, "timed_out": false}),
+            json!({"file_id": "F1", "from_source": true, "missing_bytes": 3, "timed_out": false, "truncated": true}),
         ),
         (
             "notice",

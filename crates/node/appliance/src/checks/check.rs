@@ -77,7 +77,10 @@ impl Check {
         let findings = self
             .findings
             .iter()
-            .map(|Finding { object, problem, .. }| format!("{object}: {problem}; {}", problem.advice()));
+            .map(|Finding { object, problem, .. }| match problem.accepted {
+                true => format!("{object}: accepted: {problem}"),
+                false => format!("{object}: {problem}; {}", problem.advice()),
+            });
         Vec::from_iter(findings.chain(self.warning.clone()).chain(own)).join("\n")
     }
 

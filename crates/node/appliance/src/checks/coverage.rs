@@ -48,8 +48,9 @@ pub(super) fn add_all(checks: &mut Vec<Check>, facts: &Facts, monitors: &mut Lin
             .observe(attachment, facts.now)
             .into_iter()
             .chain(storage::of_history(attachment.disk_problem()));
-        // The status of the tap has the same warnings.
-        for problem in problems.filter(|problem| problem.degrades() || facts.objects.is_err()) {
+        // The status of the tap has the same warnings, and only it knows whether broadcasts raise alerts or are accepted.
+        let is_certain = |problem: &Problem| problem.degrades() && problem.kind != Kind::BroadcastsOnly;
+        for problem in problems.filter(|problem| is_certain(problem) || facts.objects.is_err()) {
             add(checks, TAPS, finding("tap", &attachment.tap.name, problem));
         }
     }
@@ -153,6 +154,8 @@ fn finding(noun: &str, name: &str, problem: Problem) -> Finding {
         object: format!("{noun} {name}"),
         level: if problem.degrades() {
             Level::Problem
+        } else if problem.accepted {
+            Level::Ok
         } else {
             Level::Warning
         },

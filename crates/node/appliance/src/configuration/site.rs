@@ -6,7 +6,9 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use reqwest::Url;
 use serde::{Deserialize, Serialize};
-use trawl_api::limits::{CAPTURE_DURATION, DurationRange, MAX_SILENCE};
+use trawl_api::limits::{
+    ACCEPTABLE_PROBLEMS, CAPTURE_DURATION, DurationRange, MAX_DISABLED_RULES, MAX_SILENCE,
+};
 use trawl_config::admission::Retention;
 use trawl_config::analyzers::{Archive, is_proxy};
 use trawl_config::notifications::Notifications;
@@ -31,6 +33,10 @@ pub(crate) struct StarterTap {
     pub cut_encrypted: bool,
     pub max_silence: Option<String>,
     pub never_record: Option<String>,
+    #[serde(default)]
+    pub disabled_rules: Vec<u32>,
+    #[serde(default)]
+    pub accepted_problems: Vec<String>,
 }
 
 impl StarterTap {
@@ -256,6 +262,13 @@ fn detection_rules(file: &Configuration) -> Vec<Requirement> {
     let additional = tap.map_or(&[][..], |tap| &tap.additional_interfaces);
     let are_networks =
         |all: &[String]| all.len() <= 256 && is_set(all) && all.iter().all(|one| is_network(one));
+    let are_rules = |all: &[u32]| all.len() <= MAX_DISABLED_RULES && is_set(all) && !all.contains(&0);
+    let are_acceptable = |all: &[String]| {
+        is_set(all)
+            && all
+                .iter()
+                .all(|kind| ACCEPTABLE_PROBLEMS.split(' ').any(|name| name == kind))
+    };
     let are_severities =
         |all: &[u8]| !all.is_empty() && is_set(all) && all.iter().all(|one| (1..=4).contains(one));
     vec![
@@ -285,6 +298,14 @@ fn detection_rules(file: &Configuration) -> Vec<Requirement> {
         require(
             tap.is_none_or(|tap| are_networks(&tap.home_networks)),
             "tap.homeNetworks: must be at most 256 different addresses or networks, such as 10.0.0.0/8",
+        ),
+        require(
+            tap.is_none_or(|tap| are_rules(&tap.disabled_rules)),
+            "tap.disabledRules: must be at most 4096 different signature IDs, such as 2210045",
+        ),
+        require(
+            tap.is_none_or(|tap| are_acceptable(&tap.accepted_problems)),
+            "tap.acceptedProblems: must be different kinds of problems that can be accepted, such as OneDirection",
         ),
         require(
             tap.and_then(|tap| tap.max_silence.as_deref())

@@ -220,6 +220,14 @@ fn each_wrong_setting_is_named_by_field_without_its_value() {
             json!({"tap": {"interface": "hunter2 a"}}),
             "tap.interface: must be",
         ),
+        (
+            json!({"tap": {"interface": "enp5s0", "disabledRules": [0]}}),
+            "tap.disabledRules: must",
+        ),
+        (
+            json!({"tap": {"interface": "enp5s0", "acceptedProblems": ["NoRules"]}}),
+            "tap.acceptedProblems: must",
+        ),
         (silence("9s"), "tap.maxSilence: must"),
         (silence("8761h"), "tap.maxSilence: must"),
         (silence("hunter2"), "tap.maxSilence: must"),

@@ -73,7 +73,7 @@ fn examples_of_the_manual_are_what_it_decides() {
 fn rates_agree_with_the_table_of_the_requirements() {
     let manual = include_str!("../../../../../docs/install/requirements.md");
     let tap = with_tap(json!({"tap": {"cutEncrypted": true}})).tap.unwrap();
-    let rate = |analyzer| Allocation::new(analyzer, 1, &tap).mbps;
+    let rate = |analyzer| Allocation::new(analyzer, 1, &tap, None).mbps;
     for (name, mbps) in [
         ("Capture daemon", QUEUE_MBPS),
         ("Suricata", rate(Analyzer::Suricata)),

@@ -116,7 +116,7 @@ impl Periods {
     /// Takes the present problems, about every second.
     pub fn observe(&mut self, problems: &[Problem], missed: MissedPackets, now: Timestamp) {
         self.advance(now);
-        let problems = problems.iter().filter(|problem| problem.kind.hides_traffic());
+        let problems = problems.iter().filter(|problem| problem.hides_traffic());
         let is_of_start =
             |problem: &Problem| problem.kind == Kind::NoInterface || problem.kind.area() == Area::Analyzer;
         self.is_first_start &=

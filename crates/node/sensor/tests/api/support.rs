@@ -192,6 +192,7 @@ impl TestCluster {
             .await
             .expect("the notes");
         let spec = SensorSpec {
+            accepted_problems: Vec::new(),
             never_record: None,
             max_silence_seconds: None,
             tap: ObjectIdentity {

@@ -27,6 +27,8 @@ impl Journal {
             let (effect, remedy) = (problem.kind.effect(), problem.kind.remedy());
             match (stage, problem.kind) {
                 (Stage::Ended, _) => tracing::info!(kind, subject, ?stage, "{kind} has ended"),
+                (Stage::Continues, _) if problem.accepted => {}
+                _ if problem.accepted => tracing::info!(kind, subject, ?stage, "accepted: {problem}"),
                 // Every start has this one.
                 (Stage::Started, Kind::AnalyzerStarting) => {
                     tracing::info!(kind, subject, ?stage, "{problem}");

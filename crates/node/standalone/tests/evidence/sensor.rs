@@ -85,7 +85,7 @@ impl Sensor {
             .replace("{threads}", "1")
             .replace("{flow-buckets}", "4096")
             .replace("{extra-types}", "");
-        for memory in ["stream", "reassembly", "flow", "defrag"] {
+        for memory in ["stream", "reassembly", "flow", "http", "defrag"] {
             configuration = configuration.replace(&format!("{{{memory}-mib}}"), "64");
         }
         new.append("suricata.yaml", configuration.split("\ninclude:").next().unwrap());

@@ -3,11 +3,14 @@
 use std::fs::{self, File};
 use std::os::unix::net::UnixDatagram;
 use std::process::Command;
-use std::time::{Duration, SystemTime};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant, SystemTime};
 
 use rustix::process::Signal;
 use serde_json::Value;
+use trawl_fixtures::evidence;
 use trawl_fixtures::wait::{TIMEOUT, blocking};
+use trawl_traffic::test_support::{FAR, NEAR};
 
 use crate::cases::IMPLANT;
 use crate::disk::SmallDisk;
@@ -190,4 +193,100 @@ fn start_reports_the_findings_of_lint() {
             .start()
             .wait_for_problem("PolicySuspect", words);
     }
+}
+
+fn reported(file: &str) -> Vec<Vec<u8>> {
+    evidence::frames(&format!("reports/{file}"))
+}
+
+/// Sends the frames again and again, until `status` has the problem.
+fn repeat_until_problem(sensor: &Sensor, frames: &[Vec<u8>], kind: &str, words: &str) {
+    let is_found = AtomicBool::new(false);
+    std::thread::scope(|scope| {
+        scope.spawn(|| {
+            let (sender, began) = (sensor.namespace.sender(FAR), Instant::now());
+            let is_wanted = |_: &_| !is_found.load(Ordering::Relaxed) && began.elapsed() < TIMEOUT;
+            for frame in frames.iter().cycle().take_while(is_wanted) {
+                sender.send(frame).unwrap();
+                std::thread::sleep(Duration::from_millis(10));
+            }
+        });
+        sensor.wait_for_problem(kind, words);
+        is_found.store(true, Ordering::Relaxed);
+    });
+}
+
+/// Beside a Suricata with the configuration of its Debian package.
+fn with_stock_suricata(flags: &'static [&'static str], arguments: &[&str]) -> Sensor {
+    let mut sensor = Sensor::new(&case("policy.yaml"));
+    sensor.flags = flags;
+    sensor.start_daemon();
+    let mut suricata = sensor.namespace.command("suricata");
+    suricata.args([
+        "-i",
+        NEAR,
+        "-l",
+        ".",
+        "--runmode=single",
+        "--set=stats.interval=1",
+        "--set=unix-command.enabled=no",
+    ]);
+    suricata
+        .arg("-S")
+        .arg(evidence::path("reports/local.rules"))
+        .args(arguments);
+    sensor.spawn("suricata", suricata, "ngine started");
+    sensor.start_standalone();
+    sensor
+}
+
+#[test]
+fn defaults_of_suricata_that_silence_its_rules_are_problems() {
+    std::thread::scope(|scope| {
+        for (file, kind, words) in [
+            (
+                "offloaded-checksums.pcap",
+                "AnalyzerDegraded",
+                "checksum-validation",
+            ),
+            ("public-home-net.pcap", "AnalyzerWarning", "HOME_NET"),
+        ] {
+            scope.spawn(move || {
+                repeat_until_problem(&with_stock_suricata(&[], &[]), &reported(file), kind, words)
+            });
+        }
+    });
+}
+
+#[test]
+fn host_that_suricata_filters_is_only_a_warning() {
+    let sensor = with_stock_suricata(&[], &["not net 10.9.0.0/24"]);
+    // The first two frames are of another host.
+    repeat_until_problem(
+        &sensor,
+        &reported("excluded-host-only.pcap")[2..],
+        "AnalyzerWarning",
+        "counts none",
+    );
+    assert_eq!(sensor.count("AnalyzerDown"), 0);
+}
+
+#[test]
+fn link_of_broadcasts_with_alerts_is_a_warning_that_can_be_accepted() {
+    let mut sensor = with_stock_suricata(&["--max-silence=10s"], &[]);
+    repeat_until_problem(&sensor, &reported("multicast-plant.pcap"), "MostlyBroadcasts", "");
+    // Its unicast frames are too few to prove a mirror.
+    sensor.stop("standalone", Signal::TERM);
+    sensor.start_standalone();
+    repeat_until_problem(&sensor, &reported("syslog-only.pcap"), "MostlyBroadcasts", "");
+    assert_eq!(sensor.count("BroadcastsOnly"), 0);
+    sensor.stop("standalone", Signal::TERM);
+    sensor.flags = &["--max-silence=10s", "--accept=BroadcastsOnly"];
+    sensor.start_standalone();
+    let frames = reported("multicast-plant.pcap");
+    let problems = sensor.wait_for_status("acceptance", |code, problems| {
+        sensor.namespace.sender(FAR).send(&frames[0]).unwrap();
+        code == 0 && !problems.is_empty()
+    });
+    assert_eq!(problems[0]["severity"], "Accepted");
 }

@@ -14,13 +14,14 @@ use crate::network::BenchNetwork;
 pub const ON_FEED: [&str; 2] = ["--pcap=trawl0", "--set=default-packet-size=1522"];
 const CONFIGURATION: &str = include_str!("../../../../adapters/analyzer/config/suricata.yaml");
 /// What the sensor fills in for one CPU and 2 GiB.
-const SETTINGS: [(&str, &str); 7] = [
+const SETTINGS: [(&str, &str); 8] = [
     ("{threads}", "1"),
-    ("{flow-mib}", "320"),
-    ("{stream-mib}", "320"),
-    ("{reassembly-mib}", "448"),
-    ("{defrag-mib}", "64"),
-    ("{flow-buckets}", "163840"),
+    ("{flow-mib}", "102"),
+    ("{stream-mib}", "112"),
+    ("{reassembly-mib}", "184"),
+    ("{http-mib}", "245"),
+    ("{defrag-mib}", "32"),
+    ("{flow-buckets}", "65536"),
     ("{extra-types}", ""),
 ];
 /// A large rule set takes minutes to load.

@@ -27,6 +27,8 @@ pub struct Facts {
     pub reports: bool,
     pub reaches_worker: bool,
     pub lost_alerts: u64,
+    pub raises_alerts: bool,
+    pub accepted: Vec<String>,
     /// The type and the reason of a condition that earlier jobs make False.
     pub of_past_jobs: Option<(&'static str, &'static str)>,
     pub of_one_machine: Option<Problem>,
@@ -55,6 +57,8 @@ impl Facts {
             reports: true,
             reaches_worker: true,
             lost_alerts: 0,
+            raises_alerts: false,
+            accepted: Vec::new(),
             of_past_jobs: None,
             of_one_machine: None,
         }
@@ -120,12 +124,13 @@ impl Site {
     }
 
     fn sensor(&mut self, f: &Facts) {
+        self.link.note_alert(f.raises_alerts.then_some(f.now));
         let link = self
             .link
             .observe(Ok(&from_value(f.attachment.clone()).unwrap()), f.now);
         let mut report: TargetStatus = from_value(f.report.clone()).unwrap();
         if report.problems.is_none() {
-            list_problems(&mut report, link, &mut self.tracker);
+            list_problems(&mut report, link, &f.accepted, &mut self.tracker);
         }
         self.local = of_report(&report);
         if f.reports {

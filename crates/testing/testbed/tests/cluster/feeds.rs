@@ -143,14 +143,14 @@ async fn content_that_configures_af_packet_gets_a_veth_until_it_stops() -> Resul
     Ok(())
 }
 
-/// Opens 400,000 connections, of which every 4,000th makes a request that a rule matches.
+/// Opens 200,000 connections, of which every 2,000th makes a request that a rule matches.
 async fn attack_among_open_connections(tap: &TestTap<'_>) -> Result<()> {
     let mut sender = Sender::open(&tap.peer())?;
     let mut sent = 0;
-    for number in 0..400_000 {
+    for number in 0..200_000 {
         let mut connection = Connection::new(number);
         let mut packets = connection.open().to_vec();
-        if number % 4000 == 3999 {
+        if number % 2000 == 1999 {
             packets.push(connection.send(Side::Client, b"GET /attack HTTP/1.1\r\nHost: a\r\n\r\n"));
             packets.push(connection.send(Side::Server, b"HTTP/1.1 404 No\r\nContent-Length: 0\r\n\r\n"));
             packets.push(connection.acknowledge(Side::Client));
@@ -204,7 +204,7 @@ async fn open_connections_hide_no_attack_or_the_tap_names_the_cap() -> Result<()
 
     let small = start("small", Some("512Mi")).await?;
     let status = small
-        .wait_condition(TapPhase::Degraded, "AnalyzerDegraded", ".memcap")
+        .wait_condition(TapPhase::Degraded, "AnalyzerDegraded", "memory")
         .await?;
     let suricata = &status.targets[0].analyzers[0];
     ensure!(

@@ -78,6 +78,7 @@ fn of_problems(name: &'static str, noun: &str, mut lines: Vec<(String, &Problem)
     Some(match worst.severity() {
         Severity::Blind => Check::fail(name, parts.join("; "), advice),
         Severity::Degraded | Severity::Warning => Check::warn(name, parts.join("; "), advice),
+        Severity::Accepted => Check::ok(name, format!("accepted: {}", parts.join("; "))),
     })
 }
 

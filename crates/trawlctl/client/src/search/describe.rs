@@ -67,6 +67,7 @@ fn parts(details: &Details) -> Vec<Option<String>> {
             text(&file.name).or_else(|| word(file.file_id.as_str())),
             text(&file.mime_type),
             file.seen_bytes.map(|count| format!("{} bytes", bytes(count))),
+            (file.truncated == Some(true)).then(|| "truncated".into()),
         ],
         Details::Notice(notice) => vec![word(notice.name.as_str()), text(&notice.message)],
         Details::Weird(weird) => vec![word(weird.name.as_str()), text(&weird.detail)],

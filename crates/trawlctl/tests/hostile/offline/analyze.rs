@@ -247,6 +247,41 @@ async fn fails_when_packets_were_not_analyzed() {
 }
 
 #[tokio::test]
+async fn rules_reach_the_end_and_the_hash_of_a_large_file() {
+    let body = [&vec![b'.'; 3 << 20][..], b"LAST-BYTES"].concat();
+    let length = format!("Content-Length: {}\r\n\r\n", body.len());
+    let download = [
+        ("GET /a HTTP/1.1\r\nHost: a\r\n\r\n".into(), &[][..]),
+        (format!("HTTP/1.1 200 OK\r\n{length}"), &body),
+    ];
+    let upload = [
+        (format!("PUT /a HTTP/1.1\r\nHost: a\r\n{length}"), &body[..]),
+        ("HTTP/1.1 204 No Content\r\n\r\n".into(), &[]),
+    ];
+    let mut packets = Vec::new();
+    for (number, messages) in [(0, download), (1, upload)] {
+        let mut connection = Connection::new(number);
+        packets.extend(connection.open());
+        for (side, (head, body)) in [Side::Client, Side::Server].into_iter().zip(messages) {
+            for segment in [head.as_bytes(), body].concat().chunks(1400) {
+                packets.extend([
+                    connection.send(side, segment),
+                    connection.acknowledge(side.other()),
+                ]);
+            }
+        }
+        packets.extend(connection.close());
+    }
+    let rules = "alert http any any -> any any (msg:\"hash\"; filesha256:hashes; sid:1;)\n\
+                 alert http any any -> any any (msg:\"end\"; file.data; content:\"LAST-BYTES\"; sid:2;)\n";
+    let desk = Desk::new(&capture(&packets), rules);
+    desk.write("hashes", sha256(&body) + "\n");
+    let done = desk.analyze(&[]).await;
+    expect(&done, 0, &["4 alerts"]);
+    assert!(!done.err.contains("warning"), "{done:?}");
+}
+
+#[tokio::test]
 async fn warns_of_what_hides_a_match() {
     let truncated = capture_of(conversation().iter().map(|(_, ip)| ethernet(ip)), 64);
     expect(

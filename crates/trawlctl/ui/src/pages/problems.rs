@@ -8,7 +8,7 @@ use crate::html::{self, Level};
 /// The color of a part that has these problems.
 pub fn level<'a>(problems: impl IntoIterator<Item = &'a Problem>) -> Level {
     match worst(problems) {
-        None => Level::Good,
+        None | Some(Severity::Accepted) => Level::Good,
         Some(Severity::Warning | Severity::Degraded) => Level::Warn,
         Some(Severity::Blind) => Level::Bad,
     }

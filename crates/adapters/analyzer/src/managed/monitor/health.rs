@@ -25,6 +25,7 @@ pub const REMEDIES: Remedies = Remedies {
     failed_rules: "see the log of its container",
     memory_cap: "raise the memory limit of Suricata in the tap",
     gaps: "check the load of the mirror port, and the drops of the tap",
+    checksums: "remove stream.checksum-validation from site.yaml",
     dropped_alerts: "raise packet-alert-max in site.yaml",
 };
 
@@ -174,6 +175,7 @@ impl Monitor {
             .as_ref()
             .is_some_and(|feed| feed.cut_off.or(feed.encrypted).is_some());
         (self.blindness.memcap(f.now))
+            .or_else(|| self.blindness.checksums(f.now))
             .or_else(|| {
                 self.blindness
                     .rejections(f.now, &f.logs.last_malformed.as_ref()?.message)

@@ -21,15 +21,18 @@ pub fn caps(limit_bytes: u64, threads: u32) -> MemoryCaps {
     let for_traffic = limit
         .saturating_sub(RULES_MIB)
         .max(MIN_TRAFFIC_MIB.min(limit / 2));
-    // Suricata does not start with less than it allocates in advance. The last 10 % are for protocol parsers.
+    // An open HTTP connection takes 6 kB for reassembly, 9 kB under the cap of HTTP, and 12 kB under no cap. The last third
+    // is for that. Any flow takes 300 bytes and its TCP session 320, and there are fewer sessions than flows.
+    // Suricata does not start with less than it allocates in advance.
     let share = |percent: u64| (for_traffic * percent / 100).max(16 + u64::from(threads));
     MemoryCaps {
-        flow_mib: share(25),
-        stream_mib: share(25),
-        reassembly_mib: share(35),
-        defrag_mib: share(5).max(32),
+        flow_mib: share(10),
+        stream_mib: share(11),
+        reassembly_mib: share(18),
+        http_mib: share(24),
+        defrag_mib: share(3).max(32),
         // A bucket of 64 bytes for about six flows.
-        flow_buckets: (share(25) * MIB / 2048).clamp(1 << 16, 1 << 24),
+        flow_buckets: (share(10) * MIB / 2048).clamp(1 << 16, 1 << 24),
     }
 }
 
@@ -53,16 +56,17 @@ mod tests {
                 caps.flow_mib,
                 caps.stream_mib,
                 caps.reassembly_mib,
+                caps.http_mib,
                 caps.defrag_mib,
                 caps.flow_buckets,
             ]
         };
-        assert_eq!(caps(2048), [256, 256, 358, 51, 131_072]);
-        assert_eq!(caps(1024), [64, 64, 89, 32, 65_536]);
-        assert_eq!(caps(64), [17, 17, 17, 32, 65_536]);
+        assert_eq!(caps(2048), [102, 112, 184, 245, 32, 65_536]);
+        assert_eq!(caps(1024), [25, 28, 46, 61, 32, 65_536]);
+        assert_eq!(caps(64), [17, 17, 17, 17, 32, 65_536]);
         for limit in [512, 1024, 8192, 65_536] {
             assert!(
-                caps(limit)[..4].iter().sum::<u64>() + RULES_MIB.min(limit / 2) <= limit,
+                caps(limit)[..5].iter().sum::<u64>() + RULES_MIB.min(limit / 2) <= limit,
                 "{limit}"
             );
         }

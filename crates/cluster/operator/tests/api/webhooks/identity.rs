@@ -261,6 +261,35 @@ async fn ledger_names_each_change_of_what_a_tap_never_records() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn ledger_names_the_mutes_of_a_tap_whose_sensor_reports() {
+    let hooks = Hooks::new().await;
+    hooks
+        .admin()
+        .create(&named("networktap-mirror", "working"))
+        .await
+        .unwrap();
+    let report = json!({"analyzers": [{"name": "Suricata", "healthy": true, "unknownRules": [99]}]});
+    let targets = trawl_testbed::reports::tap(report).status.unwrap().targets;
+    let taps: kube::Api<trawl_api::NetworkTap> = kube::Api::namespaced(hooks.admin.clone(), &hooks.namespace);
+    let status = kube::api::Patch::Merge(json!({"status": {"targets": targets}}));
+    let mut stored = json!(
+        taps.patch_status("working", &Default::default(), &status)
+            .await
+            .unwrap()
+    );
+    let suricata = &mut stored["spec"]["analyzers"]["suricata"];
+    (suricata["mutes"], suricata["disabledRules"]) =
+        (json!([{"ruleID": 7, "reason": "our scanner"}]), json!([99]));
+    hooks.admin().replace(&stored).await.unwrap();
+    assert_eq!(
+        hooks.records_of("working")[1].entry.message,
+        "this NetworkTap may be changed; mutes rule 7 for all hosts without expiry; disables rule 99; \
+         sensors do not have rule 99; reason for 7: \"our scanner\""
+    );
+    hooks.end().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn arming_and_disarming_are_acts_of_their_own() {
     let hooks = Hooks::new().await;
     let mut object = named("capturepolicy-suricata", "watch");

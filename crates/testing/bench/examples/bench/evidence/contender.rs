@@ -22,7 +22,12 @@ use crate::{Arguments, Outcome};
 
 const PCAP_LOG_FILES: u64 = 32;
 /// With its default timeouts, Suricata fills a tap's caps within minutes of the mix, and then misses alerts.
-const MEMORY_CAPS: [&str; 2] = ["--set=stream.reassembly.memcap=4gb", "--set=stream.memcap=2gb"];
+const MEMORY_CAPS: [&str; 4] = [
+    "--set=stream.reassembly.memcap=4gb",
+    "--set=stream.memcap=2gb",
+    "--set=flow.memcap=2gb",
+    "--set=app-layer.protocols.http.memcap=0",
+];
 /// New connections cost Suricata more than the mix.
 const WARM_UP_RATE: u64 = 50_000;
 const PROBE_SECONDS: f64 = 2.0;

@@ -1,0 +1,13 @@
+# shellcheck shell=bash
+about="Suricata 8 with 50,000 rules and 2Gi inspects 100,000 open connections, and survives a million"
+tiers='full:25'
+whole_budget=600
+needs='root'
+packages='@base @build @kernel @analyzers suricata umoci'
+libraries='nextest installation suricata-8'
+
+area_connections() {
+  set_up "connections: programs" test_programs
+  set_up "connections: Suricata 8" export_suricata_8
+  run_step connections nextest_of 'test(/^connections::/)' --profile hours --test analyzers --no-capture
+}
