@@ -21,6 +21,9 @@ const MAX_INTERVAL_SECONDS: u64 = 86_400;
 const MAX_CLOSED: Duration = Duration::from_secs(5);
 /// Suricata opens its log before it loads its rules.
 const MAX_START: Duration = Duration::from_secs(300);
+/// A link with so many uncounted packets is not quiet, however long it may be silent.
+const BUSY_PACKETS: u64 = 100_000;
+const MAX_BUSY_STALL: Duration = Duration::from_secs(300);
 const RESTART_SHOWN_FOR: Duration = Duration::from_secs(300);
 
 const REMEDIES: Remedies = Remedies {
@@ -213,10 +216,15 @@ impl ExternalMonitor {
 
     fn problem(&self, facts: ExternalFacts) -> Option<(AnalyzerState, String)> {
         let now = facts.now;
-        let stall = (self.intake.unreceived(self.statistics_at))
-            .map(|_| format!("it counts none of the packets of the interface; {CHECK_INTERFACE}"));
-        // Until then it is a warning, because its filter may exclude the only hosts that talk.
-        if (self.intake.suspected_at()).is_some_and(|at| now - at > self.max_link_silence)
+        let unreceived = self.intake.unreceived(self.statistics_at);
+        let stall =
+            unreceived.map(|_| format!("it counts none of the packets of the interface; {CHECK_INTERFACE}"));
+        // At first it is a warning, because its filter may exclude the only hosts that talk.
+        let patience = match unreceived {
+            Some(BUSY_PACKETS..) => self.max_link_silence.min(MAX_BUSY_STALL),
+            _ => self.max_link_silence,
+        };
+        if (self.intake.suspected_at()).is_some_and(|at| now - at > patience)
             && let Some(stall) = stall
         {
             return Some((Failed, stall));
@@ -241,7 +249,10 @@ impl ExternalMonitor {
 
     fn warning(&self, ExternalFacts { now, misses_home, .. }: ExternalFacts) -> Option<String> {
         if misses_home {
-            return Some("almost no traffic is to or from its HOME_NET, so most rules cannot fire; set HOME_NET in suricata.yaml".into());
+            return Some(format!(
+                "{}; set HOME_NET in suricata.yaml",
+                AnalyzerStatus::NO_HOME_TRAFFIC
+            ));
         }
         // Only a warning, because a filter or a bypass may be meant to do that.
         if let Some(percent @ 50..) = self.intake.uncounted_percent() {

@@ -44,7 +44,7 @@ pub struct LogState {
     pub records: Counters,
     /// When the newest observation was read.
     pub last_record: Option<Timestamp>,
-    /// The time of the newest alert on IP traffic, muted or not.
+    /// The time of the newest alert on IP traffic.
     pub last_alert: Option<Timestamp>,
     /// Those that hide the alerts that are read now.
     pub mutes: Arc<Suppressions>,
@@ -241,12 +241,12 @@ impl<W: Write> Records<W> {
         match self.normalizer.normalize(format, bytes, now) {
             Ok(Normalized::Observation(mut observation)) => {
                 let frame = self.normalizer.take_frame();
-                if observation.observation_type == ObservationType::Signature && !observation.is_drill() {
-                    self.state.last_alert = Some(observation.event_time.min(now));
-                }
                 if mutes::is_muted(&self.state.mutes, &observation) {
                     self.normalizer.counters = counters;
                     return;
+                }
+                if observation.observation_type == ObservationType::Signature && !observation.is_drill() {
+                    self.state.last_alert = Some(observation.event_time.min(now));
                 }
                 self.output.sink.enrich(&mut observation);
                 if !observation.is_drill() {

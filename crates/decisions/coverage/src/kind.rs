@@ -64,7 +64,7 @@ kinds! {
     NoInterface: Link, Blind, "no traffic is seen", "check the interface and trawl-captured on the sensor";
     LinkDown: Link, Blind, "no traffic is seen", "check the cable and the switch port";
     Silent: Link, Blind, "no traffic is seen", "check the mirror session, or raise maxSilence (--max-silence) for a quiet link";
-    BroadcastsOnly: Link, Blind, "no traffic between hosts is seen", "restore the mirror session, or raise maxSilence (--max-silence) for a quiet link";
+    BroadcastsOnly: Link, Blind, "no traffic between hosts is seen", "restore the mirror session, or for a quiet link raise maxSilence (--max-silence) or accept the problem";
     InterfaceDown: Link, Degraded, "a part of the traffic is missing", "check the cable of that interface";
     MostlyBroadcasts: Link, Warning, "traffic between hosts may not be mirrored", "check the mirror session, or accept the problem if the link is like that";
     OneDirection: Link, Warning, "most rules cannot fire on those connections", "mirror both directions";

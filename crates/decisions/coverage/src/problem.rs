@@ -5,7 +5,7 @@ use std::fmt;
 
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
-use trawl_api::AnalyzerName;
+use trawl_api::{AnalyzerName, AnalyzerStatus};
 use trawl_text::{MAX_MESSAGE_BYTES, clean};
 
 use crate::{Area, Kind, Severity};
@@ -127,8 +127,10 @@ pub fn sort(problems: &mut [Problem]) {
 pub fn accept(problems: &mut [Problem], kinds: &[String]) {
     let has = |kind: Kind| kinds.iter().any(|name| name == kind.as_str());
     for problem in problems {
-        problem.accepted =
+        let is_listed =
             has(problem.kind) || problem.kind == Kind::MostlyBroadcasts && has(Kind::BroadcastsOnly);
+        // Whoever accepts the warnings of an analyzer does not mean that most of its rules are deaf.
+        problem.accepted = is_listed && !problem.message.starts_with(AnalyzerStatus::NO_HOME_TRAFFIC);
     }
 }
 
@@ -156,5 +158,21 @@ impl Tracker {
         sort(&mut found);
         self.0 = found;
         &self.0
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn wrong_home_networks_are_never_accepted() {
+        let mut problems = ["restarted", AnalyzerStatus::NO_HOME_TRAFFIC]
+            .map(|text| Problem::new(Kind::AnalyzerWarning, text));
+        accept(&mut problems, &["AnalyzerWarning".into()]);
+        assert_eq!(
+            problems.map(|problem| problem.severity()),
+            [Severity::Accepted, Severity::Warning]
+        );
     }
 }

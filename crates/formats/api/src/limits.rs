@@ -148,7 +148,7 @@ pub const EVE_TYPES: &str = "alert anomaly arp bittorrent_dht dcerpc dhcp dnp3 d
 /// Smallest cut-off of an analyzer, in bytes. The largest is [`MAX_SIZE`].
 pub const MIN_CUT_OFF: u64 = 1 << 10;
 
-/// The kinds of problems that a tap can accept. Each can be normal for a site, and none hides a graver one.
+/// The kinds of problems that a tap can accept. Each can be normal for a site.
 pub const ACCEPTABLE_PROBLEMS: &str = "BroadcastsOnly MostlyBroadcasts OneDirection FramesCut FramesDoubled PacketLoss AnalyzerWarning FlowsLost";
 /// Most entries of `acceptedProblems`.
 pub const MAX_ACCEPTED_PROBLEMS: usize = 32;

@@ -355,6 +355,10 @@ pub struct AnalyzerStatus {
 }
 
 impl AnalyzerStatus {
+    /// Begins the reason of a Suricata whose home networks are wrong.
+    pub const NO_HOME_TRAFFIC: &str =
+        "almost no traffic is to or from its home networks, so most rules cannot fire";
+
     /// An analyzer of which nothing is known.
     #[must_use]
     pub fn unknown(name: AnalyzerName) -> Self {

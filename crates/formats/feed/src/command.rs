@@ -19,3 +19,8 @@ pub fn end_with_parent(command: &mut Command) {
     // SAFETY: it makes only system calls, and allocates nothing.
     unsafe { command.pre_exec(request) };
 }
+
+/// The name of the feed that a `trawl-captured feed` with this process ID opens.
+pub fn feed_of_process(id: u32) -> String {
+    format!("feed-{id}")
+}

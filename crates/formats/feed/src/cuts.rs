@@ -6,8 +6,8 @@
 use std::ffi::{OsStr, OsString};
 use std::path::Path;
 
-/// The name for the file with [`Cuts::rules`].
-pub const CUT_RULES_FILE: &str = "trawl-cuts.rules";
+const RULES_FILE: &str = "trawl-cuts.rules";
+const SETTINGS_FILE: &str = "trawl-cuts.yaml";
 /// Far above the ranges of the public rule sets.
 const FIRST_SID: u32 = 4_200_000_000;
 /// Suricata's default for `stream.reassembly.depth`, which Trawl keeps.
@@ -41,7 +41,8 @@ impl Cuts {
         self.cut_off_bytes.map(|bytes| bytes / 8 * 7)
     }
 
-    /// Each passes a closing packet of a cut connection. Other connections keep all their alerts.
+    /// Each passes a closing packet of a cut connection. They match only segments beyond the window, and not those of
+    /// short plain connections.
     pub fn rules(self) -> Vec<String> {
         let mut cut_flows = Vec::new();
         if self.cut_encrypted {
@@ -67,18 +68,31 @@ impl Cuts {
         options.into_iter().zip(FIRST_SID..).map(rule).collect()
     }
 
-    /// Suricata's arguments, given the absolute path of a file with the rules. None without a cut.
-    pub fn arguments(self, rules: &str) -> Vec<String> {
+    /// The name and the text of each file that Suricata must find in this absolute directory. None without a cut.
+    pub fn files(self, directory: &str) -> Vec<(&'static str, String)> {
         if self == Self::default() {
             return Vec::new();
         }
-        let mut settings = vec![format!("rule-files.9999={rules}")];
-        settings.extend(
-            ["tls", "ssh"].map(|name| format!("app-layer.protocols.{name}.encryption-handling=bypass")),
-        );
+        // Not with --set, which a reload of the rules forgets. Suricata takes only one -s, and that may be the user's.
+        let rules = format!("{directory}/{RULES_FILE}").replace('\'', "''");
+        let mut settings = vec![format!("%YAML 1.1\n---\nrule-files.9999: '{rules}'\n")];
+        if self.cut_encrypted {
+            settings.extend(
+                ["tls", "ssh"]
+                    .map(|name| format!("app-layer.protocols.{name}.encryption-handling: bypass\n")),
+            );
+        }
         let depth = self.download_bytes().filter(|bytes| *bytes < DEPTH_BYTES);
-        settings.extend(depth.map(|bytes| format!("stream.reassembly.depth={bytes}")));
-        Vec::from_iter(settings.iter().map(|setting| format!("--set={setting}")))
+        settings.extend(depth.map(|bytes| format!("stream.reassembly.depth: {bytes}\n")));
+        vec![
+            (RULES_FILE, self.rules().concat()),
+            (SETTINGS_FILE, settings.concat()),
+        ]
+    }
+
+    /// The argument with which Suricata reads those files.
+    pub fn argument(self, directory: &str) -> Option<String> {
+        (self != Self::default()).then(|| format!("--include={directory}/{SETTINGS_FILE}"))
     }
 }
 
@@ -103,19 +117,17 @@ mod tests {
 
     #[test]
     fn depth_is_lowered_only_below_a_small_cut_off() {
-        let arguments = |cut_off_bytes| {
-            let cuts = Cuts {
-                cut_off_bytes,
-                cut_encrypted: false,
-            };
-            cuts.arguments("/a.rules").join(" ")
+        let cuts = |cut_off_bytes| Cuts {
+            cut_off_bytes,
+            cut_encrypted: false,
         };
-        assert!(arguments(Some(64 << 10)).ends_with("depth=57344"));
-        assert!(arguments(Some(2 << 20)).ends_with("bypass"));
-        assert_eq!(
-            (arguments(None), Cuts::default().rules()),
-            (String::new(), Vec::new())
+        assert!(cuts(Some(64 << 10)).files("/a")[1].1.ends_with("depth: 57344\n"));
+        assert!(
+            cuts(Some(2 << 20)).files("/a'b")[1]
+                .1
+                .ends_with(" '/a''b/trawl-cuts.rules'\n")
         );
+        assert!(cuts(None).files("/a").is_empty() && cuts(None).argument("/a").is_none());
     }
 
     #[test]

@@ -23,8 +23,8 @@ pub mod simulation;
 mod writer;
 
 pub use client::{FeedError, OpenFeed};
-pub use command::end_with_parent;
-pub use cuts::{CUT_RULES_FILE, Cuts, is_suricata, loads_cut_rules};
+pub use command::{end_with_parent, feed_of_process};
+pub use cuts::{Cuts, is_suricata, loads_cut_rules};
 pub use format::{DEFAULT_RING_BYTES, Geometry, INTERFACE};
 pub use install::{LIBRARY, PROBE_FILE, environment, install_library, probe_environment};
 pub use memory::FeedFiles;

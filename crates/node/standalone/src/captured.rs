@@ -27,6 +27,8 @@ const STATUS_TIMEOUT: Duration = Duration::from_secs(10);
 #[derive(Clone, Copy, Default)]
 pub struct TapFacts {
     pub packets: Option<u64>,
+    /// Those that Suricata should read: all, or those for the feed that this program has started.
+    pub packets_for_suricata: Option<u64>,
     /// `None` while the history still grows.
     pub history_reach: Option<Duration>,
     pub capture_reserve: Option<CaptureReserve>,
@@ -35,7 +37,8 @@ pub struct TapFacts {
 pub struct Captured {
     tap: Tap,
     facts: watch::Sender<TapFacts>,
-    starts_feed: bool,
+    /// The name of the feed that this program has started.
+    feed: Option<String>,
     daemon: Option<OwnDaemon>,
 }
 
@@ -72,9 +75,13 @@ impl Captured {
         Ok(Self {
             tap,
             facts: watch::Sender::default(),
-            starts_feed: !args.feed.program.is_empty(),
+            feed: None,
             daemon,
         })
+    }
+
+    pub fn set_feed(&mut self, name: Option<String>) {
+        self.feed = name;
     }
 
     pub fn socket(&self) -> &Path {
@@ -119,7 +126,7 @@ impl Captured {
         if let Some(misses) = archive {
             problems.extend(storage::of_archive(&misses.judge(own.archive.as_ref(), now)));
         }
-        if matches!(own.source, Source::MirrorInterface(_)) && own.feeds.is_empty() && !self.starts_feed {
+        if matches!(own.source, Source::MirrorInterface(_)) && own.feeds.is_empty() && self.feed.is_none() {
             let message = "with --mirror, Suricata gets packets only from a feed; put its command after --";
             problems.push(Problem::new(Kind::AnalyzerDown, message));
         }
@@ -135,6 +142,11 @@ impl Captured {
             .filter(|_| own.disk_history.is_none());
         TapFacts {
             packets: Some(own.counters.packets),
+            packets_for_suricata: match &self.feed {
+                Some(name) => (own.feeds.iter().find(|feed| feed.interface == *name))
+                    .map(|feed| feed.packets + feed.dropped),
+                None => Some(own.counters.packets),
+            },
             capture_reserve: own.archive.as_ref().and_then(|archive| archive.capture_reserve),
             history_reach: [
                 of_full.map(Duration::from_nanos),

@@ -125,10 +125,6 @@ pub struct FeedArgs {
 }
 
 impl FeedArgs {
-    pub fn omits_packets(&self) -> bool {
-        self.feed_filter.is_some() || self.cut_off.is_some() || self.cut_encrypted
-    }
-
     /// The number of rules that `trawl-captured feed` adds for the cuts. It does not depend on the size of the cut-off.
     pub fn cut_rules(&self) -> u64 {
         let cuts = trawl_feed::Cuts {

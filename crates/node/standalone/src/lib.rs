@@ -157,13 +157,13 @@ async fn watch(args: Args) -> anyhow::Result<()> {
         args.output.display()
     ));
     let (tap_facts, writer) = (captured.facts(), WriterSearch::new(analyzer.process_group()));
-    let feed_facts = (!args.feed.omits_packets()).then(|| captured.facts());
+    captured.set_feed(analyzer.process_group().map(trawl_feed::feed_of_process));
     let result = tokio::select! {
-        () = captures.follow(entries, tap_facts, &reports) => Ok(()),
+        () = captures.follow(entries, tap_facts.clone(), &reports) => Ok(()),
         error = captured.supervise(archives_flows.then_some(&misses), &suricata, &reports) => Err(error),
         () = misses.save_on_change(), if archives_flows => Ok(()),
         error = analyzer.wait() => Err(error),
-        result = suricata.run(&eve, writer, feed_facts, &command, &reports) => result.context("cannot check Suricata"),
+        result = suricata.run(&eve, writer, tap_facts, &command, &reports) => result.context("cannot check Suricata"),
         () = home_networks => Ok(()),
         () = source.retry_save(&args.output) => Ok(()),
         () = reports.publish(&args.output, &suspects) => Ok(()),

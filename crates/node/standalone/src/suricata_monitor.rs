@@ -111,14 +111,15 @@ impl SuricataMonitor {
                     .as_ref()
                     .is_some_and(|(_, at)| at.elapsed() > SETTINGS_INTERVAL)
             {
-                home = command.home_networks().await.unwrap_or_else(|error| {
-                    if is_new {
+                match command.home_networks().await {
+                    Ok(networks) => home = networks,
+                    Err(error) if is_new => {
                         tracing::warn!(
                             "cannot check whether the HOME_NET of Suricata fits the traffic: {error:#}"
                         );
                     }
-                    None
-                });
+                    Err(_) => {}
+                }
                 asked = Some((command, Instant::now()));
             }
             self.0.lock().misses_home = home.as_deref().is_some_and(|home| samples.miss(home));
@@ -135,13 +136,12 @@ impl SuricataMonitor {
         state.earlier_outage.clone().or(present)
     }
 
-    /// Reports until it is dropped. `tap` is `None` when Suricata is not meant to get all of the tap's packets. The
-    /// `command` of the writer of the log is passed on.
+    /// Reports until it is dropped, and passes on the `command` of the writer of the log.
     pub async fn run(
         &self,
         eve: &LogPattern,
         mut search: WriterSearch,
-        tap: Option<watch::Receiver<TapFacts>>,
+        tap: watch::Receiver<TapFacts>,
         command: &watch::Sender<Option<SuricataCommand>>,
         reports: &Reports,
     ) -> Result<(), JoinError> {
@@ -169,7 +169,7 @@ impl SuricataMonitor {
                 now: Instant::now(),
                 has_log_open,
                 misses_home,
-                tap_packets: tap.as_ref().and_then(|tap| tap.borrow().packets),
+                tap_packets: tap.borrow().packets_for_suricata,
             });
             reports.set(Part::Analyzer, problem);
             tokio::time::sleep(CHECK_INTERVAL).await;

@@ -28,14 +28,13 @@ classification-file: classification.config
 reference-config-file: reference.config
 threshold-file: threshold.config
 stream.reassembly.depth: 0
-app-layer.protocols.http.libhtp.default-config.request-body-limit: 0
-app-layer.protocols.http.libhtp.default-config.response-body-limit: 0
 app-layer.protocols.smtp.enabled: yes
 app-layer.protocols.smtp.mime: {decode-mime: yes, decode-base64: yes, decode-quoted-printable: yes}
 app-layer.protocols.smtp.inspected-tracker: {content-limit: 0, content-inspect-min-size: 32768, content-inspect-window: 4096}
 app-layer.protocols.tls.encryption-handling: track-only
 ";
 /// Read after `--config`. Alerts carry no packet, because eve.json has a name and so outlives a SIGKILL.
+/// The limits on bodies are here because any other setting of libhtp in `--config` would restore them.
 const OVERRIDES: &str = "\
 outputs:
   - eve-log:
@@ -47,6 +46,10 @@ stats: {enabled: yes, interval: 600}
 logging: {default-log-level: notice, outputs: [{console: {enabled: yes, type: json}}]}
 pcap-file: {checksum-checks: no}
 unix-command: {enabled: no}
+app-layer.protocols.http.libhtp.default-config.request-body-limit: 0
+app-layer.protocols.http.libhtp.default-config.response-body-limit: 0
+app-layer.protocols.http.libhtp.default-config.compression-bomb-limit: 1gb
+app-layer.protocols.http.libhtp.default-config.decompression-time-limit: 1000000
 ";
 pub const EVE: &str = "eve.json";
 /// With one thread the alerts are the same in every run, and in the order of the packets.

@@ -220,6 +220,11 @@ fn filtered_packets_are_a_warning_for_as_long_as_the_link_may_be_silent() {
     let mut f = Fixture::healthy();
     f.run(290, |_, _| {}).expect(Running, "counts none");
     f.run(30, |_, _| {}).expect(Failed, "counts none");
+
+    let mut f = Fixture::healthy();
+    f.monitor.max_link_silence = Duration::from_hours(72);
+    f.run(900, |_, _| {}).expect(Running, "counts none");
+    f.run(200, |_, _| {}).expect(Failed, "counts none");
 }
 
 #[test]

@@ -210,8 +210,8 @@ impl<'a> Control<'a> {
                 self.terminate().await;
             }
             Action::Start => {
-                if let Err(error) = self.program.write_cut_rules() {
-                    let cause = format!("could not be given the rules for its cut: {error}");
+                if let Err(error) = self.program.write_cut_files() {
+                    let cause = format!("could not be given the settings for its cut: {error}");
                     self.monitor.record_failure(cause, facts.now);
                     return;
                 }

@@ -12,7 +12,6 @@ use trawl_config::volumes::{self, FEED_SOCKET, SUPERVISOR_SOCKET, Volumes};
 use trawl_content::layer::LayerWriter;
 use trawl_content::rules::SkippedRule;
 use trawl_content::{CURRENT, ContentError, Origins, STAGED, network, tree};
-use trawl_feed::CUT_RULES_FILE;
 use trawl_supervisor::{Client, ClientError, Exit, Invocation, ProcessState, ProcessStatus, STDOUT};
 use trawl_util::{Flush, replace_file};
 
@@ -121,17 +120,16 @@ impl Program {
         }
     }
 
-    /// Writes the file beside the content, where no check counts its rules and no update replaces it.
-    pub fn write_cut_rules(&self) -> io::Result<()> {
-        let (text, path) = (
-            feed::cuts(&self.spec).rules().concat(),
-            self.config.join(CUT_RULES_FILE),
-        );
-        // Without a change, Suricata can also start on a full volume.
-        match fs::read_to_string(&path).unwrap_or_default() == text {
-            true => Ok(()),
-            false => replace_file(&path, text.as_bytes(), 0o666, Flush::Nothing),
+    /// Writes them beside the content, where no check counts their rules and no update replaces them.
+    pub fn write_cut_files(&self) -> io::Result<()> {
+        for (name, text) in feed::cuts(&self.spec).files(&self.spec.settings.config_directory) {
+            // Without a change, Suricata can also start on a full volume.
+            let path = self.config.join(name);
+            if !fs::read_to_string(&path).is_ok_and(|old| old == text) {
+                replace_file(&path, text.as_bytes(), 0o666, Flush::Nothing)?;
+            }
         }
+        Ok(())
     }
 
     pub async fn start(&self, kind: FeedKind, label: String) -> Result<(), ClientError> {
@@ -149,7 +147,7 @@ impl Program {
         command.words.extend(self.cache_arguments());
         command
             .words
-            .extend(feed::cuts(&self.spec).arguments(&self.mounted(CUT_RULES_FILE)));
+            .extend(feed::cuts(&self.spec).argument(&self.spec.settings.config_directory));
         let mut directories = Vec::new();
         if kind == FeedKind::SharedMemory {
             command.environment = trawl_feed::environment(&library(), self.mounted(FEED_SOCKET).as_ref());

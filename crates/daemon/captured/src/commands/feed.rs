@@ -15,7 +15,7 @@ use tokio::process::Child;
 use tokio::time::{Instant, sleep, timeout};
 use trawl_control::{Feature, Feed, FeedGuard, FeedSelection};
 use trawl_dataplane::clock;
-use trawl_feed::{CUT_RULES_FILE, Cuts, DEFAULT_RING_BYTES, Geometry, OpenFeed, Relay};
+use trawl_feed::{Cuts, DEFAULT_RING_BYTES, Geometry, OpenFeed, Relay};
 use trawl_serve::signals::ShutdownSignals;
 
 use crate::cli::feed::FeedArgs;
@@ -46,7 +46,7 @@ pub(crate) async fn run(args: FeedArgs, daemon: LocalDaemon) -> anyhow::Result<E
     let command = command(&args, program_dir.path())?;
     let mut feeder = Feeder {
         tap: Tap::new(&args, daemon, daemon_dir.path()).await?,
-        name: format!("feed-{}", std::process::id()),
+        name: trawl_feed::feed_of_process(std::process::id()),
         args: &args,
         relay,
         report: Report::default(),
@@ -92,7 +92,7 @@ fn command(args: &FeedArgs, directory: &Path) -> anyhow::Result<Command> {
     let library = trawl_feed::install_library(directory).context("cannot write the library")?;
     let mut command = Command::new(&args.program[0]);
     if trawl_feed::is_suricata(&args.program) {
-        command.args(cut_arguments(args, directory)?);
+        command.args(cut_argument(args, directory)?);
     }
     command.args(&args.program[1..]);
     command.envs(trawl_feed::environment(&library, &directory.join(SOCKET)));
@@ -104,21 +104,24 @@ fn command(args: &FeedArgs, directory: &Path) -> anyhow::Result<Command> {
     Ok(command)
 }
 
-/// What Suricata needs for the cuts. The user's own arguments follow, and so take precedence.
-fn cut_arguments(args: &FeedArgs, directory: &Path) -> anyhow::Result<Vec<String>> {
+/// Writes what Suricata needs for the cuts. The user's own arguments follow, and so take precedence.
+fn cut_argument(args: &FeedArgs, directory: &Path) -> anyhow::Result<Option<String>> {
     let cuts = Cuts {
         cut_off_bytes: args.cut_off,
         cut_encrypted: args.cut_encrypted,
     };
-    let (rules, file) = (cuts.rules(), std::path::absolute(directory.join(CUT_RULES_FILE))?);
-    // The directory is private, and Suricata may run as another user.
-    std::fs::write(&file, rules.concat())
-        .and_then(|()| std::fs::set_permissions(&file, std::fs::Permissions::from_mode(0o644)))
-        .context("cannot write the rules for the cut")?;
-    if !rules.is_empty() && !trawl_feed::loads_cut_rules(&args.program) {
+    let absolute = std::path::absolute(directory)?.display().to_string();
+    for (name, text) in cuts.files(&absolute) {
+        // The directory is private, and Suricata may run as another user.
+        let file = directory.join(name);
+        std::fs::write(&file, text)
+            .and_then(|()| std::fs::set_permissions(&file, std::fs::Permissions::from_mode(0o644)))
+            .context("cannot write the settings for the cut")?;
+    }
+    if cuts != Cuts::default() && !trawl_feed::loads_cut_rules(&args.program) {
         warning!("with -S, Suricata's stream events can alert at the end of each cut flow; use -s instead");
     }
-    Ok(cuts.arguments(&file.to_string_lossy()))
+    Ok(cuts.argument(&absolute))
 }
 
 struct Feeder<'a> {

@@ -96,7 +96,15 @@ async fn compare_with_uncut(program: &str, event_rules: &Path) -> Vec<Pod> {
     };
     let runs = join_all(pods.iter().map(|pod| {
         pod.run(async {
-            pod.until_healthy().await;
+            // The settings of a cut must outlast a reload.
+            let loaded = pod.until_healthy().await.rules_loaded;
+            let rule = "alert udp any any -> any 9 (sid:1;)";
+            pod.site
+                .send_replace(Some(Ok([("a.rules".into(), rule.into())].into())));
+            pod.until("the reload", |status| {
+                status.rules_loaded == loaded.map(|count| count + 1)
+            })
+            .await;
             barrier.wait().await;
             barrier.wait().await;
             // A stream event still alerts on a connection that was not cut.
@@ -145,10 +153,10 @@ async fn suricata_8_raises_no_further_alert_and_keeps_no_finished_download() {
         let all = pod.observations.0.lock();
         let flows = all.iter().map(|one| &one["details"]["log"]["fields"]);
         let open = flows.filter(|log| log["tcp"]["syn"] == true && log["flow"]["state"] == "established");
-        // What remains is plain HTTP whose record waits for the time-out.
+        // What remains are uploads, whose record may wait for the time-out.
         for flow in open.filter(|log| log["app_proto"].is_string()) {
             let [up, down] = ["bytes_toserver", "bytes_toclient"].map(|name| flow["flow"][name].as_u64());
-            assert!(flow["app_proto"] == "http" && up > down, "{flow}");
+            assert!(up > down, "{flow}");
         }
     }
 }

@@ -20,7 +20,7 @@ use trawl_traffic::capture_file::PacketReader;
 use trawl_traffic::test_support::FAR;
 
 /// Loading 50,000 rules takes minutes.
-const PATIENCE: Duration = Duration::from_secs(900);
+const PATIENCE: Duration = Duration::from_secs(600);
 /// So many frames fit into the rings of the daemon and of a feed.
 const IN_FLIGHT: u64 = 8000;
 

@@ -134,7 +134,7 @@ async fn cuts_keep_handshakes_and_ends_and_mark_truncated_files() {
     let frames = conversations();
     let offline = read_offline(&frames);
     let live = read_live(&frames, |spec| {
-        (spec.cut_encrypted, spec.cut_off_bytes) = (true, Some(128 << 10))
+        (spec.cut_encrypted, spec.cut_off_bytes) = (true, Some(128 << 10));
     })
     .await;
     assert_eq!(records(&live, "tls"), records(&offline, "tls"));

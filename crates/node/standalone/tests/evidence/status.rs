@@ -252,7 +252,7 @@ fn defaults_of_suricata_that_silence_its_rules_are_problems() {
             ("public-home-net.pcap", "AnalyzerWarning", "HOME_NET"),
         ] {
             scope.spawn(move || {
-                repeat_until_problem(&with_stock_suricata(&[], &[]), &reported(file), kind, words)
+                repeat_until_problem(&with_stock_suricata(&[], &[]), &reported(file), kind, words);
             });
         }
     });
@@ -289,4 +289,32 @@ fn link_of_broadcasts_with_alerts_is_a_warning_that_can_be_accepted() {
         code == 0 && !problems.is_empty()
     });
     assert_eq!(problems[0]["severity"], "Accepted");
+}
+
+#[test]
+fn suricata_that_reads_nothing_of_a_feed_with_a_cut_is_down() {
+    let mut sensor = Sensor::new(&case("policy.yaml"));
+    // It captures on another interface.
+    sensor.flags = &[
+        "--max-silence=10s",
+        "--cut-encrypted",
+        "--",
+        "suricata",
+        "-c",
+        "suricata.yaml",
+        "-s",
+        "rules",
+        "-l.",
+        "--pcap=lo",
+        "--set=stats.interval=1",
+    ];
+    sensor.namespace.ip(&["link", "set", "lo", "up"]);
+    sensor.start_daemon();
+    sensor.start_standalone();
+    repeat_until_problem(
+        &sensor,
+        &reported("syslog-only.pcap"),
+        "AnalyzerDown",
+        "counts none",
+    );
 }

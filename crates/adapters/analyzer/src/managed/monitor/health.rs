@@ -5,6 +5,7 @@ mod notes;
 use std::time::{Duration, Instant};
 
 use trawl_api::AnalyzerState::{self, ContentStale, Degraded, Failed, Running, Starting};
+use trawl_api::AnalyzerStatus;
 use trawl_config::pods::Analyzer;
 
 use super::{Facts, KILLED, Monitor, Process};
@@ -268,7 +269,10 @@ impl Monitor {
         } else if let Some(problem) = recent(f, &f.logs.last_malformed) {
             format!("a record was rejected in the last 10 minutes: {problem}")
         } else if f.no_home_traffic {
-            "almost no traffic is to or from its home networks, so most rules cannot fire; set spec.analyzers.homeNetworks".into()
+            format!(
+                "{}; set spec.analyzers.homeNetworks",
+                AnalyzerStatus::NO_HOME_TRAFFIC
+            )
         } else if f.lacks_selection {
             "it gets all packets: trawl-captured on this node is too old for filter, cutOff and cutEncrypted"
                 .into()

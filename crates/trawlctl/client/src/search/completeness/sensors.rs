@@ -114,7 +114,7 @@ fn place(tap: &str, node: &str) -> String {
 fn merged_periods(outcome: &SearchOutcome<'_>) -> Vec<BlindPeriod> {
     let mut periods = outcome.coverage.blind_periods.clone();
     for tap in outcome.taps.into_iter().flatten() {
-        for problem in problems(outcome, tap).filter(|problem| problem.hides_traffic()) {
+        for problem in problems(outcome, tap).filter(Problem::hides_traffic) {
             let mut present = ongoing_period(tap, &problem, outcome.now);
             let is_same = |stored: &mut BlindPeriod| {
                 stored.problem() == present.problem()
