@@ -58,9 +58,9 @@ spec:
                   maxLength: 64
                   type: string
                   x-kubernetes-validations:
-                  - message: "must be one of these kinds: BroadcastsOnly, MostlyBroadcasts, OneDirection, FramesCut, FramesDoubled, PacketLoss, AnalyzerWarning, FlowsLost"
+                  - message: "must be one of these kinds: BroadcastsOnly, MostlyBroadcasts, OneDirection, FramesCut, FramesDoubled, PacketLoss, AnalyzerWarning"
                     rule: >-
-                      self.matches(r'^(BroadcastsOnly|MostlyBroadcasts|OneDirection|FramesCut|FramesDoubled|PacketLoss|AnalyzerWarning|FlowsLost)$')
+                      self.matches(r'^(BroadcastsOnly|MostlyBroadcasts|OneDirection|FramesCut|FramesDoubled|PacketLoss|AnalyzerWarning)$')
                 maxItems: 32
                 type: array
                 x-kubernetes-list-type: set

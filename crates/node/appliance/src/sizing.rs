@@ -83,16 +83,14 @@ impl Allocation {
             * match (analyzer, tap.cut_encrypted) {
                 (_, false) => 200,
                 (Analyzer::Suricata, true) => 910,
-                (Analyzer::Zeek, true) => 670,
+                (Analyzer::Zeek, true) => 270,
             };
         // Each further thread needs memory for itself, and the traffic for its open connections.
         let limit_mib = match analyzer {
             Analyzer::Suricata => {
                 1024 + (mbps.min(link_mbps.unwrap_or(mbps)) * 1024 / 1000).max(1024) + (cpus - 1) * 64
             }
-            Analyzer::Zeek => {
-                1024 + (cpus - 1) * (ZEEK_PROCESS_MIB + if tap.cut_encrypted { 400 } else { 128 })
-            }
+            Analyzer::Zeek => 1024 + (cpus - 1) * (ZEEK_PROCESS_MIB + 2 * mbps / cpus),
         };
         Self {
             analyzer,

@@ -110,7 +110,7 @@ pub struct FeedArgs {
     /// Gives Suricata only packets that match this filter; captures get all
     #[arg(long, value_name = "EXPR", requires = "program")]
     pub feed_filter: Option<String>,
-    /// Gives Suricata only so much payload of each flow, and its end, such as 1Mi; captures get all
+    /// Gives Suricata only so much payload of each flow, and its end: 1Ki to 1Gi; captures get all
     #[arg(long, value_name = "SIZE", requires = "program")]
     pub cut_off: Option<String>,
     /// Gives Suricata only the start and the end of each TLS, QUIC or SSH flow; captures get all

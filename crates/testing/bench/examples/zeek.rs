@@ -100,7 +100,7 @@ fn cut_encrypted(mut frames: Vec<Vec<u8>>) -> Vec<Vec<u8>> {
 fn main() -> anyhow::Result<()> {
     let output = std::env::args().nth(1).context("name the file for the results")?;
     let suricata = std::env::var("TRAWL_SURICATA_8").context("dev/bench sets TRAWL_SURICATA_8")?;
-    let idle = measure(&suricata, &[])?;
+    let idle = measure(&suricata, &Vec::from_iter(Mix::new(1, 1).take(1)))?;
     let pair = |value: &dyn Fn(usize) -> f64| json!({"zeek": value(0).round(), "suricata": value(1).round()});
     let mut results = json!({"idleMiB": pair(&|program| idle[program].peak_bytes / f64::from(1 << 20))});
     let mix = Vec::from_iter(Mix::new(1, 1000).take(FRAMES));

@@ -97,7 +97,9 @@ fn pod(adjust: impl FnOnce(&mut AnalyzerSpec)) -> Pod {
 fn records(observations: &[Value], kind: &str) -> BTreeSet<String> {
     let essence = |one: &Value| {
         let mut details = one["details"][kind].as_object()?.clone();
-        details.retain(|name, _| !name.contains("duration") && !name.ends_with("_id"));
+        details.retain(|name, _| {
+            !name.contains("duration") && !name.ends_with("_id") && !name.ends_with("_ids")
+        });
         let flow = &one["flow"];
         Some(json!([flow["source"], flow["destination"], flow["community_id"], details]).to_string())
     };
