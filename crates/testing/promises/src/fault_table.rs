@@ -36,7 +36,7 @@ fn inject(kind: Kind, f: &mut Facts) {
         }
         Kind::BroadcastsOnly => f.attachment["mirror"]["lastUnicastNs"] = Value::Null,
         Kind::MostlyBroadcasts => {
-            (f.attachment["mirror"]["lastUnicastNs"], f.raises_alerts) = (Value::Null, true)
+            (f.attachment["mirror"]["lastUnicastNs"], f.raises_alerts) = (Value::Null, true);
         }
         Kind::InterfaceDown => {
             let one = |problem: Option<&str>| json!({"name": "a", "ifindex": 1, "mode": "copy", "linkUp": true, "counters": f.attachment["counters"], "problem": problem});
