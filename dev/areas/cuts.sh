@@ -5,7 +5,7 @@ budget=70 whole_budget=700
 needs='root'
 packages='@base @build @kernel @analyzers @conversations suricata umoci'
 libraries='nextest installation suricata-8'
-inputs='test:analyzers bin:trawl-captured dev/conversations @included'
+inputs='test:analyzers bin:trawl-captured dev/conversations docs/detect/content.md @included'
 
 area_cuts() {
   set_up "cuts: programs" test_programs
