@@ -75,6 +75,7 @@ fn a_feed_with_one_output_gets_frames_of_all_queues_in_order() {
     let feed = engine
         .feed("all".into(), &Default::default(), vec![output])
         .unwrap();
+    wait_for_commands(&engine);
     for round in 0..30 {
         wires[round % 3].send(100);
         std::thread::sleep(Duration::from_millis(1));
@@ -318,6 +319,7 @@ fn a_slow_feed_loses_only_its_own_frames() {
             output(&slow, Duration::from_millis(300)),
         )
         .unwrap();
+    wait_for_commands(&engine);
     let capture = begin(&engine, spec(""));
     for _ in 0..60 {
         wires[0].send(FRAMES / 60);
@@ -348,10 +350,20 @@ fn each_queue_has_a_sender_when_there_are_as_many_outputs() {
     let feed = engine
         .feed("two".into(), &Default::default(), outputs.into())
         .unwrap();
+    wait_for_commands(&engine);
     wires[0].send(100);
     wires[1].send(30);
     blocking::until_true("everything was sent", || feed.status().packets == 130);
     assert_eq!(collected.map(|c| c.lock().len()), [100, 30]);
+}
+
+/// A feed misses the frames that a receive thread takes before it has read the command for that feed.
+fn wait_for_commands(engine: &Engine) {
+    for receiver in &*engine.receivers {
+        let (resume, resumed) = sync_channel(0);
+        receiver.send(Command::Pause(resumed)).unwrap();
+        resume.send(()).unwrap();
+    }
 }
 
 struct Panics;
