@@ -68,6 +68,11 @@ impl Problem {
         self.kind.area() == Area::Analyzer && self.subject.as_deref() == Some(name.as_str())
     }
 
+    /// Most rules cannot fire then, so no site can accept it. Released statuses give it no kind of its own.
+    fn is_wrong_home_networks(&self) -> bool {
+        self.kind == Kind::AnalyzerWarning && self.message.starts_with(AnalyzerStatus::NO_HOME_TRAFFIC)
+    }
+
     /// Alerts do not depend on Zeek.
     pub fn severity(&self) -> Severity {
         match self.is_of_analyzer(AnalyzerName::Zeek) {
@@ -129,8 +134,7 @@ pub fn accept(problems: &mut [Problem], kinds: &[String]) {
     for problem in problems {
         let is_listed =
             has(problem.kind) || problem.kind == Kind::MostlyBroadcasts && has(Kind::BroadcastsOnly);
-        // Whoever accepts the warnings of an analyzer does not mean that most of its rules are deaf.
-        problem.accepted = is_listed && !problem.message.starts_with(AnalyzerStatus::NO_HOME_TRAFFIC);
+        problem.accepted = is_listed && !problem.is_wrong_home_networks();
     }
 }
 

@@ -217,6 +217,14 @@ impl Monitor {
 
     /// What needs attention although nothing is being lost.
     fn warning(&self, f: &Facts) -> Option<Problem> {
+        // First, because a site can accept every other warning, and only one is shown.
+        if f.no_home_traffic {
+            let reason = format!(
+                "{}; set spec.analyzers.homeNetworks",
+                AnalyzerStatus::NO_HOME_TRAFFIC
+            );
+            return Some((Running, reason));
+        }
         if let Some(problem) = &f.content.problem {
             return Some((
                 ContentStale,
@@ -268,11 +276,6 @@ impl Monitor {
             warning
         } else if let Some(problem) = recent(f, &f.logs.last_malformed) {
             format!("a record was rejected in the last 10 minutes: {problem}")
-        } else if f.no_home_traffic {
-            format!(
-                "{}; set spec.analyzers.homeNetworks",
-                AnalyzerStatus::NO_HOME_TRAFFIC
-            )
         } else if f.lacks_selection {
             "it gets all packets: trawl-captured on this node is too old for filter, cutOff and cutEncrypted"
                 .into()

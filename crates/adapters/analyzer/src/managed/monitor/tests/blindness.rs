@@ -83,6 +83,8 @@ fn settings_that_are_not_in_effect_are_reported() {
     let mut f = Fixture::new();
     f.facts.no_home_traffic = true;
     f.expect(true, Running, "set spec.analyzers.homeNetworks");
+    f.facts.content.problem = Some("download failed".into());
+    f.expect(true, Running, "set spec.analyzers.homeNetworks");
     (f.facts.content.lacks_site, f.facts.content.problem) = (true, Some("invalid rule".into()));
     f.expect(
         false,
