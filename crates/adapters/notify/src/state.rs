@@ -12,7 +12,7 @@ use crate::outages::{OutageKind, Outages, TapCoverage};
 
 /// The ConfigMap in which the operator stores the state, under the key [`STATE_FILE`]. No role for people may read it.
 pub const QUEUE_CONFIG_MAP: &str = "trawl-notification-queue";
-/// The ConfigMap with [`State::summary`] under that key. Up to version 0.3.0, it has the whole state.
+/// The ConfigMap with [`State::summary`] under that key. Older operators store the whole state there.
 pub const CONFIG_MAP: &str = "trawl-notification-state";
 pub const STATE_FILE: &str = "state.json";
 
@@ -107,11 +107,8 @@ impl State {
             ..Self::default()
         };
         let mut state = stored.map_or(new(None), |bytes| {
-            let whole = serde_json::from_slice::<Self>(bytes)
-                .ok()
-                .filter(|state| !state.is_summary);
-            whole.unwrap_or_else(|| {
-                tracing::warn!("the queue is damaged or gone, and is replaced; its messages are lost");
+            Self::parse_whole(bytes).unwrap_or_else(|error| {
+                tracing::warn!(%error, "the queue is damaged or gone, and is replaced; its messages are lost");
                 new(Some(now))
             })
         });
@@ -129,14 +126,18 @@ impl State {
         state
     }
 
-    /// Which of the two ConfigMaps to resume from. A whole state in [`CONFIG_MAP`] is that of an older version, which has
-    /// run last.
-    pub fn choose(queue: Option<Vec<u8>>, other: Option<Vec<u8>>) -> Option<Vec<u8>> {
-        let is_whole =
-            |bytes: &Vec<u8>| serde_json::from_slice::<Self>(bytes).is_ok_and(|state| !state.is_summary);
-        match other.as_ref().is_some_and(is_whole) {
-            true => other,
-            false => queue.or(other),
+    fn parse_whole(bytes: &[u8]) -> anyhow::Result<Self> {
+        let state: Self = serde_json::from_slice(bytes)?;
+        anyhow::ensure!(!state.is_summary, "only its summary is stored");
+        Ok(state)
+    }
+
+    /// Takes the contents of [`QUEUE_CONFIG_MAP`] and [`CONFIG_MAP`]. If the second has a whole state, an older operator
+    /// has run last.
+    pub fn newest_stored(queue: Option<Vec<u8>>, summary: Option<Vec<u8>>) -> Option<Vec<u8>> {
+        match summary {
+            Some(whole) if Self::parse_whole(&whole).is_ok() => Some(whole),
+            summary => queue.or(summary),
         }
     }
 
@@ -339,6 +340,11 @@ impl State {
         });
     }
 
+    /// The number of a receiver's queued messages, and of the captures that had no room in the queue.
+    fn unsent(&self, name: &str, receiver: &ReceiverState) -> u64 {
+        self.waiting(name).count() as u64 + receiver.skipped.as_ref().map_or(0, |skipped| skipped.count)
+    }
+
     /// Why receivers may not be told.
     pub fn problems(&self, now: Timestamp) -> Vec<String> {
         let mut found = Vec::new();
@@ -360,8 +366,7 @@ impl State {
         }
         for (name, receiver) in &self.receivers {
             if let Some(since) = receiver.failing_since {
-                let owed = receiver.skipped.as_ref().map_or(0, |skipped| skipped.count);
-                let (cause, waiting) = (&receiver.last_error, self.waiting(name).count() as u64 + owed);
+                let (cause, waiting) = (&receiver.last_error, self.unsent(name, receiver));
                 found.push(format!(
                     "{name} has been failing since {since:.0}, with {waiting} waiting: {cause}"
                 ));
@@ -380,10 +385,9 @@ impl State {
     #[must_use]
     pub fn summary(&self) -> Self {
         let counted = |(name, receiver): (&String, &ReceiverState)| {
-            let owed = receiver.skipped.as_ref().map_or(0, |skipped| skipped.count);
             let skipped = Some(SkippedCaptures {
                 after: (self.cursor, String::new()),
-                count: self.waiting(name).count() as u64 + owed,
+                count: self.unsent(name, receiver),
             });
             (
                 name.clone(),

@@ -142,7 +142,7 @@ impl Source for Cluster {
             let map = self.ctx.api::<ConfigMap>().get_opt(name).await?;
             anyhow::Ok(map.map(|map| Vec::from(config_map::entry(&map, STATE_FILE))))
         };
-        Ok(State::choose(
+        Ok(State::newest_stored(
             read(QUEUE_CONFIG_MAP).await?,
             read(CONFIG_MAP).await?,
         ))
