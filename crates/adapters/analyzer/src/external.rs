@@ -77,10 +77,10 @@ pub struct ExternalMonitor {
 }
 
 impl ExternalMonitor {
-    /// `own_rules` are those that Trawl adds for a cut.
-    pub fn new(now: Instant, max_link_silence: Duration, own_rules: u64) -> Self {
+    /// `cut_rules` is the number of rules that Trawl adds for a cut.
+    pub fn new(now: Instant, max_link_silence: Duration, cut_rules: u64) -> Self {
         let mut totals = StatisticsTotals::new(true);
-        totals.own_rules = own_rules;
+        totals.cut_rules = cut_rules;
         Self {
             created: now,
             max_link_silence,
@@ -220,11 +220,11 @@ impl ExternalMonitor {
         let stall =
             unreceived.map(|_| format!("it counts none of the packets of the interface; {CHECK_INTERFACE}"));
         // At first it is a warning, because its filter may exclude the only hosts that talk.
-        let patience = match unreceived {
+        let timeout = match unreceived {
             Some(BUSY_PACKETS..) => self.max_link_silence.min(MAX_BUSY_STALL),
             _ => self.max_link_silence,
         };
-        if (self.intake.suspected_at()).is_some_and(|at| now - at > patience)
+        if (self.intake.suspected_at()).is_some_and(|at| now - at > timeout)
             && let Some(stall) = stall
         {
             return Some((Failed, stall));

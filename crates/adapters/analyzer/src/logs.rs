@@ -137,9 +137,9 @@ impl<W: Write> LogReader<W> {
         self.mutes = Some(mutes);
     }
 
-    /// See [`StatisticsTotals::own_rules`].
-    pub(crate) fn set_own_rules(&mut self, count: u64) {
-        self.records.state.statistics.own_rules = count;
+    /// See [`StatisticsTotals::cut_rules`].
+    pub(crate) fn set_cut_rules(&mut self, count: u64) {
+        self.records.state.statistics.cut_rules = count;
     }
 
     /// Chooses the further logs that become observations.

@@ -21,6 +21,6 @@ pub fn end_with_parent(command: &mut Command) {
 }
 
 /// The name of the feed that a `trawl-captured feed` with this process ID opens.
-pub fn feed_of_process(id: u32) -> String {
+pub fn feed_name(id: u32) -> String {
     format!("feed-{id}")
 }

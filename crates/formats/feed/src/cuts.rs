@@ -36,13 +36,17 @@ pub struct Cuts {
 }
 
 impl Cuts {
-    /// The size from which on one direction counts as cut off. The rest of the cut-off is left to the other direction.
-    fn download_bytes(self) -> Option<u64> {
+    pub fn is_empty(self) -> bool {
+        self == Self::default()
+    }
+
+    /// The size at which one direction counts as cut off. The rest of the cut-off is left to the other direction.
+    fn one_way_bytes(self) -> Option<u64> {
         self.cut_off_bytes.map(|bytes| bytes / 8 * 7)
     }
 
-    /// Each passes a closing packet of a cut connection. They match only segments beyond the window, and not those of
-    /// short plain connections.
+    /// Each rule passes a closing packet of a cut connection: a segment beyond the window, or any reset of a download that
+    /// was cut off. None matches a short plain connection.
     pub fn rules(self) -> Vec<String> {
         let mut cut_flows = Vec::new();
         if self.cut_encrypted {
@@ -55,7 +59,7 @@ impl Cuts {
         );
         // A bypass frees the connection, but drops a record that is not written yet. That of a download is written at the
         // depth, while that of an upload waits for the answer, and so for the time-out.
-        if let Some(bytes) = self.download_bytes() {
+        if let Some(bytes) = self.one_way_bytes() {
             let ends = BEYOND_WINDOW[..2]
                 .iter()
                 .map(|event| format!("stream-event:{event}"));
@@ -70,7 +74,7 @@ impl Cuts {
 
     /// The name and the text of each file that Suricata must find in this absolute directory. None without a cut.
     pub fn files(self, directory: &str) -> Vec<(&'static str, String)> {
-        if self == Self::default() {
+        if self.is_empty() {
             return Vec::new();
         }
         // Not with --set, which a reload of the rules forgets. Suricata takes only one -s, and that may be the user's.
@@ -82,7 +86,7 @@ impl Cuts {
                     .map(|name| format!("app-layer.protocols.{name}.encryption-handling: bypass\n")),
             );
         }
-        let depth = self.download_bytes().filter(|bytes| *bytes < DEPTH_BYTES);
+        let depth = self.one_way_bytes().filter(|bytes| *bytes < DEPTH_BYTES);
         settings.extend(depth.map(|bytes| format!("stream.reassembly.depth: {bytes}\n")));
         vec![
             (RULES_FILE, self.rules().concat()),
@@ -92,7 +96,7 @@ impl Cuts {
 
     /// The argument with which Suricata reads those files.
     pub fn argument(self, directory: &str) -> Option<String> {
-        (self != Self::default()).then(|| format!("--include={directory}/{SETTINGS_FILE}"))
+        (!self.is_empty()).then(|| format!("--include={directory}/{SETTINGS_FILE}"))
     }
 }
 

@@ -23,7 +23,7 @@ pub mod simulation;
 mod writer;
 
 pub use client::{FeedError, OpenFeed};
-pub use command::{end_with_parent, feed_of_process};
+pub use command::{end_with_parent, feed_name};
 pub use cuts::{Cuts, is_suricata, loads_cut_rules};
 pub use format::{DEFAULT_RING_BYTES, Geometry, INTERFACE};
 pub use install::{LIBRARY, PROBE_FILE, environment, install_library, probe_environment};

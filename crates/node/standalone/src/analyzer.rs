@@ -30,7 +30,7 @@ impl Analyzer {
         for (flag, value) in [
             ("--threads", &feed.threads.map(|count| count.to_string())),
             ("--filter", &feed.feed_filter),
-            ("--cut-off", &feed.cut_off),
+            ("--cut-off", &feed.cut_off.map(|bytes| bytes.to_string())),
             ("--user", &feed.user),
         ] {
             command.args(value.iter().map(|value| format!("{flag}={value}")));

@@ -8,7 +8,7 @@ use clap::CommandFactory;
 use clap::builder::PossibleValuesParser;
 use jiff::Timestamp;
 use trawl_api::limits::ACCEPTABLE_PROBLEMS;
-use trawl_control::validation::{HISTORY_MS, MAX_HISTORY_BYTES};
+use trawl_control::validation::{CUT_OFF_BYTES, HISTORY_MS, MAX_HISTORY_BYTES};
 use trawl_coverage::Kind;
 use trawl_serve::logs::LogArgs;
 use trawl_text::parse_duration;
@@ -111,8 +111,8 @@ pub struct FeedArgs {
     #[arg(long, value_name = "EXPR", requires = "program")]
     pub feed_filter: Option<String>,
     /// Gives Suricata only so much payload of each flow, and its end: 1Ki to 1Gi; captures get all
-    #[arg(long, value_name = "SIZE", requires = "program")]
-    pub cut_off: Option<String>,
+    #[arg(long, value_name = "SIZE", requires = "program", value_parser = cut_off)]
+    pub cut_off: Option<u64>,
     /// Gives Suricata only the start and the end of each TLS, QUIC or SSH flow; captures get all
     #[arg(long, requires = "program")]
     pub cut_encrypted: bool,
@@ -125,10 +125,10 @@ pub struct FeedArgs {
 }
 
 impl FeedArgs {
-    /// The number of rules that `trawl-captured feed` adds for the cuts. It does not depend on the size of the cut-off.
+    /// The number of rules that `trawl-captured feed` adds for the cuts.
     pub fn cut_rules(&self) -> u64 {
         let cuts = trawl_feed::Cuts {
-            cut_off_bytes: self.cut_off.as_ref().map(|_| u64::MAX),
+            cut_off_bytes: self.cut_off,
             cut_encrypted: self.cut_encrypted,
         };
         match trawl_feed::loads_cut_rules(&self.program) {
@@ -138,7 +138,7 @@ impl FeedArgs {
     }
 }
 
-/// Those of a tap, and the warnings of policies that can last.
+/// The kinds that a tap can accept, and the warnings of policies that can last.
 fn acceptable_kinds() -> PossibleValuesParser {
     let of_policies = [Kind::PolicySuspect, Kind::LimitReached, Kind::HistoryTooShort].map(Kind::as_str);
     PossibleValuesParser::new(ACCEPTABLE_PROBLEMS.split(' ').chain(of_policies))
@@ -241,6 +241,13 @@ fn exclusion(text: &str) -> Result<String, String> {
         Ok(None) => Err("is empty; leave the flag out to record all traffic".into()),
         Err(error) => Err(error.to_string()),
     }
+}
+
+fn cut_off(text: &str) -> Result<u64, &'static str> {
+    let bytes = trawl_api::ByteSize::parse(text).ok().map(|size| size.bytes());
+    bytes
+        .filter(|bytes| CUT_OFF_BYTES.contains(bytes))
+        .ok_or(trawl_api::messages::CUT_OFF)
 }
 
 fn history_bytes(text: &str) -> Result<u64, &'static str> {

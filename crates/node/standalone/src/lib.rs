@@ -157,7 +157,7 @@ async fn watch(args: Args) -> anyhow::Result<()> {
         args.output.display()
     ));
     let (tap_facts, writer) = (captured.facts(), WriterSearch::new(analyzer.process_group()));
-    captured.set_feed(analyzer.process_group().map(trawl_feed::feed_of_process));
+    captured.set_feed(analyzer.process_group().map(trawl_feed::feed_name));
     let result = tokio::select! {
         () = captures.follow(entries, tap_facts.clone(), &reports) => Ok(()),
         error = captured.supervise(archives_flows.then_some(&misses), &suricata, &reports) => Err(error),

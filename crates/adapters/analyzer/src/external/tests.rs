@@ -230,6 +230,6 @@ fn filtered_packets_are_a_warning_for_as_long_as_the_link_may_be_silent() {
 #[test]
 fn rules_of_a_cut_do_not_hide_that_there_are_no_others() {
     let mut f = Fixture::healthy();
-    f.monitor.totals.own_rules = f.statistics.rules_loaded.unwrap();
+    f.monitor.totals.cut_rules = f.statistics.rules_loaded.unwrap();
     f.run(10, analyze).expect(ContentStale, "no rules");
 }

@@ -46,7 +46,7 @@ pub(crate) async fn run(args: FeedArgs, daemon: LocalDaemon) -> anyhow::Result<E
     let command = command(&args, program_dir.path())?;
     let mut feeder = Feeder {
         tap: Tap::new(&args, daemon, daemon_dir.path()).await?,
-        name: trawl_feed::feed_of_process(std::process::id()),
+        name: trawl_feed::feed_name(std::process::id()),
         args: &args,
         relay,
         report: Report::default(),
@@ -118,7 +118,7 @@ fn cut_argument(args: &FeedArgs, directory: &Path) -> anyhow::Result<Option<Stri
             .and_then(|()| std::fs::set_permissions(&file, std::fs::Permissions::from_mode(0o644)))
             .context("cannot write the settings for the cut")?;
     }
-    if cuts != Cuts::default() && !trawl_feed::loads_cut_rules(&args.program) {
+    if !cuts.is_empty() && !trawl_feed::loads_cut_rules(&args.program) {
         warning!("with -S, Suricata's stream events can alert at the end of each cut flow; use -s instead");
     }
     Ok(cuts.argument(&absolute))
@@ -203,8 +203,8 @@ impl Feeder<'_> {
     }
 
     /// Returns whether the daemon has reported on the feed.
-    async fn update_counts(&mut self, patience: Duration) -> bool {
-        let client = self.tap.client().clone().with_answer_timeout(patience);
+    async fn update_counts(&mut self, answer_timeout: Duration) -> bool {
+        let client = self.tap.client().clone().with_answer_timeout(answer_timeout);
         let taps = client.status().await.map(|status| status.attachments);
         for tap in taps.unwrap_or_default() {
             if let Some(feed) = tap.feeds.iter().find(|feed| feed.interface == self.name) {
