@@ -53,7 +53,7 @@ impl Samples {
 
 /// Networks that include all of `HOME_NET`, from what `suricata --dump-config` prints. `None` if none are known, as for
 /// `any`, a range, or only exclusions.
-pub fn in_settings(settings: &str) -> Option<Vec<Network>> {
+pub fn parse_home_net(settings: &str) -> Option<Vec<Network>> {
     let value = |name: &str| {
         let mut lines = settings.lines();
         lines.find_map(|line| {
@@ -89,7 +89,7 @@ mod tests {
     fn home_is_known_only_as_a_list_of_networks() {
         let home = |value: &str| {
             let settings = format!("{VARIABLE}HOME_NET = {value}\n{VARIABLE}LAB = [fd00::/8]\n");
-            Some(Vec::from_iter(in_settings(&settings)?.iter().map(ToString::to_string)).join(" "))
+            Some(Vec::from_iter(parse_home_net(&settings)?.iter().map(ToString::to_string)).join(" "))
         };
         assert_eq!(
             home("[10.0.0.0/8, !10.1.0.0/16,$LAB]").unwrap(),

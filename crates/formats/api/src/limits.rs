@@ -151,5 +151,9 @@ pub const MIN_CUT_OFF: u64 = 1 << 10;
 /// The kinds of problems that a tap can accept. Each can be normal for a site.
 pub const ACCEPTABLE_PROBLEMS: &str =
     "BroadcastsOnly MostlyBroadcasts OneDirection FramesCut FramesDoubled PacketLoss AnalyzerWarning";
+/// Whether `kind` is one of [`ACCEPTABLE_PROBLEMS`].
+pub fn is_acceptable_problem(kind: &str) -> bool {
+    ACCEPTABLE_PROBLEMS.split(' ').any(|name| name == kind)
+}
 /// Most entries of `acceptedProblems`.
 pub const MAX_ACCEPTED_PROBLEMS: usize = 32;

@@ -79,18 +79,18 @@ pub struct Allocation {
 
 impl Allocation {
     fn new(analyzer: Analyzer, cpus: u64, tap: &StarterTap, link_mbps: Option<u64>) -> Self {
-        let mbps = cpus
-            * match (analyzer, tap.cut_encrypted) {
-                (_, false) => 200,
-                (Analyzer::Suricata, true) => 910,
-                (Analyzer::Zeek, true) => 270,
-            };
+        let thread_mbps = match (analyzer, tap.cut_encrypted) {
+            (_, false) => 200,
+            (Analyzer::Suricata, true) => 910,
+            (Analyzer::Zeek, true) => 270,
+        };
+        let mbps = cpus * thread_mbps;
         // Each further thread needs memory for itself, and the traffic for its open connections.
         let limit_mib = match analyzer {
             Analyzer::Suricata => {
                 1024 + (mbps.min(link_mbps.unwrap_or(mbps)) * 1024 / 1000).max(1024) + (cpus - 1) * 64
             }
-            Analyzer::Zeek => 1024 + (cpus - 1) * (ZEEK_PROCESS_MIB + 2 * mbps / cpus),
+            Analyzer::Zeek => 1024 + (cpus - 1) * (ZEEK_PROCESS_MIB + 2 * thread_mbps),
         };
         Self {
             analyzer,

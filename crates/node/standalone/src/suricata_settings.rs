@@ -53,7 +53,7 @@ impl SuricataCommand {
             "suricata --dump-config has ended with {}",
             output.status
         );
-        Ok(home_networks::in_settings(&String::from_utf8_lossy(
+        Ok(home_networks::parse_home_net(&String::from_utf8_lossy(
             &output.stdout,
         )))
     }

@@ -22,7 +22,7 @@ use super::input_names::InputNames;
 use super::monitor::{Action, Facts, KILLED, Monitor, Process, exit};
 use super::program::Program;
 use super::state::state_directory;
-use super::suricata::relief::Relief;
+use super::suricata::eviction::Eviction;
 use super::suricata::socket;
 use super::{AnalyzerReport, suricata};
 use crate::home_networks::{self, Samples};
@@ -45,7 +45,7 @@ pub struct Control<'a> {
     no_home_traffic: watch::Sender<bool>,
     /// The content that the analyzer is known to run with.
     loaded: Option<Applied>,
-    relief: Relief,
+    eviction: Eviction,
     /// Whether Suricata lacks the memory to reload its changed rules.
     needs_restart: bool,
     /// Whether the running Suricata has reloaded its rules, and so takes more memory.
@@ -73,7 +73,7 @@ impl<'a> Control<'a> {
             input_names: InputNames::default(),
             unreadable_input: note("unreadable-input"),
             stopped_log: note("stopped-log"),
-            relief: Relief::Watching {
+            eviction: Eviction::Watching {
                 since: Instant::now(),
             },
             context,
@@ -215,7 +215,7 @@ impl<'a> Control<'a> {
                     self.monitor.record_failure(cause, facts.now);
                     return;
                 }
-                self.relief = Relief::Watching { since: facts.now };
+                self.eviction = Eviction::Watching { since: facts.now };
                 self.needs_restart = false;
                 self.program.known_version.clone_from(&facts.content.version);
                 self.has_reloaded = false;
@@ -272,9 +272,9 @@ impl<'a> Control<'a> {
         // A reload takes minutes, and must not begin with a lowered cap.
         let cap = match is_loaded {
             true => self
-                .relief
+                .eviction
                 .decide(facts.now, &latest.blindness, facts.logs.statistics_at),
-            false => self.relief.end(facts.now),
+            false => self.eviction.end(facts.now),
         };
         let (name, reloaded) = match (cap, is_loaded) {
             (Some(cap), _) => {

@@ -1,7 +1,7 @@
 //! Configuration and command line of Suricata.
 
+pub mod eviction;
 pub mod memory;
-pub mod relief;
 pub mod rule_ids;
 pub mod site;
 pub mod socket;

@@ -38,7 +38,7 @@ impl NetworkTapSpec {
             self.accepted_problems.as_deref().unwrap_or_default(),
         );
         problems.set(field, accepted, 0, limits::MAX_ACCEPTED_PROBLEMS);
-        let is_acceptable = |kind: &String| limits::ACCEPTABLE_PROBLEMS.split(' ').any(|name| name == kind);
+        let is_acceptable = |kind: &String| limits::is_acceptable_problem(kind);
         each(
             &mut problems,
             field,

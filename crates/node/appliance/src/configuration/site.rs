@@ -7,7 +7,7 @@ use base64::engine::general_purpose::STANDARD;
 use reqwest::Url;
 use serde::{Deserialize, Serialize};
 use trawl_api::limits::{
-    ACCEPTABLE_PROBLEMS, CAPTURE_DURATION, DurationRange, MAX_DISABLED_RULES, MAX_SILENCE,
+    CAPTURE_DURATION, DurationRange, MAX_DISABLED_RULES, MAX_SILENCE, is_acceptable_problem,
 };
 use trawl_config::admission::Retention;
 use trawl_config::analyzers::{Archive, is_proxy};
@@ -263,12 +263,7 @@ fn detection_rules(file: &Configuration) -> Vec<Requirement> {
     let are_networks =
         |all: &[String]| all.len() <= 256 && is_set(all) && all.iter().all(|one| is_network(one));
     let are_rules = |all: &[u32]| all.len() <= MAX_DISABLED_RULES && is_set(all) && !all.contains(&0);
-    let are_acceptable = |all: &[String]| {
-        is_set(all)
-            && all
-                .iter()
-                .all(|kind| ACCEPTABLE_PROBLEMS.split(' ').any(|name| name == kind))
-    };
+    let are_acceptable = |all: &[String]| is_set(all) && all.iter().all(|kind| is_acceptable_problem(kind));
     let are_severities =
         |all: &[u8]| !all.is_empty() && is_set(all) && all.iter().all(|one| (1..=4).contains(one));
     vec![

@@ -7,7 +7,7 @@ use std::time::Duration;
 use serde_json::{Value, json};
 use trawl_supervisor::{connect_untrusted, receive, send};
 
-use super::relief::FlowCap;
+use super::eviction::FlowCap;
 
 /// In the log directory.
 pub(super) const NAME: &str = ".suricata.sock";

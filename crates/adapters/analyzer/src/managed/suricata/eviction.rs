@@ -24,7 +24,7 @@ pub enum FlowCap {
 
 /// The state of one run of Suricata.
 #[derive(Clone, Copy, Debug)]
-pub enum Relief {
+pub enum Eviction {
     Watching {
         since: Instant,
     },
@@ -35,7 +35,7 @@ pub enum Relief {
     },
 }
 
-impl Relief {
+impl Eviction {
     /// Takes the newest statistics, and when they were read. Returns a cap that must be set now.
     pub fn decide(
         &mut self,
@@ -83,7 +83,7 @@ mod tests {
     fn cap_follows_the_flows_under_pressure_until_an_emergency_or_for_a_minute() {
         use FlowCap::{Configured, Lowered};
         let start = Instant::now();
-        let mut relief = Relief::Watching { since: start };
+        let mut eviction = Eviction::Watching { since: start };
         for (second, pressure, flow_bytes, emergencies, cap) in [
             (4, 84, 900, 0, None),
             (6, 85, 900, 0, Some(Lowered(900))),
@@ -103,7 +103,7 @@ mod tests {
                 ..Blindness::default()
             };
             let now = start + Duration::from_secs(second);
-            assert_eq!(relief.decide(now, &counters, Some(now)), cap, "{second}");
+            assert_eq!(eviction.decide(now, &counters, Some(now)), cap, "{second}");
         }
     }
 }
