@@ -76,7 +76,7 @@ impl fmt::Display for Mute {
 pub struct Suppressions(Vec<Scope>);
 
 impl Suppressions {
-    /// Those of this time.
+    /// The suppressions that are in force at `now`.
     #[must_use]
     pub fn of(mutes: &[Mute], now: Timestamp) -> Self {
         let active = mutes.iter().filter(|mute| !mute.is_expired(now));
@@ -90,7 +90,7 @@ impl Suppressions {
         (self.0.iter()).any(|scope| scope.rule == rule && scope.network.is_none_or(has_host))
     }
 
-    /// The rule of each.
+    /// The ID of each suppressed rule.
     pub fn rule_ids(&self) -> impl Iterator<Item = i64> {
         self.0.iter().map(|scope| scope.rule.into())
     }

@@ -247,7 +247,7 @@ fn cut_off(text: &str) -> Result<u64, &'static str> {
     let bytes = trawl_api::ByteSize::parse(text).ok().map(|size| size.bytes());
     bytes
         .filter(|bytes| CUT_OFF_BYTES.contains(bytes))
-        .ok_or(trawl_api::messages::CUT_OFF)
+        .ok_or("must be 1Ki to 1Gi, such as 1Mi")
 }
 
 fn history_bytes(text: &str) -> Result<u64, &'static str> {
@@ -261,4 +261,20 @@ fn history_time(text: &str) -> Result<Duration, &'static str> {
     let time = parse_duration(text).ok();
     time.filter(|time| u64::try_from(time.as_millis()).is_ok_and(|ms| HISTORY_MS.contains(&ms)))
         .ok_or("must be 1s to 24h, such as 30s")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn cut_off_takes_the_sizes_of_the_daemon() {
+        assert_eq!(
+            ["1024", "64k", "1Gi"].map(cut_off),
+            [1024, 64_000, 1 << 30].map(Ok)
+        );
+        for bad in ["1023", "2Gi", "1MB", ""] {
+            assert!(cut_off(bad).unwrap_err().contains("1Ki to 1Gi"), "{bad}");
+        }
+    }
 }

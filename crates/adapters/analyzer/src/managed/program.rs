@@ -120,7 +120,7 @@ impl Program {
         }
     }
 
-    /// Writes them beside the content, where no check counts their rules and no update replaces them.
+    /// Writes the files of the cuts beside the content, where no check counts their rules and no update replaces them.
     pub fn write_cut_files(&self) -> io::Result<()> {
         for (name, text) in feed::cuts(&self.spec).files(&self.spec.settings.config_directory) {
             // Without a change, Suricata can also start on a full volume.
