@@ -3,6 +3,7 @@
 pub(crate) mod direct;
 mod offload;
 mod pending;
+mod priority;
 mod rings;
 mod router;
 mod selection;

@@ -11,7 +11,7 @@ const SETTINGS_FILE: &str = "trawl-cuts.yaml";
 /// Far above the ranges of the public rule sets.
 const FIRST_SID: u32 = 4_200_000_000;
 /// Suricata's default for `stream.reassembly.depth`, which Trawl keeps.
-const DEPTH_BYTES: u64 = 1 << 20;
+pub const DEPTH_BYTES: u64 = 1 << 20;
 /// The events of a segment that lies beyond the window. An unexpected FIN raises one of the first two.
 const BEYOND_WINDOW: [&str; 12] = [
     "pkt_invalid_ack",

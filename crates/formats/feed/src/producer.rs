@@ -54,6 +54,17 @@ impl Producer {
         self.rings[ring].0.push(stamp_ns, wire_length, frame)
     }
 
+    /// Counts a frame as dropped if more than so many eighths of its ring are unread. Returns whether it has done that.
+    #[inline]
+    pub fn shed_above(&mut self, ring: usize, eighths: u8) -> bool {
+        let writer = &mut self.rings[ring].0;
+        let is_shed = writer.is_fuller_than(eighths);
+        if is_shed {
+            writer.count_drop();
+        }
+        is_shed
+    }
+
     /// Shows the new packets to the readers.
     #[inline]
     pub fn publish(&mut self) {

@@ -59,8 +59,7 @@ impl Writer {
         let stored = frame.len().min(MAX_FRAME_BYTES);
         let bytes = record_bytes(stored);
         if offset_of(self.head) + bytes >= BLOCK_BYTES && !self.begin_block() {
-            self.dropped += 1;
-            self.ring.header().dropped.store(self.dropped, Relaxed);
+            self.count_drop();
             return false;
         }
         self.write_header(stamp_ns, stored as u32, wire_length);
@@ -77,6 +76,24 @@ impl Writer {
             bytes,
         );
         true
+    }
+
+    /// Whether more than so many eighths of the ring are unread.
+    #[inline]
+    pub fn is_fuller_than(&mut self, eighths: u8) -> bool {
+        let limit = u64::from(self.ring.blocks()) * (BLOCK_BYTES as u64 / 8) * u64::from(eighths);
+        // While frames are dropped, no new block begins, and so nothing else looks at the reader's cursor.
+        if self.head - self.tail > limit {
+            self.reclaim();
+        }
+        self.head - self.tail > limit
+    }
+
+    /// Tells the reader of a frame that it does not get.
+    #[inline]
+    pub fn count_drop(&mut self) {
+        self.dropped += 1;
+        self.ring.header().dropped.store(self.dropped, Relaxed);
     }
 
     #[inline]

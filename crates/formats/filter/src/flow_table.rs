@@ -101,6 +101,9 @@ pub struct FlowMark {
     pub payload_offset: u32,
     /// That offset lies behind the handshake of TLS, QUIC or SSH.
     pub is_encrypted_bulk: bool,
+    /// Its flow has used up its [`Allowance`], and the frame neither opens nor closes a connection. Needs
+    /// [`TrackingOptions::streams`].
+    pub is_beyond_allowance: bool,
     /// It must not be cut, because the other fragments of its datagram are not.
     pub is_fragment: bool,
 }
@@ -257,6 +260,8 @@ impl FlowTable {
         };
         if let Some(stream) = self.streams.as_flattened_mut().get_mut(place) {
             stream.add(packet, &counted, &mut mark);
+            mark.is_beyond_allowance = counted.allowance != Allowance::Within
+                && (mark.payload_offset > 0 || packet.segment.is_none());
         }
         let keys_age = entry.renew_keys(number, mark.is_encrypted_bulk);
         TrackedFrame {

@@ -4,6 +4,7 @@ use trawl_feed::{Gauge, Producer};
 use trawl_filter::TzspUnwrapper;
 use trawl_filter::flow_table::FlowMark;
 
+use super::priority::Priority;
 use super::router::{FedFrame, Router};
 use super::selection::{Selection, Selector};
 use super::{FeedOutput, SendReport, frame_of, offload};
@@ -84,7 +85,7 @@ impl RingOutput {
             ..
         } = &mut self.writer;
         report.tzsp_errors += self.selector.take_tzsp_errors(now_ns);
-        router.expire(now_ns, &mut deliver_to(producer, report));
+        router.expire(now_ns, &mut deliver_to(producer, report, Priority::Essential));
     }
 }
 
@@ -97,7 +98,7 @@ impl RingWriter {
             wire_length,
             bytes: frame.bytes,
         };
-        let mut deliver = deliver_to(&mut self.producer, &mut self.report);
+        let mut deliver = deliver_to(&mut self.producer, &mut self.report, Priority::of(mark));
         if !frame.unfinished_checksum {
             return self.router.steer(fed, mark, &mut deliver);
         }
@@ -121,9 +122,15 @@ impl RingWriter {
 }
 
 #[inline]
-fn deliver_to(producer: &mut Producer, report: &mut SendReport) -> impl FnMut(usize, FedFrame<'_>) {
+fn deliver_to(
+    producer: &mut Producer,
+    report: &mut SendReport,
+    priority: Priority,
+) -> impl FnMut(usize, FedFrame<'_>) {
     move |ring, frame| {
-        if producer.push(ring, frame.stamp_ns, frame.wire_length, frame.bytes) {
+        if !producer.shed_above(ring, priority.eighths())
+            && producer.push(ring, frame.stamp_ns, frame.wire_length, frame.bytes)
+        {
             report.packets += 1;
             report.bytes += u64::from(frame.wire_length);
         } else {
@@ -149,3 +156,6 @@ impl FeedOutput for RingOutput {
         self.send(&[])
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -73,11 +73,6 @@ impl Feed {
         })
     }
 
-    /// Whether it leaves out the later frames of some flows.
-    pub fn cuts_flows(&self) -> bool {
-        self.cut_off.is_some() || self.encrypted.is_some()
-    }
-
     pub fn end(&self) {
         self.over.store(true, Ordering::Relaxed);
     }

@@ -7,6 +7,7 @@ use trawl_filter::flow_table::FlowMark;
 
 use super::SendReport;
 use super::pending::PendingBatch;
+use super::priority::Priority;
 use super::sender::{Feed, ToSender};
 use crate::buffers::batch::Batch;
 use crate::buffers::merged_queues::QueueMessage;
@@ -20,6 +21,9 @@ const BATCH_BYTES: usize = 64 << 10;
 /// Limit for copied bytes on their way to the senders of one feed. All receive threads share it, because traffic is uneven:
 /// a busy queue finds room that the others do not need. Each thread may have one batch beyond it that it still fills.
 const MAX_PENDING_BYTES: usize = 8 << 20;
+
+/// The last part of that room, which goes to frames by their priority. Frames that only wait for a silent queue never use it.
+const OVERLOAD_BYTES: usize = MAX_PENDING_BYTES / 4;
 
 /// The part of a feed in one receive thread.
 pub(crate) struct FeedSink {
@@ -57,7 +61,8 @@ impl FeedSink {
         if is_full || self.batch.packets.len() >= BATCH_FRAMES {
             self.flush(pool);
         }
-        if self.feed.pending_bytes.load(Ordering::Relaxed) + length <= MAX_PENDING_BYTES {
+        let reserved = OVERLOAD_BYTES / 8 * usize::from(8 - Priority::of(mark).eighths());
+        if self.feed.pending_bytes.load(Ordering::Relaxed) + length + reserved <= MAX_PENDING_BYTES {
             self.batch.push(frame, mark);
         } else {
             self.left_out.dropped += 1;
@@ -110,7 +115,7 @@ mod tests {
     use crate::buffers::returns::Returns;
 
     /// Offers 8 MiB to each queue of a feed whose sender is stuck. Returns the bytes that are kept for it.
-    fn backlog(queues: usize) -> usize {
+    fn backlog(queues: usize, mark: FlowMark) -> usize {
         let feed = Feed::new("stuck".into(), 1, &crate::feed::Selection::default(), None);
         let (out, unread) = channel();
         let (returns, _returned) = Returns::channel(Arc::new(eventfd(0, EventfdFlags::CLOEXEC).unwrap()));
@@ -138,8 +143,7 @@ mod tests {
                 },
                 &mut pool,
             );
-            (0..MAX_PENDING_BYTES / bytes.len())
-                .for_each(|_| sink.offer(&frame, FlowMark::default(), &mut pool));
+            (0..MAX_PENDING_BYTES / bytes.len()).for_each(|_| sink.offer(&frame, mark, &mut pool));
             sink.flush(&mut pool);
         }
         let kept = unread.try_iter().map(|sent| match sent.message {
@@ -150,9 +154,23 @@ mod tests {
     }
 
     #[test]
+    fn bulk_leaves_room_for_other_frames() {
+        let bulk = FlowMark {
+            is_encrypted_bulk: true,
+            ..FlowMark::default()
+        };
+        let kept = backlog(2, bulk);
+        assert!(kept > MAX_PENDING_BYTES - OVERLOAD_BYTES, "{kept}");
+        assert!(
+            kept + OVERLOAD_BYTES / 4 < backlog(2, FlowMark::default()),
+            "{kept}"
+        );
+    }
+
+    #[test]
     fn backlog_of_a_feed_does_not_grow_with_its_queues() {
         for queues in [1, 2, 64] {
-            let kept = backlog(queues);
+            let kept = backlog(queues, FlowMark::default());
             assert!(kept > MAX_PENDING_BYTES / 2, "{queues} queues: {kept}");
             assert!(
                 kept <= MAX_PENDING_BYTES + queues * BATCH_BYTES,

@@ -54,12 +54,10 @@ impl ReceiveLoop {
     }
 
     fn tracking_options(&self) -> TrackingOptions {
-        let direct = self.direct_feeds.iter().map(|direct| &direct.feed);
-        let mut feeds = self.feeds.iter().map(|sink| &sink.feed).chain(direct);
+        let has_feeds = !self.feeds.is_empty() || !self.direct_feeds.is_empty();
         TrackingOptions {
-            routes: !self.feeds.is_empty() || !self.direct_feeds.is_empty(),
-            streams: feeds.any(|feed| feed.cuts_flows())
-                || self.disk.as_ref().is_some_and(|disk| disk.lookups.cuts_encrypted),
+            routes: has_feeds,
+            streams: has_feeds || self.disk.as_ref().is_some_and(|disk| disk.lookups.cuts_encrypted),
             verdicts: self.captures.uses_cached_verdicts(),
         }
     }
