@@ -21,6 +21,8 @@ spec:
     # homeNetworks: [10.0.0.0/8, 203.0.113.0/24, "2001:db8::/32"]
     suricata:
       enabled: true
+      # Suricata gets only the start and the end of TLS, QUIC and SSH. Captures, the history and the archive get all of it.
+      cutEncrypted: true
       resources:
         requests: {cpu: 250m, memory: 1Gi}
         limits: {cpu: "1", memory: 2Gi}

@@ -10,11 +10,11 @@ wait_for_rollout() {
   for workload in daemonset/trawl-captured deployment/trawl-{operator,gateway,worker}; do kube rollout status "$workload" --timeout=180s || return; done
 }
 
-# create_tap: also the analyst.
+# create_tap: also the analyst. The tap has no cutEncrypted, which the releases before d7bf8c57 lack.
 create_tap() {
   kube create serviceaccount analyst
   kube create rolebinding analyst --role=trawl-analyst --serviceaccount="$NAMESPACE:analyst"
-  TAP=mirror render_tap | sed "s/trawl-system/$NAMESPACE/" >"$WORK/tap.yaml"
+  TAP=mirror render_tap | sed "s/trawl-system/$NAMESPACE/; /cutEncrypted/d" >"$WORK/tap.yaml"
   eventually 30 kube apply -f "$WORK/tap.yaml"
   kube wait networktap/mirror --for=condition=WorkloadReady --timeout=180s
 }
