@@ -126,14 +126,16 @@ impl State {
         state
     }
 
-    fn parse_whole(bytes: &[u8]) -> anyhow::Result<Self> {
+    fn parse_whole(bytes: &[u8]) -> serde_json::Result<Self> {
         let state: Self = serde_json::from_slice(bytes)?;
-        anyhow::ensure!(!state.is_summary, "only its summary is stored");
-        Ok(state)
+        match state.is_summary {
+            true => Err(serde::de::Error::custom("only its summary is stored")),
+            false => Ok(state),
+        }
     }
 
-    /// Takes the contents of [`QUEUE_CONFIG_MAP`] and [`CONFIG_MAP`]. If the second has a whole state, an older operator
-    /// has run last.
+    /// Returns the newer of the contents of [`QUEUE_CONFIG_MAP`] and [`CONFIG_MAP`]. That is the second if it has a whole
+    /// state, because an older operator has then run last.
     pub fn newest_stored(queue: Option<Vec<u8>>, summary: Option<Vec<u8>>) -> Option<Vec<u8>> {
         match summary {
             Some(whole) if Self::parse_whole(&whole).is_ok() => Some(whole),
