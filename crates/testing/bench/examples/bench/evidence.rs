@@ -8,14 +8,17 @@ mod files;
 mod flows;
 mod incidents;
 mod lookup;
+mod overload;
 mod scale;
 mod schedule;
+mod sensor;
 mod storm;
 mod tally;
 mod trawl;
 
 use serde::Serialize;
 
+use crate::link::print_header;
 use crate::report::{self, Conditions};
 use crate::{Arguments, Outcome};
 use contender::Contender;
@@ -27,6 +30,7 @@ pub enum Part {
     Scale,
     Lookup,
     Cost,
+    Overload,
 }
 
 #[derive(Debug, clap::Args)]
@@ -40,7 +44,7 @@ pub struct Options {
         default_value = "incidents,storm,scale,lookup"
     )]
     evidence_parts: Vec<Part>,
-    /// Planted alerts per second [default: 10, and 1000 in the storm]
+    /// Planted alerts per second [default: 10; 1000 in the storm; 50 under overload; 50 and 2 for the cost]
     #[arg(long, value_parser = clap::value_parser!(u32).range(1..=10_000))]
     alerts: Option<u32>,
     /// Seconds after which Suricata times out an idle connection.
@@ -49,9 +53,9 @@ pub struct Options {
     /// MiB of disk for each contender.
     #[arg(long, default_value_t = 9216, value_parser = clap::value_parser!(u64).range(192..))]
     disk: u64,
-    /// The modes of pcap-log that run beside Trawl.
-    #[arg(long, value_enum, value_delimiter = ',', num_args = 0..=1, default_value = "alerts,all")]
-    peers: Vec<Contender>,
+    /// What runs beside Trawl, instead of the part's own choice.
+    #[arg(long, value_enum, value_delimiter = ',', num_args = 0..=1)]
+    peers: Option<Vec<Contender>>,
     /// lookup: GB of flow history on disk.
     #[arg(long, default_value_t = 20, value_parser = clap::value_parser!(u64).range(1..))]
     stored: u64,
@@ -62,20 +66,33 @@ pub struct Options {
 }
 
 impl Options {
-    fn contenders(&self) -> impl Iterator<Item = Contender> {
-        [Contender::Trawl].into_iter().chain(self.peers.iter().copied())
+    /// Trawl, and then the peers.
+    fn contenders(&self, default_peers: &[Contender]) -> Vec<Contender> {
+        [
+            &[Contender::Trawl],
+            self.peers.as_deref().unwrap_or(default_peers),
+        ]
+        .concat()
     }
 }
 
 #[derive(Default, Serialize)]
 struct Results {
-    /// Packets per second of the incidents and the storm.
+    /// Packets per second of the incidents, the storm and the cost.
     rate: Option<u64>,
     incidents: Vec<comparison::Row>,
     storm: Option<storm::Storm>,
     scale: Vec<scale::Row>,
     lookup: Option<lookup::Lookups>,
     cost: Vec<cost::Row>,
+    overload: Vec<overload::Row>,
+}
+
+fn print_goals(goals: &[(impl std::fmt::Display, bool)]) {
+    print_header(&["goal", "result"]);
+    for (goal, is_met) in goals {
+        println!("| {goal} | {} |", if *is_met { "met" } else { "missed" });
+    }
 }
 
 pub fn run(arguments: &Arguments, conditions: &Conditions) -> Outcome<()> {
@@ -105,6 +122,7 @@ impl Results {
             Part::Scale => self.scale = scale::run(arguments)?,
             Part::Lookup => self.lookup = Some(lookup::run(arguments)?),
             Part::Cost => self.cost = cost::run(self.rate(arguments)?, arguments)?,
+            Part::Overload => self.overload = overload::run(self.rate(arguments)?, arguments)?,
         }
         Ok(())
     }

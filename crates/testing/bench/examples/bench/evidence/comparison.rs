@@ -5,19 +5,13 @@ use std::sync::Arc;
 
 use serde::Serialize;
 
-use super::contender::{Contender, Run};
+use super::contender::{Contender, PACKET_LOGS, Run};
 use super::exports;
-use super::files::{files_below, read_frames};
 use super::incidents::{Incident, Kind};
 use super::schedule::Schedule;
-use super::tally::{Claim, StoredFlow, Tally};
-use super::trawl::PACKETS;
+use super::tally::StoredFlow;
 use crate::link::print_header;
-use crate::network::BenchNetwork;
 use crate::{Arguments, Outcome};
-
-/// The default of `maxFlowSize`.
-const FLOW_LIMIT_BYTES: usize = 4 << 20;
 
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
@@ -50,37 +44,17 @@ struct Counts {
 pub fn run(rate: u64, arguments: &Arguments) -> Outcome<Vec<Row>> {
     let schedule = Arc::new(Schedule::of_all_kinds(rate, arguments)?);
     let mut rows: Vec<Row> = vec![];
-    for contender in arguments.evidence.contenders() {
+    for contender in arguments.evidence.contenders(&PACKET_LOGS) {
         let (run, setup) = contender.run(&schedule, arguments)?;
-        let mut tally = Tally::new(&schedule.incidents);
-        match contender {
-            Contender::Trawl => exports::read(&setup.network, &mut tally, arguments)?,
-            _ => read_pcap_log(&setup.network, &mut tally)?,
-        }
+        let flows = exports::stored_flows(contender, &setup.network, &schedule.incidents, arguments)?;
         let in_gap = schedule.incidents_within(&rows.first().map_or(&run, |trawl| &trawl.run).gap);
-        let row = Row::new(
-            contender,
-            run,
-            &schedule.incidents,
-            &in_gap,
-            tally.flows,
-            rows.first(),
-        );
+        let row = Row::new(contender, run, &schedule.incidents, &in_gap, flows, rows.first());
         print_counts(&row, rate);
         rows.push(row);
     }
     print_costs(&rows);
     print_goals(&rows);
     Ok(rows)
-}
-
-/// Its files count as one, since a flow may span several.
-fn read_pcap_log(network: &BenchNetwork, tally: &mut Tally<'_>) -> Outcome<()> {
-    for file in files_below(&network.path(PACKETS))? {
-        read_frames(&file, |frame| tally.add_frame(frame))?;
-    }
-    tally.end_file(Claim::Nothing);
-    Ok(())
 }
 
 impl Row {
@@ -94,7 +68,7 @@ impl Row {
     ) -> Self {
         let (mut kinds, mut total) = (BTreeMap::<_, Counts>::new(), Counts::default());
         for (number, (incident, flow)) in incidents.iter().zip(&flows).enumerate() {
-            let is_below_limit = incident.bytes() < FLOW_LIMIT_BYTES;
+            let is_below_limit = incident.is_below_limit();
             let trawl_lacks_it = trawl.is_some_and(|trawl| !trawl.flows[number].has_match);
             let total = incident.kind.is_in_total().then_some(&mut total);
             for counts in total.into_iter().chain([kinds.entry(incident.kind).or_default()]) {
@@ -139,7 +113,7 @@ impl Row {
 }
 
 fn print_counts(row: &Row, rate: u64) {
-    let is_trawl = row.contender == Contender::Trawl;
+    let is_trawl = row.contender.is_trawl();
     let last = if is_trawl {
         "incomplete files that claim to be complete"
     } else {
@@ -220,8 +194,7 @@ fn print_costs(rows: &[Row]) {
 fn print_goals(rows: &[Row]) {
     let trawl = &rows[0];
     let total = &trawl.total;
-    print_header(&["goal", "result"]);
-    for (goal, is_met) in [
+    super::print_goals(&[
         (
             "all matching bytes are stored",
             total.matching_bytes_stored == total.planted,
@@ -247,9 +220,7 @@ fn print_goals(rows: &[Row]) {
             "the archive takes at most 1.5 times its frames",
             trawl.run.archive_overhead.is_some_and(|ratio| ratio <= 1.5),
         ),
-    ] {
-        println!("| {goal} | {} |", if is_met { "met" } else { "missed" });
-    }
+    ]);
     if rows.iter().any(|row| row.run.not_analyzed > 0) {
         println!(
             "\nA Suricata has lost packets, so the comparison is unequal. Repeat it with a lower --rate."

@@ -1,35 +1,26 @@
-//! Runs the same Suricata under Trawl, or with its own packet log.
+//! Runs the same Suricata under each set-up of Trawl, or with its own packet log.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::ops::Range;
-use std::path::Path;
 use std::sync::Arc;
-use std::time::Instant;
 
 use serde::Serialize;
 use serde_json::Value;
-use trawl_traffic::pace::Plan;
+use trawl_control::AttachmentStatus;
 
-use super::files::{archive_overhead, disk_bytes, wait_until, written_bytes};
-use super::incidents::{Incident, Kind, number_of_server};
-use super::schedule::{CLOSED_TIMEOUT, Schedule};
-use super::trawl::{self, CAPTURES, LOG, PACKETS};
-use crate::link::{RATE, Round, SETTLING_TIME, Setup, at_rate, background_rules};
+use super::files::{archive_overhead, disk_bytes};
+use super::incidents::{Incident, number_of_server};
+use super::schedule::Schedule;
+use super::sensor::{Sensor, WARM_UP_RATE};
+use super::trawl::{CAPTURES, LOG, PACKETS};
+use crate::link::{RATE, Round, SETTLING_TIME, Setup, at_rate};
 use crate::measure::warm_free_memory;
-use crate::suricata::{ON_FEED, Program, Suricata};
+use crate::resources::peak_bytes;
 use crate::{Arguments, Outcome};
 
-const PCAP_LOG_FILES: u64 = 32;
-/// With its default timeouts, Suricata fills a tap's caps within minutes of the mix, and then misses alerts.
-const MEMORY_CAPS: [&str; 4] = [
-    "--set=stream.reassembly.memcap=4gb",
-    "--set=stream.memcap=2gb",
-    "--set=flow.memcap=2gb",
-    "--set=app-layer.protocols.http.memcap=0",
-];
-/// New connections cost Suricata more than the mix.
-const WARM_UP_RATE: u64 = 50_000;
+/// The peers of the incidents.
+pub const PACKET_LOGS: [Contender; 2] = [Contender::PcapLogAlerts, Contender::PcapLogAll];
 const PROBE_SECONDS: f64 = 2.0;
 /// The share of the core that the mix alone may take. The rest is for alerts and bursts.
 const MAX_LOAD: f64 = 0.5;
@@ -37,10 +28,20 @@ const MAX_LOAD: f64 = 0.5;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, clap::ValueEnum)]
 #[serde(rename_all = "camelCase")]
 pub enum Contender {
+    /// As recommended: on a mirror interface, with Suricata on a feed that cuts encrypted bulk.
     #[value(skip)]
     Trawl,
+    /// The same without the cut, which is the default of the API.
+    Uncut,
+    /// As the Debian package starts it: beside a Suricata that reads the interface itself.
+    Package,
+    /// The programs of --before, with an uncut feed.
+    Before,
     #[value(name = "alerts")]
     PcapLogAlerts,
+    /// The mode alerts, in a Suricata that bypasses TLS, SSH and QUIC.
+    #[value(name = "bypass")]
+    PcapLogBypass,
     #[value(name = "all")]
     PcapLogAll,
 }
@@ -54,8 +55,12 @@ pub struct Run {
     pub gap: Range<u64>,
     /// Other frames that did not reach the daemon. `None` for pcap-log.
     pub lost_in_ring: Option<u64>,
-    /// Frames that did not reach Suricata, including those of the warm-up.
+    /// Those of them that the kernel dropped as bulk. `None` without a shunt.
+    pub shunted: Option<u64>,
+    /// Frames that were neither cut nor reached Suricata, including those of the warm-up.
     pub not_analyzed: u64,
+    /// The highest resident memory of the daemon. `None` for pcap-log.
+    pub peak_bytes: Option<u64>,
     pub disk_bytes: u64,
     /// The bytes of the archive for each byte of its distinct frames. `None` for pcap-log.
     pub archive_overhead: Option<f64>,
@@ -68,35 +73,35 @@ pub struct Run {
     pub alerted: BTreeSet<usize>,
 }
 
-/// The programs end before their link.
-pub struct Sensor {
-    suricata: Suricata,
-    standalone: Option<Program>,
-    pub setup: Setup,
-    lost_in_ring: u64,
-    /// By programs that have ended.
-    written_bytes: u64,
-}
-
 impl Contender {
     pub fn name(self) -> &'static str {
         match self {
             Self::Trawl => "Trawl",
+            Self::Uncut => "Trawl without the cut",
+            Self::Package => "Trawl as packaged",
+            Self::Before => "earlier Trawl",
             Self::PcapLogAlerts => "pcap-log alerts",
+            Self::PcapLogBypass => "pcap-log alerts with bypass",
             Self::PcapLogAll => "pcap-log all",
         }
+    }
+
+    pub fn is_trawl(self) -> bool {
+        matches!(self, Self::Trawl | Self::Uncut | Self::Package | Self::Before)
     }
 
     /// Also returns the link, which has the files and Trawl's daemon.
     pub fn run(self, schedule: &Arc<Schedule>, arguments: &Arguments) -> Outcome<(Run, Setup)> {
         let (frames, rate) = (schedule.frames, schedule.rate);
         eprintln!("{}: {} s at {rate} packets/s", self.name(), frames / rate);
-        let mut sensor = self.start(rate, arguments)?;
+        let mut sensor = Sensor::start(self, rate, arguments)?;
         warm_free_memory();
         sensor.setup.sender.plant(schedule.clone().planted());
         let restart_at = schedule.restart_at.filter(|_| self == Self::Trawl);
         let (mut round, mut gap) = (sensor.send(restart_at.unwrap_or(frames), rate)?, 0..0);
+        let mut cut = 0;
         if let Some(position) = restart_at {
+            cut = cut_frames(&sensor.setup.status()?);
             let skipped = (sensor.restart(arguments)? * rate as f64) as u64;
             sensor.setup.sender.skip(skipped);
             gap = position..position + skipped;
@@ -104,6 +109,8 @@ impl Contender {
         }
         std::thread::sleep(SETTLING_TIME);
         let written_bytes = sensor.written_bytes + sensor.written_by_running()?;
+        let status = self.is_trawl().then(|| sensor.setup.status()).transpose()?;
+        cut += status.as_ref().map_or(0, cut_frames);
         let network = &sensor.setup.network;
         let log = sensor.suricata.finish(network)?;
         // Suricata raises the alerts of its unfinished flows when it stops.
@@ -120,8 +127,14 @@ impl Contender {
         let run = Run {
             round,
             gap,
-            lost_in_ring: (self == Self::Trawl).then_some(sensor.lost_in_ring),
-            not_analyzed: sensor.setup.sender.total.saturating_sub(analyzed.unwrap_or(0)),
+            lost_in_ring: self.is_trawl().then_some(sensor.lost_in_ring),
+            shunted: status.and_then(|status| status.counters.shunted),
+            peak_bytes: sensor.setup.daemon_id().map(peak_bytes).transpose()?,
+            not_analyzed: sensor
+                .setup
+                .sender
+                .total
+                .saturating_sub(analyzed.unwrap_or(0) + cut),
             disk_bytes: disk_bytes(&network.path(PACKETS))? + disk_bytes(&network.path(CAPTURES))?,
             archive_overhead: archive_overhead(&network.path(PACKETS))?,
             written_bytes,
@@ -133,145 +146,17 @@ impl Contender {
         };
         Ok((run, sensor.setup))
     }
-
-    fn start(self, rate: u64, arguments: &Arguments) -> Outcome<Sensor> {
-        match self {
-            Self::Trawl => Sensor::with_trawl(&arguments.captured, rate, arguments),
-            Self::PcapLogAlerts => Sensor::with_pcap_log("alerts", rate, arguments),
-            Self::PcapLogAll => Sensor::with_pcap_log("all", rate, arguments),
-        }
-    }
 }
 
-impl Sensor {
-    /// Suricata has a feed of its own, so that it keeps its flows while Trawl restarts.
-    pub fn with_trawl(daemon: &Path, rate: u64, arguments: &Arguments) -> Outcome<Self> {
-        let sizes = trawl::sizes(daemon == arguments.captured, arguments);
-        let setup = Setup::served_by(|network| trawl::serve(network, daemon, &sizes), arguments)?;
-        let standalone = trawl::start_standalone(&setup.network, arguments)?;
-        let captured = std::path::absolute(&arguments.captured)?.display().to_string();
-        let near = setup.network.near.clone();
-        let feed = [&captured, "feed", "--socket=captured.sock", "-i", &near, "--"];
-        let suricata = start_suricata(&setup, [&feed, &ON_FEED], None, arguments)?;
-        Self::warmed_up(suricata, Some(standalone), setup, rate)
-    }
-
-    fn with_pcap_log(mode: &str, rate: u64, arguments: &Arguments) -> Outcome<Self> {
-        let setup = Setup::without_daemon(1, arguments)?;
-        fs::create_dir(setup.network.path(PACKETS))?;
-        let limit = arguments.evidence.disk / PCAP_LOG_FILES;
-        // With whole seconds in their names, small files would overwrite each other.
-        let files = format!(
-            "dir: {PACKETS}, filename: log.pcap, ts-format: usec, limit: {limit}mb, max-files: {PCAP_LOG_FILES}"
-        );
-        let log = format!("pcap-log: {{enabled: yes, {files}, conditional: {mode}}}");
-        let suricata = start_suricata(&setup, [&[], &["--af-packet"]], Some(&log), arguments)?;
-        Self::warmed_up(suricata, None, setup, rate)
-    }
-
-    fn warmed_up(suricata: Suricata, standalone: Option<Program>, setup: Setup, rate: u64) -> Outcome<Self> {
-        let mut sensor = Self {
-            suricata,
-            standalone,
-            setup,
-            lost_in_ring: 0,
-            written_bytes: 0,
-        };
-        sensor.list_programs()?;
-        sensor.setup.warm_up(rate.min(WARM_UP_RATE), 1.0)?;
-        Ok(sensor)
-    }
-
-    fn list_programs(&mut self) -> Outcome<()> {
-        self.setup.programs = self.suricata.processes()?;
-        self.setup
-            .programs
-            .extend(self.standalone.as_ref().map(|program| program.0.id()));
-        Ok(())
-    }
-
-    fn written_by_running(&self) -> Outcome<u64> {
-        let all = self.setup.programs.iter().copied().chain(self.setup.daemon_id());
-        all.map(written_bytes).sum()
-    }
-
-    pub fn send(&mut self, frames: u64, rate: u64) -> Outcome<Round> {
-        let received = |setup: &Setup| setup.daemon_id().map(|_| setup.status()).transpose();
-        let before = received(&self.setup)?;
-        let round = self.setup.measure(&Plan {
-            count: Some(frames),
-            rate: Some(rate),
-            duration: None,
-        })?;
-        if let Some((before, after)) = before.zip(received(&self.setup)?) {
-            self.lost_in_ring += frames.saturating_sub(after.counters.packets - before.counters.packets);
-        }
-        Ok(round)
-    }
-
-    pub fn lost_in_ring(&self) -> u64 {
-        self.lost_in_ring
-    }
-
-    /// Stops and starts both programs, as an upgrade does. Returns the seconds until Suricata has its feed again.
-    fn restart(&mut self, arguments: &Arguments) -> Outcome<f64> {
-        let own = self.standalone.iter().map(|program| program.0.id());
-        self.written_bytes += own
-            .chain(self.setup.daemon_id())
-            .map(written_bytes)
-            .sum::<Outcome<u64>>()?;
-        let (began, sizes) = (Instant::now(), trawl::sizes(true, arguments));
-        self.standalone = None;
-        self.setup
-            .replace_daemon(|network| trawl::serve(network, &arguments.captured, &sizes))?;
-        self.standalone = Some(trawl::start_standalone(&self.setup.network, arguments)?);
-        wait_until("the feed", || Ok(!self.setup.status()?.feeds.is_empty()))?;
-        let seconds = began.elapsed().as_secs_f64();
-        self.list_programs()?;
-        self.setup.schedule_receive_threads()?;
-        Ok(seconds)
-    }
-}
-
-/// `around` has the words before Suricata, and its options for capturing.
-fn start_suricata(
-    setup: &Setup,
-    around: [&[&str]; 2],
-    output: Option<&str>,
-    arguments: &Arguments,
-) -> Outcome<Suricata> {
-    let rules = String::from_iter(Kind::with_rule().map(Kind::rule)) + &background_rules(arguments)?;
-    // Trawl's configuration has shorter timeouts than Suricata's defaults.
-    let timeouts = [
-        ("tcp.new", 60),
-        ("tcp.established", u32::MAX),
-        ("tcp.closed", CLOSED_TIMEOUT),
-        ("udp.new", 30),
-        ("udp.established", 300),
-    ];
-    let timeouts = timeouts.map(|(name, seconds)| {
-        format!(
-            "--set=flow-timeouts.{name}={}",
-            seconds.min(arguments.evidence.timeout)
-        )
-    });
-    let timeouts = timeouts.each_ref().map(String::as_str);
-    let words = [
-        around[0],
-        &[&arguments.suricata],
-        &timeouts,
-        &MEMORY_CAPS,
-        around[1],
-    ]
-    .concat();
-    Suricata::start(&setup.network, &words, &rules, output)
+fn cut_frames(status: &AttachmentStatus) -> u64 {
+    status.feeds.iter().filter_map(|feed| feed.encrypted).sum()
 }
 
 /// About 1 Gbit/s, or less if a contender would leave too little of its core.
 pub fn highest_rate(arguments: &Arguments) -> Outcome<u64> {
     let mut highest = RATE;
-    for contender in arguments.evidence.contenders() {
-        let (mut sensor, mut rate) = (contender.start(highest, arguments)?, WARM_UP_RATE);
+    for contender in arguments.evidence.contenders(&PACKET_LOGS) {
+        let (mut sensor, mut rate) = (Sensor::start(contender, highest, arguments)?, WARM_UP_RATE);
         // The cost of a packet depends on the rate, so the second probe corrects the first.
         for _ in 0..2 {
             let Round { sent, cores, .. } = sensor.setup.measure(&at_rate(rate, PROBE_SECONDS))?;

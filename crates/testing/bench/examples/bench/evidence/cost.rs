@@ -1,73 +1,105 @@
-//! The CPU time and memory of the daemon beside an earlier build, on the same incidents in interleaved rounds.
+//! The CPU time of whole sensors on the same traffic, with many alerts and with few.
 
 use std::sync::Arc;
 
 use serde::Serialize;
 
-use super::contender::Sensor;
+use super::contender::Contender::{self, Before, Package, PcapLogAlerts, PcapLogBypass, Trawl, Uncut};
+use super::contender::Run;
+use super::print_goals;
 use super::schedule::Schedule;
-use crate::link::print_header;
-use crate::measure::run_time_ns;
-use crate::resources::peak_bytes;
+use crate::link::{Round, print_header};
 use crate::{Arguments, Outcome};
 
-const ROUND_SECONDS: u64 = 5;
+/// Alerts per second, the contender that Trawl is then compared with, and the most that it may take of that one's CPU time.
+const GOALS: [(u32, Contender, f64); 2] = [(50, Before, 0.75), (2, PcapLogAlerts, 0.95)];
 
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Row {
-    name: &'static str,
-    /// Includes what the daemon does during the rounds of the other.
-    ns_per_packet: f64,
-    peak_bytes: u64,
-    lost_in_ring: u64,
+    alerts_per_second: u32,
+    contender: Contender,
+    planted: usize,
+    runs: Vec<Run>,
+}
+
+impl Row {
+    fn mean(&self, figure: impl Fn(&Round) -> f64) -> f64 {
+        self.runs.iter().map(|run| figure(&run.round)).sum::<f64>() / self.runs.len() as f64
+    }
 }
 
 pub fn run(rate: u64, arguments: &Arguments) -> Outcome<Vec<Row>> {
-    let before = arguments.before.as_ref().ok_or("the part cost needs --before")?;
-    let schedule = Arc::new(Schedule::of_all_kinds(rate, arguments)?);
-    let mut sensors = vec![];
-    for (name, daemon) in [("this build", &arguments.captured), ("earlier build", before)] {
-        let mut sensor = Sensor::with_trawl(daemon, rate, arguments)?;
-        sensor.setup.sender.plant(schedule.clone().planted());
-        let id = sensor.setup.daemon_id().ok_or("the link has no daemon")?;
-        sensors.push((name, sensor, id, run_time_ns(id)?));
-    }
-    let (frames, rounds) = (
-        ROUND_SECONDS * rate,
-        schedule.frames.div_ceil(ROUND_SECONDS * rate),
-    );
-    for _ in 0..rounds {
-        for (_, sensor, ..) in &mut sensors {
-            sensor.send(frames, rate)?;
-        }
-    }
-    print_header(&[
-        "daemon",
-        "ns per packet",
-        "peak memory, MiB",
-        "packets lost in the ring",
-    ]);
-    let mut rows = vec![];
-    for (name, sensor, id, began_ns) in &sensors {
-        let row = Row {
-            name,
-            ns_per_packet: (run_time_ns(*id)? - began_ns) as f64 / (rounds * frames) as f64,
-            peak_bytes: peak_bytes(*id)?,
-            lost_in_ring: sensor.lost_in_ring(),
-        };
-        println!(
-            "| {name} | {:.0} | {} | {} |",
-            row.ns_per_packet,
-            row.peak_bytes >> 20,
-            row.lost_in_ring
+    let mut peers = Vec::from_iter(arguments.before.as_ref().map(|_| Before));
+    peers.extend([PcapLogAlerts, PcapLogBypass, Uncut, Package]);
+    let alerts = arguments.evidence.alerts;
+    let mut all = vec![];
+    for alerts_per_second in alerts.map_or(GOALS.map(|(alerts, ..)| alerts).into(), |only| vec![only]) {
+        let schedule = Arc::new(Schedule::of_load(alerts_per_second, rate, arguments));
+        let mut rows = Vec::from_iter(
+            arguments
+                .evidence
+                .contenders(&peers)
+                .into_iter()
+                .map(|contender| Row {
+                    alerts_per_second,
+                    contender,
+                    planted: schedule.incidents.len(),
+                    runs: vec![],
+                }),
         );
-        rows.push(row);
+        // There and back, so that a steady drift of the core's speed cancels out.
+        for at in (0..rows.len()).chain((0..rows.len()).rev()) {
+            let (run, _) = rows[at].contender.run(&schedule, arguments)?;
+            rows[at].runs.push(run);
+        }
+        print(&rows);
+        all.extend(rows);
     }
-    let memory = rows[0].peak_bytes as f64 / rows[1].peak_bytes as f64;
-    println!(
-        "| ratio | {:.2} | {memory:.2} | |",
-        rows[0].ns_per_packet / rows[1].ns_per_packet
-    );
-    Ok(rows)
+    let goals = GOALS.into_iter().filter_map(|(alerts, peer, most)| {
+        let ns = |contender| {
+            let mut rows = all.iter();
+            let row = rows.find(|row| (row.alerts_per_second, row.contender) == (alerts, contender))?;
+            Some(row.mean(Round::ns))
+        };
+        let (ratio, name) = (ns(Trawl)? / ns(peer)?, peer.name());
+        let goal =
+            format!("with {alerts} alerts a second, at most {most} of the CPU time of {name}: {ratio:.2}");
+        Some((goal, ratio <= most))
+    });
+    print_goals(&Vec::from_iter(goals));
+    Ok(all)
+}
+
+/// The first row is that of Trawl.
+fn print(rows: &[Row]) {
+    print_header(&[
+        &format!("{} alerts a second", rows[0].alerts_per_second),
+        "Gbit/s",
+        "alerted",
+        "packets not analyzed",
+        "ns per packet: each run",
+        "daemon",
+        "other programs",
+        "receive threads",
+        "write-back",
+        "Trawl's share of it",
+    ]);
+    for row in rows {
+        let each = Vec::from_iter(row.runs.iter().map(|run| format!("{:.0}", run.round.ns())));
+        println!(
+            "| {} | {:.2} | {} of {} | {} | {} | {:.0} | {:.0} | {:.0} | {:.0} | {:.2} |",
+            row.contender.name(),
+            row.mean(|round| round.sent.gbit_per_second()),
+            row.runs.iter().map(|run| run.alerted.len()).min().unwrap_or(0),
+            row.planted,
+            row.runs.iter().map(|run| run.not_analyzed).sum::<u64>(),
+            each.join(", "),
+            row.mean(|round| round.daemon),
+            row.mean(|round| round.programs),
+            row.mean(|round| round.receiving),
+            row.mean(|round| round.write_back),
+            rows[0].mean(Round::ns) / row.mean(Round::ns),
+        );
+    }
 }

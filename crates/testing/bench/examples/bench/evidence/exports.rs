@@ -1,29 +1,60 @@
-//! Has trawl-standalone export the alerts of a run, and reads its files.
+//! Reads the files of a contender. Those of Trawl are first exported by trawl-standalone.
 
 use std::fs;
 use std::path::Path;
 use std::process::Command;
 use std::time::Instant;
 
+use super::contender::Contender;
 use super::files::{files_below, read_frames};
-use super::incidents::Kind;
-use super::tally::{Claim, Tally};
-use super::trawl::{CAPTURES, standalone};
+use super::incidents::{Incident, Kind};
+use super::tally::{Claim, StoredFlow, Tally};
+use super::trawl::{CAPTURES, Installation, PACKETS};
 use crate::network::BenchNetwork;
 use crate::{Arguments, Outcome};
 
 /// It has written files, but not a good one for each alert.
 const EXIT_INCOMPLETE: i32 = 4;
 
+/// What a contender has stored of each incident.
+pub fn stored_flows(
+    contender: Contender,
+    network: &BenchNetwork,
+    incidents: &[Incident],
+    arguments: &Arguments,
+) -> Outcome<Vec<StoredFlow>> {
+    let mut tally = Tally::new(incidents);
+    if contender.is_trawl() {
+        export(
+            &Installation::of(contender, arguments)?,
+            network,
+            &mut tally,
+            arguments,
+        )?;
+    } else {
+        for file in files_below(&network.path(PACKETS))? {
+            read_frames(&file, |frame| tally.add_frame(frame))?;
+        }
+        // The files of pcap-log count as one, since a flow may span several.
+        tally.end_file(Claim::Nothing);
+    }
+    Ok(tally.flows)
+}
+
 /// Exports the flow of every alert, and the context of every intrusion.
-pub fn read(network: &BenchNetwork, tally: &mut Tally<'_>, arguments: &Arguments) -> Outcome<()> {
+fn export(
+    trawl: &Installation,
+    network: &BenchNetwork,
+    tally: &mut Tally<'_>,
+    arguments: &Arguments,
+) -> Outcome<()> {
     let (directory, log_file) = (
         network.path(CAPTURES),
         arguments.output.with_extension("export.log"),
     );
     let (mut log, began) = (String::new(), Instant::now());
     let mut export = |words: &[&str]| -> Outcome<String> {
-        let mut command = Command::new(standalone(arguments)?);
+        let mut command = Command::new(trawl.standalone());
         let output = command
             .arg("export")
             .args(words)
@@ -42,11 +73,11 @@ pub fn read(network: &BenchNetwork, tally: &mut Tally<'_>, arguments: &Arguments
     for id in beacons.iter().filter_map(|line| line.split(' ').next()) {
         export(&["--context", "--for", id])?;
     }
-    println!("exported {} contexts in {:.1?}", beacons.len(), began.elapsed());
+    eprintln!("exported {} contexts in {:.1?}", beacons.len(), began.elapsed());
     let began = Instant::now();
     let printed = export(&["--since=1d"])?;
     let summary = printed.lines().last().unwrap_or_default();
-    println!(
+    eprintln!(
         "exported in {:.1?}: {summary}; see {}",
         began.elapsed(),
         log_file.display()

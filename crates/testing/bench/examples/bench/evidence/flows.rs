@@ -5,6 +5,7 @@ use std::ops::Range;
 
 use trawl_traffic::conversation::Side::{Client, Server};
 use trawl_traffic::conversation::{Connection, Packet, Side, ethernet};
+use trawl_traffic::recorded::Dialogue;
 
 const SEGMENT_BYTES: usize = 1460;
 const HOST: &str = "Host: www.example.org\r\nUser-Agent: Mozilla/5.0\r\nAccept: */*";
@@ -129,6 +130,24 @@ impl FlowBuilder {
             let text = self.text(length, matches && segment == last / 2);
             self.add(|connection| connection.send(Server, text.as_bytes()));
             if segment % 2 == 1 || segment == last {
+                self.add(|connection| connection.acknowledge(Client));
+            }
+        }
+    }
+
+    /// A recorded handshake whose server name is the marker, and then records of application data.
+    pub fn download_in_tls(&mut self, sizes: Range<f64>) {
+        self.matching = self.frames.len();
+        for (side, payload) in Dialogue::Tls13.segments_for(&self.marker) {
+            self.add(|connection| connection.send(side, &payload));
+        }
+        self.seconds += self.round_trip;
+        let length = (SEGMENT_BYTES as u16 - 5).to_be_bytes();
+        let mut record = vec![23, 3, 3, length[0], length[1]];
+        record.resize_with(SEGMENT_BYTES, || (self.draw(1.0..1e9) as u32).to_le_bytes()[0]);
+        for segment in 0..self.draw(sizes) as usize / SEGMENT_BYTES {
+            self.add(|connection| connection.send(Server, &record));
+            if segment % 2 == 1 {
                 self.add(|connection| connection.acknowledge(Client));
             }
         }

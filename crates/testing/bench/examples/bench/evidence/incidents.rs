@@ -1,6 +1,7 @@
 //! The flows that are planted in the mix, and the rules that match them.
 
 use std::net::{Ipv4Addr, SocketAddrV4};
+use std::ops::Range;
 
 use serde::Serialize;
 use trawl_traffic::conversation::Side::{Client, Server};
@@ -20,6 +21,9 @@ const VICTIMS: u32 = 50_000;
 pub const PORTS_PER_CLIENT: u32 = 50_000;
 /// Where a frame has its source and its destination address.
 const ADDRESS_OFFSETS: [usize; 2] = [26, 30];
+const DOWNLOAD_BYTES: Range<f64> = 250e3..8e6;
+/// The default of `maxFlowSize`.
+const FLOW_LIMIT_BYTES: usize = 4 << 20;
 const WITHOUT_LENGTH: &str = "HTTP/1.0 200 OK\r\nContent-Type: text/plain";
 const LONG_RESPONSE: &str = "HTTP/1.1 200 OK\r\nContent-Length: 100000";
 const LONG_UPLOAD: &str = "POST /upload HTTP/1.1\r\nHost: www.example.org\r\nContent-Length: 100000";
@@ -42,6 +46,7 @@ pub enum Kind {
     UploadReset,
     RequestReset,
     RequestHalfClosed,
+    TlsDownload,
     /// The only step of an intrusion that raises an alert.
     Beacon,
     /// The other steps of an intrusion, and the noise around `DuringScan`, are in no total.
@@ -53,7 +58,7 @@ pub enum Kind {
 
 impl Kind {
     /// Those that take turns.
-    pub const ALERTS: [Self; 15] = [
+    pub const ALERTS: [Self; 16] = [
         Self::FirstRequest,
         Self::FiftiethRequest,
         Self::IdleConnection,
@@ -69,6 +74,7 @@ impl Kind {
         Self::UploadReset,
         Self::RequestReset,
         Self::RequestHalfClosed,
+        Self::TlsDownload,
     ];
     /// They have consecutive numbers, of which the first is a multiple of four.
     pub const INTRUSION: [Self; 4] = [Self::Lookup, Self::Download, Self::Beacon, Self::NextVictim];
@@ -106,6 +112,7 @@ impl Kind {
             Self::UploadReset => "upload and a reset",
             Self::RequestReset => "request answered by a reset",
             Self::RequestHalfClosed => "request and a single FIN",
+            Self::TlsDownload => "server name of a TLS download",
             Self::Beacon => "alert of an intrusion",
             Self::Lookup => "its lookup, in no total",
             Self::Download => "its download, in no total",
@@ -116,7 +123,11 @@ impl Kind {
 
     /// The bytes that its rule matches.
     pub fn marker(self) -> String {
-        format!("EVIDENCE-{self:?}")
+        match self {
+            // As long as the name in the recorded handshake.
+            Self::TlsDownload => "tls.example.org".into(),
+            _ => format!("EVIDENCE-{self:?}"),
+        }
     }
 
     pub fn rule_id(self) -> u64 {
@@ -134,6 +145,7 @@ impl Kind {
             | Self::ResponseHalfClosed => ("http", RESPONSE, 2),
             Self::UploadClosed | Self::UploadReset => ("http", "http.request_body; ", 2),
             Self::TenthDatagram => ("udp", "", 2),
+            Self::TlsDownload => ("tls", "tls.sni; ", 2),
             // Beyond its stream depth, Suricata inspects only single packets.
             Self::BulkTransfer => ("tcp-pkt", "", 2),
             Self::ScanProbe => ("udp", "", 3),
@@ -156,6 +168,7 @@ impl Kind {
             Self::ScanProbe => 1900,
             Self::TenthDatagram => 7777,
             Self::Lookup => 53,
+            Self::TlsDownload => 443,
             Self::NextVictim => 5985,
             _ => 80,
         };
@@ -175,8 +188,9 @@ impl Kind {
             Self::IdleConnection => flow.requests_around_a_pause(timeout),
             Self::BulkTransfer => {
                 flow.request(false);
-                flow.respond(250e3..8e6, true);
+                flow.respond(DOWNLOAD_BYTES, true);
             }
+            Self::TlsDownload => flow.download_in_tls(DOWNLOAD_BYTES),
             Self::ResponseClosed | Self::ResponseReset | Self::ResponseHalfClosed => {
                 flow.request(false);
                 flow.unfinished(Server, WITHOUT_LENGTH);
@@ -228,8 +242,8 @@ impl Incident {
         }
     }
 
-    pub fn bytes(&self) -> usize {
-        self.frames.iter().map(|(_, frame)| frame.len()).sum()
+    pub fn is_below_limit(&self) -> bool {
+        self.frames.iter().map(|(_, frame)| frame.len()).sum::<usize>() < FLOW_LIMIT_BYTES
     }
 }
 

@@ -12,6 +12,8 @@ const ALERTS_PER_SECOND: u32 = 10;
 pub const CLOSED_TIMEOUT: u32 = 60;
 /// Suricata looks at each flow for its timeout within this time.
 const TIMEOUT_DELAY_SECONDS: f64 = 15.0;
+/// The longest run of [`Schedule::of_load`].
+const LOAD_SECONDS: f64 = 16.0;
 const SCAN_SECONDS: f64 = 20.0;
 const PROBES_PER_SECOND: f64 = 200.0;
 /// Further alerts at a timeout, within a tenth of that time.
@@ -90,11 +92,38 @@ impl Schedule {
         schedule.finish(seconds)
     }
 
+    /// Alerts that come at once, of which every seventh is on a download. Each flow ends within the run.
+    pub fn of_load(alerts_per_second: u32, rate: u64, arguments: &Arguments) -> Self {
+        let (seconds, mut schedule) = (
+            arguments.seconds.min(LOAD_SECONDS),
+            Self {
+                rate,
+                ..Self::default()
+            },
+        );
+        let small = [Kind::FirstRequest, Kind::FiftiethRequest, Kind::TenthDatagram].repeat(2);
+        let kinds = [&small[..], &[Kind::BulkTransfer], &small, &[Kind::TlsDownload]].concat();
+        for (kind, share) in kinds
+            .into_iter()
+            .cycle()
+            .zip(shares(f64::from(alerts_per_second) * seconds))
+        {
+            let incident = Incident::new(kind, schedule.incidents.len() as u32, 0.0);
+            let duration = incident.frames.last().map_or(0.0, |(seconds, _)| *seconds);
+            schedule.place(incident, share * (seconds - duration).max(0.0));
+        }
+        schedule.finish(seconds)
+    }
+
     /// A flow that would begin before the run matches later.
     fn add(&mut self, kind: Kind, matches_at: f64, timeout: f64) {
-        let number = self.incidents.len();
-        let incident = Incident::new(kind, number as u32, timeout);
+        let incident = Incident::new(kind, self.incidents.len() as u32, timeout);
         let start = (matches_at - incident.frames[incident.matching].0).max(0.0);
+        self.place(incident, start);
+    }
+
+    fn place(&mut self, incident: Incident, start: f64) {
+        let number = self.incidents.len();
         let slots = incident
             .frames
             .iter()

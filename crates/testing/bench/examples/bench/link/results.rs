@@ -41,9 +41,13 @@ impl Round {
         }
     }
 
+    /// All CPU time for each frame.
+    pub fn ns(&self) -> f64 {
+        self.daemon + self.programs + self.receiving + self.write_back
+    }
+
     pub fn gbit_per_cpu_second(&self) -> f64 {
-        let ns = self.daemon + self.programs + self.receiving + self.write_back;
-        8.0 * self.sent.bytes as f64 / self.sent.frames as f64 / ns
+        8.0 * self.sent.bytes as f64 / self.sent.frames as f64 / self.ns()
     }
 }
 

@@ -63,14 +63,9 @@ impl Setup {
         Ok(setup)
     }
 
-    /// A link with the mix, and the daemon that `serve` starts on it.
-    pub fn served_by(
-        serve: impl FnOnce(&BenchNetwork) -> Outcome<Daemon>,
-        arguments: &Arguments,
-    ) -> Outcome<Self> {
-        let mut setup = Self::new(1, Traffic::Mix, arguments)?;
-        setup.daemon = Some(serve(&setup.network)?);
-        Ok(setup)
+    /// A link with the mix, for a daemon that [`Self::replace_daemon`] starts.
+    pub fn without_receiver(arguments: &Arguments) -> Outcome<Self> {
+        Self::new(1, Traffic::Mix, arguments)
     }
 
     /// A link with the mix, for a program that receives by AF_PACKET.
