@@ -23,7 +23,7 @@ use std::time::Instant;
 
 use parking_lot::Mutex;
 use tokio::sync::{OwnedRwLockReadGuard, RwLock, watch};
-use trawl_control::{CaptureNotes, ErrorCode, ErrorReply, Omission, TapIdentity};
+use trawl_control::{CaptureNotes, ErrorCode, ErrorReply, Omission, OmissionCause, TapIdentity};
 use trawl_dataplane::ring::RingOptions;
 use trawl_dataplane::{Engine, RunningCapture, clock};
 use trawl_filter::Exclusion;
@@ -195,14 +195,29 @@ impl Attachment {
         self.state.lock().closed.clone()
     }
 
-    /// The notes of a capture, with the parts of its window in which an interface could not receive.
+    /// The notes of a capture, with the parts of its window in which an interface could not receive, or its flows may have
+    /// been shunted.
     pub fn notes(&self, capture: &RunningCapture) -> CaptureNotes {
         let (mut notes, window) = (capture.notes(), capture.covered_from_ns..capture.end_ns());
-        notes.omissions.extend(self.outages(&window));
+        for mut outage in self.outages(&window) {
+            if outage.cause == OmissionCause::Shunted {
+                outage.until_ns = outage.until_ns.min(capture.unshunted_from_ns);
+            }
+            notes
+                .omissions
+                .extend((outage.from_ns < outage.until_ns).then_some(outage));
+        }
+        notes
+            .omissions
+            .sort_by_key(|omission| omission.cause == OmissionCause::Shunted);
         notes
     }
 
     fn own_outages(&self, window: &Range<u64>) -> impl Iterator<Item = Omission> {
+        self.link_outages(window).chain(self.engine.shunted(window))
+    }
+
+    fn link_outages(&self, window: &Range<u64>) -> impl Iterator<Item = Omission> {
         let links = self.links.iter();
         links.flat_map(move |link| link.omissions(window, self.links.len() == 1))
     }
@@ -226,9 +241,9 @@ impl Attachment {
         ring.map_or_else(|| self.own_outages(window).collect(), |ring| ring.outages(window))
     }
 
-    /// Passes the outages to the archiver, if there is one.
+    /// Passes the outages to the archiver, if there is one. It learns from the queues which flows they have shunted.
     pub fn report_outages(&self) {
-        let own = self.own_outages(&(0..u64::MAX));
+        let own = self.link_outages(&(0..u64::MAX));
         let flow_ring = self.flows_on_disk.lock().ring.clone();
         let earlier = flow_ring
             .iter()

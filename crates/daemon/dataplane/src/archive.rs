@@ -13,7 +13,7 @@ mod export;
 mod follower;
 mod followers;
 pub(crate) mod frame_index;
-mod gaps;
+pub(crate) mod gaps;
 pub(crate) mod limit;
 mod logged_frame;
 mod look_back;
@@ -29,6 +29,7 @@ mod tests;
 pub use archiver::ArchiveTarget;
 pub(crate) use assembly::identity;
 pub use context::export::{ExportedContext, read_context};
+pub(crate) use export::omissions;
 pub use export::{ExportedFlow, export_flow};
 
 /// Two stamps of one packet, ours and that of an analyzer with a socket of its own, differ by less than this.

@@ -2,7 +2,7 @@
 //! ([`writer`]).
 
 pub(crate) mod balance;
-mod cpu_wait;
+pub(crate) mod cpu_wait;
 pub(crate) mod destination;
 mod direct_writer;
 pub(crate) mod event;
@@ -124,6 +124,8 @@ pub struct RunningCapture {
     pub requested_from_ns: u64,
     /// Actual start of the window: the requested one, or as far back as the history reaches.
     pub covered_from_ns: u64,
+    /// From this time on the kernel shunts no flow that its filter may match.
+    pub unshunted_from_ns: u64,
     pub(crate) window: Arc<Window>,
 }
 

@@ -323,6 +323,7 @@ impl Engine {
             started_at_ns: now,
             requested_from_ns,
             covered_from_ns,
+            unshunted_from_ns: clock::realtime_ns(),
             window,
         })
     }

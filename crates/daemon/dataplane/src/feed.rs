@@ -3,7 +3,6 @@
 pub(crate) mod direct;
 mod offload;
 mod pending;
-mod priority;
 mod rings;
 mod router;
 mod selection;

@@ -14,6 +14,7 @@ mod capture;
 mod disk_history;
 mod engine;
 pub mod feed;
+mod overload;
 mod past;
 
 pub use archive::{ArchiveTarget, ExportedContext, ExportedFlow, export_flow, read_context};

@@ -6,6 +6,7 @@ mod memory_budget;
 pub mod mirror;
 pub mod prefetch;
 pub mod queue;
+pub mod shunt;
 pub mod tpacket;
 pub mod xdp;
 

@@ -21,6 +21,8 @@ struct CounterSample {
     at: Timestamp,
     packets: u64,
     lost: u64,
+    /// The part of `lost` that the kernel dropped as bulk.
+    shunted: u64,
 }
 
 /// Judges the statuses of one attachment, which it needs about every second.
@@ -155,8 +157,10 @@ impl LinkMonitor {
             at: now,
             packets,
             lost,
+            shunted: counters.shunted.unwrap_or(0),
         });
         let first = self.samples[0];
+        let shunted = counters.shunted.unwrap_or(0).saturating_sub(first.shunted);
         let lost = lost - first.lost;
         let permille = lost.saturating_mul(1000) / lost.saturating_add(packets - first.packets).max(1);
         // It ends below half of the thresholds, so that it does not flap.
@@ -165,8 +169,12 @@ impl LinkMonitor {
         let before_loss = self.samples.iter().rfind(|sample| sample.lost == first.lost)?;
         self.is_losing.then(|| {
             let percent = (permille + 5) / 10;
-            let message =
-                format!("the NIC or the receive ring lost {percent} % of the frames in the last minute");
+            let message = match lost.saturating_sub(shunted) {
+                _ if shunted == 0 => format!("the NIC or the receive ring lost {percent} % of the frames in the last minute"),
+                others => format!(
+                    "the sensor is overloaded, and lost {percent} % of the frames in the last minute: {shunted} as bulk, and {others} of any kind"
+                ),
+            };
             Problem::new(Kind::PacketLoss, message).since(before_loss.at)
         })
     }
@@ -294,5 +302,21 @@ mod tests {
                 "{second}"
             );
         }
+    }
+
+    #[test]
+    fn shunted_bulk_is_shown_as_overload() {
+        let (mut monitor, mut status) = (LinkMonitor::new(Duration::MAX), status(0, None));
+        monitor.observe(Ok(&status), at(0));
+        let counters = &mut status.counters;
+        (counters.packets, counters.dropped_ring, counters.shunted) = (4000, Some(6000), Some(5990));
+        let [found] = &monitor.observe(Ok(&status), at(1))[..] else {
+            panic!()
+        };
+        assert_eq!(found.kind, Kind::PacketLoss);
+        assert_eq!(
+            found.message,
+            "the sensor is overloaded, and lost 60 % of the frames in the last minute: 5990 as bulk, and 10 of any kind"
+        );
     }
 }

@@ -68,7 +68,8 @@ impl Problem {
         self.kind.area() == Area::Analyzer && self.subject.as_deref() == Some(name.as_str())
     }
 
-    /// Most rules cannot fire then, so no site can accept it. Released statuses give it no kind of its own.
+    /// Whether it says that the home networks fit no traffic. Most rules cannot fire then, so no site can accept it.
+    /// Released statuses give it no kind of its own.
     fn is_wrong_home_networks(&self) -> bool {
         self.kind == Kind::AnalyzerWarning && self.message.starts_with(AnalyzerStatus::NO_HOME_TRAFFIC)
     }

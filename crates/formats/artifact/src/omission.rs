@@ -1,4 +1,4 @@
-//! The periods in which a capture lacks packets that no loss counter shows.
+//! The periods in which a capture lacks packets, for a cause that no loss counter shows.
 
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
@@ -47,6 +47,8 @@ pub enum OmissionCause {
     OnlyLoggedPacket,
     /// The daemon was not running, or its disk did not store this period.
     NotRecorded,
+    /// The sensor was overloaded, so the kernel dropped the bulk of fast flows.
+    Shunted,
     /// A cause of a later version.
     #[serde(other)]
     Unknown,
@@ -123,6 +125,7 @@ fn describe_kind(periods: &[&Omission]) -> String {
         OmissionCause::FlowLimit => format!("a size limit left out packets of the flow for {time}"),
         OmissionCause::NotArchived => format!("the archive lacks the flow for {time}"),
         OmissionCause::NotRecorded => format!("the sensor was stopped or did not store {time}"),
+        OmissionCause::Shunted => format!("the overloaded sensor dropped the bulk of fast flows for {time}"),
         OmissionCause::SequenceGap => {
             format!("TCP data or an IP fragment is missing within {time}")
         }

@@ -45,6 +45,16 @@ pub const MAX_LOGGED_FRAME_BYTES: usize = 10 << 10;
 /// Bytes after which a feed may cut off a flow.
 pub const CUT_OFF_BYTES: std::ops::RangeInclusive<u64> = 1 << 10..=1 << 30;
 
+/// Checks the value of `--cut-off`. `None` stands for text that is no size.
+///
+/// # Errors
+/// The message for a value outside [`CUT_OFF_BYTES`].
+pub fn check_cut_off(bytes: Option<u64>) -> Result<u64, &'static str> {
+    bytes
+        .filter(|bytes| CUT_OFF_BYTES.contains(bytes))
+        .ok_or("must be 1Ki to 1Gi, such as 1Mi")
+}
+
 /// Validates the bounds of what a feed delivers.
 ///
 /// # Errors

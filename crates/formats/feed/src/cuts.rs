@@ -11,7 +11,7 @@ const SETTINGS_FILE: &str = "trawl-cuts.yaml";
 /// Far above the ranges of the public rule sets.
 const FIRST_SID: u32 = 4_200_000_000;
 /// Suricata's default for `stream.reassembly.depth`, which Trawl keeps.
-pub const DEPTH_BYTES: u64 = 1 << 20;
+pub const STREAM_DEPTH_BYTES: u64 = 1 << 20;
 /// The events of a segment that lies beyond the window. An unexpected FIN raises one of the first two.
 const BEYOND_WINDOW: [&str; 12] = [
     "pkt_invalid_ack",
@@ -86,7 +86,7 @@ impl Cuts {
                     .map(|name| format!("app-layer.protocols.{name}.encryption-handling: bypass\n")),
             );
         }
-        let depth = self.one_way_bytes().filter(|bytes| *bytes < DEPTH_BYTES);
+        let depth = self.one_way_bytes().filter(|bytes| *bytes < STREAM_DEPTH_BYTES);
         settings.extend(depth.map(|bytes| format!("stream.reassembly.depth: {bytes}\n")));
         vec![
             (RULES_FILE, self.rules().concat()),

@@ -10,7 +10,7 @@ use core::sync::atomic::{AtomicU32, AtomicU64};
 pub const VERSION: u32 = 1;
 /// The name under which programs open a feed.
 pub const INTERFACE: &str = "trawl0";
-/// Memory of a ring: a quarter of a second at 1 Gbit/s.
+/// Memory of a ring: a quarter of a second at 1 Gbit/s. Encrypted bulk may fill only half of it.
 pub const DEFAULT_RING_BYTES: u64 = 32 << 20;
 pub const MAX_RINGS: u32 = 64;
 pub const BLOCK_BYTES: usize = 128 << 10;

@@ -43,7 +43,7 @@ impl FeedFiles {
 pub(crate) struct FeedMemory {
     data: Mapping,
     cursors: Mapping,
-    geometry: Geometry,
+    pub geometry: Geometry,
 }
 
 impl FeedMemory {

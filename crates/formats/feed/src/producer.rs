@@ -48,21 +48,22 @@ impl Producer {
         self.rings.len()
     }
 
-    /// Appends a frame to a ring. Returns false when that is full.
-    #[inline]
-    pub fn push(&mut self, ring: usize, stamp_ns: u64, wire_length: u32, frame: &[u8]) -> bool {
-        self.rings[ring].0.push(stamp_ns, wire_length, frame)
+    /// The size of each ring.
+    pub fn ring_bytes(&self) -> u64 {
+        self.memory.geometry.ring_bytes()
     }
 
-    /// Counts a frame as dropped if more than so many eighths of its ring are unread. Returns whether it has done that.
+    /// Appends a frame to a ring. Drops it, and returns false, when that is full or more than `max_unread` bytes are unread.
     #[inline]
-    pub fn shed_above(&mut self, ring: usize, eighths: u8) -> bool {
-        let writer = &mut self.rings[ring].0;
-        let is_shed = writer.is_fuller_than(eighths);
-        if is_shed {
-            writer.count_drop();
-        }
-        is_shed
+    pub fn push(
+        &mut self,
+        ring: usize,
+        stamp_ns: u64,
+        wire_length: u32,
+        frame: &[u8],
+        max_unread: u64,
+    ) -> bool {
+        self.rings[ring].0.push(stamp_ns, wire_length, frame, max_unread)
     }
 
     /// Shows the new packets to the readers.
@@ -81,6 +82,15 @@ impl Producer {
     }
 }
 
+/// How far the reader of one ring is behind, as its writer has last seen that.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct RingBacklog {
+    /// Since the feed began.
+    pub read_bytes: u64,
+    pub unread_bytes: u64,
+    pub ring_bytes: u64,
+}
+
 /// Tells another thread how far the readers of a feed are, by their own account.
 #[derive(Clone, Debug)]
 pub struct Gauge(Weak<FeedMemory>);
@@ -89,6 +99,22 @@ impl Gauge {
     /// The memory of all rings in bytes; 0 when the feed has ended.
     pub fn bytes(&self) -> u64 {
         self.0.upgrade().map_or(0, |memory| memory.bytes() as u64)
+    }
+
+    /// The ring with the most unread bytes. `None` when the feed has ended.
+    pub fn fullest_ring(&self) -> Option<RingBacklog> {
+        let memory = self.0.upgrade()?;
+        let ring_bytes = memory.geometry.ring_bytes();
+        // SAFETY: the rings are used only here.
+        let backlogs = unsafe { memory.rings() }.map(|ring| {
+            let [read_bytes, head] = [&ring.header().tail, &ring.header().head].map(|at| at.load(Relaxed));
+            RingBacklog {
+                read_bytes,
+                unread_bytes: head.saturating_sub(read_bytes),
+                ring_bytes,
+            }
+        });
+        backlogs.max_by_key(|backlog| backlog.unread_bytes)
     }
 
     /// `written` is the number of packets in all rings so far. `None` when the feed has ended.

@@ -82,7 +82,7 @@ impl Simulation {
 
     fn write(&mut self, stamp: u64, length: usize) {
         let frame = vec![stamp as u8; length];
-        if self.writer.push(stamp, length as u32, &frame) {
+        if self.writer.push(stamp, length as u32, &frame, u64::MAX) {
             self.written.push_back((stamp, length));
         } else {
             assert!(

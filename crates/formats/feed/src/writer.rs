@@ -25,6 +25,8 @@ pub struct Writer {
     dropped: u64,
     /// The request of the reader that the doorbell has answered.
     woken_at: u64,
+    /// Whether a frame of this batch has checked its limit against the reader's cursor.
+    has_read_cursor: bool,
 }
 
 // SAFETY: as for the ring, into which `block` points.
@@ -50,16 +52,20 @@ impl Writer {
             free: (1..ring.blocks()).rev().collect(),
             dropped: 0,
             woken_at: 0,
+            has_read_cursor: false,
         }
     }
 
-    /// Appends a frame. Returns false when the ring is full.
+    /// Appends a frame. Drops it, and returns false, when the ring is full or more than `max_unread` bytes are unread.
     #[inline]
-    pub fn push(&mut self, stamp_ns: u64, wire_length: u32, frame: &[u8]) -> bool {
+    pub fn push(&mut self, stamp_ns: u64, wire_length: u32, frame: &[u8], max_unread: u64) -> bool {
         let stored = frame.len().min(MAX_FRAME_BYTES);
         let bytes = record_bytes(stored);
-        if offset_of(self.head) + bytes >= BLOCK_BYTES && !self.begin_block() {
-            self.count_drop();
+        if self.has_more_unread_than(max_unread)
+            || (offset_of(self.head) + bytes >= BLOCK_BYTES && !self.begin_block())
+        {
+            self.dropped += 1;
+            self.ring.header().dropped.store(self.dropped, Relaxed);
             return false;
         }
         self.write_header(stamp_ns, stored as u32, wire_length);
@@ -78,22 +84,13 @@ impl Writer {
         true
     }
 
-    /// Whether more than so many eighths of the ring are unread.
     #[inline]
-    pub fn is_fuller_than(&mut self, eighths: u8) -> bool {
-        let limit = u64::from(self.ring.blocks()) * (BLOCK_BYTES as u64 / 8) * u64::from(eighths);
+    fn has_more_unread_than(&mut self, bytes: u64) -> bool {
         // While frames are dropped, no new block begins, and so nothing else looks at the reader's cursor.
-        if self.head - self.tail > limit {
+        if self.head - self.tail > bytes && !std::mem::replace(&mut self.has_read_cursor, true) {
             self.reclaim();
         }
-        self.head - self.tail > limit
-    }
-
-    /// Tells the reader of a frame that it does not get.
-    #[inline]
-    pub fn count_drop(&mut self) {
-        self.dropped += 1;
-        self.ring.header().dropped.store(self.dropped, Relaxed);
+        self.head - self.tail > bytes
     }
 
     #[inline]
@@ -134,6 +131,7 @@ impl Writer {
     /// Shows the new packets to the reader. Returns whether it has to be woken.
     #[inline]
     pub fn publish(&mut self) -> bool {
+        self.has_read_cursor = false;
         if self.head == self.published {
             return false;
         }

@@ -32,7 +32,7 @@ pub struct Conversation<'a> {
     /// Whether any of its IP headers is that of a fragment; see [`Fragment::visit`].
     pub is_fragment: bool,
     /// Whether it is a single, whole packet of TCP or UDP, and so has no other addresses and ports.
-    pub(crate) is_plain: bool,
+    pub is_plain: bool,
     /// Whether an IP packet surrounds the innermost one.
     pub(crate) is_tunneled: bool,
 }

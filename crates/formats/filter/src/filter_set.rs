@@ -227,6 +227,22 @@ impl Filter {
         }
     }
 
+    /// Whether it may keep a frame that has the tags, the addresses, the protocol and the ports of this one, and is no
+    /// fragment. `false` is certain.
+    #[must_use]
+    pub fn may_match_flow_of(&self, frame: &[u8], wire_length: u32) -> bool {
+        let (Some(program), Some(shape), Some(start)) =
+            (self.program(), FrameShape::of(frame), FrameStart::of(frame))
+        else {
+            return true;
+        };
+        self.matches(frame, wire_length)
+            || decode::may_carry_packet(frame, &start, program.tunnel_port.as_slice())
+            || self.relevant_bytes(shape).is_none_or(|relevant| {
+                (0..127).any(|at| relevant.bytes >> at & 1 == 1 && !shape.identifies_flow(at))
+            })
+    }
+
     /// Whether a frame is kept that is not seen as a carrier.
     #[inline]
     fn matches_itself(&self, frame: &[u8], wire_length: u32) -> bool {

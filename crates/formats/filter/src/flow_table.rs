@@ -40,7 +40,7 @@ const ACK: u8 = 0x10;
 pub struct TrackingOptions {
     /// [`FlowMark::route`].
     pub routes: bool,
-    /// [`FlowMark::payload_offset`] and [`FlowMark::is_encrypted_bulk`].
+    /// [`FlowMark::payload_offset`], [`FlowMark::is_encrypted_bulk`] and [`FlowMark::is_beyond_allowance`].
     pub streams: bool,
     /// [`FlowTable::verdicts`].
     pub verdicts: bool,

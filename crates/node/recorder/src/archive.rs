@@ -4,7 +4,7 @@
 mod tests;
 mod unmatched;
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
@@ -132,7 +132,7 @@ impl ArchiveQueue {
             // The daemon may still have receipts for an earlier process.
             serial: now_ns(),
             pending: BTreeMap::new(),
-            unsent: VecDeque::new(),
+            unsent: BTreeMap::new(),
             finished: Vec::new(),
             features: Vec::new(),
             exclusion: None,
@@ -192,7 +192,8 @@ struct BatchSender {
     serial: u64,
     /// By serial, with the time at which they came.
     pending: BTreeMap<u64, (Instant, ArchiveRequest)>,
-    unsent: VecDeque<(ArchiveEvent, Option<OwnedSemaphorePermit>)>,
+    /// By severity and serial, so that no event waits behind less severe ones that the daemon refuses.
+    unsent: BTreeMap<(u8, u64), (ArchiveEvent, Option<OwnedSemaphorePermit>)>,
     features: Vec<Feature>,
     /// The tap's `neverRecord`, which comes with the features.
     exclusion: Option<Exclusion>,
@@ -231,13 +232,11 @@ impl BatchSender {
                 }
                 sleep(BATCH_DELAY).await;
             }
-            while self.unsent.len() < MAX_WAITING / 2
-                && let Ok(request) = inbox.try_recv()
-            {
+            for request in std::iter::from_fn(|| inbox.try_recv().ok()).take(MAX_WAITING) {
                 self.accept(request);
             }
             let problem = self.exchange().await.err().map(|error| describe(&error));
-            self.give_up_oldest();
+            self.give_up_excess();
             if !self.finished.is_empty() {
                 report(&self.finished);
             }
@@ -263,14 +262,15 @@ impl BatchSender {
         self.serial += 1;
         match event(self.serial, &mut request, queued.hints) {
             Some(event) => {
-                self.unsent.push_back((event, queued.frame_memory));
+                self.unsent
+                    .insert((request.severity, self.serial), (event, queued.frame_memory));
                 self.pending.insert(self.serial, (Instant::now(), request));
             }
             None => self.finished.push((request, ArchiveOutcome::Missing)),
         }
     }
 
-    /// Sends as many events as fit into a request, and takes the receipts.
+    /// Sends as many events of the highest severity as fit into a request, and takes the receipts.
     async fn exchange(&mut self) -> Result<(), ClientError> {
         let mut bytes = OVERHEAD_BYTES;
         let fits = |event: &&ArchiveEvent| {
@@ -278,13 +278,12 @@ impl BatchSender {
             bytes += OVERHEAD_BYTES + 2 * (event.description.len() + event.hints.logged_frame.len());
             bytes <= MAX_MESSAGE_BYTES
         };
-        let mut events = Vec::from_iter(
-            self.unsent
-                .iter()
-                .map(|(event, _)| event)
-                .take_while(fits)
-                .cloned(),
-        );
+        let severity = self.unsent.keys().next().map_or(0, |(severity, _)| *severity);
+        let alike = self
+            .unsent
+            .range(..=(severity, u64::MAX))
+            .map(|(_, (event, _))| event);
+        let mut events = Vec::from_iter(alike.take_while(fits).cloned());
         let count = events.len();
         if events.iter().any(|event| !event.hints.is_empty()) && !self.has(Feature::FlowHints).await? {
             // That daemon still lists an event that it cannot find.
@@ -300,7 +299,7 @@ impl BatchSender {
         }
         let sent = self.send(events).await;
         match sent {
-            Ok(()) => drop(self.unsent.drain(..count)),
+            Ok(()) => (0..count).for_each(|_| drop(self.unsent.pop_first())),
             // A daemon that takes no events still has the receipts of earlier ones.
             Err(ClientError::Refused(_)) => self.send(Vec::new()).await?,
             Err(_) => {}
@@ -364,19 +363,22 @@ impl BatchSender {
         Ok(())
     }
 
-    fn give_up_oldest(&mut self) {
-        let mut excess = self.pending.len().saturating_sub(MAX_WAITING);
+    /// Gives up the least severe of too many unsent events, and the oldest of those that get no receipt.
+    fn give_up_excess(&mut self) {
+        while self.unsent.len() > MAX_WAITING
+            && let Some(((_, serial), _)) = self.unsent.pop_last()
+        {
+            let request = self.pending.remove(&serial);
+            self.finished
+                .extend(request.map(|(_, request)| (request, ArchiveOutcome::NotStored)));
+        }
+        let mut excess = self.pending.len().saturating_sub(2 * MAX_WAITING);
         while let Some(oldest) = self.pending.first_entry()
             && (excess > 0 || oldest.get().0.elapsed() >= RECEIPT_TIMEOUT)
         {
-            if self
-                .unsent
-                .front()
-                .is_some_and(|(event, _)| event.serial == *oldest.key())
-            {
-                self.unsent.pop_front();
-            }
-            self.finished.push((oldest.remove().1, ArchiveOutcome::NotStored));
+            let (serial, (_, request)) = oldest.remove_entry();
+            self.unsent.remove(&(request.severity, serial));
+            self.finished.push((request, ArchiveOutcome::NotStored));
             excess = excess.saturating_sub(1);
         }
     }

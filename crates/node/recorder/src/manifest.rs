@@ -190,6 +190,7 @@ fn cause(noted: trawl_control::OmissionCause) -> OmissionCause {
         Noted::OpeningMissing => OmissionCause::OpeningMissing,
         Noted::OnlyLoggedPacket => OmissionCause::OnlyLoggedPacket,
         Noted::NotRecorded => OmissionCause::NotRecorded,
+        Noted::Shunted => OmissionCause::Shunted,
         Noted::Unknown => OmissionCause::Unknown,
     }
 }

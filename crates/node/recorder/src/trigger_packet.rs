@@ -54,6 +54,7 @@ pub(crate) fn judge(
                     | OmissionCause::OnlyFlowStarts
                     | OmissionCause::NotArchived
                     | OmissionCause::NotRecorded
+                    | OmissionCause::Shunted
             ) && omission.until > event - EVENT_DELAY
         });
     let has_logged_copy = manifest

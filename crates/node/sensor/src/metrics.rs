@@ -314,6 +314,11 @@ impl Exporter<'_, '_> {
                 read: |q| q.counters.dropped_ring,
             },
             QueueCounter {
+                name: "queue_shunted",
+                help: "The part of the ring's drops that the kernel chose from fast flows under overload",
+                read: |q| q.counters.shunted,
+            },
+            QueueCounter {
                 name: "queue_nic_drops",
                 help: "Frames lost in the NIC or its driver",
                 read: |q| q.counters.dropped_nic,
@@ -364,7 +369,7 @@ mod tests {
             "counters": {"packets": 9, "bytes": 900, "droppedRing": 1, "droppedNic": 6,
                 "nicLosses": {"fullRing": 6, "oversize": null, "crc": 0}},
             "queues": [{"queue": 0, "mode": CaptureMode::Copy, "modeProved": true, "offered": null, "rebinds": 4,
-                "counters": {"packets": 9, "bytes": 900, "droppedRing": 1, "droppedNic": null}}],
+                "counters": {"packets": 9, "bytes": 900, "droppedRing": 1, "shunted": 1, "droppedNic": null}}],
             "history": {"packets": 7, "budgetBytes": 64, "completeFromNs": 0},
         }))
         .unwrap()
@@ -488,6 +493,7 @@ mod tests {
             "trawl_sensor_active_captures 2",
             "trawl_sensor_last_packet_timestamp_seconds 2.5",
             "trawl_sensor_queue_ring_drops_total{queue=\"0\"} 1",
+            "trawl_sensor_queue_shunted_total{queue=\"0\"} 1",
             "trawl_sensor_nic_losses_total{cause=\"full_ring\"} 6",
             "trawl_sensor_nic_losses_total{cause=\"crc\"} 0",
             "trawl_sensor_queue_rebinds_total{queue=\"0\"} 4",

@@ -8,7 +8,7 @@ use clap::CommandFactory;
 use clap::builder::PossibleValuesParser;
 use jiff::Timestamp;
 use trawl_api::limits::ACCEPTABLE_PROBLEMS;
-use trawl_control::validation::{CUT_OFF_BYTES, HISTORY_MS, MAX_HISTORY_BYTES};
+use trawl_control::validation::{HISTORY_MS, MAX_HISTORY_BYTES, check_cut_off};
 use trawl_coverage::Kind;
 use trawl_serve::logs::LogArgs;
 use trawl_text::parse_duration;
@@ -244,10 +244,7 @@ fn exclusion(text: &str) -> Result<String, String> {
 }
 
 fn cut_off(text: &str) -> Result<u64, &'static str> {
-    let bytes = trawl_api::ByteSize::parse(text).ok().map(|size| size.bytes());
-    bytes
-        .filter(|bytes| CUT_OFF_BYTES.contains(bytes))
-        .ok_or("must be 1Ki to 1Gi, such as 1Mi")
+    check_cut_off(trawl_api::ByteSize::parse(text).ok().map(|size| size.bytes()))
 }
 
 fn history_bytes(text: &str) -> Result<u64, &'static str> {

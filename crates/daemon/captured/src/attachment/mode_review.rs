@@ -53,10 +53,15 @@ impl ModeReview {
     }
 }
 
-/// Without the frames that no receive mode would get.
+/// Without the frames that no receive mode would get, and without shunted bulk, for which AF_PACKET would drop frames of
+/// any kind.
 fn lost(counters: &Counters) -> u64 {
     let invalid = counters.nic_losses.oversize.unwrap_or(0) + counters.nic_losses.crc.unwrap_or(0);
-    counters.dropped_ring.unwrap_or(0) + counters.dropped_nic.unwrap_or(0).saturating_sub(invalid)
+    let ring = counters
+        .dropped_ring
+        .unwrap_or(0)
+        .saturating_sub(counters.shunted.unwrap_or(0));
+    ring + counters.dropped_nic.unwrap_or(0).saturating_sub(invalid)
 }
 
 #[cfg(test)]
@@ -110,6 +115,16 @@ mod tests {
         };
         (counters.nic_losses.oversize, counters.nic_losses.crc) = (Some(20), Some(3));
         assert_eq!(lost(&counters), 7);
+    }
+
+    #[test]
+    fn shunted_bulk_is_no_reason_to_compare() {
+        let counters = Counters {
+            dropped_ring: Some(900),
+            shunted: Some(898),
+            ..Counters::default()
+        };
+        assert_eq!(lost(&counters), 2);
     }
 
     #[test]

@@ -79,6 +79,12 @@ impl Totals {
             packets: self.before.packets + rings.packets,
             bytes: self.before.bytes + rings.bytes,
             dropped_ring: sum(self.before.dropped_ring, rings.dropped_ring),
+            shunted: self
+                .before
+                .shunted
+                .into_iter()
+                .chain(rings.shunted)
+                .reduce(u64::saturating_add),
             dropped_nic: sum(self.before.dropped_nic, rings.dropped_nic),
             nic_losses: self.before.nic_losses.plus(rings.nic_losses),
         }

@@ -3,7 +3,7 @@
 use std::ffi::OsString;
 
 use clap::Args;
-use trawl_control::validation::CUT_OFF_BYTES;
+use trawl_control::validation::check_cut_off;
 use trawl_dataplane::InterfaceName;
 
 use super::SocketArgs;
@@ -44,8 +44,5 @@ pub(crate) struct FeedArgs {
 }
 
 fn parse_cut_off(text: &str) -> Result<u64, &'static str> {
-    let bytes = quantity::parse_history_size(text).ok();
-    bytes
-        .filter(|bytes| CUT_OFF_BYTES.contains(bytes))
-        .ok_or("must be 1Ki to 1Gi, such as 64Ki")
+    check_cut_off(quantity::parse_size(text).ok())
 }

@@ -4,7 +4,8 @@ use std::fmt::Write;
 
 use serde::Serialize;
 use trawl_control::{
-    ArchiveStatus, AttachmentStatus, DiskHistoryStatus, FlowsOnDiskStatus, HistoryStatus, QueueStatus,
+    ArchiveStatus, AttachmentStatus, Counters, DiskHistoryStatus, FlowsOnDiskStatus, HistoryStatus,
+    QueueStatus,
 };
 
 use crate::attachment::interfaces;
@@ -58,11 +59,7 @@ impl Row {
 
     fn lost(&self) -> String {
         let c = &self.status.counters;
-        format!(
-            "ring {}, nic {}",
-            measured(c.dropped_ring),
-            measured(c.dropped_nic)
-        )
+        format!("ring {}, nic {}", ring_losses(c), measured(c.dropped_nic))
     }
 
     fn history(&self) -> String {
@@ -205,7 +202,7 @@ fn write_row(text: &mut String, row: &Row) {
             one.name,
             one.mode.as_str(),
             c.packets,
-            measured(c.dropped_ring),
+            ring_losses(c),
             measured(c.dropped_nic)
         );
     }
@@ -300,6 +297,14 @@ fn write_memory(text: &mut String, history: &HistoryStatus) {
     }
 }
 
+fn ring_losses(counters: &Counters) -> String {
+    let lost = measured(counters.dropped_ring);
+    match counters.shunted {
+        Some(shunted @ 1..) => format!("{lost} ({shunted} shunted under overload)"),
+        _ => lost,
+    }
+}
+
 fn write_queue(text: &mut String, queue: &QueueStatus) {
     let c = &queue.counters;
     let _ = write!(
@@ -309,7 +314,7 @@ fn write_queue(text: &mut String, queue: &QueueStatus) {
         queue.mode.as_str(),
         c.packets,
         format_bytes(c.bytes),
-        measured(c.dropped_ring),
+        ring_losses(c),
         measured(c.dropped_nic)
     );
     if queue.rebinds > 0 {

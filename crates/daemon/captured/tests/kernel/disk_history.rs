@@ -2,7 +2,7 @@
 
 mod commands;
 mod events;
-mod faults;
+pub mod faults;
 mod flows;
 mod link_down;
 mod windows;

@@ -256,3 +256,30 @@ async fn options_that_the_daemon_overrides_are_named() {
     let (_, printed) = Recording::start(&host, &arguments).finish();
     assert!(printed.contains("ignoring --history, --backend"), "{printed}");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn kernel_that_refuses_the_shunt_gets_the_program_without_it() {
+    let host = TestHost::new();
+    let (daemon, client) = (host.daemon_with(&["--backend=af-xdp"]), host.client());
+    let maps = std::path::Path::new("anon_inode:bpf-map");
+    for is_refused in [false, true] {
+        let _injection = is_refused.then(|| {
+            crate::disk_history::faults::Injection::attach(&daemon, "mmap:error=EINVAL", Some(maps))
+        });
+        let _attachment = attach(&client, mirror(NEAR)).await;
+        host.send_flows(100);
+        let status = wait_for(&client, "the frames arrive", |status| {
+            status.counters.packets == 100
+        })
+        .await;
+        let says_so = status
+            .mode_refusals
+            .iter()
+            .any(|text| text.starts_with("shunt: the kernel refuses it"));
+        assert_eq!(
+            (says_so, status.counters.shunted),
+            (is_refused, (!is_refused).then_some(0))
+        );
+        client.detach(tap("t")).await.unwrap();
+    }
+}

@@ -29,7 +29,7 @@ use crate::ring::queue::Losses;
 const MIN_TICK: Duration = Duration::from_millis(150);
 /// Drops are remembered for longer than any follower waits with a part, and joined when they are so close.
 const DROPS_KEPT_NS: u64 = 3 * 3600 * DROPS_JOINED_NS;
-const DROPS_JOINED_NS: u64 = 1_000_000_000;
+pub(super) const DROPS_JOINED_NS: u64 = 1_000_000_000;
 /// How long the last events wait for each of two passes over the disk.
 const CLOSE_WAIT: Duration = Duration::from_millis(1500);
 
@@ -76,9 +76,12 @@ pub(crate) struct ArchiverInput {
 }
 
 impl ArchiverInput {
-    /// Returns false, and takes none, while it is ending or has no memory left.
+    /// Returns false, and takes none, while it is ending or has no memory left for the most severe of them.
     pub fn add_events(&self, events: Vec<ArchiveEvent>) -> bool {
-        if self.shared.is_full() || self.shared.is_closing.load(Ordering::Relaxed) {
+        let severity = events.iter().map(|event| event.terms.rule.severity).min();
+        if severity.is_some_and(|severity| self.shared.is_full(severity))
+            || self.shared.is_closing.load(Ordering::Relaxed)
+        {
             return false;
         }
         self.shared
@@ -233,6 +236,7 @@ impl Archiver {
             ToArchiver::Opened { queue, samples } => self.tap.samples[queue] = samples,
             ToArchiver::Live { newest, chunk } => self.followers.add_live(newest, &chunk, now.at),
             ToArchiver::Past(follower, past) => self.followers.add_past(follower, past, now),
+            ToArchiver::Missed { newest, tags, gaps } => self.followers.add_gaps(newest, &tags, &gaps),
             ToArchiver::Dropped(period) => {
                 self.tap
                     .drops

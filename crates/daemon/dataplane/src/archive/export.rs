@@ -196,7 +196,7 @@ fn is_later_fragment(packet: &Packet<'_>) -> bool {
     is_later
 }
 
-fn omissions(gaps: Vec<Gap>) -> Vec<Omission> {
+pub(crate) fn omissions(gaps: Vec<Gap>) -> Vec<Omission> {
     let omission = |gap: Gap| Omission {
         cause: gap.cause,
         from_ns: gap.period.start,

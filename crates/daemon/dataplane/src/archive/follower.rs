@@ -11,13 +11,14 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Instant;
 
-use trawl_control::{ArchiveEvent, ArchiveRule, ArchiveTerms, FlowIdentity};
+use trawl_control::{ArchiveEvent, ArchiveRule, ArchiveTerms, FlowIdentity, OmissionCause};
 use trawl_filter::flow_table::flow_hash;
 use trawl_filter::{Endpoint, Flow};
 use trawl_history::archive::{FlowKey, Gap, Records};
 use trawl_history::{Loss, Packet};
 use trawl_proof::{Connection, Decoder, FlowKind};
 
+use super::archiver::DROPS_JOINED_NS;
 use super::frame_index::FlowTag;
 use super::messages::{FollowerId, WantedPast};
 use super::{SAME_STAMP_NS, STAMP_DELAY_NS, gaps, limit};
@@ -243,6 +244,22 @@ impl Follower {
     /// Keeps events from joining that come after live frames were dropped at this time.
     pub fn note_drop(&mut self, ns: u64) {
         self.uncut_until_ns = self.uncut_until_ns.min(ns);
+    }
+
+    /// Takes the periods in which a queue has dropped or shunted its frames.
+    pub fn add_gaps(&mut self, missed: &[Gap]) {
+        for gap in missed {
+            if gap.cause == OmissionCause::NotArchived {
+                self.note_drop(gap.period.start);
+            }
+            let is_near = |last: &&mut Gap| {
+                last.cause == gap.cause && last.period.end.abs_diff(gap.period.start) <= DROPS_JOINED_NS
+            };
+            match self.gaps.last_mut().filter(is_near) {
+                Some(last) => gaps::widen(last, gap),
+                None => self.gaps.push(gap.clone()),
+            }
+        }
     }
 
     /// Where the flow begins if its frames do not show that.

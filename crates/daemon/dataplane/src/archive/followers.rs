@@ -6,7 +6,7 @@ use std::ops::Range;
 use std::time::{Duration, Instant};
 
 use trawl_control::{ArchiveEvent, ArchiveRule};
-use trawl_history::archive::{Deposit, weight};
+use trawl_history::archive::{Deposit, Gap, weight};
 
 use super::follower::{EvictedRules, Follower, Now, OpenFlow, TapState, hash_of};
 use super::frame_index::{FlowTag, TagMap};
@@ -67,7 +67,12 @@ impl Followers {
                     if own <= Some(&self.dropped_for) {
                         earlier.note_drop(self.dropped_ns);
                     }
+                    let severity = earlier.terms.rule.severity;
                     let Some(event) = earlier.join(event, &self.evicted, now) else {
+                        if earlier.terms.rule.severity < severity {
+                            self.orders
+                                .push(ToSink::Raise(earlier.tag, earlier.terms.rule.severity));
+                        }
                         continue;
                     };
                     let mut follower = Follower::new(event, self.queues, now);
@@ -121,6 +126,17 @@ impl Followers {
     /// Lets the next event of each flow look back for the live frames that were dropped since this time.
     pub fn note_drop(&mut self, from_ns: u64) {
         (self.dropped_ns, self.dropped_for) = (from_ns, self.newest);
+    }
+
+    /// Tells the followers of these flows up to `newest` what they lack.
+    pub fn add_gaps(&mut self, newest: FollowerId, tags: &[FlowTag], gaps: &[Gap]) {
+        let ids = tags.iter().filter_map(|tag| self.by_tag.get(tag)).flatten();
+        for id in ids.filter(|id| **id <= newest) {
+            if let Some(follower) = self.all.get_mut(id) {
+                follower.add_gaps(gaps);
+                self.busy.insert(*id);
+            }
+        }
     }
 
     pub fn add_past(&mut self, id: FollowerId, past: QueuePast, now: Now) {

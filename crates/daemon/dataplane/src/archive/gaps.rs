@@ -21,7 +21,7 @@ pub(super) fn widen(gap: &mut Gap, more: &Gap) {
 }
 
 /// Sorts gaps by their kind, and joins those of one kind that are at most so far apart.
-pub(super) fn join(gaps: &mut Vec<Gap>, max_distance_ns: u64) {
+pub(crate) fn join(gaps: &mut Vec<Gap>, max_distance_ns: u64) {
     gaps.retain(|gap| !gap.period.is_empty());
     gaps.sort_by_cached_key(|gap| (gap.cause as u8, gap.interface.clone(), gap.period.start));
     gaps.dedup_by(|later, earlier| {
@@ -35,7 +35,7 @@ pub(super) fn join(gaps: &mut Vec<Gap>, max_distance_ns: u64) {
 }
 
 /// Joins the gaps that are closest to each other, until so many are left or each kind has one.
-pub(super) fn at_most(mut gaps: Vec<Gap>, count: usize) -> Vec<Gap> {
+pub(crate) fn at_most(mut gaps: Vec<Gap>, count: usize) -> Vec<Gap> {
     for distance_ns in (0..u64::BITS).map(|bits| (1 << bits) - 1) {
         join(&mut gaps, distance_ns);
         if gaps.len() <= count {
@@ -46,7 +46,7 @@ pub(super) fn at_most(mut gaps: Vec<Gap>, count: usize) -> Vec<Gap> {
 }
 
 /// The parts of gaps within a window. The counts of a gap go with its beginning.
-pub(super) fn within<'a>(gaps: impl IntoIterator<Item = &'a Gap>, window: &Range<u64>) -> Vec<Gap> {
+pub(crate) fn within<'a>(gaps: impl IntoIterator<Item = &'a Gap>, window: &Range<u64>) -> Vec<Gap> {
     let part = |gap: &Gap| {
         let period = overlap(&gap.period, window)?;
         let (packets, bytes) = if period.start == gap.period.start {

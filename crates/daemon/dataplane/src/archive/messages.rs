@@ -20,6 +20,8 @@ pub(crate) enum ToSink {
     Follow(Vec<WantedPast>),
     /// Sends only the headers of this flow.
     CountOnly(FlowTag),
+    /// This flow has raised a rule of a higher severity.
+    Raise(FlowTag, u8),
     Forget(Vec<FlowTag>),
 }
 
@@ -64,7 +66,13 @@ pub(crate) enum ToArchiver {
         chunk: Chunk,
     },
     Past(FollowerId, QueuePast),
-    /// Live frames of this period were dropped.
+    /// The followers of these flows up to `newest` lack frames.
+    Missed {
+        newest: FollowerId,
+        tags: Vec<FlowTag>,
+        gaps: Vec<Gap>,
+    },
+    /// Live frames of unknown flows left the history in this period before they were copied.
     Dropped(Range<u64>),
     /// The queue has sent its live frames, and filled the flow history, until this time.
     Progress {
@@ -90,8 +98,10 @@ pub(crate) struct SharedState {
 impl SharedState {
     const MAX_BYTES: usize = 64 << 20;
 
-    pub fn is_full(&self) -> bool {
-        self.buffered.load(Ordering::Relaxed) > Self::MAX_BYTES
+    /// Whether no room is left for this severity. Each one leaves an eighth of the memory to the next higher.
+    pub fn is_full(&self, severity: u8) -> bool {
+        let reserved = Self::MAX_BYTES / 8 * usize::from(severity.clamp(TOP_PRIORITY, 4) - TOP_PRIORITY);
+        self.buffered.load(Ordering::Relaxed) > Self::MAX_BYTES - reserved
     }
 
     /// Whether so little waits that contexts take no room from the flows of events.
@@ -110,7 +120,7 @@ impl SharedState {
         };
         match self.buffered.load(Ordering::Relaxed) + backlog {
             bytes if bytes <= Self::MAX_BYTES / 2 => usize::MAX,
-            _ if self.is_full() => 16 << 10,
+            _ if self.is_full(severity) => 16 << 10,
             _ => 256 << 10,
         }
     }

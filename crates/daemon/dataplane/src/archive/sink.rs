@@ -5,6 +5,9 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::sync::mpsc::Sender;
 
+use trawl_control::OmissionCause;
+use trawl_history::archive::Gap;
+
 use super::frame_index::{FlowTag, FrameIndex, TagMap};
 use super::look_back::LookBack;
 use super::messages::{FollowerId, SharedState, ToArchiver, ToSink};
@@ -12,12 +15,18 @@ use crate::capture::loss_samples::{LossSample, LossSamples};
 use crate::ring::flow_history::{Chunk, Record};
 use crate::ring::history::QueueHistory;
 
+#[derive(Clone, Copy)]
+struct FollowedFlow {
+    only_headers: bool,
+    /// Of its most severe rule.
+    severity: u8,
+}
+
 pub(crate) struct ArchiveSink {
     queue: usize,
     out: Sender<ToArchiver>,
     shared: Arc<SharedState>,
-    /// With whether only the headers are wanted.
-    followed: TagMap<bool>,
+    followed: TagMap<FollowedFlow>,
     newest: FollowerId,
     /// The number of the next live frame.
     next: u64,
@@ -64,14 +73,42 @@ impl ArchiveSink {
             ToSink::Follow(flows) => {
                 self.flush();
                 for wanted in flows {
-                    self.followed.insert(FlowTag::of(wanted.hash), false);
+                    let tag = FlowTag::of(wanted.hash);
+                    let known = self.followed.get(&tag).map_or(u8::MAX, |flow| flow.severity);
+                    let flow = FollowedFlow {
+                        only_headers: false,
+                        severity: known.min(wanted.severity),
+                    };
+                    self.followed.insert(tag, flow);
                     self.look_back.add(wanted, self.next);
                     self.newest = wanted.follower;
                 }
             }
-            ToSink::CountOnly(tag) => _ = self.followed.insert(tag, true),
+            ToSink::CountOnly(tag) => {
+                self.followed
+                    .entry(tag)
+                    .and_modify(|flow| flow.only_headers = true);
+            }
+            ToSink::Raise(tag, severity) => {
+                self.followed
+                    .entry(tag)
+                    .and_modify(|flow| flow.severity = flow.severity.min(severity));
+            }
             ToSink::Forget(tags) => tags.iter().for_each(|tag| _ = self.followed.remove(tag)),
         }
+    }
+
+    pub fn follows(&self, tag: FlowTag) -> bool {
+        self.followed.contains_key(&tag)
+    }
+
+    /// Tells the followers of these flows what they lack.
+    pub fn report_missed(&self, tags: Vec<FlowTag>, gaps: Vec<Gap>) {
+        self.send(ToArchiver::Missed {
+            newest: self.newest,
+            tags,
+            gaps,
+        });
     }
 
     /// Copies the followed frames among those that the index has gained.
@@ -98,7 +135,7 @@ impl ArchiveSink {
     /// Returns false when a followed frame has left the history.
     #[inline]
     fn offer(&mut self, history: &mut QueueHistory, index: &FrameIndex, number: u64, tag: FlowTag) -> bool {
-        let Some(&only_headers) = self.followed.get(&tag) else {
+        let Some(&FollowedFlow { only_headers, .. }) = self.followed.get(&tag) else {
             return true;
         };
         if self.chunk.is_full() {
@@ -114,12 +151,12 @@ impl ArchiveSink {
     }
 
     fn flush(&mut self) {
-        let chunk = take(&mut self.chunk);
+        let mut chunk = take(&mut self.chunk);
+        if self.shared.is_full(u8::MAX) {
+            chunk = self.keep_severe(&chunk);
+        }
         if chunk.is_empty() {
             return;
-        }
-        if self.shared.is_full() {
-            return self.send(ToArchiver::Dropped(chunk.first_ns..chunk.last_ns + 1));
         }
         self.shared
             .buffered
@@ -128,6 +165,24 @@ impl ArchiveSink {
             newest: self.newest,
             chunk,
         });
+    }
+
+    /// Returns the frames of the flows whose severity still has room, and reports the others.
+    #[cold]
+    fn keep_severe(&self, chunk: &Chunk) -> Chunk {
+        let (mut kept, mut dropped) = (Chunk::default(), TagMap::default());
+        for record in chunk.records() {
+            let tag = FlowTag::of(record.hash);
+            match self.followed.get(&tag) {
+                Some(flow) if !self.shared.is_full(flow.severity) => kept.push(&record),
+                _ => _ = dropped.insert(tag, ()),
+            }
+        }
+        if !dropped.is_empty() {
+            let gap = Gap::new(OmissionCause::NotArchived, chunk.first_ns..chunk.last_ns + 1);
+            self.report_missed(dropped.into_keys().collect(), vec![gap]);
+        }
+        kept
     }
 
     /// Works a little on the pasts that are wanted. Returns whether work is left.
@@ -161,5 +216,64 @@ impl Drop for ArchiveSink {
     fn drop(&mut self) {
         self.shared.is_closing.store(true, Ordering::Relaxed);
         self.send(ToArchiver::Closed);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::mpsc::channel;
+
+    use super::*;
+    use crate::archive::messages::WantedPast;
+    use crate::ring::queue::Frame;
+
+    #[test]
+    fn full_memory_drops_the_lowest_severity_first() {
+        let hash = |severity: u8| u64::from(severity) << 32;
+        for (mebibytes, kept) in [(40, 4), (41, 3), (49, 2), (57, 1), (65, 0)] {
+            let ((out, inbox), shared) = (channel(), Arc::<SharedState>::default());
+            let mut sink = ArchiveSink::new(0, out, Arc::clone(&shared));
+            let wanted = |severity| WantedPast {
+                follower: 1,
+                hash: hash(severity),
+                from_ns: 0,
+                likely_from_ns: 0,
+                event_ns: 0,
+                max_bytes: 0,
+                snaplen: 0,
+                severity: severity.max(2),
+            };
+            sink.handle(ToSink::Follow((1..=4).map(wanted).collect()));
+            sink.handle(ToSink::Raise(FlowTag::of(hash(1)), 1));
+            for severity in 1..=4 {
+                let frame = Frame {
+                    bytes: &[0; 60],
+                    wire_length: 60,
+                    stamp_ns: 7,
+                    unfinished_checksum: false,
+                };
+                sink.chunk.push(&Record {
+                    hash: hash(severity),
+                    frame,
+                    marks_bulk: false,
+                });
+            }
+            shared.buffered.store(mebibytes << 20, Ordering::Relaxed);
+            sink.flush();
+            let (mut live, mut missed) = (Vec::new(), Vec::new());
+            for message in inbox.try_iter() {
+                match message {
+                    ToArchiver::Live { chunk, .. } => live.extend(chunk.records().map(|record| record.hash)),
+                    ToArchiver::Missed { tags, gaps, .. } => {
+                        assert_eq!(gaps, [Gap::new(OmissionCause::NotArchived, 7..8)]);
+                        missed.extend(tags.into_iter().map(FlowTag::bits));
+                    }
+                    other => panic!("{other:?}"),
+                }
+            }
+            missed.sort_unstable();
+            assert_eq!(live, Vec::from_iter((1..=kept).map(hash)));
+            assert_eq!(missed, Vec::from_iter((kept + 1..=4).map(hash)));
+        }
     }
 }

@@ -1,4 +1,4 @@
-//! How long a writer has waited for a CPU, as opposed to its disk.
+//! How long a thread has waited for a CPU, as opposed to its disk.
 
 use std::time::{Duration, Instant};
 
@@ -8,7 +8,7 @@ const PERIOD: Duration = Duration::from_millis(20);
 const MAX_SHARE: f64 = 0.15;
 
 /// The time that the calling thread has been ready to run without running. Zero where the kernel does not count it.
-pub(super) fn of_this_thread() -> Duration {
+pub(crate) fn of_this_thread() -> Duration {
     let statistics = std::fs::read_to_string("/proc/thread-self/schedstat").unwrap_or_default();
     let ns = statistics.split(' ').nth(1).and_then(|ns| ns.parse().ok());
     Duration::from_nanos(ns.unwrap_or(0))
@@ -23,7 +23,7 @@ struct Reading {
 
 /// Finds out whether a thread is short of CPU.
 #[derive(Debug, Default)]
-pub(super) struct CpuShortage {
+pub(crate) struct CpuShortage {
     last: Option<Reading>,
 }
 

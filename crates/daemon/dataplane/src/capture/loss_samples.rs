@@ -102,11 +102,19 @@ impl LossSamples {
         let since = |now: Option<u64>, then: Option<u64>| now?.checked_sub(then?);
         Losses {
             ring: since(until.ring, then.ring),
+            shunted: since(until.shunted, then.shunted),
             nic: self.nic_after(end_ns).and_then(|until| until.nic_since(&then)),
             nic_reading: until.nic_reading,
             offered: since(until.offered, then.offered),
             tagged: since(until.tagged, then.tagged),
         }
+    }
+
+    /// Those of the shunted frames of a window that followed the first `count` of the queue.
+    pub fn shunted_after(&self, count: u64, start_ns: u64, end_ns: u64) -> u64 {
+        let earlier = count.saturating_sub(self.before(start_ns).shunted.unwrap_or(0));
+        let within = self.between(start_ns, end_ns).shunted;
+        within.unwrap_or(0).saturating_sub(earlier)
     }
 
     /// Keeps a summary for [`Self::send_final`].

@@ -56,6 +56,8 @@ pub(crate) struct CaptureSink {
     past: Option<Box<PastFilter>>,
     /// Bytes that it has passed to the writer.
     sent_bytes: u64,
+    /// The frames that the queue had shunted when the capture began. Its filter matches none of the later ones.
+    pub earlier_shunted: u64,
     state: SinkState,
 }
 
@@ -69,6 +71,7 @@ impl CaptureSink {
                 .map(EventCapture::filter_for_queue)
                 .map(Box::new),
             sent_bytes: 0,
+            earlier_shunted: 0,
             window,
             out,
             pending_bytes: 0,
@@ -143,6 +146,11 @@ impl CaptureSink {
     /// Counts frames that were recycled before this capture reached them.
     pub fn overrun(&mut self, frames: u64) {
         self.lost_history += frames;
+    }
+
+    /// Counts frames that its filter would not have matched.
+    pub fn add_filtered(&mut self, frames: u64) {
+        self.own.frames += frames;
     }
 
     /// Adds a matching frame. Closes the capture when the frame exceeds the size limit. Stops before the frame when

@@ -78,6 +78,12 @@ impl CaptureSet {
         self.groups.iter_mut().flat_map(|group| &mut group.sinks)
     }
 
+    /// Whether a capture may want any frame of this one's flow.
+    pub fn may_want_flow_of(&self, frame: &Frame<'_>) -> bool {
+        let mut filters = self.groups.iter().map(|group| group.selection.filter());
+        filters.any(|filter| filter.may_match_flow_of(frame.bytes, frame.wire_length))
+    }
+
     /// Whether [`Self::offer`] is faster with the verdicts of the frame's flow.
     pub fn uses_cached_verdicts(&self) -> bool {
         self.filters.as_ref().is_some_and(FilterSet::uses_cache)

@@ -96,6 +96,13 @@ impl FlowTracker {
         &self.tracked
     }
 
+    /// The frames of the last batch, each with its number and the hash of its flow.
+    #[inline]
+    pub fn batch(&self) -> impl Iterator<Item = (u64, u64, &TrackedFrame)> {
+        let numbered = (self.first..).zip(&self.packets).zip(&self.tracked);
+        numbered.map(|((number, packet), tracked)| (number, packet.hash, tracked))
+    }
+
     /// The number behind the last frame of the batch that belongs into the flow history.
     pub fn end_of_flow_starts(&self) -> Option<u64> {
         let last = self

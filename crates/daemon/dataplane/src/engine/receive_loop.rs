@@ -5,6 +5,7 @@ mod closing;
 mod delivery;
 mod excluded;
 mod progress;
+mod shunt;
 mod wait;
 
 use std::collections::VecDeque;
@@ -37,6 +38,7 @@ use crate::disk_history::writer::ToWriter;
 use crate::feed::direct::DirectFeed;
 use crate::feed::sender::{Feed, ToSender};
 use crate::feed::sink::FeedSink;
+use crate::overload::{FeedPressure, Shunter};
 use crate::ring::flow_history::FlowHistory;
 use crate::ring::history::{ExclusionTest, Position, QueueHistory};
 use crate::ring::queue::{ReceivedTotals, Ring};
@@ -128,6 +130,8 @@ pub(crate) struct ReceiveLoop {
     direct_feeds: Vec<DirectFeed>,
     disk: Option<DiskSink>,
     archive: Option<Box<ArchiveSink>>,
+    shunter: Shunter,
+    feed_pressure: FeedPressure,
     samples: LossSamples,
     traffic: TrafficSampler,
     last_tick_ns: u64,
@@ -173,6 +177,8 @@ impl ReceiveLoop {
             direct_feeds: Vec::new(),
             disk: None,
             archive: None,
+            shunter: Shunter::default(),
+            feed_pressure: FeedPressure::default(),
             last_tick_ns: 0,
             latest_clock_ns: 0,
             has_problem: false,
@@ -233,6 +239,9 @@ impl ReceiveLoop {
         );
         self.end_disk_history(self.latest_clock_ns);
         self.end_archive(self.latest_clock_ns);
+        self.lift_all_shunts();
+        self.shunter = Shunter::default();
+        self.totals.report().shunted.clear();
         self.ring.follow_clock();
         self.history.reset(now);
         self.live = self.history.end();
@@ -246,6 +255,7 @@ impl ReceiveLoop {
     /// Receives once, and serves captures and feeds. Returns true when nothing is left to do now.
     pub fn poll_once(&mut self, now: u64) -> bool {
         self.recycle_returned();
+        self.observe_backlog(now);
         // The kernel drops frames at a full ring for much less than it costs to receive them.
         let is_throttled = self.outruns_writers();
         let arrived = if is_throttled {
@@ -371,6 +381,7 @@ impl ReceiveLoop {
         match command {
             Command::Capture(start, reply) => {
                 let mut sink = CaptureSink::new(start.window, start.out, &mut self.pool);
+                sink.earlier_shunted = self.lift_all_shunts();
                 if start.drop_duplicates {
                     sink.drop_duplicates(&self.pool);
                 }
@@ -389,10 +400,14 @@ impl ReceiveLoop {
                 self.surveys.insert(place, survey);
             }
             Command::Feed { id, feed, out } => {
+                self.feed_pressure.watch(feed.rings.clone());
                 self.feeds.push(FeedSink::new(id, feed, out, &mut self.pool));
                 self.divide_pool();
             }
-            Command::DirectFeed(feed) => self.direct_feeds.push(*feed),
+            Command::DirectFeed(direct) => {
+                self.feed_pressure.watch(direct.feed.rings.clone());
+                self.direct_feeds.push(*direct);
+            }
             Command::EndDiskHistory => self.end_disk_history(self.latest_clock_ns),
             Command::DiskHistory {
                 id,
@@ -409,11 +424,7 @@ impl ReceiveLoop {
                 self.disk = Some(DiskSink::new(id, out, at, sample, lookups, &mut self.pool));
             }
             Command::Archive(sink) => self.archive.insert(sink).open(&self.history, self.samples.copy()),
-            Command::ArchiveOrder(order) => {
-                if let Some(sink) = &mut self.archive {
-                    sink.handle(order);
-                }
-            }
+            Command::ArchiveOrder(order) => self.pass_to_archive(order),
             Command::Exclude(exclusion) => self.history.exclude(exclusion.map(|mut own| -> ExclusionTest {
                 Box::new(move |frame| own.excludes(frame.bytes, frame.wire_length))
             })),

@@ -1,16 +1,18 @@
 //! What an engine reports about its queues, captures and feeds.
 
+use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::thread::JoinHandle;
 
 use trawl_control::{
-    CaptureMode, Counters, FeedStatus, HistoryStatus, MirrorStatus, QueueStatus, TrafficSample,
+    CaptureMode, Counters, FeedStatus, HistoryStatus, MirrorStatus, Omission, QueueStatus, TrafficSample,
 };
 
 use super::Engine;
 use super::totals::{self, QueueTotals};
 use super::traffic_sample;
+use crate::archive::{gaps, omissions};
 
 impl Engine {
     /// The capture mode.
@@ -45,6 +47,14 @@ impl Engine {
             .iter()
             .map(|t| t.pauses.load(Ordering::Relaxed))
             .sum()
+    }
+
+    /// The parts of a window in which the kernel has shunted flows.
+    #[must_use]
+    pub fn shunted(&self, window: &Range<u64>) -> Vec<Omission> {
+        let all = self.totals();
+        let periods = all.iter().flat_map(|t| gaps::within(&t.report().shunted, window));
+        omissions(periods.collect())
     }
 
     /// Frames that arrived with a VLAN tag since the ring was opened. `None` when that is not counted.

@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use parking_lot::{Mutex, MutexGuard};
 use trawl_control::{CaptureMode, Counters, HistoryStatus, NicLossKinds, QueueStatus};
+use trawl_history::archive::Gap;
 
 use super::mirror::MirrorFacts;
 use super::traffic_sample::QueueSample;
@@ -38,6 +39,8 @@ pub(crate) struct Report {
     pub buffer_bytes: u64,
     pub traffic: QueueSample,
     pub problem: Option<String>,
+    /// When the kernel has shunted flows.
+    pub shunted: Vec<Gap>,
 }
 
 impl QueueTotals {
@@ -58,6 +61,7 @@ impl QueueTotals {
             packets: self.packets.load(Ordering::Relaxed),
             bytes: self.bytes.load(Ordering::Relaxed),
             dropped_ring: losses.ring,
+            shunted: losses.shunted,
             dropped_nic: losses.nic,
             nic_losses: losses.nic_reading.unwrap_or_default().kinds,
         }
@@ -85,6 +89,7 @@ pub(crate) fn counters(all: &[impl AsRef<QueueTotals>]) -> Counters {
         packets: each.iter().map(|c| c.packets).sum(),
         bytes: each.iter().map(|c| c.bytes).sum(),
         dropped_ring: each.iter().map(|c| c.dropped_ring).sum(),
+        shunted: each.iter().filter_map(|c| c.shunted).reduce(u64::saturating_add),
         dropped_nic: nics
             .iter()
             .map(|nic| nic.total)

@@ -4,12 +4,12 @@ use trawl_feed::{Gauge, Producer};
 use trawl_filter::TzspUnwrapper;
 use trawl_filter::flow_table::FlowMark;
 
-use super::priority::Priority;
 use super::router::{FedFrame, Router};
 use super::selection::{Selection, Selector};
 use super::{FeedOutput, SendReport, frame_of, offload};
 use crate::buffers::batch::BatchedPacket;
 use crate::clock;
+use crate::overload::Priority;
 use crate::ring::queue::Frame;
 
 /// The rings of one analyzer. They take the frames of all receive queues, in the order of their stamps.
@@ -127,10 +127,9 @@ fn deliver_to(
     report: &mut SendReport,
     priority: Priority,
 ) -> impl FnMut(usize, FedFrame<'_>) {
+    let max_unread = priority.fill_limit(producer.ring_bytes());
     move |ring, frame| {
-        if !producer.shed_above(ring, priority.eighths())
-            && producer.push(ring, frame.stamp_ns, frame.wire_length, frame.bytes)
-        {
+        if producer.push(ring, frame.stamp_ns, frame.wire_length, frame.bytes, max_unread) {
             report.packets += 1;
             report.bytes += u64::from(frame.wire_length);
         } else {

@@ -52,7 +52,7 @@ pub(crate) struct Feed {
     cut_off: Option<AtomicU64>,
     encrypted: Option<AtomicU64>,
     tzsp_errors: AtomicU64,
-    rings: Option<Gauge>,
+    pub rings: Option<Gauge>,
     /// Copied bytes on their way to the senders.
     pub(super) pending_bytes: AtomicUsize,
     /// The current problem of each sender.

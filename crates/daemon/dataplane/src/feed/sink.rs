@@ -7,11 +7,11 @@ use trawl_filter::flow_table::FlowMark;
 
 use super::SendReport;
 use super::pending::PendingBatch;
-use super::priority::Priority;
 use super::sender::{Feed, ToSender};
 use crate::buffers::batch::Batch;
 use crate::buffers::merged_queues::QueueMessage;
 use crate::buffers::pool::BufferPool;
+use crate::overload::Priority;
 use crate::ring::queue::Frame;
 
 /// Number of frames after which a batch is sent.
@@ -23,7 +23,7 @@ const BATCH_BYTES: usize = 64 << 10;
 const MAX_PENDING_BYTES: usize = 8 << 20;
 
 /// The last part of that room, which goes to frames by their priority. Frames that only wait for a silent queue never use it.
-const OVERLOAD_BYTES: usize = MAX_PENDING_BYTES / 4;
+const PRIORITY_BYTES: usize = MAX_PENDING_BYTES / 4;
 
 /// The part of a feed in one receive thread.
 pub(crate) struct FeedSink {
@@ -61,8 +61,9 @@ impl FeedSink {
         if is_full || self.batch.packets.len() >= BATCH_FRAMES {
             self.flush(pool);
         }
-        let reserved = OVERLOAD_BYTES / 8 * usize::from(8 - Priority::of(mark).eighths());
-        if self.feed.pending_bytes.load(Ordering::Relaxed) + length + reserved <= MAX_PENDING_BYTES {
+        let limit = MAX_PENDING_BYTES - PRIORITY_BYTES
+            + Priority::of(mark).fill_limit(PRIORITY_BYTES as u64) as usize;
+        if self.feed.pending_bytes.load(Ordering::Relaxed) + length <= limit {
             self.batch.push(frame, mark);
         } else {
             self.left_out.dropped += 1;
@@ -160,9 +161,9 @@ mod tests {
             ..FlowMark::default()
         };
         let kept = backlog(2, bulk);
-        assert!(kept > MAX_PENDING_BYTES - OVERLOAD_BYTES, "{kept}");
+        assert!(kept > MAX_PENDING_BYTES - PRIORITY_BYTES, "{kept}");
         assert!(
-            kept + OVERLOAD_BYTES / 4 < backlog(2, FlowMark::default()),
+            kept + PRIORITY_BYTES / 4 < backlog(2, FlowMark::default()),
             "{kept}"
         );
     }

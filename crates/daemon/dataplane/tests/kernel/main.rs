@@ -9,5 +9,6 @@ mod mirror;
 mod nic;
 mod nic_losses;
 mod packet;
+mod shunt;
 mod support;
 mod xdp;

@@ -7,6 +7,7 @@ use std::time::Duration;
 use trawl_history::Packet;
 
 use super::history::QueueHistory;
+use super::shunt::Shunt;
 pub use crate::sys::nic_losses::NicReading;
 
 /// A received frame.
@@ -69,8 +70,10 @@ impl ReceivedTotals {
 /// Frames lost since the ring was opened. `None` means not measured.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Losses {
-    /// Lost because the ring was full, no free buffer was left, or the receive queue has no ring.
+    /// Lost because the ring was full, no free buffer was left, or the receive queue has no ring. Includes `shunted`.
     pub ring: Option<u64>,
+    /// Dropped by the [`Shunt`]. `None` for a ring without one.
+    pub shunted: Option<u64>,
     /// Lost in the NIC or its driver.
     pub nic: Option<u64>,
     /// What `nic` comes from. One queue of each interface has it, unless the driver is not measured.
@@ -91,6 +94,12 @@ impl Losses {
             nic_reading,
             ..Self::default()
         }
+    }
+
+    /// The losses of the ring that may be of any flow.
+    #[must_use]
+    pub fn unshunted_ring(&self) -> Option<u64> {
+        Some(self.ring?.saturating_sub(self.shunted.unwrap_or(0)))
     }
 
     /// The time until which all losses of the NIC are counted, when these were read at `read_ns`.
@@ -129,6 +138,11 @@ pub trait Ring: std::fmt::Debug + Send {
     /// # Errors
     /// The error of the system.
     fn losses(&mut self) -> io::Result<Losses>;
+
+    /// `None` where the kernel cannot drop flows before this ring.
+    fn shunt(&mut self) -> Option<&mut dyn Shunt> {
+        None
+    }
 
     /// False once the interface has left the network namespace. The ring then receives and counts nothing, even after the
     /// interface has returned.

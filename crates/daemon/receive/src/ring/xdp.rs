@@ -5,11 +5,15 @@
 //! back. All queues use the same mode. The XDP program stamps each frame. The fill rings get their buffers before the
 //! sockets enter the map of the program, so no frame is redirected to a socket without a buffer.
 
+mod assembler;
 mod clock_offset;
 mod modes;
 mod opener;
 mod program;
 mod queue;
+mod shunt_code;
+mod shunt_key;
+mod shunt_table;
 mod socket;
 mod umem_layout;
 mod umem_region;
@@ -122,7 +126,10 @@ pub fn open(interface: &MirrorInterface, options: &RingOptions) -> Result<OpenRi
             None => opener.open(mode, &plan.layout_of(name, mode)),
         };
         match opened {
-            Ok(rings) => return Ok(OpenRings { refusals, ..rings }),
+            Ok(mut rings) => {
+                refusals.append(&mut rings.refusals);
+                return Ok(OpenRings { refusals, ..rings });
+            }
             Err(Failure::Refused(refusal)) => {
                 refusals.push(format!("{}: {}", mode.as_str(), refusal.reason));
                 is_remediable = refusal.is_remediable;

@@ -137,9 +137,9 @@ fn capture_modes(f: &TapFacts<'_>, targets: &[String], interface: &str) -> Obser
         let Some((note, mode)) = note(f, node).and_then(|n| Some((n, n.mode.as_ref()?))) else {
             continue;
         };
-        let below = f.spec.type_ == TapType::MirrorInterface && mode != "zero-copy";
-        degraded |= below;
-        let why = if below && !note.refusals.is_empty() {
+        let is_mirror = f.spec.type_ == TapType::MirrorInterface;
+        degraded |= is_mirror && mode != "zero-copy";
+        let why = if is_mirror && !note.refusals.is_empty() {
             format!(" ({})", note.refusals.join("; "))
         } else {
             String::new()

@@ -474,6 +474,20 @@ fn observed_packets_in_erspan_are_named() {
 }
 
 #[test]
+fn refused_shunt_is_reported_in_the_best_mode_too() {
+    let mut fixture = Fixture::new();
+    let note = fixture.notes.get_mut("n1").unwrap();
+    (note.mode, note.refusals) = (Some("zero-copy".into()), vec!["shunt: EINVAL".into()]);
+    assert_condition(
+        &fixture.decide(),
+        ConditionType::WorkloadReady,
+        "True",
+        Reason::WorkloadReady,
+        "zero-copy (shunt: EINVAL)",
+    );
+}
+
+#[test]
 fn slower_capture_mode_is_reported_for_mirrors_only() {
     let mut fixture = Fixture::new();
     let note = fixture.notes.get_mut("n1").unwrap();

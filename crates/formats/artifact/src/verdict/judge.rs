@@ -277,7 +277,7 @@ impl Search {
         }
         let unarchived = manifest.omissions.iter().find(|gap| match gap.cause {
             OmissionCause::NotArchived => (gap.from..gap.until).contains(&self.event),
-            OmissionCause::NotRecorded => gap.from <= self.event && from < gap.until,
+            OmissionCause::NotRecorded | OmissionCause::Shunted => gap.from <= self.event && from < gap.until,
             _ => false,
         });
         if let Some(gap) = unarchived.filter(|_| self.trigger != TriggerMatch::ByStamp) {

@@ -151,6 +151,7 @@ impl Search {
             OmissionCause::FlowLimit
             | OmissionCause::NotArchived
             | OmissionCause::NotRecorded
+            | OmissionCause::Shunted
             | OmissionCause::SequenceGap => omission.from <= self.event && omission.until > self.flow_from(),
             OmissionCause::LinkDown => {
                 let surely_until = omission
@@ -171,6 +172,7 @@ impl Search {
                 OmissionCause::LinkDown
                 | OmissionCause::NotArchived
                 | OmissionCause::NotRecorded
+                | OmissionCause::Shunted
                 | OmissionCause::SequenceGap => Finding::PacketsLost,
                 _ => Finding::HistoryTooShort,
             };

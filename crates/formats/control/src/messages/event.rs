@@ -88,7 +88,7 @@ impl CaptureNotes {
     }
 }
 
-/// A period in which a file lacks packets that no loss counter shows.
+/// A period in which a file lacks packets, for a cause that no loss counter shows.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Omission {
@@ -131,6 +131,8 @@ pub enum OmissionCause {
     OnlyLoggedPacket,
     /// The daemon was not running, or its disk did not store this period.
     NotRecorded,
+    /// The sensor was overloaded, so the kernel dropped the bulk of fast flows.
+    Shunted,
     /// A cause of a later version.
     #[serde(other)]
     Unknown,

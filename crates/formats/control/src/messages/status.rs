@@ -445,8 +445,11 @@ pub struct Counters {
     /// Frames that reached captured.
     pub packets: u64,
     pub bytes: u64,
-    /// Lost before user space because the ring was full, had no free buffer, or was not open.
+    /// Lost before user space because the ring was full, had no free buffer, or was not open. Includes `shunted`.
     pub dropped_ring: Option<u64>,
+    /// Bulk that the kernel has dropped so that the ring would not overflow. Absent where the kernel cannot do that.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub shunted: Option<u64>,
     /// Lost in the NIC or driver, for any cause that it counts. Not measured unless it counts a full ring.
     pub dropped_nic: Option<u64>,
     /// The parts of `dropped_nic` whose cause is known. Older daemons measure none of them.

@@ -93,6 +93,15 @@ impl FrameShape {
         }
     }
 
+    /// Whether this byte is one of the tags, the type, the addresses, the protocol or the ports, or marks a fragment.
+    pub(super) fn identifies_flow(self, at: usize) -> bool {
+        match at.checked_sub(PAYLOAD + self.tag_bytes()) {
+            None => at >= 12,
+            Some(in_ip) if self.ip6 => matches!(in_ip, 6 | 8..44),
+            Some(in_ip) => matches!(in_ip, 0 | 6 | 7 | 9 | 12..24),
+        }
+    }
+
     /// Whether most packets of a flow have the same value in this byte: lengths, checksums, numbers and payload differ.
     pub(super) fn is_stable(self, at: usize) -> bool {
         let Some(in_ip) = at.checked_sub(PAYLOAD + self.tag_bytes()) else {

@@ -181,3 +181,30 @@ fn filters_that_read_more_than_a_flow_has_in_common_are_judged_each_time() {
         assert_eq!(found.is_some(), is_cached, "{text}");
     }
 }
+
+#[test]
+fn only_a_filter_on_addresses_and_ports_rules_a_flow_out() {
+    let mut frame = Shape::tcp().frame();
+    let other_port = compile("port 999").unwrap();
+    assert!(other_port.may_match_flow_of(&frame, 100), "it has IP options");
+    frame[14] = 0x45;
+    frame.drain(34..38);
+    for (text, may_match) in [
+        ("host 203.0.113.1 and host 203.0.113.2", false),
+        ("udp or port 999 or net 2001:db8::/32", false),
+        ("vlan 77", false),
+        ("", true),
+        ("tcp", true),
+        ("greater 9000", true),
+        ("tcp[tcpflags] = 0xff", true),
+        ("tcp[20] = 0x77", true),
+        ("ether host 02:77:77:77:77:77", true),
+    ] {
+        let filter = compile(text).unwrap();
+        assert_eq!(
+            filter.may_match_flow_of(&frame, frame.len() as u32),
+            may_match,
+            "{text}"
+        );
+    }
+}

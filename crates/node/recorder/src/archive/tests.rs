@@ -224,3 +224,40 @@ async fn event_without_a_receipt_at_the_end_is_not_stored() {
     timeout(POLL_INTERVAL, deliver).await.unwrap_err();
     assert_eq!(queue.subscribe().borrow().not_stored, [time..=time]);
 }
+
+#[tokio::test]
+async fn severe_event_overtakes_the_others_and_is_given_up_last() {
+    let minor = ArchiveRequest {
+        severity: 3,
+        snaplen: 96,
+        description: String::new(),
+        ..request()
+    };
+    let (events, _) = deliver(vec![], vec![minor.clone(), minor.clone(), request()]).await;
+    assert_eq!(
+        Vec::from_iter(events.iter().map(|event| event.terms.rule.severity)),
+        [1, 3, 3]
+    );
+
+    let directory = tempfile::tempdir().unwrap();
+    let tap = ObjectIdentity {
+        namespace: "n".into(),
+        name: "n".into(),
+        uid: "u".into(),
+    };
+    let (given_up, mut severities) = mpsc::unbounded_channel();
+    let (queue, task) = ArchiveQueue::new(Client::new(directory.path().join("absent")), &tap, move |all| {
+        all.iter()
+            .for_each(|(request, _)| _ = given_up.send(request.severity));
+    });
+    tokio::spawn(task);
+    queue.add(request(), FlowHints::default());
+    (1..MAX_WAITING).for_each(|_| queue.add(minor.clone(), FlowHints::default()));
+    queue
+        .subscribe()
+        .wait_for(|delivery| delivery.problem.is_some())
+        .await
+        .unwrap();
+    queue.add(request(), FlowHints::default());
+    assert_eq!(timeout(TIMEOUT, severities.recv()).await, Ok(Some(3)));
+}

@@ -122,6 +122,11 @@ impl Hosts {
         self.segment(1 - side, ACK, 0);
     }
 
+    pub fn send_datagram(&mut self, side: usize, bytes: usize) {
+        let datagram = self.conversation.tuple.sent_by(side).datagram(&vec![b'x'; bytes]);
+        self.send(side, &datagram, Role::Ordinary);
+    }
+
     /// Sends a datagram of the client, in fragments of 512 bytes.
     pub fn send_fragmented(&mut self, bytes: usize) {
         self.mtu[0] = 512;

@@ -63,7 +63,7 @@ pub fn scenario(seed: u64, has_disk: bool) -> Scenario {
     scenario
 }
 
-fn alert(scenario: &Scenario, rng: &mut Rng) -> Option<Alert> {
+pub fn alert(scenario: &Scenario, rng: &mut Rng) -> Option<Alert> {
     let number = rng.usize(..scenario.conversations.len());
     let conversation = &scenario.conversations[number];
     let mut alert = Alert {

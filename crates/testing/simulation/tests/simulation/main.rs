@@ -9,9 +9,11 @@ mod export;
 mod generate;
 mod intrusion;
 mod oracle;
+mod overload;
 mod run;
 mod scenario;
 mod sensor;
+mod shunt;
 mod wire;
 mod year;
 

@@ -8,7 +8,7 @@ use trawl_artifact::omission::OmissionCause;
 use trawl_control::ArchiveOutcome;
 
 use crate::export::ExportedFile;
-use crate::scenario::Disturbance::{Bulk, Churn, FlowFlood, PowerCut, Restart, RingFull};
+use crate::scenario::Disturbance::{Bulk, Churn, FlowFlood, Overload, PowerCut, Restart, RingFull};
 use crate::scenario::{
     Alert, BOOT_NS, Conversation, DATAGRAM_TIMEOUT, Disturbance, MS, Naming, Role, SECOND, Scenario,
     SentFrame, TCP_TIMEOUT,
@@ -313,7 +313,7 @@ impl<'a> Oracle<'a> {
             && !scenario.has(&[FlowFlood], past.clone())
             && (self.is_found_on_disk() || !scenario.has(&[Churn], past.clone()))
             && !(self.conversation.needs_complete_history
-                && (scenario.has(&[Bulk, Churn, Restart], past) || self.has_overwritten_fragment()))
+                && (scenario.has(&[Bulk, Churn, Restart, Overload], past) || self.has_overwritten_fragment()))
     }
 
     /// Whether the whole history was overwritten between two fragments. One that overtook its first is gone then.

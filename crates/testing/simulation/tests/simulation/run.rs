@@ -68,7 +68,7 @@ fn timeline(scenario: &Scenario) -> Vec<(u64, Step<'_>)> {
                 let steps = (0..).zip(noise(FLOW_HISTORY_BYTES * 5 / 4, usize::MAX));
                 all.extend(steps.map(|(at, (ns, step))| (ns + at / 66 * SECOND, step)));
             }
-            Disturbance::RingFull => {}
+            Disturbance::RingFull | Disturbance::Overload => {}
             Disturbance::Restart => {
                 all.extend([(period.start, Step::Stop), (period.end, Step::Start)]);
             }
@@ -128,6 +128,7 @@ pub fn run(scenario: &Scenario) -> Report {
             }
         }
         last_ns = ns;
+        sensor.set_overloaded(scenario.has(&[Disturbance::Overload], ns..ns + 1));
         match step {
             Step::Frame(frame) => sensor.offer(
                 frame.queue,

@@ -95,6 +95,8 @@ pub enum Disturbance {
     /// The same over ten seconds, so that the disk keeps up.
     Churn,
     RingFull,
+    /// The rings stay nearly full, so the sensor shunts.
+    Overload,
     Restart,
     /// Also tears what was written in the last seconds.
     PowerCut,

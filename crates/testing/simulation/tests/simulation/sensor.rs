@@ -14,10 +14,13 @@ use trawl_control::{ArchiveEvent, CaptureMode, Receipt, TapIdentity};
 use trawl_dataplane::ring::flow_history::FlowHistory;
 use trawl_dataplane::ring::history::QueueHistory;
 use trawl_dataplane::ring::queue::{Frame, Losses, ReceivedTotals, Ring};
+use trawl_dataplane::ring::shunt::Shunt;
 use trawl_dataplane::ring::{Guard, OpenRings};
 use trawl_dataplane::{ArchiveTarget, History, PastReader, SteppedEngine};
 use trawl_history::archive::{Archive, ArchiveSettings, SteppedArchive, TapKey};
 use trawl_history::{Directory, DiskRing, DiskSpace, FlowStartLimits, RingOwner, Settings};
+
+use crate::shunt::SimulatedShunt;
 
 /// Small, so that little traffic overwrites them.
 pub const HISTORY_BYTES: usize = 1 << 20;
@@ -27,11 +30,13 @@ pub const FLOW_HISTORY_BYTES: usize = 2 << 20;
 struct Queue {
     frames: VecDeque<(u64, Vec<u8>)>,
     lost: u64,
+    shunt: SimulatedShunt,
 }
 
 #[derive(Debug)]
 struct SimulatedRing {
     queue: Arc<Mutex<Queue>>,
+    shunt: SimulatedShunt,
     opened_ns: u64,
     never_polled: File,
 }
@@ -63,9 +68,14 @@ impl Ring for SimulatedRing {
 
     fn losses(&mut self) -> io::Result<Losses> {
         Ok(Losses {
-            ring: Some(self.queue.lock().unwrap().lost),
+            ring: Some(self.queue.lock().unwrap().lost + self.shunt.dropped()),
+            shunted: Some(self.shunt.dropped()),
             ..Losses::default()
         })
+    }
+
+    fn shunt(&mut self) -> Option<&mut dyn Shunt> {
+        Some(&mut self.shunt)
     }
 
     fn poll_fd(&self) -> BorrowedFd<'_> {
@@ -215,9 +225,10 @@ impl Sensor {
         now_ns: u64,
     ) -> Self {
         let queues = Vec::from_iter((0..queues).map(|_| Arc::default()));
-        let ring = |queue| {
+        let ring = |queue: &Arc<Mutex<Queue>>| {
             Box::new(SimulatedRing {
                 queue: Arc::clone(queue),
+                shunt: queue.lock().unwrap().shunt.clone(),
                 opened_ns: now_ns,
                 never_polled: File::open("/dev/null").unwrap(),
             }) as _
@@ -262,11 +273,17 @@ impl Sensor {
         self.engine.as_ref().map(SteppedEngine::past)
     }
 
+    pub fn set_overloaded(&self, is_overloaded: bool) {
+        for queue in &self.queues {
+            queue.lock().unwrap().shunt.set_overloaded(is_overloaded);
+        }
+    }
+
     pub fn offer(&self, queue: usize, stamp_ns: u64, bytes: Vec<u8>, is_lost: bool) {
         let mut queue = self.queues[queue % self.queues.len()].lock().unwrap();
         if is_lost {
             queue.lost += 1;
-        } else {
+        } else if !queue.shunt.drops(stamp_ns, &bytes) {
             queue.frames.push_back((stamp_ns, bytes));
         }
     }

@@ -70,6 +70,7 @@ fn shortfalls(manifest: &Manifest) -> impl Iterator<Item = String> {
             period.cause,
             OmissionCause::NotArchived
                 | OmissionCause::NotRecorded
+                | OmissionCause::Shunted
                 | OmissionCause::SequenceGap
                 | OmissionCause::OpeningMissing
                 | OmissionCause::OnlyLoggedPacket

@@ -5,6 +5,7 @@ use std::ops::Range;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, bail};
+use trawl_control::OmissionCause;
 use trawl_dataplane::{clock, nic};
 use trawl_filter::Filter;
 use trawl_history::{LOSS_DELAY_NS, Snapshot, StoredRing};
@@ -95,7 +96,12 @@ fn warn_of_outages(ring: &StoredRing, window: &Range<u64>) {
             outage.interface.unwrap_or_default(),
             format_period(outage.from_ns, outage.until_ns),
         );
-        warning!("{interface} was down or silent from {period}");
+        match outage.cause {
+            OmissionCause::Shunted => {
+                warning!("the overloaded sensor dropped the bulk of fast flows from {period}");
+            }
+            _ => warning!("{interface} was down or silent from {period}"),
+        }
     }
 }
 

@@ -36,7 +36,7 @@ pub(in crate::archive) struct TapState {
     /// For each queue.
     pub samples: Vec<LossSamples>,
     pub outages: Vec<Gap>,
-    /// When live frames were dropped on their way to the archiver.
+    /// When live frames left the history before they were copied.
     pub drops: Vec<Gap>,
     /// All queues have sent their frames from before this time.
     pub reached_ns: u64,
@@ -60,7 +60,12 @@ impl TapState {
             .map(|queue| between(queue).nic.or_else(|| so_far(queue)))
             .sum();
         RingAndNic {
-            ring: self.samples.iter().map(|queue| between(queue).ring).sum(),
+            // A flow that was shunted has a gap instead.
+            ring: self
+                .samples
+                .iter()
+                .map(|queue| between(queue).unshunted_ring())
+                .sum(),
             nic: nic.filter(|_| self.measured.nic),
         }
     }

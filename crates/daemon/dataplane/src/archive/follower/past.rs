@@ -290,7 +290,11 @@ impl Follower {
         disk: &'a FoundFlow,
         later: &Records,
     ) -> Vec<Packet<'a>> {
-        let (mut packets, counted) = (Vec::from_iter(memory.packets()), gaps::periods(&self.gaps));
+        let cuts = self
+            .gaps
+            .iter()
+            .filter(|gap| gap.cause == OmissionCause::FlowLimit);
+        let (mut packets, counted) = (Vec::from_iter(memory.packets()), gaps::periods(cuts));
         for records in disk.records.iter().filter(|records| records.bytes() > 0) {
             let known: HashSet<_> = packets
                 .iter()

@@ -119,7 +119,7 @@ impl ReceiveLoop {
     }
 
     /// Reads the counters and publishes them.
-    fn sample(&mut self, now: u64) {
+    pub(super) fn sample(&mut self, now: u64) {
         let losses = self.ring.losses();
         let history = self.history.state();
         let mut report = self.totals.report();
@@ -159,10 +159,13 @@ impl ReceiveLoop {
         let (clock_source, is_bound) = (self.ring.clock_source(), self.ring.is_bound());
         let (samples, pool) = (&mut self.samples, &mut self.pool);
         let behind = self.cursors.iter_mut().flat_map(|c| c.captures.take_closed());
-        for sink in self.captures.take_closed().into_iter().chain(behind) {
+        for mut sink in self.captures.take_closed().into_iter().chain(behind) {
             let start_ns = sink.window.start_ns().unwrap_or(u64::MAX);
             let end_ns = sink.window.ending().at_ns;
             let mut losses = samples.between(start_ns, end_ns);
+            let unwanted = samples.shunted_after(sink.earlier_shunted, start_ns, end_ns);
+            sink.add_filtered(unwanted);
+            losses.ring = losses.ring.map(|lost| lost.saturating_sub(unwanted));
             if !is_bound {
                 losses.ring = None;
                 let message = "the interface is gone, or was in another network namespace for a while; start a new capture";

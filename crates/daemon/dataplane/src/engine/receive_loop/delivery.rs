@@ -35,6 +35,7 @@ impl ReceiveLoop {
             if self.live.number < ahead.number {
                 self.live = ahead;
             }
+            self.shunt_batch();
         }
         self.excluded.deliver_before(u64::MAX, |frame, mark| {
             offer(
@@ -53,11 +54,13 @@ impl ReceiveLoop {
         self.history.mark_delivered();
     }
 
-    fn tracking_options(&self) -> TrackingOptions {
+    fn tracking_options(&mut self) -> TrackingOptions {
         let has_feeds = !self.feeds.is_empty() || !self.direct_feeds.is_empty();
         TrackingOptions {
             routes: has_feeds,
-            streams: has_feeds || self.disk.as_ref().is_some_and(|disk| disk.lookups.cuts_encrypted),
+            streams: has_feeds
+                || self.ring.shunt().is_some()
+                || self.disk.as_ref().is_some_and(|disk| disk.lookups.cuts_encrypted),
             verdicts: self.captures.uses_cached_verdicts(),
         }
     }

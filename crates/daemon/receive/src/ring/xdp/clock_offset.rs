@@ -42,6 +42,11 @@ impl ClockOffset {
     pub fn realtime_of(self, monotonic: u64) -> u64 {
         u64::try_from(i128::from(monotonic) + self.offset).unwrap_or(0)
     }
+
+    /// The reverse of [`Self::realtime_of`].
+    pub fn monotonic_of(self, realtime: u64) -> u64 {
+        u64::try_from(i128::from(realtime) - self.offset).unwrap_or(0)
+    }
 }
 
 #[cfg(test)]

@@ -13,6 +13,7 @@ use super::Plan;
 use super::clock_offset::ClockOffset;
 use super::program::{Hook, XdpProgram};
 use super::queue::XdpQueue;
+use super::shunt_table::QueueShunt;
 use super::socket::{BoundSocket, RegisteredUmem};
 use super::umem_layout::UmemLayout;
 use crate::ring::{Guard, OpenError, OpenRings, Ring, RingOptions};
@@ -99,8 +100,12 @@ impl<'a> Opener<'a> {
         if let (Hook::Driver, Some(refusal)) = (hook, &self.driver_refusal) {
             return Err(Failure::Refused(refusal.clone()));
         }
-        let program = XdpProgram::load(self.allocated_queues, self.plan.layout.multi_buffer)
-            .map_err(|e| self.failure("load the XDP program", e))?;
+        let program = XdpProgram::load(
+            self.allocated_queues,
+            self.plan.queues,
+            self.plan.layout.multi_buffer,
+        )
+        .map_err(|e| self.failure("load the XDP program", e))?;
         let link = retry_while_busy(self.deadline, || program.attach(self.plan.link.index, hook))
             .map_err(|e| self.failure("attach the XDP program", e));
         if let (Hook::Driver, Err(Failure::Refused(refusal))) = (hook, &link) {
@@ -142,13 +147,26 @@ impl<'a> Opener<'a> {
                 .map_err(|e| self.failure("add the socket to the map of the XDP program", e))?;
             socket.wake_driver();
         }
+        let table = program.shunt.as_ref().ok().cloned();
+        let refusal = program.shunt.as_ref().err().map(|error| {
+            format!("shunt: the kernel refuses it ({error}), so a full ring drops packets of any kind")
+        });
         let counts = Arc::new(program.into_counters());
         // The same offset for all queues, or its measuring error would reorder their frames.
         let clock_offset = ClockOffset::new();
         let mut queues: Vec<_> = (0..)
             .zip(bound)
             .map(|(queue, socket)| {
-                XdpQueue::new(queue, socket, layout, mode, Arc::clone(&counts), clock_offset)
+                let shunt = table.clone().map(|table| QueueShunt { table, queue });
+                XdpQueue::new(
+                    queue,
+                    socket,
+                    layout,
+                    mode,
+                    Arc::clone(&counts),
+                    clock_offset,
+                    shunt,
+                )
             })
             .collect();
         if let Some(first) = queues.first_mut() {
@@ -158,7 +176,7 @@ impl<'a> Opener<'a> {
             guard: Guard::of([link, promiscuous]),
             queues: Vec::from_iter(queues.into_iter().map(|queue| Box::new(queue) as Box<dyn Ring>)),
             mode,
-            refusals: Vec::new(),
+            refusals: Vec::from_iter(refusal),
         })
     }
 

@@ -1,5 +1,5 @@
 //! The XDP program: counts and stamps each frame and redirects it to the AF_XDP socket of its queue (BPF links need
-//! Linux 5.9).
+//! Linux 5.9), unless its flow is [shunted](super::shunt_code).
 //!
 //! Assembled from instructions, so that no compiler is needed on the node. Attached by a BPF link, which ends with
 //! its last descriptor: a killed daemon leaves no program behind. A frame whose queue has no socket is counted and passes
@@ -12,10 +12,18 @@ use std::ffi::CStr;
 use std::hash::{BuildHasher, RandomState};
 use std::io;
 use std::os::fd::{AsRawFd, BorrowedFd, FromRawFd, OwnedFd};
-use std::sync::OnceLock;
+use std::sync::{Arc, OnceLock};
 
 use libxdp_sys as libbpf;
 use xsk_rs::config::XdpFlags;
+
+use super::assembler::Register::{self, R0, R1, R2, R3, R6, R7, R8, R9};
+use super::assembler::Size::{U32, U64};
+use super::assembler::Test::{Equal, NotEqual};
+use super::assembler::{Assembler, Helper, Insn};
+use super::shunt_code;
+use super::shunt_key::VLAN_TYPES;
+use super::shunt_table::ShuntTable;
 
 /// Bytes that the program inserts before the frame: the stamp, then the [`magic`].
 pub(super) const STAMP_BYTES: usize = 16;
@@ -35,161 +43,94 @@ pub(super) enum Hook {
     Generic,
 }
 
-/// A BPF instruction (`struct bpf_insn`).
-#[repr(C)]
-#[derive(Clone, Copy)]
-struct Insn {
-    code: u8,
-    registers: u8,
-    offset: i16,
-    immediate: i32,
-}
-
-const _: () = assert!(size_of::<Insn>() == size_of::<libbpf::bpf_insn>());
-
-mod code {
-    pub const MOV_IMM: u8 = 0xb7;
-    pub const MOV_REG: u8 = 0xbf;
-    pub const ADD_IMM: u8 = 0x07;
-    pub const LOAD_U16: u8 = 0x69;
-    pub const LOAD_U32: u8 = 0x61;
-    pub const LOAD_U64: u8 = 0x79;
-    pub const STORE_U32: u8 = 0x63;
-    pub const STORE_U64: u8 = 0x7b;
-    pub const LOAD_IMM64: u8 = 0x18;
-    pub const JUMP_EQUAL_IMM: u8 = 0x15;
-    pub const JUMP_NOT_EQUAL_IMM: u8 = 0x55;
-    pub const JUMP_GREATER_REG: u8 = 0x2d;
-    pub const CALL: u8 = 0x85;
-    pub const EXIT: u8 = 0x95;
-}
-
-mod helper {
-    pub const MAP_LOOKUP: i32 = 1;
-    pub const KTIME_GET_NS: i32 = 5;
-    pub const REDIRECT_MAP: i32 = 51;
-    pub const XDP_ADJUST_HEAD: i32 = 44;
-}
-
 /// Offsets in `struct xdp_md`.
-mod context {
+pub(super) mod context {
     pub const DATA: i16 = 0;
     pub const DATA_END: i16 = 4;
     pub const RX_QUEUE_INDEX: i16 = 16;
 }
 
+/// The address of the `struct xdp_md`.
+pub(super) const CONTEXT: Register = R6;
+/// The monotonic time, which becomes the frame's stamp.
+pub(super) const NOW: Register = R8;
+/// The address of the queue's counts.
+const COUNTS: Register = R9;
+
+const XDP_DROP: i32 = 1;
 const XDP_PASS: i32 = 2;
 const XDP_REDIRECT: i32 = 4;
-const PSEUDO_MAP_FD: u8 = 1;
 /// The maximum of `CONFIG_NR_CPUS`.
 const MAX_CPUS: usize = 8192;
 const HAS_FRAGMENTS: u32 = 1 << 5;
 
-/// Types of Ethernet frames with a VLAN tag, as the program reads them.
-const VLAN_TYPES: [i32; 2] = [
-    u16::from_ne_bytes([0x81, 0x00]) as i32,
-    u16::from_ne_bytes([0x88, 0xa8]) as i32,
-];
-
-const fn insn(code: u8, to: u8, from: u8, offset: i16, immediate: i32) -> Insn {
-    Insn {
-        code,
-        registers: to | (from << 4),
-        offset,
-        immediate,
+fn program(sockets: i32, counts: i32, shunt: Option<&ShuntTable>) -> Vec<Insn> {
+    let mut code = Assembler::default();
+    let [tagged, counted, pass] = code.labels();
+    code.set(CONTEXT, R1);
+    // Every queue of the device has its counts, so the lookup never fails.
+    code.load(U32, R1, CONTEXT, context::RX_QUEUE_INDEX);
+    code.look_up(counts, R1, pass);
+    code.set(COUNTS, R0);
+    count(&mut code, FRAMES);
+    code.load(U32, R3, CONTEXT, context::DATA);
+    code.load(U32, R2, CONTEXT, context::DATA_END);
+    code.require_bytes(R3, 14, R2, counted);
+    code.load_big_endian(R1, R3, 12);
+    code.jump_if(R1, Equal, i32::from(VLAN_TYPES[0]), tagged);
+    code.jump_if(R1, NotEqual, i32::from(VLAN_TYPES[1]), counted);
+    code.place(tagged);
+    count(&mut code, TAGGED);
+    code.place(counted);
+    code.call(Helper::KtimeGetNs);
+    code.set(NOW, R0);
+    if let Some(table) = shunt {
+        let [shunted, kept] = code.labels();
+        shunt_code::add(&mut code, table, shunted, kept);
+        code.place(shunted);
+        count(&mut code, SHUNTED);
+        code.exit_with(XDP_DROP);
+        code.place(kept);
     }
+    stamp_and_redirect(&mut code, sockets);
+    code.place(pass);
+    code.exit_with(XDP_PASS);
+    code.finish()
 }
 
-/// Loads the address of a map into a register: two instructions.
-const fn load_map(to: u8, map: i32) -> [Insn; 2] {
-    [
-        insn(code::LOAD_IMM64, to, PSEUDO_MAP_FD, 0, map),
-        insn(0, 0, 0, 0, 0),
-    ]
+fn count(code: &mut Assembler, field: usize) {
+    code.increment(COUNTS, (8 * field) as i16);
 }
 
-/// Adds 1 to a field of the counts, whose address is in register 9.
-const fn increment(field: usize) -> [Insn; 3] {
-    let offset = (8 * field) as i16;
-    [
-        insn(code::LOAD_U64, 1, 9, offset, 0),
-        insn(code::ADD_IMM, 1, 0, 0, 1),
-        insn(code::STORE_U64, 9, 1, offset, 0),
-    ]
-}
-
-fn program(sockets: i32, counts: i32) -> Vec<Insn> {
-    let (stamp, magic) = (STAMP_BYTES as i32, magic());
-    let (magic_low, magic_high) = (magic as u32, (magic >> 32) as u32);
-    let [sockets, sockets_rest] = load_map(1, sockets);
-    let [counts, counts_rest] = load_map(1, counts);
-    let [frame, frame_add, frame_store] = increment(FRAMES);
-    let [tagged, tagged_add, tagged_store] = increment(TAGGED);
-    let [missed, missed_add, missed_store] = increment(MISSED);
-    vec![
-        insn(code::MOV_REG, 6, 1, 0, 0),
-        // Count the frame. Every queue of the device has its counts, so the lookup never fails.
-        insn(code::LOAD_U32, 1, 6, context::RX_QUEUE_INDEX, 0),
-        insn(code::STORE_U32, 10, 1, -4, 0),
-        insn(code::MOV_REG, 2, 10, 0, 0),
-        insn(code::ADD_IMM, 2, 0, 0, -4),
-        counts,
-        counts_rest,
-        insn(code::CALL, 0, 0, 0, helper::MAP_LOOKUP),
-        insn(code::JUMP_NOT_EQUAL_IMM, 0, 0, 2, 0),
-        insn(code::MOV_IMM, 0, 0, 0, XDP_PASS),
-        insn(code::EXIT, 0, 0, 0, 0),
-        insn(code::MOV_REG, 9, 0, 0, 0),
-        frame,
-        frame_add,
-        frame_store,
-        // Count its VLAN tag.
-        insn(code::LOAD_U32, 1, 6, context::DATA, 0),
-        insn(code::LOAD_U32, 2, 6, context::DATA_END, 0),
-        insn(code::MOV_REG, 3, 1, 0, 0),
-        insn(code::ADD_IMM, 3, 0, 0, 14),
-        insn(code::JUMP_GREATER_REG, 3, 2, 6, 0),
-        insn(code::LOAD_U16, 1, 1, 12, 0),
-        insn(code::JUMP_EQUAL_IMM, 1, 0, 1, VLAN_TYPES[0]),
-        insn(code::JUMP_NOT_EQUAL_IMM, 1, 0, 3, VLAN_TYPES[1]),
-        tagged,
-        tagged_add,
-        tagged_store,
-        // Stamp it. Register 8 holds the number of inserted bytes.
-        insn(code::MOV_IMM, 8, 0, 0, 0),
-        insn(code::MOV_REG, 1, 6, 0, 0),
-        insn(code::MOV_IMM, 2, 0, 0, -stamp),
-        insn(code::CALL, 0, 0, 0, helper::XDP_ADJUST_HEAD),
-        insn(code::JUMP_NOT_EQUAL_IMM, 0, 0, 11, 0),
-        insn(code::MOV_IMM, 8, 0, 0, stamp),
-        insn(code::LOAD_U32, 7, 6, context::DATA, 0),
-        insn(code::LOAD_U32, 2, 6, context::DATA_END, 0),
-        insn(code::MOV_REG, 1, 7, 0, 0),
-        insn(code::ADD_IMM, 1, 0, 0, stamp),
-        insn(code::JUMP_GREATER_REG, 1, 2, 5, 0),
-        insn(code::CALL, 0, 0, 0, helper::KTIME_GET_NS),
-        insn(code::STORE_U64, 7, 0, 0, 0),
-        insn(code::LOAD_IMM64, 1, 0, 0, magic_low.cast_signed()),
-        insn(0, 0, 0, 0, magic_high.cast_signed()),
-        insn(code::STORE_U64, 7, 1, 8, 0),
-        // Redirect it.
-        insn(code::LOAD_U32, 2, 6, context::RX_QUEUE_INDEX, 0),
-        sockets,
-        sockets_rest,
-        insn(code::MOV_IMM, 3, 0, 0, XDP_PASS),
-        insn(code::CALL, 0, 0, 0, helper::REDIRECT_MAP),
-        insn(code::JUMP_EQUAL_IMM, 0, 0, 8, XDP_REDIRECT),
-        // No socket: count the frame, remove the stamp and pass it on.
-        missed,
-        missed_add,
-        missed_store,
-        insn(code::MOV_REG, 7, 0, 0, 0),
-        insn(code::MOV_REG, 1, 6, 0, 0),
-        insn(code::MOV_REG, 2, 8, 0, 0),
-        insn(code::CALL, 0, 0, 0, helper::XDP_ADJUST_HEAD),
-        insn(code::MOV_REG, 0, 7, 0, 0),
-        insn(code::EXIT, 0, 0, 0, 0),
-    ]
+fn stamp_and_redirect(code: &mut Assembler, sockets: i32) {
+    let ([stamped, missed], stamp, inserted) = (code.labels(), STAMP_BYTES as i16, R7);
+    code.set(inserted, 0);
+    code.set(R1, CONTEXT);
+    code.set(R2, -i32::from(stamp));
+    code.call(Helper::XdpAdjustHead);
+    code.jump_if(R0, NotEqual, 0, stamped);
+    code.set(inserted, i32::from(stamp));
+    code.load(U32, R3, CONTEXT, context::DATA);
+    code.load(U32, R2, CONTEXT, context::DATA_END);
+    code.require_bytes(R3, stamp, R2, stamped);
+    code.store(U64, R3, 0, NOW);
+    code.set_u64(R1, magic());
+    code.store(U64, R3, 8, R1);
+    code.place(stamped);
+    code.load(U32, R2, CONTEXT, context::RX_QUEUE_INDEX);
+    code.set_map(R1, sockets);
+    code.set(R3, XDP_PASS);
+    code.call(Helper::RedirectMap);
+    code.jump_if(R0, NotEqual, XDP_REDIRECT, missed);
+    code.exit_with(XDP_REDIRECT);
+    // No socket: count the frame, remove the stamp and pass it on.
+    code.place(missed);
+    count(code, MISSED);
+    code.set(R8, R0);
+    code.set(R1, CONTEXT);
+    code.set(R2, inserted);
+    code.call(Helper::XdpAdjustHead);
+    code.exit_with(R8);
 }
 
 /// Frames that the XDP program counted on one receive queue.
@@ -200,13 +141,15 @@ pub(super) struct FrameCounts {
     pub tagged: u64,
     /// Frames that no socket took.
     pub missed: u64,
+    pub shunted: u64,
 }
 
 // Fields of a value in the map of counts, each a u64.
 const FRAMES: usize = 0;
 const TAGGED: usize = 1;
 const MISSED: usize = 2;
-const FIELDS: usize = 3;
+const SHUNTED: usize = 3;
+const FIELDS: usize = 4;
 
 /// The counts of all receive queues since the program was loaded.
 #[derive(Debug)]
@@ -235,6 +178,7 @@ impl FrameCounters {
             frames: sum(FRAMES),
             tagged: sum(TAGGED),
             missed: sum(MISSED),
+            shunted: sum(SHUNTED),
         })
     }
 }
@@ -245,48 +189,47 @@ pub(super) struct XdpProgram {
     program: OwnedFd,
     sockets: OwnedFd,
     counts: FrameCounters,
+    /// Or why the program has no shunt.
+    pub shunt: io::Result<Arc<ShuntTable>>,
 }
 
 impl XdpProgram {
-    /// Loads the program for a device with `queues` receive queues, whether in use or not. `fragments`: accepts frames in
-    /// several buffers (Linux 6.6).
-    pub fn load(queues: u32, fragments: bool) -> io::Result<Self> {
-        let sockets = map(
+    /// Loads the program for a device with `queues` receive queues, of which the first `served` get a socket. `fragments`:
+    /// accepts frames in several buffers (Linux 6.6). If the kernel refuses the shunt, it gets the program without one.
+    pub fn load(queues: u32, served: u32, fragments: bool) -> io::Result<Self> {
+        let sockets = create_map(
             libbpf::bpf_map_type_BPF_MAP_TYPE_XSKMAP,
             c"trawl_sockets",
             4,
             queues,
+            0,
         )?;
-        let counts = map(
+        let counts = create_map(
             libbpf::bpf_map_type_BPF_MAP_TYPE_PERCPU_ARRAY,
             c"trawl_counts",
             size_of::<[u64; FIELDS]>() as u32,
             queues,
+            0,
         )?;
-        let code = program(sockets.as_raw_fd(), counts.as_raw_fd());
-        // SAFETY: all-zero bytes are valid options, which are plain data.
-        let mut options: libbpf::bpf_prog_load_opts = unsafe { std::mem::zeroed() };
-        options.sz = size_of::<libbpf::bpf_prog_load_opts>();
-        options.prog_flags = if fragments { HAS_FRAGMENTS } else { 0 };
-        // SAFETY: strings are C strings, `code` has the layout of bpf_insn, and it and the options, which say their
-        // own size, live through the call.
-        let program = unsafe {
-            libbpf::bpf_prog_load(
-                libbpf::bpf_prog_type_BPF_PROG_TYPE_XDP,
-                c"trawl_redirect".as_ptr(),
-                c"Apache-2.0".as_ptr(),
-                code.as_ptr().cast(),
-                code.len(),
-                &raw mut options,
+        let load = |shunt: Option<&ShuntTable>| {
+            load_code(
+                &program(sockets.as_raw_fd(), counts.as_raw_fd(), shunt),
+                fragments,
             )
         };
+        let with_shunt = ShuntTable::new(served).and_then(|table| Ok((load(Some(&table))?, table)));
+        let (program, shunt) = match with_shunt {
+            Ok((program, table)) => (program, Ok(Arc::new(table))),
+            Err(refusal) => (load(None)?, Err(refusal)),
+        };
         Ok(Self {
-            program: owned(program)?,
+            program,
             sockets,
             counts: FrameCounters {
                 map: counts,
                 cpus: possible_cpus(),
             },
+            shunt,
         })
     }
 
@@ -347,9 +290,38 @@ fn possible_cpus() -> usize {
     last.map_or(MAX_CPUS, |last| last + 1)
 }
 
-fn map(kind: libbpf::bpf_map_type, name: &CStr, value_bytes: u32, entries: u32) -> io::Result<OwnedFd> {
-    // SAFETY: the name is a C string; no options are a valid setting.
-    owned(unsafe { libbpf::bpf_map_create(kind, name.as_ptr(), 4, value_bytes, entries, std::ptr::null()) })
+fn load_code(code: &[Insn], fragments: bool) -> io::Result<OwnedFd> {
+    // SAFETY: all-zero bytes are valid options, which are plain data.
+    let mut options: libbpf::bpf_prog_load_opts = unsafe { std::mem::zeroed() };
+    options.sz = size_of::<libbpf::bpf_prog_load_opts>();
+    options.prog_flags = if fragments { HAS_FRAGMENTS } else { 0 };
+    // SAFETY: strings are C strings, `code` has the layout of bpf_insn, and it and the options, which say their
+    // own size, live through the call.
+    owned(unsafe {
+        libbpf::bpf_prog_load(
+            libbpf::bpf_prog_type_BPF_PROG_TYPE_XDP,
+            c"trawl_redirect".as_ptr(),
+            c"Apache-2.0".as_ptr(),
+            code.as_ptr().cast(),
+            code.len(),
+            &raw mut options,
+        )
+    })
+}
+
+/// Creates a map with keys of 4 bytes.
+pub(super) fn create_map(
+    kind: libbpf::bpf_map_type,
+    name: &CStr,
+    value_bytes: u32,
+    entries: u32,
+    flags: u32,
+) -> io::Result<OwnedFd> {
+    // SAFETY: all-zero bytes are valid options, which are plain data.
+    let mut options: libbpf::bpf_map_create_opts = unsafe { std::mem::zeroed() };
+    (options.sz, options.map_flags) = (size_of::<libbpf::bpf_map_create_opts>(), flags);
+    // SAFETY: the name is a C string, and the options say their own size and live through the call.
+    owned(unsafe { libbpf::bpf_map_create(kind, name.as_ptr(), 4, value_bytes, entries, &raw const options) })
 }
 
 /// Converts a result of libbpf: a descriptor or a negative errno.

@@ -11,13 +11,16 @@ use xsk_rs::FrameDesc;
 
 use super::clock_offset::ClockOffset;
 use super::program::{FrameCounters, FrameCounts};
+use super::shunt_table::QueueShunt;
 use super::socket::{BoundSocket, is_bound, wake_kernel};
 use super::umem_layout::UmemLayout;
 use super::umem_region::Stamped;
 use crate::clock;
+use crate::ring::flow_history::whole_second;
 use crate::ring::history::QueueHistory;
 use crate::ring::prefetch::PREFETCH_DISTANCE;
 use crate::ring::queue::{Frame, Losses, ReceivedTotals, Ring};
+use crate::ring::shunt::{Fill, Shunt, ShuntSlot};
 use crate::sys::nic_losses::NicLosses;
 
 const VISIBILITY_DELAY_NS: u64 = 10_000_000;
@@ -27,6 +30,8 @@ pub(super) struct XdpQueue {
     queue: u32,
     socket: BoundSocket,
     buffer_bytes: u64,
+    buffers: u64,
+    shunt: Option<QueueShunt>,
     /// The buffers of one call.
     batch: Box<[FrameDesc]>,
     /// How many of them the fill ring has not taken back yet.
@@ -62,12 +67,15 @@ impl XdpQueue {
         mode: CaptureMode,
         frame_counters: Arc<FrameCounters>,
         clock_offset: ClockOffset,
+        shunt: Option<QueueShunt>,
     ) -> Self {
         let missed_before = frame_counters.of(queue).map_or(0, |counts| counts.missed);
         Self {
             queue,
             socket,
             buffer_bytes: layout.byte_length(),
+            buffers: layout.buffers as u64,
+            shunt,
             batch: vec![FrameDesc::default(); layout.batch].into(),
             unreturned: 0,
             partial: Vec::new(),
@@ -142,6 +150,48 @@ impl XdpQueue {
     }
 }
 
+impl XdpQueue {
+    /// The table, with the monotonic stamp of a frame and its second. `None` if a later frame could pass for an earlier one,
+    /// because the program cannot stamp them.
+    fn shunt_for(&self, frame: &Frame<'_>) -> Option<(&QueueShunt, u64, Range<u64>)> {
+        let (monotonic, second) = (
+            |ns| self.clock_offset.monotonic_of(ns),
+            whole_second(frame.stamp_ns),
+        );
+        let shunt = self.shunt.as_ref().filter(|_| !self.lacks_stamps)?;
+        Some((
+            shunt,
+            monotonic(frame.stamp_ns),
+            monotonic(second.start)..monotonic(second.end),
+        ))
+    }
+}
+
+impl Shunt for XdpQueue {
+    fn fill(&mut self) -> Fill {
+        Fill {
+            unread: self.socket.rings.rx.nb_avail_exact().into(),
+            capacity: self.buffers,
+        }
+    }
+
+    fn can_name(&self, frame: &Frame<'_>) -> bool {
+        self.shunt_for(frame)
+            .is_some_and(|(shunt, stamp_ns, second)| shunt.vacancy(frame.bytes, stamp_ns, &second).is_some())
+    }
+
+    fn name(&mut self, frame: &Frame<'_>) -> Option<ShuntSlot> {
+        let (shunt, stamp_ns, second) = self.shunt_for(frame)?;
+        shunt.name(frame.bytes, stamp_ns, &second)
+    }
+
+    fn lift(&mut self, slot: ShuntSlot) {
+        if let Some(shunt) = &self.shunt {
+            shunt.lift(slot);
+        }
+    }
+}
+
 impl Ring for XdpQueue {
     fn receive(&mut self, history: &mut QueueHistory) -> io::Result<ReceivedTotals> {
         let now = clock::monotonic_ns();
@@ -181,11 +231,16 @@ impl Ring for XdpQueue {
         // counters of the NIC.
         let counts = self.frame_counters.of(self.queue)?;
         Ok(Losses {
-            ring: Some(s.rx_dropped() + s.rx_ring_full() + self.missed(counts)),
+            ring: Some(s.rx_dropped() + s.rx_ring_full() + self.missed(counts) + counts.shunted),
+            shunted: self.shunt.as_ref().map(|_| counts.shunted),
             offered: Some(counts.frames),
             tagged: Some(counts.tagged),
             ..Losses::of_nic(self.nic_losses.as_mut().map(NicLosses::read))
         })
+    }
+
+    fn shunt(&mut self) -> Option<&mut dyn Shunt> {
+        self.shunt.is_some().then_some(self)
     }
 
     fn is_bound(&self) -> bool {

@@ -224,7 +224,7 @@ pub(super) const ROWS: &[Row] = &[
         poll: Some(ms(25)),
         ..HARDWARE
     },
-    // The device reports its drops every second. Newer drivers add those of XDP_DROP, which our program never returns.
+    // The device reports its drops every second. Newer drivers add those of XDP_DROP, so shunted frames count twice.
     Row {
         driver: "ena",
         mixed: &[link(Dropped)],

@@ -1,0 +1,94 @@
+//! Names flows to the kernel's shunt, and takes back those that an alert or a capture wants.
+
+use trawl_filter::{Conversation, Flow};
+
+use super::ReceiveLoop;
+use crate::archive::frame_index::FlowTag;
+use crate::archive::messages::ToSink;
+use crate::ring::queue::Frame;
+
+impl ReceiveLoop {
+    pub(super) fn observe_backlog(&mut self, now: u64) {
+        if let Some(shunt) = self.ring.shunt() {
+            self.shunter
+                .observe(shunt.fill(), self.feed_pressure.is_starved(now), now);
+        }
+    }
+
+    /// Names the flows that are due among the frames that were last looked up.
+    pub(super) fn shunt_batch(&mut self) {
+        let Some(shunt) = self.ring.shunt() else {
+            return;
+        };
+        for (number, hash, tracked) in self.flows.batch() {
+            let tag = FlowTag::of(hash);
+            if !self.shunter.is_due(tag, tracked) {
+                continue;
+            }
+            self.flows.index.read(&mut self.history, number, |frame| {
+                if !self.shunter.is_current(frame.stamp_ns) || !shunt.can_name(frame) {
+                    return;
+                }
+                let mut sets = self
+                    .cursors
+                    .iter()
+                    .map(|cursor| &cursor.captures)
+                    .chain([&self.captures]);
+                if self.archive.as_ref().is_some_and(|sink| sink.follows(tag))
+                    || may_carry_other_flows(frame)
+                    || sets.any(|captures| captures.may_want_flow_of(frame))
+                {
+                    self.shunter.spare(tag);
+                } else if let Some(slot) = shunt.name(frame)
+                    && self.shunter.note_named(tag, slot, frame.stamp_ns)
+                {
+                    self.totals.report().shunted.clone_from(&self.shunter.log.periods);
+                }
+            });
+        }
+    }
+
+    fn lift_shunts(&mut self, is_wanted: impl Fn(FlowTag) -> bool) {
+        if let Some(shunt) = self.ring.shunt() {
+            self.shunter.release(is_wanted).for_each(|slot| shunt.lift(slot));
+        }
+    }
+
+    /// Lifts every shunt, so that each flow is judged anew. Returns the number of frames that were shunted so far.
+    pub(super) fn lift_all_shunts(&mut self) -> u64 {
+        if !self.shunter.log.periods.is_empty() {
+            self.lift_shunts(|_| true);
+            self.sample(self.latest_clock_ns);
+        }
+        self.samples.now().shunted.unwrap_or(0)
+    }
+
+    /// Passes an order to the archive's sink. A flow that is to be followed leaves the shunt, and learns what it has missed.
+    pub(super) fn pass_to_archive(&mut self, order: ToSink) {
+        let wanted = match &order {
+            ToSink::Follow(flows) => Vec::from_iter(flows.iter().map(|flow| FlowTag::of(flow.hash))),
+            _ => Vec::new(),
+        };
+        let Some(sink) = &mut self.archive else {
+            return;
+        };
+        sink.handle(order);
+        let mut shunted = Vec::new();
+        for tag in wanted {
+            let gaps = self.shunter.log.gaps_of(tag);
+            if !gaps.is_empty() {
+                sink.report_missed(vec![tag], gaps);
+                shunted.push(tag);
+            }
+        }
+        if !shunted.is_empty() {
+            self.lift_shunts(|tag| shunted.contains(&tag));
+        }
+    }
+}
+
+/// The kernel knows only the outermost headers.
+fn may_carry_other_flows(frame: &Frame<'_>) -> bool {
+    !Conversation::of(frame.bytes).is_plain
+        || Flow::of(frame.bytes).is_none_or(|(flow, _)| flow.may_be_tunnel())
+}

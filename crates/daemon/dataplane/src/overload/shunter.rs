@@ -1,0 +1,111 @@
+//! Decides which flows of a queue the kernel drops.
+//!
+//! Every decision holds until the end of its second on the clock. The flow history has marked a fast flow as lacking frames
+//! for just that long, so it needs to know nothing of the shunt. Each second begins without a shunt, and has one only if
+//! the backlog returns.
+
+use trawl_filter::flow_table::{Allowance, TrackedFrame};
+
+use super::Priority;
+use super::log::ShuntLog;
+use super::pressure::Pressure;
+use crate::archive::frame_index::{FlowTag, TagMap};
+use crate::ring::flow_history::whole_second;
+use crate::ring::shunt::{Fill, ShuntSlot};
+
+/// How long a flow is fast before it can be shunted. An alert on its handshake arrives within this time, and spares it.
+pub(super) const GRACE_NS: u64 = 250_000_000;
+/// A flow that was not fast for so long gets that time again.
+const FAST_KEPT_NS: u64 = 2_000_000_000;
+/// Further flows are not shunted.
+const MAX_FAST_FLOWS: usize = 65_536;
+
+#[derive(Debug)]
+struct FastFlow {
+    since_ns: u64,
+    seen_ns: u64,
+    /// Its bytes at that time. Fewer show a new connection on its ports.
+    offset: u32,
+    /// Whether it is left alone for the rest of this second.
+    is_spared: bool,
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Shunter {
+    ring: Pressure,
+    now_ns: u64,
+    /// The highest priority that is shunted in this second, and the flows that were named in it.
+    level: Option<Priority>,
+    named: Vec<(FlowTag, ShuntSlot)>,
+    fast: TagMap<FastFlow>,
+    pub log: ShuntLog,
+}
+
+impl Shunter {
+    /// Takes the state of the buffers before a batch is received.
+    pub fn observe(&mut self, ring: Fill, is_analyzer_starved: bool, now_ns: u64) {
+        if !whole_second(self.now_ns).contains(&now_ns) {
+            self.level = None;
+            self.named.clear();
+            self.fast.retain(|_, flow| {
+                flow.is_spared = false;
+                now_ns.abs_diff(flow.seen_ns) < FAST_KEPT_NS
+            });
+        }
+        self.now_ns = now_ns;
+        // The other analyzers may keep up, so one of them can cost only what none can read.
+        let for_analyzer = is_analyzer_starved.then_some(Priority::EncryptedBulk);
+        let for_ring = self.ring.observe(ring, Priority::EncryptedBulk);
+        self.level = self.level.max(for_analyzer).max(for_ring);
+    }
+
+    /// Takes each frame of the queue. Returns whether its flow should be shunted, unless something wants it.
+    #[inline]
+    pub fn is_due(&mut self, tag: FlowTag, tracked: &TrackedFrame) -> bool {
+        match tracked.allowance {
+            Allowance::Within => return false,
+            Allowance::FirstBeyond => self.note_fast(tag, tracked.offset),
+            Allowance::Beyond => {}
+        }
+        Some(Priority::of(tracked.mark)) <= self.level
+            && self
+                .fast
+                .get(&tag)
+                .is_some_and(|flow| !flow.is_spared && self.now_ns >= flow.since_ns + GRACE_NS)
+    }
+
+    fn note_fast(&mut self, tag: FlowTag, offset: u32) {
+        let known = self.fast.get(&tag).filter(|known| known.offset <= offset);
+        let flow = FastFlow {
+            since_ns: known.map_or(self.now_ns, |known| known.since_ns),
+            seen_ns: self.now_ns,
+            offset,
+            is_spared: false,
+        };
+        if self.fast.len() < MAX_FAST_FLOWS || self.fast.contains_key(&tag) {
+            self.fast.insert(tag, flow);
+        }
+    }
+
+    /// Whether a frame is of the present second, and so can name its flow.
+    pub fn is_current(&self, stamp_ns: u64) -> bool {
+        whole_second(self.now_ns).contains(&stamp_ns)
+    }
+
+    pub fn spare(&mut self, tag: FlowTag) {
+        self.fast.entry(tag).and_modify(|flow| flow.is_spared = true);
+    }
+
+    /// Notes that a frame with this stamp has named its flow. Returns whether the periods of the log have changed.
+    pub fn note_named(&mut self, tag: FlowTag, slot: ShuntSlot, stamp_ns: u64) -> bool {
+        self.named.push((tag, slot));
+        self.log.add(tag, stamp_ns..whole_second(stamp_ns).end)
+    }
+
+    /// Returns the slots of the named flows that `is_wanted` accepts, which the caller must lift.
+    pub fn release(&mut self, is_wanted: impl Fn(FlowTag) -> bool) -> impl Iterator<Item = ShuntSlot> {
+        self.named
+            .extract_if(.., move |(tag, _)| is_wanted(*tag))
+            .map(|(_, slot)| slot)
+    }
+}

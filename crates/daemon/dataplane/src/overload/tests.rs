@@ -1,0 +1,141 @@
+//! The decisions alone. The simulation and the kernel tests have them in an engine.
+
+use trawl_feed::RingBacklog;
+use trawl_filter::flow_table::{Allowance, FlowMark, TrackedFrame};
+
+use super::log::{MAX_FLOWS, ShuntLog};
+use super::pressure::AnalyzerPressure;
+use super::shunter::GRACE_NS;
+use super::*;
+use crate::archive::frame_index::FlowTag;
+use crate::ring::shunt::Fill;
+
+const SECOND: u64 = 1_000_000_000;
+const MARKS: [(bool, u32); 3] = [(true, 50_000), (false, 2 << 20), (false, 50_000)];
+
+fn tag(number: usize) -> FlowTag {
+    FlowTag::of((number as u64) << 16)
+}
+
+fn fast(number: usize, allowance: Allowance, offset: u32) -> TrackedFrame {
+    let (is_encrypted_bulk, payload_offset) = MARKS[number];
+    TrackedFrame {
+        offset,
+        allowance,
+        keys_age: 0,
+        slot: Default::default(),
+        mark: FlowMark {
+            is_encrypted_bulk,
+            payload_offset,
+            is_beyond_allowance: allowance != Allowance::Within,
+            ..FlowMark::default()
+        },
+    }
+}
+
+/// Takes readings of the ring in percent. Returns which of the three kinds of bulk are then due.
+fn due(shunter: &mut Shunter, percents: &[u64], is_starved: bool, now_ns: u64) -> [bool; 3] {
+    for percent in percents {
+        let fill = Fill {
+            unread: 8 * percent,
+            capacity: 800,
+        };
+        shunter.observe(fill, is_starved, now_ns);
+    }
+    [0, 1, 2].map(|number| shunter.is_due(tag(number), &fast(number, Allowance::FirstBeyond, 100)))
+}
+
+fn with_old_flows() -> Shunter {
+    let mut shunter = Shunter::default();
+    due(&mut shunter, &[0], false, 0);
+    shunter
+}
+
+#[test]
+fn shunt_begins_only_while_the_backlog_grows_and_takes_the_lowest_priority_first() {
+    for (percents, expected) in [
+        (&[10, 30, 50][..], [false; 3]),
+        (&[100, 97, 94, 96, 60], [false; 3]),
+        (&[55, 40, 60], [false; 3]),
+        (&[51, 52], [true, false, false]),
+        (&[60, 80], [true, true, false]),
+        (&[100, 100], [true; 3]),
+    ] {
+        assert_eq!(
+            due(&mut with_old_flows(), percents, false, SECOND),
+            expected,
+            "{percents:?}"
+        );
+    }
+    assert_eq!(
+        due(&mut with_old_flows(), &[0], true, SECOND),
+        [true, false, false]
+    );
+}
+
+#[test]
+fn shunt_ends_with_its_second() {
+    let mut shunter = with_old_flows();
+    due(&mut shunter, &[100, 100], false, SECOND);
+    shunter.spare(tag(1));
+    assert!(!shunter.is_due(tag(1), &fast(1, Allowance::Beyond, 100)));
+    assert_eq!(due(&mut shunter, &[0], false, 2 * SECOND - 1), [true; 3]);
+    assert_eq!(due(&mut shunter, &[0], false, 2 * SECOND), [false; 3]);
+}
+
+#[test]
+fn young_and_slow_flows_are_not_shunted() {
+    let mut shunter = with_old_flows();
+    assert_eq!(due(&mut shunter, &[100, 100], false, GRACE_NS - 1), [false; 3]);
+    assert_eq!(due(&mut shunter, &[100], false, GRACE_NS), [true; 3]);
+    assert!(!shunter.is_due(tag(0), &fast(0, Allowance::Within, 200)));
+    let on_the_same_ports = fast(0, Allowance::FirstBeyond, 99);
+    assert!(!shunter.is_due(tag(0), &on_the_same_ports));
+}
+
+#[test]
+fn analyzer_that_is_stopped_or_catches_up_causes_no_shunt() {
+    for (readings, is_losing) in [
+        (&[(1, 76), (2, 77)][..], true),
+        (&[(1, 60), (2, 70)], false),
+        (&[(1, 80), (1, 90), (1, 100)], false),
+        (&[(1, 80), (1, 100), (2, 99), (3, 90)], false),
+    ] {
+        let mut analyzer = AnalyzerPressure::default();
+        let found = readings.iter().any(|&(read_bytes, percent)| {
+            analyzer.is_losing(RingBacklog {
+                read_bytes,
+                unread_bytes: 8 * percent,
+                ring_bytes: 800,
+            })
+        });
+        assert_eq!(found, is_losing, "{readings:?}");
+    }
+}
+
+#[test]
+fn log_blames_only_named_flows_and_forgets_no_period() {
+    let (mut log, period) = (ShuntLog::default(), |number| {
+        let start = number as u64 * 10 * SECOND;
+        start + 5..start + SECOND
+    });
+    log.add(tag(1), period(1));
+    assert_eq!(
+        (log.gaps_of(tag(1))[0].period.clone(), log.gaps_of(tag(2))),
+        (period(1), vec![])
+    );
+    let count = 2 * MAX_FLOWS;
+    (2..count).for_each(|number| _ = log.add(tag(number), period(number)));
+    for number in (1..count).step_by(97) {
+        let gaps = log.gaps_of(tag(number));
+        assert!(
+            gaps.iter().any(|gap| gap.period.contains(&period(number).start)),
+            "{number}"
+        );
+    }
+    assert!(
+        log.gaps_of(tag(0))
+            .iter()
+            .all(|gap| gap.period.end < period(count - 99).start)
+    );
+}

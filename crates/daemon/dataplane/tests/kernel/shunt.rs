@@ -1,0 +1,307 @@
+//! What the XDP program drops of the flows that are named to it, and an engine that names them.
+
+use std::io;
+use std::os::fd::BorrowedFd;
+use std::sync::mpsc::channel;
+use std::time::{Duration, Instant};
+
+use trawl_control::ChecksumAlgorithm;
+use trawl_dataplane::ring::history::QueueHistory;
+use trawl_dataplane::ring::queue::{Frame, Losses, ReceivedTotals};
+use trawl_dataplane::ring::shunt::{Shunt, ShuntSlot};
+use trawl_dataplane::ring::{Ring, xdp};
+use trawl_dataplane::{CaptureSpec, Engine, History, MirrorInterface, clock};
+use trawl_filter::{Flow, decode};
+use trawl_fixtures::wait::TIMEOUT;
+use trawl_traffic::conversation::Side::{Client, Server};
+use trawl_traffic::conversation::{Connection, Packet, ethernet, fragments};
+use trawl_traffic::sender::packet::PacketSender;
+
+use crate::support::*;
+
+const SECOND: u64 = 1_000_000_000;
+
+struct Link {
+    opened: Opened,
+    far: PacketSender,
+    _network: NetworkNamespace,
+}
+
+impl Link {
+    fn new() -> Self {
+        let _network = enter_network();
+        Self {
+            opened: mirror(&history(0)),
+            far: far_sender(),
+            _network,
+        }
+    }
+
+    fn shunt(&mut self) -> &mut dyn Shunt {
+        self.opened.queues[0]
+            .ring
+            .shunt()
+            .expect("the kernel takes the shunt")
+    }
+
+    fn name_at(&mut self, bytes: &[u8], stamp_ns: u64) -> Option<ShuntSlot> {
+        self.shunt().name(&Frame {
+            bytes,
+            wire_length: bytes.len() as u32,
+            stamp_ns,
+            unfinished_checksum: false,
+        })
+    }
+
+    /// Sends a frame, which must be either received unchanged or counted as shunted.
+    fn drops(&mut self, frame: &[u8]) -> bool {
+        let queue = &mut self.opened.queues[0];
+        let (mut at, before) = (queue.end(), queue.losses().unwrap().shunted);
+        self.far.send(frame).unwrap();
+        let began = Instant::now();
+        while queue.receive().unwrap().frames == 0 {
+            let losses = queue.losses().unwrap();
+            if losses.shunted > before {
+                assert_eq!(losses.ring, losses.shunted);
+                return true;
+            }
+            assert!(began.elapsed() < TIMEOUT, "the frame has vanished");
+        }
+        assert_eq!(rest(queue, &mut at).0[0].bytes, frame);
+        false
+    }
+}
+
+/// A stamp whose second outlasts the test.
+fn distant_ns() -> u64 {
+    clock::realtime_ns() + 3600 * SECOND
+}
+
+fn wait_for_next_second() {
+    std::thread::sleep(Duration::from_nanos(
+        SECOND - clock::realtime_ns() % SECOND + 1_000_000,
+    ));
+}
+
+fn ip4((_, packet): Packet) -> Vec<u8> {
+    ethernet(&packet)
+}
+
+fn ip6((_, packet): Packet) -> Vec<u8> {
+    let (prefix, length) = ([0x20; 12], (packet.len() as u16 - 20).to_be_bytes());
+    let header = [0x86, 0xdd, 0x60, 0, 0, 0, length[0], length[1], packet[9], 64];
+    [
+        &[2; 12],
+        &header[..],
+        &prefix,
+        &packet[12..16],
+        &prefix,
+        &packet[16..],
+    ]
+    .concat()
+}
+
+fn with_tags(frame: &[u8], count: usize) -> Vec<u8> {
+    let tags = [[0x88, 0xa8, 0, 7], [0x81, 0, 1, 9], [0x81, 0, 0, 3]];
+    [&frame[..12], tags[..count].as_flattened(), &frame[12..]].concat()
+}
+
+#[test]
+fn kernel_drops_only_the_named_direction_of_a_flow() {
+    let (mut link, stamp_ns) = (Link::new(), distant_ns());
+    let identity = |frame: &[u8]| (Flow::of(frame), Vec::from_iter(decode::vlans(frame)));
+    for (tags, is_tcp) in (0..3).flat_map(|tags| [(tags, true), (tags, false)]) {
+        for version in [ip4, ip6] {
+            let mut flow = Connection::new(1);
+            let [named, next, answer] = [Server, Server, Client].map(|side| {
+                let packet = if is_tcp {
+                    flow.send(side, &[1; 40])
+                } else {
+                    flow.datagram(side, &[1; 40])
+                };
+                with_tags(&version(packet), tags)
+            });
+            assert!(!link.drops(&named));
+            let slot = link.name_at(&named, stamp_ns).unwrap();
+            assert!(link.drops(&named) && link.drops(&next) && !link.drops(&answer));
+            assert!(!link.drops(&with_tags(&version(flow.acknowledge(Server)), tags)));
+            for (at, bit) in (12..named.len() - 39).flat_map(|at| [1, 0x20, 0x80].map(|bit| (at, bit))) {
+                let mut changed = named.clone();
+                changed[at] ^= bit;
+                assert!(
+                    !link.drops(&changed) || identity(&changed) == identity(&named),
+                    "{at} {bit}"
+                );
+            }
+            link.shunt().lift(slot);
+            assert!(!link.drops(&next));
+        }
+    }
+}
+
+#[test]
+fn starts_ends_fragments_and_unknown_headers_always_pass() {
+    let (mut link, mut flow, stamp_ns) = (Link::new(), Connection::new(1), distant_ns());
+    let mut quic = Connection::new(2);
+    let (data, datagram) = (flow.send(Server, &[1; 400]), quic.datagram(Server, &[1; 400]));
+    for named in [data.clone(), flow.acknowledge(Client), datagram.clone()].map(ip4) {
+        link.name_at(&named, stamp_ns).unwrap();
+        assert!(link.drops(&named));
+    }
+    let [syn, answer, _] = flow.open();
+    let long_header = quic.datagram(Server, &[0xc0, 0, 0, 0, 1, 8]);
+    let mut passing = Vec::from([syn, answer, flow.finish(Server), flow.reset(Client), long_header].map(ip4));
+    passing.extend(fragments(&datagram.1, 200).iter().map(|packet| ethernet(packet)));
+    passing.extend([with_tags(&ip4(data.clone()), 3), ip4(data)[..44].to_vec()]);
+    for frame in passing {
+        assert!(link.name_at(&frame, stamp_ns).is_none() && !link.drops(&frame));
+    }
+}
+
+#[test]
+fn shunt_ends_with_its_second_and_spares_the_next_connection_on_its_ports() {
+    let (mut link, mut flow) = (Link::new(), Connection::new(1));
+    let (data, syn) = (ip4(flow.send(Server, &[1; 400])), ip4(flow.open()[0].clone()));
+    wait_for_next_second();
+    link.name_at(&data, clock::realtime_ns()).unwrap();
+    assert!(link.drops(&data));
+    // The daemon lags, and so meets this frame of the old connection after the kernel has passed the new SYN.
+    let old_ns = clock::realtime_ns() - 100_000;
+    std::thread::sleep(Duration::from_millis(1));
+    assert!(!link.drops(&syn) && !link.drops(&data));
+    assert!(link.name_at(&data, old_ns).is_none() && !link.drops(&data));
+
+    std::thread::sleep(Duration::from_millis(1));
+    link.name_at(&data, clock::realtime_ns()).unwrap();
+    assert!(link.drops(&data));
+    wait_for_next_second();
+    assert!(!link.drops(&data));
+}
+
+#[test]
+fn full_table_and_colliding_flows_drop_no_other_flow() {
+    let (mut link, stamp_ns) = (Link::new(), distant_ns());
+    let frames =
+        Vec::from_iter((0..100_000).map(|number| ip4(Connection::new(number).send(Server, &[1; 9]))));
+    let named = Vec::from_iter(frames.iter().map(|frame| link.name_at(frame, stamp_ns).is_some()));
+    assert!((8000..=16_384).contains(&named.iter().filter(|is_named| **is_named).count()));
+    for (frame, is_named) in frames.iter().zip(named).step_by(101) {
+        assert_eq!(link.drops(frame), is_named);
+    }
+}
+
+/// Receives at most 25,000 frames a second.
+#[derive(Debug)]
+struct SlowRing(Box<dyn Ring>);
+
+impl Ring for SlowRing {
+    fn receive(&mut self, history: &mut QueueHistory) -> io::Result<ReceivedTotals> {
+        let arrived = self.0.receive(history)?;
+        std::thread::sleep(Duration::from_micros(40 * arrived.frames));
+        Ok(arrived)
+    }
+
+    fn opened_ns(&self) -> u64 {
+        self.0.opened_ns()
+    }
+
+    fn buffer_bytes(&self) -> u64 {
+        self.0.buffer_bytes()
+    }
+
+    fn losses(&mut self) -> io::Result<Losses> {
+        self.0.losses()
+    }
+
+    fn shunt(&mut self) -> Option<&mut dyn Shunt> {
+        self.0.shunt()
+    }
+
+    fn poll_fd(&self) -> BorrowedFd<'_> {
+        self.0.poll_fd()
+    }
+
+    fn clock_source(&self) -> &'static str {
+        self.0.clock_source()
+    }
+
+    fn visibility_delay_ns(&self) -> u64 {
+        self.0.visibility_delay_ns()
+    }
+}
+
+#[test]
+fn overloaded_engine_with_several_queues_shunts_what_no_capture_wants() {
+    let queues = ["numrxqueues", "4", "numtxqueues", "4"];
+    let (_network, options) = (enter_network_with(&queues, &queues), history(64 << 20));
+    let mut rings = xdp::open(&MirrorInterface(NEAR.parse().unwrap()), &options).unwrap();
+    rings.queues = Vec::from_iter(rings.queues.into_iter().map(|ring| Box::new(SlowRing(ring)) as _));
+    let engine = Engine::start(rings, &History::new(&NEAR.parse().unwrap(), &options).unwrap()).unwrap();
+    let spec = CaptureSpec {
+        filter: blocking::until(
+            "it compiles",
+            || trawl_filter::compile("port 10000"),
+            Result::is_ok,
+        )
+        .unwrap(),
+        filter_text: String::new(),
+        trigger_ns: None,
+        pre_trigger_ns: 0,
+        duration_ns: 600 * SECOND,
+        max_size: 64 << 20,
+        snaplen: 0,
+        drop_duplicates: false,
+        comments: vec![],
+        interface: NEAR.into(),
+        application: String::new(),
+        speed: None,
+        checksum: ChecksumAlgorithm::Crc32,
+        event: None,
+        flow_starts: false,
+    };
+    let (done, ended) = channel();
+    let on_end = Box::new(move |ended| drop(done.send(ended)));
+    engine
+        .capture(spec, tempfile::tempfile().unwrap(), on_end)
+        .unwrap();
+
+    let frames =
+        Vec::from_iter((0..32).map(|number| ip4(Connection::new(number).datagram(Server, &[1; 500]))));
+    let (far, mut rounds) = (far_sender(), 0);
+    let mut send = || {
+        frames.iter().for_each(|frame| far.send(frame).unwrap());
+        rounds += 1;
+        rounds
+    };
+    let began = Instant::now();
+    while engine
+        .queues()
+        .iter()
+        .filter(|queue| queue.counters.shunted > Some(5000))
+        .count()
+        < 2
+    {
+        assert!(began.elapsed() < TIMEOUT, "{:?}", engine.counters());
+        (0..20).for_each(|_| _ = send());
+    }
+    let wanted = send();
+    let counters = blocking::until(
+        "every frame is counted",
+        || engine.counters(),
+        |counters| counters.packets + counters.dropped_ring.unwrap() == 32 * wanted,
+    );
+    let periods = engine.shunted(&(0..u64::MAX));
+    assert!(periods.last().unwrap().until_ns < clock::realtime_ns() + SECOND);
+
+    engine.stop("the test is over");
+    let balance = ended.recv_timeout(TIMEOUT).unwrap().balance;
+    let overflow = counters.dropped_ring.unwrap() - counters.shunted.unwrap();
+    assert!(
+        balance.adds_up() && balance.written + overflow >= wanted,
+        "{balance}"
+    );
+    assert_eq!(
+        (balance.seen + overflow, balance.lost_ring),
+        (32 * wanted, Some(overflow))
+    );
+}
