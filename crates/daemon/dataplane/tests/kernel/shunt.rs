@@ -1,10 +1,13 @@
 //! What the XDP program drops of the flows that are named to it, and an engine that names them.
+//!
+//! `vm-tests/shunt` runs these tests on the ports of emulated NICs, and sets `TRAWL_CABLE_MODE` to the mode that they must have.
 
 use std::io;
 use std::os::fd::BorrowedFd;
 use std::sync::mpsc::channel;
 use std::time::{Duration, Instant};
 
+use rustix::thread::{CapabilitySet, capabilities, set_capabilities};
 use trawl_control::ChecksumAlgorithm;
 use trawl_dataplane::ring::history::QueueHistory;
 use trawl_dataplane::ring::queue::{Frame, Losses, ReceivedTotals};
@@ -24,17 +27,34 @@ const SECOND: u64 = 1_000_000_000;
 struct Link {
     opened: Opened,
     far: PacketSender,
-    _network: NetworkNamespace,
+    network: Option<NetworkNamespace>,
 }
 
 impl Link {
     fn new() -> Self {
-        let _network = enter_network();
-        Self {
-            opened: mirror(&history(0)),
+        let cable_mode = std::env::var("TRAWL_CABLE_MODE").ok();
+        let network = cable_mode.is_none().then(enter_network);
+        let mut link = Self {
+            opened: as_installed(|| mirror(&history(0))),
             far: far_sender(),
-            _network,
+            network,
+        };
+        if let Some(mode) = cable_mode {
+            assert_eq!(link.opened.mode.as_str(), mode, "{:?}", link.opened.refusals);
+            link.wait_for_carrier();
         }
+        link
+    }
+
+    /// A NIC may reset its link for the program.
+    fn wait_for_carrier(&mut self) {
+        let queue = &mut self.opened.queues[0];
+        let arrives = || {
+            let _ = self.far.send(&frame(0, 60));
+            std::thread::sleep(Duration::from_millis(200));
+            queue.receive().unwrap().frames
+        };
+        blocking::until("the link is up", arrives, |frames| *frames > 0);
     }
 
     fn shunt(&mut self) -> &mut dyn Shunt {
@@ -65,11 +85,24 @@ impl Link {
                 assert_eq!(losses.ring, losses.shunted);
                 return true;
             }
-            assert!(began.elapsed() < TIMEOUT, "the frame has vanished");
+            assert!(began.elapsed() < TIMEOUT, "{frame:02x?} has vanished");
         }
-        assert_eq!(rest(queue, &mut at).0[0].bytes, frame);
+        // A NIC pads short frames.
+        assert!(rest(queue, &mut at).0[0].bytes.starts_with(frame));
         false
     }
+}
+
+/// Works with the capabilities of the systemd unit, for which the verifier is stricter than for root.
+fn as_installed<T>(work: impl FnOnce() -> T) -> T {
+    let all = capabilities(None).unwrap();
+    let mut few = all;
+    few.effective &=
+        CapabilitySet::NET_RAW | CapabilitySet::NET_ADMIN | CapabilitySet::BPF | CapabilitySet::IPC_LOCK;
+    set_capabilities(None, few).unwrap();
+    let result = work();
+    set_capabilities(None, all).unwrap();
+    result
 }
 
 /// A stamp whose second outlasts the test.
@@ -109,6 +142,7 @@ fn with_tags(frame: &[u8], count: usize) -> Vec<u8> {
 #[test]
 fn kernel_drops_only_the_named_direction_of_a_flow() {
     let (mut link, stamp_ns) = (Link::new(), distant_ns());
+    let has_veth = link.network.is_some();
     let identity = |frame: &[u8]| (Flow::of(frame), Vec::from_iter(decode::vlans(frame)));
     for (tags, is_tcp) in (0..3).flat_map(|tags| [(tags, true), (tags, false)]) {
         for version in [ip4, ip6] {
@@ -125,7 +159,9 @@ fn kernel_drops_only_the_named_direction_of_a_flow() {
             let slot = link.name_at(&named, stamp_ns).unwrap();
             assert!(link.drops(&named) && link.drops(&next) && !link.drops(&answer));
             assert!(!link.drops(&with_tags(&version(flow.acknowledge(Server)), tags)));
-            for (at, bit) in (12..named.len() - 39).flat_map(|at| [1, 0x20, 0x80].map(|bit| (at, bit))) {
+            // An emulated NIC does not send malformed headers.
+            let changed_places = (12..named.len() - 39).filter(|_| has_veth);
+            for (at, bit) in changed_places.flat_map(|at| [1, 0x20, 0x80].map(|bit| (at, bit))) {
                 let mut changed = named.clone();
                 changed[at] ^= bit;
                 assert!(
@@ -144,7 +180,8 @@ fn starts_ends_fragments_and_unknown_headers_always_pass() {
     let (mut link, mut flow, stamp_ns) = (Link::new(), Connection::new(1), distant_ns());
     let mut quic = Connection::new(2);
     let (data, datagram) = (flow.send(Server, &[1; 400]), quic.datagram(Server, &[1; 400]));
-    for named in [data.clone(), flow.acknowledge(Client), datagram.clone()].map(ip4) {
+    let named = [data.clone(), flow.acknowledge(Client), datagram.clone()].map(ip4);
+    for named in named.into_iter().chain([ip6(data.clone())]) {
         link.name_at(&named, stamp_ns).unwrap();
         assert!(link.drops(&named));
     }
@@ -152,7 +189,7 @@ fn starts_ends_fragments_and_unknown_headers_always_pass() {
     let long_header = quic.datagram(Server, &[0xc0, 0, 0, 0, 1, 8]);
     let mut passing = Vec::from([syn, answer, flow.finish(Server), flow.reset(Client), long_header].map(ip4));
     passing.extend(fragments(&datagram.1, 200).iter().map(|packet| ethernet(packet)));
-    passing.extend([with_tags(&ip4(data.clone()), 3), ip4(data)[..44].to_vec()]);
+    passing.extend([with_tags(&ip4(data.clone()), 3), ip6(data)[..64].to_vec()]);
     for frame in passing {
         assert!(link.name_at(&frame, stamp_ns).is_none() && !link.drops(&frame));
     }
@@ -188,6 +225,20 @@ fn full_table_and_colliding_flows_drop_no_other_flow() {
     for (frame, is_named) in frames.iter().zip(named).step_by(101) {
         assert_eq!(link.drops(frame), is_named);
     }
+}
+
+#[test]
+fn backlog_reaches_the_last_limit_before_a_frame_is_lost() {
+    let mut link = Link::new();
+    let wanted = link.shunt().fill().capacity / 8 * 7 + 1;
+    for sent in 1..=wanted {
+        link.far.send(&frame(0, 60)).unwrap();
+        let began = Instant::now();
+        while link.shunt().fill().unread < sent {
+            assert!(began.elapsed() < TIMEOUT, "frame {sent} of {wanted} has vanished");
+        }
+    }
+    assert_eq!(link.opened.queues[0].losses().unwrap().ring, Some(0));
 }
 
 /// Receives at most 25,000 frames a second.
