@@ -13,6 +13,8 @@ use crate::{Arguments, Outcome};
 
 /// Alerts per second, the contender that Trawl is then compared with, and the most that it may take of that one's CPU time.
 const GOALS: [(u32, Contender, f64); 2] = [(50, Before, 0.75), (2, PcapLogAlerts, 0.95)];
+/// The runs of Trawl and of the goal's contender. The others get two.
+const PASSES: usize = 4;
 
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
@@ -26,6 +28,14 @@ pub struct Row {
 impl Row {
     fn mean(&self, figure: impl Fn(&Round) -> f64) -> f64 {
         self.runs.iter().map(|run| figure(&run.round)).sum::<f64>() / self.runs.len() as f64
+    }
+
+    /// The median of the passes that both have run in.
+    fn share_of(&self, other: &Self) -> f64 {
+        let pairs = self.runs.iter().zip(&other.runs);
+        let mut shares = Vec::from_iter(pairs.map(|(own, other)| own.round.ns() / other.round.ns()));
+        shares.sort_by(f64::total_cmp);
+        shares[(shares.len() - 1) / 2].midpoint(shares[shares.len() / 2])
     }
 }
 
@@ -48,21 +58,29 @@ pub fn run(rate: u64, arguments: &Arguments) -> Outcome<Vec<Row>> {
                     runs: vec![],
                 }),
         );
-        // There and back, so that a steady drift of the core's speed cancels out.
-        for at in (0..rows.len()).chain((0..rows.len()).rev()) {
-            let (run, _) = rows[at].contender.run(&schedule, arguments)?;
-            rows[at].runs.push(run);
+        let goal = GOALS.iter().find(|(alerts, ..)| *alerts == alerts_per_second);
+        let has_goal =
+            |row: &Row| row.contender == Trawl || goal.is_some_and(|(_, peer, _)| *peer == row.contender);
+        rows.sort_by_key(|row| !has_goal(row));
+        for pass in 0..PASSES {
+            let mut due = Vec::from_iter(rows.iter_mut().filter(|row| pass < 2 || has_goal(row)));
+            // There and back, so that a steady drift of the core's speed cancels out.
+            if pass % 2 == 1 {
+                due.reverse();
+            }
+            for row in due {
+                row.runs.push(row.contender.run(&schedule, arguments)?.0);
+            }
         }
         print(&rows);
         all.extend(rows);
     }
     let goals = GOALS.into_iter().filter_map(|(alerts, peer, most)| {
-        let ns = |contender| {
-            let mut rows = all.iter();
-            let row = rows.find(|row| (row.alerts_per_second, row.contender) == (alerts, contender))?;
-            Some(row.mean(Round::ns))
+        let row = |contender| {
+            all.iter()
+                .find(|row| (row.alerts_per_second, row.contender) == (alerts, contender))
         };
-        let (ratio, name) = (ns(Trawl)? / ns(peer)?, peer.name());
+        let (ratio, name) = (row(Trawl)?.share_of(row(peer)?), peer.name());
         let goal =
             format!("with {alerts} alerts a second, at most {most} of the CPU time of {name}: {ratio:.2}");
         Some((goal, ratio <= most))
@@ -99,7 +117,7 @@ fn print(rows: &[Row]) {
             row.mean(|round| round.programs),
             row.mean(|round| round.receiving),
             row.mean(|round| round.write_back),
-            rows[0].mean(Round::ns) / row.mean(Round::ns),
+            rows[0].share_of(row),
         );
     }
 }

@@ -101,7 +101,11 @@ impl Schedule {
                 ..Self::default()
             },
         );
-        let small = [Kind::FirstRequest, Kind::FiftiethRequest, Kind::TenthDatagram].repeat(2);
+        let small = [
+            &[Kind::FirstRequest; 4][..],
+            &[Kind::FiftiethRequest, Kind::TenthDatagram],
+        ]
+        .concat();
         let kinds = [&small[..], &[Kind::BulkTransfer], &small, &[Kind::TlsDownload]].concat();
         for (kind, share) in kinds
             .into_iter()
