@@ -14,6 +14,7 @@ mod capture;
 mod disk_history;
 mod engine;
 pub mod feed;
+mod host_filter;
 mod overload;
 mod past;
 

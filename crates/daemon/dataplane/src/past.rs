@@ -9,7 +9,6 @@ mod archived;
 pub(crate) mod flows_in_memory;
 pub(crate) mod flows_on_disk;
 pub(crate) mod frames_on_disk;
-pub(crate) mod host_filter;
 pub(crate) mod namer;
 pub(crate) mod starts;
 pub(crate) mod worker;

@@ -97,6 +97,11 @@ impl Connection {
         begun
     }
 
+    /// Whether a later segment can show that an earlier SYN began a new connection.
+    pub fn awaits_answer(&self) -> bool {
+        self.pending.iter().any(Option::is_some)
+    }
+
     /// Whether it has a SYN-ACK, and the SYN of each SYN-ACK. A simultaneous open has two of each.
     pub fn has_handshake(&self) -> bool {
         self.has_answered.contains(&true)

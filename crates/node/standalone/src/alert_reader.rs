@@ -23,7 +23,7 @@ use crate::health::{CHECK_INTERVAL, Part, Reports};
 use crate::other_interfaces::OtherInterfaces;
 use crate::suricata_monitor::SuricataMonitor;
 
-const POLL_INTERVAL: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// So many alerts wait for their decision, and as many again before the reader pauses: a minute of 1,000 alerts a second.
 const MAX_READ_AHEAD: usize = 32_768;
 /// At shutdown: the time for the rest of the log, and then again for the receipts of the archive.

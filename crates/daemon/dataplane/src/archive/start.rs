@@ -40,6 +40,9 @@ pub(super) fn find(kind: FlowKind, packets: &[Packet<'_>], analyzed: RangeInclus
             // A SYN that was sent again can precede the analyzed time, in which it is answered.
             (start_ns, goes_on) = (syn.stamp_ns, goes_on || segment.stamp_ns >= near_ns);
         }
+        if goes_on && segment.stamp_ns > analyzed.start() + SAME_STAMP_NS && !connection.awaits_answer() {
+            break;
+        }
     }
     Some(if goes_on {
         start_ns

@@ -4,12 +4,15 @@ use trawl_filter::{CachedVerdicts, FilterSet, Selection};
 
 use crate::buffers::pool::BufferPool;
 use crate::capture::sink::{CaptureSink, FilterCounts};
+use crate::host_filter::HostFilter;
 use crate::ring::queue::Frame;
 
 pub(crate) struct CaptureSet {
     groups: Vec<FilterGroup>,
     /// The filters of the groups, in their order. `None` after a group was added or removed.
     filters: Option<FilterSet>,
+    /// Made with `filters`. The captures of alerts name hosts, so most frames need no filter.
+    hosts: Option<HostFilter>,
     /// Number of frames that were offered.
     frames: u64,
     /// The earliest end among the open windows, so that each frame needs one comparison, not one per capture.
@@ -36,6 +39,7 @@ impl CaptureSet {
         Self {
             groups: Vec::new(),
             filters: None,
+            hosts: None,
             frames: 0,
             next_end_ns: u64::MAX,
         }
@@ -103,9 +107,17 @@ impl CaptureSet {
         }
         self.frames += 1;
         let filters = self.filters.get_or_insert_with(|| {
-            let filters = self.groups.iter().map(|group| group.selection.filter().clone());
-            FilterSet::new(filters.collect())
+            let filters = self.groups.iter().map(|group| group.selection.filter());
+            self.hosts = HostFilter::of_filters(filters.clone());
+            FilterSet::new(filters.cloned().collect())
         });
+        if self
+            .hosts
+            .as_ref()
+            .is_some_and(|hosts| !hosts.may_match(frame.bytes))
+        {
+            return;
+        }
         if filters.needs_selection(frame.bytes) {
             for group in &mut self.groups {
                 if group.selection.keeps(frame.bytes, frame.wire_length) {

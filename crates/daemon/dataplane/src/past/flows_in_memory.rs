@@ -56,12 +56,8 @@ impl FlowsInMemory {
             .flatten()
             .flat_map(move |place| {
                 let (queue, chunk) = &self.history.chunks[*place];
-                chunk.records().enumerate().filter_map(move |(place, record)| {
-                    let mut hashes = chunk.outer_hashes(place).chain([record.hash]);
-                    hashes
-                        .any(|hash| FlowTag::of(hash) == tag)
-                        .then_some((*queue, record))
-                })
+                let records = chunk.records_of(move |hash| FlowTag::of(hash) == tag);
+                records.map(|record| (*queue, record))
             })
     }
 

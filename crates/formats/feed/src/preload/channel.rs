@@ -12,7 +12,7 @@ const DOORBELL: u64 = 2;
 const RELAY: u64 = 4;
 /// Under load the reader sleeps until so many bytes are waiting, or for so long. Waking it costs more than many packets.
 const BATCH_BYTES: u64 = 256 << 10;
-const BATCH_NS: u32 = 2_000_000;
+const BATCH_NS: u32 = 16_000_000;
 const RECONNECT_NS: u32 = 100_000_000;
 const GRANT_WAIT_MS: i32 = 1000;
 

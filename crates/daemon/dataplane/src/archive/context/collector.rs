@@ -19,8 +19,8 @@ use trawl_history::{Keys, Packet, Selector};
 
 use super::plan::{MAX_SERVER_FLOWS, Request, Side};
 use crate::archive::REORDER_NS;
+use crate::host_filter::HostFilter;
 use crate::past::PastReader;
-use crate::past::host_filter::HostFilter;
 use crate::past::namer::FlowNamer;
 use crate::past::starts::StartsRead;
 

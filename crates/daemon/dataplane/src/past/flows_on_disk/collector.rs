@@ -10,7 +10,7 @@ use trawl_history::{Keys, Packet, Selector};
 use super::FlowQuery;
 use crate::archive::frame_index::{FlowTag, TagMap};
 use crate::archive::{REORDER_NS, limit};
-use crate::past::host_filter::HostFilter;
+use crate::host_filter::HostFilter;
 use crate::past::namer::FlowNamer;
 use crate::ring::flow_history::whole_second;
 

@@ -41,6 +41,8 @@ pub struct Chunk {
     bytes: Vec<u8>,
     /// Apart from the frames, so that a search for a flow reads little memory.
     hashes: Vec<u64>,
+    /// Where each record begins in `bytes`.
+    starts: Vec<u32>,
     /// The hashes of the tunnels of frames, each with the place of its frame, in that order.
     outer_hashes: Vec<(usize, u64)>,
     pub first_ns: u64,
@@ -61,6 +63,7 @@ impl Chunk {
         if self.bytes.is_empty() {
             self.bytes.reserve(CAPACITY);
             self.hashes.reserve(INITIAL_HASHES);
+            self.starts.reserve(INITIAL_HASHES);
             self.first_ns = frame.stamp_ns;
         }
         self.last_ns = frame.stamp_ns;
@@ -71,28 +74,42 @@ impl Chunk {
         let lengths = u64::from(frame.wire_length) << 32 | u64::from(length as u32 | flag);
         let header = [frame.stamp_ns.to_ne_bytes(), lengths.to_ne_bytes()];
         self.hashes.push(*hash);
+        self.starts.push(self.bytes.len() as u32);
         self.bytes.extend_from_slice(header.as_flattened());
         self.bytes.extend_from_slice(&frame.bytes[..length]);
     }
 
     #[inline]
     pub fn records(&self) -> impl Iterator<Item = Record<'_>> {
-        let mut rest = &self.bytes[..];
-        self.hashes.iter().map_while(move |&hash| {
-            let words = rest.split_off(..HEADER_BYTES)?.as_chunks().0;
-            let [stamp_ns, lengths] = [0, 1].map(|word| u64::from_ne_bytes(words[word]));
-            let frame = Frame {
-                bytes: rest.split_off(..(lengths as u32 & !BULK_FLAG) as usize)?,
-                wire_length: (lengths >> 32) as u32,
-                stamp_ns,
-                unfinished_checksum: false,
-            };
-            Some(Record {
-                hash,
-                frame,
-                marks_bulk: lengths as u32 & BULK_FLAG != 0,
-            })
+        (0..self.hashes.len()).map_while(|place| self.record(place))
+    }
+
+    #[inline]
+    fn record(&self, place: usize) -> Option<Record<'_>> {
+        let (header, rest) =
+            self.bytes[*self.starts.get(place)? as usize..].split_at_checked(HEADER_BYTES)?;
+        let words = header.as_chunks().0;
+        let [stamp_ns, lengths] = [0, 1].map(|word| u64::from_ne_bytes(words[word]));
+        let frame = Frame {
+            bytes: rest.get(..(lengths as u32 & !BULK_FLAG) as usize)?,
+            wire_length: (lengths >> 32) as u32,
+            stamp_ns,
+            unfinished_checksum: false,
+        };
+        Some(Record {
+            hash: self.hashes[place],
+            frame,
+            marks_bulk: lengths as u32 & BULK_FLAG != 0,
         })
+    }
+
+    /// The records of the flows and tunnels that `is_wanted` accepts. It reads no other record.
+    pub fn records_of(&self, is_wanted: impl Fn(u64) -> bool) -> impl Iterator<Item = Record<'_>> {
+        let has_tunnels = !self.outer_hashes.is_empty();
+        let places = self.hashes.iter().enumerate().filter(move |(place, hash)| {
+            is_wanted(**hash) || (has_tunnels && self.outer_hashes(*place).any(&is_wanted))
+        });
+        places.filter_map(|(place, _)| self.record(place))
     }
 
     /// Notes that the last frame also belongs to this flow.
@@ -133,6 +150,7 @@ impl Chunk {
     /// The memory that it takes.
     pub fn size(&self) -> u64 {
         (self.bytes.capacity()
+            + self.starts.capacity() * size_of::<u32>()
             + (self.hashes.capacity() + 2 * self.outer_hashes.capacity()) * size_of::<u64>()) as u64
             + OVERHEAD_BYTES
     }
@@ -141,6 +159,7 @@ impl Chunk {
     pub(super) fn compact(mut self) -> Self {
         if !self.is_full() {
             (self.bytes, self.hashes) = (self.bytes.clone(), self.hashes.clone());
+            self.starts = self.starts.clone();
         }
         self
     }
@@ -154,9 +173,11 @@ impl Chunk {
         }
         self.bytes.clear();
         self.hashes.clear();
+        self.starts.clear();
         Some(Self {
             bytes: self.bytes,
             hashes: self.hashes,
+            starts: self.starts,
             ..Self::default()
         })
     }

@@ -33,7 +33,7 @@ const MAX_ZERO_COPY_BYTES: usize = 256 << 20;
 /// Maximum number of buffers received per call.
 const MAX_BATCH: usize = 512;
 /// A longer sleep saves little more, and delays feeds.
-const MAX_BATCH_DELAY: Duration = Duration::from_millis(2);
+const MAX_BATCH_DELAY: Duration = Duration::from_millis(4);
 
 /// The layout of one queue.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
