@@ -179,6 +179,7 @@ impl Attachment {
 
     /// Ends captures and feeds, closes the rings and reverts the NIC settings. Blocks until the threads have ended.
     pub fn close(&self, reason: &str) {
+        self.save_outages();
         self.engine.stop(reason);
         self.links.iter().for_each(Link::restore);
         tracing::info!(tap = %self.tap.name, interface = %self.interfaces, reason, "closed");
@@ -244,9 +245,8 @@ impl Attachment {
     /// Passes the outages to the archiver, if there is one. It learns from the queues which flows they have shunted.
     pub fn report_outages(&self) {
         let own = self.link_outages(&(0..u64::MAX));
-        let flow_ring = self.flows_on_disk.lock().ring.clone();
-        let earlier = flow_ring
-            .iter()
+        let earlier = self
+            .rings_on_disk()
             .flat_map(|ring| ring.outages(&(0..self.opened_at_ns)));
         self.engine.set_outages(|| earlier.chain(own).collect());
     }

@@ -7,6 +7,7 @@ mod shunter;
 #[cfg(test)]
 mod tests;
 
+pub(crate) use log::ShuntPeriods;
 pub(crate) use pressure::FeedPressure;
 pub(crate) use priority::Priority;
 pub(crate) use shunter::Shunter;

@@ -165,14 +165,14 @@ impl LinkMonitor {
         let permille = lost.saturating_mul(1000) / lost.saturating_add(packets - first.packets).max(1);
         // It ends below half of the thresholds, so that it does not flap.
         let divisor = if self.is_losing { 2 } else { 1 };
-        self.is_losing = lost >= MIN_LOST / divisor && permille >= 10 / divisor;
+        self.is_losing = shunted > 0 || (lost >= MIN_LOST / divisor && permille >= 10 / divisor);
         let before_loss = self.samples.iter().rfind(|sample| sample.lost == first.lost)?;
         self.is_losing.then(|| {
             let percent = (permille + 5) / 10;
             let message = match lost.saturating_sub(shunted) {
                 _ if shunted == 0 => format!("the NIC or the receive ring lost {percent} % of the frames in the last minute"),
                 others => format!(
-                    "the sensor is overloaded, and lost {percent} % of the frames in the last minute: {shunted} as bulk, and {others} of any kind"
+                    "the sensor is overloaded, and in the last minute lost {shunted} frames as bulk, and {others} of any kind"
                 ),
             };
             Problem::new(Kind::PacketLoss, message).since(before_loss.at)
@@ -305,18 +305,18 @@ mod tests {
     }
 
     #[test]
-    fn shunted_bulk_is_shown_as_overload() {
+    fn any_shunted_bulk_is_shown_as_overload() {
         let (mut monitor, mut status) = (LinkMonitor::new(Duration::MAX), status(0, None));
         monitor.observe(Ok(&status), at(0));
         let counters = &mut status.counters;
-        (counters.packets, counters.dropped_ring, counters.shunted) = (4000, Some(6000), Some(5990));
+        (counters.packets, counters.dropped_ring, counters.shunted) = (4_000_000, Some(60), Some(50));
         let [found] = &monitor.observe(Ok(&status), at(1))[..] else {
             panic!()
         };
         assert_eq!(found.kind, Kind::PacketLoss);
         assert_eq!(
             found.message,
-            "the sensor is overloaded, and lost 60 % of the frames in the last minute: 5990 as bulk, and 10 of any kind"
+            "the sensor is overloaded, and in the last minute lost 50 frames as bulk, and 10 of any kind"
         );
     }
 }

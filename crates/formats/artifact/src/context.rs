@@ -55,6 +55,7 @@ impl ContextPart {
                 OmissionCause::NoRoomForOtherFlows => {
                     "it serves many hosts, or its flows exceed the size limit"
                 }
+                OmissionCause::Shunted => "the overloaded sensor dropped packets of fast flows",
                 _ => "the sensor has no record of that time",
             };
             format!(

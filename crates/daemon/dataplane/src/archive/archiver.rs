@@ -237,6 +237,7 @@ impl Archiver {
             ToArchiver::Live { newest, chunk } => self.followers.add_live(newest, &chunk, now.at),
             ToArchiver::Past(follower, past) => self.followers.add_past(follower, past, now),
             ToArchiver::Missed { newest, tags, gaps } => self.followers.add_gaps(newest, &tags, &gaps),
+            ToArchiver::Shunted(period) => self.contexts.note_shunt(period),
             ToArchiver::Dropped(period) => {
                 self.tap
                     .drops

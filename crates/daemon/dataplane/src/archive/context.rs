@@ -11,6 +11,7 @@ mod rounds;
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -19,6 +20,7 @@ use trawl_control::{ArchiveEvent, ArchiveRule, ArchiveTerms, context_time_ns};
 use trawl_history::archive::{Deposit, FlowKey};
 
 use super::follower::TapState;
+use crate::overload::ShuntPeriods;
 use crate::past::PastReader;
 use crate::past::worker::Worker;
 use collector::Excerpt;
@@ -69,6 +71,7 @@ pub(super) struct Contexts {
     worker: Worker<Pass>,
     rounds: Rounds,
     checked_at: Option<Instant>,
+    shunts: ShuntPeriods,
 }
 
 impl Contexts {
@@ -79,7 +82,13 @@ impl Contexts {
             worker: Worker::new(is_stepped),
             rounds: Rounds::default(),
             checked_at: None,
+            shunts: ShuntPeriods::default(),
         }
+    }
+
+    /// A shunt can also take the next answer of a dialogue, which a context would have.
+    pub fn note_shunt(&mut self, period: Range<u64>) {
+        self.shunts.add(period);
     }
 
     pub fn add(&mut self, event: &ArchiveEvent, now_ns: u64) {
@@ -155,6 +164,7 @@ impl Contexts {
             return Vec::new();
         };
         let excerpts = self.rounds.finish_pass(excerpts, bytes, now);
+        let gaps = [&tap.outages, self.shunts.all()].concat();
         let deposit = |(key, excerpt): (PlanKey, Excerpt)| {
             let (_, retention_seconds, snaplen) = key;
             Some(Deposit {
@@ -165,7 +175,7 @@ impl Contexts {
                     snaplen,
                     max_flow_bytes: 0,
                 },
-                parts: self.plans.get_mut(&key)?.add_excerpt(excerpt, &tap.outages),
+                parts: self.plans.get_mut(&key)?.add_excerpt(excerpt, &gaps),
                 receipts: Vec::new(),
                 has_failed: Arc::default(),
             })

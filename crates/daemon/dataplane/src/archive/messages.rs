@@ -74,6 +74,8 @@ pub(crate) enum ToArchiver {
     },
     /// Live frames of unknown flows left the history in this period before they were copied.
     Dropped(Range<u64>),
+    /// The kernel drops flows that are not followed in this period.
+    Shunted(Range<u64>),
     /// The queue has sent its live frames, and filled the flow history, until this time.
     Progress {
         queue: usize,
@@ -100,8 +102,12 @@ impl SharedState {
 
     /// Whether no room is left for this severity. Each one leaves an eighth of the memory to the next higher.
     pub fn is_full(&self, severity: u8) -> bool {
+        self.buffered.load(Ordering::Relaxed) > Self::max_bytes(severity)
+    }
+
+    fn max_bytes(severity: u8) -> usize {
         let reserved = Self::MAX_BYTES / 8 * usize::from(severity.clamp(TOP_PRIORITY, 4) - TOP_PRIORITY);
-        self.buffered.load(Ordering::Relaxed) > Self::MAX_BYTES - reserved
+        Self::MAX_BYTES - reserved
     }
 
     /// Whether so little waits that contexts take no room from the flows of events.
@@ -121,7 +127,7 @@ impl SharedState {
         match self.buffered.load(Ordering::Relaxed) + backlog {
             bytes if bytes <= Self::MAX_BYTES / 2 => usize::MAX,
             _ if self.is_full(severity) => 16 << 10,
-            _ => 256 << 10,
+            bytes => (Self::max_bytes(severity).saturating_sub(bytes) / 8).max(256 << 10),
         }
     }
 }
@@ -132,4 +138,32 @@ pub(crate) fn bytes_of(events: &[ArchiveEvent]) -> usize {
         .iter()
         .map(|event| 2048 + event.hints.logged_frame.len())
         .sum()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn pasts_shrink_with_the_room_that_is_left() {
+        for (buffered, backlog, severity, kibibytes) in [
+            (8, 24, 4, usize::MAX >> 10),
+            (8, 32, 2, 2048),
+            (8, 32, 1, usize::MAX >> 10),
+            (48, 0, 1, 2048),
+            (8, 60, 2, 256),
+            (57, 0, 2, 16),
+        ] {
+            let shared = SharedState {
+                buffered: (buffered << 20).into(),
+                backlog: (backlog << 20).into(),
+                ..SharedState::default()
+            };
+            assert_eq!(
+                shared.max_past_bytes(severity) >> 10,
+                kibibytes,
+                "{buffered} {backlog}"
+            );
+        }
+    }
 }

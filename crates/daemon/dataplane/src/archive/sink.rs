@@ -1,6 +1,7 @@
 //! The part of the archive in a receive thread: copies the frames of the flows that are followed. It never waits.
 
 use std::mem::take;
+use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::sync::mpsc::Sender;
@@ -109,6 +110,11 @@ impl ArchiveSink {
             tags,
             gaps,
         });
+    }
+
+    /// Tells the contexts of a period in which flows are shunted.
+    pub fn report_shunt(&self, period: Range<u64>) {
+        self.send(ToArchiver::Shunted(period));
     }
 
     /// Copies the followed frames among those that the index has gained.

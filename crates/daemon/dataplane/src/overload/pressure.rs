@@ -53,6 +53,7 @@ pub(crate) struct FeedPressure {
     analyzers: Vec<(Gauge, AnalyzerPressure)>,
     cpu: CpuShortage,
     checked_ns: u64,
+    was_starved: bool,
 }
 
 impl FeedPressure {
@@ -64,7 +65,7 @@ impl FeedPressure {
     /// Must be called by the receive thread. If that never waits for a CPU, an analyzer would gain nothing from a shunt.
     pub fn is_starved(&mut self, now_ns: u64) -> bool {
         if now_ns.abs_diff(self.checked_ns) < FEED_CHECK_NS {
-            return false;
+            return self.was_starved;
         }
         self.checked_ns = now_ns;
         let mut is_losing = false;
@@ -73,6 +74,7 @@ impl FeedPressure {
             is_losing |= backlog.is_some_and(|backlog| analyzer.is_losing(backlog));
             backlog.is_some()
         });
-        is_losing && self.cpu.is_found(Instant::now(), cpu_wait::of_this_thread)
+        self.was_starved = is_losing && self.cpu.is_found(Instant::now(), cpu_wait::of_this_thread);
+        self.was_starved
     }
 }

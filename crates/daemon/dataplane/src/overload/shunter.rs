@@ -24,8 +24,6 @@ const MAX_FAST_FLOWS: usize = 65_536;
 struct FastFlow {
     since_ns: u64,
     seen_ns: u64,
-    /// Its bytes at that time. Fewer show a new connection on its ports.
-    offset: u32,
     /// Whether it is left alone for the rest of this second.
     is_spared: bool,
 }
@@ -34,8 +32,9 @@ struct FastFlow {
 pub(crate) struct Shunter {
     ring: Pressure,
     now_ns: u64,
-    /// The highest priority that is shunted in this second, and the flows that were named in it.
+    /// The highest priority whose flows are named now. A backlog that shrinks costs no further flow.
     level: Option<Priority>,
+    /// The flows that were named in this second.
     named: Vec<(FlowTag, ShuntSlot)>,
     fast: TagMap<FastFlow>,
     pub log: ShuntLog,
@@ -45,7 +44,6 @@ impl Shunter {
     /// Takes the state of the buffers before a batch is received.
     pub fn observe(&mut self, ring: Fill, is_analyzer_starved: bool, now_ns: u64) {
         if !whole_second(self.now_ns).contains(&now_ns) {
-            self.level = None;
             self.named.clear();
             self.fast.retain(|_, flow| {
                 flow.is_spared = false;
@@ -56,15 +54,21 @@ impl Shunter {
         // The other analyzers may keep up, so one of them can cost only what none can read.
         let for_analyzer = is_analyzer_starved.then_some(Priority::EncryptedBulk);
         let for_ring = self.ring.observe(ring, Priority::EncryptedBulk);
-        self.level = self.level.max(for_analyzer).max(for_ring);
+        self.level = for_analyzer.max(for_ring);
     }
 
     /// Takes each frame of the queue. Returns whether its flow should be shunted, unless something wants it.
     #[inline]
     pub fn is_due(&mut self, tag: FlowTag, tracked: &TrackedFrame) -> bool {
         match tracked.allowance {
-            Allowance::Within => return false,
-            Allowance::FirstBeyond => self.note_fast(tag, tracked.offset),
+            Allowance::Within => {
+                if tracked.offset == 0 {
+                    // A new connection on the ports of a fast one gets its own grace.
+                    self.fast.remove(&tag);
+                }
+                return false;
+            }
+            Allowance::FirstBeyond => self.note_fast(tag),
             Allowance::Beyond => {}
         }
         Some(Priority::of(tracked.mark)) <= self.level
@@ -74,12 +78,11 @@ impl Shunter {
                 .is_some_and(|flow| !flow.is_spared && self.now_ns >= flow.since_ns + GRACE_NS)
     }
 
-    fn note_fast(&mut self, tag: FlowTag, offset: u32) {
-        let known = self.fast.get(&tag).filter(|known| known.offset <= offset);
+    fn note_fast(&mut self, tag: FlowTag) {
+        let known = self.fast.get(&tag);
         let flow = FastFlow {
             since_ns: known.map_or(self.now_ns, |known| known.since_ns),
             seen_ns: self.now_ns,
-            offset,
             is_spared: false,
         };
         if self.fast.len() < MAX_FAST_FLOWS || self.fast.contains_key(&tag) {

@@ -57,6 +57,7 @@ fn shunt_begins_only_while_the_backlog_grows_and_takes_the_lowest_priority_first
         (&[10, 30, 50][..], [false; 3]),
         (&[100, 97, 94, 96, 60], [false; 3]),
         (&[55, 40, 60], [false; 3]),
+        (&[51, 52, 30], [false; 3]),
         (&[51, 52], [true, false, false]),
         (&[60, 80], [true, true, false]),
         (&[100, 100], [true; 3]),
@@ -74,13 +75,13 @@ fn shunt_begins_only_while_the_backlog_grows_and_takes_the_lowest_priority_first
 }
 
 #[test]
-fn shunt_ends_with_its_second() {
+fn flow_is_spared_until_the_end_of_the_second() {
     let mut shunter = with_old_flows();
     due(&mut shunter, &[100, 100], false, SECOND);
     shunter.spare(tag(1));
     assert!(!shunter.is_due(tag(1), &fast(1, Allowance::Beyond, 100)));
-    assert_eq!(due(&mut shunter, &[0], false, 2 * SECOND - 1), [true; 3]);
-    assert_eq!(due(&mut shunter, &[0], false, 2 * SECOND), [false; 3]);
+    assert!(shunter.is_due(tag(0), &fast(0, Allowance::Beyond, 100)));
+    assert_eq!(due(&mut shunter, &[100], false, 2 * SECOND), [true; 3]);
 }
 
 #[test]
@@ -89,8 +90,10 @@ fn young_and_slow_flows_are_not_shunted() {
     assert_eq!(due(&mut shunter, &[100, 100], false, GRACE_NS - 1), [false; 3]);
     assert_eq!(due(&mut shunter, &[100], false, GRACE_NS), [true; 3]);
     assert!(!shunter.is_due(tag(0), &fast(0, Allowance::Within, 200)));
-    let on_the_same_ports = fast(0, Allowance::FirstBeyond, 99);
-    assert!(!shunter.is_due(tag(0), &on_the_same_ports));
+    let on_the_same_ports = [(Allowance::Within, 0), (Allowance::FirstBeyond, 200)];
+    for (allowance, offset) in on_the_same_ports {
+        assert!(!shunter.is_due(tag(0), &fast(0, allowance, offset)));
+    }
 }
 
 #[test]
@@ -137,5 +140,18 @@ fn log_blames_only_named_flows_and_forgets_no_period() {
         log.gaps_of(tag(0))
             .iter()
             .all(|gap| gap.period.end < period(count - 99).start)
+    );
+}
+
+#[test]
+fn shunt_each_night_leaves_the_recent_days_unblamed() {
+    let (mut periods, day) = (ShuntPeriods::default(), 86_400 * SECOND);
+    for night in 0..100 {
+        assert!(periods.add(night * day..night * day + SECOND));
+    }
+    let lengths = periods.all().iter().map(|gap| gap.period.end - gap.period.start);
+    assert_eq!(
+        Vec::from_iter(lengths),
+        [[68 * day + SECOND].as_slice(), &[SECOND; 31]].concat()
     );
 }

@@ -91,7 +91,38 @@ fn alert_spares_its_flow_from_then_on() {
         let stamps = Vec::from_iter(report.files[0].frames.iter().map(|(ns, _)| *ns));
         assert_eq!(stamps.len() == sent.len(), is_whole);
         assert_eq!(report.files[0].manifest.omissions.is_empty(), is_whole);
+        assert_eq!(
+            report.files[0].manifest.loss_balance.unwrap().lost_ring == Some(0),
+            is_whole
+        );
         let mut later = sent.iter().filter(|frame| frame.stamp_ns > arrival_ns + 10 * MS);
         assert!(later.all(|frame| stamps.contains(&frame.stamp_ns)));
+    }
+}
+
+#[test]
+fn context_states_the_shunt() {
+    for has_disk in [false, true] {
+        let mut scenario = scenario(TCP, START_NS);
+        (scenario.has_context, scenario.has_disk) = (true, has_disk);
+        let sent = &scenario.conversations[1].frames;
+        scenario.alerts.push(Alert {
+            conversation: 1,
+            frame: 3,
+            time_ns: sent[3].stamp_ns,
+            flow_start_ns: Some(sent[0].stamp_ns),
+            rule: 1,
+            arrival_ns: sent[3].stamp_ns + MS,
+            ..Alert::default()
+        });
+        let report = run(&scenario);
+        assert_eq!(report.violations, [""; 0]);
+        let manifest = &report.files_with_context.last().unwrap().manifest;
+        let shortfalls = manifest.context.as_ref().unwrap().shortfalls();
+        assert!(
+            shortfalls.iter().any(|text| text.contains("overloaded")),
+            "{shortfalls:?}"
+        );
+        assert_eq!(manifest.omissions, []);
     }
 }

@@ -154,17 +154,26 @@ impl ExportedContext {
             .iter()
             .flat_map(|part| gaps::periods(&part.gaps).missing_in(&part.period));
         let complete = Periods::from_iter(complete.filter_map(|period| gaps::overlap(&period, kept)));
-        let stated = parts.iter().flat_map(|part| &part.gaps);
-        let without_room = stated
-            .filter(|gap| gap.cause == OmissionCause::NoRoomForOtherFlows)
-            .map(|gap| gap.period.clone());
+        let stated = |cause: OmissionCause| {
+            let gaps = parts.iter().flat_map(|part| &part.gaps);
+            gaps.filter(move |gap| gap.cause == cause)
+                .map(|gap| gap.period.clone())
+        };
+        let without_room = stated(OmissionCause::NoRoomForOtherFlows);
         let without_room = Periods::from_iter(without_room.chain([0..kept.start, kept.end..u64::MAX]));
+        let shunted = Periods::from_iter(stated(OmissionCause::Shunted));
         let missing = complete.missing_in(&self.window);
-        let unrecorded = without_room.cut_from(missing.iter().cloned());
-        let cut = Vec::from_iter(missing.iter().flat_map(|period| without_room.within(period)));
+        let with_room = without_room.cut_from(missing.iter().cloned());
+        let overlaps = |periods: &Periods, others: &[Range<u64>]| {
+            Vec::from_iter(others.iter().flat_map(|period| periods.within(period)))
+        };
         let causes = [
-            (OmissionCause::NoRoomForOtherFlows, cut),
-            (OmissionCause::NotRecorded, unrecorded),
+            (
+                OmissionCause::NoRoomForOtherFlows,
+                overlaps(&without_room, &missing),
+            ),
+            (OmissionCause::Shunted, overlaps(&shunted, &with_room)),
+            (OmissionCause::NotRecorded, shunted.cut_from(with_room)),
         ];
         let gaps = causes
             .into_iter()

@@ -86,7 +86,7 @@ impl Follower {
     /// Why an event lacks its packets, if no packet has its time.
     fn miss(&self, event_ns: u64, is_late: bool, gaps: &[Gap], tap: &TapState) -> Option<MissCause> {
         if self.first_ns > event_ns + SAME_STAMP_NS {
-            let lost = tap.losses(&(self.start_ns..event_ns + SAME_STAMP_NS));
+            let lost = tap.losses(&(self.start_ns..event_ns + SAME_STAMP_NS), false);
             let is_recorded = lost.ring.max(lost.nic) <= Some(0)
                 && gaps
                     .iter()

@@ -43,7 +43,8 @@ pub(in crate::archive) struct TapState {
 }
 
 impl TapState {
-    pub(super) fn losses(&self, period: &Range<u64>) -> RingAndNic<Option<u64>> {
+    /// Shunted frames count only for a flow that `is_shunted`.
+    pub(super) fn losses(&self, period: &Range<u64>, is_shunted: bool) -> RingAndNic<Option<u64>> {
         let between = |queue: &LossSamples| queue.between(period.start, period.end);
         // Some drivers count seconds later, and the part does not wait for them.
         let so_far = |queue: &LossSamples| {
@@ -60,11 +61,17 @@ impl TapState {
             .map(|queue| between(queue).nic.or_else(|| so_far(queue)))
             .sum();
         RingAndNic {
-            // A flow that was shunted has a gap instead.
             ring: self
                 .samples
                 .iter()
-                .map(|queue| between(queue).unshunted_ring())
+                .map(between)
+                .map(|lost| {
+                    if is_shunted {
+                        lost.ring
+                    } else {
+                        lost.unshunted_ring()
+                    }
+                })
                 .sum(),
             nic: nic.filter(|_| self.measured.nic),
         }
@@ -185,7 +192,8 @@ impl Follower {
             self.incomplete_from_ns = 0;
         }
         let concerned = period.start.saturating_sub(take(&mut self.loss_lead_ns))..period.end;
-        let (mut lost, last) = (tap.losses(&concerned), parts.len() - 1);
+        let is_shunted = gaps.iter().any(|gap| gap.cause == OmissionCause::Shunted);
+        let (mut lost, last) = (tap.losses(&concerned, is_shunted), parts.len() - 1);
         for loss in take(&mut self.earlier_losses) {
             let total = if loss.stage == Stage::Nic {
                 &mut lost.nic

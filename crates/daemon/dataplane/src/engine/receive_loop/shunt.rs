@@ -5,6 +5,7 @@ use trawl_filter::{Conversation, Flow};
 use super::ReceiveLoop;
 use crate::archive::frame_index::FlowTag;
 use crate::archive::messages::ToSink;
+use crate::ring::flow_history::whole_second;
 use crate::ring::queue::Frame;
 
 impl ReceiveLoop {
@@ -42,7 +43,10 @@ impl ReceiveLoop {
                 } else if let Some(slot) = shunt.name(frame)
                     && self.shunter.note_named(tag, slot, frame.stamp_ns)
                 {
-                    self.totals.report().shunted.clone_from(&self.shunter.log.periods);
+                    self.totals.report().shunted = self.shunter.log.periods.all().to_vec();
+                    if let Some(sink) = &self.archive {
+                        sink.report_shunt(frame.stamp_ns..whole_second(frame.stamp_ns).end);
+                    }
                 }
             });
         }
@@ -56,7 +60,7 @@ impl ReceiveLoop {
 
     /// Lifts every shunt, so that each flow is judged anew. Returns the number of frames that were shunted so far.
     pub(super) fn lift_all_shunts(&mut self) -> u64 {
-        if !self.shunter.log.periods.is_empty() {
+        if !self.shunter.log.periods.all().is_empty() {
             self.lift_shunts(|_| true);
             self.sample(self.latest_clock_ns);
         }
