@@ -11,6 +11,8 @@ lint_steps() {
   "$1" "lint: shell" "$DEV_DIR/tests/shellcheck.sh"
   "$1" "lint: Python, JavaScript, Go" "$DEV_DIR/lint" ${LINT_OPTION:+"$LINT_OPTION"}
   "$1" "lint: clippy" "${cargo[@]}" clippy --workspace --all-targets --locked
+  # A build of the whole workspace turns on every feature.
+  "$1" "lint: without optional features" "${cargo[@]}" clippy --package trawl-notify --no-default-features --locked
 }
 
 area_lint() { lint_steps run_step; }
