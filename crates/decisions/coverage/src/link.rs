@@ -172,7 +172,7 @@ impl LinkMonitor {
             let message = match lost.saturating_sub(shunted) {
                 _ if shunted == 0 => format!("the NIC or the receive ring lost {percent} % of the frames in the last minute"),
                 others => format!(
-                    "the sensor is overloaded, and in the last minute lost {shunted} frames as bulk, and {others} of any kind"
+                    "the sensor was overloaded in the last minute: it gave up {shunted} frames of fast flows, and lost {others} others"
                 ),
             };
             Problem::new(Kind::PacketLoss, message).since(before_loss.at)
@@ -316,7 +316,7 @@ mod tests {
         assert_eq!(found.kind, Kind::PacketLoss);
         assert_eq!(
             found.message,
-            "the sensor is overloaded, and in the last minute lost 50 frames as bulk, and 10 of any kind"
+            "the sensor was overloaded in the last minute: it gave up 50 frames of fast flows, and lost 10 others"
         );
     }
 }

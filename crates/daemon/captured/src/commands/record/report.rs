@@ -4,7 +4,7 @@ use std::io::{IsTerminal, stderr};
 use std::time::{Duration, Instant};
 
 use tokio::time::{Interval, interval};
-use trawl_control::{AttachmentStatus, Ended, StopReason};
+use trawl_control::{AttachmentStatus, Ended, Omission, OmissionCause, StopReason};
 
 use super::Outcome;
 use crate::cli::RecordArgs;
@@ -114,19 +114,23 @@ pub(super) fn print(args: &RecordArgs, outcome: &Outcome, sha256: &anyhow::Resul
     if let Some(problem) = &outcome.missing {
         text += &format!("A PART OF THE TRAFFIC IS MISSING: {problem}\n");
     }
-    for outage in &ended.notes.omissions {
-        text += &format!(
-            "{} WAS DOWN OR SILENT for up to {} of the window\n",
-            outage.interface.as_deref().unwrap_or_default(),
-            format_seconds(outage.until_ns.saturating_sub(outage.from_ns))
-        );
-    }
+    text.extend(ended.notes.omissions.iter().map(omission_line));
     let sha256 = match sha256 {
         Ok(hash) => hash.clone(),
         Err(e) => format!("not known: {e:#}"),
     };
     text += &format!("{}sha256 {sha256}\n", balance_lines(ended));
     let _ = output::print(text.as_bytes());
+}
+
+fn omission_line(omission: &Omission) -> String {
+    let time = format_seconds(omission.until_ns.saturating_sub(omission.from_ns));
+    let what = match (omission.cause, &omission.interface) {
+        (OmissionCause::Shunted, _) => "THE OVERLOADED SENSOR DROPPED THE BULK OF FAST FLOWS".into(),
+        (_, Some(interface)) => format!("{interface} WAS DOWN OR SILENT"),
+        (_, None) => "PACKETS MAY BE MISSING".into(),
+    };
+    format!("{what} for up to {time} of the window\n")
 }
 
 /// Why a file ended, as the end of a sentence.
@@ -161,5 +165,27 @@ fn pre_trigger_line(outcome: &Outcome) -> String {
             "begins {covered} before the trigger, not {requested}: the history does not reach further back; {}\n",
             outcome.advice
         )
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn shunt_is_not_called_a_silent_link() {
+        for (cause, interface, start) in [
+            (OmissionCause::Shunted, None, "THE OVERLOADED SENSOR"),
+            (OmissionCause::LinkDown, Some("mir0"), "mir0 WAS DOWN"),
+        ] {
+            let line = omission_line(&Omission {
+                cause,
+                interface: interface.map(Into::into),
+                from_ns: 0,
+                until_ns: 2_000_000_000,
+                packets: None,
+            });
+            assert!(line.starts_with(start) && line.contains("2.0 s"), "{line}");
+        }
     }
 }
