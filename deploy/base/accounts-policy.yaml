@@ -106,7 +106,7 @@ spec:
   validations:
     - expression: >-
         request.kind.kind == "Secret" ? variables.target.type == "Opaque" : variables.name.matches("^trawl-(capture|tap)-")
-        || request.kind.kind == "ConfigMap" && variables.name in ["trawl-audit-replay", "trawl-clock", "trawl-defaults", "trawl-notification-queue", "trawl-notification-state", "trawl-webhook-proofs", "trawl-worker"]
+        || request.kind.kind == "ConfigMap" && variables.name in ["trawl-audit-replay", "trawl-clock", "trawl-defaults", "trawl-notification-queue", "trawl-notification-state", "trawl-severe-alerts", "trawl-webhook-proofs", "trawl-worker"]
         || request.kind.kind == "ConfigMap" && request.operation == "UPDATE" && variables.name in variables.ownEntry
           && (variables.before.map(k, k) + variables.after.map(k, k)).all(k, k == variables.ownEntry[variables.name]
             || k in variables.before && k in variables.after && variables.before[k] == variables.after[k])

@@ -36,7 +36,7 @@ rules:
   # Leader election, and the heartbeat that the operator watches. A Lease has no name yet when it is created.
   - {apiGroups: [coordination.k8s.io], resources: [leases], verbs: [create]}
   - {apiGroups: [coordination.k8s.io], resources: [leases], resourceNames: [trawl-worker, trawl-worker-status], verbs: [get, update, patch]}
-  - {apiGroups: [""], resources: [configmaps], resourceNames: [trawl-hubble-cursor], verbs: [get, patch]}
+  - {apiGroups: [""], resources: [configmaps], resourceNames: [trawl-hubble-cursor, trawl-severe-alerts], verbs: [get, patch]}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding

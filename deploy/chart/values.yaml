@@ -85,13 +85,14 @@ network:
   # Allows Cilium's entity kube-apiserver, by a CiliumNetworkPolicy, in place of the default of apiServer.
   cilium: false
 
-# Messages about finished captures and blind sensors: docs/detect/notifications.md.
+# Messages about severe alerts, finished captures and blind sensors: docs/detect/notifications.md.
 notifications:
   # The name of this installation in messages. Empty: the namespace.
   installation: ""
   # How long a sensor must be blind, or no longer blind, before a message is sent.
   blindSeconds: 60
-  # Each {name, format, url or urlSecret}, and optionally tokenSecret, caPem, proxy and topics.
+  # Each {name, format, url or urlSecret}, and optionally topics, tokenSecret, caPem, proxy, labels and severityInName, such as
+  # {name: chat, format: slack, urlSecret: chat-url, topics: [alerts, captures, blindness]}.
   receivers: []
   # The URLs and tokens that urlSecret and tokenSecret name.
   secrets: {} # trawl-notifications

@@ -12,7 +12,7 @@
   {{- if or (and .url (eq (toString .format) "slack")) (regexMatch "[@?]" (print .url .proxy)) }}
     {{- fail (printf "notifications: the URL of %v is a secret; use urlSecret, and a proxy without a password" .name) }}
   {{- end }}
-  {{- range keys (omit . "name" "format" "url" "urlSecret" "tokenSecret" "caPem" "proxy" "topics") }}
+  {{- range keys (omit . "name" "format" "url" "urlSecret" "tokenSecret" "caPem" "proxy" "topics" "labels" "severityInName") }}
     {{- fail (printf "notifications: %v has the unknown field %s" $receiver.name .) }}
   {{- end }}
   {{- range $field, $key := pick . "urlSecret" "tokenSecret" }}

@@ -83,6 +83,7 @@ impl Message {
             detail: line(&format!("{verdict}: {explanation}")),
             commands: Vec::new(),
             capture: Some(capture),
+            alerts: None,
             blind_since: None,
         })
     }

@@ -15,9 +15,9 @@ use trawl_serve::signals::ShutdownSignals;
 use crate::client::Client;
 use crate::report::{SensorReport, replace_file};
 use crate::sender::{self, CAPTURES_PER_POLL, Source};
-use crate::{Message, STATE_FILE, State, TapCoverage};
+use crate::{AlertDigest, Message, STATE_FILE, State, TapCoverage};
 
-/// Tells webhooks, Slack and Alertmanager when trawl-standalone finishes a capture or is blind.
+/// Tells webhooks, chats and Alertmanager when trawl-standalone gets a severe alert, finishes a capture or is blind.
 #[derive(Debug, clap::Parser)]
 #[command(name = "trawl-notify", version)]
 pub struct Cli {
@@ -142,6 +142,14 @@ impl Source for Machine {
             ..message.clone()
         };
         Ok(new.into_iter().take(CAPTURES_PER_POLL).map(with_tap).collect())
+    }
+
+    async fn alerts(&self) -> Result<AlertDigest> {
+        let mut digest = self.report.lock().alerts.clone();
+        for message in &mut digest.messages {
+            message.tap = Some(self.tap.clone());
+        }
+        Ok(digest)
     }
 
     async fn taps(&self, _: &State) -> Result<Vec<TapCoverage>> {

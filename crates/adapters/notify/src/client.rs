@@ -92,6 +92,7 @@ impl Client {
         match receiver.format {
             MessageFormat::Json => format::webhook(message, self.installation()),
             MessageFormat::Slack => format::slack(message, self.installation()),
+            MessageFormat::Teams => format::teams(message, self.installation()),
             MessageFormat::Alertmanager => {
                 let alerts = format::alerts(message, self.installation(), is_delayed, now);
                 format::for_receiver(alerts, receiver, self.namespace.as_deref())

@@ -40,6 +40,18 @@ pub fn slack(message: &Message, installation: &str) -> Value {
     json!({"text": format!("```\n{text}\n```"), "unfurl_links": false, "unfurl_media": false})
 }
 
+/// An Adaptive Card for a workflow of Teams. A `TextBlock` would render Markdown, and a `TextRun` does not.
+pub fn teams(message: &Message, installation: &str) -> Value {
+    let text = text(message, installation);
+    let lines = text.lines().enumerate().map(|(index, line)| {
+        let weight = if index == 0 { "Bolder" } else { "Default" };
+        json!({"type": "RichTextBlock", "spacing": "None", "inlines": [{"type": "TextRun", "text": line, "weight": weight}]})
+    });
+    let card = json!({"type": "AdaptiveCard", "version": "1.2", "body": Vec::from_iter(lines)});
+    let attachment = json!({"contentType": "application/vnd.microsoft.card.adaptive", "contentUrl": null, "content": card});
+    json!({"type": "message", "attachments": [attachment]})
+}
+
 /// Adapts alerts to a receiver. An `AlertmanagerConfig` routes only the alerts that have its `namespace`.
 pub fn for_receiver(
     mut alerts: Vec<Value>,
@@ -71,18 +83,22 @@ pub fn alerts(message: &Message, installation: &str, is_delayed: bool, now: Time
     let alert = |name: &str, severity: &str, start: Timestamp, end: Timestamp| {
         let mut labels = json!({"alertname": name, "severity": severity, "installation": installation});
         let capture = message.capture.as_ref();
+        let first = message.alerts.iter().flatten().next();
+        let instance = capture
+            .map(|capture| capture.name.clone())
+            .or(first.map(|_| message.id.clone()));
+        let rule_id = capture
+            .and_then(|capture| capture.rule_id)
+            .or(first.map(|first| first.rule_id));
         for (label, value) in [
             ("tap", message.tap.clone()),
             ("capture", capture.map(|capture| capture.name.clone())),
             // Stock rules let a critical alert inhibit the warnings of its name, unless one of these two differs.
-            ("service", capture.map(|_| format!("trawl-{severity}"))),
-            ("instance", capture.map(|capture| capture.name.clone())),
+            ("service", instance.as_ref().map(|_| format!("trawl-{severity}"))),
+            ("instance", instance),
             ("result", capture.map(|capture| capture.result.to_string())),
             ("policy", capture.and_then(|capture| capture.policy.clone())),
-            (
-                "rule_id",
-                capture.and_then(|capture| Some(capture.rule_id?.to_string())),
-            ),
+            ("rule_id", rule_id.map(|id| id.to_string())),
             (
                 "test",
                 (message.kind == MessageKind::Test).then(|| message.time.to_string()),
@@ -115,6 +131,8 @@ pub fn alerts(message: &Message, installation: &str, is_delayed: bool, now: Time
             alerts.extend(is_delayed.then(|| event(name, "warning")));
             alerts
         }
+        (MessageKind::SevereAlert, _) => vec![event("TrawlSevereAlert", "critical")],
+        (MessageKind::AlertSummary, _) => vec![event("TrawlAlertSummary", "warning")],
         (_, Some(capture)) => {
             let severity = match (capture.severity, capture.result) {
                 (Some(1), _) => "critical",
@@ -149,6 +167,21 @@ fn description(message: &Message, installation: &str) -> String {
             lines.push(format!("Verdict: {}", message.detail));
         }
         None => lines.push(message.detail.clone()),
+    }
+    for alerts in message.alerts.iter().flatten() {
+        lines.push(match message.kind {
+            MessageKind::SevereAlert => format!(
+                "Rule: {}, severity 1\nHosts: {} to {}",
+                alerts.rule_id, alerts.source, alerts.destination
+            ),
+            _ => format!(
+                "{} of rule {}, {}; new hosts: {}",
+                alerts.count,
+                alerts.rule_id,
+                alerts.rule,
+                alerts.hosts()
+            ),
+        });
     }
     let tap = message.tap.as_ref().map(|tap| format!(", tap {tap}"));
     lines.push(format!(

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use trawl_config::notifications::Topic;
 use trawl_text::{MAX_MESSAGE_BYTES, clean, sanitize};
 
-use crate::FinishedCapture;
+use crate::{FinishedCapture, RuleAlerts};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum MessageKind {
@@ -18,6 +18,10 @@ pub enum MessageKind {
     SensorNotStoring,
     /// That has ended, or its tap was deleted.
     SensorStoring,
+    /// A severe rule has fired for a new host.
+    SevereAlert,
+    /// Further severe alerts.
+    AlertSummary,
     Test,
 }
 
@@ -34,6 +38,8 @@ pub struct Message {
     pub detail: String,
     pub commands: Vec<String>,
     pub capture: Option<FinishedCapture>,
+    #[serde(default)]
+    pub alerts: Option<Vec<RuleAlerts>>,
     pub blind_since: Option<Timestamp>,
 }
 
@@ -48,6 +54,7 @@ impl Message {
             detail: "An administrator has requested this message.".into(),
             commands: Vec::new(),
             capture: None,
+            alerts: None,
             blind_since: None,
         }
     }
@@ -56,6 +63,7 @@ impl Message {
         match &self.capture {
             Some(capture) if capture.policy.is_some() => Topic::Captures,
             Some(_) => Topic::ManualCaptures,
+            None if self.alerts.is_some() => Topic::Alerts,
             None => Topic::Blindness,
         }
     }

@@ -197,6 +197,7 @@ fn start(
         detail: format!("{}; {}", line(&problem.to_string()), problem.advice()),
         commands: vec![tap.command.clone()],
         capture: None,
+        alerts: None,
         blind_since: Some(problem.since.map_or(now, |since| since.min(now))),
     }
 }

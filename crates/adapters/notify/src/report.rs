@@ -8,7 +8,7 @@ use jiff::{SignedDuration, Timestamp};
 use serde::{Deserialize, Serialize};
 use trawl_coverage::{Kind, Problem};
 
-use crate::Message;
+use crate::{AlertDigest, Message};
 
 const MAX_CAPTURES: usize = 500;
 const STALE: SignedDuration = SignedDuration::from_secs(30);
@@ -20,6 +20,8 @@ pub struct SensorReport {
     pub problems: Vec<Problem>,
     /// The last captures, in the order of their ends.
     pub captures: Vec<Message>,
+    #[serde(default)]
+    pub alerts: AlertDigest,
 }
 
 impl SensorReport {

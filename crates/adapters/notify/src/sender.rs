@@ -12,7 +12,7 @@ use trawl_config::notifications::{MessageFormat, NotificationReceiver, Topic};
 use trawl_util::Backoff;
 
 use crate::client::Client;
-use crate::{Message, Rejection, State, TapCoverage, format};
+use crate::{AlertDigest, Message, Rejection, State, TapCoverage, format};
 
 /// A backlog enters the queue in steps of so many captures, which gives the receivers time to take them.
 pub const CAPTURES_PER_POLL: usize = 20;
@@ -36,7 +36,10 @@ pub trait Source {
     fn save(&self, state: &State) -> impl Future<Output = Result<()>> + Send;
     /// The first wanted captures in the order of their ends, and then of their IDs.
     fn captures(&self, is_wanted: &IsWanted<'_>) -> impl Future<Output = Result<Vec<Message>>> + Send;
-    /// All taps. Each poll asks for them before it asks for the captures.
+    /// The severe alerts. It is asked only while a receiver wants them.
+    fn alerts(&self) -> impl Future<Output = Result<AlertDigest>> + Send;
+
+    /// All taps. Each poll asks for them first.
     fn taps(&self, state: &State) -> impl Future<Output = Result<Vec<TapCoverage>>> + Send;
     fn measure(&self, _: Progress) {}
 }
@@ -216,7 +219,11 @@ async fn load(client: &Client, source: &impl Source) -> State {
 
 async fn poll(client: &Client, source: &impl Source, state: &mut State) -> Result<()> {
     let taps = with_timeout("cannot read the taps", source.taps(state)).await;
-    let updated = taps.map(|taps| state.update_taps(&taps, &client.config, source.now()));
+    let mut updated = taps.map(|taps| state.update_taps(&taps, &client.config, source.now()));
+    if client.config.wants(Topic::Alerts) {
+        let digest = with_timeout("cannot read the severe alerts", source.alerts()).await;
+        updated = updated.and(digest.map(|digest| state.add_alerts(&digest, &client.config, source.now())));
+    }
     const UNREADABLE: &str = "cannot read the captures";
     let new = with_timeout(UNREADABLE, source.captures(&|id, ended| state.is_new(id, ended))).await?;
     for message in new {

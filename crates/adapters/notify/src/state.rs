@@ -5,8 +5,9 @@ use std::time::Duration;
 
 use jiff::{SignedDuration, Timestamp};
 use serde::{Deserialize, Serialize};
-use trawl_config::notifications::{NotificationReceiver, Notifications};
+use trawl_config::notifications::{NotificationReceiver, Notifications, Topic};
 
+use crate::AlertDigest;
 use crate::message::{Message, line};
 use crate::outages::{OutageKind, Outages, TapCoverage};
 
@@ -47,6 +48,12 @@ pub struct State {
     outages: Outages,
     #[serde(default, skip_serializing_if = "Outages::is_empty")]
     storage_outages: Outages,
+    /// Later messages of the digest are new. Absent while no receiver wants them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    last_alert: Option<Timestamp>,
+    /// The time of a digest that is no longer renewed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    stale_digest: Option<Timestamp>,
     queue: Vec<QueuedMessage>,
     receivers: BTreeMap<String, ReceiverState>,
     /// When an unreadable state was replaced.
@@ -112,6 +119,10 @@ impl State {
                 new(Some(now))
             })
         });
+        state.last_alert = config
+            .wants(Topic::Alerts)
+            .then(|| state.last_alert.unwrap_or(now));
+        state.stale_digest = state.last_alert.and(state.stale_digest);
         let mut known = std::mem::take(&mut state.receivers);
         for receiver in &config.receivers {
             state.receivers.insert(
@@ -223,6 +234,21 @@ impl State {
         self.enqueue(message, receivers, now);
     }
 
+    /// Queues the new messages of a digest. They go before all captures.
+    pub fn add_alerts(&mut self, digest: &AlertDigest, config: &Notifications, now: Timestamp) {
+        self.stale_digest = Some(digest.time).filter(|time| now.duration_since(*time) > STALE);
+        // The clock was set back, and the digest has begun anew.
+        if self.last_alert > Some(now + STALE) && digest.last_message() < self.last_alert {
+            self.last_alert = Some(now - STALE);
+        }
+        for message in &digest.messages {
+            if self.last_alert.is_some_and(|last| last < message.time) {
+                self.last_alert = Some(message.time);
+                self.enqueue(message.clone(), subscribers(message, config), now);
+            }
+        }
+    }
+
     /// Queues the starts and ends of outages. A tap that is not listed was deleted.
     pub fn update_taps(&mut self, taps: &[TapCoverage], config: &Notifications, now: Timestamp) {
         let delay = SignedDuration::from_secs(config.blind_seconds.into());
@@ -309,7 +335,7 @@ impl State {
         std::mem::take(&mut self.uncounted_drops)
     }
 
-    /// The messages that wait for a receiver: those of outages and then those of captures, each the oldest first.
+    /// The messages that wait for a receiver: those of outages and alerts, and then those of captures, each the oldest first.
     pub fn waiting(&self, receiver: &str) -> impl Iterator<Item = &Message> {
         let own = self
             .queue
@@ -363,6 +389,11 @@ impl State {
                 self.cursor
             ));
         }
+        if let Some(time) = self.stale_digest {
+            found.push(format!(
+                "severe alerts were last passed on at {time:.0}; check the worker or trawl-standalone"
+            ));
+        }
         if is_recent(self.reset_at, now) {
             found.push("the stored queue was unreadable, so messages may be lost".into());
         }
@@ -403,6 +434,7 @@ impl State {
             heartbeat: self.heartbeat,
             cursor: self.cursor,
             receivers: self.receivers.iter().map(counted).collect(),
+            stale_digest: self.stale_digest,
             reset_at: self.reset_at,
             is_summary: true,
             ..Self::default()

@@ -318,6 +318,10 @@ impl SlowSource {
 }
 
 impl Source for SlowSource {
+    async fn alerts(&self) -> anyhow::Result<trawl_notify::AlertDigest> {
+        anyhow::bail!("no receiver wants them")
+    }
+
     async fn load(&self) -> anyhow::Result<Option<Vec<u8>>> {
         Ok(None)
     }

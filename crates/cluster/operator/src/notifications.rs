@@ -15,12 +15,15 @@ use serde_json::json;
 use trawl_api::names::OPERATOR_FIELD_MANAGER;
 use trawl_api::{CaptureJob, CapturePolicy, NetworkTap};
 use trawl_config::installation::Installation;
-use trawl_config::notifications::SECRET_DIRECTORY;
+use trawl_config::notifications::{SECRET_DIRECTORY, Topic};
 use trawl_coverage::Kind;
 use trawl_kube::watch;
 use trawl_notify::client::Client;
 use trawl_notify::sender::{self, CAPTURES_PER_POLL, IsWanted, Progress, Source};
-use trawl_notify::{CONFIG_MAP, Message, QUEUE_CONFIG_MAP, STATE_FILE, State, TapCoverage};
+use trawl_notify::{
+    ALERTS_CONFIG_MAP, AlertDigest, CONFIG_MAP, DIGEST_FILE, Message, QUEUE_CONFIG_MAP, STATE_FILE, State,
+    TapCoverage,
+};
 
 use crate::cached_job::CachedJob;
 use crate::config_map;
@@ -53,6 +56,9 @@ pub(crate) async fn run(
     taps: Store<NetworkTap>,
     stop: impl Future<Output = ()>,
 ) {
+    if !ctx.config.notifications.wants(Topic::Alerts) {
+        delete_config_map(&ctx, ALERTS_CONFIG_MAP).await;
+    }
     if !ctx.config.notifications.receivers.is_empty() {
         let (policies, changes) = watch::cache(ctx.api::<CapturePolicy>(), watch::config());
         let (client, cluster) = (
@@ -70,13 +76,17 @@ pub(crate) async fn run(
         };
     }
     // With an old cursor, a receiver that is added later would get the captures of the time in between.
-    let maps = ctx.api::<ConfigMap>();
     for name in [CONFIG_MAP, QUEUE_CONFIG_MAP] {
-        if let Ok(Some(_)) = maps.get_metadata_opt(name).await
-            && let Err(error) = maps.delete(name, &DeleteParams::default()).await
-        {
-            tracing::warn!(%error, "cannot delete the ConfigMap {name}");
-        }
+        delete_config_map(&ctx, name).await;
+    }
+}
+
+async fn delete_config_map(ctx: &Context, name: &str) {
+    let maps = ctx.api::<ConfigMap>();
+    if let Ok(Some(_)) = maps.get_metadata_opt(name).await
+        && let Err(error) = maps.delete(name, &DeleteParams::default()).await
+    {
+        tracing::warn!(%error, "cannot delete the ConfigMap {name}");
     }
 }
 
@@ -90,6 +100,17 @@ struct Cluster {
 impl Cluster {
     fn command(&self, words: &str, name: &str) -> String {
         format!("trawlctl -n {} {words} {name}", self.ctx.config.namespace)
+    }
+
+    async fn store(&self, name: &str, key: &str, text: String) -> Result<()> {
+        let map =
+            json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": name}, "data": {key: text}});
+        let params = PatchParams::apply(OPERATOR_FIELD_MANAGER).force();
+        self.ctx
+            .api::<ConfigMap>()
+            .patch(name, &params, &Patch::Apply(map))
+            .await?;
+        Ok(())
     }
 
     fn coverage(&self, mut tap: NetworkTap) -> TapCoverage {
@@ -151,13 +172,7 @@ impl Source for Cluster {
     async fn save(&self, state: &State) -> Result<()> {
         // In this order, the whole state of an older version is replaced only when it is stored elsewhere.
         for (name, state) in [(QUEUE_CONFIG_MAP, state), (CONFIG_MAP, &state.summary())] {
-            let data = json!({STATE_FILE: serde_json::to_string(state)?});
-            let map =
-                json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": name}, "data": data});
-            let params = PatchParams::apply(OPERATOR_FIELD_MANAGER).force();
-            self.ctx
-                .api::<ConfigMap>()
-                .patch(name, &params, &Patch::Apply(map))
+            self.store(name, STATE_FILE, serde_json::to_string(state)?)
                 .await?;
         }
         Ok(())
@@ -183,6 +198,23 @@ impl Source for Cluster {
             .flatten()
             .filter_map(|job| self.message(job))
             .collect())
+    }
+
+    async fn alerts(&self) -> Result<AlertDigest> {
+        let Some(map) = self.ctx.api::<ConfigMap>().get_opt(ALERTS_CONFIG_MAP).await? else {
+            let mut digest = AlertDigest::default();
+            digest.advance(self.now());
+            self.store(ALERTS_CONFIG_MAP, DIGEST_FILE, serde_json::to_string(&digest)?)
+                .await?;
+            return Ok(digest);
+        };
+        let mut digest: AlertDigest = serde_json::from_str(config_map::entry(&map, DIGEST_FILE))?;
+        for message in &mut digest.messages {
+            let first = message.alerts.iter().flatten().next();
+            message.commands =
+                Vec::from_iter(first.map(|alerts| self.command("ui --open", &alerts.event_id)));
+        }
+        Ok(digest)
     }
 
     async fn taps(&self, state: &State) -> Result<Vec<TapCoverage>> {

@@ -181,6 +181,11 @@ impl Decider<'_> {
             undecided = match step {
                 Step::Selected(undecided, selected) => {
                     worker.order_archiving(&undecided.event, &selected);
+                    worker
+                        .state
+                        .lock()
+                        .severe_alerts
+                        .add(&undecided.event, Timestamp::now());
                     undecided
                 }
                 Step::Decide(mut undecided, policy) => {

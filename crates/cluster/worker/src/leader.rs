@@ -11,7 +11,7 @@ use trawl_api::names::WORKER_FIELD_MANAGER;
 use trawl_kube::events::Events;
 use trawl_kube::lease::{Candidate, fenced};
 
-use crate::{Worker, decisions, drills, hubble, reports, status, watches};
+use crate::{Worker, decisions, drills, hubble, reports, severe_alerts, status, watches};
 
 /// Name of the Lease of the election.
 pub const LEASE: &str = "trawl-worker";
@@ -54,7 +54,7 @@ impl Term {
         let (report_listed, listed) = oneshot::channel();
         let work = async {
             // A decision without all jobs could repeat one.
-            let _ = listed.await;
+            let _ = tokio::join!(listed, severe_alerts::resume(self));
             let (send_batch, batches) = mpsc::channel(8);
             let (send_update, updates) = mpsc::channel(1024);
             self.worker.state.lock().batches = Some(send_batch.clone());
@@ -66,6 +66,7 @@ impl Term {
                 decisions::run(self, batches, updates),
                 hubble::follow(self, send_update),
                 reports::run(self),
+                severe_alerts::run(self),
                 report
             )
         };
@@ -92,7 +93,10 @@ pub async fn run(worker: Arc<Worker>, client: Client, identity: String, stop: im
             }
             let has_decided = term.worker.state.lock().batches.take().is_some();
             if has_decided {
-                let _ = status::flush(&term, status::Changes::All).await;
+                tokio::join!(
+                    status::flush(&term, status::Changes::All),
+                    severe_alerts::publish(&term)
+                );
             }
         }
     };

@@ -10,6 +10,7 @@
 //! | `decisions` | decides on one event after the other, and creates the jobs |
 //! | `status` | writes the statuses, the cursor, and the Lease that the operator watches |
 //! | `reports` | writes the reports of the sensors of large taps |
+//! | `severe_alerts` | passes severe alerts on to the sender of notifications |
 //! | `drills` | runs requested and scheduled drills |
 //!
 //! The decisions themselves are [`trawl_policy`].
@@ -32,6 +33,7 @@ pub mod record;
 mod refusal;
 mod reports;
 mod search;
+mod severe_alerts;
 mod state;
 mod status;
 mod timing;

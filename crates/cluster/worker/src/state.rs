@@ -46,6 +46,7 @@ pub(crate) struct State {
     pub dependency: Option<Problem>,
     /// The position in Hubble's stream after the last drop that was decided.
     pub cursor: Option<Cursor>,
+    pub severe_alerts: trawl_notify::AlertDigest,
     /// By id.
     pub drills: HashMap<String, RunningDrill>,
     /// Open while this replica leads.

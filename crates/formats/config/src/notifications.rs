@@ -92,6 +92,7 @@ pub enum MessageFormat {
     Json,
     Slack,
     Alertmanager,
+    Teams,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -100,6 +101,7 @@ pub enum Topic {
     Captures,
     ManualCaptures,
     Blindness,
+    Alerts,
 }
 
 fn default_topics() -> Vec<Topic> {
@@ -155,6 +157,13 @@ impl Notifications {
         } else {
             Err(ConfigError::Invalid(found))
         }
+    }
+
+    /// Whether a receiver has this topic.
+    pub fn wants(&self, topic: Topic) -> bool {
+        self.receivers
+            .iter()
+            .any(|receiver| receiver.topics.contains(&topic))
     }
 
     /// Every invalid value, where the secrets are stored elsewhere.

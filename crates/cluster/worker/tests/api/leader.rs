@@ -2,7 +2,10 @@
 
 use std::time::Duration;
 
+use k8s_openapi::api::core::v1::ConfigMap;
+use trawl_fixtures::wait;
 use trawl_kube::lease::LeaseTiming;
+use trawl_notify::{ALERTS_CONFIG_MAP, AlertDigest, DIGEST_FILE};
 
 use crate::support::*;
 
@@ -84,5 +87,32 @@ async fn crash_before_the_acknowledgement_creates_no_second_job() -> Result<()> 
     );
     site.wait_for_status("two captures", |status| status.total_captures == Some(2))
         .await?;
+    site.end().await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn next_leader_announces_only_new_hosts() -> Result<()> {
+    let (site, sensor) = Site::new().await?;
+    let (maps, mut map) = (site.api::<ConfigMap>(), ConfigMap::default());
+    map.metadata.name = Some(ALERTS_CONFIG_MAP.into());
+    maps.create(&Default::default(), &map).await?;
+    let stored = async || {
+        let data = maps.get(ALERTS_CONFIG_MAP).await.unwrap().data;
+        let digest: AlertDigest = data
+            .map(|data| serde_json::from_str(&data[DIGEST_FILE]).unwrap())
+            .unwrap_or_default();
+        (digest.messages.len(), digest.waiting())
+    };
+    let first = site.start_leader(&sensor, short_timers()).await?;
+    first.push(&sensor, &sensor.alert(1)).await?;
+    wait::until("the message", stored, |found| *found == (1, 0)).await;
+    first.stop().await?;
+
+    let second = Replica::start(&site, "second", short_timers()).await?;
+    second.push(&sensor, &sensor.alert(1)).await?;
+    wait::until("the repeat", stored, |found| *found == (1, 1)).await;
+    second.push(&sensor, &sensor.alert(2)).await?;
+    wait::until("the new host", stored, |found| *found == (2, 1)).await;
+    second.stop().await?;
     site.end().await
 }

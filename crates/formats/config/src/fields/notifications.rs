@@ -11,9 +11,9 @@ const RECEIVER: &[Field] = &[
     ),
     required(
         "format",
-        ValueType::Word(&["json", "slack", "alertmanager"]),
+        ValueType::Word(&["json", "slack", "alertmanager", "teams"]),
         r#""json""#,
-        "`json`, `slack` or `alertmanager`.",
+        "`json`, `slack`, `teams` or `alertmanager`.",
     ),
     optional(
         "url",
@@ -47,9 +47,9 @@ const RECEIVER: &[Field] = &[
     ),
     with_default(
         "topics",
-        ValueType::WordList(&["captures", "manualCaptures", "blindness"]),
+        ValueType::WordList(&["captures", "manualCaptures", "blindness", "alerts"]),
         r#"["captures", "blindness"]"#,
-        "What the receiver gets: `captures` of policies, `manualCaptures`, and `blindness` of sensors, which includes those that store nothing.",
+        "What the receiver gets: severe `alerts`, `captures` of policies, `manualCaptures`, and `blindness` of sensors, which includes those that store nothing.",
     ),
     optional(
         "labels",
@@ -88,5 +88,5 @@ pub(crate) const NOTIFICATIONS: Field = with_default(
         ),
     ]),
     "",
-    "[Notifications](../detect/notifications.md) of finished captures and blind sensors.",
+    "[Notifications](../detect/notifications.md) of severe alerts, finished captures and blind sensors.",
 );
