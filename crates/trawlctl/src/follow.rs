@@ -2,16 +2,14 @@
 
 use std::fs::File;
 use std::io::{self, BufWriter, ErrorKind, IsTerminal, Stdout, Write};
-use std::ops::ControlFlow;
+use std::ops::{ControlFlow, Range};
 
 use trawl_client::cli::{ClusterArgs, FlowSide, FollowArgs};
 use trawl_client::search::describe::visible;
 use trawl_client::{Failure, output};
-use trawl_transcript::{Content, Error, Format, Note, Piece, Row, Selection, Side, Transcript};
+use trawl_transcript::{Error, Extract, Format, Matched, Row, Selection, Side, Transcript};
 
 use crate::source::{Source, no_temporary_file};
-
-const MAX_LISTED_PROBLEMS: usize = 10;
 
 pub async fn run(cluster_args: &ClusterArgs, args: &FollowArgs) -> Result<(), Failure> {
     args.tunnel_ports.configure();
@@ -22,8 +20,12 @@ pub async fn run(cluster_args: &ClusterArgs, args: &FollowArgs) -> Result<(), Fa
         connection: args.connection,
         event: None,
     };
-    let extracts = args.raw.is_some() || args.body.is_some();
-    if extracts && io::stdout().is_terminal() {
+    let raw = args.raw.map(|side| match side {
+        FlowSide::Client => Extract::Side(Side::Client),
+        FlowSide::Server => Extract::Side(Side::Server),
+    });
+    let extract = raw.or(args.body.map(Extract::Body));
+    if extract.is_some() && io::stdout().is_terminal() {
         return Err(
             Failure::usage("--raw and --body write bytes that could control your terminal")
                 .hint("redirect the output to a file, or use --hex"),
@@ -57,9 +59,9 @@ pub async fn run(cluster_args: &ClusterArgs, args: &FollowArgs) -> Result<(), Fa
         writer: BufWriter::new(io::stdout()),
         result: Ok(()),
     };
-    let problems = match extracts {
-        true => extract(&transcript, &file, args, &mut out),
-        false => print(&transcript, &file, args, &mut out).map(|()| Vec::new()),
+    let problems = match extract {
+        Some(wanted) => transcript.extract(&file, wanted, &mut |bytes| out.write(bytes)),
+        None => print(&transcript, &file, args, &mut out).map(|()| Vec::new()),
     };
     out.finish()?;
     let mut problems = problems.map_err(|error| failure(&name, &error))?;
@@ -111,55 +113,67 @@ fn print(transcript: &Transcript, file: &File, args: &FollowArgs, out: &mut Outp
         transcript.describe_trigger()
     );
     let _ = out.write(head.as_bytes());
+    if let Some(matched) = transcript.matched() {
+        let _ = out.write(describe_match(&matched).as_bytes());
+    }
     let format = Format {
         is_hex: args.hex,
         decodes_http: !args.as_sent,
     };
     transcript.rows(file, format, &mut |row| {
         // Payload never reaches the margin, so it cannot pose as a note or as the other side.
-        let mark = if row.is_trigger() { '!' } else { ' ' };
+        let mark = if row.is_match() { '!' } else { ' ' };
         let text = match row {
             Row::Turn(origin) => format!("\n# {}, {}\n", origin.side, transcript.place(origin)),
             Row::Note(origin, note) => format!("#{mark} {}\n", note.describe(origin)),
-            Row::Line(line) if line.is_aside => format!("?{mark} {}\n", line.text),
-            Row::Line(line) if line.side == Side::Client => format!(">{mark} {}\n", line.text),
-            Row::Line(line) => format!("<{mark} {}\n", line.text),
+            Row::Line(line) => {
+                let sender = match line.side {
+                    _ if line.is_aside => '?',
+                    Side::Client => '>',
+                    Side::Server => '<',
+                };
+                format!(
+                    "{sender}{mark} {}\n{}",
+                    line.text,
+                    underline("", &line.text, &line.contents)
+                )
+            }
         };
         out.write(text.as_bytes())
     })
 }
 
-/// Writes the bytes of `--raw` or `--body`, and returns what is wrong with them.
-fn extract(
-    transcript: &Transcript,
-    file: &File,
-    args: &FollowArgs,
-    out: &mut Output,
-) -> Result<Vec<String>, Error> {
-    let mut side = args.raw.map(|side| match side {
-        FlowSide::Client => Side::Client,
-        FlowSide::Server => Side::Server,
+fn describe_match(matched: &Matched) -> String {
+    let rule = matched.rule.iter().map(|rule| format!("# rule: {rule}\n"));
+    let fields = matched.fields.iter().map(|field| {
+        let name = format!("{}: ", field.name);
+        format!(
+            "=  {name}{}\n{}",
+            field.value,
+            underline(&name, &field.value, &field.contents)
+        )
     });
-    let (mut problems, mut bodies, mut has_ended) = (Vec::new(), 0, false);
-    let _ = transcript.pieces(file, args.body.is_some(), &mut |Piece { origin, content }| {
-        match content {
-            Content::Note(Note::Body { number, .. }) => {
-                bodies = number;
-                side = side.or((args.body == Some(number)).then_some(origin.side));
-            }
-            _ if side != Some(origin.side) => {}
-            Content::BodyEnd => has_ended = true,
-            Content::Data(bytes) if !has_ended => return out.write(bytes),
-            // A packet that contradicts the body may come after its end, so only these notes are ignored there.
-            Content::Note(Note::Gap(_) | Note::Truncated(_) | Note::BadBody(_)) if has_ended => {}
-            Content::Note(note) if note.is_problem() && problems.len() < MAX_LISTED_PROBLEMS => {
-                problems.push(note.describe(origin));
-            }
-            _ => {}
-        }
-        ControlFlow::Continue(())
-    })?;
-    side.map(|_| problems).ok_or(Error::NoBody(bodies))
+    let remarks = matched.remarks.iter().map(|remark| format!("# {remark}\n"));
+    rule.chain(fields).chain(remarks).collect()
+}
+
+/// A note that points at these parts of the line above it, whose text follows `lead`. Empty without a part.
+fn underline(lead: &str, text: &str, parts: &[Range<usize>]) -> String {
+    let Some(last) = parts.last() else {
+        return String::new();
+    };
+    let marks = text[..last.end]
+        .char_indices()
+        .map(|(at, character)| match character {
+            '\t' => '\t',
+            _ if parts.iter().any(|part| part.contains(&at)) => '^',
+            _ => ' ',
+        });
+    format!(
+        "#  {}{}\n",
+        " ".repeat(lead.chars().count()),
+        String::from_iter(marks)
+    )
 }
 
 /// Standard output, up to its first error. A closed pipe is no failure.

@@ -92,7 +92,7 @@ vlan:
 app-layer:
   protocols:
     # Otherwise each open connection keeps the buffers of its handshake and its largest answer.
-    tls: {enabled: yes, encryption-handling: bypass}
+    tls: {enabled: yes, encryption-handling: bypass, ja4-fingerprints: yes}
     http:
       enabled: yes
       memcap: {http-mib}mb

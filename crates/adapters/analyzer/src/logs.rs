@@ -240,7 +240,7 @@ impl<W: Write> Records<W> {
         let counters = self.normalizer.counters;
         match self.normalizer.normalize(format, bytes, now) {
             Ok(Normalized::Observation(mut observation)) => {
-                let frame = self.normalizer.take_frame();
+                let payload = self.normalizer.take_payload();
                 if mutes::is_muted(&self.state.mutes, &observation) {
                     self.normalizer.counters = counters;
                     return;
@@ -252,7 +252,7 @@ impl<W: Write> Records<W> {
                 if !observation.is_drill() {
                     self.state.last_record = Some(now);
                 }
-                self.output.write(&observation, frame);
+                self.output.write(&observation, payload);
             }
             Ok(Normalized::Statistics(statistics)) => {
                 self.state.statistics.add(statistics);

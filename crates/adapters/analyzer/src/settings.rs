@@ -26,7 +26,8 @@ pub fn suricata<'a>(
         .into_iter()
         .map(|name| match name {
             // Otherwise these lack the method and the status, and the server name.
-            "http" | "tls" => format!("\n        - {name}: {{extended: yes}}"),
+            "http" => "\n        - http: {extended: yes}".into(),
+            "tls" => "\n        - tls: {extended: yes, ja4: on}".into(),
             "files" => "\n        - files: {force-hash: [sha256]}".into(),
             _ => format!("\n        - {}", serde_json::json!(name)),
         })

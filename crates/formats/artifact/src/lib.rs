@@ -1,6 +1,7 @@
 //! Formats of a capture: manifest, annex, progress records, object keys; verification of the capture file.
 #![forbid(unsafe_code)]
 
+pub mod alert_match;
 pub mod annex;
 pub mod archive;
 pub mod audit_action;

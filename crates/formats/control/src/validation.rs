@@ -39,6 +39,8 @@ pub const MAX_JOINED_BYTES: usize = 252;
 pub const JOINED_ROOM_BYTES: u64 = ((MAX_JOINED + 1) * (MAX_JOINED_BYTES + 4)) as u64;
 /// The priority of the most severe alerts.
 pub const TOP_PRIORITY: u8 = 1;
+/// Most bytes of the description of an archived event.
+pub const MAX_DESCRIPTION_BYTES: usize = 8192;
 /// Most bytes of the frame that an alert logged. A jumbo frame fits.
 pub const MAX_LOGGED_FRAME_BYTES: usize = 10 << 10;
 
@@ -181,7 +183,11 @@ pub fn validate_archive_event(event: &ArchiveEvent) -> Result<(), ErrorReply> {
     };
     let fields: [(&str, u64, std::ops::RangeInclusive<u64>); 10] = [
         ("fingerprint.length", event.fingerprint.len() as u64, 1..=128),
-        ("description.length", event.description.len() as u64, 0..=8192),
+        (
+            "description.length",
+            event.description.len() as u64,
+            0..=MAX_DESCRIPTION_BYTES as u64,
+        ),
         ("timeNs", event.time_ns, 0..=u64::MAX / 2),
         ("flow.vlans.length", event.flow.vlans.len() as u64, 0..=8),
         ("terms.rule.severity", terms.rule.severity.into(), 1..=4),

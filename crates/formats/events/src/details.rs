@@ -81,6 +81,8 @@ object! {
         host: Text,
         /// Path of the HTTP request that matched, without its query.
         path: Text<1024>,
+        /// JA4 fingerprint of the client, for TLS and QUIC.
+        ja4: Text<64>,
         /// Hash of the headers of the packet that matched, by which a capture finds it.
         packet_digest: Text<16>,
         /// Id of the drill that made the alert up. Such an alert goes to the worker only.
@@ -188,6 +190,8 @@ object! {
         client_certificate_fingerprints: Vec<Text<128>>,
         /// The last TLS alert of the connection, such as `unknown_ca`.
         last_alert: Text<64>,
+        /// JA4 fingerprint of the client. Zeek logs it only with a package that computes it.
+        ja4: Text<64>,
     }
 }
 

@@ -4,6 +4,7 @@ mod addresses;
 mod alert;
 mod blindness;
 mod packet;
+mod payload;
 
 use std::borrow::Cow;
 
@@ -12,6 +13,7 @@ use serde_json::{Map, Value};
 
 pub use self::blindness::Blindness;
 pub use self::packet::LoggedFrame;
+pub use self::payload::AlertPayload;
 use crate::details::{Details, Weird};
 use crate::extra_logs::Retained;
 use crate::extra_logs::bounded::LogBuilder;

@@ -12,7 +12,7 @@ use crate::observation::{
     Duplication, ID_DIGITS, Observation, SchemaVersion, Source, SourceKind, Tap, Target,
 };
 use crate::record::{Record, Rejection, Statistics};
-use crate::{Diagnostic, LoggedFrame, eve, zeek};
+use crate::{AlertPayload, Diagnostic, eve, zeek};
 
 /// The format of one log file.
 #[derive(Clone, Debug)]
@@ -125,7 +125,7 @@ pub struct Normalizer {
     pub counters: Counters,
     duplicates: DuplicateDetector,
     retained: Retained,
-    frame: Option<LoggedFrame>,
+    payload: AlertPayload,
 }
 
 impl Normalizer {
@@ -135,7 +135,7 @@ impl Normalizer {
             counters: Counters::default(),
             duplicates: DuplicateDetector::default(),
             retained: Retained::default(),
-            frame: None,
+            payload: AlertPayload::default(),
         }
     }
 
@@ -155,7 +155,7 @@ impl Normalizer {
         line: &[u8],
         now: Timestamp,
     ) -> Result<Normalized, Rejection> {
-        self.frame = None;
+        self.payload = AlertPayload::default();
         // The strict check is several times faster.
         let text = str::from_utf8(line).map_or_else(|_| String::from_utf8_lossy(line), Cow::Borrowed);
         let result = format
@@ -173,9 +173,9 @@ impl Normalizer {
         result
     }
 
-    /// The frame of the last line, if that was an alert with its packet.
-    pub fn take_frame(&mut self) -> Option<LoggedFrame> {
-        self.frame.take()
+    /// The payload of the last line, if that was an alert.
+    pub fn take_payload(&mut self) -> AlertPayload {
+        std::mem::take(&mut self.payload)
     }
 
     /// Counts a line that is too long to be read, or that has no end.
@@ -212,9 +212,9 @@ impl Normalizer {
                 time,
                 flow,
                 details,
-                frame,
+                payload,
             } => {
-                self.frame = frame;
+                self.payload = payload;
                 (time, flow, details)
             }
             Record::Statistics(statistics) => return Ok(Normalized::Statistics(statistics)),

@@ -3,7 +3,7 @@
 use jiff::Timestamp;
 
 use crate::details::Details;
-use crate::eve::{Blindness, LoggedFrame};
+use crate::eve::{AlertPayload, Blindness};
 use crate::observation::Flow;
 use crate::zeek::reporter::Diagnostic;
 
@@ -18,7 +18,7 @@ pub(crate) enum Record {
         time: Timestamp,
         flow: Option<Flow>,
         details: Details,
-        frame: Option<LoggedFrame>,
+        payload: AlertPayload,
     },
     Statistics(Statistics),
     CaptureLoss {

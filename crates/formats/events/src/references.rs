@@ -30,8 +30,8 @@ pub(crate) fn of_alert(alert: &Fields, rule: Option<&str>) -> Option<Vec<Text>> 
     bounded(listed.iter().filter_map(|entry| from_list(entry)))
 }
 
-/// As in Suricata, quotes do not count: each semicolon ends an option unless a backslash precedes it.
-pub(crate) fn options(rule: &str) -> impl Iterator<Item = &str> {
+/// The options of a rule. As in Suricata, quotes do not count: each semicolon ends one unless a backslash precedes it.
+pub fn options(rule: &str) -> impl Iterator<Item = &str> {
     let body = rule.split_once('(').unwrap_or_default().1;
     let mut start = 0;
     body.match_indices(';')

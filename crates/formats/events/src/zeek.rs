@@ -220,6 +220,7 @@ fn tls(record: &Fields) -> Details {
         certificate_fingerprints: record.if_valid("cert_chain_fps"),
         client_certificate_fingerprints: items(record, "client_cert_chain_fps"),
         last_alert: record.if_valid("last_alert"),
+        ja4: record.if_valid("ja4"),
     })
 }
 

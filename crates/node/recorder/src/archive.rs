@@ -25,12 +25,15 @@ use trawl_filter::Exclusion;
 
 use crate::exclusion::excludes_flow;
 use crate::request::{now_ns, tap_identity};
+use trawl_artifact::alert_match::AlertMatch;
 use unmatched::RecentMatches;
 
 /// Events that may wait for the daemon, and as many for their receipts.
 const MAX_WAITING: usize = 16_384;
 /// Memory for the logged frames that wait for the daemon. Further frames keep only their headers.
 const FRAME_BUDGET_BYTES: usize = 4 << 20;
+/// Memory for what waiting alerts have matched, once for severity 1 and once for the others. Further alerts go without it.
+const MATCH_BUDGET_BYTES: usize = 4 << 20;
 /// What is kept of a logged frame for which there is no room.
 pub const HEADER_BYTES: usize = 192;
 /// The daemon may be replaced by another version, so it is asked for its features again after this time.
@@ -107,14 +110,18 @@ impl ArchiveDelivery {
 struct QueuedRequest {
     request: ArchiveRequest,
     hints: FlowHints,
-    frame_memory: Option<OwnedSemaphorePermit>,
+    memory: PayloadMemory,
 }
+
+/// The shares of the budgets for frames and for matches.
+type PayloadMemory = [Option<OwnedSemaphorePermit>; 2];
 
 /// Takes requests from any thread, and never waits. Cheap to clone.
 #[derive(Clone, Debug)]
 pub struct ArchiveQueue {
     requests: mpsc::Sender<QueuedRequest>,
     frame_budget: Arc<Semaphore>,
+    match_budgets: [Arc<Semaphore>; 2],
     delivery: watch::Sender<ArchiveDelivery>,
 }
 
@@ -146,6 +153,7 @@ impl ArchiveQueue {
             Self {
                 requests,
                 frame_budget,
+                match_budgets: std::array::from_fn(|_| Arc::new(Semaphore::new(MATCH_BUDGET_BYTES))),
                 delivery,
             },
             sender.run(inbox, report),
@@ -153,7 +161,7 @@ impl ArchiveQueue {
     }
 
     /// A request that finds the queue full counts as not stored, and is not reported.
-    pub fn add(&self, request: ArchiveRequest, mut hints: FlowHints) {
+    pub fn add(&self, mut request: ArchiveRequest, mut hints: FlowHints, matched: Option<&AlertMatch>) {
         hints.cut_frame(match request.snaplen as usize {
             0 => MAX_LOGGED_FRAME_BYTES,
             snaplen => snaplen.min(MAX_LOGGED_FRAME_BYTES),
@@ -163,10 +171,17 @@ impl ArchiveQueue {
         if frame_memory.is_none() {
             hints.cut_frame(HEADER_BYTES);
         }
+        let match_memory = matched.and_then(|matched| {
+            let description = crate::alert_match::describe(&request, matched)?;
+            let budget = self.match_budgets[usize::from(request.severity > 1)].clone();
+            let memory = budget.try_acquire_many_owned(description.len() as u32).ok()?;
+            request.description = description;
+            Some(memory)
+        });
         let queued = QueuedRequest {
             request,
             hints,
-            frame_memory,
+            memory: [frame_memory, match_memory],
         };
         self.delivery.send_modify(|delivery| {
             delivery.pending += 1;
@@ -193,7 +208,7 @@ struct BatchSender {
     /// By serial, with the time at which they came.
     pending: BTreeMap<u64, (Instant, ArchiveRequest)>,
     /// By severity and serial, so that no event waits behind less severe ones that the daemon refuses.
-    unsent: BTreeMap<(u8, u64), (ArchiveEvent, Option<OwnedSemaphorePermit>)>,
+    unsent: BTreeMap<(u8, u64), (ArchiveEvent, PayloadMemory)>,
     features: Vec<Feature>,
     /// The tap's `neverRecord`, which comes with the features.
     exclusion: Option<Exclusion>,
@@ -263,7 +278,7 @@ impl BatchSender {
         match event(self.serial, &mut request, queued.hints) {
             Some(event) => {
                 self.unsent
-                    .insert((request.severity, self.serial), (event, queued.frame_memory));
+                    .insert((request.severity, self.serial), (event, queued.memory));
                 self.pending.insert(self.serial, (Instant::now(), request));
             }
             None => self.finished.push((request, ArchiveOutcome::Missing)),

@@ -12,6 +12,8 @@ use trawl_artifact::progress::{CaptureStarted, FilterVerdict, ProgressBody};
 use trawl_artifact::verify::timestamp;
 use trawl_config::pods::RecordingSpec;
 
+use trawl_artifact::alert_match::AlertMatch;
+use trawl_artifact::event_comment::StatedEvent;
 use trawl_control::codec::CodecError;
 use trawl_control::{
     CancelHandle, CaptureNotes, Client, ClientError, ConnectionError, DaemonStatus, Ended, ErrorCode,
@@ -36,6 +38,8 @@ pub(crate) struct CaptureRun {
     pub(crate) last_reply: LastReply,
     /// The problem that one of several interfaces had at the start or at the end, if the daemon is too old to report outages.
     pub(crate) interface_problem: Option<String>,
+    /// What the archive has of the alert.
+    pub(crate) matched: Option<AlertMatch>,
 }
 
 /// What captured reported at the end.
@@ -111,6 +115,8 @@ async fn attempt(
         .event
         .as_ref()
         .and_then(|event| event.others_pre_trigger_ms);
+    let fingerprint =
+        StatedEvent::of_file(&request.comments).and_then(|event| Some(event.fingerprint?.to_owned()));
     let context = request::context(job);
     let requested = match job.archived_event() {
         None => client.capture(request, file).await,
@@ -177,8 +183,15 @@ async fn attempt(
     if interface_problem.is_none() && !interfaces(&status, job).is_empty() {
         interface_problem = client.status().await.ok().as_ref().and_then(problem);
     }
+    let has_archive =
+        status.features.contains(&Feature::Archive) && matches!(last_reply, LastReply::Ended(_));
+    let matched = match fingerprint.filter(|_| has_archive) {
+        Some(fingerprint) => crate::alert_match::look_up(&client, job, &fingerprint).await,
+        None => None,
+    };
     Ok(CaptureRun {
         interface_problem,
+        matched,
         record,
         last_reply,
     })

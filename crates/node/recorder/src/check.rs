@@ -6,6 +6,7 @@ use std::path::Path;
 
 use jiff::Timestamp;
 use trawl_artifact::Measured;
+use trawl_artifact::alert_match::AlertMatch;
 use trawl_artifact::outcome::{FailureReason, StopReason};
 use trawl_artifact::progress::{CaptureEnded, ProgressBody};
 use trawl_artifact::verdict::Verdict;
@@ -169,9 +170,21 @@ async fn judge_event(
     let (spec, interface_problem) = (spec.clone(), run.interface_problem.clone());
     let mut joined = run.record.notes.joined.clone();
     joined.retain(|comment| !before.salvageable.comments.contains(comment));
+    let matched = run
+        .matched
+        .clone()
+        .filter(|_| AlertMatch::of_file(&before.salvageable.comments).is_none());
     let judge = move |file: &mut File| {
         join::name_in_file(file, &joined)?;
-        trigger_packet::judge(file, &spec, event_ns, &manifest, interface_problem.as_deref())?;
+        let verdict = trigger_packet::judge(file, &spec, event_ns, &manifest, interface_problem.as_deref())?;
+        if let Some(matched) = &matched {
+            crate::alert_match::add_to_file(
+                file,
+                &spec,
+                matched,
+                verdict.finding.is_captured() != Some(false),
+            )?;
+        }
         Ok(capture_file::measure(file)?.measured)
     };
     file.annotate(judge).await

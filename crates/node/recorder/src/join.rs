@@ -61,10 +61,15 @@ pub(crate) fn name_in_file(file: &File, joined: &[String]) -> io::Result<()> {
         )),
         _ => {}
     }
+    append_if_possible(file, &comments, "the joined events")
+}
+
+/// A file that cannot grow stays as it is, and is no error.
+pub(crate) fn append_if_possible(file: &File, comments: &[String], what: &str) -> io::Result<()> {
     let length = file.metadata()?.len();
-    match trawl_pcapng::comment::append(file, &comments) {
+    match trawl_pcapng::comment::append(file, comments) {
         Err(error) if file.metadata()?.len() == length => {
-            tracing::warn!(%error, "cannot name the joined events in the capture file");
+            tracing::warn!(%error, "cannot name {what} in the capture file");
             Ok(())
         }
         result => result,

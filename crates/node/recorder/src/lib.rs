@@ -3,6 +3,7 @@
 //! The runner uploads the result; on one machine it stays in a directory.
 #![forbid(unsafe_code)]
 
+mod alert_match;
 mod annotation;
 pub mod archive;
 mod capture;
@@ -121,6 +122,7 @@ impl Recording {
             record,
             last_reply: LastReply::Missing("salvaged after a crash".into()),
             interface_problem: None,
+            matched: None,
         };
         Self::of_run(spec, &run, path, Annotation::OnCopy, &|_| {}, None).await
     }
@@ -145,6 +147,7 @@ impl Recording {
             },
             last_reply: LastReply::Ended(Box::new(ended)),
             interface_problem: None,
+            matched: None,
         };
         Self::of_run(spec, &run, path, Annotation::InPlace, &|_| {}, None).await
     }

@@ -38,7 +38,7 @@ pub(crate) fn judge(
     event_ns: u64,
     manifest: &Manifest,
     interface_problem: Option<&str>,
-) -> io::Result<()> {
+) -> io::Result<Verdict> {
     file.rewind()?;
     let wanted = spec.trigger_packet.as_ref();
     let candidates = wanted
@@ -120,7 +120,8 @@ pub(crate) fn judge(
         .severity
         .map_or(Some(false), |_| details.needs_other_flows);
     let verdict = verdict.with_caveats(manifest, needs_other_flows);
-    comment::replace(file, &Verdict::placeholder().to_comment(), &verdict.to_comment())
+    comment::replace(file, &Verdict::placeholder().to_comment(), &verdict.to_comment())?;
+    Ok(verdict)
 }
 
 /// Compiles a filter that also opens the tunnel of the event.

@@ -136,6 +136,8 @@ impl<'a> ArchiveSearch<'a> {
             let retention =
                 SignedDuration::from_secs(listed.retention_seconds.try_into().unwrap_or(i64::MAX));
             let copy = Archived {
+                // The index of the archive does not say.
+                has_context: false,
                 tap: self.tap.name.clone(),
                 // Only the export shows whether the flow is whole.
                 outcome: if listed.has_packets {

@@ -6,7 +6,7 @@ use jiff::Timestamp;
 use trawl_analyzer::logs::Sink;
 use trawl_events::details::ObservationType;
 use trawl_events::event::Event;
-use trawl_events::{LoggedFrame, Observation};
+use trawl_events::{AlertPayload, Observation};
 use trawl_policy::archive::{ArchiveOutcome, ArchiveRequest};
 use trawl_search::row;
 use trawl_search_engine::outbox::Outbox;
@@ -54,15 +54,15 @@ impl Sink for Destinations {
         self.pods.add_to(observation);
     }
 
-    fn observe(&mut self, observation: &Observation, frame: Option<LoggedFrame>) {
+    fn observe(&mut self, observation: &Observation, payload: AlertPayload) {
         // The archive comes first, because a busy history covers less than a second.
         if observation.observation_type == ObservationType::Signature
             && let Some(event) = Event::from_observation(observation.clone())
         {
-            self.archiver.add_alert(&event, frame);
+            self.archiver.add_alert(&event, payload);
             self.unreserved.push(event);
         } else if let Some(event) = Event::from_addressless(observation) {
-            self.archiver.add_alert(&event, frame);
+            self.archiver.add_alert(&event, payload);
         }
         if !observation.is_drill() && self.outbox.may_have_engine() {
             row::write_sensor_observation(observation, &mut self.rows);

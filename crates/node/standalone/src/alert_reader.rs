@@ -10,7 +10,7 @@ use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::JoinHandle;
 use trawl_config::pods::ObjectIdentity;
 use trawl_control::Client;
-use trawl_events::LoggedFrame;
+use trawl_events::AlertPayload;
 use trawl_events::event::Event;
 use trawl_policy::archive::{ArchiveOutcome, ArchiveRequest};
 use trawl_policy::{Engine, Policy};
@@ -140,11 +140,11 @@ impl ReaderThread {
     /// Returns whether more lines are waiting.
     async fn read(&mut self) -> bool {
         let mut alerts = Vec::new();
-        let has_more = self.log.read(Instant::now(), |(event, frame)| {
-            alerts.push((Box::new(event), frame));
+        let has_more = self.log.read(Instant::now(), |(event, payload)| {
+            alerts.push((Box::new(event), payload));
         });
-        let mut entries = Vec::from_iter(alerts.into_iter().filter_map(|(event, frame)| {
-            let goes_to_archive = self.archive(&event, frame);
+        let mut entries = Vec::from_iter(alerts.into_iter().filter_map(|(event, payload)| {
+            let goes_to_archive = self.archive(&event, payload);
             // No capture can select the packets of an alert without addresses.
             event.flow.is_some().then_some(LogEntry {
                 alert: Some(Alert {
@@ -170,13 +170,13 @@ impl ReaderThread {
     }
 
     /// Returns whether a policy wants the flow archived.
-    fn archive(&mut self, event: &Event, frame: Option<LoggedFrame>) -> bool {
+    fn archive(&mut self, event: &Event, payload: AlertPayload) -> bool {
         self.other_interfaces
             .refresh(|names| self.archiver.set_other_interfaces(names));
         if event.flow.is_some() && !self.other_interfaces.have_raised(event) {
             self.suricata.add_alert(event.time);
         }
-        self.archiver.add_alert(event, frame)
+        self.archiver.add_alert(event, payload)
     }
 }
 

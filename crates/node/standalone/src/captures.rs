@@ -234,7 +234,13 @@ impl Captures {
         loop {
             self.collect_ended();
             undecided = match self.backlog.step(undecided, &mut self.engine, Timestamp::now()) {
-                Step::Selected(undecided, _) => undecided,
+                Step::Selected(undecided, _) => {
+                    if !self.other_interfaces.have_raised(&undecided.event) {
+                        self.report_file
+                            .add_alert(&undecided.event, self.directory.path());
+                    }
+                    undecided
+                }
                 Step::Decide(mut undecided, policy) => {
                     let outcome = self.decide(&undecided.event, &policy).await;
                     undecided

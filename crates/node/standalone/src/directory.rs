@@ -71,6 +71,10 @@ impl Directory {
         })
     }
 
+    pub fn path(&self) -> &Path {
+        &self.path
+    }
+
     pub fn cursor_file(&self) -> PathBuf {
         self.path.join(STATE).join("cursor.json")
     }

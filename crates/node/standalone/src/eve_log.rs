@@ -15,7 +15,7 @@ use std::time::{Duration, Instant, SystemTime};
 use anyhow::bail;
 use trawl_coverage::{Kind, Problem};
 use trawl_events::event::{Event, REPLAY_BOUND};
-use trawl_events::{LoggedFrame, Origin};
+use trawl_events::{AlertPayload, Origin};
 use trawl_tail::{Cursor, FileSet, Line};
 
 pub use cursor_file::CursorFile;
@@ -116,7 +116,7 @@ impl EveLog {
     }
 
     /// Passes on the new alerts. Returns whether more lines are waiting.
-    pub fn read(&mut self, now: Instant, mut on_alert: impl FnMut((Event, Option<LoggedFrame>))) -> bool {
+    pub fn read(&mut self, now: Instant, mut on_alert: impl FnMut((Event, AlertPayload))) -> bool {
         if now >= self.listing_due {
             self.list(now);
         }

@@ -9,8 +9,9 @@ use jiff::Timestamp;
 use parking_lot::Mutex;
 use trawl_api::CaptureJob;
 use trawl_coverage::Tracker;
+use trawl_events::event::Event;
 use trawl_notify::report::SensorReport;
-use trawl_notify::{Message, STATE_FILE, State};
+use trawl_notify::{Message, MessageKind, STATE_FILE, State};
 
 use crate::health::Reports;
 
@@ -25,10 +26,41 @@ pub struct ReportFile {
 }
 
 impl ReportFile {
+    /// Continues the digest of the last run, if its report is still there.
     pub fn new(path: Option<PathBuf>) -> Self {
+        let alerts = path
+            .as_ref()
+            .map(|path| SensorReport::read(path, Timestamp::now()).alerts);
+        let report = SensorReport {
+            alerts: alerts.unwrap_or_default(),
+            ..SensorReport::default()
+        };
         Self {
             path: path.map(|path| Arc::new(Mutex::new(path))),
-            report: Arc::default(),
+            report: Arc::new(Mutex::new(report)),
+        }
+    }
+
+    /// Ignores an alert that is not severe. The command of its message names the directory `output`.
+    pub fn add_alert(&self, event: &Event, output: &Path) {
+        if self.path.is_none() {
+            return;
+        }
+        let digest = &mut self.report.lock().alerts;
+        let known = digest.last_message();
+        digest.add(event, Timestamp::now());
+        if let Some(message) = digest
+            .messages
+            .last_mut()
+            .filter(|message| Some(message.time) > known && message.kind == MessageKind::SevereAlert)
+        {
+            let export = |output| {
+                format!(
+                    "sudo trawl-standalone export -o {output} --for {} --context",
+                    message.id
+                )
+            };
+            message.commands = Vec::from_iter(quoted(output).map(export));
         }
     }
 
@@ -37,13 +69,9 @@ impl ReportFile {
         let Some(mut message) = self.path.as_ref().and_then(|_| Message::of_job(job)) else {
             return;
         };
-        let file = file.canonicalize().ok();
-        let quoted = file
-            .as_ref()
-            .and_then(|file| shlex::try_quote(file.to_str()?).ok());
         message
             .commands
-            .extend(quoted.map(|file| format!("sudo trawlctl capture view {file}")));
+            .extend(quoted(file).map(|file| format!("sudo trawlctl capture view {file}")));
         self.report.lock().add_capture(message);
     }
 
@@ -55,6 +83,7 @@ impl ReportFile {
             {
                 let (mut report, now) = (self.report.lock(), Timestamp::now());
                 report.time = now;
+                report.alerts.advance(now);
                 report.problems = tracker.update(reports.problems(Instant::now()), now).to_vec();
             }
             let result = self.write().await;
@@ -72,6 +101,11 @@ impl ReportFile {
         let report = self.report.lock().clone();
         tokio::task::spawn_blocking(move || report.write(&path.lock())).await?
     }
+}
+
+/// The absolute path as a word for a shell.
+fn quoted(path: &Path) -> Option<String> {
+    Some(shlex::try_quote(path.canonicalize().ok()?.to_str()?).ok()?.into())
 }
 
 /// One line about the `trawl-notify` with this directory. `Err` names problems.

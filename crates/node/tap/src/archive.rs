@@ -11,10 +11,11 @@ use std::time::Duration;
 use jiff::Timestamp;
 use parking_lot::Mutex;
 use tokio::sync::watch;
+use trawl_artifact::alert_match::AlertMatch;
 use trawl_config::pods::ObjectIdentity;
 use trawl_control::{Client, FlowHints};
-use trawl_events::LoggedFrame;
 use trawl_events::event::{Event, EventKind};
+use trawl_events::{AlertPayload, LoggedFrame};
 use trawl_policy::archive::{ArchiveOutcome, ArchiveRequest, requests};
 use trawl_policy::orders::ArchiveSettings;
 use trawl_policy::{Engine, Policy};
@@ -24,7 +25,7 @@ pub use status::{ArchiveState, DaemonArchive, PolicyState};
 
 /// Alerts that may wait until the policies are known.
 const MAX_BACKLOG: usize = 4096;
-/// So many of them keep their whole frames.
+/// So many of them keep their whole frames, and what they matched.
 const MAX_BACKLOG_FRAMES: usize = 64;
 
 /// Takes alerts and orders from any thread, and does no I/O for them. Cheap to clone.
@@ -38,7 +39,7 @@ pub struct Archiver {
 struct Selector {
     /// Has only the policies that archive flows.
     engine: Engine,
-    backlog: VecDeque<(Event, FlowHints)>,
+    backlog: VecDeque<(Event, FlowHints, Option<Box<AlertMatch>>)>,
     state: PolicyState,
 }
 
@@ -60,16 +61,16 @@ impl Archiver {
     }
 
     /// Returns whether its flow goes to the archive now. A repeat of an archived alert is skipped.
-    pub fn add_alert(&self, event: &Event, frame: Option<LoggedFrame>) -> bool {
+    pub fn add_alert(&self, event: &Event, AlertPayload { frame, matched }: AlertPayload) -> bool {
         let hints = FlowHints {
             unknown_addresses: unknown_addresses(event),
             logged_frame: frame.map(LoggedFrame::into_bytes).unwrap_or_default(),
             logged_length: 0,
         };
-        self.select(event, hints)
+        self.select(event, hints, matched)
     }
 
-    fn select(&self, event: &Event, mut hints: FlowHints) -> bool {
+    fn select(&self, event: &Event, mut hints: FlowHints, mut matched: Option<Box<AlertMatch>>) -> bool {
         let mut selector = self.selector.lock();
         if !selector.state.is_known {
             if selector.backlog.len() == MAX_BACKLOG {
@@ -79,8 +80,9 @@ impl Archiver {
             }
             if selector.backlog.len() >= MAX_BACKLOG_FRAMES {
                 hints.cut_frame(HEADER_BYTES);
+                matched = None;
             }
-            selector.backlog.push_back((event.clone(), hints));
+            selector.backlog.push_back((event.clone(), hints, matched));
             return false;
         }
         let selected = selector.engine.select(event).unwrap_or_default();
@@ -91,20 +93,20 @@ impl Archiver {
         drop(selector);
         let count = wanted.len();
         for (request, hints) in wanted.into_iter().zip(std::iter::repeat_n(hints, count)) {
-            self.enqueue(request, hints);
+            self.enqueue(request, hints, matched.as_deref());
         }
         count > 0
     }
 
     pub fn add_request(&self, request: ArchiveRequest) {
-        self.enqueue(request, FlowHints::default());
+        self.enqueue(request, FlowHints::default(), None);
     }
 
-    fn enqueue(&self, mut request: ArchiveRequest, hints: FlowHints) {
+    fn enqueue(&self, mut request: ArchiveRequest, hints: FlowHints, matched: Option<&AlertMatch>) {
         if let Some(settings) = self.selector.lock().state.settings {
             request.retention = request.retention.min(settings.retention_ceiling);
         }
-        self.queue.add(request, hints);
+        self.queue.add(request, hints, matched);
     }
 
     /// Replaces the policies, and applies the first ones to the alerts that have waited for them.
@@ -128,8 +130,8 @@ impl Archiver {
         };
         let backlog = std::mem::take(&mut selector.backlog);
         drop(selector);
-        for (event, hints) in backlog {
-            self.select(&event, hints);
+        for (event, hints, matched) in backlog {
+            self.select(&event, hints, matched);
         }
     }
 

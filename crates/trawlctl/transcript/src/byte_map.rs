@@ -13,8 +13,6 @@ pub struct Chunk<T> {
 
 #[derive(Default)]
 pub struct Inserted {
-    /// Whether some of the bytes were stored.
-    pub is_new: bool,
     /// The offset of the first chunk that they contradict.
     pub conflict: Option<i64>,
     /// Whether some were neither stored nor compared, because they fall into a hole before the floor.
@@ -59,7 +57,7 @@ impl<T: Copy> ByteMap<T> {
                         is_contradicted: false,
                     },
                 );
-                (inserted.is_new, at) = (true, hole_end);
+                at = hole_end;
             }
         }
         inserted

@@ -2,6 +2,7 @@
 
 mod body;
 mod head;
+mod messages;
 
 use std::ops::ControlFlow;
 
@@ -10,9 +11,11 @@ use httparse::Status;
 use crate::piece::{Content, Note, Origin, Piece, Sink};
 use body::{Body, Budget};
 use head::{Doubt, Framing, Head, Heads};
+pub use messages::{Messages, target_key};
 
 /// Longest head, and longest line before a chunk.
 const MAX_HEAD_BYTES: usize = 64 << 10;
+const PROXY_SIGNATURE: &[u8] = b"\r\n\r\n\0\r\nQUIT\n";
 const INCOMPLETE: &str = "ends early, or the file lacks its end";
 
 #[derive(Default)]
@@ -26,6 +29,7 @@ struct Shared {
     heads: Heads,
     bodies: u64,
     budget: Budget,
+    messages: Messages,
 }
 
 #[derive(Default)]
@@ -35,8 +39,14 @@ struct Direction {
     body: Option<(Body, Framing)>,
     /// A head for which the next bytes decide whether it has a body.
     pending: Option<(Origin, Head)>,
-    /// Whether bytes of the current piece were passed on.
-    has_shown: bool,
+    /// How far the stream has come, with its gaps.
+    offset: u64,
+    /// The offset and the packet at which `text` begins.
+    head_start: (u64, u64),
+    /// Whether the last of its messages goes on.
+    is_in_message: bool,
+    /// What is left of a header of the PROXY protocol.
+    proxy_bytes: usize,
 }
 
 impl Http {
@@ -58,6 +68,10 @@ impl Http {
         sink(piece)
     }
 
+    pub fn into_messages(self) -> Messages {
+        self.shared.messages
+    }
+
     pub fn finish(mut self, sink: &mut Sink<'_>) -> ControlFlow<()> {
         self.sides.iter_mut().try_for_each(|side| {
             side.begin_pending_body(None, &mut self.shared, sink)?;
@@ -74,14 +88,23 @@ impl Direction {
         shared: &mut Shared,
         sink: &mut Sink<'_>,
     ) -> ControlFlow<()> {
-        self.has_shown = false;
         // What a capture has of an earlier body may look like the beginning of a method.
         if self.body.is_none() && bytes.starts_with(b"HTTP/1.") && !self.text.contains(&b' ') {
             self.text.clear();
         }
+        if let (0, Some(&[_, _, high, low, ..])) = (self.offset, bytes.strip_prefix(PROXY_SIGNATURE)) {
+            self.proxy_bytes = PROXY_SIGNATURE.len() + 4 + usize::from(u16::from_be_bytes([high, low]));
+        }
         while !bytes.is_empty() {
             self.begin_pending_body(Some((origin, bytes)), shared, sink)?;
+            self.is_in_message &= self.body.is_some();
             let used = match &mut self.body {
+                None if self.proxy_bytes > 0 => {
+                    let header = &bytes[..self.proxy_bytes.min(bytes.len())];
+                    sink(origin.with(Content::Data(header)))?;
+                    self.proxy_bytes -= header.len();
+                    header.len()
+                }
                 None => self.head(origin, bytes, shared, sink)?,
                 Some((_, Framing::ChunkSize | Framing::ChunkEnd)) => {
                     self.chunk_line(origin, first_line(bytes), shared, sink)?
@@ -89,17 +112,15 @@ impl Direction {
                 Some((body, framing)) => {
                     let count = framing.left().min(bytes.len() as u64);
                     body.push(origin, &bytes[..count as usize], &mut shared.budget, sink)?;
-                    self.has_shown = true;
                     self.advance(count, shared, sink)?;
                     count as usize
                 }
             };
             bytes = &bytes[used..];
-        }
-        if origin.is_trigger && !self.has_shown {
-            sink(origin.with(Content::Note(Note::Trigger(
-                "has only the framing of HTTP chunks",
-            ))))?;
+            self.offset += used as u64;
+            if self.is_in_message {
+                shared.messages.extend_last(origin.side, self.offset);
+            }
         }
         ControlFlow::Continue(())
     }
@@ -113,6 +134,9 @@ impl Direction {
         sink: &mut Sink<'_>,
     ) -> ControlFlow<(), usize> {
         let (line, is_first) = (first_line(bytes), self.text.is_empty());
+        if is_first {
+            self.head_start = (self.offset, origin.packet);
+        }
         if !is_first || !line.trim_ascii().is_empty() {
             self.text.extend(line);
         }
@@ -121,11 +145,20 @@ impl Direction {
             true => shared.heads.parse(&self.text),
             false => Some(Status::Partial),
         };
-        let is_bad_head = parsed.is_none() && first_line(&self.text).len() < self.text.len();
+        let is_request_line = || memchr::memmem::find(&self.text, b" HTTP/1.").is_some();
+        let is_bad_head =
+            parsed.is_none() && (first_line(&self.text).len() < self.text.len() || is_request_line());
+        match &parsed {
+            None => shared.messages.is_complete[origin.side as usize] = false,
+            Some(Status::Complete(head)) if !head.is_interim => {
+                let (start, packet) = self.head_start;
+                self.is_in_message = shared.messages.begin(origin.side, start, packet, head.target);
+            }
+            _ => {}
+        }
         if !matches!(parsed, Some(Status::Partial)) {
             self.text.clear();
         }
-        self.has_shown = true;
         sink(origin.with(Content::Data(line)))?;
         if is_bad_head {
             sink(origin.note(Note::BadBody(
@@ -198,7 +231,6 @@ impl Direction {
                     };
                 }
                 _ => {
-                    self.has_shown = true;
                     self.end_body(
                         Some("has an invalid chunk; the rest is shown as sent"),
                         shared,
@@ -224,6 +256,7 @@ impl Direction {
         sink: &mut Sink<'_>,
     ) -> ControlFlow<()> {
         self.begin_pending_body(Some((gap.origin, &[])), shared, sink)?;
+        self.offset += count;
         match &mut self.body {
             Some((body, framing)) if count <= framing.left() => {
                 body.flush(
@@ -236,6 +269,7 @@ impl Direction {
             }
             _ => {
                 shared.heads.has_gap = true;
+                shared.messages.is_complete[gap.origin.side as usize] = false;
                 self.end_body(
                     Some("cannot be decoded past a gap; the rest is shown as sent"),
                     shared,

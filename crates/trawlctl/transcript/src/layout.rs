@@ -4,6 +4,7 @@ use std::fmt::Write;
 use std::ops::{ControlFlow, Range};
 
 use crate::piece::{Content, Note, Origin, Piece, Side};
+use crate::rule::Contents;
 
 const HEX_LINE_BYTES: usize = 16;
 const TEXT_LINE_BYTES: usize = 4096;
@@ -29,24 +30,27 @@ pub struct Line {
     pub side: Side,
     /// Has no control character but tabs, and none that hides or reorders text.
     pub text: String,
-    /// The part of `text` that comes from the trigger packet.
-    pub trigger: Option<Range<usize>>,
+    /// The part of `text` that belongs to what the alert has matched.
+    pub matched: Option<Range<usize>>,
+    /// Where that part has a `content` of the rule, in order.
+    pub contents: Vec<Range<usize>>,
     /// See [`Content::Aside`].
     pub is_aside: bool,
 }
 
 impl Row {
-    pub fn is_trigger(&self) -> bool {
+    pub fn is_match(&self) -> bool {
         match self {
             Self::Turn(_) => false,
-            Self::Line(line) => line.trigger.is_some(),
-            Self::Note(origin, _) => origin.is_trigger,
+            Self::Line(line) => line.matched.is_some(),
+            Self::Note(origin, _) => origin.is_match,
         }
     }
 }
 
 pub struct Layout<'a> {
     is_hex: bool,
+    contents: &'a Contents,
     sink: &'a mut dyn FnMut(Row) -> ControlFlow<()>,
     side: Option<Side>,
     /// Of the unfinished line in the stream, datagram or body of each side.
@@ -54,28 +58,31 @@ pub struct Layout<'a> {
     /// Takes their place within an aside.
     aside_offset: Option<u64>,
     line: Vec<u8>,
-    trigger: Option<Range<usize>>,
+    matched: Option<Range<usize>>,
 }
 
 impl<'a> Layout<'a> {
-    pub fn new(is_hex: bool, sink: &'a mut dyn FnMut(Row) -> ControlFlow<()>) -> Self {
+    pub fn new(
+        is_hex: bool,
+        contents: &'a Contents,
+        sink: &'a mut dyn FnMut(Row) -> ControlFlow<()>,
+    ) -> Self {
         Self {
             is_hex,
+            contents,
             sink,
             side: None,
             offsets: [0; 2],
             aside_offset: None,
             line: Vec::new(),
-            trigger: None,
+            matched: None,
         }
     }
 
     pub fn push(&mut self, Piece { origin, content }: Piece<'_>) -> ControlFlow<()> {
         let needs_turn = match content {
             Content::Data([]) | Content::Aside([]) => return ControlFlow::Continue(()),
-            Content::BodyEnd | Content::Note(Note::Closed | Note::Reset | Note::Trigger(_)) => {
-                self.side.is_none()
-            }
+            Content::BodyEnd | Content::Note(Note::Closed | Note::Reset) => self.side.is_none(),
             Content::Datagram => true,
             _ => self.side != Some(origin.side),
         };
@@ -88,10 +95,10 @@ impl<'a> Layout<'a> {
         }
         let offset = &mut self.offsets[origin.side as usize];
         match content {
-            Content::Data(bytes) => self.append(bytes, origin.is_trigger)?,
+            Content::Data(bytes) => self.append(bytes, origin.is_match)?,
             Content::Aside(bytes) => {
                 self.aside_offset = Some(0);
-                self.append(bytes, origin.is_trigger)?;
+                self.append(bytes, origin.is_match)?;
                 self.end_line()?;
                 self.aside_offset = None;
             }
@@ -105,7 +112,7 @@ impl<'a> Layout<'a> {
         }
     }
 
-    fn append(&mut self, bytes: &[u8], is_trigger: bool) -> ControlFlow<()> {
+    fn append(&mut self, bytes: &[u8], is_match: bool) -> ControlFlow<()> {
         for &byte in bytes {
             let continues_character = byte & 0xc0 == 0x80;
             let limit = if self.is_hex {
@@ -116,9 +123,9 @@ impl<'a> Layout<'a> {
             if self.line.len() >= limit {
                 self.end_line()?;
             }
-            if is_trigger {
+            if is_match {
                 let at = self.line.len();
-                self.trigger.get_or_insert(at..at).end = at + 1;
+                self.matched.get_or_insert(at..at).end = at + 1;
             }
             self.line.push(byte);
             if byte == b'\n' && !self.is_hex {
@@ -136,25 +143,49 @@ impl<'a> Layout<'a> {
             .aside_offset
             .as_mut()
             .unwrap_or(&mut self.offsets[side as usize]);
-        let (text, trigger) = match self.is_hex {
-            true => hex(*offset, &self.line, self.trigger.take()),
-            false => text(&self.line, self.trigger.take()),
+        let line = match self.is_hex {
+            true => &self.line[..],
+            false => without_line_end(&self.line),
         };
+        let text = if self.is_hex {
+            hex(*offset, line)
+        } else {
+            printable(line)
+        };
+        let in_text = |bytes: Range<usize>| match self.is_hex {
+            true => place_in_hex(*offset, bytes),
+            false => place_in_text(line, bytes.start)..place_in_text(line, bytes.end),
+        };
+        let matched = self.matched.take();
+        let contents = matched.iter().flat_map(|part| {
+            let places = self.contents.places_in(&self.line[part.clone()]).into_iter();
+            places.map(|place| in_text(part.start + place.start..part.start + place.end))
+        });
+        let contents = Vec::from_iter(contents);
+        let matched = matched.map(in_text);
         *offset += self.line.len() as u64;
         self.line.clear();
         (self.sink)(Row::Line(Line {
             side,
             text,
-            trigger,
+            matched,
+            contents,
             is_aside: self.aside_offset.is_some(),
         }))
     }
 }
 
-/// Returns the text, and the range in it that stands for the bytes of `marked`.
-fn hex(offset: u64, bytes: &[u8], marked: Option<Range<usize>>) -> (String, Option<Range<usize>>) {
-    let mut text = format!("{offset:08x}  ");
-    let margin = text.len();
+fn hex_margin(offset: u64) -> String {
+    format!("{offset:08x}  ")
+}
+
+fn place_in_hex(offset: u64, bytes: Range<usize>) -> Range<usize> {
+    let margin = hex_margin(offset).len();
+    margin + 3 * bytes.start..margin + 3 * bytes.end - 1
+}
+
+fn hex(offset: u64, bytes: &[u8]) -> String {
+    let mut text = hex_margin(offset);
     for byte in bytes {
         let _ = write!(text, "{byte:02x} ");
     }
@@ -166,29 +197,22 @@ fn hex(offset: u64, bytes: &[u8], marked: Option<Range<usize>>) -> (String, Opti
             '.'
         }
     }));
-    (
-        text,
-        marked.map(|range| margin + 3 * range.start..margin + 3 * range.end - 1),
-    )
+    text
 }
 
-fn text(line: &[u8], marked: Option<Range<usize>>) -> (String, Option<Range<usize>>) {
-    let line = line
-        .strip_suffix(b"\r\n")
+fn without_line_end(line: &[u8]) -> &[u8] {
+    line.strip_suffix(b"\r\n")
         .or(line.strip_suffix(b"\n"))
-        .unwrap_or(line);
-    // A character that two packets share counts for the first.
-    let place = |at: usize| {
-        let end = (at..line.len()).take(4).find(|at| line[*at] & 0xc0 != 0x80);
-        printable(&line[..end.unwrap_or(line.len().min(at + 3))]).len()
-    };
-    (
-        printable(line),
-        marked.map(|range| place(range.start)..place(range.end)),
-    )
+        .unwrap_or(line)
 }
 
-fn printable(bytes: &[u8]) -> String {
+/// Where the byte `at` is in the [`printable`] form of a line. A place within a character moves to its end.
+pub(crate) fn place_in_text(line: &[u8], at: usize) -> usize {
+    let end = (at..line.len()).take(4).find(|at| line[*at] & 0xc0 != 0x80);
+    printable(&line[..end.unwrap_or(line.len().min(at + 3))]).len()
+}
+
+pub(crate) fn printable(bytes: &[u8]) -> String {
     let mut text = String::with_capacity(bytes.len());
     for chunk in bytes.utf8_chunks() {
         for c in chunk.valid().chars() {

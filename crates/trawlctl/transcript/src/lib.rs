@@ -8,30 +8,39 @@
 //! | `capture`, `fragments`, `packet` | from a file to whole IP packets, inside their tunnels |
 //! | `flow`, `connections`, `select` | which packets belong to the conversation |
 //! | `tcp`, `byte_map` | from segments to [`Piece`]s in the order of the streams |
+//! | `highlight`, `rule` | marks what the alert has matched |
 //! | `http` | removes chunking and compression |
+//! | `readable` | converts charsets, and sums up binary bodies |
 //! | `layout`, `page` | from pieces to printable [`Row`]s |
 #![forbid(unsafe_code)]
 
 mod byte_map;
 mod capture;
 mod connections;
+mod extract;
 mod flow;
 mod fragments;
+mod highlight;
 mod http;
 mod layout;
 mod packet;
 mod page;
 mod piece;
+mod readable;
+mod rule;
 mod select;
 mod tcp;
 #[cfg(test)]
 mod tests;
+mod transaction;
 mod transcript;
 
 pub use capture::Capture;
+pub use extract::Extract;
 pub use flow::FlowPattern;
 pub use layout::{Format, Line, Row};
 pub use page::Page;
-pub use piece::{Content, Note, Origin, Piece, Side};
+pub use piece::{BinaryBody, Content, Note, Origin, Piece, Side};
 pub use select::{Error, Event, Selection};
+pub use transaction::{Matched, TransactionField};
 pub use transcript::{Transcript, Trigger};

@@ -19,9 +19,9 @@ pub struct Page {
 }
 
 impl Transcript {
-    /// The page with this number, or the last one. Without a number, the page of the trigger packet, or else the first.
+    /// The page with this number, or the last one. Without a number, the page of the highlight, or else the first.
     pub fn page(&self, capture: &dyn Capture, format: Format, number: Option<u64>) -> Result<Page, Error> {
-        let wanted = number.or(self.trigger.is_none().then_some(1));
+        let wanted = number.or(self.highlight.is_none().then_some(1));
         let mut page = Page {
             number: 1,
             rows: Vec::new(),
@@ -32,7 +32,7 @@ impl Transcript {
         self.rows(capture, format, &mut |row| {
             if page.rows.len() >= PAGE_ROWS || bytes >= PAGE_BYTES {
                 page.has_more = wanted.map_or_else(
-                    || page.rows.iter().any(Row::is_trigger),
+                    || page.rows.iter().any(Row::is_match),
                     |wanted| page.number >= wanted,
                 );
                 if page.has_more {

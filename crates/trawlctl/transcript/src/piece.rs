@@ -3,6 +3,8 @@
 use std::fmt;
 use std::ops::ControlFlow;
 
+use encoding_rs::Encoding;
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Side {
     Client,
@@ -34,7 +36,8 @@ pub struct Origin {
     /// From 1, as in Wireshark.
     pub packet: u64,
     pub time_ns: Option<u64>,
-    pub is_trigger: bool,
+    /// Whether the piece is part of what the alert has matched.
+    pub is_match: bool,
 }
 
 impl Origin {
@@ -48,7 +51,7 @@ impl Origin {
     /// A note that is not highlighted.
     pub(crate) fn note(self, note: Note) -> Piece<'static> {
         Self {
-            is_trigger: false,
+            is_match: false,
             ..self
         }
         .with(Content::Note(note))
@@ -95,16 +98,47 @@ pub enum Note {
         type_: u8,
         code: u8,
     },
-    /// Stands for a trigger packet that has no bytes to highlight, and says why.
-    Trigger(&'static str),
     /// Begins an HTTP body. They are numbered from 1.
     Body {
         number: u64,
         is_chunked: bool,
         compression: Option<&'static str>,
+        charset: Option<&'static Encoding>,
     },
+    /// Stands for the bytes of a body that is no text.
+    Binary(BinaryBody),
     ChunkExtension,
     BadBody(&'static str),
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct BinaryBody {
+    pub number: u64,
+    /// By its first bytes.
+    pub media_type: Option<&'static str>,
+    pub size: u64,
+    /// `None` if the file does not have exactly the bytes that were sent.
+    pub sha256: Option<[u8; 32]>,
+    /// The offset of a `content` of the alert's rule.
+    pub content_at: Option<u64>,
+}
+
+impl fmt::Display for BinaryBody {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(
+            f,
+            "binary: {}, {} bytes",
+            self.media_type.unwrap_or("unknown type"),
+            self.size
+        )?;
+        match self.sha256 {
+            Some(hash) => write!(f, ", SHA-256 {}", trawl_text::hex(&hash))?,
+            None => f.write_str(", incomplete and so without a hash")?,
+        }
+        self.content_at.map_or(Ok(()), |at| {
+            write!(f, "; the rule's content is at offset {at:#x}")
+        })
+    }
 }
 
 impl Note {
@@ -115,7 +149,7 @@ impl Note {
             Self::Closed
                 | Self::Reset
                 | Self::Icmp { .. }
-                | Self::Trigger(_)
+                | Self::Binary(_)
                 | Self::Body { .. }
                 | Self::ChunkExtension
                 | Self::StraySyn
@@ -142,11 +176,12 @@ impl Note {
             Self::Closed => format!("the {side} closed the connection"),
             Self::Reset => format!("the {side} reset the connection"),
             Self::Icmp { type_, code } => format!("ICMP type {type_}, code {code}"),
-            Self::Trigger(why) => format!("trigger: packet {packet} of the {side} {why}"),
+            Self::Binary(body) => body.to_string(),
             Self::Body {
                 number,
                 is_chunked,
                 compression,
+                ..
             } => {
                 let unchunked = if is_chunked { ", unchunked" } else { "" };
                 let label = compression.map(|name| format!(", labelled as {name}"));

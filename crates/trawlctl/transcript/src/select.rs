@@ -3,6 +3,7 @@
 use std::ops::ControlFlow;
 
 use jiff::Timestamp;
+use trawl_artifact::alert_match::{AlertMatch, Direction};
 use trawl_artifact::event_comment::StatedEvent;
 use trawl_artifact::trigger_packet::MatchedBy;
 use trawl_pcapng::ReadError;
@@ -10,7 +11,8 @@ use trawl_view::flow::{Endpoint, FlowKey, Vlans};
 
 use crate::capture::{self, Capture, each_packet};
 use crate::connections::Connections;
-use crate::packet::{ACK, Packet, SYN, TCP, has_ports};
+use crate::packet::{ACK, FIN, Packet, RST, SYN, TCP, has_ports};
+use crate::rule::Contents;
 use crate::{FlowPattern, Transcript, Trigger};
 
 /// How far from its event a packet with the event's digest may be. Repeated datagrams have the same digest.
@@ -82,6 +84,12 @@ impl<'a> Wanted<'a> {
         }
     }
 
+    /// The end of `flow` that Suricata took for the client.
+    fn client(&self, alert: &AlertMatch, flow: FlowKey) -> Option<Endpoint> {
+        let client = self.stated_flow?.ends[usize::from(alert.direction? == Direction::ToClient)]?;
+        [flow.low, flow.high].contains(&client).then_some(client)
+    }
+
     fn distance(&self, packet: &Packet<'_>) -> Option<u64> {
         Some(self.time_ns?.abs_diff(packet.frame.time_ns?))
     }
@@ -111,6 +119,8 @@ struct Candidate {
     number: u64,
     client: Endpoint,
     has_syn: bool,
+    /// Whether each end has closed, or one has reset the connection.
+    has_closed: [bool; 2],
     packets: u64,
     start_ns: Option<u64>,
     rank: Rank,
@@ -125,6 +135,7 @@ impl Candidate {
             number,
             client: if is_reply { receiver } else { sender },
             has_syn: false,
+            has_closed: [false; 2],
             packets: 0,
             start_ns: first.frame.time_ns,
             rank: Rank::Unknown,
@@ -134,6 +145,10 @@ impl Candidate {
 
     fn add(&mut self, packet: &Packet<'_>, rank: Rank) {
         self.packets += 1;
+        match packet.tcp().map_or(0, |tcp| tcp.flags) {
+            flags if flags & RST != 0 => self.has_closed = [true; 2],
+            flags => self.has_closed[usize::from(packet.sender == packet.flow.low)] |= flags & FIN != 0,
+        }
         if let Some(tcp) = packet.tcp().filter(|tcp| tcp.flags & SYN != 0 && !self.has_syn) {
             self.has_syn = true;
             self.client = if tcp.flags & ACK == 0 {
@@ -152,10 +167,17 @@ impl Candidate {
         }
     }
 
-    fn warnings(&self, flow: FlowKey, has_event: bool) -> Vec<String> {
+    fn warnings(&self, flow: FlowKey, has_event: bool, knows_client: bool) -> Vec<String> {
         let mut warnings = Vec::new();
         if flow.protocol == TCP && !self.has_syn {
-            warnings.push("the file lacks the handshake, so the start may be missing, and the lower port is taken for the server".into());
+            let guess = if knows_client {
+                ""
+            } else {
+                ", and the lower port is taken for the server"
+            };
+            warnings.push(format!(
+                "the file lacks the handshake, so the start may be missing{guess}"
+            ));
         }
         if let (true, Rank::Time(ns @ NEAR_NS..)) = (has_event, self.rank) {
             warnings.push(format!("the nearest packet is {} s away from the event, so this may be another connection or another part of it", ns / 1_000_000_000));
@@ -167,7 +189,8 @@ impl Candidate {
 impl Transcript {
     /// Reads the file to its end, or to its first damage.
     pub fn find(capture: &dyn Capture, selection: &Selection) -> Result<Self, Error> {
-        let wanted = Wanted::new(selection.event.as_ref(), &capture::comments(capture));
+        let comments = capture::comments(capture);
+        let wanted = Wanted::new(selection.event.as_ref(), &comments);
         let filter = choose_flow(capture, selection, &wanted)?;
         let (flow, mut seen, mut without_ports) = (filter.flow, filter.clone(), 0);
         let hosts = FlowKey {
@@ -208,7 +231,19 @@ impl Transcript {
             return Err(error(flow.into()));
         }
         let found = better([best, current]).ok_or(Error::NoConnection(seen.number))?;
-        let mut warnings = found.warnings(flow, selection.event.is_some() || selection.flow.is_none());
+        let is_only_of_flow =
+            seen.number == 1 && wanted.stated_flow.is_some_and(|stated| stated.matches(&flow));
+        let is_of_alert = wanted.trusts_mark && (found.rank == Rank::Marked || is_only_of_flow);
+        let alert = AlertMatch::of_file(&comments).filter(|_| is_of_alert);
+        let client = alert
+            .as_ref()
+            .and_then(|alert| wanted.client(alert, flow))
+            .filter(|_| !found.has_syn);
+        let mut warnings = found.warnings(
+            flow,
+            selection.event.is_some() || selection.flow.is_none(),
+            client.is_some(),
+        );
         for (count, which) in [
             (
                 seen.in_other_vlans,
@@ -221,18 +256,28 @@ impl Transcript {
         ] {
             warnings.extend((count > 0).then(|| format!("packets {which} are left out: {count}")));
         }
-        Ok(Self {
+        let rule = alert.as_ref().and_then(|alert| alert.rule.as_deref());
+        let mut transcript = Self {
             flow,
-            client: found.client,
+            client: client.unwrap_or(found.client),
             connection: found.number,
             connections: seen.number,
             packets: found.packets,
             trigger: found.trigger,
             warnings,
             damage: damage.err().map(|error| error.to_string()),
+            is_open: flow.protocol == TCP && found.has_closed != [true; 2],
             start_ns: found.start_ns,
+            has_handshake: found.has_syn,
+            contents: rule.map(Contents::of_rule).unwrap_or_default(),
+            highlight: None,
+            alert: None,
             filter,
-        })
+        };
+        transcript.highlight = alert
+            .as_ref()
+            .and_then(|alert| transcript.find_highlight(capture, alert));
+        Ok(Self { alert, ..transcript })
     }
 }
 

@@ -208,24 +208,8 @@ impl Stream {
             Some(Note::Conflict)
         } else if inserted.is_late && !is_keepalive {
             Some(Note::OutOfPlace)
-        } else if !origin.is_trigger || inserted.is_new {
-            None
-        } else if let Some(copy) = self
-            .bytes
-            .0
-            .get_mut(&start)
-            .filter(|copy| start >= floor && copy.bytes == payload.bytes)
-        {
-            copy.origin.is_trigger = true;
-            None
         } else {
-            Some(Note::Trigger(match payload.length {
-                0 if tcp.flags & (SYN | ACK) == ACK => {
-                    "has no payload, so any bytes that matched were sent earlier"
-                }
-                0 => "has no payload",
-                _ => "adds no bytes to the stream",
-            }))
+            None
         };
         (start, note)
     }

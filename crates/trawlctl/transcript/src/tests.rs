@@ -1,3 +1,4 @@
+mod highlight;
 mod http;
 mod packets;
 mod select;
@@ -65,34 +66,51 @@ fn pcapng(frames: &[Vec<u8>], trigger: u64, comments: &[String]) -> Vec<u8> {
     file
 }
 
-/// The rows in short: the trigger in brackets, and bars between rows.
+/// The rows in short, with the trigger packet highlighted to show which one was found.
 fn render(file: &dyn Capture, selection: &Selection, format: Format) -> String {
+    rows_of(&with_trigger_highlighted(file, selection), file, format)
+}
+
+fn with_trigger_highlighted(file: &dyn Capture, selection: &Selection) -> Transcript {
+    let found = Transcript::find(file, selection).unwrap();
+    let highlight = found
+        .trigger
+        .map(|trigger| crate::highlight::Highlight::Packet(trigger.packet));
+    Transcript { highlight, ..found }
+}
+
+/// The highlight in brackets, the rule's contents in braces, and bars between rows.
+fn rows_of(transcript: &Transcript, file: &dyn Capture, format: Format) -> String {
     let mut rows = Vec::new();
-    let read = Transcript::find(file, selection)
-        .unwrap()
-        .rows(file, format, &mut |row| {
-            match row {
-                Row::Turn(_) => {}
-                Row::Note(_, Note::Body { number, .. }) => rows.push(format!("Body {number}")),
-                Row::Note(_, note) => rows.push(format!("{note:?}")),
-                Row::Line(Line {
-                    side,
-                    mut text,
-                    trigger,
-                    is_aside,
-                }) => {
-                    if let Some(range) = trigger {
-                        text.insert(range.end, ']');
-                        text.insert(range.start, '[');
+    let read = transcript.rows(file, format, &mut |row| {
+        match row {
+            Row::Turn(_) => {}
+            Row::Note(_, Note::Body { number, .. }) => rows.push(format!("Body {number}")),
+            Row::Note(_, Note::Binary(body)) => rows.push(body.to_string()),
+            Row::Note(_, note) => rows.push(format!("{note:?}")),
+            Row::Line(Line {
+                side,
+                mut text,
+                matched,
+                contents,
+                is_aside,
+            }) => {
+                if let Some(range) = matched {
+                    text.insert(range.end, ']');
+                    for content in contents.iter().rev() {
+                        text.insert(content.end, '}');
+                        text.insert(content.start, '{');
                     }
-                    rows.push(format!(
-                        "{}{text}",
-                        if is_aside { '?' } else { ['>', '<'][side as usize] }
-                    ));
+                    text.insert(range.start, '[');
                 }
+                rows.push(format!(
+                    "{}{text}",
+                    if is_aside { '?' } else { ['>', '<'][side as usize] }
+                ));
             }
-            ControlFlow::Continue(())
-        });
+        }
+        ControlFlow::Continue(())
+    });
     read.unwrap();
     rows.join("|")
 }

@@ -3,17 +3,21 @@
 use std::ops::ControlFlow;
 
 use jiff::Timestamp;
+use trawl_artifact::alert_match::AlertMatch;
 use trawl_artifact::verify::timestamp;
 use trawl_view::flow::{Endpoint, FlowKey, format_endpoint};
 
 use crate::capture::each_packet;
 use crate::connections::Connections;
+use crate::highlight::{Highlight, Marker};
 use crate::http::Http;
 use crate::layout::Layout;
 use crate::packet::{ICMP, ICMP6, Packet, RST, TCP};
 use crate::piece::Sink;
+use crate::readable::ReadableBodies;
+use crate::rule::Contents;
 use crate::tcp::Reassembler;
-use crate::{Capture, Content, Error, Format, Note, Origin, Row, Side};
+use crate::{Capture, Content, Error, Format, Note, Origin, Piece, Row, Side};
 
 #[derive(Debug)]
 pub struct Transcript {
@@ -28,7 +32,14 @@ pub struct Transcript {
     pub warnings: Vec<String>,
     /// Why the file could not be read to its end.
     pub damage: Option<String>,
+    /// Whether it is a TCP connection whose end the file lacks.
+    pub is_open: bool,
     pub(crate) start_ns: Option<u64>,
+    pub(crate) has_handshake: bool,
+    /// What the file says of its alert, if this is the connection of that alert.
+    pub(crate) alert: Option<AlertMatch>,
+    pub(crate) contents: Contents,
+    pub(crate) highlight: Option<Highlight>,
     pub(crate) filter: Connections,
 }
 
@@ -78,9 +89,14 @@ impl Transcript {
         format: Format,
         sink: &mut dyn FnMut(Row) -> ControlFlow<()>,
     ) -> Result<(), Error> {
-        let mut layout = Layout::new(format.is_hex, sink);
+        let mut layout = Layout::new(format.is_hex, &self.contents, sink);
+        let mut bodies = ReadableBodies::new(&self.contents);
+        let mut show = |piece: Piece<'_>| match format.is_hex {
+            true => layout.push(piece),
+            false => bodies.push(piece, &mut |piece| layout.push(piece)),
+        };
         if self
-            .pieces(capture, format.decodes_http, &mut |piece| layout.push(piece))?
+            .pieces(capture, format.decodes_http, &mut show)?
             .is_continue()
         {
             let _ = layout.end_line();
@@ -95,11 +111,14 @@ impl Transcript {
         decodes_http: bool,
         sink: &mut Sink<'_>,
     ) -> Result<ControlFlow<()>, Error> {
+        let mut marker = Marker::new(self.highlight.as_ref());
         if !decodes_http || self.flow.protocol != TCP {
-            return self.reassemble(capture, sink);
+            return self.reassemble(capture, &mut |piece| marker.push(piece, sink));
         }
         let mut http = Http::default();
-        let state = self.reassemble(capture, &mut |piece| http.push(piece, sink))?;
+        let state = self.reassemble(capture, &mut |piece| {
+            marker.push(piece, &mut |piece| http.push(piece, sink))
+        })?;
         Ok(if state.is_break() {
             state
         } else {
@@ -107,7 +126,11 @@ impl Transcript {
         })
     }
 
-    fn reassemble(&self, capture: &dyn Capture, sink: &mut Sink<'_>) -> Result<ControlFlow<()>, Error> {
+    pub(crate) fn reassemble(
+        &self,
+        capture: &dyn Capture,
+        sink: &mut Sink<'_>,
+    ) -> Result<ControlFlow<()>, Error> {
         let (mut filter, mut tcp) = (self.filter.clone(), Reassembler::default());
         let (mut left, mut state) = (self.packets, ControlFlow::Continue(()));
         each_packet(capture, &mut |packet| {
@@ -136,9 +159,7 @@ impl Transcript {
             },
             packet: packet.frame.number,
             time_ns: packet.frame.time_ns,
-            is_trigger: self
-                .trigger
-                .is_some_and(|trigger| trigger.packet == packet.frame.number),
+            is_match: self.highlight == Some(Highlight::Packet(packet.frame.number)),
         };
         let Some(payload) = packet.payload() else {
             return sink(origin.with(Content::Note(Note::BadHeader)));
@@ -157,10 +178,7 @@ impl Transcript {
         {
             sink(origin.note(Note::Icmp { type_, code }))?;
         }
-        sink(origin.with(match payload.bytes {
-            [] if origin.is_trigger => Content::Note(Note::Trigger("has no payload in the file")),
-            bytes => Content::Data(bytes),
-        }))?;
+        sink(origin.with(Content::Data(payload.bytes)))?;
         let missing = (payload.length - payload.bytes.len()) as u64;
         let truncated = (missing > 0).then_some(Note::Truncated(missing));
         truncated

@@ -386,6 +386,8 @@ fn reasons(fields: &mut Vec<Field>, view: &View) {
         "verdict",
         "joined",
         "pods",
+        // It has payload, which neither a summary nor a report shows.
+        "match",
     ];
     let mut name = "Why";
     for comment in &view.measured.salvageable.comments {

@@ -55,7 +55,8 @@ pub fn report(view: &View, most: usize) -> Value {
             "reason": verdict.finding.as_str(),
             "message": verdict.message,
         })),
-        "comments": file.comments,
+        // What an alert has matched is payload.
+    "comments": Vec::from_iter(file.comments.iter().filter(|text| !text.starts_with(trawl_artifact::alert_match::COMMENT_PREFIX))),
         "packetComments": view.tally.comments.iter()
             .map(|comment| json!({"time": time(comment.time_ns), "text": comment.text})).collect::<Vec<_>>(),
         "statistics": view.statistics,

@@ -5,7 +5,7 @@ use std::io::{self, Write};
 use jiff::Timestamp;
 use trawl_events::details::ObservationType;
 use trawl_events::push::MAX_BATCH_BYTES;
-use trawl_events::{LoggedFrame, Observation};
+use trawl_events::{AlertPayload, Observation};
 
 /// Takes observations and alerts, beside the output.
 pub trait Sink: Send {
@@ -13,7 +13,7 @@ pub trait Sink: Send {
     fn enrich(&self, _observation: &mut Observation) {}
 
     /// Gets each observation before it is written, because a write can wait for the disk.
-    fn observe(&mut self, _observation: &Observation, _frame: Option<LoggedFrame>) {}
+    fn observe(&mut self, _observation: &Observation, _payload: AlertPayload) {}
 
     /// Follows the last observation of a read that began at this time.
     fn end_read(&mut self, _began: Timestamp) {}
@@ -42,8 +42,8 @@ impl<W: Write> Output<W> {
     }
 
     /// Buffers an observation. The next [`Self::flush`] reports a failure.
-    pub fn write(&mut self, observation: &Observation, frame: Option<LoggedFrame>) {
-        self.sink.observe(observation, frame);
+    pub fn write(&mut self, observation: &Observation, payload: AlertPayload) {
+        self.sink.observe(observation, payload);
         let start = self.observations.len();
         observation.write_line(&mut self.observations);
         if observation.observation_type == ObservationType::Signature {

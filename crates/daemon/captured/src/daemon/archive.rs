@@ -69,10 +69,10 @@ pub(super) fn read_key(path: &Path) -> Result<EncryptionKey, String> {
 pub(crate) async fn add(registry: &Registry, mut request: ArchiveFlows) -> Result<Vec<Receipt>, ErrorReply> {
     request.events.iter().try_for_each(validate_archive_event)?;
     for event in &mut request.events {
-        // A logged frame may lack the tags or the tunnel by which the filter has excluded its original.
+        // What an alert has logged may lack the tags or the tunnel by which the filter has excluded its packets.
         let since = event.time_ns.min(clock::realtime_ns())..u64::MAX;
         if !registry.exclusions.within(&request.tap, &since).is_empty() {
-            event.hints.cut_frame(0);
+            event.remove_payload();
         }
     }
     let tap = (&request.tap).into();

@@ -30,7 +30,7 @@ pub struct ArchiveEvent {
     pub is_late: bool,
     pub flow: FlowIdentity,
     pub terms: ArchiveTerms,
-    /// Any text. The daemon stores it, and returns it in lists.
+    /// Any text. The daemon stores it, and returns it in lists. In a JSON object, `match.transaction` is payload.
     pub description: String,
     /// Only for daemons with [`Feature::FlowHints`](super::Feature::FlowHints).
     #[serde(default, skip_serializing_if = "FlowHints::is_empty")]
@@ -38,6 +38,21 @@ pub struct ArchiveEvent {
     /// Only for daemons with [`Feature::FlowsOnDisk`](super::Feature::FlowsOnDisk).
     #[serde(default, skip_serializing_if = "ContextScope::is_empty")]
     pub context: ContextScope,
+}
+
+impl ArchiveEvent {
+    /// Takes out the logged frame and the transaction.
+    pub fn remove_payload(&mut self) {
+        self.hints.cut_frame(0);
+        if let Ok(mut description) = serde_json::from_str::<serde_json::Value>(&self.description)
+            && let Some(matched) = description
+                .get_mut("match")
+                .and_then(serde_json::Value::as_object_mut)
+            && matched.remove("transaction").is_some()
+        {
+            self.description = description.to_string();
+        }
+    }
 }
 
 /// What helps to find the packets of an event that does not name its flow as the packets do.

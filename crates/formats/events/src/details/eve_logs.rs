@@ -140,6 +140,7 @@ fn tls(body: &Value) -> Tls {
         certificate_fingerprints: fingerprint.map(|sha1| vec![sha1].into()),
         client_certificate_fingerprints: None,
         last_alert: None,
+        ja4: text(&body["ja4"]),
     }
 }
 

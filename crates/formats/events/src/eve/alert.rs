@@ -6,6 +6,7 @@ use jiff::Timestamp;
 
 use super::addresses;
 use super::packet::LoggedPacket;
+use super::payload::{AlertPayload, alert_match};
 use crate::AddresslessAlert;
 use crate::details::{Details, MAX_RULE_BYTES, MAX_VLANS, Signature};
 use crate::fields::Fields;
@@ -29,12 +30,16 @@ pub(super) fn parse(record: &Fields, time: Timestamp) -> Result<Record, Rejectio
         // A reassembled packet has real bytes, but no capture has its headers.
         signature.packet_digest = (source != "defrag").then(|| packet.digest.clone());
     }
+    let payload = AlertPayload {
+        frame,
+        matched: Some(alert_match(record, &signature)),
+    };
     let Some(mut flow) = flow else {
         return Ok(Record::Alert {
             time,
             flow: None,
             details: Details::Log(AddresslessAlert::log(signature)),
-            frame,
+            payload,
         });
     };
     addresses::correct(
@@ -52,7 +57,7 @@ pub(super) fn parse(record: &Fields, time: Timestamp) -> Result<Record, Rejectio
         time,
         flow: Some(flow),
         details: Details::Signature(signature),
-        frame,
+        payload,
     })
 }
 
@@ -78,6 +83,9 @@ fn signature(record: &Fields, time: Timestamp) -> Result<Signature, Rejection> {
             .as_ref()
             .map_or_else(|| server_name(record), |http| http.if_valid("hostname")),
         path: http.and_then(|http| http_path(&http.if_valid::<Cow<str>>("url")?)),
+        ja4: ["tls", "quic"]
+            .into_iter()
+            .find_map(|name| record.if_valid::<Fields>(name)?.if_valid("ja4")),
         drill: record.if_valid("trawl_drill"),
         metadata: alert.if_valid("metadata"),
         references: references::of_alert(&alert, rule),

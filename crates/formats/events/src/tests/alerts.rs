@@ -187,7 +187,7 @@ fn logged_frame(record: &Value) -> Option<Vec<u8>> {
     normalizer
         .normalize(&mut Format::Eve, record.to_string().as_bytes(), NOW)
         .unwrap();
-    normalizer.take_frame().map(LoggedFrame::into_bytes)
+    normalizer.take_payload().frame.map(LoggedFrame::into_bytes)
 }
 
 #[test]

@@ -211,7 +211,9 @@ fn logs_of_suricata_7_and_8_convert_without_their_secrets() {
     for (version, sensitive) in [(7, false), (7, true), (8, false), (8, true)] {
         let mut logs = lines(&format!("eve/suricata{version}-web.json"));
         logs.retain(|line| !line.contains(r#""event_type":"alert""#));
-        let found = Value::from_iter(logs.iter().map(|line| typed(line, sensitive)));
+        let mut found = Value::from_iter(logs.iter().map(|line| typed(line, sensitive)));
+        let ja4 = found[6]["tls"].as_object_mut().unwrap().remove("ja4");
+        assert_eq!(ja4.is_some(), logs[6].contains(r#""ja4""#));
         assert_eq!(found, expected, "{version} {sensitive}");
     }
 }

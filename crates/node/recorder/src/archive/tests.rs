@@ -75,8 +75,9 @@ async fn refusals_and_invalid_events_cost_no_other_event() {
             ..request()
         },
         FlowHints::default(),
+        None,
     );
-    (0..100).for_each(|_| queue.add(request(), FlowHints::default()));
+    (0..100).for_each(|_| queue.add(request(), FlowHints::default(), None));
     queue.drain(TIMEOUT).await;
     let delivery = queue.subscribe().borrow().clone();
     assert_eq!(
@@ -135,7 +136,7 @@ async fn deliver(
     let (queue, task) = ArchiveQueue::new(Client::new(socket), &tap, |_| {});
     let hints = hints();
     for request in requests {
-        queue.add(request, hints.clone());
+        queue.add(request, hints.clone(), None);
     }
     tokio::spawn(task);
     tokio::select! {
@@ -220,7 +221,7 @@ async fn event_without_a_receipt_at_the_end_is_not_stored() {
     let (queue, deliver) = ArchiveQueue::new(Client::new(directory.path().join("absent")), &tap, |_| {});
     let request = request();
     let time = request.time;
-    queue.add(request, FlowHints::default());
+    queue.add(request, FlowHints::default(), None);
     timeout(POLL_INTERVAL, deliver).await.unwrap_err();
     assert_eq!(queue.subscribe().borrow().not_stored, [time..=time]);
 }
@@ -251,13 +252,13 @@ async fn severe_event_overtakes_the_others_and_is_given_up_last() {
             .for_each(|(request, _)| _ = given_up.send(request.severity));
     });
     tokio::spawn(task);
-    queue.add(request(), FlowHints::default());
-    (1..MAX_WAITING).for_each(|_| queue.add(minor.clone(), FlowHints::default()));
+    queue.add(request(), FlowHints::default(), None);
+    (1..MAX_WAITING).for_each(|_| queue.add(minor.clone(), FlowHints::default(), None));
     queue
         .subscribe()
         .wait_for(|delivery| delivery.problem.is_some())
         .await
         .unwrap();
-    queue.add(request(), FlowHints::default());
+    queue.add(request(), FlowHints::default(), None);
     assert_eq!(timeout(TIMEOUT, severities.recv()).await, Ok(Some(3)));
 }

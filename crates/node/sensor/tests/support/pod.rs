@@ -17,7 +17,7 @@ use trawl_config::analyzers::{AnalyzerSettings, Upstream};
 use trawl_config::pods::{Analyzer, AnalyzerSpec, SensorSource};
 use trawl_config::volumes::Volumes;
 use trawl_control::{Attach, Client, InterfaceSpec, Source};
-use trawl_events::{LoggedFrame, Observation};
+use trawl_events::{AlertPayload, Observation};
 use trawl_fixtures::process::KillOnDrop;
 use trawl_fixtures::wait;
 use trawl_traffic::test_support::{FAR, NEAR, NetworkNamespace};
@@ -40,7 +40,7 @@ impl Observations {
 }
 
 impl Sink for Observations {
-    fn observe(&mut self, observation: &Observation, _: Option<LoggedFrame>) {
+    fn observe(&mut self, observation: &Observation, _: AlertPayload) {
         self.0.lock().push(json!(observation));
     }
 

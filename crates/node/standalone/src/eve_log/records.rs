@@ -5,7 +5,7 @@ use std::time::Instant;
 use jiff::Timestamp;
 use trawl_coverage::{Kind, Problem};
 use trawl_events::event::{Event, REPLAY_BOUND};
-use trawl_events::{Format, LoggedFrame, Normalized, Normalizer, Origin, Rejection, Statistics};
+use trawl_events::{AlertPayload, Format, Normalized, Normalizer, Origin, Rejection, Statistics};
 use trawl_policy::sources::SHOWN_FOR;
 use trawl_tail::Line;
 
@@ -33,8 +33,8 @@ impl Records {
         }
     }
 
-    /// Returns the alert in the line, if it has one, and the frame that it logged.
-    pub fn parse(&mut self, line: Line<'_>, now: Instant) -> Option<(Event, Option<LoggedFrame>)> {
+    /// Returns the alert in the line, if it has one, and the payload that it logged.
+    pub fn parse(&mut self, line: Line<'_>, now: Instant) -> Option<(Event, AlertPayload)> {
         let Line::Complete(bytes) = line else {
             self.normalizer.count_incomplete();
             self.last_rejection = Some((now, "incomplete, or longer than 1 MiB".into()));
@@ -61,7 +61,7 @@ impl Records {
                 }
                 let event =
                     Event::from_addressless(&observation).or_else(|| Event::from_observation(observation))?;
-                Some((event, self.normalizer.take_frame()))
+                Some((event, self.normalizer.take_payload()))
             }
             Normalized::Statistics(statistics) => {
                 self.activity.statistics = Some(statistics);

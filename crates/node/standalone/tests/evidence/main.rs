@@ -6,6 +6,7 @@ mod disk;
 mod false_alarms;
 mod faults;
 mod http;
+mod matches;
 mod odd_alerts;
 mod record;
 mod sensor;

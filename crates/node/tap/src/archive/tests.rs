@@ -43,7 +43,7 @@ fn repeated_alert_is_archived_once() {
     let ((archiver, _deliver), event) = (archiver(), alert(0));
     archiver.set_policies(&[policy()], SETTINGS);
     assert_eq!(
-        [&event, &event, &alert(1)].map(|event| archiver.add_alert(event, None)),
+        [&event, &event, &alert(1)].map(|event| archiver.add_alert(event, AlertPayload::default())),
         [true, false, true]
     );
     assert_eq!(archiver.state().delivery.pending, 2);
@@ -54,7 +54,7 @@ fn alerts_before_the_first_policies_are_archived_or_counted() {
     for (policies, settings, pending) in [(vec![policy()], SETTINGS, MAX_BACKLOG as u64), (vec![], None, 0)] {
         let (archiver, _deliver) = archiver();
         for port in 0..MAX_BACKLOG + 3 {
-            archiver.add_alert(&alert(port), None);
+            archiver.add_alert(&alert(port), AlertPayload::default());
         }
         archiver.set_policies(&policies, settings);
         assert_eq!(archiver.state().delivery.pending, pending);

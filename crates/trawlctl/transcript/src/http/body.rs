@@ -57,7 +57,7 @@ pub struct Body {
     /// `None` while bytes pass unchanged.
     compression: Option<Compression>,
     compressed: Vec<u8>,
-    has_trigger: bool,
+    has_match: bool,
 }
 
 impl Body {
@@ -70,6 +70,7 @@ impl Body {
             number,
             is_chunked: head.framing == Framing::ChunkSize,
             compression: name,
+            charset: head.charset,
         }))?;
         if head.is_partial {
             sink(origin.note(Note::BadBody("is only a part of a file; see Content-Range")))?;
@@ -83,7 +84,7 @@ impl Body {
             latest: origin,
             compression,
             compressed: Vec::new(),
-            has_trigger: false,
+            has_match: false,
         })
     }
 
@@ -105,7 +106,7 @@ impl Body {
         if self.compression.is_none() {
             return sink(origin.with(Content::Data(bytes)));
         }
-        self.has_trigger |= origin.is_trigger;
+        self.has_match |= origin.is_match;
         self.compressed.extend(bytes);
         ControlFlow::Continue(())
     }
@@ -122,7 +123,7 @@ impl Body {
         };
         let compressed = std::mem::take(&mut self.compressed);
         let origin = Origin {
-            is_trigger: self.has_trigger,
+            is_match: self.has_match,
             ..self.latest
         };
         // A decoder may fill its whole window before it returns a byte, so none is started after the first cut.
@@ -158,12 +159,7 @@ impl Body {
         if let Some(problem) = problem {
             sink(origin.note(Note::BadBody(problem)))?;
         }
-        sink(origin.with(match aside {
-            [] if is_empty && origin.is_trigger => {
-                Content::Note(Note::Trigger("ends an empty compressed body"))
-            }
-            _ => Content::Aside(aside),
-        }))
+        sink(origin.with(Content::Aside(aside)))
     }
 }
 

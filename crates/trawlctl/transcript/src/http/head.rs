@@ -1,8 +1,13 @@
 //! What the head of a message says about its body (RFC 9112, section 6.3).
 
+use std::borrow::Cow;
 use std::collections::VecDeque;
+use std::ops::Range;
 
+use encoding_rs::Encoding;
 use httparse::{EMPTY_HEADER, Header, ParserConfig, Request, Response, Status};
+
+use super::{first_line, target_key};
 
 const MAX_HEADERS: usize = 128;
 const MAX_PIPELINED: usize = 1024;
@@ -33,6 +38,11 @@ pub struct Head {
     pub codings: Vec<String>,
     pub is_partial: bool,
     pub doubt: Option<Doubt>,
+    pub charset: Option<&'static Encoding>,
+    /// The [`target_key`] of a request.
+    pub target: Option<u64>,
+    /// Whether it is a response that another one follows.
+    pub is_interim: bool,
 }
 
 /// Why the body that a head announces may not follow.
@@ -97,9 +107,10 @@ impl Heads {
             let doubt = method.is_none().then_some(Doubt::UnknownRequest);
             parsed.ok()?;
             return Some(Status::Complete(match (method, code) {
-                (Some(Method::Head), _) | (Some(Method::Connect), ..300) | (_, ..200 | 204 | 304) => {
-                    Head::new(&[], Framing::Length(0))?
-                }
+                (Some(Method::Head), _) | (Some(Method::Connect), ..300) | (_, ..200 | 204 | 304) => Head {
+                    is_interim: code < 200 && code != 101,
+                    ..Head::new(&[], Framing::Length(0))?
+                },
                 _ => Head {
                     is_partial: code == 206 && !response.headers.iter().any(is_whole_range),
                     doubt,
@@ -107,8 +118,15 @@ impl Heads {
                 },
             }));
         }
+        let target = request_target(first_line(text));
+        if target.is_some() && !text.contains(&b'\n') {
+            return Some(Status::Partial);
+        }
+        let plain = target
+            .clone()
+            .map_or(Cow::Borrowed(text), |target| with_plain_target(text, target));
         let mut request = Request::new(&mut headers);
-        let parsed = request.parse(text);
+        let parsed = request.parse(&plain);
         if parsed == Ok(Status::Partial) {
             return Some(Status::Partial);
         }
@@ -121,8 +139,33 @@ impl Heads {
         self.is_answered = false;
         self.waiting.truncate(MAX_PIPELINED);
         parsed.ok()?;
-        Head::new(request.headers, Framing::Length(0)).map(Status::Complete)
+        let sent = target
+            .map(|target| &text[target])
+            .or(request.path.map(str::as_bytes));
+        Some(Status::Complete(Head {
+            target: sent.map(target_key),
+            ..Head::new(request.headers, Framing::Length(0))?
+        }))
     }
+}
+
+/// What follows a method in capitals, up to the version if the line has one.
+fn request_target(line: &[u8]) -> Option<Range<usize>> {
+    let method = line
+        .iter()
+        .position(|byte| !byte.is_ascii_uppercase())
+        .filter(|end| *end > 0 && line[*end] == b' ')?;
+    let end = memchr::memmem::rfind(line, b" HTTP/1.").filter(|end| *end > method);
+    Some(method + 1..end.or((!line.ends_with(b"\n")).then_some(line.len()))?)
+}
+
+/// Servers accept spaces and bytes that are not ASCII in a target, and httparse does not.
+fn with_plain_target(text: &[u8], target: Range<usize>) -> Cow<'_, [u8]> {
+    let mut plain = Cow::Borrowed(text);
+    for at in target.filter(|at| !text[*at].is_ascii_graphic()) {
+        plain.to_mut()[at] = b'_';
+    }
+    plain
 }
 
 fn is_whole_range(header: &Header<'_>) -> bool {
@@ -160,6 +203,17 @@ impl Head {
             codings,
             is_partial: false,
             doubt,
+            charset: values("content-type").first().and_then(|type_| charset(type_)),
+            target: None,
+            is_interim: false,
         })
     }
+}
+
+/// The charset of a media type in lower case, such as `text/html; charset=gbk`.
+fn charset(media_type: &str) -> Option<&'static Encoding> {
+    let label = media_type
+        .split(';')
+        .find_map(|parameter| parameter.trim().strip_prefix("charset="))?;
+    Encoding::for_label_no_replacement(label.trim_matches(['"', '\'']).as_bytes())
 }

@@ -132,12 +132,6 @@ fn gap_in_one_body_leaves_the_next_decoded() {
 }
 
 #[test]
-fn trigger_between_chunks_is_named() {
-    let frames = exchange(&[(SERVER, CHUNKED), (SERVER, b"2\r\n"), (SERVER, b"ab\r\n0\r\n")]);
-    assert!(body(&frames, 5).starts_with("Trigger("));
-}
-
-#[test]
 fn bodies_that_expand_without_end_are_cut() {
     // A zstd frame of blocks that each repeat one byte 128 Ki times, and 64 MiB of zeros in Brotli.
     let zstd = [b"\x28\xb5\x2f\xfd\0\x58".to_vec(), b"\x02\0\x10a".repeat(8192)].concat();

@@ -91,16 +91,6 @@ fn segment_later_than_the_lookahead_is_still_shown() {
 }
 
 #[test]
-fn highlights_the_trigger_also_when_duplicated_or_empty() {
-    let mut frames = dialogue();
-    frames.insert(4, frames[4].clone());
-    for trigger in [5, 6] {
-        assert_eq!(marked(&frames, trigger), ">ab[cde]fg|<ok");
-    }
-    assert_eq!(marked(&frames, 1), r#"Trigger("has no payload")|>abcdefg|<ok"#);
-}
-
-#[test]
 fn unanswered_syn_does_not_end_the_connection() {
     for flags in ["S", "SA"] {
         let mut frames = dialogue();

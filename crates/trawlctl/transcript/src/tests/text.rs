@@ -34,7 +34,7 @@ fn pages_have_each_line_once_and_open_at_the_trigger() {
         1500,
         &[],
     );
-    let transcript = Transcript::find(&file, &Selection::default()).unwrap();
+    let transcript = with_trigger_highlighted(&file, &Selection::default());
     let pages = [Some(1), None, Some(99)].map(|number| transcript.page(&file, TEXT, number).unwrap());
     assert_eq!(
         pages.each_ref().map(|page| (page.number, page.has_more)),
@@ -55,8 +55,7 @@ fn page_counts_the_problems_before_it() {
     let mut frames = exchange(&[(CLIENT, b"lost"), (CLIENT, &[b'\n'; 1500]), (CLIENT, b"trigger")]);
     frames.remove(3);
     let file = pcapng(&frames, 5, &[]);
-    let page = Transcript::find(&file, &Selection::default())
-        .unwrap()
+    let page = with_trigger_highlighted(&file, &Selection::default())
         .page(&file, TEXT, None)
         .unwrap();
     assert_eq!((page.number, page.earlier_problems), (2, 1));
