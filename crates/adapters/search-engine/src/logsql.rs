@@ -10,7 +10,7 @@ use trawl_events::text::Text;
 use trawl_events::values::Port;
 use trawl_search::Filter;
 use trawl_search::delivery::{Check, Span};
-use trawl_search::filter::{MESSAGE_TYPES, Name, Network, Word};
+use trawl_search::filter::{MESSAGE_TYPES, Name, Network, Url, Word};
 use trawl_search::join::shift;
 use trawl_search::row::FORMAT;
 
@@ -178,6 +178,15 @@ pub fn observations(filter: &Filter) -> String {
         pods(&filter.pods),
         any(filter.names.iter().map(name_or_below)),
         message_with(&filter.messages),
+        any(filter
+            .hashes
+            .iter()
+            .map(|hash| has_value("md5|sha1|sha256", &hash.to_string()))),
+        any(filter.urls.iter().map(url)),
+        any(filter
+            .ja4
+            .iter()
+            .map(|fingerprint| has_value("ja4", fingerprint.as_str()))),
         not(&any([
             one_of("rule_id", &excluded.rules),
             addressless(number_pattern("signature_id", &excluded.rules)),
@@ -228,6 +237,24 @@ fn name_or_below(name: &Name) -> String {
     format!("name:={} OR name:~{}", quote(name), quote(pattern))
 }
 
+/// A regular expression for this text within a string of JSON.
+fn as_in_json(text: &str) -> String {
+    literal(&text.replace('\\', r"\\").replace('"', r#"\""#))
+}
+
+/// The details have this string under one of the `keys`, which are alternatives of a regular expression.
+fn has_value(keys: &str, value: &str) -> String {
+    // The phrase lets the engine skip blocks.
+    format!(" _msg:{}", quote(value))
+        + &details_match("", Some(format!(r#""(?:{keys})":"{}""#, as_in_json(value))))
+}
+
+/// An HTTP request, or an alert on one. Suricata's own record has the path under `url`.
+fn url(Url { host, path }: &Url) -> String {
+    let path = path.as_ref().map_or("/".into(), |path| as_in_json(path.as_str()));
+    one_of("name", host.as_slice()) + &details_match("", Some(format!(r#""(?:path|url)":"{path}"#)))
+}
+
 /// Those of the `rows` whose details, as JSON, match the pattern. Nothing without a pattern.
 fn details_match(rows: &str, pattern: Option<String>) -> String {
     pattern
@@ -238,8 +265,7 @@ fn details_match(rows: &str, pattern: Option<String>) -> String {
 /// The string under `key` contains one of the parts, in any case. No text can imitate the key, because JSON escapes the
 /// quotes in a string.
 fn text_pattern(key: &str, parts: &[Word]) -> Option<String> {
-    let as_in_json = |part: &Word| literal(&part.as_str().replace('\\', r"\\").replace('"', r#"\""#));
-    let parts = Vec::from_iter(parts.iter().map(as_in_json)).join("|");
+    let parts = Vec::from_iter(parts.iter().map(|part| as_in_json(part.as_str()))).join("|");
     (!parts.is_empty()).then(|| format!(r#""{key}":"(?:[^"\\]|\\.)*(?i:{parts})"#))
 }
 

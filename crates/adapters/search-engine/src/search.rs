@@ -8,6 +8,7 @@ mod host;
 mod packets;
 mod pods;
 mod rules;
+mod timeline;
 
 use std::collections::{BTreeMap, HashSet};
 use std::str::FromStr;

@@ -81,7 +81,7 @@ fn describe(request: &Request) -> String {
     let (mut period, mut parameters) = (String::new(), Vec::new());
     for (name, value) in request.parameters() {
         match name {
-            "since" | "until" => period += &format!(" {name} {value}"),
+            "since" | "until" | "time" => period += &format!(" {name} {value}"),
             "limit" | "cursor" => {}
             _ => parameters.push(name),
         }

@@ -187,6 +187,9 @@ pub struct Archived {
     pub tap: Text,
     pub outcome: ArchiveOutcome,
     pub expires_at: Timestamp,
+    /// Whether the sensor also keeps the starts of the other flows of each of the event's hosts.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_context: bool,
 }
 
 impl Archived {

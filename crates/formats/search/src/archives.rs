@@ -68,8 +68,7 @@ impl ArchiveQuery {
         now: Timestamp,
     ) -> Option<Self> {
         let has_events = ARCHIVED_TYPES.into_iter().any(|type_| filter.includes(type_));
-        // An archived event has neither host names nor pods.
-        let needs_names = !filter.names.is_empty() || !filter.pods.is_empty();
+
         let since = found.cut_at().max(filter.since).unwrap_or(Timestamp::UNIX_EPOCH);
         let until = filter.until.unwrap_or(Timestamp::MAX);
         let mut uncovered = uncovered_periods(&found.coverage, now);
@@ -86,7 +85,7 @@ impl ArchiveQuery {
                 _ => periods.push(period),
             }
         }
-        (has_events && !needs_names && !periods.is_empty()).then(|| Self {
+        (has_events && !filter.needs_engine() && !periods.is_empty()).then(|| Self {
             filter: filter.clone(),
             id: None,
             periods,

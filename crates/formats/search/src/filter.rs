@@ -1,5 +1,6 @@
 //! What a search selects. Every value is parsed into a type, so none can become syntax of the engine.
 
+mod indicators;
 mod matching;
 
 use std::fmt;
@@ -12,6 +13,8 @@ use trawl_events::Observation;
 use trawl_events::details::ObservationType;
 use trawl_events::pod::Pod;
 use trawl_events::text::Text;
+
+pub use indicators::{FileHash, Url};
 
 /// Most values of one field of a [`Filter`].
 pub const MAX_VALUES: usize = 16;
@@ -44,6 +47,10 @@ pub struct Filter {
     pub pods: Vec<Pod>,
     /// A part of the message of an alert or a notice, in any case.
     pub messages: Vec<Word>,
+    pub hashes: Vec<FileHash>,
+    pub urls: Vec<Url>,
+    /// The JA4 fingerprint of a TLS or QUIC client.
+    pub ja4: Vec<Word>,
     pub excluded: Exclusions,
 }
 
@@ -77,6 +84,15 @@ impl Filter {
         }
     }
 
+    /// Whether it selects by details that the archives of sensors do not index.
+    pub fn needs_engine(&self) -> bool {
+        !(self.names.is_empty()
+            && self.pods.is_empty()
+            && self.hashes.is_empty()
+            && self.urls.is_empty()
+            && self.ja4.is_empty())
+    }
+
     /// Whether this analyzer writes observations that can match. `None` stands for any analyzer of a sensor.
     pub fn depends_on(&self, analyzer: Option<&str>) -> bool {
         use ObservationType::{ClusterFlow, Log, Signature, Weird};
@@ -108,6 +124,12 @@ pub enum ValueError {
     Network,
     #[error("must have 1 to 256 bytes")]
     Length,
+    #[error("not an MD5, SHA-1 or SHA-256 hash, which has 32, 40 or 64 hex digits")]
+    Hash,
+    #[error(
+        "not a URL such as http://example.com/a, or a path such as /a, with at most 256 bytes in each part"
+    )]
+    Url,
     #[error("not the id of an observation, which has 32 hex digits")]
     Id,
     #[error(

@@ -6,6 +6,7 @@
 //! | [`answer`] | what the gateway answers |
 //! | [`archives`] | how the sensors' archives add the alerts that the engine lacks |
 //! | [`join`] | which records belong to an alert or a connection |
+//! | [`timeline`] | the minutes around a record, and which of their rows are shown |
 //! | [`row`] | how observations, decisions, archive outcomes, gaps and blind periods are stored in the engine |
 //! | [`delivery`], [`backlog`] | how sensors hand rows to the worker, and learn that they are on the engine's disk |
 #![forbid(unsafe_code)]
@@ -18,6 +19,7 @@ pub mod filter;
 pub mod join;
 pub mod request;
 pub mod row;
+pub mod timeline;
 
 pub use filter::Filter;
 pub use request::Request;

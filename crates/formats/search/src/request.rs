@@ -30,10 +30,11 @@ pub enum Kind {
     Context,
     Host,
     Follow,
+    Timeline,
 }
 
 trawl_text::wire_names! {
-    Kind: Records = "records", Alerts = "alerts", Context = "context", Host = "host", Follow = "follow"
+    Kind: Records = "records", Alerts = "alerts", Context = "context", Host = "host", Follow = "follow", Timeline = "timeline"
 }
 
 /// One search, with the type of its answer in [`crate::answer`].
@@ -54,6 +55,8 @@ pub enum Request {
     /// Observations as they reach the engine: one [`Update`](crate::answer::Update) a line. `cursor` is that of the last
     /// update of an earlier request.
     Follow { filter: Filter, cursor: Option<u64> },
+    /// What a host did in the minutes around a time: [`HostTimeline`](crate::timeline::HostTimeline).
+    Timeline { address: IpAddr, time: Timestamp },
 }
 
 /// What is wrong with a request. It repeats no value.
@@ -82,6 +85,7 @@ impl Request {
             Self::Context { .. } => Kind::Context,
             Self::Host { .. } => Kind::Host,
             Self::Follow { .. } => Kind::Follow,
+            Self::Timeline { .. } => Kind::Timeline,
         }
     }
 
@@ -114,6 +118,10 @@ impl Request {
             Kind::Follow => Self::Follow {
                 filter: parameters.filter()?,
                 cursor: parameters.one("cursor", str::parse)?,
+            },
+            Kind::Timeline => Self::Timeline {
+                address: parameters.required("address", IpAddr::from_str)?.to_canonical(),
+                time: parameters.required("time", time)?,
             },
         };
         if let Some((name, _)) = parameters.0.first() {
@@ -154,6 +162,7 @@ impl Request {
                 .add("since", since)
                 .add("until", until),
             Self::Follow { filter, cursor } => query.filter(filter).add("cursor", cursor),
+            Self::Timeline { address, time } => query.add("address", [address]).add("time", [time]),
         };
         query.0
     }
@@ -184,6 +193,9 @@ impl Query {
             .add("community_id", &filter.community_ids)
             .add("pod", &filter.pods)
             .add("message", &filter.messages)
+            .add("hash", &filter.hashes)
+            .add("url", &filter.urls)
+            .add("ja4", &filter.ja4)
             .add("exclude_rule", &filter.excluded.rules)
             .add("exclude_address", &filter.excluded.addresses)
             .add("exclude_port", &filter.excluded.ports)
@@ -269,6 +281,9 @@ impl Parameters {
             community_ids: self.all("community_id", community_id)?,
             pods: self.all("pod", str::parse)?,
             messages: self.all("message", str::parse)?,
+            hashes: self.all("hash", str::parse)?,
+            urls: self.all("url", str::parse)?,
+            ja4: self.all("ja4", str::parse)?,
             excluded: Exclusions {
                 rules: self.all("exclude_rule", rule)?,
                 addresses: self.all("exclude_address", str::parse)?,

@@ -78,6 +78,8 @@ struct ArchivedRow<'a> {
     observation_type: &'static str,
     id: &'a str,
     expires_at: Timestamp,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    has_context: bool,
     _msg: ArchiveOutcome,
 }
 
@@ -176,6 +178,7 @@ pub fn write_archived(request: &ArchiveRequest, outcome: ArchiveOutcome, output:
             .time
             .checked_add(request.retention)
             .unwrap_or(Timestamp::MAX),
+        has_context: request.context_of_each_host,
         _msg: outcome,
     };
     write(&row, output);
@@ -187,6 +190,7 @@ pub fn read_archived(fields: &Fields) -> Option<Archived> {
         tap: fields.get("tap.name")?.as_str().into(),
         outcome: serde_json::from_value(json!(fields.get("_msg")?)).ok()?,
         expires_at: fields.get("expires_at")?.parse().ok()?,
+        has_context: fields.get("has_context").is_some_and(|text| text == "true"),
     })
 }
 
@@ -270,7 +274,7 @@ fn logged_name(log: &Log) -> Option<&str> {
     of_eve.or(log.fields.get("server_name"))?.as_str()
 }
 
-fn without_port(host: &str) -> &str {
+pub(crate) fn without_port(host: &str) -> &str {
     match host.split_once(':') {
         Some((name, port)) if port.parse::<u16>().is_ok() => name,
         _ => host,

@@ -41,7 +41,7 @@ impl Search<'_> {
         // The engine takes 16 KiB in a query, which is fewer than 500 ids. So a subquery selects the events again.
         let query = format!(
             "{}{during} id:in({matching} {}{during} | fields id) \
-             | uniq by (id, observation_type, sender, tap.name, tap.uid, target.node, expires_at, _msg)",
+             | uniq by (id, observation_type, sender, tap.name, tap.uid, target.node, expires_at, has_context, _msg)",
             logsql::of_types(&[row::ARCHIVED, row::DECISION]),
             logsql::of_types(&types),
             during = logsql::within(span),

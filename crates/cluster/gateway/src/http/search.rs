@@ -82,6 +82,10 @@ pub(super) fn routes<B: Delivery>() -> Router<Arc<App<B>>> {
         )
         .route("/api/v1/namespaces/{namespace}/search/host", handler(Kind::Host))
         .route(
+            "/api/v1/namespaces/{namespace}/search/timeline",
+            handler(Kind::Timeline),
+        )
+        .route(
             "/api/v1/namespaces/{namespace}/search/follow",
             handler(Kind::Follow),
         )
@@ -159,6 +163,7 @@ async fn answer<B: Delivery>(
             since,
             until,
         } => to_json(&search()?.host(address, since, until).await?),
+        Request::Timeline { address, time } => to_json(&search()?.timeline(address, time).await?),
         Request::Context { id } => to_json(&sources.context(id, now).await?),
         Request::Follow { filter, cursor } => {
             let following = Following {

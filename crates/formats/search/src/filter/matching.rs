@@ -68,8 +68,7 @@ impl Filter {
             && (has_direction(source, destination) || has_direction(destination, source))
             && any_of(&self.ports, has_port)
             && any_of(&self.messages, has_text)
-            && self.names.is_empty()
-            && self.pods.is_empty()
+            && !self.needs_engine()
             && !is_excluded
     }
 }

@@ -99,3 +99,24 @@ async fn rule_with_more_alerts_than_ids_is_still_counted() {
         .await;
     assert_eq!(host.unwrap().rules.unwrap().items[0].count, 101_001);
 }
+
+#[tokio::test]
+async fn timeline_of_a_million_records_is_shortened() {
+    let (engine, now) = (TestEngine::start(), ago(1));
+    for _ in 0..50 {
+        engine
+            .add_rows(
+                &Sender::Worker,
+                &bare_rows(r#""observation_type":"connection""#, 0..20, now),
+            )
+            .await;
+    }
+    let time = now - SignedDuration::from_secs(570);
+    engine.add([alert(u128::MAX, time)]).await;
+    let found = search(&engine.client)
+        .timeline(CLIENT.parse().unwrap(), time)
+        .await
+        .unwrap();
+    assert!(found.shortened && found.until.duration_since(found.since).as_secs() < 60);
+    assert_eq!(found.entries.len(), 1);
+}

@@ -283,3 +283,110 @@ async fn follower_gets_late_alerts_once_and_counts_a_flood() {
     let flood = resumed.poll(&engine.client).await.unwrap();
     assert_eq!((flood.observations.len(), flood.skipped), (2000, 500));
 }
+
+#[tokio::test]
+async fn timeline_folds_a_flood_and_marks_what_is_new() {
+    let (time, new_peer) = (ago(100), [("flow.destination.ip", json!("203.0.113.9"))]);
+    let lookup = |id, seconds, name| observation(id, ago(seconds), json!({"dns": {"query": name}}));
+    let request = |id: u128| {
+        observation(
+            id,
+            time,
+            json!({"http": {"host": "known.example", "path": format!("/{id}")}}),
+        )
+    };
+    let mut records = vec![
+        lookup(1, 86_400, "known.example"),
+        lookup(2, 300, "known.example"),
+        lookup(3, 200, "new.example"),
+        with(
+            observation(
+                4,
+                ago(190),
+                json!({"file": {"file_id": "F", "sha256": "ab".repeat(32)}}),
+            ),
+            &new_peer,
+        ),
+        with(alert(5, ago(150)), &[("details.signature.rule_id", json!(7))]),
+        with(
+            lookup(6, 100, "other.example"),
+            &[("flow.source.ip", json!("10.9.9.9"))],
+        ),
+    ];
+    records.extend((1000..4000).map(|id| with(alert(id, time), &[("flow.source.port", json!(id + 30_000))])));
+    records.extend((5000..5500).map(request));
+    let engine = engine_with(records).await;
+    let found = search(&engine.client)
+        .timeline(CLIENT.parse().unwrap(), time)
+        .await
+        .unwrap();
+    let rows = Vec::from_iter(
+        found
+            .entries
+            .iter()
+            .map(|entry| (id(&entry.observation), entry.new_name, entry.new_peer)),
+    );
+    assert_eq!(
+        rows[..4],
+        [
+            (2, false, false),
+            (3, true, false),
+            (4, false, true),
+            (5, false, false)
+        ]
+    );
+    assert_eq!(found.entries.iter().map(|entry| entry.count).max(), Some(3000));
+    assert_eq!(
+        (
+            rows.len(),
+            found.omitted,
+            found.shortened,
+            found.coverage.unreadable
+        ),
+        (15, 490, false, 0)
+    );
+
+    let first = search(&engine.client)
+        .timeline(CLIENT.parse().unwrap(), ago(86_400))
+        .await
+        .unwrap();
+    assert_eq!((first.compared_since, first.entries[0].new_name), (None, false));
+}
+
+#[tokio::test]
+async fn records_are_found_by_hash_url_and_ja4() {
+    let (time, hash, ja4) = (ago(5), "ab".repeat(32), "t13d1516h2_8daaf6152771_02713d6af862");
+    let engine = engine_with(vec![
+        observation(1, time, json!({"file": {"file_id": "F", "sha256": hash}})),
+        observation(
+            2,
+            time,
+            json!({"http": {"host": "A.example:8080", "path": "/x.y/\"z", "user_agent": hash}}),
+        ),
+        observation(3, time, json!({"http": {"host": "b.a.example", "path": "/x.y"}})),
+        observation(4, time, json!({"dns": {"query": "a.example"}})),
+        observation(5, time, json!({"tls": {"ja4": ja4}})),
+    ])
+    .await;
+    for (query, expected) in [
+        (format!("hash={}", hash.to_uppercase()), &[1][..]),
+        ("url=https://a.example/x.y%3Fq".into(), &[2]),
+        ("url=a.example".into(), &[2]),
+        ("url=/x.y".into(), &[2, 3]),
+        ("url=/x.y/%22z".into(), &[2]),
+        ("url=/...".into(), &[]),
+        (format!("ja4={ja4}"), &[5]),
+        ("ja4=%22)|.*".into(), &[]),
+    ] {
+        let mut found = Vec::from_iter(
+            all_records(&engine.client, &filter(&query))
+                .await
+                .unwrap()
+                .observations
+                .iter()
+                .map(id),
+        );
+        found.sort_unstable();
+        assert_eq!(found, expected, "{query}");
+    }
+}
