@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # trawlctl ui in Chromium, against the installation of 'dev/test browser': the office of the demo is mirrored to a tap, and
-# an alert becomes a capture. Then an analyst goes from other alerts to a connection and its packets, and mutes a false positive.
+# an alert becomes a capture. Then an analyst goes from other alerts to a connection and its packets, mutes a false
+# positive, and follows an intrusion from its notification.
 # TRAWL_SCREENSHOTS=DIR keeps the pictures.
 set -euo pipefail
 PROGRAM=browser
@@ -11,6 +12,7 @@ done
 
 NAMESPACE=trawl-system S=$(mktemp -d) TESTS=$DEV_DIR/tests/browser
 TAP=office-mirror MIRROR_IFACE=span0 CABLE=${MIRROR_PEER}span
+EGRESS=$DEV_DIR/../deploy/components/notifications/network.yaml
 kube() { "$TRAWL_KUBECTL" --namespace $NAMESPACE "$@"; }
 
 clean_up() {
@@ -21,6 +23,12 @@ clean_up() {
   kube delete serviceaccounts,rolebindings ui-admin ui-analyst ui-viewer ui-mirrors --ignore-not-found
   kube delete configmap office-rules --ignore-not-found
   stop_process office-suspect
+  stop_process office-implant-web
+  stop_process office-implant-dns
+  if [ -e "$S/trawl.yaml" ]; then
+    kube delete -f "$EGRESS"
+    configure <"$S/trawl.yaml"
+  fi
   office_down "$CABLE"
   ip link delete "$CABLE"
   rm -rf "$S"
@@ -89,6 +97,30 @@ exploit_and_transfer() {
   office_transfer "$S/report.bin" 8443
 }
 
+# configure: replaces trawl.yaml with standard input, for the operator.
+configure() {
+  kube patch configmap trawl-config --type=merge -p "$(jq -Rs '{data: {"trawl.yaml": .}}')"
+  kube rollout restart deployment/trawl-operator
+  kube rollout status deployment/trawl-operator --timeout=120s
+}
+
+# The servers of an intruder, a receiver for severe alerts, and a policy that keeps contexts and is at its limit.
+prepare_incident() {
+  mkdir "$S/implant"
+  office_program implant-web files busybox httpd -f -p 203.0.113.66:80 -h "$S/implant"
+  office_program implant-dns files dnsmasq --keep-in-foreground --conf-file=/dev/null --pid-file= --user=root --no-resolv \
+    --no-hosts --listen-address="$FILES" --bind-interfaces --address=/cdn-update.example/203.0.113.66
+  # The Zeek of this installation is a stand-in, which logs only connections.
+  kube patch networktap/$TAP --type=merge -p '{"spec": {"analyzers": {"suricata": {"extraLogs": ["dns", "http", "fileinfo"]}}}}'
+  kube patch capturepolicy/around-severe-alerts --type=merge \
+    -p '{"spec": {"flowHistoryOnDisk": true, "rateLimit": {"maxCapturesPerHour": 1}}}'
+  kube apply -f "$EGRESS"
+  kube get configmap trawl-config -o 'jsonpath={.data.trawl\.yaml}' >"$S/trawl.yaml"
+  printf '\nnotifications: {receivers: [{name: hook, format: json, url: "http://%s:9093", topics: [alerts]}]}\n' "$NODE_IP" |
+    cat "$S/trawl.yaml" - | configure
+  kube wait configmap/trawl-severe-alerts --for=create --timeout=60s
+}
+
 run_tests() {
   WORK=$S CAPTURE=$CAPTURE DESK_NETNS=/run/netns/$(office_ns desk) NODE_PATH=$MODULES/node_modules \
     node --test --test-timeout=600000 --test-reporter=spec "$TESTS/$1"
@@ -105,5 +137,7 @@ run_tests pages.test.js || status=$?
 # Only now, because the tests above count the captures of the policy.
 exploit_and_transfer
 run_tests search.test.js || status=$?
-run_tests shift.test.js
+run_tests shift.test.js || status=$?
+prepare_incident
+run_tests incident.test.js
 [ "$status" = 0 ]

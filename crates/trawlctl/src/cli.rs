@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use clap::{Parser, Subcommand, ValueHint};
 use trawl_client::cli::{
     AlertsArgs, BackupArgs, CaptureCommand, ClusterArgs, ConnectArgs, DoctorArgs, FilterCommand, KeysCommand,
-    LintArgs, MirrorCommand, PolicyCommand, RestoreArgs, SearchArgs, TapCommand, UiArgs,
+    LintArgs, MirrorCommand, PolicyCommand, RestoreArgs, SearchArgs, TapCommand, TimelineArgs, UiArgs,
 };
 
 #[derive(Debug, Parser)]
@@ -52,6 +52,8 @@ pub enum Command {
     Alerts(Box<AlertsArgs>),
     /// Search the alerts, connections, DNS, HTTP, TLS and other records of all sensors
     Search(Box<SearchArgs>),
+    /// Show what the host of an alert did in the minutes around it
+    Timeline(Box<TimelineArgs>),
     /// Create, download, verify and manage packet captures (CaptureJobs)
     #[command(subcommand, visible_aliases = ["captures"])]
     Capture(CaptureCommand),

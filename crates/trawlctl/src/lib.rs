@@ -54,12 +54,14 @@ async fn run(cli: Cli) -> Result<(), Failure> {
     match cli.command {
         Command::Alerts(args) => search::command::alerts(cluster_args, &args).await,
         Command::Search(args) => search::command::search(cluster_args, &args).await,
+        Command::Timeline(args) => search::command::timeline(cluster_args, &args).await,
         Command::Capture(command) => match command {
             CaptureCommand::Create(args) => capture::create(cluster_args, *args).await,
             CaptureCommand::List(args) => capture::list(cluster_args, &args).await,
             CaptureCommand::Describe(args) => resource::describe::<CaptureJob>(cluster_args, &args).await,
             CaptureCommand::Watch(args) => capture::watch(cluster_args, &args.name).await,
             CaptureCommand::Download(args) => download::run(cluster_args, *args).await,
+            CaptureCommand::Handover(args) => trawl_ui::handover::run(cluster_args, *args).await,
             CaptureCommand::Verify(args) => verify::run(cluster_args, args).await,
             CaptureCommand::View(args) => view::run(&args),
             CaptureCommand::Follow(args) => follow::run(cluster_args, &args).await,

@@ -77,7 +77,8 @@ test("a severe alert among 6,000 leads to its rule and its request", async (t) =
   await page.getByRole("button", { name: "Show the transcript" }).click();
   await see(page.locator(".turn.client"), "GET /search.html?q=credit+union+opening+hours");
   await see(page.locator(".turn.server"), "<h1>Credit union</h1>");
-  await page.locator(".transcript mark").first().waitFor();
+  await see(page.locator(".turn.client mark b"), "union");
+  assert.equal(await page.locator(".turn.server mark").count(), 0);
   await checkLooks(page, "transcript");
   await page.getByRole("link", { name: "Hex" }).click();
   await see(page.locator(".turn.client"), "47 45 54 20");

@@ -11,7 +11,7 @@ use kube::Resource;
 use serde::de::IgnoredAny;
 use serde::{Deserialize, Deserializer};
 use trawl_api::conditions::{ConditionType, Reason};
-use trawl_api::names::{CAPTURE_UID_ANNOTATION, LEGAL_HOLD_ANNOTATION};
+use trawl_api::names::{CAPTURE_UID_ANNOTATION, LEGAL_HOLD_ANNOTATION, TEMPORARY_ANNOTATION};
 use trawl_api::{CaptureJob, GoDuration, JobPhase, LegalHold, adopted_uid, limits};
 use trawl_lifecycle::timing::Timing;
 
@@ -55,11 +55,14 @@ struct CachedStatus {
     enforced_reason: Option<Reason>,
 }
 
-/// Drops labels, managed fields, and all annotations but a legal hold and the UID of an adopted capture.
+/// Drops labels, managed fields, and all annotations that no decision needs.
 fn minimal_metadata<'de, D: Deserializer<'de>>(from: D) -> Result<ObjectMeta, D::Error> {
     let whole = ObjectMeta::deserialize(from)?;
     let adopts = adopted_uid(&whole).is_some();
-    let is_needed = |name: &str| name == LEGAL_HOLD_ANNOTATION || adopts && name == CAPTURE_UID_ANNOTATION;
+    let is_needed = |name: &str| {
+        [LEGAL_HOLD_ANNOTATION, TEMPORARY_ANNOTATION].contains(&name)
+            || adopts && name == CAPTURE_UID_ANNOTATION
+    };
     let annotations = whole
         .annotations
         .into_iter()
@@ -122,6 +125,12 @@ impl CachedJob {
     pub fn is_drill(&self) -> bool {
         let name = self.metadata.name.as_deref().unwrap_or_default();
         self.spec.policy_ref.is_some() && name.starts_with(&trawl_policy::drill::job_name(""))
+    }
+
+    /// See [`trawl_api::is_temporary`].
+    pub fn is_temporary(&self) -> bool {
+        self.spec.policy_ref.is_none()
+            && trawl_api::is_temporary(&self.metadata, self.spec.retention.as_ref())
     }
 
     /// Name of its tap.

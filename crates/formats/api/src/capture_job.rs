@@ -118,6 +118,24 @@ pub fn adopted_uid(metadata: &ObjectMeta) -> Option<&str> {
     (Some(uid) != metadata.uid.as_ref()).then_some(uid)
 }
 
+/// Whether a manual CaptureJob is deleted together with its file. A longer retention or a legal hold makes it evidence.
+pub fn is_temporary(metadata: &ObjectMeta, retention: Option<&GoDuration>) -> bool {
+    let annotation = metadata
+        .annotations
+        .as_ref()
+        .and_then(|all| all.get(crate::names::TEMPORARY_ANNOTATION));
+    annotation.is_some_and(|value| value == "true")
+        && retention.is_some_and(|retention| retention.get() <= crate::limits::RETENTION.min)
+        && crate::LegalHold::of(metadata).is_none()
+}
+
+impl CaptureJob {
+    /// See [`is_temporary`].
+    pub fn is_temporary(&self) -> bool {
+        self.spec.policy_ref.is_none() && is_temporary(&self.metadata, self.spec.retention.as_ref())
+    }
+}
+
 /// The UID that the capture of the CaptureJob with this metadata is stored under, if there is one.
 pub fn capture_uid(metadata: &ObjectMeta) -> &str {
     adopted_uid(metadata)

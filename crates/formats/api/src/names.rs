@@ -29,6 +29,8 @@ pub const CAPTURE_UID_ANNOTATION: &str = "trawl.cloud/capture-uid";
 pub const LEGAL_HOLD_ANNOTATION: &str = "trawl.cloud/legal-hold";
 /// On a manual CaptureJob: the id of the observation whose flow it captures. Its creator states it, and nothing verifies it.
 pub const OBSERVATION_ANNOTATION: &str = "trawl.cloud/observation";
+/// On a manual CaptureJob, with the value `true`: it was made only to show a transcript. See [`crate::is_temporary`].
+pub const TEMPORARY_ANNOTATION: &str = "trawl.cloud/temporary";
 /// On the CaptureJob of a policy: how many captures the policy has started with this one.
 pub const CAPTURE_NUMBER_ANNOTATION: &str = "trawl.cloud/capture-number";
 /// On a CaptureJob of a policy: the ID of the observation that has triggered it.

@@ -16,7 +16,7 @@ pub use create::create;
 pub use delete::delete;
 pub use legal_hold::legal_hold;
 pub use list::{list, list_warning, summaries};
-pub use watch::{NO_PACKETS, is_empty, waiting_for, watch};
+pub use watch::{NO_PACKETS, follow, is_empty, waiting_for, watch};
 
 /// The event that triggered a capture, or that a person requested it for.
 pub fn event_of(spec: &trawl_api::CaptureJobSpec) -> Option<&trawl_api::TriggerSnapshot> {

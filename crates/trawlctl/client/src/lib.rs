@@ -11,6 +11,7 @@ pub mod connect;
 pub mod doctor;
 pub mod download;
 mod failure;
+pub mod handover;
 pub mod lint;
 pub mod login;
 pub mod mirror;

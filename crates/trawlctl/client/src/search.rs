@@ -10,6 +10,7 @@ pub mod packets;
 mod print;
 mod rules;
 mod time;
+pub mod timeline;
 
 pub use client::{Client, PERMISSION_HINT, Updates, unknown_id};
 pub use print::json_line;

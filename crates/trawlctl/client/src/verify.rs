@@ -1,5 +1,7 @@
 //! `trawlctl capture verify`: compares a capture file with its manifest, or with the status of its job.
 
+mod archive;
+
 use std::fs::File;
 use std::io::Read;
 use std::path::{Path, PathBuf};
@@ -32,6 +34,9 @@ enum Reference {
 /// Measures the file, compares, reports; fails when anything disagrees.
 pub async fn run(cluster_args: &ClusterArgs, mut args: VerifyArgs) -> Result<(), Failure> {
     let file = File::open(&args.file).map_err(|error| unreadable(&args.file, &error))?;
+    if crate::handover::is_archive(&file) {
+        return tokio::task::block_in_place(|| archive::run(&file, &args));
+    }
     args.manifest = manifest_to_check(&args)?;
     let reference = reference(cluster_args, &args).await?;
     let path = args.file.clone();

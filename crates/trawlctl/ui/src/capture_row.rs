@@ -7,7 +7,9 @@ use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::{Api, Client, ResourceExt};
 use trawl_api::names::{OBSERVATION_ANNOTATION, REQUESTER_ANNOTATION};
-use trawl_api::{CaptureJob, ConditionType, ImmutablePolicyReference, JobPhase, adopted_uid, conditions};
+use trawl_api::{
+    CaptureJob, ConditionType, FlowSnapshot, ImmutablePolicyReference, JobPhase, adopted_uid, conditions,
+};
 use trawl_policy::drill;
 
 use super::watch::{CacheEntry, Preview};
@@ -15,7 +17,7 @@ use trawl_client::capture::{NO_PACKETS, event_of, is_empty, list_warning, waitin
 use trawl_client::search::packets::CaptureState;
 
 /// Captures on one page.
-pub const PAGE_SIZE: usize = 50;
+pub const PAGE_SIZE: usize = 25;
 /// Objects that are read at the same time for the first page.
 const CONCURRENT_READS: usize = 8;
 
@@ -27,6 +29,11 @@ pub struct CaptureRow {
     pub requester: Option<String>,
     pub policy: Option<ImmutablePolicyReference>,
     pub is_drill: bool,
+    pub is_temporary: bool,
+    pub is_from_archive: bool,
+    pub has_context: bool,
+    /// Of its event.
+    pub flow: Option<String>,
     pub why: String,
     pub filter: Option<String>,
     /// Of the event or the request.
@@ -78,7 +85,8 @@ impl CacheEntry for CaptureRow {
             job.annotations().get(REQUESTER_ANNOTATION).cloned(),
             drill::is_drill(&job),
         );
-        let origin = Origin::of(&job);
+        let (origin, is_temporary, has_context) =
+            (Origin::of(&job), job.is_temporary(), job.spec.has_context());
         let (spec, status) = (job.spec, job.status.unwrap_or_default());
         let is_from_archive = spec.is_from_archive();
         let flow = event_of(&spec).and_then(|event| event.flow.clone());
@@ -143,6 +151,10 @@ impl CacheEntry for CaptureRow {
             requester,
             policy,
             is_drill,
+            is_temporary,
+            is_from_archive,
+            has_context,
+            flow: flow.as_ref().and_then(describe_flow),
             why,
             reason,
             warning,
@@ -185,6 +197,23 @@ impl CaptureRow {
     pub fn matches(&self, words: &[&str]) -> bool {
         words.iter().all(|word| self.search_text.contains(word))
     }
+}
+
+fn describe_flow(flow: &FlowSnapshot) -> Option<String> {
+    let end = |address: &Option<String>, port: Option<i32>| {
+        let address = address.as_ref()?;
+        Some(match port {
+            Some(port) if address.contains(':') => format!("[{address}]:{port}"),
+            Some(port) => format!("{address}:{port}"),
+            None => address.clone(),
+        })
+    };
+    let (source, destination) = (
+        end(&flow.source_ip, flow.source_port)?,
+        end(&flow.destination_ip, flow.destination_port)?,
+    );
+    let protocol = flow.protocol.as_deref().unwrap_or_default().to_lowercase();
+    Some(format!("{protocol} {source} → {destination}").trim_start().into())
 }
 
 pub fn is_in_progress(phase: Option<JobPhase>) -> bool {

@@ -3,8 +3,8 @@
 use std::collections::VecDeque;
 
 use jiff::Timestamp;
-use kube::Api;
 use kube::api::PostParams;
+use kube::{Api, Client};
 use parking_lot::Mutex;
 use trawl_api::CaptureJob;
 use trawl_search::answer::Context;
@@ -75,25 +75,67 @@ pub async fn may_create(connection: &Connection) -> bool {
     connection.may("create", "capturejobs", None).await
 }
 
-/// Creates the job, and returns its name. That follows from `id` and `nonce`, so the API server refuses the second of a
-/// double click.
-pub async fn create(
-    cluster: &LiveCluster,
-    id: Id,
-    nonce: u32,
-    source: Option<PacketSource>,
-) -> Result<String, Failure> {
+/// Why a capture is made.
+#[derive(Clone, Copy)]
+pub enum Purpose {
+    Keep {
+        source: Option<PacketSource>,
+        with_context: bool,
+    },
+    /// In place of a capture with a file, if `replaces`.
+    Look { replaces: bool },
+}
+
+/// Creates the job, and returns its name.
+pub async fn create(cluster: &LiveCluster, id: Id, nonce: u32, purpose: Purpose) -> Result<String, Failure> {
     let context = find(cluster, id)
         .await?
         .ok_or_else(|| trawl_client::search::unknown_id(id))?;
+    let (prefix, source, with_context) = match purpose {
+        Purpose::Keep { source, with_context } => ("flow", source, with_context),
+        Purpose::Look { .. } => ("look", None, true),
+    };
     let mut plan = plan(cluster, &context, source).await?;
+    if with_context {
+        plan.add_context(&context);
+    }
+    if let Purpose::Look { replaces } = purpose {
+        if replaces && plan.reach != Reach::Whole && !plan.job.spec.is_from_archive() {
+            return Err(Failure::new(plan.verdict));
+        }
+        plan.make_temporary();
+    }
+    let (name, connection) = (job_name(prefix, id, nonce), &cluster.connection);
+    let warnings = submit(connection.client(), &connection.namespace, plan, &name).await?;
+    cluster.cut_warnings.remember(Created {
+        name: name.clone(),
+        warnings,
+    });
+    Ok(name)
+}
+
+/// The name follows from `id` and `nonce`, so the API server refuses the second job of a double click.
+pub fn job_name(prefix: &str, id: Id, nonce: u32) -> String {
+    format!("{prefix}-{:.8}-{nonce:08x}", id.to_string())
+}
+
+/// A nonce for the buttons of one page.
+pub fn new_nonce() -> u32 {
+    getrandom::u32().unwrap_or_else(|_| Timestamp::now().subsec_nanosecond().unsigned_abs())
+}
+
+/// Creates the job of a plan unless it exists, and returns what it is known to lack.
+pub async fn submit(
+    client: Client,
+    namespace: &str,
+    mut plan: Plan,
+    name: &str,
+) -> Result<Vec<String>, Failure> {
     if matches!(plan.reach, Reach::Gone) {
         return Err(Failure::new(plan.verdict));
     }
-    let name = format!("flow-{:.8}-{nonce:08x}", id.to_string());
-    (plan.job.metadata.name, plan.job.metadata.generate_name) = (Some(name.clone()), None);
-    let namespace = &cluster.connection.namespace;
-    let jobs = Api::<CaptureJob>::namespaced(cluster.connection.client(), namespace);
+    (plan.job.metadata.name, plan.job.metadata.generate_name) = (Some(name.into()), None);
+    let jobs = Api::<CaptureJob>::namespaced(client, namespace);
     // The future of a closure that borrows is not `Send`, which a route must be.
     let (api, job) = (jobs.clone(), plan.job.clone());
     let attempt = move || {
@@ -103,15 +145,11 @@ pub async fn create(
     let afterwards = match retrying(attempt).await {
         Ok(created) => plan.warnings(&created),
         Err(kube::Error::Api(status)) if status.reason == "AlreadyExists" => jobs
-            .get(&name)
+            .get(name)
             .await
             .map(|created| plan.warnings(&created))
             .unwrap_or_default(),
         Err(error) => return Err(api_failure("no capture was created", namespace, &error)),
     };
-    cluster.cut_warnings.remember(Created {
-        name: name.clone(),
-        warnings: [plan.warnings_beforehand(), afterwards].concat(),
-    });
-    Ok(name)
+    Ok([plan.warnings_beforehand(), afterwards].concat())
 }

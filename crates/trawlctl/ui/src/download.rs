@@ -36,6 +36,13 @@ impl From<Result<(View, File), Failure>> for FileState {
     }
 }
 
+pub struct Downloaded {
+    pub view: View,
+    pub file: File,
+    pub manifest: Vec<u8>,
+    pub annex: Option<Vec<u8>>,
+}
+
 pub struct Downloader {
     pub args: GatewayArgs,
     pub tokens: TokenSource,
@@ -89,6 +96,18 @@ impl Downloader {
         job: &CaptureJob,
         progress: &Progress,
     ) -> Result<(View, File), Failure> {
+        self.all(cluster, job, progress)
+            .await
+            .map(|all| (all.view, all.file))
+    }
+
+    /// The same with the documents as they are stored.
+    pub async fn all(
+        &self,
+        cluster: &Cluster,
+        job: &CaptureJob,
+        progress: &Progress,
+    ) -> Result<Downloaded, Failure> {
         let download = self.begin(cluster, job, progress).await?;
         let (file, name) = (fetch(&download).await?, file_name(job));
         let manifest = LoadedManifest {
@@ -98,10 +117,17 @@ impl Downloader {
         };
         let mut view = tokio::task::block_in_place(|| View::read(name, &file, Some(manifest), |_| {}))?;
         // Without the annex, the page takes what the switch lost from the job's condition.
-        if let Some(Ok(annex)) = download.annex().await {
-            let _ = view.add_annex(&annex);
-        }
-        Ok((view, file))
+        let annex = download
+            .annex()
+            .await
+            .and_then(Result::ok)
+            .filter(|annex| view.add_annex(annex).is_ok());
+        Ok(Downloaded {
+            view,
+            file,
+            manifest: download.manifest_json().to_vec(),
+            annex,
+        })
     }
 
     async fn begin<'a>(

@@ -164,6 +164,20 @@ pub fn notice(level: Level, title: &str, details: Markup) -> Markup {
     html! { div.notice.(level) { strong { (title) } " " (details) } }
 }
 
+/// One line with the first of the warnings, which opens to all of them. Nothing without warnings.
+pub fn warnings(title: &str, all: &[String]) -> Markup {
+    html! {
+        @if let [first, others @ ..] = all {
+            details.notice.warn.folded {
+                summary {
+                    strong { (title) @if !others.is_empty() { " " (all.len()) " warnings:" } } " " (capitalized(first)) "."
+                }
+                ul { @for warning in others { li { (capitalized(warning)) "." } } }
+            }
+        }
+    }
+}
+
 /// What happened, and what to do.
 pub fn failure(failure: &Failure) -> Markup {
     let advice = html! { @if let Some(advice) = failure.advice() { p { (capitalized(advice)) } } };

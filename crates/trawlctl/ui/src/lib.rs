@@ -8,9 +8,10 @@
 //! | `rates`, `decisions`, `capture_row` | what the caches keep of taps, policies and captures |
 //! | `download`, `ledger`, `cached` | what is fetched on demand |
 //! | `search_form`, `cut` | what a user searches for, and the capture for a record |
+//! | `look` | which capture a transcript comes from |
 //! | `mute_form` | what a user types to mute a rule |
 //! | `pages`, `html`, `chart` | HTML and SVG from all that, without I/O |
-//! | `report` | `trawlctl capture report` |
+//! | `report`, `handover` | `trawlctl capture report` and `trawlctl capture handover` |
 #![forbid(unsafe_code)]
 
 mod cached;
@@ -23,8 +24,10 @@ mod decisions;
 mod download;
 mod file;
 mod guard;
+pub mod handover;
 mod html;
 mod ledger;
+mod look;
 mod mute_form;
 mod pages;
 mod rates;

@@ -1,6 +1,7 @@
 //! What the user has typed into the form of a search. It becomes a request, and the links to other searches.
 
 use std::collections::BTreeMap;
+use std::net::IpAddr;
 
 use jiff::Timestamp;
 use jiff::civil::DateTime;
@@ -39,6 +40,9 @@ pub enum Input {
     Name,
     CommunityId,
     Message,
+    Hash,
+    Url,
+    Ja4,
     ExcludeRule,
     ExcludeAddress,
     ExcludePort,
@@ -78,6 +82,8 @@ impl SearchPage {
                 Pod,
                 Name,
                 Message,
+                Url,
+                Ja4,
                 ExcludeRule,
                 ExcludeAddress,
                 ExcludePort,
@@ -99,13 +105,16 @@ impl SearchPage {
                 Name,
                 CommunityId,
                 Message,
+                Hash,
+                Url,
+                Ja4,
                 ExcludeRule,
                 ExcludeAddress,
                 ExcludePort,
                 ExcludeName,
                 ExcludeMessage,
             ],
-            Self::Record => &[Id],
+            Self::Record => &[Id, Address],
         }
     }
 
@@ -137,12 +146,23 @@ impl Input {
             Self::Name => "name",
             Self::CommunityId => "community_id",
             Self::Message => "message",
+            Self::Hash => "hash",
+            Self::Url => "url",
+            Self::Ja4 => "ja4",
             Self::ExcludeRule => "exclude_rule",
             Self::ExcludeAddress => "exclude_address",
             Self::ExcludePort => "exclude_port",
             Self::ExcludeName => "exclude_name",
             Self::ExcludeMessage => "exclude_message",
         }
+    }
+
+    /// Whether the form hides it until it has a value.
+    pub fn is_rare(self) -> bool {
+        matches!(
+            self,
+            Self::Peer | Self::Port | Self::Pod | Self::CommunityId | Self::Hash | Self::Url | Self::Ja4
+        ) || self.is_exclusion()
     }
 
     pub fn is_exclusion(self) -> bool {
@@ -254,14 +274,28 @@ impl SearchForm {
                 Input::Period => pairs.push(pair("since", self.start(now)?)),
                 Input::Until => pairs.extend(self.end()?.map(|until| pair(name, until))),
                 _ if text.is_empty() => {}
+                // It chooses the host of the timeline, which is a second request.
+                Input::Address if self.page == SearchPage::Record => self.timeline_host().map(drop)?,
                 // Messages, and names on the wire, can have commas and spaces.
-                Input::Name | Input::ExcludeName | Input::Message | Input::ExcludeMessage => {
+                Input::Name | Input::ExcludeName | Input::Message | Input::ExcludeMessage | Input::Url => {
                     pairs.push(pair(name, text.trim()));
                 }
                 _ => pairs.extend(text.split(',').map(|value| pair(name, value.trim()))),
             }
         }
         Request::parse(self.page.kind(), &pairs.join("&"))
+    }
+
+    /// The host whose timeline the page of a record shows, if the user has chosen one.
+    pub fn timeline_host(&self) -> Result<Option<IpAddr>, InvalidRequest> {
+        let typed = self.values.get(&Input::Address);
+        typed
+            .map(|text| {
+                text.trim()
+                    .parse()
+                    .map_err(|_| invalid("address", "not an IP address"))
+            })
+            .transpose()
     }
 
     fn end(&self) -> Result<Option<Timestamp>, InvalidRequest> {

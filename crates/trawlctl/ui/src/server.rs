@@ -3,6 +3,7 @@
 //! All pages have one base path and link to each other relatively. Names of objects are in the query, and no path
 //! leads to a file.
 
+mod body;
 mod cluster_routes;
 mod file_routes;
 mod mute_routes;
@@ -12,6 +13,7 @@ pub use cluster_routes::cluster_routes;
 pub use file_routes::file_routes;
 
 use std::convert::Infallible;
+use std::fs::File;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -23,6 +25,7 @@ use axum::response::sse::{Event, KeepAlive, Sse};
 use axum::response::{Html, IntoResponse, Redirect, Response};
 use axum::routing::get;
 use http::{HeaderMap, HeaderValue, StatusCode, header};
+use tokio_util::io::ReaderStream;
 
 use super::guard::{Access, Session};
 use super::html::{self, Page};
@@ -30,6 +33,8 @@ use super::html::{self, Page};
 /// Time between two renderings of a live page. Only one that differs is sent.
 const LIVE_INTERVAL: Duration = Duration::from_secs(1);
 const PING_INTERVAL: Duration = Duration::from_secs(5);
+
+const CHUNK_BYTES: usize = 256 * 1024;
 
 const HEADERS: [(&str, &str); 6] = [
     (
@@ -134,4 +139,14 @@ fn attachment(name: &str, body: impl Into<Body>) -> Response {
         ),
     ];
     (headers, body.into()).into_response()
+}
+
+/// The same for a file that is read from its present position, which is its start.
+fn file_attachment(name: &str, file: File) -> Response {
+    let length = file
+        .metadata()
+        .map(|found| [(header::CONTENT_LENGTH, found.len())])
+        .ok();
+    let chunks = ReaderStream::with_capacity(tokio::fs::File::from_std(file), CHUNK_BYTES);
+    (length, attachment(name, Body::from_stream(chunks))).into_response()
 }

@@ -25,6 +25,8 @@ use crate::pod;
 
 /// How long a finished Job and its pod are kept, in seconds, so that their logs can be read.
 const KEEP_FINISHED_SECS: i32 = 3600;
+/// The same for a temporary CaptureJob, of which a shift makes many.
+const KEEP_TEMPORARY_SECS: i32 = 60;
 /// Space on the work volume beside the capture, in bytes: manifest and file system overhead.
 const WORK_SLACK: u64 = 8 << 20;
 /// Directory of the key that signs manifests, in the runner.
@@ -98,7 +100,11 @@ impl JobBuilder<'_> {
                 completions: Some(1),
                 parallelism: Some(1),
                 active_deadline_seconds: Some(seconds + secs(START_BUDGET) + secs(UPLOAD_BUDGET)),
-                ttl_seconds_after_finished: Some(KEEP_FINISHED_SECS),
+                ttl_seconds_after_finished: Some(if self.job.is_temporary() {
+                    KEEP_TEMPORARY_SECS
+                } else {
+                    KEEP_FINISHED_SECS
+                }),
                 template: PodTemplateSpec {
                     metadata: Some(pod_meta),
                     spec: Some(self.pod(&meta)?),

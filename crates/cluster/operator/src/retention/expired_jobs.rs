@@ -1,4 +1,5 @@
-//! Deletes CaptureJobs a month after their retention has ended. The ledger remains as their record.
+//! Deletes CaptureJobs a month after their retention has ended, and temporary ones at once. The ledger remains as their
+//! record.
 
 use std::ops::ControlFlow;
 use std::sync::Arc;
@@ -24,13 +25,14 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(5);
 /// Deletes at the interval of the sweep until `stop` resolves.
 pub async fn run(ctx: Arc<Context>, stop: impl Future<Output = ()>) {
     let work = async {
-        if !is_wanted(&ctx).await {
-            return tracing::info!(
+        let deletes_all = is_wanted(&ctx).await;
+        if !deletes_all {
+            tracing::info!(
                 "expired CaptureJobs are kept; set retention.deleteExpiredJobs to delete them after 30 days"
             );
         }
         loop {
-            if let Err(error) = delete_due(&ctx).await {
+            if let Err(error) = delete_due(&ctx, deletes_all).await {
                 tracing::warn!(%error, "cannot delete expired CaptureJobs");
             }
             tokio::time::sleep(ctx.timing.sweep_interval).await;
@@ -73,9 +75,9 @@ async fn default_of_installation(ctx: &Context) -> Result<bool, Error> {
 }
 
 /// One after the other, because each deletion is written to the ledger. A refusal spares only its own CaptureJob.
-async fn delete_due(ctx: &Context) -> Result<(), Error> {
+async fn delete_due(ctx: &Context, deletes_all: bool) -> Result<(), Error> {
     loop {
-        let (due, mut result, mut has_deleted) = (list_due(ctx).await?, Ok(()), false);
+        let (due, mut result, mut has_deleted) = (list_due(ctx, deletes_all).await?, Ok(()), false);
         let is_all = due.len() < MAX_DUE;
         for (name, preconditions) in due {
             let params = DeleteParams::default().preconditions(preconditions);
@@ -89,14 +91,22 @@ async fn delete_due(ctx: &Context) -> Result<(), Error> {
     }
 }
 
-async fn list_due(ctx: &Context) -> Result<Vec<(String, Preconditions)>, Error> {
+async fn list_due(ctx: &Context, deletes_all: bool) -> Result<Vec<(String, Preconditions)>, Error> {
     let ((now, clock), mut due) = (super::expiry_time(ctx).await?, Vec::new());
-    let kept = |expiry: jiff::Timestamp| KEPT_FOR.saturating_add(clock.skipped_since(expiry.into()));
     job_list::for_each(ctx, |job| {
-        let due_at = job
-            .expiry()
-            .and_then(|expiry| expiry.checked_add(kept(expiry)).ok());
-        if job.is_dormant(now, &ctx.timing) && due_at.is_some_and(|at| at <= now) {
+        let has_expired_for = |time: Duration| {
+            let due_at = |expiry: jiff::Timestamp| {
+                expiry
+                    .checked_add(time.saturating_add(clock.skipped_since(expiry.into())))
+                    .ok()
+            };
+            job.expiry().and_then(due_at).is_some_and(|at| at <= now)
+        };
+        let is_due = match job.is_temporary() {
+            true => job.is_settled() && has_expired_for(Duration::ZERO),
+            false => deletes_all && job.is_dormant(now, &ctx.timing) && has_expired_for(KEPT_FOR),
+        };
+        if is_due {
             let preconditions = Preconditions {
                 uid: job.uid(),
                 resource_version: job.resource_version(),

@@ -260,3 +260,27 @@ async fn expired_job_is_deleted_a_month_later_unless_the_installation_is_older()
     wait::until_some("the CaptureJob to be deleted", is_gone).await;
     cluster.end().await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn temporary_job_is_deleted_even_where_expired_jobs_are_kept() {
+    let (mut cluster, _) = completed("1h").await;
+    cluster.config.retention.delete_expired_jobs = Some(false);
+    (cluster.timing.sweep_interval, cluster.timing.sweep_grace) =
+        (Duration::from_millis(200), Duration::ZERO);
+    cluster.clock.store(2 * HOUR, Ordering::SeqCst);
+    cluster.restart_operator().await;
+    cluster.until_phase("kept", JobPhase::Expired).await;
+    cluster.wait_for_sweep().await;
+
+    let mark = json!({"metadata": {"annotations": {trawl_api::names::TEMPORARY_ANNOTATION: "true"}}});
+    let captures = cluster.captures();
+    captures
+        .patch("kept", &Default::default(), &kube::api::Patch::Merge(mark))
+        .await
+        .unwrap();
+    wait::until_true("the CaptureJob to be deleted", async || {
+        captures.get_opt("kept").await.unwrap().is_none()
+    })
+    .await;
+    cluster.end().await;
+}

@@ -12,8 +12,8 @@ mod tests;
 use jiff::{SignedDuration, Timestamp};
 use kube::ResourceExt;
 use kube::api::ObjectMeta;
-use trawl_api::limits::PRE_TRIGGER;
-use trawl_api::names::OBSERVATION_ANNOTATION;
+use trawl_api::limits::{PRE_TRIGGER, RETENTION};
+use trawl_api::names::{OBSERVATION_ANNOTATION, TEMPORARY_ANNOTATION};
 use trawl_api::{ByteSize, CaptureJob, CaptureJobSpec, GoDuration, LocalRef, NetworkTap, RequestType};
 use trawl_events::details::{Connection, Details};
 use trawl_events::observation::Flow;
@@ -129,6 +129,25 @@ pub fn is_on_node_of(tap: &NetworkTap, observation: &Observation) -> bool {
         || report_of(tap, observation.target.node.as_str()).is_some()
 }
 
+/// What the history of its tap has from the time of a record on.
+pub fn history_from(record: &Observation, tap: &NetworkTap, now: Timestamp) -> Reach {
+    let own = connection(record);
+    let times = FlowTimes {
+        span: join::lifetime(record),
+        has_start: true,
+        has_end: own.is_some(),
+    };
+    reach::judge(
+        record,
+        &times,
+        FlowSize::of(own.into_iter()),
+        tap,
+        record.target.node.as_str(),
+        now,
+    )
+    .reach
+}
+
 /// Plans the capture on the node of the record. Its `preTrigger` counts from `now`, so create the job at once.
 pub fn plan(context: &Context, tap: &NetworkTap, now: Timestamp) -> Result<Plan, Failure> {
     plan_with(context, tap, Overrides::default(), now)
@@ -209,6 +228,25 @@ pub fn plan_with(
 }
 
 impl Plan {
+    /// Adds the context of the alert to an export, if the archive has one.
+    pub fn add_context(&mut self, context: &Context) {
+        let archived = context
+            .packets
+            .get(&context.observation.id)
+            .and_then(|stored| stored.archive.as_ref());
+        if self.job.spec.is_from_archive() && archived.is_some_and(|archived| archived.has_context) {
+            self.job.spec.with_context = Some(true);
+        }
+    }
+
+    /// Makes the job one that is deleted after the shortest retention.
+    pub fn make_temporary(&mut self) {
+        self.job.spec.retention = GoDuration::parse(RETENTION.min_text).ok();
+        self.job
+            .annotations_mut()
+            .insert(TEMPORARY_ANNOTATION.into(), "true".into());
+    }
+
     /// The verdict unless the source has the whole flow, and the caveats.
     pub fn warnings_beforehand(&self) -> Vec<String> {
         let verdict = (self.reach != Reach::Whole).then_some(&self.verdict);

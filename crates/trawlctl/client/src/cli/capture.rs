@@ -12,8 +12,8 @@ use trawl_events::pod::Pod;
 use trawl_search::filter::Id;
 
 use super::{
-    AnalyzeArgs, ListArgs, NameArgs, ObjectFormat, ReportArgs, ReportFormat, TunnelPortArgs, duration, size,
-    time_ago,
+    AnalyzeArgs, HandoverArgs, ListArgs, NameArgs, ObjectFormat, ReportArgs, ReportFormat, TunnelPortArgs,
+    duration, size, time_ago,
 };
 
 pub use follow::{FlowSide, FollowArgs};
@@ -86,7 +86,9 @@ Examples:
         --gateway https://trawl.example.org --gateway-ca ca.crt"
     )]
     Download(Box<DownloadArgs>),
-    /// Check that a pcapng file is valid, and matches its signed manifest or its CaptureJob
+    /// Write one archive on an alert: its signed capture with the context, the rules, the records and a report
+    Handover(Box<HandoverArgs>),
+    /// Check that a pcapng file or a handover archive is valid, and matches its signed manifest or its CaptureJob
     #[command(after_help = "Examples:
   # Is it a valid pcapng file?
   trawlctl capture verify x.pcapng
@@ -96,6 +98,9 @@ Examples:
 
   # The same without a cluster
   trawlctl capture verify x.pcapng --manifest x.pcapng.manifest.json --manifest-key KEY
+
+  # An archive that was handed over to you, without a cluster
+  trawlctl capture verify trawl-5f0c9a7e.tar --manifest-key KEY
 
   # Does it match the status in the cluster?
   trawlctl capture verify x.pcapng --job manual-x7k2p")]
@@ -348,7 +353,7 @@ pub struct GatewayArgs {
 
 #[derive(Debug, Args)]
 pub struct VerifyArgs {
-    /// Uncompressed pcapng file
+    /// Uncompressed pcapng file, or an archive of trawlctl capture handover
     #[arg(value_hint = ValueHint::FilePath)]
     pub file: PathBuf,
     /// Compare the file with this manifest, and verify the manifest's signature. Default with --manifest-key:

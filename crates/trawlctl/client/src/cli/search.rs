@@ -1,4 +1,6 @@
-//! Arguments of `trawlctl alerts` and `trawlctl search`.
+//! Arguments of `trawlctl alerts`, `trawlctl search` and `trawlctl timeline`.
+
+use std::net::IpAddr;
 
 use clap::builder::RangedU64ValueParser;
 use clap::{Arg, Args, value_parser};
@@ -6,7 +8,7 @@ use jiff::Timestamp;
 use trawl_events::details::ObservationType;
 use trawl_events::pod::Pod;
 use trawl_search::Filter;
-use trawl_search::filter::{Exclusions, Id, Name, Network, Word, parse_type};
+use trawl_search::filter::{Exclusions, FileHash, Id, Name, Network, Url, Word, parse_type};
 use trawl_search::request::{DEFAULT_LIMIT, MAX_LIMIT};
 
 use super::{GatewayArgs, ReportFormat};
@@ -71,6 +73,32 @@ pub struct SearchArgs {
     pub gateway: GatewayArgs,
 }
 
+#[derive(Debug, Args)]
+#[command(mut_args(hide_trust_flags))]
+#[command(after_help = "\
+Prints the lookups, connections, files and alerts of one host, from ten minutes before the record to ten minutes after
+it. Repeats are folded into one row. NEW marks the names and peers that the host did not have in the week before.
+
+You need the RBAC verb list on observations. The audit ledger records each search.
+
+Examples:
+  trawlctl timeline 5f0c9a7e1b2d4c6e8a0b1c2d3e4f5a6b
+
+  # The other end of its flow
+  trawlctl timeline 5f0c9a7e1b2d4c6e8a0b1c2d3e4f5a6b --address 198.51.100.7")]
+pub struct TimelineArgs {
+    /// ID of an alert or another record; trawlctl alerts and search print the IDs
+    pub id: Id,
+    /// IP address of the host. Default: the end of the record's flow with a private address, or else its client
+    #[arg(long, value_name = "ADDRESS")]
+    pub address: Option<IpAddr>,
+    /// Output format
+    #[arg(long, short, value_enum)]
+    pub output: Option<ReportFormat>,
+    #[command(flatten)]
+    pub gateway: GatewayArgs,
+}
+
 const SELECTION: &str = "Filters (all must match; a filter with several values needs one of them)";
 
 #[derive(Debug, Args)]
@@ -115,6 +143,15 @@ pub struct QueryArgs {
     /// Text in the message of an alert or a notice, ignoring case; may be repeated
     #[arg(long, value_name = "TEXT")]
     pub message: Vec<Word>,
+    /// MD5, SHA-1 or SHA-256 hash of a file
+    #[arg(long, value_name = "HASH", value_delimiter = ',')]
+    pub hash: Vec<FileHash>,
+    /// Host and start of the path of an HTTP request, or only a path; the port and the query are ignored; may be repeated
+    #[arg(long = "url", value_name = "URL")]
+    pub urls: Vec<Url>,
+    /// JA4 fingerprint of a TLS or QUIC client
+    #[arg(long, value_name = "FINGERPRINT", value_delimiter = ',')]
+    pub ja4: Vec<Word>,
     /// Leave out the alerts of this rule ID
     #[arg(long, value_name = "NUMBER", value_delimiter = ',')]
     pub exclude_rule: Vec<u32>,
@@ -160,6 +197,9 @@ impl QueryArgs {
             pods: self.pod.clone(),
             community_ids: self.community_id.clone(),
             messages: self.message.clone(),
+            hashes: self.hash.clone(),
+            urls: self.urls.clone(),
+            ja4: self.ja4.clone(),
             excluded: Exclusions {
                 rules: self.exclude_rule.clone(),
                 addresses: self.exclude_address.clone(),

@@ -1,4 +1,4 @@
-//! Arguments of `trawlctl ui` and `trawlctl capture report`.
+//! Arguments of `trawlctl ui`, `trawlctl capture report` and `trawlctl capture handover`.
 
 use std::path::PathBuf;
 
@@ -14,8 +14,8 @@ Serves on 127.0.0.1 until Ctrl-C, and acts with the RBAC permissions of your kub
 share the printed link, because it contains the session secret. The pages can make two changes:
 they create a capture for an alert or another record, and they mute or unmute a rule.
 
-Each visit to the Alerts or Records page, or to the page of a host or a record, runs one search.
-It needs the same permission as trawlctl search, and the audit ledger records it.
+Each visit to the Alerts or Records page, or to the page of a host or a record, is a search. It needs the same
+permission as trawlctl search, and the audit ledger records it.
 
 The packets of a capture are read only when you ask for them. Reading them counts as a download:
 it needs the same permission as trawlctl capture download, and the audit ledger records it.
@@ -97,4 +97,26 @@ pub struct ReportArgs {
     pub ledger: LedgerArgs,
     #[command(flatten)]
     pub tunnel_ports: TunnelPortArgs,
+}
+
+#[derive(Debug, Args)]
+#[command(after_help = "\
+Creates a capture of the record's flow, with the context of an alert if the archive has one, and writes a tar file. It
+has the capture, its manifest and public key, the timeline, the records, the rules and a report. Only the capture and
+its manifest are signed. The recipient checks it with trawlctl capture verify, which needs no cluster.
+
+You need the permissions to search, to create a capture and to download it.
+
+Example:
+  trawlctl capture handover 5f0c9a7e1b2d4c6e8a0b1c2d3e4f5a6b -o incident.tar")]
+pub struct HandoverArgs {
+    /// ID of an alert or another record; trawlctl alerts and search print the IDs
+    pub id: Id,
+    /// File to write; it must not exist
+    #[arg(long, short, value_name = "FILE", value_hint = ValueHint::FilePath)]
+    pub output: PathBuf,
+    #[command(flatten)]
+    pub gateway: GatewayArgs,
+    #[command(flatten)]
+    pub ledger: LedgerArgs,
 }

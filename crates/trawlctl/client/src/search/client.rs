@@ -12,6 +12,7 @@ use trawl_api::gateway::RefusalReason;
 use trawl_search::answer::{AlertSummary, Context, HostSummary, Records, Update};
 use trawl_search::filter::Id;
 use trawl_search::request::PATH_SEGMENT;
+use trawl_search::timeline::HostTimeline;
 use trawl_search::{Filter, Request};
 use trawl_text::clean;
 
@@ -97,6 +98,11 @@ impl<'a> Client<'a> {
             .await?,
         )
         .await
+    }
+
+    /// What a host did around a time.
+    pub async fn timeline(&self, address: IpAddr, time: Timestamp) -> Result<HostTimeline, Failure> {
+        read(self.accepted(&Request::Timeline { address, time }).await?).await
     }
 
     /// Observations as they reach the engine, from the `cursor` of an earlier update or from now.
@@ -194,7 +200,7 @@ fn explain(refusal: Refusal) -> TransferError {
         }
         StatusCode::FORBIDDEN => PERMISSION_HINT,
         StatusCode::NOT_FOUND if Cause::of(&refusal) == Cause::NoSuchPath => {
-            "this gateway is older than trawlctl and cannot search; ask the administrator to upgrade it"
+            "this gateway is older than trawlctl and cannot search in this way; ask the administrator to upgrade it"
         }
         StatusCode::NOT_FOUND => "check the namespace (-n) and the URL of the gateway",
         StatusCode::TOO_MANY_REQUESTS => "wait a minute: 120 searches a minute and 30 at once are allowed",

@@ -1,4 +1,4 @@
-//! `trawlctl alerts` and `trawlctl search`.
+//! `trawlctl alerts`, `trawlctl search` and `trawlctl timeline`.
 
 use std::ops::ControlFlow;
 
@@ -17,8 +17,9 @@ use super::completeness::{self, SearchOutcome};
 use super::describe::visible;
 use super::packets::{CaptureState, Captures, PacketJudge};
 use super::print::{self, Printer};
+use super::timeline::Around;
 use super::{Client, follow, rules, unknown_id};
-use crate::cli::{AlertsArgs, ClusterArgs, GatewayArgs, QueryArgs, ReportFormat, SearchArgs};
+use crate::cli::{AlertsArgs, ClusterArgs, GatewayArgs, QueryArgs, ReportFormat, SearchArgs, TimelineArgs};
 use crate::connect::Cluster;
 use crate::download::{Installation, TokenSource};
 use crate::output::{self, note, warn};
@@ -43,7 +44,13 @@ pub async fn search(cluster_args: &ClusterArgs, args: &SearchArgs) -> Result<(),
     run(cluster_args, &args.gateway, args.output, task).await
 }
 
+/// `trawlctl timeline`.
+pub async fn timeline(cluster_args: &ClusterArgs, args: &TimelineArgs) -> Result<(), Failure> {
+    run(cluster_args, &args.gateway, args.output, Task::Timeline(args)).await
+}
+
 enum Task<'a> {
+    Timeline(&'a TimelineArgs),
     List(&'a QueryArgs, &'a [ObservationType]),
     ListRules(&'a QueryArgs),
     Show(Id),
@@ -62,6 +69,7 @@ async fn run(
         cluster: cluster.as_ref(),
     };
     let (query, filter) = match task {
+        Task::Timeline(args) => return session.show_timeline(args).await,
         Task::Show(id) => return session.show(id, format).await,
         Task::ListRules(query) => return session.list_rules(query, format).await,
         Task::List(query, types) => (query, query.filter(types)),
@@ -129,11 +137,12 @@ impl Session<'_> {
         printer.print(records.observations.iter().rev(), &judge)
     }
 
-    /// What an answer with this coverage may lack, by the present status of the taps. A search for alerts also names the
-    /// policies that are at a limit.
+    /// What an answer with this coverage may lack, by the present status of the taps. A search for alerts up to now also
+    /// names the policies that are at a limit.
     pub async fn warnings(&self, filter: &Filter, coverage: &Coverage, is_empty: bool) -> Vec<String> {
         let policies = async {
-            match filter.types.contains(&ObservationType::Signature) {
+            let is_past = filter.until.is_some_and(|until| until < Timestamp::now());
+            match filter.types.contains(&ObservationType::Signature) && !is_past {
                 true => self.list().await.unwrap_or_default(),
                 false => Vec::new(),
             }
@@ -193,6 +202,38 @@ impl Session<'_> {
             )]);
         }
         warn(self.warnings(&filter, &summary.coverage, is_empty).await);
+        Ok(())
+    }
+
+    async fn show_timeline(&self, args: &TimelineArgs) -> Result<(), Failure> {
+        let context = self
+            .client
+            .context(args.id)
+            .await?
+            .ok_or_else(|| unknown_id(args.id))?;
+        let around = Around::fetch(&self.client, &context, args.address).await?;
+        let around = around
+            .ok_or_else(|| Failure::usage("this record names no host").hint("name one with --address"))?;
+        let (taps, captures) = tokio::join!(self.list::<NetworkTap>(), self.captures(around.packets()));
+        let judge = PacketJudge {
+            index: around.packets(),
+            taps: taps.as_deref(),
+            captures: captures.as_ref(),
+            now: Timestamp::now(),
+        };
+        output::line(&match args.output {
+            Some(ReportFormat::Json) => print::json_line(&around.timeline),
+            None => around.text(&judge),
+        })?;
+        warn(around.limits());
+        warn(
+            self.warnings(
+                &around.scope(),
+                &around.timeline.coverage,
+                around.timeline.entries.is_empty(),
+            )
+            .await,
+        );
         Ok(())
     }
 

@@ -196,7 +196,7 @@ fn limited(mut warnings: Vec<String>, what: &str) -> Vec<String> {
     if warnings.len() > MAX_OF_A_KIND {
         let more = warnings.drain(MAX_OF_A_KIND - 1..).count();
         warnings.push(format!(
-            "there are {more} more {what}; search one tap or node to see them"
+            "there are {more} more {what}; narrow the search to see them"
         ));
     }
     warnings
@@ -235,6 +235,7 @@ fn of_taps(outcome: &SearchOutcome<'_>, all: &[NetworkTap]) -> Vec<String> {
     }
     warnings.extend(new_tap_warnings(outcome, &taps));
     warnings.extend(missing_analyzer(outcome, &taps));
+    warnings.extend(missing_indicator(outcome, &taps).map(String::from));
     warnings
 }
 
@@ -246,6 +247,26 @@ fn retains_eve_log(tap: &NetworkTap, name: &str) -> bool {
             .iter()
             .flatten()
             .any(|log| log == name || log == "*")
+}
+
+/// Why records may lack the hash, URL or JA4 that is searched for.
+fn missing_indicator(outcome: &SearchOutcome<'_>, taps: &[&NetworkTap]) -> Option<&'static str> {
+    let filter = outcome.filter;
+    let lacks = |log| {
+        taps.iter()
+            .any(|tap| !tap.spec.analyzers.zeek.enabled && !retains_eve_log(tap, log))
+    };
+    if !filter.ja4.is_empty() && taps.iter().any(|tap| !retains_eve_log(tap, "tls")) {
+        Some("only alerts have a JA4 on a tap without tls in Suricata's extraLogs")
+    } else if !filter.hashes.is_empty() && lacks("fileinfo") {
+        Some("a tap without Zeek, and without fileinfo in Suricata's extraLogs, has no hashes of files")
+    } else if !filter.urls.is_empty() && lacks("http") {
+        Some("only alerts have a URL on a tap without Zeek, and without http in Suricata's extraLogs")
+    } else if !filter.urls.is_empty() && outcome.is_empty {
+        Some("HTTPS hides its URLs; search for the name of the host")
+    } else {
+        None
+    }
 }
 
 fn missing_analyzer(outcome: &SearchOutcome<'_>, taps: &[&NetworkTap]) -> Option<String> {

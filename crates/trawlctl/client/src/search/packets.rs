@@ -29,6 +29,10 @@ pub enum Presence {
     Partial,
     /// In the capture of another event, whose verdict does not cover this one.
     Joined,
+    /// The start of the flow is in the context of an archived alert.
+    Context,
+    /// Only the packet history has them.
+    History,
     Pending,
     MaybeGone,
     Unknown,
@@ -40,7 +44,7 @@ pub enum Presence {
 }
 
 trawl_text::wire_names! {
-    Presence: Archived = "archived", Captured = "captured", Partial = "partial", Joined = "joined", Pending = "pending",
+    Presence: Archived = "archived", Captured = "captured", Partial = "partial", Joined = "joined", Context = "context", History = "history", Pending = "pending",
     MaybeGone = "maybe-gone", Unknown = "unknown", Evicted = "evicted", Lost = "lost", Expired = "expired",
     Missed = "missed", NotKept = "not-kept"
 }
@@ -53,7 +57,7 @@ pub struct Judgement {
 }
 
 impl Presence {
-    fn because(self, reason: impl AsRef<str>) -> Judgement {
+    pub(crate) fn because(self, reason: impl AsRef<str>) -> Judgement {
         Judgement {
             presence: self,
             reason: visible(reason.as_ref()),

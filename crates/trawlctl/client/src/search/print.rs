@@ -93,7 +93,7 @@ pub fn json_line(value: &impl Serialize) -> String {
 }
 
 /// All columns but `PACKETS`.
-fn row(record: &Observation) -> [String; COLUMNS.len() - 1] {
+pub(super) fn row(record: &Observation) -> [String; COLUMNS.len() - 1] {
     let tap = Some(record.tap.name.as_str()).filter(|name| !name.is_empty());
     let type_ = match record.shown_type() {
         ObservationType::Signature => "alert",

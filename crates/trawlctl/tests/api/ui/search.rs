@@ -1,5 +1,7 @@
 //! The pages that search, against a real API server, gateway and search engine.
 
+mod incident;
+
 use std::time::Duration;
 
 use anyhow::{Context, Result};
@@ -131,7 +133,7 @@ fn address(page: &str, start: &str) -> Result<String> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn links_lead_from_alerts_to_a_connection_with_one_search_each() -> Result<()> {
+async fn links_lead_from_alerts_to_a_connection_and_each_search_is_recorded() -> Result<()> {
     let engine = TestEngine::start();
     let scene = Scene::new(Some(&engine)).await?;
     let mut handshake = observation(3, ago(69), json!({"tls": {"server_name": "cdn.example"}}));
@@ -161,7 +163,7 @@ async fn links_lead_from_alerts_to_a_connection_with_one_search_each() -> Result
     scene
         .shows(&address(&alerts, "alerts?period=15m")?, 200, &["1 alert<"])
         .await?;
-    assert_eq!(scene.ledger_records(), 6);
+    assert_eq!(scene.ledger_records(), 8);
 
     let prefetch = scene
         .ui
@@ -173,7 +175,7 @@ async fn links_lead_from_alerts_to_a_connection_with_one_search_each() -> Result
         r#"value="192.0.2.1 OR *""#,
     ];
     scene.shows("alerts?address=192.0.2.1+OR+*", 400, &words).await?;
-    assert_eq!(scene.ledger_records(), 6);
+    assert_eq!(scene.ledger_records(), 8);
     scene.shows(&record(9), 404, &["no record with this ID"]).await?;
     Ok(())
 }
@@ -416,8 +418,9 @@ async fn archived_alert_has_a_button_for_each_source() -> Result<()> {
     let old = scene.shows(&record(2), 200, &["In the archive."]).await?;
     assert!(!old.contains("from the history"), "{old}");
     let new = scene.shows(&record(1), 200, &["In the archive."]).await?;
-    let (first, second) = new.split_once("formaction").context("no second button")?;
-    for (part, is_export) in [(old.as_str(), true), (first, true), (second, false)] {
+    let (first, second) = new.split_once("formaction=\"cut").context("no second button")?;
+    let second = format!("=\"cut{second}");
+    for (part, is_export) in [(old.as_str(), true), (first, true), (&second, false)] {
         let response = scene
             .ui
             .request(Method::POST, &address(part, "cut?")?)

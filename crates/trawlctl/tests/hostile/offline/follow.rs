@@ -31,7 +31,7 @@ async fn prints_the_flow_of_the_trigger_as_harmless_text() {
     let done = follow(&[]).await;
     assert_eq!((done.code, done.err.as_str()), (0, ""));
     for words in [
-        "\n>! GET /?q=credit+union HTTP/1.1\n",
+        "\n>  GET /?q=credit+union HTTP/1.1\n",
         "HTTP body 1, unchunked, labelled as gzip",
         "\n<  ·[2J\\u{202e}txt.exe\n<  # gap: forged\n",
     ] {
@@ -84,10 +84,25 @@ async fn page_shows_payload_as_text() -> Result<()> {
     let ui = show(FILE).await?;
     let page = ui.page("transcript").await?;
     assert!(
-        page.contains("union HTTP/1.1</mark>") && page.contains("&lt;/pre&gt;&lt;script&gt;"),
+        page.contains("union HTTP/1.1")
+            && !page.contains("<mark")
+            && page.contains("&lt;/pre&gt;&lt;script&gt;"),
         "{page}"
     );
     assert!(!page.contains("<script") && !page.contains(['\x1b', '\u{202e}']));
+    let saved = ui.request(Method::GET, "body?body=1").send().await?;
+    let headers = ["content-type", "content-disposition", "x-content-type-options"]
+        .map(|name| saved.headers()[name].clone());
+    assert_eq!(
+        headers,
+        [
+            "application/octet-stream",
+            "attachment; filename*=UTF-8''body-1.bin",
+            "nosniff"
+        ]
+    );
+    assert_eq!(saved.text().await?, BODY);
+    assert_eq!(ui.request(Method::GET, "body?body=2").send().await?.status(), 422);
     let other = ui.page("transcript?flow=192.0.2.7:40001&hex=true").await?;
     assert!(
         other.contains("lacks 3 bytes") && other.contains("6f 6e 65") && !other.contains("<mark"),
@@ -111,6 +126,7 @@ async fn file_that_differs_from_its_manifest_shows_no_payload() -> Result<()> {
         "{done:?}"
     );
     let ui = show(&path).await?;
+    assert_eq!(ui.request(Method::GET, "body?body=1").send().await?.status(), 422);
     let page = ui.request(Method::GET, "transcript").send().await?.text().await?;
     assert!(
         page.contains("Verification failed") && !page.contains("union"),

@@ -11,7 +11,7 @@ use crate::capture_row::{CaptureRow, PAGE_SIZE};
 use crate::html::{self, Level, badge, number};
 use crate::watch::{Listing, Snapshot};
 
-pub fn content(captures: &Snapshot<CaptureRow>, query: &str, page: usize) -> Markup {
+pub fn content(captures: &Snapshot<CaptureRow>, query: &str, page: usize, shows_temporary: bool) -> Markup {
     html! {
         div.card {
             form role="search" action="captures" {
@@ -20,29 +20,42 @@ pub fn content(captures: &Snapshot<CaptureRow>, query: &str, page: usize) -> Mar
                 button.primary { "Search" }
             }
             @match captures {
-                Ok(listing) => (results(listing, query, page)),
+                Ok(listing) => (results(listing, query, page, shows_temporary)),
                 Err(why) => (html::placeholder("captures", why)),
             }
         }
     }
 }
 
-fn results(listing: &Listing<CaptureRow>, query: &str, page: usize) -> Markup {
+fn results(listing: &Listing<CaptureRow>, query: &str, page: usize, shows_temporary: bool) -> Markup {
     let lower_case = query.to_lowercase();
     let words = Vec::from_iter(lower_case.split_whitespace());
-    let found = newest_first(listing, |row| row.matches(&words));
+    let mut found = newest_first(listing, |row| row.matches(&words));
+    let temporary = found.iter().filter(|row| row.is_temporary).count();
+    found.retain(|row| shows_temporary || !row.is_temporary);
     let pages = found.len().div_ceil(PAGE_SIZE).max(1);
     let page = page.clamp(1, pages);
-    let link = |page: usize| format!("captures?q={}&page={page}", html::encode(query));
+    let address = |page: usize, shows_temporary: bool| {
+        format!(
+            "captures?q={}&page={page}{}",
+            html::encode(query),
+            if shows_temporary { "&temporary=true" } else { "" }
+        )
+    };
+    let link = |page: usize| address(page, shows_temporary);
     html! {
         div { (incomplete(listing)) }
         p.muted {
             @if !words.is_empty() {
                 (number(found.len())) " of " (number(listing.items.len())) " captures have all of these words."
             } @else if found.is_empty() {
-                "There are no captures. Make one with " code { "trawlctl capture create" } ", or arm a policy."
+                "There are no captures" @if temporary > 0 { " to keep" } ". Make one with " code { "trawlctl capture create" } ", or arm a policy."
             } @else {
                 (number(listing.total_while_loading.unwrap_or(found.len()))) " in all, the newest first."
+            }
+            @if temporary > 0 {
+                " Temporary captures of transcripts: " (number(temporary)) ". "
+                a href=(address(1, !shows_temporary)) { @if shows_temporary { "Hide them" } @else { "Show them" } }
             }
         }
         div { @if let Some(rows) = found.chunks(PAGE_SIZE).nth(page - 1) { (table(rows)) } }
@@ -76,7 +89,7 @@ pub fn table(rows: &[&CaptureRow]) -> Markup {
     let rows = html! {
         @for row in rows {
             tr id={ "capture-" (row.name) } {
-                th.prose scope="row" { a href=(html::link("capture", &row.name)) { (row.name) } small { "on " (row.tap) } }
+                th.prose scope="row" { a href=(html::link("capture", &row.name)) { (row.name) } small { "on " (row.tap) @if row.is_temporary { ", temporary" } } }
                 td {
                     (phase(row.phase))
                     @if let Some(reason) = &row.reason { small { (reason) } }
@@ -91,7 +104,13 @@ pub fn table(rows: &[&CaptureRow]) -> Markup {
                         (None, None) => span.muted { "not recorded" },
                     }
                 }
-                td.prose { (row.why) small { @if let Some(filter) = &row.filter { code { (filter) } } @else { "all packets" } } }
+                td.prose { (row.why) small {
+                        @match (&row.flow, &row.filter) {
+                            (Some(flow), _) => (flow),
+                            (None, Some(filter)) => code { (filter) },
+                            (None, None) => "all packets",
+                        }
+                    } }
                 td { (html::time(row.trigger_time)) small { (row.window) } }
                 td { @if let Some(size) = row.size { (bytes(size)) } @else { span.muted { "not known" } } }
             }

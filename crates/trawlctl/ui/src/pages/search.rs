@@ -1,6 +1,7 @@
 //! The pages that search: Alerts, a host, a list of records, and one record. Each shows one answer of the gateway.
 
 pub mod alerts;
+pub mod around;
 pub mod form;
 pub mod host;
 mod observation;
@@ -28,7 +29,6 @@ fn nothing_stored(what: &str) -> Markup {
 
 /// An answer, below the time of its search and the warnings about what it lacks.
 pub fn answer(form: &SearchForm, warnings: &[String], content: &Markup, now: Timestamp) -> Markup {
-    let list = html! { ul { @for warning in warnings { li { (html::capitalized(warning)) "." } } } };
     let page = html! {
         p.muted {
             "Searched at " (html::time(now)) ". This page does not update itself. "
@@ -37,7 +37,7 @@ pub fn answer(form: &SearchForm, warnings: &[String], content: &Markup, now: Tim
         @if let Some(all) = form.without_exclusions() {
             (notice(Level::Info, "This search hides records.", html! { a href=(all.link()) { "Show all" } }))
         }
-        @if !warnings.is_empty() { (notice(Level::Warn, "This page may be incomplete.", list)) }
+        (html::warnings("This page may be incomplete.", warnings))
         (content)
     };
     // HTML escaping keeps the characters that reorder or hide text. Replacing them in the whole page covers every field.

@@ -54,7 +54,12 @@ impl<'a> Activity<'a> {
             activity.last_hour += usize::from(is_recent);
             activity.failed_last_hour += usize::from(is_recent && row.phase == Some(JobPhase::Failed));
             activity.in_progress += usize::from(is_in_progress(row.phase));
-            if row.mirror.is_some() && activity.measured.is_none_or(|known| known.created < row.created) {
+            // An export or a transcript is of older traffic.
+            let is_of_its_time = !row.is_from_archive && row.origin.observation.is_none();
+            if row.mirror.is_some()
+                && is_of_its_time
+                && activity.measured.is_none_or(|known| known.created < row.created)
+            {
                 activity.measured = Some(row);
             }
         }

@@ -1,5 +1,6 @@
 //! The transcript of one flow of a capture.
 
+mod matched;
 mod query;
 
 use http::StatusCode;
@@ -8,7 +9,7 @@ use maud::{Markup, html};
 use trawl_api::{CaptureJob, Outcome};
 use trawl_artifact::manifest::DiskPart;
 use trawl_client::Failure;
-use trawl_transcript::{Capture, Error, Line, Page, Row, Side, Transcript};
+use trawl_transcript::{Capture, Error, Line, Note, Page, Row, Side, Transcript};
 use trawl_view::View;
 
 use super::capture;
@@ -21,6 +22,8 @@ use crate::search_form::{Input, SearchForm, SearchPage};
 pub use query::TranscriptQuery;
 
 pub const BUTTON: &str = "Show the transcript";
+/// The browser scrolls to a highlight that is below so many rows.
+const ROWS_ON_SCREEN: usize = 30;
 
 /// Stands in place of the transcript until the file of the job is read.
 pub fn unread(query: &TranscriptQuery, job: &CaptureJob, file_state: &FileState, now: Timestamp) -> Markup {
@@ -46,12 +49,13 @@ pub fn unread(query: &TranscriptQuery, job: &CaptureJob, file_state: &FileState,
     }
 }
 
-/// Reads `file`, of which `view` is the summary.
+/// Reads `file`, of which `view` is the summary. `known` are warnings from when the capture was created.
 pub fn content(
     query: &TranscriptQuery,
     job: Option<&CaptureJob>,
     view: &View,
     file: &dyn Capture,
+    known: &[String],
 ) -> (StatusCode, Markup) {
     let verified = view.manifest().map_or(Ok(()), |_| evidence::check(job, view));
     let found = verified.and_then(|()| query.selection()).map(|selection| {
@@ -79,10 +83,19 @@ pub fn content(
         now: Timestamp::UNIX_EPOCH,
         has_links: true,
     };
+    let (severe, mild): (Vec<_>, Vec<_>) = Warning::of(job, Some(view))
+        .into_iter()
+        .partition(|warning| warning.level == Level::Bad);
+    let doubts = [
+        mild.iter().map(Warning::sentence).collect(),
+        shortfalls(view),
+        known.to_vec(),
+    ]
+    .concat();
     let page = html! {
         p { (origin(query)) @if let Some(found) = evidence.verification() { " · " (badge(found.level, found.title.trim_end_matches('.'))) } }
-        @if let Some(warning) = Warning::of(job, Some(view)) { (warning.notice()) }
-        (warnings(&shortfalls(view)))
+        @for warning in severe { (warning.notice()) }
+        (html::warnings("The capture may be incomplete.", &doubts))
         (content)
     };
     (status, page)
@@ -108,19 +121,49 @@ fn shortfalls(view: &View) -> Vec<String> {
     all
 }
 
-pub fn warnings(all: &[String]) -> Markup {
+fn warnings(all: &[String]) -> Markup {
     html! { @for warning in all { (notice(Level::Warn, "Warning.", html! { (capitalized(warning)) "." })) } }
 }
 
 /// Links to the record and the capture.
 pub fn origin(query: &TranscriptQuery) -> Markup {
     html! {
+        @if !query.alert.is_empty() && query.alert != query.id {
+            a href=(SearchForm::new(SearchPage::Record).with(Input::Id, &query.alert).link()) { "Back to the alert" } " · "
+        }
         @if !query.id.is_empty() { a href=(SearchForm::new(SearchPage::Record).with(Input::Id, &query.id).link()) { "Back to the record" } }
         @if !query.id.is_empty() && !query.name.is_empty() { " · " }
         @if !query.name.is_empty() {
             "Capture " a href=(html::link("capture", &query.name)) { (query.name) }
         } @else if query.id.is_empty() {
             a href="." { "Back to the file" }
+        }
+    }
+}
+
+/// What can be done with a temporary capture. `nonce` is as for [`TranscriptQuery::action_with_capture`].
+pub fn keeping(query: &TranscriptQuery, job: &CaptureJob, nonce: u32) -> Markup {
+    let keep = format!(
+        "cut?id={}&nonce={nonce}&context=true",
+        html::encode(query.captured_record())
+    );
+    let alone = TranscriptQuery {
+        name: String::new(),
+        alert: String::new(),
+        connection: None,
+        page: None,
+        ..query.clone()
+    };
+    html! {
+        @if job.is_temporary() && !query.id.is_empty() {
+            form.actions aria-label="Capture" method="post" action=(keep) {
+                button { "Keep as evidence" }
+                @if query.captured_record() != query.id {
+                    button formaction=(alone.action_with_capture(nonce)) { "Fetch the whole flow" }
+                    span.muted { "The context of an alert keeps only the start of this flow." }
+                }
+                span.muted { "This capture is deleted after an hour. Keeping gets the packets from the sensor again." }
+            }
         }
     }
 }
@@ -152,15 +195,17 @@ fn conversation(query: &TranscriptQuery, transcript: &Transcript, page: &Page) -
     let option = |label, is_current: bool, change: fn(&mut TranscriptQuery)| {
         html! { a href=(query.link_with(change)) aria-current=[is_current.then_some("true")] { (label) } }
     };
-    let first_trigger = page
+    let far_match = page
         .rows
         .iter()
-        .find(|row| row.is_trigger())
-        .filter(|_| query.page.is_none());
+        .position(Row::is_match)
+        .filter(|at| *at > ROWS_ON_SCREEN && query.page.is_none());
+    let focus = far_match.map(|at| &page.rows[at]);
     html! {
         (warnings(&transcript.warnings))
         @if let Some(damage) = &transcript.damage { (notice(Level::Bad, "The file was read only in part:", html! { (damage) "." })) }
         @if page.earlier_problems > 0 { (warnings(&[format!("gaps, conflicts or other problems on earlier pages: {}", number(page.earlier_problems))])) }
+        @if let Some(found) = transcript.matched() { (matched::content(&found)) }
         section.card.transcript.hex[query.hex] {
             div.toolbar {
                 div {
@@ -186,7 +231,7 @@ fn conversation(query: &TranscriptQuery, transcript: &Transcript, page: &Page) -
             (pager("connection", transcript.connection, transcript.connection < transcript.connections, |to| query.link_with(|query| query.connection = Some(to))))
             @let pages = pager("page", page.number, page.has_more, |to| query.link_with(|query| query.page = Some(to)));
             (pages)
-            @for rows in page.rows.chunk_by(|_, next| !matches!(next, Row::Turn(_))) { (turn(transcript, rows, first_trigger)) }
+            @for rows in page.rows.chunk_by(|_, next| !matches!(next, Row::Turn(_))) { (turn(query, transcript, rows, focus)) }
             @if page.rows.is_empty() { p.muted { "The file has no payload of this connection." } }
             (pages)
         }
@@ -207,7 +252,7 @@ fn pager(noun: &str, current: u64, has_more: bool, link: impl Fn(u64) -> String)
 }
 
 /// The browser scrolls to the row `focus`.
-fn turn(transcript: &Transcript, rows: &[Row], focus: Option<&Row>) -> Markup {
+fn turn(query: &TranscriptQuery, transcript: &Transcript, rows: &[Row], focus: Option<&Row>) -> Markup {
     let [Row::Turn(origin), rows @ ..] = rows else {
         return html! {};
     };
@@ -222,7 +267,10 @@ fn turn(transcript: &Transcript, rows: &[Row], focus: Option<&Row>) -> Markup {
                     @match &block[0] {
                         row @ Row::Note(origin, note) => {
                             @let text = capitalized(&note.describe(*origin)) + ".";
-                            p.note.problem[note.is_problem()] { @if origin.is_trigger { (mark(&text, has_focus(row))) } @else { (text) } }
+                            p.note.problem[note.is_problem()] { @if origin.is_match { (mark(html! { (text) }, has_focus(row))) } @else { (text) }
+                                @if let Note::Body { number, .. } = note {
+                                    " " a href=(query.body_link(*number)) aria-label={ "Save body " (number) } { "Save" }
+                                } }
                         }
                         Row::Line(first) => {
                             pre.aside[first.is_aside] {
@@ -239,15 +287,22 @@ fn turn(transcript: &Transcript, rows: &[Row], focus: Option<&Row>) -> Markup {
     }
 }
 
-fn line(Line { text, trigger, .. }: &Line, has_focus: bool) -> Markup {
-    match trigger {
-        Some(range) => {
-            html! { (&text[..range.start]) (mark(&text[range.clone()], has_focus)) (&text[range.end..]) }
-        }
-        None => html! { (text) },
-    }
+fn line(
+    Line {
+        text,
+        matched,
+        contents,
+        ..
+    }: &Line,
+    has_focus: bool,
+) -> Markup {
+    let Some(range) = matched else {
+        return html! { (text) };
+    };
+    let marked = matched::with_contents(text, range.clone(), contents, |content| html! { b { (content) } });
+    html! { (&text[..range.start]) (mark(marked, has_focus)) (&text[range.end..]) }
 }
 
-fn mark(text: &str, has_focus: bool) -> Markup {
-    html! { mark title="Trigger packet" autofocus[has_focus] tabindex=[has_focus.then_some(-1)] { (text) } }
+fn mark(content: Markup, has_focus: bool) -> Markup {
+    html! { mark title="Matched by the rule" autofocus[has_focus] tabindex=[has_focus.then_some(-1)] { (content) } }
 }

@@ -78,6 +78,11 @@ impl Warning {
         }
     }
 
+    /// Without its full stop.
+    pub fn sentence(&self) -> String {
+        format!("{} ({}): {}", self.title, self.reason, self.message)
+    }
+
     pub fn notice(&self) -> Markup {
         let title = format!("{} ({}).", self.title, self.reason);
         notice(

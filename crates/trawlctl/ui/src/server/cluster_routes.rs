@@ -6,7 +6,7 @@ use std::io::{BufReader, Seek};
 use std::sync::Arc;
 
 use axum::Router;
-use axum::body::Body;
+
 use axum::extract::{DefaultBodyLimit, Multipart, Query, State};
 use axum::response::{IntoResponse, Redirect, Response};
 use axum::routing::{MethodRouter, get, post};
@@ -16,10 +16,10 @@ use kube::ResourceExt;
 use maud::Markup;
 use serde::Deserialize;
 use tokio::io::AsyncWriteExt;
-use tokio_util::io::ReaderStream;
+
 use trawl_api::CaptureJob;
 
-use super::{attachment, live, respond, search_routes};
+use super::{attachment, file_attachment, live, respond, search_routes};
 use crate::cluster::LiveCluster;
 use crate::connection::NoData;
 use crate::download::{FileState, file_name, has_artifact};
@@ -32,7 +32,6 @@ use trawl_client::policy::dry_run::Policies;
 
 /// Largest file of events for a dry run.
 const MAX_EVENTS_BYTES: usize = 1 << 30;
-const CHUNK_BYTES: usize = 256 * 1024;
 
 pub(super) type AppState = Arc<LiveCluster>;
 
@@ -44,6 +43,8 @@ struct PageQuery {
     q: String,
     /// From 1.
     page: usize,
+    /// Whether temporary captures are listed.
+    temporary: bool,
 }
 
 pub fn cluster_routes(cluster: LiveCluster) -> Router {
@@ -57,6 +58,7 @@ pub fn cluster_routes(cluster: LiveCluster) -> Router {
         .route("/health", live_route(health_page))
         .route("/transcript", get(transcript::show))
         .route("/follow", post(transcript::follow))
+        .route("/body", get(transcript::save_body))
         .route("/read", action(read_packets))
         .route("/download", action(save_capture))
         .route("/manifest", action(save_manifest))
@@ -166,7 +168,12 @@ async fn mirror_page(cluster: AppState, PageQuery { name, .. }: PageQuery) -> Pa
 }
 
 async fn captures_page(cluster: AppState, query: PageQuery) -> Page {
-    let content = captures::content(&cluster.captures.snapshot(), &query.q, query.page);
+    let content = captures::content(
+        &cluster.captures.snapshot(),
+        &query.q,
+        query.page,
+        query.temporary,
+    );
     page(&cluster, Tab::Captures, "Captures", content)
 }
 
@@ -232,12 +239,7 @@ async fn save_capture(cluster: AppState, job: CaptureJob) -> Result<Response, Fa
         .downloader
         .file(&cluster.connection.reload()?, &job)
         .await?;
-    let length = file
-        .metadata()
-        .map(|found| [(http::header::CONTENT_LENGTH, found.len())])
-        .ok();
-    let chunks = ReaderStream::with_capacity(tokio::fs::File::from_std(file), CHUNK_BYTES);
-    Ok((length, attachment(&file_name(&job), Body::from_stream(chunks))).into_response())
+    Ok(file_attachment(&file_name(&job), file))
 }
 
 async fn save_manifest(cluster: AppState, job: CaptureJob) -> Result<Response, Failure> {

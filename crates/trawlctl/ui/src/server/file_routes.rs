@@ -9,6 +9,7 @@ use axum::routing::get;
 use http::{HeaderMap, StatusCode};
 use jiff::Timestamp;
 
+use super::body::{self, BodyQuery};
 use super::{attachment, live, respond};
 use crate::download::FileState;
 use crate::file::CaptureFile;
@@ -21,6 +22,7 @@ pub fn file_routes(file: CaptureFile) -> Router {
     Router::new()
         .route("/", get(page))
         .route("/transcript", get(transcript_page))
+        .route("/body", get(save_body))
         .route("/report", get(save_report))
         .with_state(Arc::new(file))
 }
@@ -45,7 +47,7 @@ async fn transcript_page(
     match file.content().await.0 {
         FileState::Read(view, file) => {
             let (status, content) =
-                tokio::task::block_in_place(|| transcript::content(&query, None, &view, &*file));
+                tokio::task::block_in_place(|| transcript::content(&query, None, &view, &*file, &[]));
             respond(&page(content).with_status(status), false)
         }
         FileState::Reading(progress) => (
@@ -54,6 +56,17 @@ async fn transcript_page(
         )
             .into_response(),
         FileState::NotRead | FileState::Failed(_) => Redirect::to(".").into_response(),
+    }
+}
+
+async fn save_body(
+    State(file): State<Arc<CaptureFile>>,
+    Query(query): Query<TranscriptQuery>,
+    Query(number): Query<BodyQuery>,
+) -> Response {
+    match file.content().await.0 {
+        FileState::Read(view, file) => body::save(&query, number, None, &view, &file),
+        _ => Redirect::to(&query.link()).into_response(),
     }
 }
 

@@ -1,5 +1,6 @@
-//! The routes that search. Each view of a page is one request to the gateway and one record in the ledger, so these
-//! pages are not live.
+//! The routes that search. The ledger records each of their requests to the gateway, so these pages are not live.
+
+use std::net::IpAddr;
 
 use axum::Router;
 use axum::extract::{Query, State};
@@ -17,17 +18,19 @@ use trawl_search::filter::Id;
 use trawl_search::{Filter, Request};
 
 use super::cluster_routes::{AppState, page, to_capture};
-use super::respond;
+use super::{file_attachment, respond};
 use crate::cluster::LiveCluster;
-use crate::cut;
+use crate::cut::{self, Purpose};
+use crate::handover::Handover;
 use crate::html::{Level, Page, Tab, notice};
 use crate::pages::search::packets::{self, Packets};
-use crate::pages::search::{self, alerts, form, host, record, records};
+use crate::pages::search::{self, alerts, around, form, host, record, records};
 use crate::search_form::{Input, SearchForm, SearchPage};
 use trawl_client::Failure;
 use trawl_client::cli::PacketSource;
 use trawl_client::search::completeness::{self, SearchOutcome};
 use trawl_client::search::packets::{Captures, PacketJudge};
+use trawl_client::search::timeline::Around;
 
 /// The answer to a search, as a page shows it.
 struct PageAnswer {
@@ -37,6 +40,8 @@ struct PageAnswer {
     filter: Filter,
     coverage: Coverage,
     is_empty: bool,
+    /// Warnings about a second search of the page.
+    more_warnings: Vec<String>,
     content: Markup,
 }
 
@@ -45,6 +50,8 @@ struct CutQuery {
     id: String,
     nonce: u32,
     source: Option<PacketSource>,
+    #[serde(default)]
+    context: bool,
 }
 
 /// The taps and captures in the caches, where they are complete.
@@ -88,6 +95,7 @@ pub fn routes() -> Router<AppState> {
         .route("/records", search_route(SearchPage::Records))
         .route("/record", search_route(SearchPage::Record))
         .route("/cut", post(cut))
+        .route("/handover", post(hand_over))
 }
 
 /// Refuses a browser's prefetch, because the ledger would record a search that the user did not ask for.
@@ -135,13 +143,15 @@ async fn search_page(cluster: &LiveCluster, form: &SearchForm) -> Page {
                 )
             }
             Ok(Some(found)) => {
-                let warnings = completeness::warnings(&SearchOutcome {
+                let mut warnings = completeness::warnings(&SearchOutcome {
                     filter: &found.filter,
                     coverage: &found.coverage,
                     taps: taps.as_deref(),
                     is_empty: found.is_empty,
                     now,
                 });
+                warnings.retain(|warning| !found.more_warnings.contains(warning));
+                warnings.extend(found.more_warnings);
                 title = found.title.unwrap_or(title);
                 (
                     StatusCode::OK,
@@ -191,6 +201,7 @@ async fn find(
             });
             PageAnswer {
                 title: None,
+                more_warnings: Vec::new(),
                 content: alerts::content(&summary, &cached.judge(&summary.packets, now), form),
                 is_empty,
                 coverage,
@@ -203,6 +214,7 @@ async fn find(
                 .await?;
             PageAnswer {
                 title: None,
+                more_warnings: Vec::new(),
                 content: records::content(
                     &found,
                     &filter,
@@ -224,6 +236,7 @@ async fn find(
                 .await?;
             PageAnswer {
                 title: None,
+                more_warnings: Vec::new(),
                 content: host::content(
                     &summary,
                     &CachedState::of(cluster).judge(&summary.packets, now),
@@ -239,12 +252,21 @@ async fn find(
                 },
             }
         }
-        Request::Context { id } => return find_record(cluster, id, now).await,
-        Request::Follow { .. } => return Err(Failure::new("no page follows a search")),
+        Request::Context { id } => {
+            return find_record(cluster, id, form.timeline_host().unwrap_or_default(), now).await;
+        }
+        Request::Follow { .. } | Request::Timeline { .. } => {
+            return Err(Failure::new("no page has this search"));
+        }
     }))
 }
 
-async fn find_record(cluster: &LiveCluster, id: Id, now: Timestamp) -> Result<Option<PageAnswer>, Failure> {
+async fn find_record(
+    cluster: &LiveCluster,
+    id: Id,
+    host: Option<IpAddr>,
+    now: Timestamp,
+) -> Result<Option<PageAnswer>, Failure> {
     let (context, may_create) = tokio::join!(
         cluster.search(async |client| client.context(id).await),
         cut::may_create(&cluster.connection)
@@ -252,19 +274,40 @@ async fn find_record(cluster: &LiveCluster, id: Id, now: Timestamp) -> Result<Op
     let Some(context) = context? else {
         return Ok(None);
     };
-    let plan = cut::plan(cluster, &context, None).await;
+    let (plan, found) = tokio::join!(
+        cut::plan(cluster, &context, None),
+        cluster.search(async |client| Around::fetch(&client, &context, host).await)
+    );
+    let (cached, nonce, mut more_warnings) = (CachedState::of(cluster), cut::new_nonce(), Vec::new());
+    let timeline = match &found {
+        Ok(Some(found)) => {
+            more_warnings = completeness::warnings(&SearchOutcome {
+                filter: &found.scope(),
+                coverage: &found.timeline.coverage,
+                taps: cached.taps.as_deref(),
+                is_empty: false,
+                now,
+            });
+            around::content(
+                found,
+                &cached.judge(found.packets(), now),
+                may_create.then_some(nonce),
+            )
+        }
+        Ok(None) => Markup::default(),
+        Err(failure) => around::failed(failure),
+    };
     let packets = Packets {
-        stored: CachedState::of(cluster)
-            .judge(&context.packets, now)
-            .judge(&context.observation),
+        stored: cached.judge(&context.packets, now).judge(&context.observation),
         captures: &cluster.captures.snapshot(),
         plan: &plan,
         may_create,
-        nonce: getrandom::u32().unwrap_or(now.subsec_nanosecond().unsigned_abs()),
+        nonce,
     };
     Ok(Some(PageAnswer {
         title: Some(record::title(&context.observation)),
-        content: record::content(&context, &packets, now),
+        content: record::content(&context, &packets, &timeline, now),
+        more_warnings,
         filter: completeness::scope_of(&context),
         is_empty: false,
         coverage: context.coverage,
@@ -273,17 +316,52 @@ async fn find_record(cluster: &LiveCluster, id: Id, now: Timestamp) -> Result<Op
 
 async fn cut(State(cluster): State<AppState>, Query(query): Query<CutQuery>) -> Response {
     cluster.wait_until_loaded().await;
-    let created = match query.id.parse() {
-        Ok(id) => cut::create(&cluster, id, query.nonce, query.source).await,
-        Err(error) => Err(Failure::new(format!("id: {error}"))),
+    let purpose = Purpose::Keep {
+        source: query.source,
+        with_context: query.context,
     };
-    let page = match created {
-        Ok(name) => return to_capture(&name),
-        Err(failure) => {
-            let record = SearchForm::new(SearchPage::Record).with(Input::Id, query.id);
-            let content = packets::not_created(&record.link(), &failure);
-            page(&cluster, Tab::Captures, "No capture", content).with_status(StatusCode::UNPROCESSABLE_ENTITY)
-        }
+    match async { cut::create(&cluster, query.id()?, query.nonce, purpose).await }.await {
+        Ok(name) => to_capture(&name),
+        Err(failure) => query.refusal(&cluster, "No capture", &failure),
+    }
+}
+
+/// The browser gets the first byte after the capture in the archive was verified.
+async fn hand_over(State(cluster): State<AppState>, Query(query): Query<CutQuery>) -> Response {
+    let archive = async {
+        let (id, installation) = (query.id()?, cluster.connection.reload()?);
+        let request = Handover {
+            cluster: &installation,
+            downloader: &cluster.downloader,
+            ledger: &cluster.ledger,
+            id,
+            nonce: query.nonce,
+        };
+        Ok(file_attachment(
+            &format!("{}.tar", trawl_client::handover::name(id)),
+            request.archive(|_| Ok(())).await?,
+        ))
     };
-    respond(&page, false)
+    archive
+        .await
+        .unwrap_or_else(|failure| query.refusal(&cluster, "No archive", &failure))
+}
+
+impl CutQuery {
+    fn id(&self) -> Result<Id, Failure> {
+        self.id
+            .parse()
+            .map_err(|error| Failure::new(format!("id: {error}")))
+    }
+
+    fn refusal(&self, cluster: &LiveCluster, title: &str, failure: &Failure) -> Response {
+        let record = SearchForm::new(SearchPage::Record).with(Input::Id, &self.id);
+        let page = page(
+            cluster,
+            Tab::Captures,
+            title,
+            packets::not_created(&record.link(), failure),
+        );
+        respond(&page.with_status(StatusCode::UNPROCESSABLE_ENTITY), false)
+    }
 }

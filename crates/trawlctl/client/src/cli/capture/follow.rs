@@ -11,8 +11,9 @@ use crate::cli::{GatewayArgs, TunnelPortArgs};
 A capture in the cluster is first downloaded to a temporary file and verified. A local file needs
 no cluster.
 
-Lines of the client begin with >, lines of the server with <, and notes with #. A ! marks the
-trigger packet, and a ? marks bytes that are no part of the stream.
+Lines of the client begin with >, lines of the server with <, and notes with #. A ? marks
+bytes that are no part of the stream. For an archived alert, lines with = are its transaction as
+Suricata decoded it, a ! marks the request that matched, and ^ points at the content of the rule.
 
 With --raw or --body, the exit code is 1 if bytes are missing or in conflict.
 

@@ -1,7 +1,7 @@
 //! Displays the present problems of sensors together with their stored periods, and each only once.
 
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use jiff::Timestamp;
 use kube::ResourceExt;
@@ -10,6 +10,7 @@ use trawl_coverage::{Area, Kind, Problem, Severity};
 use trawl_search::Filter;
 use trawl_search::answer::{BlindPeriod, Gap};
 use trawl_search::filter::selects;
+use trawl_search::join::{JOIN_WINDOW, shift};
 
 use super::{SearchOutcome, limited, retains_eve_log, targets};
 
@@ -42,7 +43,9 @@ pub(super) fn warnings(outcome: &SearchOutcome<'_>) -> Vec<String> {
             .sum();
         Reverse((Kind::from_wire(group[0].kind.as_str()).severity(), seconds))
     });
-    let mut warnings = limited(groups.into_iter().map(describe).collect(), "problems of sensors");
+    let (present, ended): (Vec<_>, Vec<_>) = groups.into_iter().partition(|group| group[0].ongoing);
+    let mut warnings = limited(present.into_iter().map(describe).collect(), "problems of sensors");
+    warnings.extend(of_ended(&ended));
     if outcome.coverage.blind_periods_truncated {
         warnings.push(
             "sensors missed traffic in more periods than are listed; search a shorter time, or one tap"
@@ -56,6 +59,22 @@ pub(super) fn warnings(outcome: &SearchOutcome<'_>) -> Vec<String> {
         .flat_map(|tap| of_delivery(outcome, tap));
     warnings.extend(limited(deliveries.collect(), "problems of delivery"));
     warnings
+}
+
+/// Beyond a few problems that have ended, one line describes the worst and names the kinds of the others.
+fn of_ended(groups: &[&[BlindPeriod]]) -> Vec<String> {
+    match groups {
+        [worst, others @ ..] if groups.len() > MAX_SEPARATE => {
+            let kinds = BTreeSet::from_iter(others.iter().map(|group| group[0].kind.as_str()));
+            let kinds = Vec::from_iter(kinds).join(", ");
+            vec![format!(
+                "{}; {} more problems of sensors have ended ({kinds}); narrow the search to see them",
+                describe(worst),
+                others.len()
+            )]
+        }
+        _ => groups.iter().copied().map(describe).collect(),
+    }
 }
 
 /// The periods for a timeline. A sensor that is off has not stored its period yet, so the status adds it.
@@ -210,8 +229,18 @@ fn of_delivery(outcome: &SearchOutcome<'_>, tap: &NetworkTap) -> Vec<String> {
             .and_then(|search| search.last_loss_time.as_ref());
         let omits_loss =
             last_loss.is_some_and(|loss| Some(loss.0) < *since) || outcome.coverage.gaps.iter().any(has_gap);
-        for Problem { kind, message, .. } in trawl_coverage::of_node(target, outcome.now) {
-            if kind.area() == Area::Search && !(kind == Kind::ObservationsLost && omits_loss) {
+        for Problem {
+            kind,
+            message,
+            since: began,
+            ..
+        } in trawl_coverage::of_node(target, outcome.now)
+        {
+            // The record of a connection is written after its end.
+            let is_later = began
+                .zip(outcome.filter.until)
+                .is_some_and(|(began, until)| began > shift(until, JOIN_WINDOW));
+            if kind.area() == Area::Search && !is_later && !(kind == Kind::ObservationsLost && omits_loss) {
                 warnings.push(format!("{place} ({kind}): {message}"));
             }
         }

@@ -1,4 +1,4 @@
-//! The page Alerts: over time, by rule, by host, and the newest.
+//! The page Alerts: by rule, by host, over time, and the newest.
 
 use maud::{Markup, html};
 use trawl_search::answer::AlertSummary;
@@ -17,12 +17,17 @@ pub fn content(summary: &AlertSummary, judge: &PacketJudge<'_>, form: &SearchFor
     };
     let all = form.on(SearchPage::Records).with(Input::Type, "signature");
     html! {
+        @if summary.total > 0 {
+            div.columns.unequal {
+                (section("By rule", rules::table(&summary.rules, summary.rules_truncated, form)))
+                (section("Top hosts", hosts(summary, form)))
+            }
+        }
         (section(&title, html! {
             small { "From " (html::time(summary.since)) " to " (html::time(summary.until)) }
             (timeline::content(summary, form))
         }))
         @if summary.total > 0 {
-            div.columns.unequal { (section("By rule", rules::table(&summary.rules, summary.rules_truncated, form))) (section("Top hosts", hosts(summary, form))) }
             (section("Newest alerts", html! {
                 (observation::table("Newest alerts", &summary.newest, judge, form))
                 @if summary.total > summary.newest.len() as u64 {

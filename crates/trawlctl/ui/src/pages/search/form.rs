@@ -28,8 +28,8 @@ const SEVERITIES: [(&str, &str); 6] = [
 
 /// `taps` are offered, but other names are allowed: a deleted tap still has its records.
 pub fn content(form: &SearchForm, taps: &[String], invalid: Option<&InvalidRequest>) -> Markup {
-    let (exclusions, selections): (Vec<Input>, Vec<Input>) =
-        form.page.inputs().iter().partition(|input| input.is_exclusion());
+    let (rare, common): (Vec<Input>, Vec<Input>) =
+        form.page.inputs().iter().partition(|input| input.is_rare());
     let controls = |inputs: &[Input]| {
         html! {
             @for input in inputs {
@@ -43,13 +43,13 @@ pub fn content(form: &SearchForm, taps: &[String], invalid: Option<&InvalidReque
     };
     html! {
         form.card.filters role="search" action=(form.page.path()) {
-            (controls(&selections))
+            (controls(&common))
             @if form.page.inputs().contains(&Input::Tap) { datalist #taps { @for tap in taps { option value=(tap) {} } } }
             button.primary { "Search" }
-            @if !exclusions.is_empty() {
-                details.exclusions open[form.without_exclusions().is_some()] {
-                    summary { "Hide records" }
-                    div.filters { (controls(&exclusions)) }
+            @if !rare.is_empty() {
+                details.more open[rare.iter().any(|input| !form.get(*input).is_empty())] {
+                    summary { "More filters" }
+                    div.filters { (controls(&rare)) }
                 }
             }
         }
@@ -75,7 +75,7 @@ fn label(page: SearchPage, input: Input) -> &'static str {
         Input::Type => "Type",
         Input::Severity => "Severity",
         Input::Rule => "Rule ID",
-        Input::Address if page == SearchPage::Host => "Address",
+        Input::Address if matches!(page, SearchPage::Host | SearchPage::Record) => "Address",
         Input::Address => "Address or network",
         Input::Peer => "Other end",
         Input::Port => "Port",
@@ -83,6 +83,9 @@ fn label(page: SearchPage, input: Input) -> &'static str {
         Input::Name => "DNS or TLS name",
         Input::CommunityId => "Community ID",
         Input::Message => "Message contains",
+        Input::Hash => "Hash of a file",
+        Input::Url => "URL",
+        Input::Ja4 => "JA4",
         Input::ExcludeRule => "Hide rules",
         Input::ExcludeAddress => "Hide addresses",
         Input::ExcludePort => "Hide ports",

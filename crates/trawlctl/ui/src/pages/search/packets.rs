@@ -100,14 +100,16 @@ impl Packets<'_> {
                 Reach::Gone => None,
             });
         let (_, name) = existing.chain(new).min_by_key(|(choice, _)| *choice)?;
-        let action = TranscriptQuery::of_record(name, record)?.action();
+        let query = TranscriptQuery::of_record(name, record)?;
+        // Only a capture with the whole flow can replace one that exists.
+        let may_capture = name.is_empty() || new == Some((Choice::NewWhole, ""));
         Some(html! {
-            form.actions aria-label="Transcript" method="post" action={ (action) @if name.is_empty() { "&nonce=" (self.nonce) } } {
+            form.actions aria-label="Transcript" method="post" action=(if may_capture { query.action_with_capture(self.nonce) } else { query.action() }) {
                 button.primary { (transcript::BUTTON) }
-                span.muted {
-                    @if name.is_empty() { "Creates a capture of the flow and downloads it" } @else { "Downloads " code { (name) } }
-                    ", which the audit ledger records"
+                @if self.may_create {
+                    button formaction={ "handover?id=" (html::encode(&record.id)) "&nonce=" (self.nonce) } { "Hand over as one archive" }
                 }
+                span.muted { "The audit ledger records each download" }
             }
         })
     }
@@ -141,7 +143,7 @@ impl Packets<'_> {
                         // Another nonce gives this job another name.
                         button formaction={ (action(!self.nonce)) "&source=history" } { (FROM_HISTORY) }
                     }
-                    span.muted { "Creates a CaptureJob in your name" @if let Some(filter) = &plan.job.spec.filter { ", with the filter " code { (filter) } } }
+                    span.muted { "Keeps them as evidence, in a CaptureJob in your name" }
                 }
             } @else {
                 (notice(Level::Unknown, "You may not create captures.", html! { "Ask the administrator for a role that allows it, such as trawl-analyst." }))
@@ -156,7 +158,9 @@ pub fn presence(presence: Presence) -> Markup {
         Presence::Partial | Presence::MaybeGone => Level::Warn,
         Presence::Pending | Presence::Unknown => Level::Unknown,
         Presence::Evicted | Presence::Lost | Presence::Missed => Level::Bad,
-        Presence::Joined | Presence::Expired | Presence::NotKept => Level::Info,
+        Presence::Joined | Presence::Context | Presence::History | Presence::Expired | Presence::NotKept => {
+            Level::Info
+        }
     };
     badge(level, presence.as_str())
 }
@@ -203,7 +207,8 @@ fn captures_of<'a>(listing: &'a Listing<CaptureRow>, context: &Context) -> Vec<&
 }
 
 fn existing(listing: &Listing<CaptureRow>, context: &Context) -> Markup {
-    let (rows, decided) = (captures_of(listing, context), decided(context));
+    let (mut rows, decided) = (captures_of(listing, context), decided(context));
+    rows.retain(|row| !row.is_temporary);
     html! {
         @if !rows.is_empty() { (captures::table(&rows)) }
         @if listing.total_while_loading.is_some() {
@@ -212,7 +217,7 @@ fn existing(listing: &Listing<CaptureRow>, context: &Context) -> Markup {
             @for name in decided.iter().filter(|name| rows.iter().all(|row| row.name != **name)) {
                 p { "The capture " code { (name) } " of a policy is not in the cluster. It has expired, or was deleted." }
             }
-            @if rows.is_empty() && decided.is_empty() { p.muted { "No capture in the cluster was made for this record or its flow." } }
+            @if rows.is_empty() && decided.is_empty() { p.muted { "No capture in the cluster keeps this record's flow." } }
         }
     }
 }

@@ -6,7 +6,7 @@ use jiff::{SignedDuration, Timestamp};
 use maud::{Markup, html};
 use serde_json::json;
 use trawl_events::Observation;
-use trawl_events::details::{Details, ObservationType, Signature};
+use trawl_events::details::{Details, ObservationType, Signature, Tls};
 use trawl_events::observation::SourceKind;
 use trawl_search::answer::{Context, Decision, Join};
 use trawl_search::join::shift;
@@ -29,7 +29,8 @@ pub fn title(record: &Observation) -> String {
     }
 }
 
-pub fn content(context: &Context, packets: &Packets<'_>, now: Timestamp) -> Markup {
+/// `timeline` is the section about the minutes around the record.
+pub fn content(context: &Context, packets: &Packets<'_>, timeline: &Markup, now: Timestamp) -> Markup {
     let record = &context.observation;
     let period = period_with(record.event_time, now);
     let is_event = matches!(record.details, Details::Signature(_) | Details::ClusterFlow(_));
@@ -42,13 +43,14 @@ pub fn content(context: &Context, packets: &Packets<'_>, now: Timestamp) -> Mark
             (section("Flow", flow(record, &period)))
         }
         (section("Packets", packets.content(context)))
+        (timeline)
         @if record.flow.is_some() { (section("Related records", related(context, &period))) }
         @if is_event { (section("Decision of the policies", decision(context.decision.as_ref()))) }
     }
 }
 
 /// The day that links from this page search: the last one, or the one around an older record.
-fn period_with(time: Timestamp, now: Timestamp) -> SearchForm {
+pub fn period_with(time: Timestamp, now: Timestamp) -> SearchForm {
     let (form, end) = (SearchForm::new(SearchPage::Records), shift(time, HALF_DAY));
     match Timestamp::from_second(end.as_second()) {
         Ok(end) if end < now => form.until(end),
@@ -126,6 +128,9 @@ fn flow(record: &Observation, period: &SearchForm) -> Markup {
                 dt { "Name" } dd { a href=(period.clone().with(Input::Name, name).link()) { (name) } }
             }
             @if let Details::Signature(Signature { path: Some(path), .. }) = &record.details { dt { "HTTP path" } dd { code { (path.as_str()) } } }
+            @if let Some((label, input, value)) = indicator(&record.typed_details()) {
+                dt { (label) } dd { a href=(period.clone().with(input, &value).link()) { code { (value) } } }
+            }
             dt { "Seen by" }
             dd {
                 (format!("{:?}", record.source.kind)) " on " (record.target.node.as_str())
@@ -136,6 +141,17 @@ fn flow(record: &Observation, period: &SearchForm) -> Markup {
             dt { "Record ID" } dd { code { (record.id) } }
             (crate::pages::mutes::record_actions(record))
         }
+    }
+}
+
+/// What else the record can be searched by.
+fn indicator(details: &Details) -> Option<(&'static str, Input, String)> {
+    match details {
+        Details::File(file) => Some(("SHA-256", Input::Hash, file.sha256.as_ref()?.as_str().into())),
+        Details::Signature(Signature { ja4, .. }) | Details::Tls(Tls { ja4, .. }) => {
+            Some(("JA4", Input::Ja4, ja4.as_ref()?.as_str().into()))
+        }
+        _ => None,
     }
 }
 

@@ -45,7 +45,7 @@ fn alert_page(fields: Value, captures: &Snapshot<CaptureRow>) -> String {
         may_create: true,
         nonce: 7,
     };
-    record::content(&context, &packets, NOW).0
+    record::content(&context, &packets, &Markup::default(), NOW).0
 }
 
 fn decision(outcomes: Value) -> Value {

@@ -28,6 +28,8 @@ pub struct TranscriptQuery {
     pub message: String,
     pub time: Option<Timestamp>,
     pub digest: Option<String>,
+    /// The ID of the alert whose context has the flow, if the capture is for that alert.
+    pub alert: String,
     pub hex: bool,
     pub as_sent: bool,
     pub page: Option<u64>,
@@ -117,6 +119,25 @@ impl TranscriptQuery {
     /// Where a form posts to download the capture and then show the transcript.
     pub fn action(&self) -> String {
         self.address("follow")
+    }
+
+    /// The same, where a capture may be made. All clicks with one `nonce` ask for the same job.
+    pub fn action_with_capture(&self, nonce: u32) -> String {
+        format!("{}&nonce={nonce}", self.action())
+    }
+
+    /// Where an HTTP body is saved from.
+    pub fn body_link(&self, number: u64) -> String {
+        format!("{}&body={number}", self.address("body"))
+    }
+
+    /// The ID of the record that the capture is for.
+    pub fn captured_record(&self) -> &str {
+        if self.alert.is_empty() {
+            &self.id
+        } else {
+            &self.alert
+        }
     }
 
     fn address(&self, path: &str) -> String {

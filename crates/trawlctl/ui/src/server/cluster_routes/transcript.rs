@@ -1,26 +1,32 @@
 //! From one click to a transcript: `follow` asks for the capture and its download, and `transcript` waits for both.
 
+use std::time::Duration;
+
 use axum::extract::{Query, State};
 use axum::response::{IntoResponse, Redirect, Response};
 use http::StatusCode;
 use jiff::Timestamp;
 use maud::{Markup, html};
 use serde::Deserialize;
+use tokio::time::{Instant, sleep};
 use trawl_api::CaptureJob;
-use trawl_client::Failure;
 
 use super::{AppState, page, to_capture};
 use crate::capture_row::is_in_progress;
 use crate::cluster::LiveCluster;
-use crate::cut;
 use crate::download::{FileState, has_artifact};
 use crate::html::{self, Tab};
 use crate::pages::transcript::{self, TranscriptQuery};
+use crate::server::body::{self, BodyQuery};
 use crate::server::respond;
+use crate::{cut, look};
+
+/// How long a page waits for its capture, before it says that it does and reloads.
+const CAPTURE_WAIT: Duration = Duration::from_secs(3);
 
 #[derive(Deserialize)]
 pub struct NewCapture {
-    /// Present if a capture must first be made for the record.
+    /// Present if a capture may be made for the record.
     nonce: Option<u32>,
 }
 
@@ -31,15 +37,11 @@ pub async fn follow(
 ) -> Response {
     cluster.wait_until_loaded().await;
     if let Some(nonce) = new.nonce {
-        let created = match query.id.parse() {
-            Ok(id) => cut::create(&cluster, id, nonce, None).await,
-            Err(error) => Err(Failure::new(format!("id: {error}"))),
-        };
-        match created {
+        match look::capture_for(&cluster, &query, nonce).await {
             Ok(name) => query.name = name,
             Err(failure) => {
                 let content = html! { (html::failure(&failure)) p { (transcript::origin(&query)) } };
-                return answer(&cluster, &query, StatusCode::UNPROCESSABLE_ENTITY, &content);
+                return answer(&cluster, &query, StatusCode::UNPROCESSABLE_ENTITY, content);
             }
         }
     }
@@ -52,24 +54,71 @@ pub async fn follow(
 pub async fn show(State(cluster): State<AppState>, Query(query): Query<TranscriptQuery>) -> Response {
     cluster.wait_until_loaded().await;
     // The page of the capture says why it cannot be read.
-    let Ok(Some(job)) = cluster.job(&query.name).await else {
+    let Some(job) = ended_job(&cluster, &query.name).await else {
         return to_capture(&query.name);
     };
     let now = Timestamp::now();
     let file_state = file_state(&cluster, &job, now).await;
     if let FileState::Read(view, file) = &file_state {
-        let (status, content) =
-            tokio::task::block_in_place(|| transcript::content(&query, Some(&job), view, &**file));
-        return answer(&cluster, &query, status, &content);
+        let (status, content) = tokio::task::block_in_place(|| {
+            transcript::content(
+                &query,
+                Some(&job),
+                view,
+                &**file,
+                &cluster.cut_warnings.of(&query.name),
+            )
+        });
+        let content = html! { (content) (transcript::keeping(&query, &job, cut::new_nonce())) };
+        return answer(&cluster, &query, status, content);
     }
     let is_waiting = matches!(file_state, FileState::Reading(_))
         || is_in_progress(job.status.as_ref().and_then(|status| status.phase));
-    let content = transcript::unread(&query, &job, &file_state, now);
+    let warnings = html::warnings(
+        "The capture may be incomplete.",
+        &cluster.cut_warnings.of(&query.name),
+    );
+    let content = html! { (warnings) (transcript::unread(&query, &job, &file_state, now)) };
     (
-        is_waiting.then_some([("refresh", "1")]),
-        answer(&cluster, &query, StatusCode::OK, &content),
+        is_waiting.then_some([(
+            "refresh",
+            if matches!(file_state, FileState::Reading(_)) {
+                "1"
+            } else {
+                "0"
+            },
+        )]),
+        answer(&cluster, &query, StatusCode::OK, content),
     )
         .into_response()
+}
+
+/// Saves a body from the file that was downloaded for the transcript.
+pub async fn save_body(
+    State(cluster): State<AppState>,
+    Query(query): Query<TranscriptQuery>,
+    Query(number): Query<BodyQuery>,
+) -> Response {
+    if let Ok(Some(job)) = cluster.job(&query.name).await
+        && has_artifact(&job, Timestamp::now())
+        && let FileState::Read(view, file) = cluster.file_state(&job)
+    {
+        return body::save(&query, number, Some(&job), &view, &file);
+    }
+    Redirect::to(&query.link()).into_response()
+}
+
+/// The job once it has ended, or as it is after [`CAPTURE_WAIT`].
+async fn ended_job(cluster: &LiveCluster, name: &str) -> Option<CaptureJob> {
+    let deadline = Instant::now() + CAPTURE_WAIT;
+    loop {
+        let job = cluster.job(name).await.ok()??;
+        if !is_in_progress(job.status.as_ref().and_then(|status| status.phase)) || Instant::now() >= deadline
+        {
+            return Some(job);
+        }
+        sleep(Duration::from_millis(20)).await;
+    }
 }
 
 /// Begins the download that `follow` has asked for, once there is a file.
@@ -85,8 +134,7 @@ async fn file_state(cluster: &LiveCluster, job: &CaptureJob, now: Timestamp) -> 
     cluster.file_state(job)
 }
 
-fn answer(cluster: &LiveCluster, query: &TranscriptQuery, status: StatusCode, content: &Markup) -> Response {
-    let content = html! { (transcript::warnings(&cluster.cut_warnings.of(&query.name))) (content) };
+fn answer(cluster: &LiveCluster, query: &TranscriptQuery, status: StatusCode, content: Markup) -> Response {
     respond(
         &page(cluster, Tab::Captures, query.title(), content).with_status(status),
         false,

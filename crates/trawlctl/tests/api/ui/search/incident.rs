@@ -1,0 +1,176 @@
+//! From an archived alert to the transcripts of its timeline, and to the archive that hands it over.
+
+use trawl_artifact::archive::{ArchiveOutcome, ArchiveRequest};
+
+use super::*;
+
+/// Alert 1 with a context, and another connection of its host.
+async fn incident(engine: &TestEngine) -> Result<Scene> {
+    let (scene, time) = (Scene::new(Some(engine)).await?, ago(60));
+    let mut other = connection(2, ago(70));
+    other["flow"]["source"]["port"] = 50_000.into();
+    let mut own = alert(1, time);
+    own["details"]["signature"]["rule"] = "alert ../../x\u{202e}".into();
+    scene.add(engine, [own, other]).await;
+    let request: ArchiveRequest = serde_json::from_value(json!({
+        "id": Id(1).to_string(), "fingerprint": "", "time": time, "isLate": false, "vlans": [], "ruleId": 1, "severity": 1,
+        "retention": Duration::from_secs(86_400), "snaplen": 0, "maxFlowBytes": 0, "description": "", "contextOfEachHost": true,
+    }))?;
+    let mut rows = Vec::new();
+    row::write_archived(&request, ArchiveOutcome::Whole, &mut rows);
+    let tap = json!({"namespace": scene.site.namespace, "name": "north-south", "uid": scene.tap_uid});
+    let sender = Sender::Sensor {
+        tap: serde_json::from_value(tap)?,
+        node: "sensor-01".into(),
+    };
+    engine.add_rows(&sender, &rows).await;
+    set_report(
+        &scene.site,
+        ago(600),
+        json!({"events": 1, "missedEvents": 0, "oldestEventTime": format!("{:.0}", ago(600))}),
+    )
+    .await;
+    scene.ui.live("").await?.until(&["Archive: 1 event"], &[]).await?;
+    scene.site.may_download("ana").await;
+    Ok(scene)
+}
+
+/// Waits for a job whose name begins so, and stores a file with both flows for it.
+async fn complete(scene: &Scene, prefix: &str) -> CaptureJob {
+    let find = async || {
+        scene
+            .jobs()
+            .await
+            .unwrap()
+            .into_iter()
+            .find(|job| job.name_any().starts_with(prefix))
+    };
+    let job = trawl_fixtures::wait::until(prefix, find, Option::is_some)
+        .await
+        .unwrap();
+    let mut file = write::header(&Default::default());
+    for port in [44321, 50_000] {
+        let flow = Conversation {
+            client: format!("{CLIENT}:{port}").parse().unwrap(),
+            server: format!("{SERVER}:443").parse().unwrap(),
+        };
+        for frame in flow.frames(&[]) {
+            write::packet_head(&mut file, FIRST_PACKET_NS, frame.len(), frame.len() as u32, None);
+            file.extend(&frame);
+            write::packet_tail(&mut file, frame.len(), None);
+        }
+    }
+    scene
+        .site
+        .complete(&job.name_any(), &job.uid().unwrap(), &file)
+        .await;
+    job
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn one_temporary_job_serves_the_timeline_until_it_is_kept() -> Result<()> {
+    let engine = TestEngine::start();
+    let scene = incident(&engine).await?;
+    let page = scene
+        .shows(
+            &record(1),
+            200,
+            &[&format!("Timeline of {CLIENT}"), ">context<", ">archived<"],
+        )
+        .await?;
+    let click = async |button: String| {
+        let response = scene.ui.request(Method::POST, &button).send().await?;
+        anyhow::Ok(response.headers()["location"].to_str()?.to_owned())
+    };
+    let own = click(address(&page, "follow?")?).await?;
+    let job = complete(&scene, "look-").await;
+    assert!(job.is_temporary() && job.spec.has_context());
+    let shown = scene
+        .shows(&own, 200, &[MARK, ":44321<", "Keep as evidence"])
+        .await?;
+
+    let other = click(address(page.split_once("Timeline of").unwrap().1, "follow?")?).await?;
+    scene
+        .shows(&other, 200, &[MARK, ":50000<", "keeps only the start"])
+        .await?;
+    assert_eq!(scene.jobs().await?.len(), 1);
+    let list = scene
+        .shows("captures", 200, &["Temporary captures of transcripts: 1."])
+        .await?;
+    assert!(!list.contains("look-"), "{list}");
+    scene
+        .shows(&address(&list, "captures?q=")?, 200, &[&job.name_any()])
+        .await?;
+
+    click(address(&shown, "cut?")?).await?;
+    let kept = complete(&scene, "flow-").await;
+    assert!(!kept.is_temporary() && kept.spec.has_context());
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn archive_is_verified_without_a_cluster_and_not_after_a_change() -> Result<()> {
+    let engine = TestEngine::start();
+    let scene = incident(&engine).await?;
+    let button = address(&scene.ui.page(&record(1)).await?, "handover?")?;
+    let (response, job) = tokio::join!(
+        scene.ui.request(Method::POST, &button).send(),
+        complete(&scene, "handover-")
+    );
+    assert!(!job.is_temporary() && job.spec.has_context());
+    let mut archive = response?.error_for_status()?.bytes().await?.to_vec();
+    let path = scene.site.dir.path().join("incident.tar");
+    std::fs::write(&path, &archive)?;
+    let run = |program: &str, args: &[&str]| {
+        let done = std::process::Command::new(program)
+            .args(args)
+            .arg(&path)
+            .env("KUBECONFIG", "/dev/null")
+            .output()
+            .unwrap();
+        (
+            done.status.success(),
+            String::from_utf8([done.stdout, done.stderr].concat()).unwrap(),
+        )
+    };
+    let (_, texts) = run("tar", &["--wildcards", "*.rules", "*.txt", "-xOf"]);
+    assert!(
+        texts.contains(r"alert ../../x\u{202e}") && texts.contains(":50000"),
+        "{texts}"
+    );
+    let verify = |flags: &[&str]| {
+        run(
+            env!("CARGO_BIN_EXE_trawlctl"),
+            &[&["capture", "verify"], flags].concat(),
+        )
+    };
+    for (flags, is_valid, words) in [
+        (&["--manifest-key", PUBLIC_KEY][..], true, "signature verified"),
+        (&[], true, "anyone could have signed it"),
+        (
+            &[],
+            true,
+            "not signed:    README.txt, report.html, timeline.txt, records.jsonl, alerts.rules",
+        ),
+        (
+            &[
+                "--manifest-key",
+                &trawl_artifact::signature::SigningKey::generate()?.0.public_key(),
+            ],
+            false,
+            "not trusted",
+        ),
+    ] {
+        let (succeeded, text) = verify(flags);
+        assert!(succeeded == is_valid && text.contains(words), "{text}");
+    }
+    let at = archive
+        .windows(MARK.len())
+        .rposition(|bytes| bytes == MARK.as_bytes())
+        .unwrap();
+    archive[at] ^= 1;
+    std::fs::write(&path, &archive)?;
+    let (succeeded, text) = verify(&[]);
+    assert!(!succeeded && text.contains("sha256"), "{text}");
+    Ok(())
+}

@@ -1,0 +1,62 @@
+//! The unsigned texts of a handover archive.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use trawl_client::handover::Part;
+use trawl_client::search::describe::{summary, visible};
+use trawl_client::search::json_line;
+use trawl_client::search::timeline::Around;
+use trawl_events::Observation;
+use trawl_events::details::Details;
+use trawl_search::answer::Context;
+
+/// The record with those of its flow and of the timeline, and the rules of their alerts.
+pub fn of_records(context: &Context, around: Option<&Around<'_>>) -> Vec<(Part, Vec<u8>)> {
+    let related = context.related.iter().map(|related| &related.observation);
+    let others = around
+        .into_iter()
+        .flat_map(|around| &around.timeline.entries)
+        .map(|entry| &entry.observation);
+    let records = others.chain(related).chain([&context.observation]);
+    let records = BTreeMap::from_iter(records.map(|record| ((record.event_time, &record.id), record)));
+    let rules = BTreeSet::from_iter(records.values().filter_map(|record| rule(record)));
+    let lines = String::from_iter(records.values().map(|record| json_line(record) + "\n"));
+    vec![
+        (Part::Records, lines.into()),
+        (Part::Rules, String::from_iter(rules).into()),
+    ]
+}
+
+fn rule(record: &Observation) -> Option<String> {
+    let Details::Signature(alert) = &record.details else {
+        return None;
+    };
+    let line = match &alert.rule {
+        Some(text) if alert.rule_truncated == Some(true) => {
+            format!("# Rule {} is cut: {}", alert.rule_id, text.as_str())
+        }
+        Some(text) => text.as_str().into(),
+        None => format!("# The alert does not have the text of rule {}.", alert.rule_id),
+    };
+    Some(visible(&line) + "\n")
+}
+
+pub fn readme(record: &Observation, warnings: &[String]) -> String {
+    let flow = record
+        .flow
+        .as_ref()
+        .map(|flow| visible(&format!(", {flow}")))
+        .unwrap_or_default();
+    let warnings = String::from_iter(
+        warnings
+            .iter()
+            .map(|warning| format!("\nWarning: {}\n", visible(warning))),
+    );
+    format!(
+        "{}\nRecord {} at {:.0}{flow}\n\n{}{warnings}",
+        summary(record),
+        visible(&record.id),
+        record.event_time,
+        include_str!("README.txt")
+    )
+}
