@@ -3,6 +3,7 @@
 use std::ops::ControlFlow;
 
 use encoding_rs::{Decoder, Encoding, UTF_8};
+use infer::MatcherType;
 use sha2::{Digest, Sha256};
 
 use crate::piece::{BinaryBody, Sink};
@@ -11,8 +12,8 @@ use crate::{Content, Note, Origin, Piece};
 
 /// A body is binary if more than one of so many of its first bytes is a control character. In random data, one of ten is.
 const BYTES_PER_CONTROL: usize = 32;
-/// Fewer control characters must not hide a short text.
-const MIN_CONTROLS: usize = 4;
+/// A shorter body of an unknown type is shown, so that a few control characters hide no command.
+const MIN_UNKNOWN_BYTES: usize = 512;
 
 pub struct ReadableBodies<'a> {
     contents: &'a Contents,
@@ -127,7 +128,14 @@ impl Body {
 
 impl Form {
     fn of(number: u64, start: &[u8], charset: Option<&'static Encoding>) -> Self {
-        // Servers also declare a charset for files that are no text.
+        let media_type = infer::get(start)
+            .filter(|found| found.matcher_type() != MatcherType::Text)
+            .map(|found| found.mime_type());
+        // A false label must hide neither a file nor ASCII text, which UTF-16 would turn into Chinese.
+        let is_plausible = |charset: &&Encoding| {
+            charset.is_ascii_compatible() || media_type.is_none() && !is_plain_ascii(start)
+        };
+        let charset = charset.filter(is_plausible);
         let decoded =
             charset.map(|charset| convert(&mut charset.new_decoder_without_bom_handling(), start, false));
         let text = decoded.as_ref().map_or(start, String::as_bytes);
@@ -135,11 +143,13 @@ impl Form {
             .iter()
             .filter(|byte| **byte < b' ' && !b"\t\n\x0c\r\x1b".contains(byte))
             .count();
-        if controls < MIN_CONTROLS || controls * BYTES_PER_CONTROL <= text.len() {
+        // The fields of a multipart form stand beside its files.
+        let may_be_hidden =
+            (media_type.is_some() || start.len() >= MIN_UNKNOWN_BYTES) && !start.starts_with(b"--");
+        if !may_be_hidden || controls * BYTES_PER_CONTROL <= text.len() {
             let foreign = charset.filter(|charset| *charset != UTF_8);
             return Self::Text(foreign.map(Encoding::new_decoder_with_bom_removal));
         }
-        let media_type = infer::get(start).map(|found| found.mime_type());
         let summary = BinaryBody {
             number,
             media_type,
@@ -153,6 +163,12 @@ impl Form {
             is_match: false,
         }
     }
+}
+
+fn is_plain_ascii(bytes: &[u8]) -> bool {
+    bytes
+        .iter()
+        .all(|byte| byte.is_ascii_graphic() || byte.is_ascii_whitespace())
 }
 
 fn convert(decoder: &mut Decoder, bytes: &[u8], is_last: bool) -> String {

@@ -99,7 +99,7 @@ Examples:
   # The same without a cluster
   trawlctl capture verify x.pcapng --manifest x.pcapng.manifest.json --manifest-key KEY
 
-  # An archive that was handed over to you, without a cluster
+  # A handover archive, without a cluster; without --manifest-key, its own key is used
   trawlctl capture verify trawl-5f0c9a7e.tar --manifest-key KEY
 
   # Does it match the status in the cluster?

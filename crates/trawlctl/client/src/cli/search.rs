@@ -76,8 +76,9 @@ pub struct SearchArgs {
 #[derive(Debug, Args)]
 #[command(mut_args(hide_trust_flags))]
 #[command(after_help = "\
-Prints the lookups, connections, files and alerts of one host, from ten minutes before the record to ten minutes after
-it. Repeats are folded into one row. NEW marks the names and peers that the host did not have in the week before.
+Prints the lookups, connections, files and alerts of one host, from ten minutes before the record
+to ten minutes after it. Repeats are folded into one row. NEW marks the names and peers that the
+host did not have in the week before.
 
 You need the RBAC verb list on observations. The audit ledger records each search.
 

@@ -101,11 +101,13 @@ pub struct ReportArgs {
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
-Creates a capture of the record's flow, with the context of an alert if the archive has one, and writes a tar file. It
-has the capture, its manifest and public key, the timeline, the records, the rules and a report. Only the capture and
-its manifest are signed. The recipient checks it with trawlctl capture verify, which needs no cluster.
+Creates a capture of the record's flow, with the context of an archived alert, and writes a tar
+file. It has the capture, its manifest and public key, the timeline, the records, the rules and a
+report. Only the capture and its manifest are signed. The recipient checks it with trawlctl
+capture verify, which needs no cluster.
 
-You need the permissions to search, to create a capture and to download it.
+You need the permissions to search, to create a capture and to download it. To add the audit
+records to the report, give the flags of the ledger, as for trawlctl audit list.
 
 Example:
   trawlctl capture handover 5f0c9a7e1b2d4c6e8a0b1c2d3e4f5a6b -o incident.tar")]

@@ -220,3 +220,16 @@ proptest! {
         prop_assert!(rows.contains('['));
     }
 }
+
+#[test]
+fn false_charset_and_binary_parts_hide_no_text() {
+    let form = [&b"--b\r\n\r\nwhoami\r\n--b\r\n\r\n"[..], &[0; 600]].concat();
+    for (type_, body) in [
+        ("text/html; charset=utf-16le", &b"whoami"[..]),
+        ("text/plain", b"\0\0\0\0\0\0\0\0whoami"),
+        ("multipart/form-data", &form),
+    ] {
+        let shown = served(type_, body.len(), body);
+        assert!(shown.contains("whoami"), "{shown}");
+    }
+}

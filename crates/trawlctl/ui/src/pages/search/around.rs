@@ -44,6 +44,7 @@ pub fn content(around: &Around<'_>, judge: &PacketJudge<'_>, nonce: Option<u32>)
             (nothing_stored("record of this host in these minutes"))
         } @else {
             (html::table("around", "Timeline", &COLUMNS, html! { @for shown in &rows { (row(shown, &period, nonce)) } }))
+            form #rows aria-label="Transcripts of the timeline" method="post" {}
             small { (around.novelty()) " A connection appears after it has ended." }
         }
     };
@@ -72,7 +73,7 @@ fn row(row: &Row<'_>, period: &SearchForm, nonce: Option<u32>) -> Markup {
             td { span title=(row.packets.reason) { (presence(row.packets.presence)) } }
             td {
                 @if let Some(action) = nonce.and_then(|nonce| transcript_action(row, nonce)) {
-                    form method="post" action=(action) { button { "Transcript" } }
+                    button form="rows" formaction=(action) { "Transcript" }
                 }
             }
         }

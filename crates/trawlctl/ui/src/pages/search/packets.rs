@@ -156,11 +156,9 @@ pub fn presence(presence: Presence) -> Markup {
     let level = match presence {
         Presence::Archived | Presence::Captured => Level::Good,
         Presence::Partial | Presence::MaybeGone => Level::Warn,
-        Presence::Pending | Presence::Unknown => Level::Unknown,
+        Presence::Context | Presence::Pending | Presence::Unknown => Level::Unknown,
         Presence::Evicted | Presence::Lost | Presence::Missed => Level::Bad,
-        Presence::Joined | Presence::Context | Presence::History | Presence::Expired | Presence::NotKept => {
-            Level::Info
-        }
+        Presence::Joined | Presence::History | Presence::Expired | Presence::NotKept => Level::Info,
     };
     badge(level, presence.as_str())
 }
