@@ -132,7 +132,7 @@ impl Form {
             .filter(|found| found.matcher_type() != MatcherType::Text)
             .map(|found| found.mime_type());
         // A false label must hide neither a file nor ASCII text, which UTF-16 would turn into Chinese.
-        let is_plausible = |charset: &&Encoding| {
+        let is_plausible = |charset: &&'static Encoding| {
             charset.is_ascii_compatible() || media_type.is_none() && !is_plain_ascii(start)
         };
         let charset = charset.filter(is_plausible);

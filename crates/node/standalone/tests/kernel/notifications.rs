@@ -22,8 +22,7 @@ fn report_has_each_capture_also_after_a_reboot() {
     machine.wait_printed(capture.event_id.as_ref().unwrap());
     assert!(message.commands[0].ends_with(&machine.files("", ".pcapng")[0]));
 
-    let digest =
-        serde_json::from_slice::<serde_json::Value>(&fs::read(machine.path("report.json")).unwrap()).unwrap();
+    let digest = serde_json::from_slice::<Value>(&fs::read(machine.path("report.json")).unwrap()).unwrap();
     assert_eq!(digest["alerts"]["messages"][0]["kind"], "SevereAlert", "{digest}");
     drop(running);
     let later = Timestamp::now() + jiff::SignedDuration::from_mins(1);

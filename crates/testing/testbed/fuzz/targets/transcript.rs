@@ -37,7 +37,12 @@ fn show(file: &Vec<u8>) {
                         .text
                         .contains(|c: char| c.is_control() && c != '\t' || c == '\u{202e}')
                 );
-                assert!(line.matched.into_iter().chain(line.contents).all(|part| line.text.get(part).is_some()));
+                assert!(
+                    line.matched
+                        .into_iter()
+                        .chain(line.contents)
+                        .all(|part| line.text.get(part).is_some())
+                );
             }
         }
     }
@@ -65,13 +70,19 @@ fn append(file: &mut Vec<u8>, side: u8, offset: i32, flags: u8, payload: &[u8]) 
 /// Each segment is its flags with the side as the top bit, its distance from the previous one, its length and its payload.
 fn reassemble(mut bytes: &[u8]) {
     // The bytes are also the options of the alert's rule, and its URL.
-let text = String::from_utf8_lossy(&bytes[..bytes.len().min(64)]).replace(|c: char| c.is_control() || "\"\\".contains(c), "|");
-let comments = [
-    "trawl trigger flow TCP 10.0.0.0:256 -> 10.0.0.1:257".into(),
-    format!(r#"trawl match {{"rule":"(content:\"{text}\";)","direction":"to_server","transaction":{{"http":{{"url":"{text}"}}}}}}"#),
-];
-let header = write::header(&FileHeader { comments: &comments, ..FileHeader::default() });
-let (mut file, mut ends, mut sent) = (header, [0; 2], BTreeMap::new());
+    let text = String::from_utf8_lossy(&bytes[..bytes.len().min(64)])
+        .replace(|c: char| c.is_control() || "\"\\".contains(c), "|");
+    let comments = [
+        "trawl trigger flow TCP 10.0.0.0:256 -> 10.0.0.1:257".into(),
+        format!(
+            r#"trawl match {{"rule":"(content:\"{text}\";)","direction":"to_server","transaction":{{"http":{{"url":"{text}"}}}}}}"#
+        ),
+    ];
+    let header = write::header(&FileHeader {
+        comments: &comments,
+        ..FileHeader::default()
+    });
+    let (mut file, mut ends, mut sent) = (header, [0; 2], BTreeMap::new());
     append(&mut file, 0, -1, SYN, &[]);
     append(&mut file, 1, -1, SYN, &[]);
     while let [flags, distance, length, rest @ ..] = bytes {

@@ -5,6 +5,7 @@ use std::net::IpAddr;
 use kube::ResourceExt;
 use trawl_events::Observation;
 use trawl_events::details::{Details, Signature};
+use trawl_events::text::Text;
 use trawl_search::Filter;
 use trawl_search::answer::{Context, PacketIndex};
 use trawl_search::timeline::{self, Entry, HostTimeline, REACH};
@@ -117,7 +118,7 @@ impl<'a> Around<'a> {
                 is_own,
                 packets,
                 alert,
-                capture: capture.map(|name| name.as_str()),
+                capture: capture.map(Text::as_str),
             }
         };
         self.timeline.entries.iter().map(row).collect()
