@@ -316,14 +316,14 @@ async fn newest_captures_are_shown_while_a_long_list_loads() -> Result<()> {
     let ui = start(&site, &kubeconfig, &[]).await?;
     let mut page = ui.live("captures").await?;
     let first = page.until(&["of 302 captures so far", "zz-newest"], &[]).await?;
-    assert_eq!(first.matches("alice@example.org").count(), 49);
+    assert_eq!(first.matches("alice@example.org").count(), 24);
     assert!(ui.page("").await?.contains("old-and-running"));
     // In the middle of a response.
     proxy.set(Link::Frozen);
     page.until(&["the API server is unavailable"], &["zz-newest"])
         .await?;
     proxy.set(Link::Up);
-    page.until(&["Page 1 of 7"], &["so far"]).await?;
+    page.until(&["Page 1 of 13"], &["so far"]).await?;
     assert!(ui.page("captures?page=99").await?.contains("old-and-running"));
     assert!(
         ui.page("captures?q=ALICE+stored-29+10.0.0.50")

@@ -10,7 +10,7 @@ use crate::source::{self, regex};
 
 /// Output that is a serialized type: command with JSON path, file below `crates/`, type.
 #[rustfmt::skip]
-const TYPES: [(&str, &str, &str); 20] = [
+const TYPES: [(&str, &str, &str); 21] = [
     ("trawl-captured check ", "daemon/captured/src/commands/check.rs", "Report"),
     ("trawl-captured history find ", "daemon/captured/src/commands/history/find.rs", "Report"),
     ("trawl-captured history list []", "daemon/captured/src/commands/history/list.rs", "Row"),
@@ -33,6 +33,7 @@ const TYPES: [(&str, &str, &str); 20] = [
     ("trawlctl policy test ", "trawlctl/client/src/policy/dry_run.rs", "Finding"),
     // Without --id, `search` and `alerts` print observations, which have a list of their own.
     ("trawlctl search --id ", "formats/search/src/answer.rs", "Context"),
+    ("trawlctl timeline ", "formats/search/src/timeline.rs", "HostTimeline"),
 ];
 
 /// Output that is made by `json!({..})`: file below `crates/`, command, and the JSON path of each call in the file.

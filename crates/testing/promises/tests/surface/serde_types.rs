@@ -80,6 +80,9 @@ impl Types {
 
     /// Adds the entries of a Rust type, as it is written in `file`, at a JSON path.
     pub fn add(&mut self, path: &str, file: &str, written: &str) -> Result<()> {
+        if written.trim() == "PacketIndex" {
+            return self.add(path, file, "BTreeMap<String, StoredPackets>");
+        }
         let written = written.trim();
         if let Some(reference) = written.strip_prefix("&'") {
             return self.add(path, file, reference.split_once(' ').context("a lifetime")?.1);

@@ -84,7 +84,7 @@ fn largest_steps(memory: &[u64]) -> u64 {
 async fn time_first_pages(site: &Site) -> Result<()> {
     for (page, part, count) in [
         ("", r#"class="tap""#, TAPS),
-        ("captures", "alice@example.org", 50),
+        ("captures", "alice@example.org", 25),
     ] {
         let mut times = Vec::new();
         for _ in 0..5 {
