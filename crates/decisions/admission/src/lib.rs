@@ -18,6 +18,7 @@ pub mod lint;
 pub mod memory;
 mod metadata;
 mod mutate;
+mod mute_authors;
 mod network_tap;
 mod patch;
 mod port_mirror;

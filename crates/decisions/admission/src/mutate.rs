@@ -1,7 +1,9 @@
 //! Defaults that the mutating webhook sets.
 
 use serde_json::Value;
-use trawl_api::names::{CAPTURE_UID_ANNOTATION, LEGAL_HOLD_ANNOTATION, REQUESTER_ANNOTATION};
+use trawl_api::names::{
+    CAPTURE_UID_ANNOTATION, LEGAL_HOLD_ANNOTATION, MUTED_BY_ANNOTATION, REQUESTER_ANNOTATION,
+};
 use trawl_api::{GoDuration, limits};
 
 use crate::capture_job::changes_retention;
@@ -9,7 +11,7 @@ use crate::decide::is_untouched;
 use crate::findings::Findings;
 use crate::metadata::{REQUESTER, annotation};
 use crate::patch::PatchOperation;
-use crate::{Kind, Mutation, Operation, Request, Rules, adoption, capture_policy, legal_hold};
+use crate::{Kind, Mutation, Operation, Request, Rules, adoption, capture_policy, legal_hold, mute_authors};
 
 /// Most finalizers that a patch repeats. Any pod can ask for a patch, and building one copies them several times.
 const MAX_FINALIZERS: usize = 256;
@@ -54,10 +56,16 @@ fn defaults(
         .old
         .as_ref()
         .filter(|_| request.operation == Operation::Update);
+    let is_unchanged = old.is_some_and(|old| is_untouched(request.kind, object, old));
     match request.kind {
         Kind::CaptureJob => capture_job(rules, request, object, old, findings),
-        _ if old.is_some_and(|old| is_untouched(request.kind, object, old)) => Vec::new(),
-        Kind::NetworkTap => tap(object),
+        Kind::NetworkTap => {
+            let authors = mute_authors::stamped(object, old, &request.caller.username);
+            let mut operations = annotate(object, &[(MUTED_BY_ANNOTATION, authors.as_deref())]);
+            operations.extend(if is_unchanged { Vec::new() } else { tap(object) });
+            operations
+        }
+        _ if is_unchanged => Vec::new(),
         Kind::CapturePolicy if old.is_some_and(|old| capture_policy::is_disarming(object, old)) => Vec::new(),
         Kind::CapturePolicy => retention(rules, object, findings).into_iter().collect(),
         Kind::PortMirror => Vec::new(),

@@ -1,6 +1,6 @@
 //! Mutes: suppressions of a Suricata rule that have a reason and an end.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::net::IpAddr;
 
@@ -9,6 +9,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use crate::names::MUTED_BY_ANNOTATION;
 use crate::{AnalyzerConfig, Network, NetworkTap};
 
 /// The key of the mutes in the ConfigMap of a tap. No node can have this name.
@@ -68,6 +69,51 @@ impl fmt::Display for Mute {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let hosts = self.network.as_deref().unwrap_or("all hosts");
         write!(f, "rule {} for {hosts}", self.rule_id)
+    }
+}
+
+/// The users who have set the mutes of a tap.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct MuteAuthors(BTreeMap<String, String>);
+
+impl MuteAuthors {
+    /// With this, the names of all mutes fit into an annotation.
+    const MAX_NAME_BYTES: usize = 253;
+
+    /// Reads the annotation. An invalid one names nobody.
+    #[must_use]
+    pub fn parse(annotation: Option<&str>) -> Self {
+        Self(
+            annotation
+                .and_then(|json| serde_json::from_str(json).ok())
+                .unwrap_or_default(),
+        )
+    }
+
+    /// The value of the annotation.
+    #[must_use]
+    pub fn to_annotation(&self) -> String {
+        serde_json::json!(self.0).to_string()
+    }
+
+    /// `None` for a mute that was set while no webhook recorded that.
+    #[must_use]
+    pub fn of(&self, mute: &Mute) -> Option<&str> {
+        self.0.get(&Self::key(mute)).map(String::as_str)
+    }
+
+    /// Records who has set a mute.
+    pub fn insert(&mut self, mute: &Mute, user: &str) {
+        let name = &user[..user.floor_char_boundary(Self::MAX_NAME_BYTES)];
+        self.0.insert(Self::key(mute), name.into());
+    }
+
+    /// It has the end, so that a mute which was renewed under an earlier version does not keep its author.
+    fn key(mute: &Mute) -> String {
+        match &mute.until {
+            Some(until) => format!("{mute} until {:.0}", until.0),
+            None => mute.to_string(),
+        }
     }
 }
 
@@ -133,6 +179,17 @@ impl NetworkTap {
     #[must_use]
     pub fn mutes(&self) -> &[Mute] {
         self.spec.analyzers.suricata.mutes.as_deref().unwrap_or_default()
+    }
+
+    /// Who has set them.
+    #[must_use]
+    pub fn mute_authors(&self) -> MuteAuthors {
+        let annotations = self.metadata.annotations.as_ref();
+        MuteAuthors::parse(
+            annotations
+                .and_then(|all| all.get(MUTED_BY_ANNOTATION))
+                .map(String::as_str),
+        )
     }
 
     /// The IDs that its settings name, and for which a sensor has reported that it has no rule.

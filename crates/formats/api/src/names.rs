@@ -29,6 +29,10 @@ pub const CAPTURE_UID_ANNOTATION: &str = "trawl.cloud/capture-uid";
 pub const LEGAL_HOLD_ANNOTATION: &str = "trawl.cloud/legal-hold";
 /// On a manual CaptureJob: the id of the observation whose flow it captures. Its creator states it, and nothing verifies it.
 pub const OBSERVATION_ANNOTATION: &str = "trawl.cloud/observation";
+/// On a manual CaptureJob: the flow of that observation, for lists. Nothing verifies it either.
+pub const FLOW_ANNOTATION: &str = "trawl.cloud/flow";
+/// On a NetworkTap: who has set each mute, as JSON. The webhook writes it. See [`crate::MuteAuthors`].
+pub const MUTED_BY_ANNOTATION: &str = "trawl.cloud/muted-by";
 /// On a manual CaptureJob, with the value `true`: it was made only to show a transcript. See [`crate::is_temporary`].
 pub const TEMPORARY_ANNOTATION: &str = "trawl.cloud/temporary";
 /// On the CaptureJob of a policy: how many captures the policy has started with this one.

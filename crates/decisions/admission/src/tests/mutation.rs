@@ -52,6 +52,31 @@ fn new_capture_names_its_requester() {
 }
 
 #[test]
+fn mute_names_the_user_who_set_it_whatever_the_request_says() {
+    const NAME: &str = trawl_api::names::MUTED_BY_ANNOTATION;
+    let change = |old: &Value, user: &str, mutes: Value| {
+        let tap = with(
+            old.clone(),
+            json!({"spec": {"analyzers": {"suricata": {"mutes": mutes}}}}),
+        );
+        let forged = r#"{"rule 6 for all hosts":"eve","rule 7 for all hosts":"eve"}"#;
+        let mut request = update(old.clone(), annotated(tap, NAME, forged));
+        request.caller.username = user.into();
+        patched(&rules(), &request).0
+    };
+    let authors = |tap: &Value| tap["metadata"]["annotations"][NAME].as_str().unwrap().to_owned();
+    let of_earlier_version = json!({"kind": "NetworkTap", "metadata": {"name": "t", "namespace": "n"},
+        "spec": {"analyzers": {"suricata": {"mutes": [{"ruleID": 6}]}}}});
+    let both = json!([{"ruleID": 6}, {"ruleID": 7}]);
+    let first = change(&of_earlier_version, "ana", both.clone());
+    assert_eq!(authors(&first), r#"{"rule 7 for all hosts":"ana"}"#);
+    assert_eq!(authors(&change(&first, "bo", both)), authors(&first));
+    let reworded = change(&first, "bo", json!([{"ruleID": 7, "reason": "other"}]));
+    assert_eq!(authors(&reworded), r#"{"rule 7 for all hosts":"bo"}"#);
+    assert_eq!(authors(&change(&first, "bo", json!([]))), "{}");
+}
+
+#[test]
 fn user_names_are_kept_unchanged() {
     for username in ["system:serviceaccount:a:b", "a/b~c", "ünï \"quoted\"", ""] {
         let mut request = create(sample(MANUAL));

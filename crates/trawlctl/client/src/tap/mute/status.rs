@@ -71,11 +71,12 @@ pub fn line(mute: &Mute, now: Timestamp) -> String {
 /// Adds a section, if the tap silences a rule.
 pub fn describe(description: &mut Description, tap: &NetworkTap, now: Timestamp) {
     let suricata = &tap.spec.analyzers.suricata;
-    let mut fields = Vec::new();
+    let (mut fields, authors) = (Vec::new(), tap.mute_authors());
     for mute in tap.mutes().iter().rev() {
+        let author = authors.of(mute).map(|user| format!(" (by {})", visible(user)));
         fields.push((
             if mute.is_expired(now) { "Expired" } else { "Muted" },
-            line(mute, now),
+            line(mute, now) + &author.unwrap_or_default(),
         ));
     }
     for line in suricata.thresholds.iter().flatten() {
