@@ -22,7 +22,7 @@ pub mod storage;
 mod tap;
 
 pub use kind::{Area, Kind, Severity};
-pub use link::{DEFAULT_MAX_SILENCE, LinkMonitor};
+pub use link::{DEFAULT_MAX_SILENCE, LinkMonitor, is_timeout_of_daemon};
 pub use policy::{of_policy, of_policy_condition};
 pub use problem::{Problem, Tracker, accept, sort, worst};
 pub use report::{list_problems, of_analyzer, of_report, outage_of};

@@ -199,6 +199,12 @@ fn outage(status: &AttachmentStatus) -> Option<Problem> {
     Some(Problem::new(kind, message))
 }
 
+/// Whether a problem says only that the capture daemon has not answered in time. Released statuses and stored periods
+/// give that no kind of its own.
+pub fn is_timeout_of_daemon(kind: Kind, message: &str) -> bool {
+    kind == Kind::NoInterface && message.starts_with("timed out: trawl-captured did not answer")
+}
+
 #[cfg(test)]
 mod tests {
     use serde_json::json;

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use jiff::Timestamp;
 use kube::ResourceExt;
 use trawl_api::NetworkTap;
-use trawl_coverage::{Area, Kind, Problem, Severity};
+use trawl_coverage::{Area, Kind, Problem, Severity, is_timeout_of_daemon};
 use trawl_search::Filter;
 use trawl_search::answer::{BlindPeriod, Gap};
 use trawl_search::filter::selects;
@@ -88,7 +88,9 @@ pub fn blind_periods(outcome: &SearchOutcome<'_>) -> Vec<BlindPeriod> {
 pub fn is_total(period: &BlindPeriod) -> bool {
     let kind = Kind::from_wire(period.kind.as_str());
     // A sensor that cannot reach the API server may still watch.
-    let is_unknown = kind == Kind::NoReport && period.ongoing;
+    // So may a daemon that answers too late.
+    let is_unknown =
+        kind == Kind::NoReport && period.ongoing || is_timeout_of_daemon(kind, period.message.as_str());
     kind.severity() == Severity::Blind && !period.intermittent && !is_unknown
 }
 

@@ -231,6 +231,34 @@ fn names_a_blind_period_and_sums_up_many() {
 }
 
 #[test]
+fn late_answer_of_the_daemon_is_not_taken_for_blindness() {
+    let late = trawl_control::ClientError::TimedOut(std::time::Duration::from_secs(5)).to_string();
+    for (message, words) in [
+        (late.as_str(), "may have missed"),
+        ("eth0 is gone", "saw nothing"),
+    ] {
+        assert_warns(words, |case| {
+            case.coverage.blind_periods = vec![blind("NoInterface", 60, 44)];
+            case.coverage.blind_periods[0].message = message.into();
+        });
+    }
+}
+
+#[test]
+fn ended_problems_fold_into_one_line_that_begins_with_the_worst() {
+    assert_warns(
+        "(Silent): why; 2 more problems of sensors have ended (LinkDown, PacketLoss)",
+        |case| {
+            case.coverage.blind_periods = vec![
+                blind("PacketLoss", 9000, 100),
+                blind("LinkDown", 60, 50),
+                blind("Silent", 3000, 1200),
+            ];
+        },
+    );
+}
+
+#[test]
 fn present_problem_is_named_once_and_only_where_it_matters() {
     let failed = |case: &mut Case| {
         case.taps = Some(vec![tap(
