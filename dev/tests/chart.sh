@@ -131,6 +131,7 @@ equal "a receiver's URL is in its Secret" "$(object Secret trawl-notifications '
 refuses "and nowhere else" grep -q hunter2 "$WORK/objects.json"
 check "trawl.yaml names the receiver" 'urlSecret: hook' cat "$WORK/trawl.yaml"
 check "a URL for Slack reaches no ConfigMap" 'is a secret' template --set "$slack.url=$hook"
+check "nor one for Teams" 'is a secret' template --set "$slack.format=teams,${slack##*,}.url=$hook"
 check "neither does a URL in place of its key" 'must be a key' template --set "$slack.urlSecret=$hook"
 check "nor a secret below config" 'is no field' template --set "config.notifications.secrets.hook=$hook"
 echo "$PASSED passed, $FAILED failed"

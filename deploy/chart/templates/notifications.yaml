@@ -9,7 +9,7 @@
 {{- end }}
 {{- $default := "" }}
 {{- range $receiver := $config.receivers }}
-  {{- if or (and .url (eq (toString .format) "slack")) (regexMatch "[@?]" (print .url .proxy)) }}
+  {{- if or (and .url (has (toString .format) (list "slack" "teams"))) (regexMatch "[@?]" (print .url .proxy)) }}
     {{- fail (printf "notifications: the URL of %v is a secret; use urlSecret, and a proxy without a password" .name) }}
   {{- end }}
   {{- range keys (omit . "name" "format" "url" "urlSecret" "tokenSecret" "caPem" "proxy" "topics" "labels" "severityInName") }}

@@ -206,9 +206,12 @@ impl Notifications {
                 "must be an http:// or https:// URL",
             );
             rule(
-                url.is_none_or(|url| receiver.format != MessageFormat::Slack && !url.contains(['@', '?'])),
+                url.is_none_or(|url| {
+                    !matches!(receiver.format, MessageFormat::Slack | MessageFormat::Teams)
+                        && !url.contains(['@', '?'])
+                }),
                 "url",
-                "a URL for Slack, or with a password or a query, is a secret; use urlSecret",
+                "a URL for Slack or Teams, or with a password or a query, is a secret; use urlSecret",
             );
             rule(
                 receiver.url_secret.as_deref().is_none_or(is_key),
@@ -317,6 +320,7 @@ mod tests {
                 "[0].format: must be one of: json, slack",
             ),
             ("format: slack, url: 'https://a/hunter2'", "use urlSecret"),
+            ("format: teams, url: 'https://a/hunter2'", "use urlSecret"),
             ("format: json, url: 'https://u:hunter2@a'", "use urlSecret"),
             ("format: json, url: 'ftp://hunter2'", "[0].url: must be an http"),
             (
