@@ -96,6 +96,7 @@ fn open_file(path: &Path, gateway: &GatewayArgs) -> Result<Source, Failure> {
         return Err(unreadable(path.display(), "it is a directory"));
     }
     let file = File::open(path).map_err(|error| unreadable(path.display(), error))?;
+    trawl_client::handover::refuse_archive(&file, path)?;
     let mut source = Source::new(path.display().to_string(), file);
     if manifest.is_some() {
         let view = view::read(path, manifest, keys.as_ref(), &Progress::bytes("verifying"))?;

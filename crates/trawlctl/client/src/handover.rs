@@ -12,6 +12,8 @@ use jiff::Timestamp;
 use tar::{Archive, Builder, EntryType, Header};
 use trawl_search::filter::Id;
 
+use crate::Failure;
+
 /// A file of the archive, in the order in which they are written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Part {
@@ -75,6 +77,42 @@ pub fn is_archive(file: &File) -> bool {
     file.read_exact_at(&mut head, 0).is_ok() && head.ends_with(b"ustar") && !head.starts_with(b"\n\r\r\n")
 }
 
+/// For the commands that read a capture file.
+pub fn refuse_archive(file: &File, path: &Path) -> Result<(), Failure> {
+    match is_archive(file) {
+        false => Ok(()),
+        true => Err(Failure::usage(format!(
+            "{} is a tar archive, and no capture file",
+            path.display()
+        ))
+        .hint(format!(
+            "check it with trawlctl capture verify, unpack it with tar -xf, and name its {}",
+            Part::Capture
+        ))),
+    }
+}
+
+/// A signature covers the bytes of a file as they were, so a verification decompresses nothing.
+pub fn refuse_compressed(file: &File, path: &Path) -> Result<(), Failure> {
+    const PROGRAMS: [(&[u8], &str); 5] = [
+        (b"\x1f\x8b", "gunzip"),
+        (b"\x28\xb5\x2f\xfd", "unzstd"),
+        (b"\xfd7zX", "unxz"),
+        (b"BZh", "bunzip2"),
+        (b"PK\x03\x04", "unzip"),
+    ];
+    let mut head = [0; 4];
+    let is_read = file.read_exact_at(&mut head, 0).is_ok();
+    match PROGRAMS
+        .iter()
+        .find(|(magic, _)| is_read && head.starts_with(magic))
+    {
+        None => Ok(()),
+        Some((_, program)) => Err(Failure::new(format!("{} is compressed", path.display()))
+            .hint(format!("run {program} on it, and verify the result"))),
+    }
+}
+
 /// Lists the parts, and saves those that a verification needs in `directory`.
 ///
 /// Refuses every entry that could make `tar` unpack another capture than the one that is verified.
@@ -82,9 +120,16 @@ pub fn unpack(archive: impl Read, directory: &Path) -> io::Result<Vec<Part>> {
     let (mut archive, mut parts, mut own_directory) = (Archive::new(archive), Vec::new(), None);
     archive.set_ignore_zeros(true);
     for entry in archive.entries()?.raw(true) {
-        let mut entry = entry?;
+        let mut entry =
+            entry.map_err(|error| io::Error::other(format!("it is cut off or damaged: {error}")))?;
         let path = String::from_utf8_lossy(&entry.path_bytes()).into_owned();
         let refusal = |why: &str| io::Error::other(format!("the entry {path:?} {why}"));
+        let type_ = entry.header().entry_type();
+        if type_.is_pax_local_extensions() || type_.is_pax_global_extensions() || type_.is_gnu_longname() {
+            return Err(refusal(
+                "is an extended header, so another program has packed the archive again; verify the original",
+            ));
+        }
         let (parent, name) = path.split_once('/').unwrap_or(("", &path));
         let is_plain = !parent.is_empty()
             && parent
@@ -94,7 +139,7 @@ pub fn unpack(archive: impl Read, directory: &Path) -> io::Result<Vec<Part>> {
             return Err(refusal("is outside the archive's directory"));
         }
         let part = match (
-            entry.header().entry_type(),
+            type_,
             Part::ALL.iter().copied().find(|part| part.as_str() == name),
         ) {
             (EntryType::Directory, _) if name.is_empty() && entry.size() == 0 => continue,

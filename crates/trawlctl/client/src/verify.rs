@@ -37,6 +37,7 @@ pub async fn run(cluster_args: &ClusterArgs, mut args: VerifyArgs) -> Result<(),
     if crate::handover::is_archive(&file) {
         return tokio::task::block_in_place(|| archive::run(&file, &args));
     }
+    crate::handover::refuse_compressed(&file, &args.file)?;
     args.manifest = manifest_to_check(&args)?;
     let reference = reference(cluster_args, &args).await?;
     let path = args.file.clone();

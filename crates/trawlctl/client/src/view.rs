@@ -127,6 +127,7 @@ fn read_capture(path: &Path, manifest: Option<LoadedManifest>, progress: &Progre
         (Box::new(io::stdin()), None)
     } else {
         let file = File::open(path).map_err(fail)?;
+        crate::handover::refuse_archive(&file, path)?;
         let meta = file.metadata().map_err(fail)?;
         if meta.is_dir() {
             return Err(Failure::usage(format!("cannot read {name}: it is a directory")));

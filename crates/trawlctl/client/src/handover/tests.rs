@@ -52,7 +52,7 @@ fn an_entry_that_could_replace_a_part_is_refused() {
         (
             "trawl-abc00000/report.html",
             EntryType::XHeader,
-            "no file that Trawl writes",
+            "packed the archive again",
         ),
         ("../capture.pcapng", EntryType::Regular, "outside"),
         ("other/capture.pcapng", EntryType::Regular, "outside"),
