@@ -181,11 +181,19 @@ impl Note {
                 number,
                 is_chunked,
                 compression,
+                charset,
                 ..
             } => {
                 let unchunked = if is_chunked { ", unchunked" } else { "" };
                 let label = compression.map(|name| format!(", labelled as {name}"));
-                format!("HTTP body {number}{unchunked}{}", label.unwrap_or_default())
+                let charset = charset
+                    .filter(|charset| *charset != encoding_rs::UTF_8)
+                    .map(|charset| format!(", declared as {}", charset.name()));
+                format!(
+                    "HTTP body {number}{unchunked}{}{}",
+                    label.unwrap_or_default(),
+                    charset.unwrap_or_default()
+                )
             }
             Self::ChunkExtension => "an HTTP chunk has an extension".into(),
             Self::BadBody(why) => format!("the body {why}"),

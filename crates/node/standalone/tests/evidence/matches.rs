@@ -133,12 +133,16 @@ fn check(suricata: &str) {
         Vec::from_iter(rules.clone().filter(|rule| is_missing(&all, *rule)))
     };
     blocking::until("a file of each rule", missing, Vec::is_empty);
-    for (rule, (service, _, text)) in rules.zip(CASES) {
+    for (rule, (service, options, text)) in rules.zip(CASES) {
         for transcript in all.iter().filter(|transcript| is_of(transcript, rule)) {
             let lines = || transcript.lines().filter(|line| !line.contains("sid:"));
             assert!(lines().any(|line| line.contains(text)), "{rule}: {transcript}");
             let highlighted = String::from_iter(lines().filter(|line| line.get(1..2) == Some("!")));
             assert!(!highlighted.contains("innocent"), "{rule}: {transcript}");
+            if options.starts_with("http.uri") || options.starts_with("dns.query") {
+                let is_of_another = |line: &str| line.starts_with('=') && line.contains("innocent");
+                assert!(!lines().any(is_of_another), "{rule}: {transcript}");
+            }
             assert!(
                 highlighted.contains(text) || !service.ends_with(" 80"),
                 "{rule}: {transcript}"

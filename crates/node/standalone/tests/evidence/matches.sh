@@ -41,7 +41,7 @@ clients() {
   curl -fsS http://$SERVER/innocent-1 --next -H 'X-Note: mark-header' -d 'mark-request mark-raw' http://$SERVER/mark-uri \
     --next http://$SERVER/innocent-2
   echo mark-request >upload
-  nghttp -H 'x-note: mark-header' -H 'user-agent: mark-agent' -d upload http://$SERVER:8080/mark-uri
+  nghttp -H 'x-note: mark-header' -H 'user-agent: mark-agent' -d upload http://$SERVER:8080/{innocent-1,mark-uri,innocent-2}
   for name in innocent mark-query mark-pattern42 mark-raw; do dig @$SERVER $name.example; done
   dig @$SERVER txt text.example
   dig @$SERVER +tcp +keepopen innocent.example mark-stream.example innocent.example
