@@ -12,9 +12,9 @@ use tokio::time::timeout;
 
 use crate::connection::{Connection, ConnectionError};
 use crate::messages::{
-    ArchiveFlows, ArchivePage, Attach, AttachmentStatus, Capture, Coverage, DaemonStatus, Detach, ErrorReply,
-    ExportFlow, Feed, FeedStatus, Join, ListArchive, PROTOCOL_VERSION, Receipt, Reply, Request, RequestBody,
-    Reservation, ShareDisk, SharedFeed, TapIdentity,
+    ArchiveFlows, ArchivePage, Attach, AttachmentStatus, Capture, ContextDescription, Coverage, DaemonStatus,
+    DescribeContext, Detach, ErrorReply, ExportFlow, Feed, FeedStatus, Join, ListArchive, PROTOCOL_VERSION,
+    Receipt, Reply, Request, RequestBody, Reservation, ShareDisk, SharedFeed, TapIdentity,
 };
 
 /// Default timeout of one reply. Opening an interface may retry a busy queue for seconds.
@@ -248,6 +248,21 @@ impl Client {
         let mut connection = self.send_request(RequestBody::ListArchive(request)).await?;
         match self.receive_reply(&mut connection).await? {
             Reply::ArchivePage(page) => Ok(page),
+            _ => Err(ClientError::Unexpected),
+        }
+    }
+
+    /// Returns what the export of a context would state of itself.
+    ///
+    /// # Errors
+    /// See [`ClientError`].
+    pub async fn describe_context(
+        &self,
+        request: DescribeContext,
+    ) -> Result<ContextDescription, ClientError> {
+        let mut connection = self.send_request(RequestBody::DescribeContext(request)).await?;
+        match self.receive_reply(&mut connection).await? {
+            Reply::Context(part) => Ok(part),
             _ => Err(ClientError::Unexpected),
         }
     }

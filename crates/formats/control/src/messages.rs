@@ -89,6 +89,8 @@ pub enum RequestBody {
     /// The output file is sent with this message, and the replies are those of a capture.
     ExportFlow(ExportFlow),
     ListArchive(ListArchive),
+    /// Only for daemons with [`Feature::FlowsOnDisk`].
+    DescribeContext(DescribeContext),
     /// Holds for five minutes. Only for daemons with [`Feature::ShareDisk`].
     ShareDisk(ShareDisk),
 }
@@ -296,6 +298,8 @@ pub enum Reply {
     Receipts(Vec<Receipt>),
     /// Answers `ListArchive`.
     ArchivePage(ArchivePage),
+    /// Answers `DescribeContext`.
+    Context(ContextDescription),
     DiskShared,
     Error(ErrorReply),
 }

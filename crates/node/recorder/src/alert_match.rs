@@ -35,7 +35,11 @@ pub(crate) fn describe(request: &ArchiveRequest, matched: &AlertMatch) -> Option
 }
 
 /// Asks the archive for the match of an event. The file is complete without it, so a failure is only logged.
-pub(crate) async fn look_up(daemon: &Client, spec: &RecordingSpec, fingerprint: &str) -> Option<AlertMatch> {
+pub(crate) async fn fetch_from_archive(
+    daemon: &Client,
+    spec: &RecordingSpec,
+    fingerprint: &str,
+) -> Option<AlertMatch> {
     let pages = async {
         let (mut cursor, mut best) = (Some(0), None::<AlertMatch>);
         while let Some(next) = cursor.filter(|_| best.as_ref().is_none_or(|best| best.transaction.is_empty()))

@@ -186,7 +186,7 @@ async fn attempt(
     let has_archive =
         status.features.contains(&Feature::Archive) && matches!(last_reply, LastReply::Ended(_));
     let matched = match fingerprint.filter(|_| has_archive) {
-        Some(fingerprint) => crate::alert_match::look_up(&client, job, &fingerprint).await,
+        Some(fingerprint) => crate::alert_match::fetch_from_archive(&client, job, &fingerprint).await,
         None => None,
     };
     Ok(CaptureRun {

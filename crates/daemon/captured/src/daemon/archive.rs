@@ -10,8 +10,8 @@ use tokio::sync::Semaphore;
 use tokio::time::{Instant, sleep, timeout};
 use trawl_control::validation::{validate_archive_event, validate_capture, validate_context};
 use trawl_control::{
-    ArchiveFlows, ArchivePage, Connection, ErrorCode, ErrorReply, ExportFlow, ListArchive, PeerFd, Receipt,
-    Reply, Started,
+    ArchiveFlows, ArchivePage, Connection, ContextDescription, DescribeContext, ErrorCode, ErrorReply,
+    ExportFlow, ListArchive, PeerFd, Receipt, Reply, Started,
 };
 use trawl_dataplane::{clock, export_flow, read_context};
 use trawl_history::archive::{Archive, ArchiveSettings, LookupError};
@@ -32,6 +32,10 @@ const READ_TIMEOUT: Duration = Duration::from_secs(25);
 const ARRIVAL_TIME: Duration = Duration::from_secs(1);
 /// Bounds the memory of exports, and the threads that a hanging disk can block.
 static READERS: Semaphore = Semaphore::const_new(2);
+/// Pages ask for descriptions of contexts, which must leave one of the readers to exports.
+static DESCRIBERS: Semaphore = Semaphore::const_new(1);
+/// Less than a gateway waits for a description.
+const DESCRIBER_WAIT: Duration = Duration::from_secs(2);
 
 /// Starts the archive. A wrong directory or key is a problem in its status, so that it does not end live captures.
 pub(crate) fn start(args: &ArchiveArgs, history: &DiskArgs) -> io::Result<Arc<Archive>> {
@@ -91,6 +95,30 @@ pub(crate) async fn list(registry: &Registry, request: ListArchive) -> Result<Ar
     read(registry, move |archive| archive.list(&request))
         .await?
         .map_err(|error| refusal(&error))
+}
+
+pub(crate) async fn describe_context(
+    registry: &Registry,
+    DescribeContext { tap, context }: DescribeContext,
+) -> Result<ContextDescription, ErrorReply> {
+    validate_context(&context)?;
+    let busy = |_| refusal(&LookupError::NotOpen("it is reading another context".into()));
+    let permit = timeout(DESCRIBER_WAIT, DESCRIBERS.acquire())
+        .await
+        .map_err(busy)?;
+    let past = registry.find(&tap).map(|attachment| attachment.engine.past());
+    let describe = move |archive: &Archive| {
+        let _permit = permit;
+        read_context(
+            archive,
+            (&tap).into(),
+            &context,
+            past.as_deref(),
+            clock::realtime_ns(),
+        )
+        .map(|found| found.describe())
+    };
+    read(registry, describe).await?.map_err(|error| refusal(&error))
 }
 
 /// Writes the file, and then sends the replies of a capture.

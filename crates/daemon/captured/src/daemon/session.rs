@@ -80,6 +80,11 @@ async fn answer(
             .await;
             Ok(())
         }
+        RequestBody::DescribeContext(request) => {
+            let part = archive::describe_context(registry, request).await?;
+            send_reply(connection, &Reply::Context(part)).await;
+            Ok(())
+        }
         RequestBody::ShareDisk(request) => {
             registry.archive.share_disk(request);
             send_reply(connection, &Reply::DiskShared).await;

@@ -4,7 +4,7 @@ use std::net::IpAddr;
 
 use serde::{Deserialize, Serialize};
 
-use super::OmissionCause;
+use super::{OmissionCause, TapIdentity};
 
 /// Which context the archive keeps for an event.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -31,6 +31,23 @@ pub struct ContextRequest {
     pub hosts: Vec<IpAddr>,
     /// See [`context_time_ns`].
     pub time_ns: u64,
+}
+
+/// Asks what the export of a context would have now. The answer has no packets.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct DescribeContext {
+    pub tap: TapIdentity,
+    pub context: ContextRequest,
+}
+
+/// Answers [`DescribeContext`].
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct ContextDescription {
+    pub part: ContextPart,
+    /// Whether it needs the flow history, although the time for storing it in the archive has passed.
+    pub is_unstored: bool,
 }
 
 /// The middle of an event's context. An alert at a timeout comes minutes after its traffic.

@@ -57,7 +57,8 @@ pub enum Feature {
     MaxSilence,
     /// `hints` in the events of `ArchiveFlows`.
     FlowHints,
-    /// `flowsOnDisk` and `lingerMs` in `Attach`, and `context` in `ExportFlow` and in the events of `ArchiveFlows`.
+    /// `flowsOnDisk` and `lingerMs` in `Attach`, `context` in `ExportFlow` and in the events of `ArchiveFlows`, and the
+    /// request `DescribeContext`.
     FlowsOnDisk,
     /// `neverRecord` in `Attach`.
     NeverRecord,

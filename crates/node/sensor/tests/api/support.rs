@@ -115,6 +115,7 @@ fn answer(script: &mut Script, body: RequestBody) -> Reply {
         RequestBody::Capture(_)
         | RequestBody::ExportFlow(_)
         | RequestBody::ListArchive(_)
+        | RequestBody::DescribeContext(_)
         | RequestBody::ShareDisk(_)
         | RequestBody::SampleAddresses(_)
         | RequestBody::Join(_)

@@ -156,6 +156,7 @@ fn name_of(request: &RequestBody) -> &'static str {
         RequestBody::ArchiveFlows(_) => "ArchiveFlows",
         RequestBody::ExportFlow(_) => "ExportFlow",
         RequestBody::ListArchive(_) => "ListArchive",
+        RequestBody::DescribeContext(_) => "DescribeContext",
         RequestBody::ShareDisk(_) => "ShareDisk",
     }
 }

@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use trawl_control::{Attach, ContextRequest, FlowsOnDiskStatus};
+use trawl_control::{Attach, ContextRequest, DescribeContext, FlowsOnDiskStatus};
 
 use super::*;
 
@@ -87,8 +87,30 @@ async fn late_alert_finds_its_flow_and_its_context_from_before_a_restart() {
         hosts: vec![[10, 0, 0, 1].into()],
         time_ns,
     };
-    let (ended, numbers) = export_with(&host, 80, Some(context)).await.unwrap();
-    assert_eq!((numbers.len(), ended.notes.context.unwrap().packets), (30, 20));
+    let (ended, numbers) = export_with(&host, 80, Some(context.clone())).await.unwrap();
+    let exported = ended.notes.context.unwrap();
+    assert_eq!((numbers.len(), exported.packets), (30, 20));
+    let tap = capture("t", "", 1000).tap;
+    let described = host
+        .client()
+        .describe_context(DescribeContext { tap, context })
+        .await;
+    // The last gap may be the end, which moves.
+    let described = described.unwrap();
+    assert_eq!(
+        (&described.part.gaps[..2], described.is_unstored),
+        (&exported.gaps[..2], false)
+    );
+    let context = ContextRequest {
+        hosts: exported.hosts,
+        time_ns: time_ns - 3_600_000_000_000,
+    };
+    let tap = capture("t", "", 1000).tap;
+    let never_stored = host
+        .client()
+        .describe_context(DescribeContext { tap, context })
+        .await;
+    assert!(never_stored.unwrap().is_unstored);
 }
 
 #[tokio::test(flavor = "multi_thread")]

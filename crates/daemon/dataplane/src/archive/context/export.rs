@@ -5,7 +5,7 @@ use std::net::IpAddr;
 use std::ops::Range;
 use std::time::{Duration, Instant};
 
-use trawl_control::{ContextGap, ContextPart, ContextRequest, OmissionCause};
+use trawl_control::{ContextDescription, ContextGap, ContextPart, ContextRequest, OmissionCause};
 use trawl_history::Packet;
 use trawl_history::archive::{Archive, FlowPart, Gap, LookupError, TapKey};
 use trawl_pcapng::write;
@@ -21,6 +21,8 @@ use crate::past::PastReader;
 const READ_TIME: Duration = Duration::from_secs(10);
 /// The queues have passed on their frames after this time.
 const FLUSH_NS: u64 = 500_000_000;
+/// So long after its event, the archive has stored all that it will of a context.
+const STORED_AFTER_NS: u64 = 3 * REACH_NS;
 /// For each host. Beyond this, the gaps that are closest to each other become one.
 const MAX_GAPS: usize = 16;
 
@@ -33,6 +35,7 @@ pub struct ExportedContext {
     /// Those of each host, and then those between both.
     parts: Vec<Vec<FlowPart>>,
     pub(in crate::archive) is_authenticated: bool,
+    is_unstored: bool,
 }
 
 /// `past` is `None` if the tap is not attached and has no flow history on disk. Blocks.
@@ -71,6 +74,7 @@ pub fn read_context(
         parts.push(stored.parts);
     }
     plans.truncate(hosts.len());
+    let is_unstored = now_ns > time_ns + STORED_AFTER_NS && plans.iter().any(|plan| !plan.is_done());
     let deadline = Instant::now() + READ_TIME;
     while let Some(past) = past.filter(|_| Instant::now() < deadline) {
         let due = plans
@@ -98,10 +102,19 @@ pub fn read_context(
         window,
         parts,
         is_authenticated,
+        is_unstored,
     })
 }
 
 impl ExportedContext {
+    /// What a file with room for all of it would state.
+    pub fn describe(&self) -> ContextDescription {
+        ContextDescription {
+            part: self.select(&[], self.event_ns, usize::MAX, usize::MAX).1,
+            is_unstored: self.is_unstored,
+        }
+    }
+
     /// The packets that the flow lacks, the nearest to the event as far as they have `room`, and what the file states of them.
     pub(in crate::archive) fn select(
         &self,
