@@ -87,6 +87,20 @@ test("six clicks lead from the message to each step, the hash and a verified arc
   await checkLooks(page, "captures");
 });
 
+test("the context has the oldest rows that say so", async (t) => {
+  const page = await open(t, (await serve("--open", id, ...as("analyst"))).link);
+  const rows = section(page, "Timeline of 192.0.2.11").getByRole("row").filter({ has: page.getByText("context", { exact: true }) });
+  for (let number = 0; number < 4; number++) {
+    const button = rows.nth(number).getByRole("button");
+    await button.waitFor();
+    const clicked = Date.now();
+    await button.click();
+    await see(page.locator(".transcript"), "Packets:");
+    t.diagnostic(`the transcript of row ${number} took ${Date.now() - clicked} ms`);
+    await page.getByRole("link", { name: "Back to the alert" }).click();
+  }
+});
+
 test("two commands do the same", async () => {
   const timeline = await trawlctl("timeline", id, ...as("analyst"));
   assert.match(timeline, new RegExp(`cdn-update.example NOERROR[^]*${HASH}[^]*implant checks in[^]*:5985`));

@@ -98,6 +98,7 @@ test("a mute silences its rule until it expires", async (t) => {
   await follow(page, page.getByRole("button", { name: "Mute" }), "Mutes");
   const mute = page.getByRole("row", { name: REASON });
   await reloadUntil(page, mute.getByText("Active"));
+  await see(mute, /LOCAL [^]*system:serviceaccount:trawl-system:ui-admin/);
   assert.equal(await request(), 1);
   assert.ok((await trawlctl("tap", "describe", "office-mirror")).includes(REASON));
   await checkLooks(page, "mutes");

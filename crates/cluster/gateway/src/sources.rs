@@ -1,18 +1,25 @@
 //! Answers a search from the engine, and from the archives of the sensors where the engine lacks alerts and drops.
 
+use std::collections::BTreeSet;
+use std::net::IpAddr;
 use std::path::PathBuf;
+use std::time::Duration;
 
 use http::StatusCode;
 use k8s_openapi::jiff::Timestamp;
 use trawl_search::Filter;
 use trawl_search::answer::{ArchiveCoverage, ArchiveProblem, Context, Coverage, Records};
 use trawl_search::archives::{ArchiveQuery, SEARCH_PATH};
-use trawl_search::filter::{ARCHIVED_TYPES, Id};
+use trawl_search::filter::{ARCHIVED_TYPES, Id, MAX_VALUES};
+use trawl_search::timeline::HostTimeline;
 use trawl_search_engine::Engine;
 use trawl_search_engine::search::Search;
 use trawl_worker_client::{Refused, WorkerClient};
 
 use crate::error::{ApiError, ErrorCode};
+
+/// After this time, a timeline is answered without the periods of its context.
+const CONTEXT_TIMEOUT: Duration = Duration::from_secs(4);
 
 #[derive(Debug, Default)]
 pub struct Sources {
@@ -95,6 +102,41 @@ impl Sources {
                 ..of_engine.unwrap_or_default()
             },
         })
+    }
+
+    /// Only its sensor knows how far the context of an alert reaches.
+    pub async fn timeline(
+        &self,
+        address: IpAddr,
+        time: Timestamp,
+        alert: Option<Id>,
+        now: Timestamp,
+    ) -> Result<HostTimeline, ApiError> {
+        let mut timeline = Search::new(self.engine()?, now).timeline(address, time).await?;
+        let Some(alert) = alert.or_else(|| timeline.nearest_archived_alert(time)) else {
+            return Ok(timeline);
+        };
+        let mut query = ArchiveQuery {
+            describes_context: true,
+            ..ArchiveQuery::by_id(alert)
+        };
+        // The worker waits for every sensor that it asks.
+        let nodes = BTreeSet::from_iter(
+            timeline
+                .entries
+                .iter()
+                .map(|entry| entry.observation.target.node.as_str()),
+        );
+        if nodes.len() <= MAX_VALUES {
+            query.filter.nodes = nodes.iter().filter_map(|node| node.parse().ok()).collect();
+        }
+        let found = tokio::time::timeout(CONTEXT_TIMEOUT, self.search_archives(&query)).await;
+        for (id, stored) in found.ok().flatten().unwrap_or_default().packets {
+            if let Some(copy) = stored.archive.filter(|copy| copy.context_periods.is_some()) {
+                timeline.packets.entry(id).or_default().add_context_of(copy);
+            }
+        }
+        Ok(timeline)
     }
 
     /// `None` if there is no archive. A failure is a problem in the answer, so that the engine's records are not lost.

@@ -166,6 +166,17 @@ pub struct StoredPackets {
 }
 
 impl StoredPackets {
+    /// Takes what a sensor says of the context now. The archive may have evicted one that it was told to keep.
+    pub fn add_context_of(&mut self, copy: Archived) {
+        match &mut self.archive {
+            Some(known) => {
+                known.has_context &= copy.has_context;
+                known.context_periods = copy.context_periods;
+            }
+            None => self.archive = Some(copy),
+        }
+    }
+
     /// Keeps the best copy. Policies with different retentions archive an event twice, and so does a restart.
     pub fn add_copy(&mut self, copy: Archived, now: Timestamp) {
         let copies = self.archive.take().into_iter().chain([copy]);
@@ -190,6 +201,17 @@ pub struct Archived {
     /// Whether the sensor also keeps the starts of the other flows of each of the event's hosts.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_context: bool,
+    /// The periods of which an export with the context would have all flows of a host. Absent: the sensor was not asked,
+    /// or has not answered.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub context_periods: Option<Vec<HostPeriod>>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct HostPeriod {
+    pub host: IpAddr,
+    pub since: Timestamp,
+    pub until: Timestamp,
 }
 
 impl Archived {

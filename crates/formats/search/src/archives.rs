@@ -41,6 +41,9 @@ pub struct ArchiveQuery {
     /// The newest first. They do not overlap.
     pub periods: Vec<Range<Timestamp>>,
     pub limit: usize,
+    /// With `id`: whether to find the periods of the event's context.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub describes_context: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -57,6 +60,7 @@ impl ArchiveQuery {
             id: Some(id.to_string()),
             periods: Vec::from([Timestamp::UNIX_EPOCH..Timestamp::MAX]),
             limit: 1,
+            describes_context: false,
         }
     }
 
@@ -90,6 +94,7 @@ impl ArchiveQuery {
             id: None,
             periods,
             limit: limit.min(MAX_RECORDS),
+            describes_context: false,
         })
     }
 

@@ -56,7 +56,12 @@ pub enum Request {
     /// update of an earlier request.
     Follow { filter: Filter, cursor: Option<u64> },
     /// What a host did in the minutes around a time: [`HostTimeline`](crate::timeline::HostTimeline).
-    Timeline { address: IpAddr, time: Timestamp },
+    Timeline {
+        address: IpAddr,
+        time: Timestamp,
+        /// The archived alert whose context is looked up. Without it, that is the nearest one.
+        alert: Option<Id>,
+    },
 }
 
 /// What is wrong with a request. It repeats no value.
@@ -122,6 +127,7 @@ impl Request {
             Kind::Timeline => Self::Timeline {
                 address: parameters.required("address", IpAddr::from_str)?.to_canonical(),
                 time: parameters.required("time", time)?,
+                alert: parameters.one("alert", str::parse)?,
             },
         };
         if let Some((name, _)) = parameters.0.first() {
@@ -162,7 +168,10 @@ impl Request {
                 .add("since", since)
                 .add("until", until),
             Self::Follow { filter, cursor } => query.filter(filter).add("cursor", cursor),
-            Self::Timeline { address, time } => query.add("address", [address]).add("time", [time]),
+            Self::Timeline { address, time, alert } => query
+                .add("address", [address])
+                .add("time", [time])
+                .add("alert", alert),
         };
         query.0
     }

@@ -190,6 +190,7 @@ pub fn read_archived(fields: &Fields) -> Option<Archived> {
         tap: fields.get("tap.name")?.as_str().into(),
         outcome: serde_json::from_value(json!(fields.get("_msg")?)).ok()?,
         expires_at: fields.get("expires_at")?.parse().ok()?,
+        context_periods: None,
         has_context: fields.get("has_context").is_some_and(|text| text == "true"),
     })
 }

@@ -13,6 +13,7 @@ use trawl_events::Observation;
 use trawl_events::details::Details;
 
 use crate::answer::{Coverage, PacketIndex};
+use crate::filter::Id;
 use crate::join::shift;
 
 /// How far a timeline reaches in each direction. The context of an alert reaches as far.
@@ -39,6 +40,21 @@ pub struct HostTimeline {
     pub omitted: u64,
     pub packets: PacketIndex,
     pub coverage: Coverage,
+}
+
+impl HostTimeline {
+    /// The archived alert whose context is most likely to have the flows around `time`.
+    pub fn nearest_archived_alert(&self, time: Timestamp) -> Option<Id> {
+        let ranked = self.entries.iter().filter_map(|Entry { observation, .. }| {
+            let copy = self.packets.get(&observation.id)?.archive.as_ref()?;
+            let rank = (
+                !copy.has_context,
+                observation.event_time.duration_since(time).abs(),
+            );
+            copy.was_stored().then_some((rank, &observation.id))
+        });
+        ranked.min()?.1.parse().ok()
+    }
 }
 
 /// A record and its repeats.

@@ -1,10 +1,12 @@
 //! Finds the alerts and drops of a search in the tap's archive.
 
+mod context;
+
 use std::ops::Range;
 use std::time::Duration;
 
 use jiff::{SignedDuration, Timestamp};
-use trawl_control::{Client, ClientError, Feature, ListArchive, ListedEvent};
+use trawl_control::{Client, ClientError, DescribeContext, Feature, ListArchive, ListedEvent, TapIdentity};
 use trawl_events::observation::{Tap, Target};
 use trawl_policy::archive::{ArchiveOutcome, ArchivedEvent};
 use trawl_search::answer::{Archived, Coverage, Records};
@@ -69,13 +71,8 @@ impl<'a> ArchiveSearch<'a> {
 
     /// Returns false if the daemon cannot search.
     async fn read_periods(&mut self) -> Result<bool, ClientError> {
-        if !self
-            .daemon
-            .status()
-            .await?
-            .features
-            .contains(&Feature::ArchiveSearch)
-        {
+        let features = self.daemon.status().await?.features;
+        if !features.contains(&Feature::ArchiveSearch) {
             return Ok(false);
         }
         for period in &self.query.periods {
@@ -93,7 +90,38 @@ impl<'a> ArchiveSearch<'a> {
                 }
             }
         }
+        if self.query.describes_context && features.contains(&Feature::FlowsOnDisk) {
+            self.describe_context().await?;
+        }
         Ok(true)
+    }
+
+    async fn describe_context(&mut self) -> Result<(), ClientError> {
+        let tap = self.tap_identity();
+        if let Some(record) = self.found.observations.first()
+            && let Some(context) = context::request(record)
+            && let Some(copy) = self
+                .found
+                .packets
+                .get_mut(&record.id)
+                .and_then(|stored| stored.archive.as_mut())
+        {
+            let found = self
+                .daemon
+                .describe_context(DescribeContext { tap, context })
+                .await?;
+            copy.has_context = !found.is_unstored;
+            copy.context_periods = Some(context::complete_periods(found.part));
+        }
+        Ok(())
+    }
+
+    fn tap_identity(&self) -> TapIdentity {
+        TapIdentity {
+            namespace: self.tap.namespace.as_str().into(),
+            name: self.tap.name.as_str().into(),
+            uid: self.tap.uid.as_str().into(),
+        }
     }
 
     async fn read(&mut self, window: &Range<Timestamp>) -> Result<(), ClientError> {
@@ -101,11 +129,7 @@ impl<'a> ArchiveSearch<'a> {
         let mut next = Some(0);
         while let Some(cursor) = next {
             let request = ListArchive {
-                tap: trawl_control::TapIdentity {
-                    namespace: self.tap.namespace.as_str().into(),
-                    name: self.tap.name.as_str().into(),
-                    uid: self.tap.uid.as_str().into(),
-                },
+                tap: self.tap_identity(),
                 fingerprint: self.query.id.as_deref().map(trawl_policy::fingerprint),
                 since_ns: nanoseconds(window.start),
                 until_ns: Some(nanoseconds(window.end)),
@@ -138,6 +162,7 @@ impl<'a> ArchiveSearch<'a> {
             let copy = Archived {
                 // The index of the archive does not say.
                 has_context: false,
+                context_periods: None,
                 tap: self.tap.name.clone(),
                 // Only the export shows whether the flow is whole.
                 outcome: if listed.has_packets {

@@ -6,7 +6,7 @@ use futures::{StreamExt, TryStreamExt, stream};
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::{Api, Client, ResourceExt};
-use trawl_api::names::{OBSERVATION_ANNOTATION, REQUESTER_ANNOTATION};
+use trawl_api::names::{FLOW_ANNOTATION, OBSERVATION_ANNOTATION, REQUESTER_ANNOTATION};
 use trawl_api::{
     CaptureJob, ConditionType, FlowSnapshot, ImmutablePolicyReference, JobPhase, adopted_uid, conditions,
 };
@@ -14,6 +14,7 @@ use trawl_policy::drill;
 
 use super::watch::{CacheEntry, Preview};
 use trawl_client::capture::{NO_PACKETS, event_of, is_empty, list_warning, waiting_for};
+use trawl_client::search::describe::visible;
 use trawl_client::search::packets::CaptureState;
 
 /// Captures on one page.
@@ -32,7 +33,7 @@ pub struct CaptureRow {
     pub is_temporary: bool,
     pub is_from_archive: bool,
     pub has_context: bool,
-    /// Of its event.
+    /// Of its event or record.
     pub flow: Option<String>,
     pub why: String,
     pub filter: Option<String>,
@@ -41,6 +42,7 @@ pub struct CaptureRow {
     /// The requested window around it, in words.
     pub window: String,
     pub size: Option<u64>,
+    pub has_file: bool,
     pub phase: Option<JobPhase>,
     /// Why it has Failed, or is still Pending.
     pub reason: Option<String>,
@@ -87,6 +89,10 @@ impl CacheEntry for CaptureRow {
         );
         let (origin, is_temporary, has_context) =
             (Origin::of(&job), job.is_temporary(), job.spec.has_context());
+        let stated_flow = job
+            .annotations()
+            .get(FLOW_ANNOTATION)
+            .map(|flow| visible(flow).replace(" -> ", " → "));
         let (spec, status) = (job.spec, job.status.unwrap_or_default());
         let is_from_archive = spec.is_from_archive();
         let flow = event_of(&spec).and_then(|event| event.flow.clone());
@@ -143,6 +149,7 @@ impl CacheEntry for CaptureRow {
             filter: spec.filter.filter(|text| !text.is_empty()),
             size: status.size_bytes.and_then(|size| size.try_into().ok()),
             phase: status.phase,
+            has_file: status.artifact.is_some(),
             mirror: conditions::find(&status.conditions, ConditionType::MirrorComplete)
                 .cloned()
                 .map(Box::new),
@@ -154,7 +161,7 @@ impl CacheEntry for CaptureRow {
             is_temporary,
             is_from_archive,
             has_context,
-            flow: flow.as_ref().and_then(describe_flow),
+            flow: flow.as_ref().and_then(describe_flow).or(stated_flow),
             why,
             reason,
             warning,

@@ -20,6 +20,7 @@ use super::decisions::PolicyHistory;
 use super::download::{Downloader, FileState};
 use super::ledger::{self, Ledger, RecordFilter, Records};
 use super::rates::TapHistory;
+use super::rule_names::RuleNames;
 use super::watch::WatchCache;
 use trawl_client::Failure;
 use trawl_client::cli::{ClusterArgs, GatewayArgs};
@@ -49,6 +50,7 @@ pub struct LiveCluster {
     pub downloader: Arc<Downloader>,
     pub ledger: Ledger,
     pub cut_warnings: CutWarnings,
+    pub rule_names: RuleNames,
     jobs: Mutex<HashMap<String, FetchedJob>>,
     checks: Cached<CheckResults>,
     /// LRU cache, most recently used last.
@@ -89,6 +91,7 @@ impl LiveCluster {
             captures: WatchCache::start(&connection),
             checks: Cached::new(CHECKS_MAX_AGE),
             cut_warnings: CutWarnings::default(),
+            rule_names: RuleNames::default(),
             jobs: Mutex::default(),
             open_captures: Mutex::default(),
             connection,

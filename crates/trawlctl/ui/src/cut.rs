@@ -39,6 +39,13 @@ impl CutWarnings {
             .unwrap_or_default()
     }
 
+    /// Adds one to those of a capture that was just created.
+    pub fn add(&self, name: &str, warning: String) {
+        if let Some(created) = self.0.lock().iter_mut().find(|created| created.name == name) {
+            created.warnings.push(warning);
+        }
+    }
+
     fn remember(&self, created: Created) {
         let mut all = self.0.lock();
         if all.len() == MAX_REMEMBERED {
@@ -75,36 +82,32 @@ pub async fn may_create(connection: &Connection) -> bool {
     connection.may("create", "capturejobs", None).await
 }
 
-/// Why a capture is made.
-#[derive(Clone, Copy)]
-pub enum Purpose {
-    Keep {
-        source: Option<PacketSource>,
-        with_context: bool,
-    },
-    /// In place of a capture with a file, if `replaces`.
-    Look { replaces: bool },
+/// Which capture of a record is to be made.
+#[derive(Clone, Copy, Default)]
+pub struct Wanted {
+    pub source: Option<PacketSource>,
+    pub with_context: bool,
+    pub is_temporary: bool,
+    /// Whether it takes the place of a capture with a file, and so must not have less.
+    pub replaces: bool,
 }
 
 /// Creates the job, and returns its name.
-pub async fn create(cluster: &LiveCluster, id: Id, nonce: u32, purpose: Purpose) -> Result<String, Failure> {
+pub async fn create(cluster: &LiveCluster, id: Id, nonce: u32, wanted: Wanted) -> Result<String, Failure> {
     let context = find(cluster, id)
         .await?
         .ok_or_else(|| trawl_client::search::unknown_id(id))?;
-    let (prefix, source, with_context) = match purpose {
-        Purpose::Keep { source, with_context } => ("flow", source, with_context),
-        Purpose::Look { .. } => ("look", None, true),
-    };
-    let mut plan = plan(cluster, &context, source).await?;
-    if with_context {
-        plan.add_context(&context);
+    let mut plan = plan(cluster, &context, wanted.source).await?;
+    if wanted.replaces && plan.reach != Reach::Whole && !plan.is_known_to_be_archived() {
+        return Err(Failure::new(plan.verdict));
     }
-    if let Purpose::Look { replaces } = purpose {
-        if replaces && plan.reach != Reach::Whole && !plan.job.spec.is_from_archive() {
-            return Err(Failure::new(plan.verdict));
-        }
+    if wanted.with_context {
+        plan.add_context();
+    }
+    if wanted.is_temporary {
         plan.make_temporary();
     }
+    let prefix = if wanted.is_temporary { "look" } else { "flow" };
     let (name, connection) = (job_name(prefix, id, nonce), &cluster.connection);
     let warnings = submit(connection.client(), &connection.namespace, plan, &name).await?;
     cluster.cut_warnings.remember(Created {

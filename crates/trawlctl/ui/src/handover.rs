@@ -1,32 +1,37 @@
 //! `trawlctl capture handover`, and its button: gathers all that is known of one record into one archive.
 
+mod contents;
 mod documents;
 
-use std::fs::File;
-use std::io::{self, BufWriter, Read, Seek};
+use std::sync::Arc;
 use std::time::Duration;
 
 use jiff::Timestamp;
-use kube::Api;
+
 use trawl_api::{CaptureJob, NetworkTap};
-use trawl_client::capture::{self, for_record};
+use trawl_client::capture;
+use trawl_client::capture::for_record::{self, Reach};
 use trawl_client::cli::{ClusterArgs, HandoverArgs};
 use trawl_client::connect::{Cluster, api_failure};
 use trawl_client::download::{PartFile, refuse_existing};
-use trawl_client::handover::{self, Part};
+use trawl_client::handover::Part;
 use trawl_client::progress::Progress;
 use trawl_client::search::completeness::{self, SearchOutcome};
 use trawl_client::search::packets::PacketJudge;
-use trawl_client::search::timeline::Around;
+use trawl_client::search::timeline::RecordTimeline;
 use trawl_client::search::{self, unknown_id};
 use trawl_client::{Failure, output, resource};
 use trawl_search::answer::Context;
 use trawl_search::filter::Id;
 
-use crate::download::{Downloader, has_artifact};
+use crate::capture_row::CaptureRow;
+use crate::download::{Downloader, has_artifact, is_past_retention};
 use crate::ledger::Ledger;
 use crate::pages::evidence;
+use crate::record_captures::{Source, best_source, captures_of};
+use crate::watch::{CacheEntry, Listing};
 use crate::{cut, report};
+use contents::Contents;
 
 /// Longer than a capture may wait for its pod.
 const CAPTURE_TIMEOUT: Duration = Duration::from_secs(300);
@@ -44,11 +49,8 @@ pub async fn run(cluster_args: &ClusterArgs, args: HandoverArgs) -> Result<(), F
         id: args.id,
         nonce: cut::new_nonce(),
     };
-    if let Err(failure) = request
-        .archive(output::line)
-        .await
-        .and_then(|archive| copy(archive, &mut part))
-    {
+    let gathered = request.gather(output::line).await;
+    if let Err(failure) = gathered.and_then(|contents| contents.write_to(&mut part)) {
         part.discard();
         return Err(failure);
     }
@@ -57,22 +59,6 @@ pub async fn run(cluster_args: &ClusterArgs, args: HandoverArgs) -> Result<(), F
     output::line(&format!(
         "{path}: written; its recipient checks it with: trawlctl capture verify {path}"
     ))
-}
-
-fn copy(mut archive: File, part: &mut PartFile) -> Result<(), Failure> {
-    part.restart()?;
-    let mut buffer = vec![0; 256 << 10];
-    loop {
-        match archive.read(&mut buffer).map_err(temporary_file_failure)? {
-            0 => return Ok(()),
-            count => part.append(&buffer[..count])?,
-        }
-    }
-}
-
-fn temporary_file_failure(error: io::Error) -> Failure {
-    Failure::new(format!("cannot use a temporary file: {error}"))
-        .hint("set TMPDIR to a directory with space for the capture")
 }
 
 pub(crate) struct Handover<'a> {
@@ -85,8 +71,8 @@ pub(crate) struct Handover<'a> {
 }
 
 impl Handover<'_> {
-    /// The archive, in a temporary file. `show` gets the progress of the capture, and what the archive lacks.
-    pub async fn archive(&self, show: output::Show) -> Result<File, Failure> {
+    /// `show` gets the progress of the capture, and what the archive lacks.
+    pub async fn gather(&self, show: output::Show) -> Result<Contents, Failure> {
         let (Self { cluster, id, .. }, Downloader { args, tokens }) = (self, self.downloader);
         let gateway = search::Client::new(args, tokens, Some(cluster), &cluster.namespace).await?;
         let context = gateway.context(*id).await?.ok_or_else(|| unknown_id(*id))?;
@@ -94,15 +80,19 @@ impl Handover<'_> {
         let taps = resource::all::<NetworkTap>(&client, &cluster.namespace).await;
         let taps = taps.map_err(|error| api_failure("cannot list the taps", &cluster.namespace, &error))?;
         // An archived alert can be handed over without a search engine.
-        let (around, mut warnings) = match Around::fetch(&gateway, &context, None).await {
-            Ok(around) => (around, Vec::new()),
+        let (timeline, mut warnings) = match RecordTimeline::fetch(&gateway, &context, None).await {
+            Ok(timeline) => (timeline, Vec::new()),
             Err(failure) => (None, vec![format!("the archive has no timeline: {failure}")]),
         };
         let (job, planned) = self.capture(&client, &gateway, &context, &taps, show).await?;
-        let mut files = self.downloader.all(cluster, &job, &Progress::hidden()).await?;
+        let files = self.downloader.all(cluster, &job, &Progress::hidden()).await?;
         evidence::check(Some(&job), &files.view)?;
         let now = Timestamp::now();
         warnings.extend(planned.into_iter().chain(files.view.warnings()));
+        if job.is_temporary() {
+            warnings
+                .push("the capture is a temporary one, so the cluster will soon have no copy of it".into());
+        }
         if files
             .view
             .manifest()
@@ -111,10 +101,10 @@ impl Handover<'_> {
             warnings
                 .push("the capture has no context, so it may lack the other flows of the timeline".into());
         }
-        let mut documents = documents::of_records(&context, around.as_ref());
-        if let Some(around) = &around {
-            let (filter, coverage) = (&around.scope(), &around.timeline.coverage);
-            warnings.extend(around.limits());
+        let mut documents = documents::of_records(&context, timeline.as_ref());
+        if let Some(timeline) = &timeline {
+            let (filter, coverage) = (&timeline.scope(), &timeline.timeline.coverage);
+            warnings.extend(timeline.limits());
             warnings.extend(completeness::warnings(&SearchOutcome {
                 filter,
                 coverage,
@@ -123,12 +113,12 @@ impl Handover<'_> {
                 now,
             }));
             let judge = PacketJudge {
-                index: around.packets(),
+                index: timeline.packets(),
                 taps: Some(&taps),
                 captures: None,
                 now,
             };
-            documents.push((Part::Timeline, (around.text(&judge) + "\n").into()));
+            documents.push((Part::Timeline, (timeline.text(&judge) + "\n").into()));
         }
         let signature = files
             .view
@@ -153,16 +143,14 @@ impl Handover<'_> {
         warnings
             .iter()
             .try_for_each(|warning| show(&format!("warning: {warning}")))?;
-        let written = tokio::task::block_in_place(|| {
-            let mut archive = tempfile::tempfile()?;
-            files.file.rewind()?;
-            handover::write(*id, &documents, &files.file, now, BufWriter::new(&archive))?;
-            archive.rewind().map(|()| archive)
-        });
-        written.map_err(temporary_file_failure)
+        Ok(Contents {
+            id: *id,
+            documents,
+            capture: files.file,
+        })
     }
 
-    /// An export from the archive, or else the capture of a policy, or else a cut from the history; and what it lacks.
+    /// An export from the archive, or else the best of the existing captures and a cut from the history; and what it lacks.
     async fn capture(
         &self,
         client: &kube::Client,
@@ -180,30 +168,69 @@ impl Handover<'_> {
             )
         };
         let plan = for_record::best_plan(context, None, plan, |id| gateway.context(id)).await;
-        if !plan.as_ref().is_ok_and(|plan| plan.job.spec.is_from_archive())
-            && let Some(name) = context
-                .packets
-                .get(&context.observation.id)
-                .and_then(|stored| stored.captures.first())
-            && trawl_api::validation::is_subdomain(name.as_str())
-            && let Ok(job) = Api::<CaptureJob>::namespaced(client.clone(), namespace)
-                .get(name.as_str())
-                .await
-            && has_artifact(&job, Timestamp::now())
+        let reach = plan.as_ref().ok().map(|plan| plan.reach);
+        // A new export has more of the context than an earlier one.
+        if !plan.as_ref().is_ok_and(for_record::Plan::is_known_to_be_archived)
+            && let Some(name) = existing_capture(client, namespace, context, reach).await?
         {
-            return Ok((job, Vec::new()));
+            let job = ended(client, namespace, &name, show).await?;
+            let warning = format!(
+                "the packets are those of the earlier capture {name}, so later ones of the flow are missing"
+            );
+            return Ok((job, vec![warning]));
         }
         let (mut plan, name) = (plan?, cut::job_name("handover", self.id, self.nonce));
         // Without a stored context, the flow history may still have one.
-        let spec = &mut plan.job.spec;
-        spec.with_context = (spec.is_from_archive() && context.observation.flow.is_some()).then_some(true);
+        plan.add_context();
         let warnings = cut::submit(client.clone(), namespace, plan, &name).await?;
-        let ended =
-            tokio::time::timeout(CAPTURE_TIMEOUT, capture::follow(client, namespace, &name, show)).await;
-        ended.map_err(|_| {
-            Failure::new(format!("the capture {name} has not ended"))
-                .hint(format!("see why: trawlctl capture describe {name}"))
-        })??;
-        Ok((resource::get(client, namespace, &name).await?, warnings))
+        Ok((ended(client, namespace, &name, show).await?, warnings))
     }
+}
+
+/// The name of a capture that is better than a new one with this reach.
+async fn existing_capture(
+    client: &kube::Client,
+    namespace: &str,
+    context: &Context,
+    new: Option<Reach>,
+) -> Result<Option<String>, Failure> {
+    let (mut items, now) = (Vec::new(), Timestamp::now());
+    let add = |job: CaptureJob| {
+        // The flow may have grown since an earlier request, or that had other limits.
+        let is_wanted = job.spec.policy_ref.is_some() || new != Some(Reach::Whole);
+        items.extend(
+            (is_wanted && !is_past_retention(&job, now)).then(|| Arc::new(CaptureRow::new(job, None, now))),
+        );
+    };
+    let listed = resource::for_each(client, namespace, "", add).await;
+    listed.map_err(|error| api_failure("cannot list the captures", namespace, &error))?;
+    let listing = Listing {
+        items,
+        total_while_loading: None,
+    };
+    Ok(
+        match best_source(captures_of(&listing, context), &context.observation, new) {
+            Some(Source::Existing(row)) => Some(row.name.clone()),
+            Some(Source::New) | None => None,
+        },
+    )
+}
+
+async fn ended(
+    client: &kube::Client,
+    namespace: &str,
+    name: &str,
+    show: output::Show,
+) -> Result<CaptureJob, Failure> {
+    let job = resource::get(client, namespace, name).await?;
+    if has_artifact(&job, Timestamp::now()) {
+        return Ok(job);
+    }
+    let followed =
+        tokio::time::timeout(CAPTURE_TIMEOUT, capture::follow(client, namespace, name, show)).await;
+    followed.map_err(|_| {
+        Failure::new(format!("the capture {name} has not ended"))
+            .hint(format!("see why: trawlctl capture describe {name}"))
+    })??;
+    resource::get(client, namespace, name).await
 }

@@ -27,15 +27,17 @@ mod guard;
 pub mod handover;
 mod html;
 mod ledger;
-mod look;
 mod mute_form;
 mod pages;
 mod rates;
+mod record_captures;
 pub mod report;
+mod rule_names;
 mod search_form;
 mod server;
 #[doc(hidden)]
 pub mod status_pages;
+mod temporary_capture;
 mod watch;
 
 use std::net::Ipv4Addr;

@@ -92,15 +92,18 @@ async fn guard(State(session): State<Arc<Session>>, request: Request, next: Next
     response
 }
 
+fn is_event_stream(headers: &HeaderMap) -> bool {
+    headers
+        .get(header::ACCEPT)
+        .is_some_and(|accept| accept == "text/event-stream")
+}
+
 /// Answers with the page, or for an `EventSource` with its content whenever that changes.
 async fn live<F>(headers: &HeaderMap, render: impl Fn() -> F + Send + 'static) -> Response
 where
     F: Future<Output = Page> + Send,
 {
-    if headers
-        .get(header::ACCEPT)
-        .is_none_or(|accept| accept != "text/event-stream")
-    {
+    if !is_event_stream(headers) {
         let page = render();
         return respond(&page.await, true);
     }

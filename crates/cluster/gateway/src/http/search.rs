@@ -163,7 +163,9 @@ async fn answer<B: Delivery>(
             since,
             until,
         } => to_json(&search()?.host(address, since, until).await?),
-        Request::Timeline { address, time } => to_json(&search()?.timeline(address, time).await?),
+        Request::Timeline { address, time, alert } => {
+            to_json(&sources.timeline(address, time, alert, now).await?)
+        }
         Request::Context { id } => to_json(&sources.context(id, now).await?),
         Request::Follow { filter, cursor } => {
             let following = Following {

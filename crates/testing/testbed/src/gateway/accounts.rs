@@ -63,6 +63,19 @@ impl Site {
         bind_as(&self.admin, &self.namespace, &role, binding, rules).await;
     }
 
+    /// Lets an account patch CaptureJobs, as a retention administrator may.
+    pub async fn may_change_captures(&self, name: &str) {
+        let rules = json!([{"apiGroups": ["trawl.cloud"], "resources": ["capturejobs"], "verbs": ["patch"]}]);
+        bind_as(
+            &self.admin,
+            &self.namespace,
+            &format!("{name}-changes"),
+            name,
+            rules,
+        )
+        .await;
+    }
+
     /// A kubeconfig with which `account` reaches the API server.
     pub async fn kubeconfig_of(&self, account: &str) -> std::path::PathBuf {
         let token = self.token_for(account, None).await;

@@ -13,7 +13,7 @@ use jiff::{SignedDuration, Timestamp};
 use kube::ResourceExt;
 use kube::api::ObjectMeta;
 use trawl_api::limits::{PRE_TRIGGER, RETENTION};
-use trawl_api::names::{OBSERVATION_ANNOTATION, TEMPORARY_ANNOTATION};
+use trawl_api::names::{FLOW_ANNOTATION, OBSERVATION_ANNOTATION, TEMPORARY_ANNOTATION};
 use trawl_api::{ByteSize, CaptureJob, CaptureJobSpec, GoDuration, LocalRef, NetworkTap, RequestType};
 use trawl_events::details::{Connection, Details};
 use trawl_events::observation::Flow;
@@ -181,6 +181,11 @@ pub fn plan_with(
     let seconds = (back.as_secs_f64().ceil() as u64).min(PRE_TRIGGER.max.as_secs());
     let duration =
         |seconds: u64| GoDuration::parse(&format!("{seconds}s")).expect("whole seconds within a day");
+    let annotations = [
+        Some((OBSERVATION_ANNOTATION.into(), record.id.clone())),
+        flow.as_ref()
+            .map(|flow| (FLOW_ANNOTATION.into(), flow.to_string())),
+    ];
     let caveats = [
         flow.and_then(|flow| caveats::other_packets(&flow, &times, now)),
         caveats::too_large(size, &max_size),
@@ -207,7 +212,7 @@ pub fn plan_with(
     let unnamed = event::name_in(&mut spec, record).err();
     let metadata = ObjectMeta {
         generate_name: Some("manual-".into()),
-        annotations: Some([(OBSERVATION_ANNOTATION.into(), record.id.clone())].into()),
+        annotations: Some(annotations.into_iter().flatten().collect()),
         ..ObjectMeta::default()
     };
     let verdict = reach::judge(record, &times, size, tap, node, now);
@@ -228,14 +233,16 @@ pub fn plan_with(
 }
 
 impl Plan {
-    /// Adds the context of the alert to an export, if the archive has one.
-    pub fn add_context(&mut self, context: &Context) {
-        let archived = context
-            .packets
-            .get(&context.observation.id)
-            .and_then(|stored| stored.archive.as_ref());
-        if self.job.spec.is_from_archive() && archived.is_some_and(|archived| archived.has_context) {
-            self.job.spec.with_context = Some(true);
+    /// Whether the job is an export that will find the flow, or a part of it.
+    pub fn is_known_to_be_archived(&self) -> bool {
+        self.job.spec.is_from_archive() && matches!(self.reach, Reach::Whole | Reach::Part)
+    }
+
+    /// Adds the context of its event, if the job is the export of a flow.
+    pub fn add_context(&mut self) {
+        let spec = &mut self.job.spec;
+        if spec.is_from_archive() && spec.filter.is_some() {
+            spec.with_context = Some(true);
         }
     }
 

@@ -101,8 +101,13 @@ impl<'a> Client<'a> {
     }
 
     /// What a host did around a time.
-    pub async fn timeline(&self, address: IpAddr, time: Timestamp) -> Result<HostTimeline, Failure> {
-        read(self.accepted(&Request::Timeline { address, time }).await?).await
+    pub async fn timeline(
+        &self,
+        address: IpAddr,
+        time: Timestamp,
+        alert: Option<Id>,
+    ) -> Result<HostTimeline, Failure> {
+        read(self.accepted(&Request::Timeline { address, time, alert }).await?).await
     }
 
     /// Observations as they reach the engine, from the `cursor` of an earlier update or from now.

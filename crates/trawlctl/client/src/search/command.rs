@@ -17,7 +17,7 @@ use super::completeness::{self, SearchOutcome};
 use super::describe::visible;
 use super::packets::{CaptureState, Captures, PacketJudge};
 use super::print::{self, Printer};
-use super::timeline::Around;
+use super::timeline::RecordTimeline;
 use super::{Client, follow, rules, unknown_id};
 use crate::cli::{AlertsArgs, ClusterArgs, GatewayArgs, QueryArgs, ReportFormat, SearchArgs, TimelineArgs};
 use crate::connect::Cluster;
@@ -211,26 +211,26 @@ impl Session<'_> {
             .context(args.id)
             .await?
             .ok_or_else(|| unknown_id(args.id))?;
-        let around = Around::fetch(&self.client, &context, args.address).await?;
-        let around = around
+        let found = RecordTimeline::fetch(&self.client, &context, args.address).await?;
+        let found = found
             .ok_or_else(|| Failure::usage("this record names no host").hint("name one with --address"))?;
-        let (taps, captures) = tokio::join!(self.list::<NetworkTap>(), self.captures(around.packets()));
+        let (taps, captures) = tokio::join!(self.list::<NetworkTap>(), self.captures(found.packets()));
         let judge = PacketJudge {
-            index: around.packets(),
+            index: found.packets(),
             taps: taps.as_deref(),
             captures: captures.as_ref(),
             now: Timestamp::now(),
         };
         output::line(&match args.output {
-            Some(ReportFormat::Json) => print::json_line(&around.timeline),
-            None => around.text(&judge),
+            Some(ReportFormat::Json) => print::json_line(&found.timeline),
+            None => found.text(&judge),
         })?;
-        warn(around.limits());
+        warn(found.limits());
         warn(
             self.warnings(
-                &around.scope(),
-                &around.timeline.coverage,
-                around.timeline.entries.is_empty(),
+                &found.scope(),
+                &found.timeline.coverage,
+                found.timeline.entries.is_empty(),
             )
             .await,
         );

@@ -1,5 +1,8 @@
 //! The rows of a timeline, each with what is kept of its packets, for the command line and the pages.
 
+#[cfg(test)]
+mod tests;
+
 use std::net::IpAddr;
 
 use kube::ResourceExt;
@@ -7,7 +10,8 @@ use trawl_events::Observation;
 use trawl_events::details::{Details, Signature};
 use trawl_events::text::Text;
 use trawl_search::Filter;
-use trawl_search::answer::{Context, PacketIndex};
+use trawl_search::answer::{Archived, Context, HostPeriod, PacketIndex};
+use trawl_search::join;
 use trawl_search::timeline::{self, Entry, HostTimeline, REACH};
 use trawl_view::table::{self, or_dash};
 
@@ -18,7 +22,7 @@ use crate::Failure;
 use crate::capture::for_record::{self, Reach};
 
 /// The timeline around one record.
-pub struct Around<'a> {
+pub struct RecordTimeline<'a> {
     pub record: &'a Observation,
     pub timeline: HostTimeline,
 }
@@ -29,13 +33,13 @@ pub struct Row<'a> {
     pub record: &'a Observation,
     pub is_own: bool,
     pub packets: Judgement,
-    /// The alert whose context has the start of the flow.
+    /// The alert whose export with its context is the best source of the flow.
     pub alert: Option<&'a Observation>,
     /// Without such an alert, the capture of a policy that has the flow.
     pub capture: Option<&'a str>,
 }
 
-impl<'a> Around<'a> {
+impl<'a> RecordTimeline<'a> {
     /// `address` is either end of the record's flow. `None` for a record without a flow.
     pub async fn fetch(
         client: &Client<'_>,
@@ -46,12 +50,21 @@ impl<'a> Around<'a> {
         else {
             return Ok(None);
         };
-        let timeline = client.timeline(address, context.observation.event_time).await?;
+        let record = &context.observation;
+        let alert = copy_of(record, &context.packets).and_then(|_| record.id.parse().ok());
+        let timeline = client.timeline(address, record.event_time, alert).await?;
         Ok(Some(Self::new(context, timeline)))
     }
 
     pub fn new(context: &'a Context, mut timeline: HostTimeline) -> Self {
-        timeline.packets.extend(context.packets.clone());
+        for (id, mut stored) in context.packets.clone() {
+            // Only the timeline has the periods of a context, but it may lack the rest.
+            let described = timeline.packets.remove(&id).and_then(|known| known.archive);
+            if let Some(copy) = described.filter(|copy| copy.context_periods.is_some()) {
+                stored.add_context_of(copy);
+            }
+            timeline.packets.insert(id, stored);
+        }
         Self {
             record: &context.observation,
             timeline,
@@ -72,56 +85,58 @@ impl<'a> Around<'a> {
         }
     }
 
+    /// Whether an export of the record can have other flows of its hosts.
+    pub fn has_context(&self) -> bool {
+        copy_of(self.record, self.packets()).is_some_and(has_context)
+    }
+
     /// `judge` has the index of [`Self::packets`].
     pub fn rows(&self, judge: &PacketJudge<'_>) -> Vec<Row<'_>> {
         let records = self.timeline.entries.iter().map(|entry| &entry.observation);
-        let alerts = Vec::from_iter(
-            [self.record]
-                .into_iter()
-                .chain(records)
-                .filter(|record| has_context(record, judge)),
-        );
-        let row = |entry| {
-            let is_own = is_among(self.record, entry);
-            let record = if is_own { self.record } else { &entry.observation };
-            // The file of another alert has neither the whole flow nor what matched.
-            let has_own_file = judge
-                .judge(record)
-                .is_some_and(|own| own.presence <= Presence::Partial);
-            let alert = alerts.iter().copied().find(|alert| match has_own_file {
-                true => alert.id == record.id,
-                false => is_in_context(record, alert),
-            });
-            let in_context = alert.map(|alert| {
-                Presence::Context.because(format!(
-                    "the context of the alert {} keeps the start of the flow, unless it had no room or was evicted",
-                    alert.id
-                ))
-            });
-            let best = |best: Judgement, other: Judgement| {
-                if other.presence < best.presence {
-                    other
-                } else {
-                    best
-                }
-            };
-            let packets = judge
-                .judge(record)
-                .into_iter()
-                .chain(in_context)
-                .fold(in_history(record, judge), best);
-            let stored = self.packets().get(&record.id).filter(|_| alert.is_none());
-            let capture = stored.and_then(|stored| stored.captures.iter().chain(&stored.joined).next());
-            Row {
-                entry,
-                record,
-                is_own,
-                packets,
-                alert,
-                capture: capture.map(Text::as_str),
-            }
-        };
-        self.timeline.entries.iter().map(row).collect()
+        let alerts = [self.record].into_iter().chain(records).filter_map(|alert| {
+            let copy = copy_of(alert, self.packets()).filter(|copy| has_context(copy))?;
+            let found = archive::judge(alert, self.packets().get(&alert.id)?, judge.taps, judge.now);
+            (found.presence <= Presence::Partial).then_some((alert, copy))
+        });
+        let alerts = Vec::from_iter(alerts);
+        let entries = self.timeline.entries.iter();
+        entries.map(|entry| self.row(entry, &alerts, judge)).collect()
+    }
+
+    /// `alerts` are those that the archive still has with a context.
+    fn row<'r>(
+        &'r self,
+        entry: &'r Entry,
+        alerts: &[(&'r Observation, &Archived)],
+        judge: &PacketJudge<'_>,
+    ) -> Row<'r> {
+        let is_own = is_among(self.record, entry);
+        let record = if is_own { self.record } else { &entry.observation };
+        // The file of another alert has neither the whole flow nor what matched.
+        let own_alert = alerts
+            .iter()
+            .map(|(alert, _)| *alert)
+            .find(|alert| alert.id == record.id);
+        let own = judge.judge(record).map(|found| (found, own_alert));
+        let in_contexts = alerts
+            .iter()
+            .filter_map(|(alert, copy)| Some((in_context(record, alert, copy)?, Some(*alert))));
+        let history = (in_history(record, judge), None);
+        // Of equal sources the first wins, and one export of a context serves many rows.
+        let (packets, alert) = (own.into_iter().chain(in_contexts))
+            .min_by_key(|(found, _)| found.presence)
+            .filter(|(found, _)| found.presence <= history.0.presence)
+            .unwrap_or(history);
+        let stored = self.packets().get(&record.id).filter(|_| alert.is_none());
+        let capture = stored.and_then(|stored| stored.captures.iter().chain(&stored.joined).next());
+        Row {
+            entry,
+            record,
+            is_own,
+            packets,
+            alert,
+            capture: capture.map(Text::as_str),
+        }
     }
 
     /// What the timeline leaves out or does not know, each as a part of a sentence.
@@ -230,29 +245,26 @@ fn is_among(
     }
 }
 
-/// Whether the archive still has the context of this alert.
-fn has_context(alert: &Observation, judge: &PacketJudge<'_>) -> bool {
-    let stored = judge.index.get(&alert.id).filter(|stored| {
-        stored
-            .archive
-            .as_ref()
-            .is_some_and(|archived| archived.has_context)
-    });
-    stored.is_some_and(|stored| {
-        archive::judge(alert, stored, judge.taps, judge.now).presence <= Presence::Partial
-    })
+fn copy_of<'a>(record: &Observation, index: &'a PacketIndex) -> Option<&'a Archived> {
+    index
+        .get(&record.id)?
+        .archive
+        .as_ref()
+        .filter(|copy| copy.was_stored())
 }
 
-/// A server's context has only the flows that it begins, so those of other clients never count.
-fn is_in_context(record: &Observation, alert: &Observation) -> bool {
-    let (Some(flow), Some(ends)) = (&record.flow, hosts(alert)) else {
-        return false;
-    };
-    let client = if flow.source.port < flow.destination.port {
-        flow.destination
-    } else {
-        flow.source
-    };
+/// Without a stored context, the flow history may still have one.
+fn has_context(copy: &Archived) -> bool {
+    copy.has_context
+        || copy
+            .context_periods
+            .as_ref()
+            .is_some_and(|periods| !periods.is_empty())
+}
+
+/// What the context of an alert has of the flow of a record. `None` if it is known to have nothing.
+fn in_context(record: &Observation, alert: &Observation, copy: &Archived) -> Option<Judgement> {
+    let (ends, hosts, time) = (hosts(record)?, hosts(alert)?, join::lifetime(record).first);
     let middle = match &alert.details {
         Details::Signature(Signature {
             late: Some(true),
@@ -261,9 +273,33 @@ fn is_in_context(record: &Observation, alert: &Observation) -> bool {
         }) => *start,
         _ => alert.event_time,
     };
-    ends.contains(&client.ip.get())
+    let is_near = ends.iter().any(|end| hosts.contains(end))
         && (&record.tap, &record.target.node) == (&alert.tap, &alert.target.node)
-        && record.event_time.duration_since(middle).abs() <= REACH
+        && time.duration_since(middle).abs() <= REACH;
+    let has_flow =
+        |period: &HostPeriod| ends.contains(&period.host) && (period.since..period.until).contains(&time);
+    let is_complete = copy
+        .context_periods
+        .as_ref()
+        .map(|periods| periods.iter().any(has_flow));
+    let (presence, what) = match (is_complete, copy.has_context) {
+        (Some(true), true) => (Presence::Context, "keeps the flow, without its bulk"),
+        (Some(true), false) => (
+            Presence::History,
+            "has the flow without its bulk, but only while the flow history reaches it",
+        ),
+        // In such a gap, a server still keeps some of the flows that it begins.
+        (Some(false), true) => (
+            Presence::MaybeGone,
+            "lacks flows of that time, and probably this one",
+        ),
+        (None, true) => (
+            Presence::Unknown,
+            "may have the flow, but its sensor has not confirmed that",
+        ),
+        (_, false) => return None,
+    };
+    is_near.then(|| presence.because(format!("the context of the alert {} {what}", alert.id)))
 }
 
 fn in_history(record: &Observation, judge: &PacketJudge<'_>) -> Judgement {

@@ -5,17 +5,17 @@ use std::collections::{BTreeMap, BTreeSet};
 use trawl_client::handover::Part;
 use trawl_client::search::describe::{summary, visible};
 use trawl_client::search::json_line;
-use trawl_client::search::timeline::Around;
+use trawl_client::search::timeline::RecordTimeline;
 use trawl_events::Observation;
 use trawl_events::details::Details;
 use trawl_search::answer::Context;
 
 /// The record with those of its flow and of the timeline, and the rules of their alerts.
-pub fn of_records(context: &Context, around: Option<&Around<'_>>) -> Vec<(Part, Vec<u8>)> {
+pub fn of_records(context: &Context, timeline: Option<&RecordTimeline<'_>>) -> Vec<(Part, Vec<u8>)> {
     let related = context.related.iter().map(|related| &related.observation);
-    let others = around
+    let others = timeline
         .into_iter()
-        .flat_map(|around| &around.timeline.entries)
+        .flat_map(|timeline| &timeline.timeline.entries)
         .map(|entry| &entry.observation);
     let records = others.chain(related).chain([&context.observation]);
     let records = BTreeMap::from_iter(records.map(|record| ((record.event_time, &record.id), record)));

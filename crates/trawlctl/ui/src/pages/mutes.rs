@@ -13,6 +13,7 @@ use trawl_events::{AddresslessAlert, Observation};
 
 use crate::html::{self, Level, badge, notice, section};
 use crate::mute_form::{MuteForm, link};
+use crate::rule_names::RuleNames;
 
 /// The entries of a record's list that mute its rule and share its page.
 pub fn record_actions(record: &Observation) -> Markup {
@@ -146,21 +147,22 @@ pub fn yaml(tap: &NetworkTap, change: &Change, now: Timestamp) -> Markup {
 }
 
 /// The mutes of all taps.
-pub fn list(taps: &[NetworkTap], now: Timestamp) -> Markup {
+pub fn list(taps: &[NetworkTap], names: &RuleNames, now: Timestamp) -> Markup {
     html! {
         p.muted { "To mute a rule, open one of its " a href="alerts" { "alerts" } "." }
-        @for tap in taps { (section(&format!("Tap {}", tap.name_any()), of_tap(tap, now))) }
+        @for tap in taps { (section(&format!("Tap {}", tap.name_any()), of_tap(tap, names, now))) }
     }
 }
 
-fn of_tap(tap: &NetworkTap, now: Timestamp) -> Markup {
-    const COLUMNS: [&str; 6] = ["Rule", "Hosts", "State", "Until", "Reason", "Actions"];
+fn of_tap(tap: &NetworkTap, names: &RuleNames, now: Timestamp) -> Markup {
+    const COLUMNS: [&str; 7] = ["Rule", "Hosts", "State", "Until", "Reason", "Muted by", "Actions"];
+    let authors = tap.mute_authors();
     let (name, is_confirmed) = (tap.name_any(), status::unconfirmed(tap, now).is_none());
     let rows = html! {
         @for mute in tap.mutes().iter().rev() {
             @let is_expired = mute.is_expired(now);
             tr {
-                th scope="row" { (mute.rule_id) }
+                th.prose scope="row" { (mute.rule_id) @if let Some(name) = names.of(mute.rule_id) { small { (visible(&name)) } } }
                 td { (mute.network.as_deref().unwrap_or("all")) }
                 td {
                     (match (is_expired, is_confirmed) {
@@ -172,6 +174,7 @@ fn of_tap(tap: &NetworkTap, now: Timestamp) -> Markup {
                 }
                 td { @if let Some(until) = &mute.until { (html::time(until.0)) } @else { "no expiry" } }
                 td.prose.wide { (visible(mute.reason.as_deref().unwrap_or("-"))) }
+                td.prose { @if let Some(user) = authors.of(mute) { (visible(user)) } @else { span.muted { "not recorded" } } }
                 td {
                     form aria-label={ (name) ", rule " (mute.rule_id) ", " (mute.network.as_deref().unwrap_or("all hosts")) } method="post" action=(link("unmute", &name, mute)) {
                         button { @if is_expired { "Remove" } @else { "Unmute" } }
@@ -236,12 +239,16 @@ mod tests {
         }
         .mute(ago(0));
         tap.spec.analyzers.suricata.mutes = Some(vec![mute.unwrap()]);
-        let text = of_tap(&tap, ago(0)).0;
+        let text = of_tap(&tap, &RuleNames::default(), ago(0)).0;
         assert!(
             text.contains(">Unconfirmed<") && !text.contains("<script"),
             "{text}"
         );
-        assert!(of_tap(&tap, ago(-30)).0.contains(">Expired<"));
+        assert!(
+            of_tap(&tap, &RuleNames::default(), ago(-30))
+                .0
+                .contains(">Expired<")
+        );
     }
 
     #[test]

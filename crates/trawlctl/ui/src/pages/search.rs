@@ -1,12 +1,12 @@
 //! The pages that search: Alerts, a host, a list of records, and one record. Each shows one answer of the gateway.
 
 pub mod alerts;
-pub mod around;
 pub mod form;
 pub mod host;
 mod observation;
 pub mod packets;
 pub mod record;
+pub mod record_timeline;
 pub mod records;
 mod references;
 mod rules;

@@ -364,3 +364,29 @@ fn edge(level: Level, rate: Markup, loss: Markup) -> Markup {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+    use trawl_testbed::reports::ago;
+
+    use super::*;
+    use crate::watch::{CacheEntry, Listing};
+
+    #[test]
+    fn export_says_nothing_of_what_the_switch_loses_now() {
+        for is_export in [false, true] {
+            let mut job = trawl_fixtures::cases::sample("capturejob-manual");
+            job["spec"]["fromArchive"] = is_export.into();
+            job["status"] = json!({"conditions": [{"type": "MirrorComplete", "status": "True", "reason": "Complete",
+                "message": "", "lastTransitionTime": ago(0)}]});
+            let row = CaptureRow::new(serde_json::from_value(job).unwrap(), None, ago(0));
+            let captures = Ok(Listing {
+                items: vec![row.into()],
+                total_while_loading: None,
+            });
+            let activities = Activity::by_tap(&captures, ago(0)).unwrap();
+            assert_eq!(activities.values().next().unwrap().measured.is_none(), is_export);
+        }
+    }
+}

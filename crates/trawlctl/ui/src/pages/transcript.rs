@@ -142,10 +142,11 @@ pub fn origin(query: &TranscriptQuery) -> Markup {
 }
 
 /// What can be done with a temporary capture. `nonce` is as for [`TranscriptQuery::action_with_capture`].
-pub fn keeping(query: &TranscriptQuery, job: &CaptureJob, nonce: u32) -> Markup {
+pub fn actions(query: &TranscriptQuery, job: &CaptureJob, nonce: u32) -> Markup {
     let keep = format!(
-        "cut?id={}&nonce={nonce}&context=true",
-        html::encode(query.captured_record())
+        "cut?id={}&nonce={nonce}&name={}",
+        html::encode(query.captured_record()),
+        html::encode(&query.name)
     );
     let alone = TranscriptQuery {
         name: String::new(),
@@ -162,7 +163,7 @@ pub fn keeping(query: &TranscriptQuery, job: &CaptureJob, nonce: u32) -> Markup 
                     button formaction=(alone.action_with_capture(nonce)) { "Fetch the whole flow" }
                     span.muted { "The context of an alert keeps only the start of this flow." }
                 }
-                span.muted { "This capture is deleted after an hour. Keeping gets the packets from the sensor again." }
+                span.muted { "Otherwise this capture is deleted after an hour." }
             }
         }
     }

@@ -17,7 +17,7 @@ use trawl_client::tap::mute::{self, Change};
 
 use super::cluster_routes::{AppState, page};
 use super::search_routes::refuse_prefetch;
-use super::{live, respond};
+use super::{is_event_stream, live, respond};
 use crate::cluster::LiveCluster;
 use crate::html::{self, Tab};
 use crate::mute_form::MuteForm;
@@ -38,10 +38,16 @@ pub fn routes() -> Router<AppState> {
 }
 
 async fn list(State(cluster): State<AppState>, headers: HeaderMap) -> Response {
+    if let Some(refusal) = refuse_prefetch(&headers) {
+        return refusal;
+    }
     cluster.wait_until_loaded().await;
+    if !is_event_stream(&headers) {
+        crate::rule_names::fetch(&cluster).await;
+    }
     let render = move || {
         let content = match cluster.tap_objects() {
-            Ok(taps) => mutes::list(&taps, Timestamp::now()),
+            Ok(taps) => mutes::list(&taps, &cluster.rule_names, Timestamp::now()),
             Err(why) => html::placeholder("the taps", &why),
         };
         std::future::ready(page(&cluster, Tab::Alerts, "Mutes", content))
@@ -148,6 +154,9 @@ async fn form_page(cluster: &LiveCluster, form: &MuteForm, failure: Option<Failu
                 .await
                 .unwrap_or_else(|_| Err(Failure::new("the search is slow; choose Preview to wait for it"))),
         };
+        if let Ok(found) = &found {
+            cluster.rule_names.learn(&[], found);
+        }
         Some(Preview::new(&tap, &scope, found, now))
     };
     let (preview, may_change) = tokio::join!(

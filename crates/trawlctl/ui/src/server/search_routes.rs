@@ -20,17 +20,18 @@ use trawl_search::{Filter, Request};
 use super::cluster_routes::{AppState, page, to_capture};
 use super::{file_attachment, respond};
 use crate::cluster::LiveCluster;
-use crate::cut::{self, Purpose};
+use crate::cut::{self, Wanted};
 use crate::handover::Handover;
 use crate::html::{Level, Page, Tab, notice};
 use crate::pages::search::packets::{self, Packets};
-use crate::pages::search::{self, alerts, around, form, host, record, records};
+use crate::pages::search::{self, alerts, form, host, record, record_timeline, records};
 use crate::search_form::{Input, SearchForm, SearchPage};
+use crate::temporary_capture;
 use trawl_client::Failure;
 use trawl_client::cli::PacketSource;
 use trawl_client::search::completeness::{self, SearchOutcome};
 use trawl_client::search::packets::{Captures, PacketJudge};
-use trawl_client::search::timeline::Around;
+use trawl_client::search::timeline::RecordTimeline;
 
 /// The answer to a search, as a page shows it.
 struct PageAnswer {
@@ -50,8 +51,8 @@ struct CutQuery {
     id: String,
     nonce: u32,
     source: Option<PacketSource>,
-    #[serde(default)]
-    context: bool,
+    /// The temporary capture whose packets are to be kept.
+    name: Option<String>,
 }
 
 /// The taps and captures in the caches, where they are complete.
@@ -276,7 +277,7 @@ async fn find_record(
     };
     let (plan, found) = tokio::join!(
         cut::plan(cluster, &context, None),
-        cluster.search(async |client| Around::fetch(&client, &context, host).await)
+        cluster.search(async |client| RecordTimeline::fetch(&client, &context, host).await)
     );
     let (cached, nonce, mut more_warnings) = (CachedState::of(cluster), cut::new_nonce(), Vec::new());
     let timeline = match &found {
@@ -288,19 +289,22 @@ async fn find_record(
                 is_empty: false,
                 now,
             });
-            around::content(
+            record_timeline::content(
                 found,
                 &cached.judge(found.packets(), now),
                 may_create.then_some(nonce),
             )
         }
         Ok(None) => Markup::default(),
-        Err(failure) => around::failed(failure),
+        Err(failure) => record_timeline::failed(failure),
     };
     let packets = Packets {
         stored: cached.judge(&context.packets, now).judge(&context.observation),
         captures: &cluster.captures.snapshot(),
         plan: &plan,
+        has_context: found
+            .as_ref()
+            .is_ok_and(|found| found.as_ref().is_some_and(RecordTimeline::has_context)),
         may_create,
         nonce,
     };
@@ -316,11 +320,25 @@ async fn find_record(
 
 async fn cut(State(cluster): State<AppState>, Query(query): Query<CutQuery>) -> Response {
     cluster.wait_until_loaded().await;
-    let purpose = Purpose::Keep {
-        source: query.source,
-        with_context: query.context,
+    let created = async {
+        let (id, nonce) = (query.id()?, query.nonce);
+        match &query.name {
+            Some(name) => temporary_capture::keep(&cluster, name, id, nonce).await,
+            None => {
+                cut::create(
+                    &cluster,
+                    id,
+                    nonce,
+                    Wanted {
+                        source: query.source,
+                        ..Wanted::default()
+                    },
+                )
+                .await
+            }
+        }
     };
-    match async { cut::create(&cluster, query.id()?, query.nonce, purpose).await }.await {
+    match created.await {
         Ok(name) => to_capture(&name),
         Err(failure) => query.refusal(&cluster, "No capture", &failure),
     }
@@ -339,7 +357,7 @@ async fn hand_over(State(cluster): State<AppState>, Query(query): Query<CutQuery
         };
         Ok(file_attachment(
             &format!("{}.tar", trawl_client::handover::name(id)),
-            request.archive(|_| Ok(())).await?,
+            request.gather(|_| Ok(())).await?.into_temporary_file()?,
         ))
     };
     archive
@@ -360,7 +378,7 @@ impl CutQuery {
             cluster,
             Tab::Captures,
             title,
-            packets::not_created(&record.link(), failure),
+            packets::not_created(&record.link(), self.name.as_deref(), failure),
         );
         respond(&page.with_status(StatusCode::UNPROCESSABLE_ENTITY), false)
     }

@@ -45,8 +45,7 @@ pub async fn best_plan<F: Future<Output = Result<Option<Context>, Failure>>>(
     let alerts = Vec::from_iter(alerts_of_flow(context).filter_map(|alert| alert.parse::<Id>().ok()));
     for alert in alerts {
         if let Some(Ok(mut export)) = fetch(alert).await?.as_ref().map(&plan)
-            && export.job.spec.is_from_archive()
-            && matches!(export.reach, Reach::Whole | Reach::Part)
+            && export.is_known_to_be_archived()
         {
             export.verdict = format!("{}; it was archived for the alert {alert}", export.verdict);
             return Ok(export);

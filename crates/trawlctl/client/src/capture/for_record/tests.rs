@@ -37,6 +37,7 @@ fn job_selects_both_directions_from_the_start_of_the_connection() {
             "filterTunnels": true, "duration": "1s", "snaplen": 0, "maxSize": "50Mi", "preTrigger": "310s"})
     );
     assert_eq!(job.annotations()[OBSERVATION_ANNOTATION], format!("{:032x}", 1));
+    assert!(job.annotations()[FLOW_ANNOTATION].starts_with("tcp "));
 }
 
 #[test]

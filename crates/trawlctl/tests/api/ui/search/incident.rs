@@ -9,6 +9,7 @@ async fn incident(engine: &TestEngine) -> Result<Scene> {
     let (scene, time) = (Scene::new(Some(engine)).await?, ago(60));
     let mut other = connection(2, ago(70));
     other["flow"]["source"]["port"] = 50_000.into();
+    other["flow"]["community_id"] = "1:d/FP5EW3wiY1vCndhwleRRKHowQ=".into();
     let mut own = alert(1, time);
     own["details"]["signature"]["rule"] = "alert ../../x\u{202e}".into();
     scene.add(engine, [own, other]).await;
@@ -35,15 +36,25 @@ async fn incident(engine: &TestEngine) -> Result<Scene> {
     Ok(scene)
 }
 
-/// Waits for a job whose name begins so, and stores a file with both flows for it.
+async fn click(scene: &Scene, button: &str) -> Result<String> {
+    let response = scene.ui.request(Method::POST, button).send().await?;
+    Ok(response.headers()["location"].to_str()?.to_owned())
+}
+
+/// Waits for a new job whose name begins so, and stores a file with both flows for it.
 async fn complete(scene: &Scene, prefix: &str) -> CaptureJob {
+    complete_with(scene, prefix, usize::MAX).await
+}
+
+/// The same with only the first frames of each flow.
+async fn complete_with(scene: &Scene, prefix: &str, frames: usize) -> CaptureJob {
     let find = async || {
         scene
             .jobs()
             .await
             .unwrap()
             .into_iter()
-            .find(|job| job.name_any().starts_with(prefix))
+            .find(|job| job.name_any().starts_with(prefix) && job.status.is_none())
     };
     let job = trawl_fixtures::wait::until(prefix, find, Option::is_some)
         .await
@@ -54,7 +65,7 @@ async fn complete(scene: &Scene, prefix: &str) -> CaptureJob {
             client: format!("{CLIENT}:{port}").parse().unwrap(),
             server: format!("{SERVER}:443").parse().unwrap(),
         };
-        for frame in flow.frames(&[]) {
+        for frame in flow.frames(&[]).into_iter().take(frames) {
             write::packet_head(&mut file, FIRST_PACKET_NS, frame.len(), frame.len() as u32, None);
             file.extend(&frame);
             write::packet_tail(&mut file, frame.len(), None);
@@ -67,29 +78,104 @@ async fn complete(scene: &Scene, prefix: &str) -> CaptureJob {
     job
 }
 
+async fn end_history(scene: &Scene) -> Result<()> {
+    let archive = json!({"events": 2, "missedEvents": 0, "oldestEventTime": format!("{:.0}", ago(600))});
+    set_report(&scene.site, ago(1), archive).await;
+    scene
+        .ui
+        .live("")
+        .await?
+        .until(&["Archive: 2 events"], &[])
+        .await?;
+    Ok(())
+}
+
+/// Opens the transcript of connection 2 from the history, with so many frames. Returns its address and its capture.
+async fn look_at_connection(scene: &Scene, frames: usize) -> Result<(String, String)> {
+    let transcript = click(scene, &address(&scene.ui.page(&record(2)).await?, "follow?")?).await?;
+    let name = complete_with(scene, "look-", frames).await.name_any();
+    scene.shows(&transcript, 200, &[MARK]).await?;
+    scene.site.status(&name, json!({"completedAt": ago(30)})).await;
+    Ok((transcript, name))
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn flow_is_fetched_anew_until_it_has_ended() -> Result<()> {
+    let engine = TestEngine::start();
+    let scene = incident(&engine).await?;
+    let (open, _) = look_at_connection(&scene, 4).await?;
+    // Creation times are whole seconds, and the newest capture is chosen.
+    tokio::time::sleep(Duration::from_secs(1)).await;
+    let (ended, _) = look_at_connection(&scene, usize::MAX).await?;
+    assert_ne!(open, ended);
+    scene.shows(&ended, 200, &["fine"]).await?;
+    let button = address(&scene.ui.page(&record(2)).await?, "follow?")?;
+    assert_eq!(
+        (click(&scene, &button).await?, scene.jobs().await?.len()),
+        (ended, 2)
+    );
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn packets_that_only_a_temporary_capture_has_can_be_handed_over_and_kept() -> Result<()> {
+    let engine = TestEngine::start();
+    let scene = incident(&engine).await?;
+    let (transcript, name) = look_at_connection(&scene, usize::MAX).await?;
+    end_history(&scene).await?;
+    let post = async |button: &str| scene.ui.request(Method::POST, button).send().await?.text().await;
+    let keep = address(&scene.ui.page(&transcript).await?, "cut?")?;
+    let refusal = post(&keep).await?;
+    assert!(
+        refusal.contains("has the packets until") && refusal.contains("Open the temporary capture"),
+        "{refusal}"
+    );
+    let archive = post(&address(&scene.ui.page(&record(2)).await?, "handover?")?).await?;
+    assert!(
+        archive.contains(MARK) && archive.contains("is a temporary one"),
+        "{archive}"
+    );
+
+    scene.site.may_change_captures("ana").await;
+    let kept = async || post(&keep).await.unwrap();
+    trawl_fixtures::wait::until("the new role", kept, String::is_empty).await;
+    let jobs = scene.jobs().await?;
+    assert_eq!(
+        (jobs.len(), jobs[0].name_any(), jobs[0].is_temporary()),
+        (1, name, false)
+    );
+    Ok(())
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn one_temporary_job_serves_the_timeline_until_it_is_kept() -> Result<()> {
     let engine = TestEngine::start();
     let scene = incident(&engine).await?;
+    // No sensor confirms the context here, so a history with the flow would come first.
+    end_history(&scene).await?;
     let page = scene
         .shows(
             &record(1),
             200,
-            &[&format!("Timeline of {CLIENT}"), ">context<", ">archived<"],
+            &[
+                &format!("Timeline of {CLIENT}"),
+                "its sensor has not confirmed",
+                ">archived<",
+            ],
         )
         .await?;
-    let click = async |button: String| {
-        let response = scene.ui.request(Method::POST, &button).send().await?;
-        anyhow::Ok(response.headers()["location"].to_str()?.to_owned())
-    };
-    let own = click(address(&page, "follow?")?).await?;
+    let own = click(&scene, &address(&page, "follow?")?).await?;
     let job = complete(&scene, "look-").await;
     assert!(job.is_temporary() && job.spec.has_context());
     let shown = scene
         .shows(&own, 200, &[MARK, ":44321<", "Keep as evidence"])
         .await?;
 
-    let other = click(address(page.split_once("Timeline of").unwrap().1, "follow?")?).await?;
+    let other = click(
+        &scene,
+        &address(page.split_once("Timeline of").unwrap().1, "follow?")?,
+    )
+    .await?;
     scene
         .shows(&other, 200, &[MARK, ":50000<", "keeps only the start"])
         .await?;
@@ -102,7 +188,7 @@ async fn one_temporary_job_serves_the_timeline_until_it_is_kept() -> Result<()> 
         .shows(&address(&list, "captures?q=")?, 200, &[&job.name_any()])
         .await?;
 
-    click(address(&shown, "cut?")?).await?;
+    click(&scene, &address(&shown, "cut?")?).await?;
     let kept = complete(&scene, "flow-").await;
     assert!(!kept.is_temporary() && kept.spec.has_context());
     Ok(())
@@ -163,6 +249,18 @@ async fn archive_is_verified_without_a_cluster_and_not_after_a_change() -> Resul
     ] {
         let (succeeded, text) = verify(flags);
         assert!(succeeded == is_valid && text.contains(words), "{text}");
+    }
+    let (_, text) = run(env!("CARGO_BIN_EXE_trawlctl"), &["capture", "view"]);
+    assert!(text.contains("unpack it with tar -xf"), "{text}");
+    let (_, text) = run(env!("CARGO_BIN_EXE_trawlctl"), &["capture", "follow"]);
+    assert!(text.contains("unpack it with tar -xf"), "{text}");
+    for (bytes, words) in [
+        (&b"\x1f\x8b\x08\0"[..], "run gunzip"),
+        (&archive[..600], "cut off"),
+    ] {
+        std::fs::write(&path, bytes)?;
+        let (succeeded, text) = verify(&[]);
+        assert!(!succeeded && text.contains(words), "{text}");
     }
     let at = archive
         .windows(MARK.len())

@@ -1,15 +1,13 @@
 //! The packets of a record: the captures that exist, and the buttons that get its flow from the archive or the history.
 
 use maud::{Markup, html};
-use trawl_api::JobPhase;
-use trawl_policy::fingerprint;
-use trawl_search::answer::{Context, Join};
-use trawl_search::join::{TOLERANCE, joint_lifetime, shift};
+use trawl_search::answer::Context;
 
-use crate::capture_row::{CaptureRow, is_in_progress};
+use crate::capture_row::CaptureRow;
 use crate::html::{self, Level, badge, capitalized, notice};
 use crate::pages::captures;
 use crate::pages::transcript::{self, TranscriptQuery};
+use crate::record_captures::{Source, best_source, captures_of, decided};
 use crate::watch::{Listing, Snapshot};
 use trawl_client::Failure;
 use trawl_client::capture::for_record::{Plan, Reach};
@@ -22,22 +20,12 @@ pub struct Packets<'a> {
     pub stored: Option<Judgement>,
     pub captures: &'a Snapshot<CaptureRow>,
     pub plan: &'a Result<Plan, Failure>,
+    /// Whether an export of the record should have its context.
+    pub has_context: bool,
     /// False if RBAC denies it.
     pub may_create: bool,
     /// Part of the name of the job, so that all clicks on one button ask for the same job.
     pub nonce: u32,
-}
-
-/// The captures that a transcript can come from, the best first.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Choice {
-    Own,
-    Requested,
-    NewWhole,
-    Related,
-    NewPart,
-    /// The capture of a policy may go on for minutes.
-    Running,
 }
 
 impl Packets<'_> {
@@ -70,39 +58,27 @@ impl Packets<'_> {
 
     /// Leads to the capture that is most likely to have the whole flow soon, which may be a new one.
     fn transcript_button(&self, context: &Context) -> Option<Markup> {
-        let (record, own) = (&context.observation, fingerprint(&context.observation.id));
+        let record = &context.observation;
         let rows = self
             .captures
             .as_ref()
-            .map(|listing| captures_of(listing, context))
-            .unwrap_or_default();
-        let existing = rows.into_iter().filter_map(|row| {
-            let is_requested = row.origin.observation.as_ref() == Some(&record.id);
-            let is_whole = row.origin.fingerprint.as_ref() == Some(&own) && row.warning.is_none();
-            let choice = match row.phase {
-                _ if row.is_empty => return None,
-                Some(JobPhase::Completed) if is_requested || is_whole => Choice::Own,
-                Some(JobPhase::Completed) => Choice::Related,
-                phase if !is_in_progress(phase) => return None,
-                _ if is_requested => Choice::Requested,
-                _ => Choice::Running,
-            };
-            Some((choice, row.name.as_str()))
-        });
+            .map(|listing| captures_of(listing, context));
         let new = self
             .plan
             .as_ref()
             .ok()
             .filter(|_| self.may_create)
-            .and_then(|plan| match plan.reach {
-                Reach::Whole => Some((Choice::NewWhole, "")),
-                Reach::Part | Reach::Unknown => Some((Choice::NewPart, "")),
-                Reach::Gone => None,
-            });
-        let (_, name) = existing.chain(new).min_by_key(|(choice, _)| *choice)?;
-        let query = TranscriptQuery::of_record(name, record)?;
+            .map(|plan| plan.reach);
+        let name = match best_source(rows.unwrap_or_default(), record, new)? {
+            Source::Existing(row) => row.name.as_str(),
+            Source::New => "",
+        };
+        let mut query = TranscriptQuery::of_record(name, record)?;
+        if self.has_context {
+            query.alert.clone_from(&record.id);
+        }
         // Only a capture with the whole flow can replace one that exists.
-        let may_capture = name.is_empty() || new == Some((Choice::NewWhole, ""));
+        let may_capture = name.is_empty() || new == Some(Reach::Whole);
         Some(html! {
             form.actions aria-label="Transcript" method="post" action=(if may_capture { query.action_with_capture(self.nonce) } else { query.action() }) {
                 button.primary { (transcript::BUTTON) }
@@ -163,47 +139,6 @@ pub fn presence(presence: Presence) -> Markup {
     badge(level, presence.as_str())
 }
 
-/// The captures that the decision of the policies names.
-fn decided(context: &Context) -> Vec<&str> {
-    let outcomes = context.decision.iter().flat_map(|decision| &decision.outcomes);
-    Vec::from_iter(outcomes.filter_map(|outcome| Some(outcome.capture.as_ref()?.as_str())))
-}
-
-/// The captures that were made for the record or its flow, the newest first.
-fn captures_of<'a>(listing: &'a Listing<CaptureRow>, context: &Context) -> Vec<&'a CaptureRow> {
-    let exact = context
-        .related
-        .iter()
-        .filter(|related| related.join == Join::Exact);
-    let records = Vec::from_iter(
-        exact
-            .map(|related| &related.observation)
-            .chain([&context.observation]),
-    );
-    let fingerprints = Vec::from_iter(records.iter().map(|record| fingerprint(&record.id)));
-    let span = joint_lifetime(&context.observation, records.iter().copied());
-    // A later connection from the same port has the same community ID.
-    let during = shift(span.first, -TOLERANCE)..=shift(span.last, TOLERANCE);
-    let community_id = records
-        .iter()
-        .find_map(|record| record.flow.as_ref()?.community_id.as_ref());
-    let decided = decided(context);
-    captures::newest_first(listing, |row| {
-        let origin = &row.origin;
-        decided.contains(&row.name.as_str())
-            || records
-                .iter()
-                .any(|record| origin.observation.as_ref() == Some(&record.id))
-            || origin
-                .fingerprint
-                .as_ref()
-                .is_some_and(|own| fingerprints.contains(own))
-            || community_id.is_some_and(|id| {
-                origin.community_id.as_deref() == Some(id.as_str()) && during.contains(&row.trigger_time)
-            })
-    })
-}
-
 fn existing(listing: &Listing<CaptureRow>, context: &Context) -> Markup {
     let (mut rows, decided) = (captures_of(listing, context), decided(context));
     rows.retain(|row| !row.is_temporary);
@@ -220,9 +155,15 @@ fn existing(listing: &Listing<CaptureRow>, context: &Context) -> Markup {
     }
 }
 
-/// The answer to the button when it created no job.
-pub fn not_created(record_link: &str, failure: &Failure) -> Markup {
-    html! { (html::failure(failure)) p { a href=(record_link) { "Back to the record" } } }
+/// The answer to a button that has created no job. `temporary` names the capture that it was to keep.
+pub fn not_created(record_link: &str, temporary: Option<&str>, failure: &Failure) -> Markup {
+    html! {
+        (html::failure(failure))
+        p {
+            @if let Some(name) = temporary { a href=(html::link("capture", name)) { "Open the temporary capture" } " · " }
+            a href=(record_link) { "Back to the record" }
+        }
+    }
 }
 
 #[cfg(test)]
@@ -261,6 +202,7 @@ mod tests {
             });
             let packets = Packets {
                 stored: None,
+                has_context: false,
                 captures,
                 plan: &plan,
                 may_create,

@@ -39,6 +39,7 @@ fn alert_page(fields: Value, captures: &Snapshot<CaptureRow>) -> String {
     }
     let context: Context = serde_json::from_value(context).unwrap();
     let packets = Packets {
+        has_context: false,
         stored: None,
         captures,
         plan: &Err(Failure::new("the tap was deleted")),
@@ -202,6 +203,7 @@ fn offer_names_caveats_and_the_command_for_a_flow_that_may_be_open() {
     let offer = |record: Value| {
         let context = context(record, &[]);
         let packets = Packets {
+            has_context: false,
             stored: None,
             captures: &listing(Vec::new()),
             plan: &trawl_client::capture::for_record::plan(&context, &tap(json!({})), ago(0)),

@@ -19,7 +19,7 @@ use crate::html::{self, Tab};
 use crate::pages::transcript::{self, TranscriptQuery};
 use crate::server::body::{self, BodyQuery};
 use crate::server::respond;
-use crate::{cut, look};
+use crate::{cut, temporary_capture};
 
 /// How long a page waits for its capture, before it says that it does and reloads.
 const CAPTURE_WAIT: Duration = Duration::from_secs(3);
@@ -37,7 +37,7 @@ pub async fn follow(
 ) -> Response {
     cluster.wait_until_loaded().await;
     if let Some(nonce) = new.nonce {
-        match look::capture_for(&cluster, &query, nonce).await {
+        match temporary_capture::capture_for(&cluster, &query, nonce).await {
             Ok(name) => query.name = name,
             Err(failure) => {
                 let content = html! { (html::failure(&failure)) p { (transcript::origin(&query)) } };
@@ -69,7 +69,7 @@ pub async fn show(State(cluster): State<AppState>, Query(query): Query<Transcrip
                 &cluster.cut_warnings.of(&query.name),
             )
         });
-        let content = html! { (content) (transcript::keeping(&query, &job, cut::new_nonce())) };
+        let content = html! { (content) (transcript::actions(&query, &job, cut::new_nonce())) };
         return answer(&cluster, &query, status, content);
     }
     let is_waiting = matches!(file_state, FileState::Reading(_))

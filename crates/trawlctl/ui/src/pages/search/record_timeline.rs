@@ -3,7 +3,7 @@
 use maud::{Markup, html};
 use trawl_client::Failure;
 use trawl_client::search::packets::{PacketJudge, Presence};
-use trawl_client::search::timeline::{Around, Row};
+use trawl_client::search::timeline::{RecordTimeline, Row};
 use trawl_search::timeline::hosts_of;
 
 use super::packets::presence;
@@ -24,28 +24,28 @@ const COLUMNS: [&str; 7] = [
 ];
 
 /// Without a `nonce`, the user may not create captures, and gets no buttons.
-pub fn content(around: &Around<'_>, judge: &PacketJudge<'_>, nonce: Option<u32>) -> Markup {
-    let (timeline, period) = (&around.timeline, period_with(around.record.event_time, judge.now));
-    let own_page = SearchForm::new(SearchPage::Record).with(Input::Id, &around.record.id);
+pub fn content(found: &RecordTimeline<'_>, judge: &PacketJudge<'_>, nonce: Option<u32>) -> Markup {
+    let (timeline, period) = (&found.timeline, period_with(found.record.event_time, judge.now));
+    let own_page = SearchForm::new(SearchPage::Record).with(Input::Id, &found.record.id);
     let seconds = timeline.until.duration_since(timeline.since).as_secs();
     let all = SearchForm::new(SearchPage::Records)
         .with(Input::Address, timeline.address)
         .during(seconds, timeline.until);
-    let rows = around.rows(judge);
+    let rows = found.rows(judge);
     let content = html! {
         p.muted {
             "From " (html::time(timeline.since)) " to " (html::time(timeline.until)) ". " a href=(all.link()) { "All records" }
-            @for other in hosts_of(around.record).into_iter().filter(|host| *host != timeline.address) {
+            @for other in hosts_of(found.record).into_iter().filter(|host| *host != timeline.address) {
                 " · " a href=(own_page.clone().with(Input::Address, other).link()) { "Timeline of " (other) }
             }
         }
-        @for limit in around.limits() { (notice(Level::Warn, "This timeline was cut.", html! { (capitalized(&limit)) "." })) }
+        @for limit in found.limits() { (notice(Level::Warn, "This timeline was cut.", html! { (capitalized(&limit)) "." })) }
         @if rows.is_empty() {
             (nothing_stored("record of this host in these minutes"))
         } @else {
             (html::table("around", "Timeline", &COLUMNS, html! { @for shown in &rows { (row(shown, &period, nonce)) } }))
             form #rows aria-label="Transcripts of the timeline" method="post" {}
-            small { (around.novelty()) " A connection appears after it has ended." }
+            small { (found.novelty()) " A connection appears after it has ended." }
         }
     };
     section(&format!("Timeline of {}", timeline.address), content)

@@ -1,0 +1,65 @@
+//! Writes what was gathered for a handover.
+
+use std::fs::File;
+use std::io::{self, BufWriter, Seek, Write};
+
+use jiff::Timestamp;
+use trawl_client::Failure;
+use trawl_client::download::PartFile;
+use trawl_client::handover::{self, Part};
+use trawl_search::filter::Id;
+
+pub struct Contents {
+    pub id: Id,
+    pub documents: Vec<(Part, Vec<u8>)>,
+    pub capture: File,
+}
+
+/// Keeps the failure of its file, which has advice that an `io::Error` would lose.
+struct PartWriter<'a> {
+    part: &'a mut PartFile,
+    failure: Option<Failure>,
+}
+
+impl Write for PartWriter<'_> {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        match self.part.append(bytes) {
+            Ok(()) => Ok(bytes.len()),
+            Err(failure) => Err(io::Error::other(self.failure.insert(failure).to_string())),
+        }
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+impl Contents {
+    pub fn write_to(self, part: &mut PartFile) -> Result<(), Failure> {
+        part.restart()?;
+        let mut writer = PartWriter { part, failure: None };
+        let written = self.write(&mut writer);
+        written.map_err(|error| writer.failure.unwrap_or_else(|| temporary_file_failure(&error)))
+    }
+
+    pub fn into_temporary_file(self) -> Result<File, Failure> {
+        let written = tempfile::tempfile().and_then(|mut archive| {
+            self.write(&archive)?;
+            archive.rewind().map(|()| archive)
+        });
+        written.map_err(|error| temporary_file_failure(&error))
+    }
+
+    fn write(mut self, output: impl Write) -> io::Result<()> {
+        self.capture.rewind()?;
+        let output = BufWriter::with_capacity(256 << 10, output);
+        tokio::task::block_in_place(|| {
+            handover::write(self.id, &self.documents, &self.capture, Timestamp::now(), output)
+        })
+    }
+}
+
+fn temporary_file_failure(error: &io::Error) -> Failure {
+    Failure::new(format!("cannot use a temporary file: {error}"))
+        .hint("set TMPDIR to a directory with space for the capture")
+}

@@ -1,0 +1,170 @@
+//! The temporary captures of transcripts: when a new one is made, and how its packets are kept.
+
+use jiff::{SignedDuration, Timestamp};
+use kube::Api;
+use kube::api::{Patch, PatchParams};
+use serde_json::json;
+use trawl_api::limits::RETENTION;
+use trawl_api::{CaptureJob, JobPhase};
+use trawl_artifact::manifest::Manifest;
+use trawl_client::Failure;
+use trawl_search::filter::Id;
+use trawl_transcript::Transcript;
+
+use crate::capture_row::{CaptureRow, is_in_progress};
+use crate::cluster::LiveCluster;
+use crate::cut::{self, Wanted};
+use crate::download::{FileState, has_artifact};
+use crate::pages::captures::newest_first;
+use crate::pages::transcript::TranscriptQuery;
+
+/// A younger file is not fetched anew, although its flow goes on.
+const FRESH_FOR: SignedDuration = SignedDuration::from_secs(10);
+/// A flow without connections counts as ended after so long a silence.
+const SILENCE: SignedDuration = SignedDuration::from_secs(60);
+
+const TCP: u8 = 6;
+
+/// The name of the capture for a transcript: one that exists and is current, or else a new one. The one that the query
+/// names is the first choice.
+pub async fn capture_for(
+    cluster: &LiveCluster,
+    query: &TranscriptQuery,
+    nonce: u32,
+) -> Result<String, Failure> {
+    let id = query
+        .captured_record()
+        .parse()
+        .map_err(|error| Failure::new(format!("id: {error}")))?;
+    let existing = Some(query.name.clone())
+        .filter(|name| !name.is_empty())
+        .or_else(|| newest(cluster, query));
+    if let Some(name) = &existing
+        && !needs_another(cluster, query, name).await
+    {
+        return Ok(name.clone());
+    }
+    // A later click on the same page must get another name.
+    let period = (Timestamp::now().as_second() / FRESH_FOR.as_secs()) as u32;
+    let job = cluster.job(existing.as_deref().unwrap_or_default()).await;
+    let replaces = job.is_ok_and(|job| job.is_some_and(|job| has_artifact(&job, Timestamp::now())));
+    let created = cut::create(
+        cluster,
+        id,
+        nonce.wrapping_add(period),
+        Wanted {
+            source: None,
+            with_context: !query.alert.is_empty(),
+            is_temporary: true,
+            replaces,
+        },
+    )
+    .await;
+    // The page of the earlier capture says what it lacks.
+    created.or_else(|failure| existing.ok_or(failure))
+}
+
+/// Keeps the packets of a temporary capture as evidence, and returns the name of the capture that has them. Only a
+/// retention administrator may keep the file itself, so other users get the packets from the sensor again.
+pub async fn keep(cluster: &LiveCluster, name: &str, id: Id, nonce: u32) -> Result<String, Failure> {
+    let (job, connection) = (cluster.job(name).await.ok().flatten(), &cluster.connection);
+    let stored = job.as_ref().filter(|job| has_artifact(job, Timestamp::now()));
+    let retention = json!({"spec": {"retention": RETENTION.max_text}});
+    if let Some(job) = stored {
+        let jobs = Api::<CaptureJob>::namespaced(connection.client(), &connection.namespace);
+        if !job.is_temporary()
+            || connection.may("patch", "capturejobs", Some(name)).await
+                && jobs
+                    .patch(name, &PatchParams::default(), &Patch::Merge(&retention))
+                    .await
+                    .is_ok()
+        {
+            return Ok(name.into());
+        }
+    }
+    let wanted = Wanted {
+        with_context: job.as_ref().is_none_or(|job| job.spec.has_context()),
+        replaces: stored.is_some(),
+        ..Wanted::default()
+    };
+    let deadline = stored.and_then(|job| job.status.as_ref()?.retention_deadline.clone());
+    let created = cut::create(cluster, id, nonce, wanted).await;
+    let Some(deadline) = deadline else {
+        return created;
+    };
+    let advice = format!(
+        "the temporary capture {name} has the packets until {:.0}; download it before that, or have a retention \
+         administrator run: kubectl -n {} patch capturejob {name} --type merge -p '{retention}'",
+        deadline.0, connection.namespace
+    );
+    let kept = created.map_err(|failure| failure.hint(&advice))?;
+    if wanted.with_context {
+        // The flow history may have moved on, and a full archive evicts contexts first.
+        cluster.cut_warnings.add(
+            &kept,
+            format!("the context was read again; in case this file lacks a flow, {advice}"),
+        );
+    }
+    Ok(kept)
+}
+
+fn newest(cluster: &LiveCluster, query: &TranscriptQuery) -> Option<String> {
+    let is_usable = |row: &CaptureRow| {
+        row.is_temporary
+            && row.origin.observation.as_deref() == Some(query.captured_record())
+            && (row.has_context || query.captured_record() == query.id)
+            && (is_in_progress(row.phase) || row.phase == Some(JobPhase::Completed) && !row.is_empty)
+    };
+    let listing = cluster.captures.snapshot().ok()?;
+    newest_first(&listing, is_usable)
+        .first()
+        .map(|row| row.name.clone())
+}
+
+/// Downloads the capture to find out.
+async fn needs_another(cluster: &LiveCluster, query: &TranscriptQuery, name: &str) -> bool {
+    let (Ok(Some(job)), now) = (cluster.job(name).await, Timestamp::now()) else {
+        return true;
+    };
+    let status = job.status.clone().unwrap_or_default();
+    if !has_artifact(&job, now) {
+        return !is_in_progress(status.phase);
+    }
+    let is_fresh = status
+        .completed_at
+        .is_none_or(|end| now.duration_since(end.0) < FRESH_FOR);
+    if is_fresh || cluster.read_packets(job.clone()).await.is_err() {
+        return false;
+    }
+    let (FileState::Read(view, file), Ok(selection)) = (cluster.file_state(&job), query.selection()) else {
+        return false;
+    };
+    let find = || tokio::task::block_in_place(|| Transcript::find(&*file, &selection)).ok();
+    view.manifest()
+        .is_some_and(|manifest| may_have_grown(manifest, query, find))
+}
+
+/// `find` reads the file, and returns `None` if that lacks the flow.
+fn may_have_grown(
+    manifest: &Manifest,
+    query: &TranscriptQuery,
+    find: impl FnOnce() -> Option<Transcript>,
+) -> bool {
+    if query.captured_record() != query.id {
+        return manifest.context.as_ref().is_some_and(|context| {
+            let is_later = query
+                .time
+                .is_some_and(|time| time > context.until - SignedDuration::from_secs(1));
+            context.until < context.requested_until && (is_later || find().is_none_or(|found| found.is_open))
+        });
+    }
+    if let Some(part) = manifest.archive {
+        return !part.flow_ended && part.unfollowed.is_none();
+    }
+    match find() {
+        Some(found) if found.flow.protocol == TCP => found.is_open,
+        _ => manifest
+            .last_packet
+            .is_none_or(|last| manifest.ended_at.duration_since(last) < SILENCE),
+    }
+}
