@@ -21,6 +21,16 @@ const onDesk = (...command) => run("nsenter", `--net=${DESK_NETNS}`, ...command)
 const curl = (...args) => onDesk("curl", "-sS", "-m5", "-o/dev/null", "--resolve", "cdn-update.example:80:203.0.113.66", ...args);
 const jobs = async (prefix) => JSON.parse(await trawlctl("capture", "list", "-o", "json")).items.filter((job) => job.metadata.name.startsWith(prefix));
 
+/** Reports the time from the click to the loaded page, by the browser's clock, because Playwright's polling adds to it. */
+async function openTranscript(t, page, button, text) {
+  await button.evaluate((element) => element.addEventListener("click", () => sessionStorage.setItem("clicked", Date.now())));
+  await button.click();
+  await see(page.locator(".transcript"), text);
+  await page.waitForLoadState();
+  const took = () => performance.timeOrigin + performance.getEntriesByType("navigation")[0].loadEventStart - sessionStorage.getItem("clicked");
+  t.diagnostic(`the transcript with ${text} took ${Math.round(await page.evaluate(took))} ms`);
+}
+
 before(async () => {
   await startBrowser();
   receiver = spawn("nsenter", [`--net=/run/netns/${NODE_NETNS}`, process.execPath, "-e", RECEIVER], { stdio: ["ignore", "pipe", "inherit"] });
@@ -57,19 +67,12 @@ test("six clicks lead from the message to each step, the hash and a verified arc
   }
   await see(row(/telemetry/), /\d,\d{3}/);
   await checkLooks(page, "incident");
-  const transcript = async (button, text) => {
-    const clicked = Date.now();
-    await button.click();
-    await see(page.locator(".transcript"), text);
-    t.diagnostic(`the transcript with ${text} took ${Date.now() - clicked} ms`);
-  };
-
-  await transcript(page.getByRole("button", { name: "Show the transcript" }), "POST /gate.php");
+  await openTranscript(t, page, page.getByRole("button", { name: "Show the transcript" }), "POST /gate.php");
   await see(section(page, "What matched"), 'content:"bot_id="');
   assert.deepEqual(await page.locator(".turn mark b").allInnerTexts(), ["/gate.php", "bot_id="]);
   await checkLooks(page, "matched");
   await page.getByRole("link", { name: "Back to the record" }).click();
-  await transcript(row(/GET cdn-update/).getByRole("button"), HASH);
+  await openTranscript(t, page, row(/GET cdn-update/).getByRole("button"), HASH);
   await checkLooks(page, "binary");
   const [download] = await Promise.all([page.waitForEvent("download"), page.getByRole("link", { name: "Save body 1" }).click()]);
   assert.deepEqual(fs.readFileSync(await download.path()), IMPLANT);
@@ -91,12 +94,7 @@ test("the context has the oldest rows that say so", async (t) => {
   const page = await open(t, (await serve("--open", id, ...as("analyst"))).link);
   const rows = section(page, "Timeline of 192.0.2.11").getByRole("row").filter({ has: page.getByText("context", { exact: true }) });
   for (let number = 0; number < 4; number++) {
-    const button = rows.nth(number).getByRole("button");
-    await button.waitFor();
-    const clicked = Date.now();
-    await button.click();
-    await see(page.locator(".transcript"), "Packets:");
-    t.diagnostic(`the transcript of row ${number} took ${Date.now() - clicked} ms`);
+    await openTranscript(t, page, rows.nth(number).getByRole("button"), "Packets:");
     await page.getByRole("link", { name: "Back to the alert" }).click();
   }
 });
