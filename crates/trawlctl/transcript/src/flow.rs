@@ -21,11 +21,12 @@ pub struct FlowPattern {
 
 impl FlowPattern {
     pub(crate) fn matches(&self, flow: &FlowKey) -> bool {
-        // Zeek reports the type and code of ICMP as ports.
+        // Zeek reports the type and code of ICMP as ports. A user who names one end means its port.
+        let is_one_end = self.protocol.is_none() && self.ends.contains(&None);
+        let ignores_ports = !has_ports(flow.protocol) && !is_one_end;
         let fits = |end: usize, (address, port): Endpoint| {
             self.ends[end].is_none_or(|wanted| {
-                wanted.0.to_canonical() == address
-                    && (wanted.1 == port || wanted.1 == 0 || !has_ports(flow.protocol))
+                wanted.0.to_canonical() == address && (wanted.1 == port || wanted.1 == 0 || ignores_ports)
             })
         };
         self.protocol.is_none_or(|protocol| protocol == flow.protocol)
@@ -107,5 +108,32 @@ impl fmt::Display for FlowPattern {
             .map(|number| protocol_name(number).map_or(number.to_string(), str::to_owned));
         let ends = self.ends.into_iter().flatten().map(format_endpoint);
         f.write_str(&Vec::from_iter(protocol.into_iter().chain(ends)).join(" "))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn one_end_with_a_port_selects_no_icmp() {
+        let [low, high] = [[10, 0, 0, 1], [10, 0, 0, 2]].map(|address| (address.into(), 0));
+        let icmp = FlowKey {
+            protocol: 1,
+            low,
+            high,
+        };
+        for (text, matches) in [
+            ("10.0.0.1:41014", false),
+            ("10.0.0.1", true),
+            ("10.0.0.1:8 10.0.0.2:0", true),
+            ("icmp 10.0.0.1:8", true),
+        ] {
+            assert_eq!(
+                text.parse::<FlowPattern>().unwrap().matches(&icmp),
+                matches,
+                "{text}"
+            );
+        }
     }
 }
