@@ -34,10 +34,13 @@ enum Reference {
 /// Measures the file, compares, reports; fails when anything disagrees.
 pub async fn run(cluster_args: &ClusterArgs, mut args: VerifyArgs) -> Result<(), Failure> {
     let file = File::open(&args.file).map_err(|error| unreadable(&args.file, &error))?;
-    if crate::handover::is_archive(&file) {
+    // The first header of a tar file has 512 bytes.
+    let is_cut_archive = args.file.extension().is_some_and(|end| end == "tar")
+        && file.metadata().is_ok_and(|found| found.len() < 512);
+    crate::handover::refuse_compressed(&file, &args.file)?;
+    if is_cut_archive || crate::handover::is_archive(&file) {
         return tokio::task::block_in_place(|| archive::run(&file, &args));
     }
-    crate::handover::refuse_compressed(&file, &args.file)?;
     args.manifest = manifest_to_check(&args)?;
     let reference = reference(cluster_args, &args).await?;
     let path = args.file.clone();

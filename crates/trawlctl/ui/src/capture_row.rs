@@ -116,6 +116,7 @@ impl CacheEntry for CaptureRow {
         let (time, window) = (
             trigger_time.to_string(),
             match is_from_archive {
+                true if has_context => "its flow and context, from the archive".into(),
                 true => "its flow, from the archive".into(),
                 false => format!("{before}{} after", spec.duration),
             },

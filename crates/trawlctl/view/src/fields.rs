@@ -654,5 +654,16 @@ mod tests {
         );
         manifest.truncated = true;
         assert!(crate::content_warnings(None, Some(&manifest))[0].contains("salvaged"));
+        let [start, end] = ["2026-03-01T12:00:00Z", "2026-03-01T12:10:00Z"];
+        let context = serde_json::json!({"hosts": ["10.0.0.1"], "from": start, "until": start, "requestedUntil": end,
+            "flowFrom": start, "packets": 0});
+        manifest.context = serde_json::from_value(context).unwrap();
+        let warnings = crate::content_warnings(None, Some(&manifest));
+        assert!(
+            warnings
+                .last()
+                .unwrap()
+                .contains("the context goes on until 12:10:00")
+        );
     }
 }

@@ -1,6 +1,7 @@
 //! Whether the capture of an event holds the packets of that event.
 
 use trawl_artifact::archive::ArchivePart;
+use trawl_artifact::context::ContextPart;
 use trawl_artifact::manifest::Manifest;
 use trawl_artifact::omission;
 use trawl_artifact::verdict::{COMMENT_PREFIX, Finding, Verdict};
@@ -18,6 +19,7 @@ pub fn content_warnings(verdict: Option<&Verdict>, manifest: Option<&Manifest>) 
     let omissions = omission::describe(manifest.iter().flat_map(|manifest| &manifest.omissions));
     let archive = manifest.and_then(|manifest| manifest.archive.as_ref());
     let of_archive = archive.into_iter().flat_map(ArchivePart::shortfalls);
+    let contexts = manifest.iter().flat_map(|manifest| &manifest.context);
     let is_new = |text: &String| stated.as_ref().is_none_or(|stated| !stated.contains(text));
     stated
         .iter()
@@ -28,6 +30,7 @@ pub fn content_warnings(verdict: Option<&Verdict>, manifest: Option<&Manifest>) 
                 .chain(archive.and_then(ArchivePart::authentication_warning))
                 .chain(of_archive)
                 .chain(omissions)
+                .chain(contexts.flat_map(ContextPart::shortfalls))
                 .filter(is_new),
         )
         .collect()

@@ -190,6 +190,7 @@ impl<'a> RecordTimeline<'a> {
             until,
             ..
         } = &self.timeline;
+        let until = judge.now.max(*since).min(*until);
         let table = table::render(
             &["TIME", "ID", "TYPE", "FLOW", "COUNT", "NEW", "PACKETS", "SUMMARY"],
             &Vec::from_iter(rows),

@@ -161,9 +161,9 @@ pub fn actions(query: &TranscriptQuery, job: &CaptureJob, nonce: u32) -> Markup 
                 button { "Keep as evidence" }
                 @if query.captured_record() != query.id {
                     button formaction=(alone.action_with_capture(nonce)) { "Fetch the whole flow" }
-                    span.muted { "The context of an alert keeps only the start of this flow." }
+                    span.muted { "A context keeps only the start of a large flow." }
                 }
-                span.muted { "Otherwise this capture is deleted after an hour." }
+                span.muted { "Unless you keep it, this capture is deleted after an hour." }
             }
         }
     }

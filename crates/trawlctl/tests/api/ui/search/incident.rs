@@ -257,6 +257,7 @@ async fn archive_is_verified_without_a_cluster_and_not_after_a_change() -> Resul
     for (bytes, words) in [
         (&b"\x1f\x8b\x08\0"[..], "run gunzip"),
         (&archive[..600], "cut off"),
+        (&archive[..100], "cut off"),
     ] {
         std::fs::write(&path, bytes)?;
         let (succeeded, text) = verify(&[]);

@@ -34,7 +34,7 @@ pub fn content(found: &RecordTimeline<'_>, judge: &PacketJudge<'_>, nonce: Optio
     let rows = found.rows(judge);
     let content = html! {
         p.muted {
-            "From " (html::time(timeline.since)) " to " (html::time(timeline.until)) ". " a href=(all.link()) { "All records" }
+            "From " (html::time(timeline.since)) " to " (html::time(judge.now.max(timeline.since).min(timeline.until))) ". " a href=(all.link()) { "All records" }
             @for other in hosts_of(found.record).into_iter().filter(|host| *host != timeline.address) {
                 " · " a href=(own_page.clone().with(Input::Address, other).link()) { "Timeline of " (other) }
             }
