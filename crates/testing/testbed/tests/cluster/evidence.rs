@@ -23,6 +23,13 @@ fn occurrences(job: &CaptureJob, text: &str) -> Result<usize> {
         .count())
 }
 
+/// The comments of a file have the alert's rule, and so its mark too.
+fn packets_with(job: &CaptureJob, mark: &str) -> Result<usize> {
+    let mut packets = capture_files::packets(&completed_file(job)?)?;
+    packets.retain(|packet| String::from_utf8_lossy(packet).contains(mark));
+    Ok(packets.len())
+}
+
 fn condition(job: &CaptureJob, type_: ConditionType) -> Result<String> {
     let found = job
         .status
@@ -57,11 +64,11 @@ async fn idle_flow_scan_and_bulk_keep_the_bytes_that_matched() -> Result<()> {
     let jobs = policy.wait_jobs(3).await?;
     ensure!(
         [
-            occurrences(&jobs[0], "PROBE-MARK")?,
+            packets_with(&jobs[0], "PROBE-MARK")?,
             occurrences(&jobs[0], "trawl joined rule 2 ")?
         ] == [12, 11]
     );
-    ensure!(occurrences(&jobs[1], "IMPLANT-MARK")? == 1);
+    ensure!(packets_with(&jobs[1], "IMPLANT-MARK")? == 1);
     ensure!(capture_files::packets(&completed_file(&jobs[2])?)? == evidence::frames("idle-connection.pcap"));
 
     let (mut sender, bulk) = (
@@ -75,7 +82,7 @@ async fn idle_flow_scan_and_bulk_keep_the_bytes_that_matched() -> Result<()> {
     replay("one-alert.pcap")?;
     shell(&format!("ip link set {0} down; ip link set {0} up", tap.peer())).await?;
     let job = policy.wait_jobs(4).await?.remove(3);
-    ensure!(occurrences(&job, "IMPLANT-MARK")? == 1);
+    ensure!(packets_with(&job, "IMPLANT-MARK")? == 1);
     let verdict = condition(&job, ConditionType::EventCaptured)?;
     ensure!(
         verdict.starts_with("True") && verdict.contains("other flows were left out"),
