@@ -1,4 +1,5 @@
-# The firmware of wired NICs and disk controllers. Most of linux-firmware is for graphics, Wi-Fi and phones.
+# The microcode of CPUs, and the firmware of wired NICs and disk controllers.
+# Most of linux-firmware is for graphics, Wi-Fi and phones.
 {
   config,
   lib,
@@ -6,6 +7,16 @@
   ...
 }:
 let
+  isX86 = pkgs.stdenv.hostPlatform.efiArch == "x64";
+  # The drivers of SCSI, SAS and Fibre Channel controllers, with their firmware. The system may be on such a disk.
+  diskControllers = {
+    advansys = "advansys";
+    bfa = "cbfw-* ct2fw-* ctfw-*";
+    qla1280 = "qlogic";
+    qla2xxx = "ql2*_fw.bin";
+  }
+  // lib.optionalAttrs isX86 { isci = "isci"; };
+
   # The build fails without one of these, so that an update cannot lose a common NIC unnoticed.
   required = "bnx2 bnx2x cxgb4 intel/ice qed rtl_nic tigon";
   # linux-firmware drops files of old devices from time to time.
@@ -13,8 +24,7 @@ let
     "3com acenic adaptec cxgb3 e100 kaweth liquidio myri10ge_* myricom netronome phanfw.bin slicoss sun tehuti"
     # Ethernet PHYs.
     "aeonsemi airoha microchip"
-    # SCSI, SAS and Fibre Channel.
-    "advansys cbfw-* ct2fw-* ctfw-* isci ql2*_fw.bin qlogic"
+    (builtins.attrValues diskControllers)
   ];
 
   firmware = pkgs.runCommand "linux-firmware-${pkgs.linux-firmware.version}-sensor" { } ''
@@ -34,9 +44,16 @@ let
   '';
 in
 {
-  config = lib.mkIf (config.hardware.enableRedistributableFirmware != true) {
-    hardware.firmware = [ firmware ];
-    # Keeps the status on UEFI's framebuffer. A graphics driver without its firmware can leave the screen dark.
-    boot.kernelParams = [ "nomodeset" ];
-  };
+  config = lib.mkMerge [
+    { boot.initrd.availableKernelModules = builtins.attrNames diskControllers; }
+    (lib.mkIf isX86 {
+      hardware.cpu.amd.updateMicrocode = lib.mkDefault true;
+      hardware.cpu.intel.updateMicrocode = lib.mkDefault true;
+    })
+    (lib.mkIf (config.hardware.enableRedistributableFirmware != true) {
+      hardware.firmware = [ firmware ];
+      # Keeps the status on UEFI's framebuffer. A graphics driver without its firmware can leave the screen dark.
+      boot.kernelParams = [ "nomodeset" ];
+    })
+  ];
 }

@@ -37,7 +37,7 @@ in
     firstBoot.enable = true;
   };
 
-  # NixOS adds NVMe, AHCI, MMC and USB.
+  # NixOS adds NVMe, AHCI, MMC and USB, and firmware.nix the controllers that need firmware.
   boot.initrd.availableKernelModules = [
     "aacraid"
     "arcmsr"
@@ -66,8 +66,9 @@ in
     "vmw_pvscsi"
   ];
   boot.kernelParams = [
-    "console=tty0"
+    # The last one becomes /dev/console. systemd prints its errors there, and can hang if that is a missing serial port.
     "console=ttyS0,115200"
+    "console=tty0"
     # /etc is new at every boot.
     "systemd.machine_id=firmware"
     # Reboots after a failed boot, so that the version uses up its tries and is rolled back.

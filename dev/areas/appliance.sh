@@ -1,7 +1,7 @@
 # shellcheck shell=bash
-about="a stand-in of the disk image in QEMU: the six NixOS tests, bad input, disks, power cuts and wrong clocks"
+about="a stand-in of the disk image in QEMU: the six NixOS tests, bad input, consoles, disks, power cuts and wrong clocks"
 tiers='full:110'
-whole_budget=7800
+whole_budget=8100
 needs='root go'
 # UEFI firmware, and what signs an image and copies files to it.
 packages='@installation @nix @vm fdisk kmod mtools ovmf qemu-utils sbsigntool tinyproxy-bin'

@@ -33,6 +33,8 @@ def main(image, good):
     server.start()
     with Sensor(disk(image), 32) as sensor:
         sensor.credentials["trawl.config"] = json.dumps(configuration)
+        # The power is cut at messages of systemd, which only the last console gets.
+        sensor.kernel_parameters = "console=ttyS0,115200"
 
         def cut_power(when):
             say(f"power cut {when}")

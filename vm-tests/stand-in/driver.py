@@ -40,6 +40,7 @@ def make_node(name: str, description: dict[str, Any]) -> Node:
         node = Image(Path(name).absolute(), cables)
         node.cores, node.memory_mib = description["cores"], description["memorySize"]
         node.options = shlex.split(" ".join(description["options"]))
+        node.has_serial_port = not os.environ.get("WITHOUT_SERIAL_PORT")
         for cable in cables.values():
             run("ip", "tuntap", "add", cable, "mode", "tap")
     for interface, vlan in vlans.items():

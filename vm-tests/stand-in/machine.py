@@ -65,6 +65,10 @@ class Machine(Node):
         self.process: subprocess.Popen[bytes] | None = None
         self.cores, self.memory_mib = 2, 5120
         self.options: list[str] = []
+        # A machine without one has a screen.
+        self.has_serial_port = True
+        # They follow those of the image.
+        self.kernel_parameters = ""
         # Files with their controllers. The first one boots.
         self.disks: dict[str, str] = {}
         self.clock_offset = timedelta()
@@ -77,7 +81,8 @@ class Machine(Node):
         flags = [
             # The translated code of a cluster exceeds the default of 1 GiB, and QEMU would then discard all of it.
             "-accel tcg,thread=multi,tb-size=2047",
-            "-machine q35 -nodefaults -display none -no-reboot -serial file:console",
+            "-machine q35 -nodefaults -display none -no-reboot",
+            "-serial file:console" if self.has_serial_port else "-serial none -vga std",
             f"-cpu {CPU} -smp {min(self.cores, len(os.sched_getaffinity(0)))} -m {self.memory_mib} -monitor stdio",
             "-uuid 7a1b2c3d-0001-4000-8000-000000000001 -device virtio-rng-pci,addr=7",
             f"-drive if=pflash,format=raw,readonly=on,file={FIRMWARE}/OVMF_CODE_4M{self.firmware}.fd -drive if=pflash,format=raw,file=vars",
@@ -87,6 +92,11 @@ class Machine(Node):
             f"-rtc base={datetime.now(UTC) + self.clock_offset:%Y-%m-%dT%H:%M:%S} -device qemu-xhci,id=usb,addr=2",
             "-device virtio-serial-pci,addr=6 -chardev socket,id=shell,path=shell -device virtserialport,chardev=shell,name=shell",
             *(f"-smbios type=11,path={name}" for name in self.credentials),
+            *(
+                ["-smbios type=11,path=kernel-parameters"]
+                if self.kernel_parameters
+                else []
+            ),
         ]
         for nic, tap in self.cables.items():
             flags.append(
@@ -111,6 +121,9 @@ class Machine(Node):
             (self.directory / name).write_text(
                 f"io.systemd.credential.binary:{name}={base64.b64encode(text.encode()).decode()}"
             )
+        (self.directory / "kernel-parameters").write_text(
+            f"io.systemd.stub.kernel-cmdline-extra={self.kernel_parameters}"
+        )
         for name in ("console", "shell"):
             (self.directory / name).unlink(missing_ok=True)
         with socket.create_server(

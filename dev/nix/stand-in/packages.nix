@@ -119,7 +119,10 @@ let
       linux-firmware = withAllPrograms "linux-firmware" { version = "1"; } ''
         mkdir -p $out/lib/firmware
         cd $out/lib/firmware
-        for path in amdgpu bnx2 bnx2x cxgb4 intel/{ice,iwlwifi} qed qla2xxx rtl_nic tigon; do install -D /dev/null $path/blob; done
+        for path in advansys amdgpu bnx2 bnx2x cxgb4 intel/{ice,iwlwifi} isci qed qla2xxx qlogic rtl_nic tigon; do
+          install -D /dev/null $path/blob
+        done
+        touch ct2fw-3.2.5.1.bin
         ln -s blob intel/ice/ice.pkg
         ln -s qla2xxx/blob ql2500_fw.bin
       '';
@@ -163,7 +166,7 @@ let
         if !isBootable then
           placeholder "suricata"
         else
-          withAllPrograms "suricata" { passthru.version = "8.0.7"; } ''
+          withAllPrograms "suricata" { passthru.version = "8.0.9"; } ''
             cp -r /programs/suricata $out
             chmod -R u+w $out
             ${launcher "$out" "suricata"}
