@@ -27,7 +27,7 @@
         system:
         let
           pkgs = nixpkgs.legacyPackages.${system};
-          trawlctl = (workspaceOf pkgs).trawlctlAlone;
+          inherit ((workspaceOf pkgs).packages) trawlctl;
         in
         {
           packages = {

@@ -8,7 +8,7 @@ let
 
   # The first version of each series without known vulnerabilities. Raise it with each security release.
   minimum = {
-    Suricata = _: "8.0.7";
+    Suricata = _: "8.0.9";
     Zeek = version: if isOlder version "8.1" then "8.0.10" else "8.2.2";
   };
   analyzer =

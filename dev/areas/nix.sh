@@ -7,7 +7,7 @@ packages='@base @build @nix'
 # The checks read what each program includes, and the licence of each crate.
 inputs='@images bin:crdgen bin:trawl-appliance bin:trawl-notify bin:trawl-standalone bin:trawl-testbed bin:trawl-traffic bin:trawlctl
   Cargo.lock *Cargo.toml deny.toml *.nix flake.lock nixos-modules images crds deploy :!deploy/chart .github @kubernetes dev/analyzers
-  dev/demo dev/linters/rust-version dev/nix dev/nix-check dev/sbom dev/tests/lock.sh docs/install/appliance.md
+  dev/demo dev/linters/rust-version dev/nix dev/nix-check dev/sbom dev/tests/lock.sh README.md docs/install/appliance.md
   docs/reference/nixos-options.md'
 
 area_nix() {

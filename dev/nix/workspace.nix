@@ -87,6 +87,17 @@ let
     };
   });
 
+  # Compiles only its own crates, none of which needs Linux or the toolchain for BPF.
+  trawlctl = craneLib.buildPackage {
+    inherit (commonArgs) version src strictDeps;
+    pname = "trawlctl";
+    cargoExtraArgs = "--locked --package trawlctl";
+    doCheck = false;
+    nativeBuildInputs = [ pkgs.pkg-config ];
+    buildInputs = [ pkgs.libpcap ];
+    meta.mainProgram = "trawlctl";
+  };
+
   entriesOf = directory: builtins.attrNames (builtins.readDir directory);
   # The crates of a folder of crates/ that have a main.rs.
   programsIn =
@@ -96,10 +107,7 @@ let
         entriesOf (../../crates + "/${folder}")
       )
     );
-  programNames = [
-    "trawlctl"
-  ]
-  ++ builtins.concatMap programsIn (
+  programNames = builtins.concatMap programsIn (
     builtins.filter (folder: folder != "trawlctl") (entriesOf ../../crates)
   );
 
@@ -110,19 +118,8 @@ let
   );
 in
 {
-  # For a machine that cannot capture, such as a Mac.
-  trawlctlAlone = craneLib.buildPackage {
-    inherit (commonArgs) version src strictDeps;
-    pname = "trawlctl";
-    cargoExtraArgs = "--locked --package trawlctl";
-    doCheck = false;
-    nativeBuildInputs = [ pkgs.pkg-config ];
-    buildInputs = [ pkgs.libpcap ];
-    meta.mainProgram = "trawlctl";
-  };
-
   packages = programs // {
-    inherit trawl;
+    inherit trawl trawlctl;
     default = trawl;
     sbom = craneLib.mkCargoDerivation (
       commonArgs

@@ -14,6 +14,8 @@ exec $(type -P date) --date "\$TODAY 12:00Z" "\$@"
 SH
 install /dev/stdin bin/nix <<'SH'
 #!/bin/sh
+[ "$1 $2" = '--extra-experimental-features nix-command flakes' ] || { echo 'flakes are disabled' >&2; exit 1; }
+shift 2
 [ -z "$OFFLINE" ] || { echo 'unable to download' >&2; exit 1; }
 [ "$*" != 'flake update' ] || exec cp flake.nix flake.lock
 exec nix-instantiate --eval --strict --json images/software.nix \
@@ -36,7 +38,8 @@ check "a clock in the past is refused" 'correct the clock.*exit 1' lock check TO
 check "a release passes on its last day" 'exit 0' lock check RELEASE=26.05
 check "a release of May ends with December" 'ended on 2026-12-31.*exit 1' lock check RELEASE=26.05 TODAY=2027-01-01
 check "a release of November ends with June" 'ended on 2027-06-30.*exit 1' lock check TODAY=2027-07-01 LOCKED=2027-06-30
-check "an old Suricata is refused" 'Suricata is version 8.0.3.*analyzers.suricata.package.*exit 1' lock check SURICATA=8.0.3
+check "an old Suricata is refused" 'Suricata is version 8.0.8.*analyzers.suricata.package.*exit 1' lock check SURICATA=8.0.8
+check "Suricata 8.0.9 passes" 'exit 0' lock check SURICATA=8.0.9
 for version in 7.2.2 8.0.9 8.1.1 8.2.1 ''; do
   check "Zeek ${version:-without a version} is refused" "Zeek is version ${version:-unknown}.*exit 1" lock check ZEEK="$version"
 done

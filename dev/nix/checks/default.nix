@@ -104,6 +104,15 @@ in
     packages.manifests
     packages.trawlctl
   ]);
+  trawlctl = evaluated "trawlctl" (
+    if
+      packages.trawlctl.arguments.cargoExtraArgs or "" == "--locked --package trawlctl"
+      && !packages.trawlctl.arguments ? cargoArtifacts
+    then
+      packages.trawlctl
+    else
+      throw "trawlctl compiles more than its own crates"
+  );
   archives = check "archives" {
     inherit (packages.oci-trawl) archives;
     directory = packages.oci-trawl;
@@ -136,6 +145,13 @@ in
     zeek = packages.oci-zeek;
   };
   firmware = check "firmware" { inherit (configurations.join.hardware) firmware; };
+  hardware = check "hardware" {
+    inherit (configurations.join.boot) kernelParams;
+    inherit (configurations.join.hardware) firmware;
+    amd = configurations.join.hardware.cpu.amd.updateMicrocode;
+    intel = configurations.join.hardware.cpu.intel.updateMicrocode;
+    modules = configurations.join.boot.initrd.availableKernelModules;
+  };
   demo = check "demo" { demo = flake.apps.x86_64-linux.demo.program; };
   embedded = check "embedded" { inherit (configurations.embedded.system.build) toplevel; };
   unit-tests = import ./unit-tests.nix {
