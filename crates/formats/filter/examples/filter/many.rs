@@ -1,21 +1,23 @@
-//! Many filters on the same frames: a [`FilterSet`] beside each filter on its own.
+//! Many filters on the same frames: a [`FilterSet`] with the verdicts of their flows, and without.
 
 use std::hint::black_box;
 use std::time::Instant;
 
-use trawl_filter::flow_table::{FlowTable, TrackingOptions};
+use trawl_filter::flow_table::{FlowPacket, FlowTable, Slot, TrackingOptions};
 use trawl_filter::{Filter, FilterSet, compile};
 
 const ROUNDS: usize = 11;
 const FRAMES: usize = 1 << 17;
-const SLICE_FRAMES: usize = 1024;
+/// So long that each slice has the cache's pauses and its attempts between them.
+const SLICE_FRAMES: usize = 1 << 15;
+const BATCH_FRAMES: usize = 64;
 const FRAME_BYTES: usize = 128;
 const TABLE_BYTES: usize = 8 << 20;
-const FILTERS: [usize; 4] = [1, 4, 8, 64];
+const FILTERS: [usize; 5] = [1, 4, 8, 16, 64];
 /// `None` is a scan, in which every frame is a new flow.
 const FLOWS: [Option<u32>; 4] = [Some(100), Some(5_000), Some(100_000), None];
 
-/// Nanoseconds per frame.
+/// Nanoseconds per frame, with its lookup in the flow table.
 pub struct Row {
     pub filters: usize,
     pub flows: Option<u32>,
@@ -32,30 +34,18 @@ pub fn measure() -> Vec<Row> {
     pairs
         .map(|(filters, flows)| {
             let all: Vec<_> = (0..filters).map(needle).collect();
-            let (mut set, mut table) = (FilterSet::new(all.clone()), FlowTable::new(TABLE_BYTES));
-            let (mut each_times, mut set_times) = (Vec::new(), Vec::new());
+            let mut receivers = [false, true].map(|may_cache| Receiver::new(all.clone(), may_cache));
             let mut random = 0x9e37_79b9_7f4a_7c15;
             for _ in 0..ROUNDS {
                 fill(&mut ring, flows, &mut random);
-                let judge_each = |frame: &[u8]| all.iter().filter(|f| f.matches(frame, 1000)).count();
-                let each = time(&ring, &mut each_times, judge_each);
-                // The daemon looks up every frame, whether or not a capture runs.
-                let slot_of = |frame: &[u8; FRAME_BYTES]| {
-                    table.prepare(TrackingOptions {
-                        verdicts: set.uses_cache(),
-                        ..TrackingOptions::default()
-                    });
-                    table.track(&table.decode(frame, 1000, 1), 0).slot
-                };
-                let mut slots =
-                    Vec::from_iter(ring.as_chunks::<FRAME_BYTES>().0.iter().map(slot_of)).into_iter();
-                let set = time(&ring, &mut set_times, |frame| {
-                    set.matches(frame, 1000, slots.next().and_then(|slot| table.verdicts(slot)))
-                        .count()
-                });
-                assert_eq!(each, set, "the same frames are kept");
+                for slice in ring.as_chunks::<{ SLICE_FRAMES * FRAME_BYTES }>().0 {
+                    // Otherwise the first receiver would load the frames for the second.
+                    black_box(slice.iter().step_by(64).max());
+                    let [each, set] = receivers.each_mut().map(|receiver| receiver.time(slice));
+                    assert_eq!(each, set, "the same frames are kept");
+                }
             }
-            let [each, set] = [each_times, set_times].map(median);
+            let [each, set] = receivers.map(|receiver| median(receiver.times));
             Row {
                 filters,
                 flows,
@@ -71,18 +61,63 @@ fn median(mut times: Vec<f64>) -> f64 {
     times[times.len() / 2]
 }
 
-/// Adds the nanoseconds per frame of each slice. Returns how many verdicts were positive.
-fn time(ring: &[u8], times: &mut Vec<f64>, mut judge: impl FnMut(&[u8]) -> usize) -> usize {
-    let slices = ring.as_chunks::<{ SLICE_FRAMES * FRAME_BYTES }>().0.iter();
-    slices
-        .map(|slice| {
-            let began = Instant::now();
-            let frames = slice.as_chunks::<FRAME_BYTES>().0.iter();
-            let kept: usize = frames.map(|frame| judge(black_box(frame))).sum();
-            times.push(began.elapsed().as_nanos() as f64 / SLICE_FRAMES as f64);
-            kept
-        })
-        .sum()
+/// Looks up and judges frames in batches, as a receive thread of the daemon does.
+struct Receiver {
+    set: FilterSet,
+    table: FlowTable,
+    may_cache: bool,
+    /// Nanoseconds per frame of each slice.
+    times: Vec<f64>,
+}
+
+impl Receiver {
+    fn new(filters: Vec<Filter>, may_cache: bool) -> Self {
+        Self {
+            set: FilterSet::new(filters),
+            table: FlowTable::new(TABLE_BYTES),
+            may_cache,
+            times: Vec::new(),
+        }
+    }
+
+    /// Notes the time for these frames, and returns how many verdicts were positive.
+    fn time(&mut self, slice: &[u8]) -> usize {
+        let began = Instant::now();
+        let batches = slice.as_chunks::<FRAME_BYTES>().0.as_chunks().0.iter();
+        let kept = batches.map(|batch| self.judge(black_box(batch))).sum();
+        self.times
+            .push(began.elapsed().as_nanos() as f64 / SLICE_FRAMES as f64);
+        kept
+    }
+
+    fn judge(&mut self, batch: &[[u8; FRAME_BYTES]; BATCH_FRAMES]) -> usize {
+        let Self { set, table, .. } = self;
+        table.prepare(TrackingOptions {
+            verdicts: self.may_cache && set.uses_cache(),
+            ..TrackingOptions::default()
+        });
+        let packets: [FlowPacket; BATCH_FRAMES] = batch.each_ref().map(|frame| {
+            let packet = table.decode(frame, 1000, 1);
+            table.visit_memory(packet.hash, prefetch);
+            packet
+        });
+        let slots: [Slot; BATCH_FRAMES] = packets.map(|packet| table.track(&packet, 0).slot);
+        let judged = batch.iter().zip(slots);
+        judged
+            .map(|(frame, slot)| set.matches(frame, 1000, table.verdicts(slot)).count())
+            .sum()
+    }
+}
+
+fn prefetch(start: *const u8, bytes: usize) {
+    #[cfg(target_arch = "x86_64")]
+    for offset in (0..bytes).step_by(64) {
+        use std::arch::x86_64::{_MM_HINT_T0, _mm_prefetch};
+        // SAFETY: a prefetch is a hint without effect on the program, whatever the address.
+        unsafe { _mm_prefetch::<_MM_HINT_T0>(start.wrapping_add(offset).cast()) };
+    }
+    #[cfg(not(target_arch = "x86_64"))]
+    let _ = (start, bytes);
 }
 
 /// Different filters of the usual kinds, each of which keeps next to nothing.
@@ -128,7 +163,7 @@ fn fill(ring: &mut [u8], flows: Option<u32>, random: &mut u64) {
 pub fn print(rows: &[Row]) {
     println!(
         "\n{:>7} {:>9} {:>10} {:>10} {:>8}",
-        "filters", "flows", "each alone", "as a set", "ratio"
+        "filters", "flows", "no cache", "cache", "ratio"
     );
     for row in rows {
         let flows = row.flows.map_or("scan".into(), |flows| flows.to_string());
