@@ -15,8 +15,10 @@ pub(super) fn find_difference(
     if let Some(field) = differs_from_request(expected, manifest) {
         return Some(format!("{field}: the manifest differs from the CaptureJob"));
     }
-    let result = expected.status.runner_result.as_ref()?;
-    if result.outcome == Outcome::Succeeded && manifest.outcome == Outcome::Failed {
+    // A failure claims no stored file. It can be that of a repeated pod, which has found the first pod's capture.
+    let result = expected.status.runner_result.as_ref();
+    let result = result.filter(|result| result.outcome == Outcome::Succeeded)?;
+    if manifest.outcome == Outcome::Failed {
         return Some("outcome: Failed in the manifest, Succeeded in the runner's result".into());
     }
     let field = differs_from_result(result, report)?;

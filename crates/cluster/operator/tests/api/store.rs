@@ -1,5 +1,7 @@
 //! Stored captures: verified, refused, or waited for while the store is unreachable.
 
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
+
 use crate::support::prelude::*;
 
 #[tokio::test(flavor = "multi_thread")]
@@ -41,6 +43,50 @@ async fn mismatching_artifact_fails_the_capture_and_is_deleted() {
         (cluster.objects(&uid).await == 0).then_some(())
     })
     .await;
+    cluster.end().await;
+}
+
+/// The first pod stored its capture while the API server was down, so only the second has reported.
+#[tokio::test(flavor = "multi_thread")]
+async fn failure_of_a_repeated_pod_keeps_the_stored_capture() {
+    let cluster = TestCluster::new().await;
+    cluster.live_tap("mirror").await;
+    let cases = [
+        ("whole", Outcome::Succeeded, "UploadFailed", JobPhase::Completed),
+        (
+            "beside-partial",
+            Outcome::Succeeded,
+            "CaptureFailed",
+            JobPhase::Completed,
+        ),
+        ("partial", Outcome::Failed, "UploadFailed", JobPhase::Failed),
+    ];
+    for (name, stored, reason, phase) in cases {
+        let job = cluster.make_capture(name, "mirror").await;
+        cluster.until(name, "a Job", |s| s.runner_job_ref.is_some()).await;
+        let first = manifest(&job, &pcapng(5), stored);
+        cluster.upload(&job, &pcapng(5), &first).await;
+        let mut second = result(&manifest(&job, &pcapng(2), Outcome::Failed));
+        second["runnerResult"]["reason"] = reason.into();
+        cluster.report(name, second).await;
+        let status = cluster.until(name, "its end", |s| s.completed_at.is_some()).await;
+        assert_eq!(
+            (status.phase, status.sha256),
+            (Some(phase), Some(first.sha256)),
+            "{name}"
+        );
+        let says_so = |c: &Condition| {
+            c.message
+                .contains("runnerResult and the start and end are from a repeated pod")
+        };
+        assert!(status.conditions.iter().any(says_so), "{:?}", status.conditions);
+        assert!(
+            status
+                .failure
+                .is_none_or(|f| f.reason == FailureReason::CaptureFailed)
+        );
+        assert_eq!(cluster.objects(&job.uid().unwrap()).await, 2);
+    }
     cluster.end().await;
 }
 

@@ -111,7 +111,11 @@ pub(super) fn window_covered(artifact: &VerifiedArtifact) -> ObservedCondition {
     } else {
         Reason::FlowNotEnded
     };
-    let message = format!("the file may lack a part of the flow: {}", parts.join("; "));
+    let what = match parts.len() == artifact.context.iter().flat_map(ContextPart::shortfalls).count() {
+        true => "the file has the flow, but may lack a part of its context",
+        false => "the file may lack a part of the flow",
+    };
+    let message = format!("{what}: {}", parts.join("; "));
     condition(ConditionStatus::False, reason, message)
 }
 

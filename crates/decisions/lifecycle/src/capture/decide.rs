@@ -7,7 +7,7 @@ use trawl_api::{CaptureJobStatus, FailureReason, JobPhase, Outcome};
 use super::decision::{After, Before, Decision, Transition};
 use super::facts::{ArtifactFact, CaptureFacts, JobFact, RunnerFact, VerifiedArtifact};
 use super::failure::Failure;
-use super::status::{StatusBuilder, ever_created};
+use super::status::{StatusBuilder, ever_created, is_reported_by_repeated_pod};
 use super::{adoption, archived, cleanup, failure, start};
 use crate::capture_status::{is_expired, operator_part, retention_deadline};
 
@@ -168,7 +168,7 @@ pub(super) fn verified(f: &CaptureFacts<'_>, artifact: &VerifiedArtifact) -> Dec
         status.complete();
     } else {
         let mut cause = failure::cause(f);
-        if cause.reason == FailureReason::ArtifactMissing {
+        if cause.reason == FailureReason::ArtifactMissing || is_reported_by_repeated_pod(f.status, artifact) {
             cause = Failure {
                 reason: FailureReason::CaptureFailed,
                 message: "the capture ended early; a partial artifact is stored".into(),

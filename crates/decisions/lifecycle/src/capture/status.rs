@@ -5,6 +5,7 @@ mod builder;
 use trawl_api::conditions::{ConditionStatus, ConditionType, ObservedCondition, Reason};
 use trawl_api::{CaptureJobStatus, JobPhase};
 
+use super::facts::VerifiedArtifact;
 pub(super) use builder::StatusBuilder;
 
 /// The phase that the reporter's fields prove.
@@ -25,6 +26,16 @@ fn capture_phase(status: &CaptureJobStatus) -> JobPhase {
     } else {
         JobPhase::Pending
     }
+}
+
+/// Whether the reporter's fields describe another run than the stored capture. After an outage of the API server,
+/// Kubernetes can repeat a pod whose reports never arrived.
+pub(super) fn is_reported_by_repeated_pod(status: &CaptureJobStatus, artifact: &VerifiedArtifact) -> bool {
+    let reported = status
+        .runner_result
+        .as_ref()
+        .and_then(|result| result.sha256.as_ref());
+    reported.is_some_and(|hash| *hash != artifact.sha256)
 }
 
 /// Whether a Job was ever created for this CaptureJob. Any trace of one counts, so that no second one is created.

@@ -156,3 +156,33 @@ fn export_with_context_needs_both_its_flow_and_its_context() {
         );
     }
 }
+
+#[test]
+fn gap_in_the_context_does_not_read_as_a_gap_in_the_flow() {
+    let mut artifact = verified(Outcome::Succeeded);
+    let archive = ArchivePart {
+        flow_ended: true,
+        ..ArchivePart::default()
+    };
+    (artifact.archive, artifact.packet_count) = (Some(archive), 9);
+    artifact.context = Some(ContextPart {
+        hosts: Vec::new(),
+        from: at(0),
+        until: at(1),
+        requested_until: at(600),
+        flow_from: at(0),
+        packets: 8,
+        gaps: Vec::new(),
+    });
+    let message = window_covered(&artifact).message;
+    assert!(
+        message.contains("has the flow, but may lack a part of its context"),
+        "{message}"
+    );
+    artifact.late_start = Some(at(0));
+    assert!(
+        window_covered(&artifact)
+            .message
+            .contains("may lack a part of the flow")
+    );
+}

@@ -8,7 +8,7 @@ use trawl_api::{
     MAX_MESSAGE_BYTES, clean, sanitize,
 };
 
-use super::{capture_phase, ever_created, initial_conditions, reported_phase};
+use super::{capture_phase, ever_created, initial_conditions, is_reported_by_repeated_pod, reported_phase};
 use crate::capture::facts::{CaptureFacts, JobFact, TapView, VerifiedArtifact};
 use crate::capture::failure::failed_phase;
 use crate::capture::readiness::{NotReady, readiness};
@@ -185,6 +185,12 @@ impl<'f, 'a> StatusBuilder<'f, 'a> {
         let mut parts = vec![format!(
             "{packets} packets, {bytes} bytes, read back and re-hashed"
         )];
+        if is_reported_by_repeated_pod(self.facts.status, artifact) {
+            let (start, end) = (artifact.run_period.start, artifact.run_period.end);
+            parts.push(format!(
+                "runnerResult and the start and end are from a repeated pod, and this capture ran from {start:.0} to {end:.0}"
+            ));
+        }
         if artifact.archive.is_some() {
             parts.extend(archived::shortfalls(artifact));
         } else if let Some(trigger) = &self.facts.spec.trigger {
