@@ -32,7 +32,21 @@ upgrade() {
     kube rollout status deployment --timeout=180s
 }
 
-has_no_old_operator() { [ -z "$(kube get pods -l 'app.kubernetes.io/name=trawl-operator,!trawl.cloud/webhook-proofs' -o name || echo unanswered)" ]; }
+OLD_OPERATORS='app.kubernetes.io/name=trawl-operator,!trawl.cloud/webhook-proofs'
+# note_stops: writes the time to $WORK/stops when an old operator is told to stop, until all are.
+note_stops() {
+  local pod deadline stopped=()
+  while [ ${#stopped[@]} -lt 2 ] && read -r pod deadline; do
+    [[ $deadline = 2* && " ${stopped[*]} " != *" $pod "* ]] || continue
+    stopped+=("$pod")
+    now_ms >>"$WORK/stops"
+  done < <(kube get pods -l "$OLD_OPERATORS" --watch --request-timeout 240s -o 'jsonpath={.metadata.name} {.metadata.deletionTimestamp}{"\n"}')
+}
+refused_apart_from_stops() {
+  awk 'FILENAME == ARGV[1] { stops[$1]; next }
+    $2 != 200 { for (stop in stops) if ($1 > stop - 1000 && $1 < stop + 1000) next; print }' "$WORK/stops" "$WORK/load"
+}
+has_no_old_operator() { [ -z "$(kube get pods -l "$OLD_OPERATORS" -o name || echo unanswered)" ]; }
 
 install_old
 succeeds "a tap works in 0.1.0" create_tap
@@ -41,14 +55,15 @@ succeeds "and a capture" download before "$WORK/before.pcapng"
 
 start_capture during 100s >/dev/null
 start_admission_load
+: >"$WORK/stops"
+note_stops &
 succeeds "the new version is applied" upgrade
 eventually 60 has_no_old_operator || fail "the old operators end" "they still run"
 upgraded_at=$(now_ms)
 sleep 10
 none_refused "no change is refused after it" "$upgraded_at"
 # This old operator closes its port at once, while calls are still sent to it.
-awk -v end="$upgraded_at" '$1 <= end' "$WORK/load" >"$WORK/rollout"
-succeeds "fewer than 5% are refused during it" test $((20 * $(grep -vc ' 200$' "$WORK/rollout"))) -lt "$(wc -l <"$WORK/rollout")"
+empty "during it, only in the two seconds around the stop of an old operator" "$(refused_apart_from_stops)"
 equal "the capture still runs" "$(kube get capturejob during -o 'jsonpath={.status.phase}')" Capturing
 send_packets 1 >/dev/null
 succeeds "it has the packets from before the upgrade" download during "$WORK/during.pcapng"

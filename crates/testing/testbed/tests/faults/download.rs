@@ -13,7 +13,7 @@ use crate::installation::Installation;
 use crate::invariants;
 use crate::points::Point;
 use crate::run::{Subject, ended, kill_stalled, stop};
-use crate::table::{Component, DownloadFault};
+use crate::table::{Component, DownloadFault, MANY};
 
 /// Timeout for an exchange of the download, and for the restart of a killed gateway.
 const SOON: Duration = Duration::from_secs(120);
@@ -37,7 +37,7 @@ pub async fn inject(installation: &Installation, fault: DownloadFault, target: &
         }
         DownloadFault::KilledAt(Point(exchange, side)) => {
             let rule_in_force =
-                installation.add_rule(&exchange, &target.name, &target.uid, Action::Stall(side), 1)?;
+                installation.add_rule(&exchange, &target.name, &target.uid, Action::Stall(side), MANY)?;
             tokio::join!(
                 kill_stalled(installation, Component::Gateway, target, &rule_in_force),
                 asked

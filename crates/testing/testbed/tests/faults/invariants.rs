@@ -8,6 +8,7 @@ use anyhow::{Context, Result};
 use sha2::{Digest, Sha256};
 use tokio::process::Command;
 use trawl_api::{CaptureJob, JobPhase};
+use trawl_artifact::manifest::Manifest;
 use trawl_fixtures::wait::Wait;
 use trawl_testbed::capture_files;
 use trawl_testbed::cluster::var;
@@ -34,13 +35,16 @@ pub async fn check_ended(
             violations.push(problem);
         }
     };
+    // From Kubernetes 1.36 on, the Job controller waits for its cache (StaleControllerConsistencyJob).
+    let version = installation.administrator.apiserver_version().await?;
+    let may_be_stale = version.minor.trim_end_matches('+').parse::<u32>()? < 36;
     let history = installation.recorder.history(&subject.uid);
     check(
         history.jobs.len() <= 1,
         format!("{} Kubernetes Jobs", history.jobs.len()),
     );
     check(
-        history.pods.len() <= row.max_pods(is_target),
+        history.pods.len() <= row.max_pods(is_target, may_be_stale),
         format!("{} pods", history.pods.len()),
     );
     let Some(job) = job else {
@@ -83,6 +87,19 @@ pub async fn check_ended(
         check(
             file.with_file_name("manifest.json").exists(),
             "an artifact without its manifest".into(),
+        );
+        let manifest = Manifest::from_json(&fs::read(file.with_file_name("manifest.json"))?)?;
+        let is_own_start = status
+            .started_at
+            .as_ref()
+            .is_none_or(|start| start.0 <= manifest.ended_at);
+        check(
+            is_own_start
+                || status
+                    .conditions
+                    .iter()
+                    .any(|c| c.message.contains("a repeated pod")),
+            "the status has the start of a second pod, and does not say so".into(),
         );
         let capture_files::Numbered { numbers, others } = capture_files::numbers(&file)?;
         check(others == 0, format!("{others} packets of other traffic"));

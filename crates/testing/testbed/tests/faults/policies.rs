@@ -20,7 +20,7 @@ use trawl_testbed::traffic::{Sender, frame};
 use crate::installation::Installation;
 use crate::points::{ALL_OF_LEDGER, Exchange, POLICY_JOB, POLICY_STATUS, Point};
 use crate::report::Outcome;
-use crate::table::Component;
+use crate::table::{Component, MANY};
 use table::{PolicyFault, PolicyRow};
 
 /// Source port of the flow, and the numbers of the frames before its event.
@@ -146,7 +146,7 @@ impl Scene<'_> {
     async fn inject(&self, fault: PolicyFault) -> Result<String> {
         match fault {
             PolicyFault::WorkerKilled(Point(exchange, side)) => {
-                let _stalled = self.trigger_into(&exchange, Action::Stall(side), 1).await?;
+                let _stalled = self.trigger_into(&exchange, Action::Stall(side), MANY).await?;
                 node::signal(self.worker()?, "KILL")?;
                 Ok("killed while its request was stalled".into())
             }

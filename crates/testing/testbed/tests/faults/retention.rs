@@ -12,7 +12,7 @@ use trawl_testbed::objects;
 use crate::installation::Installation;
 use crate::points::Point;
 use crate::run::{Subject, ended, kill, kill_stalled};
-use crate::table::{Component, Expiry};
+use crate::table::{Component, Expiry, MANY};
 
 const SOON: Duration = Duration::from_secs(90);
 
@@ -35,7 +35,7 @@ pub async fn inject(installation: &Installation, expiry: Expiry, target: &Subjec
         }
         Expiry::KilledAt(Point(exchange, side)) => {
             let rule_in_force =
-                installation.add_rule(&exchange, &target.name, &target.uid, Action::Stall(side), 1)?;
+                installation.add_rule(&exchange, &target.name, &target.uid, Action::Stall(side), MANY)?;
             age(installation, target, 61).await?;
             let killed = kill_stalled(installation, Component::Operator, target, &rule_in_force).await?;
             format!("{killed}; {} stalled {side:?}", exchange.method)

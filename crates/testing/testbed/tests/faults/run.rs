@@ -131,19 +131,23 @@ pub fn brief(error: &anyhow::Error) -> String {
     format!("{error:#}").chars().take(400).collect()
 }
 
+/// What the proxy does to which requests, and to how many.
+fn proxy_rule(fault: Fault) -> Option<(Exchange, Action, u64)> {
+    match fault {
+        // A caller can abandon its request and send another, which must be stalled too.
+        Fault::KillAt(Point(exchange, side)) => Some((exchange, Action::Stall(side), MANY)),
+        Fault::DeleteAt(Point(exchange, side)) => Some((exchange, Action::Stall(side), 1)),
+        Fault::Interfere(exchange, action, limit, _) => Some((exchange, action, limit)),
+        Fault::Special(special) => special::exchange(special),
+        // Placed when the capture is complete.
+        Fault::Expire(_) | Fault::Download(_) | Fault::LeaderElection(_) => None,
+        Fault::KillCapturing | Fault::Stop(_) | Fault::Stutter => None,
+    }
+}
+
 /// The rule that must be in force before the job is created, if any.
 fn early_rule(row: &Row) -> Option<(Exchange, Action, u64)> {
-    let (exchange, action, limit) = match row.fault {
-        // A caller can abandon its request and send another, which must be stalled too.
-        Fault::KillAt(Point(exchange, side)) => (exchange, Action::Stall(side), MANY),
-        Fault::DeleteAt(Point(exchange, side)) => (exchange, Action::Stall(side), 1),
-        Fault::Interfere(exchange, action, limit, _) => (exchange, action, limit),
-        Fault::Special(special) => special::exchange(special)?,
-        // Placed when the capture is complete.
-        Fault::Expire(_) | Fault::Download(_) | Fault::LeaderElection(_) => return None,
-        Fault::KillCapturing | Fault::Stop(_) | Fault::Stutter => return None,
-    };
-    exchange.can_be_early().then_some((exchange, action, limit))
+    proxy_rule(row.fault).filter(|(exchange, ..)| exchange.can_be_early())
 }
 
 async fn subject(installation: &Installation, name: &str, large: bool) -> Result<Subject> {
@@ -180,13 +184,16 @@ async fn inject(
         Fault::LeaderElection(fault) => return leader_election::inject(installation, fault, target).await,
         _ => {}
     }
-    let add_rule = |exchange: &Exchange, action, limit| match early_rule {
-        Some(rule_in_force) => Ok(rule_in_force),
-        None => installation.add_rule(exchange, &target.name, &target.uid, action, limit),
+    let add_rule = || match (early_rule, proxy_rule(row.fault)) {
+        (Some(rule_in_force), _) => Ok(rule_in_force),
+        (None, Some((exchange, action, limit))) => {
+            installation.add_rule(&exchange, &target.name, &target.uid, action, limit)
+        }
+        (None, None) => anyhow::bail!("this fault has no rule"),
     };
     match row.fault {
         Fault::KillAt(Point(exchange, side)) => {
-            let rule_in_force = add_rule(&exchange, Action::Stall(side), MANY)?;
+            let rule_in_force = add_rule()?;
             let killed = kill_stalled(installation, row.component, target, &rule_in_force).await?;
             Ok(format!("{killed}; {} stalled {side:?}", what(&exchange)))
         }
@@ -210,8 +217,8 @@ async fn inject(
             }
             Ok(format!("{} times {}", proofs.len(), proofs[0]))
         }
-        Fault::Interfere(exchange, action, limit, until) => {
-            let rule_in_force = add_rule(&exchange, action, limit)?;
+        Fault::Interfere(exchange, action, _, until) => {
+            let rule_in_force = add_rule()?;
             let reached = rule_in_force.rule.reached(REACHED).await;
             match (&reached, until) {
                 (Ok(()), Until::After(seconds)) => tokio::time::sleep(Duration::from_secs(seconds)).await,
@@ -231,7 +238,7 @@ async fn inject(
             ))
         }
         Fault::DeleteAt(Point(exchange, side)) => {
-            let rule_in_force = add_rule(&exchange, Action::Stall(side), 1)?;
+            let rule_in_force = add_rule()?;
             let reached = rule_in_force.rule.reached(REACHED).await;
             let deleted = delete(installation, target).await;
             rule_in_force.remove(Verdict::Go);

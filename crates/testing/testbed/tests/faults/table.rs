@@ -132,10 +132,10 @@ pub struct Row {
 }
 
 impl Row {
-    /// How many pods a capture may have. After an outage, the Job controller's stale cache can make it repeat one.
-    pub fn max_pods(&self, is_target: bool) -> usize {
+    /// How many pods a capture may have. After an outage, a Job controller that acts on a stale cache can repeat one.
+    pub fn max_pods(&self, is_target: bool, may_be_stale: bool) -> usize {
         match (self.component, self.fault) {
-            (ApiServer | Etcd, KillAt(_) | KillCapturing | Stop(_)) => 2,
+            (ApiServer | Etcd, KillAt(_) | KillCapturing | Stop(_)) if may_be_stale => 2,
             (_, Special(Special::RepeatedPod)) if is_target => 2,
             _ => 1,
         }
