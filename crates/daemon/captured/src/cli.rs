@@ -186,7 +186,7 @@ daemon does. Then it overloads the receiver, and searches for the highest lossle
 unchanged, or counted as lost. The report has no addresses and no host names, so it can be attached to an issue.
 
 It FLOODS THE LINK of --send, and refuses ports that this machine uses. It reverts the NIC settings that it changes, also \
-after Ctrl-C. docs/operate/nic-check.md explains the steps and the report.
+after Ctrl-C. docs/operate/nic-check.md explains how to run it.
 
 Examples:
   trawl-captured selftest --send eth2 --receive eth1

@@ -404,6 +404,12 @@ impl Engine {
             archiver.input.stop_at(clock::realtime_ns());
         }
         self.past.memory.close(clock::realtime_ns());
+        // Detaching takes up to 20 ms, in which an empty ring does not show a silent link.
+        for receiver in self.receivers.iter() {
+            let _ = receiver.send(Command::Detach {
+                at_ns: clock::realtime_ns(),
+            });
+        }
         drop(self.guard.lock().take());
         self.reservations.clear();
         for receiver in self.receivers.iter() {

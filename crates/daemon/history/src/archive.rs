@@ -133,6 +133,7 @@ struct State {
     /// When the writer last made progress, unless it is idle.
     busy_since: Option<Instant>,
     overflowed_at: Option<Instant>,
+    context_dropped_at: Option<Instant>,
     problem: Option<String>,
     resume_states: HashMap<TapKey, ResumeState>,
 }
@@ -242,6 +243,11 @@ impl Archive {
         self.changed.notify_all();
     }
 
+    /// Reports for a while that an event got no context, because too many were waiting to be stored.
+    pub fn note_dropped_context(&self) {
+        self.state.lock().context_dropped_at = Some(Instant::now());
+    }
+
     /// Keeps what the next archiver of a tap needs, also across a restart. It is empty when nothing is to be resumed.
     pub fn set_resume_state(&self, tap: TapKey, bytes: Vec<u8>) {
         self.state
@@ -321,6 +327,10 @@ impl Archive {
         let overflowed = state.overflowed_at.filter(|at| at.elapsed() < OVERFLOW_SHOWN_FOR);
         let overflowed =
             overflowed.map(|_| format!("the disk of {directory} is too slow, so packets were not stored"));
+        let dropped = state
+            .context_dropped_at
+            .filter(|at| at.elapsed() < OVERFLOW_SHOWN_FOR);
+        let dropped = dropped.map(|_| "too many alerts wait for their context, so some contexts were not stored; mute the noisiest rule".into());
         let unreadable = own().filter(|segment| !segment.is_readable).count();
         let unreadable = (unreadable > 0).then(|| {
             format!("{unreadable} files in {directory} cannot be read; check --archive-key and the disk, and restart trawl-captured")
@@ -330,7 +340,7 @@ impl Archive {
         } else {
             ArchiveCause::Other
         };
-        let problem = [stalled.or(overflowed), unreadable, state.problem.clone()]
+        let problem = [stalled.or(overflowed), unreadable, state.problem.clone(), dropped]
             .into_iter()
             .flatten()
             .reduce(|all, next| all + "; " + &next);

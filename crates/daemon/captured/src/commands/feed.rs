@@ -3,7 +3,7 @@
 mod report;
 mod tap;
 
-use std::os::unix::fs::{PermissionsExt, chown};
+use std::os::unix::fs::{MetadataExt, PermissionsExt, chown};
 use std::os::unix::process::{CommandExt, ExitStatusExt};
 use std::path::Path;
 use std::process::{Command, ExitCode, ExitStatus};
@@ -97,11 +97,31 @@ fn command(args: &FeedArgs, directory: &Path) -> anyhow::Result<Command> {
     command.args(&args.program[1..]);
     command.envs(trawl_feed::environment(&library, &directory.join(SOCKET)));
     if let Some(user) = &args.user {
+        if let Some(closed) = closed_ancestor(directory, user.uid, user.gid) {
+            let closed = closed.display();
+            anyhow::bail!(
+                "the user of --user may not enter {closed}; set TMPDIR to a directory that it may enter, such as /tmp"
+            );
+        }
         chown(directory, Some(user.uid), Some(user.gid)).context("--user needs root")?;
         command.uid(user.uid).gid(user.gid).env("HOME", &user.home);
     }
     trawl_feed::end_with_parent(&mut command);
     Ok(command)
+}
+
+/// A directory above `path` whose mode does not let this user pass.
+fn closed_ancestor(path: &Path, uid: u32, gid: u32) -> Option<&Path> {
+    let is_closed = |found: std::fs::Metadata| {
+        let search_bit = match (found.uid() == uid, found.gid() == gid) {
+            (true, _) => 0o100,
+            (false, true) => 0o010,
+            (false, false) => 0o001,
+        };
+        uid != 0 && found.mode() & search_bit == 0
+    };
+    let mut ancestors = path.ancestors().skip(1);
+    ancestors.find(|directory| directory.metadata().is_ok_and(is_closed))
 }
 
 /// Writes what Suricata needs for the cuts. The user's own arguments follow, and so take precedence.

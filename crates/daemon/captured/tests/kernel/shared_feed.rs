@@ -67,3 +67,17 @@ async fn wait_until_read(client: &Client, packets: u64) -> FeedStatus {
     let is_read = |feed: &FeedStatus| feed.rings.unwrap().read == packets;
     wait_for_feed(client, &format!("{packets} packets are read"), is_read).await
 }
+
+#[test]
+fn temporary_directory_that_the_user_cannot_enter_is_named() {
+    let private = tempfile::tempdir().unwrap();
+    fs::set_permissions(private.path(), fs::Permissions::from_mode(0o700)).unwrap();
+    let mut command = std::process::Command::new(PROGRAM);
+    command.args(["feed", "-i", "absent0", "--user=nobody", "--", "true"]);
+    let output = command.env("TMPDIR", private.path()).output().unwrap();
+    let message = String::from_utf8_lossy(&output.stderr);
+    assert!(
+        !output.status.success() && message.contains("set TMPDIR"),
+        "{message}"
+    );
+}

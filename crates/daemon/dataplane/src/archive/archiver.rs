@@ -223,9 +223,11 @@ impl Archiver {
         match message {
             ToArchiver::Events(mut events) => {
                 self.followers.buffered_bytes += bytes_of(&events);
-                events
-                    .iter()
-                    .for_each(|event| self.contexts.add(event, now.wall_ns));
+                for event in &events {
+                    if !self.contexts.add(event, now.wall_ns) {
+                        self.config.target.archive.note_dropped_context();
+                    }
+                }
                 for mut event in events.extract_if(.., |event| resolve::is_needed(event)) {
                     event.time_ns = event.time_ns.min(now.wall_ns);
                     self.unresolved.push(event);

@@ -91,7 +91,8 @@ impl Contexts {
         self.shunts.add(period);
     }
 
-    pub fn add(&mut self, event: &ArchiveEvent, now_ns: u64) {
+    /// Plans the context of an event. Returns `false` if there is no room for a part of it.
+    pub fn add(&mut self, event: &ArchiveEvent, now_ns: u64) -> bool {
         let (addresses, unknown) = (event.flow.addresses, event.hints.unknown_addresses);
         let hosts = (0..2).filter(|side| event.context.each_host && !unknown[*side]);
         let pair = (event.context.between_hosts && unknown == [false; 2])
@@ -102,16 +103,16 @@ impl Contexts {
             snaplen,
             ..
         } = event.terms;
-        for subject in hosts.map(|side| Subject::of_host(addresses[side])).chain(pair) {
-            let key = (subject, retention_seconds, snaplen);
-            if self.plans.len() < MAX_SUBJECTS || self.plans.contains_key(&key) {
-                let plan = self
-                    .plans
-                    .entry(key)
-                    .or_insert_with(|| SubjectPlan::new(subject, retention_seconds, snaplen));
-                plan.add_event(time_ns);
-            }
-        }
+        let subjects = hosts.map(|side| Subject::of_host(addresses[side])).chain(pair);
+        let keys = subjects.map(|subject| (subject, retention_seconds, snaplen));
+        keys.filter(|key| !self.add_to_plan(*key, time_ns)).count() == 0
+    }
+
+    fn add_to_plan(&mut self, key: PlanKey, time_ns: u64) -> bool {
+        let (subject, retention_seconds, snaplen) = key;
+        let new = || SubjectPlan::new(subject, retention_seconds, snaplen);
+        (self.plans.len() < MAX_SUBJECTS || self.plans.contains_key(&key))
+            && self.plans.entry(key).or_insert_with(new).add_event(time_ns)
     }
 
     pub fn resume(&mut self, plans: Vec<SubjectPlan>) {
@@ -190,6 +191,22 @@ mod tests {
 
     use super::*;
     use crate::capture::statistics::MeasuredLosses;
+
+    #[test]
+    fn event_beyond_either_limit_is_refused() {
+        let mut contexts = Contexts::new(Arc::default(), true);
+        let key = |host: usize| {
+            (
+                Subject::of_host(std::net::Ipv4Addr::from(host as u32).into()),
+                60,
+                0,
+            )
+        };
+        assert!((0..MAX_SUBJECTS).all(|host| contexts.add_to_plan(key(host), 0)));
+        assert!(!contexts.add_to_plan(key(MAX_SUBJECTS), 0));
+        let hourly = (1..).take_while(|hour| contexts.add_to_plan(key(0), hour * 3_600_000_000_000));
+        assert_eq!(hourly.take(100).count(), 63);
+    }
 
     #[test]
     fn context_waits_for_a_queue_that_has_not_reported_yet() {

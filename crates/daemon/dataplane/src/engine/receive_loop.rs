@@ -73,6 +73,10 @@ pub(crate) enum Command {
         out: ToWriter,
     },
     EndDiskHistory,
+    /// From this time on, frames may not reach the ring.
+    Detach {
+        at_ns: u64,
+    },
     /// Starts serving the archiver.
     Archive(Box<ArchiveSink>),
     ArchiveOrder(ToSink),
@@ -137,6 +141,8 @@ pub(crate) struct ReceiveLoop {
     last_tick_ns: u64,
     /// Latest time read from the clock, to detect steps.
     latest_clock_ns: u64,
+    /// When the interface began to be detached, or else the end of time.
+    detached_ns: u64,
     /// A problem was reported. Cleared when frames arrive.
     has_problem: bool,
     /// After an error of the ring: the monotonic time until which the thread does not wait for it.
@@ -181,6 +187,7 @@ impl ReceiveLoop {
             feed_pressure: FeedPressure::default(),
             last_tick_ns: 0,
             latest_clock_ns: 0,
+            detached_ns: u64::MAX,
             has_problem: false,
             resting_until_ns: None,
             requests: Vec::new(),
@@ -408,6 +415,7 @@ impl ReceiveLoop {
                 self.feed_pressure.watch(direct.feed.rings.clone());
                 self.direct_feeds.push(*direct);
             }
+            Command::Detach { at_ns } => self.detached_ns = at_ns,
             Command::EndDiskHistory => self.end_disk_history(self.latest_clock_ns),
             Command::DiskHistory {
                 id,

@@ -300,9 +300,10 @@ impl Archive {
     }
 
     /// Passes on the parts that overlap a period, the newest events first, until the deadline. It leaves out the frames that
-    /// alerts have logged, and what the archive's key does not vouch for. Blocks, but does not wait for it to open.
+    /// alerts have logged, and what the archive's key does not vouch for. Blocks, also while the archive opens.
     pub fn scan(&self, tap: TapKey, period: &Range<u64>, deadline: Instant, mut each: impl FnMut(&FlowPart)) {
-        let Ok((mut search, mut segments)) = self.search(tap, Duration::ZERO) else {
+        let time_left = deadline.saturating_duration_since(Instant::now());
+        let Ok((mut search, mut segments)) = self.search(tap, time_left) else {
             return;
         };
         let may_have = |contents: &Contents| {

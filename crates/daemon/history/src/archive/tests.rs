@@ -612,10 +612,32 @@ fn second_daemon_waits_for_the_directory() {
 }
 
 #[test]
-fn scan_does_not_wait_for_an_archive_that_is_opening() {
-    let deadline = Instant::now() + Duration::from_secs(10);
-    Node::new().archive.scan(key(), &(0..u64::MAX), deadline, |_| {});
-    assert!(Instant::now() < deadline);
+fn scan_waits_until_its_deadline_for_an_archive_that_is_opening() {
+    let mut node = Node::new();
+    node.store(SEVERE, 1..2, 60);
+    drop(node.writer);
+    let archive = Archive::new(node.settings);
+    let parts_within = |time: Duration| {
+        let mut parts = 0;
+        archive.scan(key(), &(0..u64::MAX), Instant::now() + time, |_| parts += 1);
+        parts
+    };
+    assert_eq!(parts_within(Duration::from_millis(10)), 0);
+    std::thread::scope(|scope| {
+        let scan = scope.spawn(|| parts_within(Duration::from_secs(60)));
+        std::thread::sleep(Duration::from_millis(50));
+        let mut writer = Writer::new(Arc::clone(&archive));
+        writer.step(Duration::ZERO, node.wall);
+        assert_eq!(scan.join().unwrap(), 1);
+    });
+}
+
+#[test]
+fn dropped_context_is_a_problem() {
+    let mut node = Node::new();
+    node.store(SEVERE, 1..2, 60);
+    node.archive.note_dropped_context();
+    assert!(node.problem().contains("some contexts were not stored"));
 }
 
 #[test]

@@ -95,7 +95,7 @@ async fn late_alert_finds_its_flow_and_its_context_from_before_a_restart() {
         .client()
         .describe_context(DescribeContext { tap, context })
         .await;
-    // The last gap may be the end, which moves.
+    // Compares only the first two gaps. A third one ends at the time of each request.
     let described = described.unwrap();
     assert_eq!(
         (&described.part.gaps[..2], described.is_unstored),

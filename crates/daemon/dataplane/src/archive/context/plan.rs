@@ -141,7 +141,8 @@ impl SubjectPlan {
         (self.subject, self.retention_seconds, self.snaplen)
     }
 
-    pub(super) fn add_event(&mut self, ns: u64) {
+    /// Returns `false` if it has too many events already.
+    pub(super) fn add_event(&mut self, ns: u64) -> bool {
         let is_full = self.groups.len() >= MAX_GROUPS;
         match self
             .groups
@@ -149,7 +150,7 @@ impl SubjectPlan {
             .find(|group| (group.first_ns..group.first_ns + SHARED_NS).contains(&ns))
         {
             Some(group) => group.last_ns = group.last_ns.max(ns),
-            None if is_full => {}
+            None if is_full => return false,
             None => self.groups.push(EventGroup {
                 first_ns: ns,
                 last_ns: ns,
@@ -157,6 +158,7 @@ impl SubjectPlan {
                 initiated_flows: Default::default(),
             }),
         }
+        true
     }
 
     fn read_periods(&self) -> Periods {

@@ -37,7 +37,7 @@ impl ReceiveLoop {
     pub(super) fn live_until_ns(&mut self, now: u64, drained: bool) -> u64 {
         let newest_ns = self.history.newest_ns().unwrap_or(0);
         if drained {
-            newest_ns.max(self.ring.complete_until_ns(now))
+            newest_ns.max(self.ring.complete_until_ns(now).min(self.detached_ns))
         } else {
             newest_ns
         }

@@ -8,9 +8,7 @@ use super::*;
 
 const FRAMES: u64 = 30_000;
 
-/// Records so many frames on each queue, and stops at once. Returns the packets of a flow on disk, and the lost frames.
-fn record(queues: usize, history_frames: u64, max_rate: Option<u64>) -> (Vec<Read>, u64) {
-    let path = tempfile::tempdir().unwrap();
+fn new_ring(path: &std::path::Path, max_rate: Option<u64>) -> (Directory, Arc<trawl_history::DiskRing>) {
     let settings = Settings {
         flow_starts: None,
         bytes: Settings::MIN_BYTES,
@@ -22,12 +20,19 @@ fn record(queues: usize, history_frames: u64, max_rate: Option<u64>) -> (Vec<Rea
         cut_encrypted: false,
         key: None,
     };
-    let directory = Directory::open(path.path(), settings).unwrap();
+    let directory = Directory::open(path, settings).unwrap();
     let ring = directory.ring(RingOwner {
         interface: "test0".into(),
         namespace: "test".into(),
         name: "test".into(),
     });
+    (directory, ring)
+}
+
+/// Records so many frames on each queue, and stops at once. Returns the packets of a flow on disk, and the lost frames.
+fn record(queues: usize, history_frames: u64, max_rate: Option<u64>) -> (Vec<Read>, u64) {
+    let path = tempfile::tempdir().unwrap();
+    let (_directory, ring) = new_ring(path.path(), max_rate);
     let first_ns = Arc::default();
     let wires = Vec::from_iter((0..queues).map(|_| Wire::new(&first_ns)));
     let engine = Engine::start(opened(&wires), &wire::history(queues, history_frames)).unwrap();
@@ -80,4 +85,25 @@ fn slow_disk_counts_overwritten_frames_and_stores_no_wrong_byte() {
     let (packets, lost) = record(1, 4000, Some(200_000));
     assert!(lost > 0 && !packets.is_empty(), "{lost}");
     assert!(packets.is_sorted_by(|a, b| a.stamp_ns < b.stamp_ns));
+}
+
+#[test]
+fn time_in_which_the_interface_is_detached_is_not_recorded() {
+    let (path, wires) = (tempfile::tempdir().unwrap(), [Wire::new(&Arc::default())]);
+    let (_directory, ring) = new_ring(path.path(), None);
+    let engine = Engine::start(opened(&wires), &wire::history(1, 1000)).unwrap();
+    engine.ensure_disk_writer(&ring, true).unwrap();
+    blocking::until_true("a writer", || ring.has_writer());
+    wires[0].send(10);
+    blocking::until_true("they arrive", || engine.counters().packets == 10);
+    let detached_ns = std::thread::scope(|scope| {
+        // While the guard is locked, it is dropped as slowly as that of a real interface.
+        let guard = engine.guard.lock();
+        scope.spawn(|| engine.stop(""));
+        std::thread::sleep(Duration::from_secs(1));
+        drop(guard);
+        clock::realtime_ns()
+    });
+    blocking::until_true("the writer ends", || !ring.has_writer());
+    assert!(ring.snapshot().until_ns().unwrap() < detached_ns - 200_000_000);
 }
