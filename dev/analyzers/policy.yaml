@@ -1,4 +1,4 @@
-# The policy of both demos: all that a host did around a severe alert.
+# The policy of the demos with Kubernetes: all that a host did around a severe alert.
 apiVersion: trawl.cloud/v1alpha1
 kind: CapturePolicy
 metadata:

@@ -111,7 +111,7 @@ office_transfer() {
 }
 
 UPLOAD="host $DESK and host $FILES and tcp port 9000"
-# office_upload: what raises the alert of both demos, after some seconds of everyday traffic. tcpdump records it at the desk.
+# office_upload: what raises the alert of the demos with Kubernetes, after some seconds of everyday traffic. tcpdump records it at the desk.
 office_upload() {
   spawn sender-tcpdump nsenter --net="/run/netns/$(office_ns desk)" tcpdump -i eth0 -B 16384 -s 4096 -U -w "$S/sender.pcap" "$UPLOAD"
   wait_for 10 "tcpdump at the desk, for the proof" sender-tcpdump test -s "$S/sender.pcap"

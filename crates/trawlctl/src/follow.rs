@@ -2,12 +2,12 @@
 
 use std::fs::File;
 use std::io::{self, BufWriter, ErrorKind, IsTerminal, Stdout, Write};
-use std::ops::{ControlFlow, Range};
+use std::ops::ControlFlow;
 
 use trawl_client::cli::{ClusterArgs, FlowSide, FollowArgs};
 use trawl_client::search::describe::visible;
 use trawl_client::{Failure, output};
-use trawl_transcript::{Error, Extract, Format, Matched, Row, Selection, Side, Transcript};
+use trawl_transcript::{Error, Extract, Format, Selection, Side, Transcript, write_text};
 
 use crate::source::{Source, no_temporary_file};
 
@@ -61,7 +61,14 @@ pub async fn run(cluster_args: &ClusterArgs, args: &FollowArgs) -> Result<(), Fa
     };
     let problems = match extract {
         Some(wanted) => transcript.extract(&file, wanted, &mut |bytes| out.write(bytes)),
-        None => print(&transcript, &file, args, &mut out).map(|()| Vec::new()),
+        None => {
+            let format = Format {
+                is_hex: args.hex,
+                decodes_http: !args.as_sent,
+            };
+            let written = write_text(&transcript, &file, format, &mut |text| out.write(text.as_bytes()));
+            written.map(|()| Vec::new())
+        }
     };
     out.finish()?;
     let mut problems = problems.map_err(|error| failure(&name, &error))?;
@@ -99,81 +106,6 @@ fn failure(name: &str, error: &Error) -> Failure {
             Failure::new(format!("{name} {error}")).hint("trawlctl capture view FILE lists the largest flows")
         }
     }
-}
-
-fn print(transcript: &Transcript, file: &File, args: &FollowArgs, out: &mut Output) -> Result<(), Error> {
-    let [client, server] = [Side::Client, Side::Server].map(|side| transcript.endpoint(side));
-    let start = transcript
-        .start()
-        .map(|time| format!(", from {time:.3}"))
-        .unwrap_or_default();
-    let head = format!(
-        "# {} {client} -> {server}{start}\n# trigger: {}\n",
-        transcript.flow.protocol_name(),
-        transcript.describe_trigger()
-    );
-    let _ = out.write(head.as_bytes());
-    if let Some(matched) = transcript.matched() {
-        let _ = out.write(describe_match(&matched).as_bytes());
-    }
-    let format = Format {
-        is_hex: args.hex,
-        decodes_http: !args.as_sent,
-    };
-    transcript.rows(file, format, &mut |row| {
-        // Payload never reaches the margin, so it cannot pose as a note or as the other side.
-        let mark = if row.is_match() { '!' } else { ' ' };
-        let text = match row {
-            Row::Turn(origin) => format!("\n# {}, {}\n", origin.side, transcript.place(origin)),
-            Row::Note(origin, note) => format!("#{mark} {}\n", note.describe(origin)),
-            Row::Line(line) => {
-                let sender = match line.side {
-                    _ if line.is_aside => '?',
-                    Side::Client => '>',
-                    Side::Server => '<',
-                };
-                format!(
-                    "{sender}{mark} {}\n{}",
-                    line.text,
-                    underline("", &line.text, &line.contents)
-                )
-            }
-        };
-        out.write(text.as_bytes())
-    })
-}
-
-fn describe_match(matched: &Matched) -> String {
-    let rule = matched.rule.iter().map(|rule| format!("# rule: {rule}\n"));
-    let fields = matched.fields.iter().map(|field| {
-        let name = format!("{}: ", field.name);
-        format!(
-            "=  {name}{}\n{}",
-            field.value,
-            underline(&name, &field.value, &field.contents)
-        )
-    });
-    let remarks = matched.remarks.iter().map(|remark| format!("# {remark}\n"));
-    rule.chain(fields).chain(remarks).collect()
-}
-
-/// A note that points at these parts of the line above it, whose text follows `lead`. Empty without a part.
-fn underline(lead: &str, text: &str, parts: &[Range<usize>]) -> String {
-    let Some(last) = parts.last() else {
-        return String::new();
-    };
-    let marks = text[..last.end]
-        .char_indices()
-        .map(|(at, character)| match character {
-            '\t' => '\t',
-            _ if parts.iter().any(|part| part.contains(&at)) => '^',
-            _ => ' ',
-        });
-    format!(
-        "#  {}{}\n",
-        " ".repeat(lead.chars().count()),
-        String::from_iter(marks)
-    )
 }
 
 /// Standard output, up to its first error. A closed pipe is no failure.

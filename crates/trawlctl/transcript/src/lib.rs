@@ -12,6 +12,7 @@
 //! | `http` | removes chunking and compression |
 //! | `readable` | converts charsets, and sums up binary bodies |
 //! | `layout`, `page` | from pieces to printable [`Row`]s |
+//! | `text` | from rows to the text of a terminal |
 #![forbid(unsafe_code)]
 
 mod byte_map;
@@ -32,6 +33,7 @@ mod select;
 mod tcp;
 #[cfg(test)]
 mod tests;
+mod text;
 mod transaction;
 mod transcript;
 
@@ -42,5 +44,6 @@ pub use layout::{Format, Line, Row};
 pub use page::Page;
 pub use piece::{BinaryBody, Content, Note, Origin, Piece, Side};
 pub use select::{Error, Event, Selection};
+pub use text::write_text;
 pub use transaction::{Matched, TransactionField};
 pub use transcript::{Transcript, Trigger};
