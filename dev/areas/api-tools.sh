@@ -6,7 +6,7 @@ needs='root go'
 packages='@base @build @switch'
 libraries='nextest tools api-tests'
 inputs='test:trawlctl/api test:trawl-mirror/api @included @control-plane @search-engine deploy :!deploy/chart :!deploy/debian
-  :!deploy/systemd docs/operate/audit.md'
+  :!deploy/systemd'
 
 # With SHORT set, the area 'api' leaves these tests out.
 API_TOOLS='package(trawlctl) | package(trawl-mirror)'

@@ -1,7 +1,7 @@
 # shellcheck shell=bash
 about="an appliance with a real k3s, as a container: no management link, restarts, a rollback, a restore, a proxy, a second node"
 tiers='full:100'
-whole_budget=2650
+whole_budget=3000
 needs='root go'
 packages='@installation @nix minisign tinyproxy-bin'
 libraries='demo-tests'

@@ -1,7 +1,7 @@
 # shellcheck shell=bash
-about="from the charts of b9d0b08 and 801334b0, which are built once, with their values unchanged, and by force"
+about="from the charts of b9d0b08, 801334b0 and d7bf8c57, which are built once, with their values unchanged, and by force"
 tiers='full:60'
-whole_budget=1500
+whole_budget=2000
 needs='root go helm'
 packages='@installation'
 libraries='release-tests'

@@ -1,14 +1,16 @@
 #!/usr/bin/env bash
-# The packages of 801334b0 capture around an alert and keep a history on disk. They are upgraded while they run, with their
+# The packages of a release capture around an alert and keep a history on disk. They are upgraded while they run, with their
 # settings unchanged. TRAWL_PROGRAMS names the directory of the new programs; the default is target/debug.
+#   usage: dev/tests/debian-upgrade.sh 801334b0|d7bf8c57
 set -euo pipefail
 PROGRAM=dev/tests/debian-upgrade.sh
 for lib in ../lib/{common,process,packages,prebuilt,released,node,machine} checks one-machine; do
   # shellcheck disable=SC1090 # our own libraries
   . "$(dirname "${BASH_SOURCE[0]}")/$lib.sh"
 done
+[[ $* =~ ^(801334b0|d7bf8c57)$ ]] || die "usage: $PROGRAM 801334b0|d7bf8c57"
 need_root
-OLD_COMMIT=801334b0 S=$(mktemp -d -p /var/tmp)
+OLD_COMMIT=$1 ARCHIVE=/var/lib/trawl/archive S=$(mktemp -d -p /var/tmp)
 trap remove_machine EXIT
 export DPKG_DEB_COMPRESSOR_LEVEL=0
 
@@ -49,12 +51,38 @@ test_upgrade() {
   equal "the old alert is not captured again" "$(on_machine find "$SERVICE_OUTPUT" -name '*.pcapng' | wc -l)" 2
 }
 
-old_programs=$(released_programs $OLD_COMMIT)
-released_tree $OLD_COMMIT "$S/old"
+archived_alerts() { on_machine trawl-standalone export --output "$SERVICE_OUTPUT" --since 1d --list | cut -d ' ' -f 1; }
+has_archived() { [ "$(archived_alerts | wc -l)" = "$1" ]; }
+
+# exports_alert ID: into the directory exported. The code 4 is for the warning that the flow is still followed.
+exports_alert() {
+  on_machine trawl-standalone export --output "$SERVICE_OUTPUT" --for "$1" --to exported || [ $? = 4 ] || return
+  on_machine trawlctl capture verify "exported/alert-$1.pcapng" --manifest-key "$(on_machine cat "$SERVICE_OUTPUT"/public-key)"
+}
+
+# test_archive ID: of the alert that the release has archived. Each alert follows a datagram of its host, as a context has them.
+test_archive() {
+  succeeds "the archive has the alerts of both versions" eventually 30 has_archived 2
+  succeeds "the old one is exported and verified" exports_alert "$1"
+  equal "with its packet" "$(payloads "exported/alert-$1.pcapng" "-$SERVICE")" "alert-$SERVICE"
+  on_machine systemctl stop $SERVICE trawl-attach@eth0 trawl-captured
+  succeeds "the archive has the payload of alerts" on_machine grep -rqa "alert-$SERVICE" $ARCHIVE
+  empty "and no other, as before the upgrade" "$(on_machine grep -rla "before-$SERVICE" $ARCHIVE /var/lib/trawl/history || true)"
+}
+
+old_programs=$(released_programs "$OLD_COMMIT")
+released_tree "$OLD_COMMIT" "$S/old"
 "$S/old/dev/release" --debian --binaries "$old_programs" --out "$S/home/old"
 "$DEV_DIR/release" --debian --binaries "${TRAWL_PROGRAMS:-$(target_directory)/debug}" --out "$S/home/new"
 boot_machine
 install_old_release
-test_upgrade
+if [ "$OLD_COMMIT" = 801334b0 ]; then
+  test_upgrade
+else
+  succeeds "it archives the alert" eventually 30 has_archived 1
+  old_alert=$(archived_alerts)
+  test_upgrade
+  test_archive "$old_alert"
+fi
 echo "$PASSED passed, $FAILED failed"
 [ "$FAILED" = 0 ]

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # An embedded appliance on a real k3s keeps capturing through what happens to a sensor that is left alone.
-# Arguments name the cases to run after the first boot; the default is all of them. previous_state alone needs no first boot.
+# Arguments name the cases to run after the first boot; the default is all of them. previous_state and recent_state need no first boot.
 set -euo pipefail
 PROGRAM=dev/tests/embedded.sh
 for lib in common installation embedded released; do
@@ -453,6 +453,49 @@ test_previous_state() {
 }
 starter_tap() { kube get networktap/mirror -o json | jq -cS '[.metadata.uid, (.spec | del(.maxSilence))]'; }
 
+# The state and the trawl.json of d7bf8c57, with its archive, go through an update. It stores no other traffic afterwards.
+test_recent_state() {
+  local system first_mark first_alert objects started harmless
+  system=$(released_system d7bf8c57 embedded)
+  power_off $AGENT; power_off "$SENSOR"
+  rm -rf --one-file-system "${S:?}/$SENSOR/var"
+  sensor_configuration '.history.size = "0"' | configure_container "$SENSOR"
+  first_boot "$SENSOR" "$system" "$MIRROR"
+  wait_for 600 "the tap and the policy of the release" "$SENSOR" is_detecting 0
+  wait_for 120 "the sensor to deliver to the search engine" "$SENSOR" is_delivering
+  connect_laptop
+  alert
+  wait_for 120 "trawlctl alerts to list the alert" "$SENSOR" lists_alert
+  wait_for 120 "the archive to have it" "$SENSOR" archive_has '.events == 1'
+  first_mark=$MARK first_alert=$ALERT objects=$(starter_objects)
+
+  shut_down
+  system=$(build_system embedded) started=$(date +%s)
+  boot_container "$SENSOR" "$system" up "$MIRROR"
+  wait_for 600 "the pods of this version" "$SENSOR" has_only_current_images
+  wait_for 600 "the tap and the policy" "$SENSOR" is_detecting "$started"
+  verify
+  wait_for 120 "trawlctl alerts to list the first alert" "$SENSOR" lists_alert "$first_alert"
+  trawlctl capture create --for "$first_alert" --download "$S/archived.pcapng"
+  jq -e .archive "$S/archived.pcapng.manifest.json" >/dev/null && grep -qaF "$first_mark" "$S/archived.pcapng" ||
+    die "the archive lacks the flow that the release has stored"
+  rm "$S"/archived.pcapng*
+  [ "$(starter_objects)" = "$objects" ] || die "the tap or the policy has changed from $objects to $(starter_objects)"
+
+  harmless=$(openssl rand -hex 16)
+  in_office desk socat -u - "UDP-SENDTO:$WEB:7777" <<<"$harmless"
+  alert; verify
+  wait_for 120 "the archive to have both alerts" "$SENSOR" archive_has '.events == 2'
+  in_container "$SENSOR" trawlctl audit verify --file /var/lib/trawl/audit/ledger.jsonl
+  shut_down
+  grep -rqaF "$MARK" "$S/$SENSOR/var/lib/trawl/archive" || die "the archive lacks the new alert"
+  ! grep -rlaF --exclude-dir=captures "$harmless" "$S/$SENSOR/var/lib/trawl" || die "the update has stored a flow without an alert"
+}
+# The analyzers of an appliance with automatic sizing get the sizes of the booted version.
+starter_objects() {
+  kube get networktap/mirror capturepolicy/alerts -o json | jq -cS '[.items[] | .metadata.uid, (.spec | del(.analyzers[]?.resources))]'
+}
+
 check_isolation() { in_container "$SENSOR" systemctl start trawl-check-network-policies; }
 # k3s may write its rules again at any moment.
 notices_missing_rules() {
@@ -489,7 +532,7 @@ trap on_exit EXIT
 trap 'exit 130' INT TERM
 
 step "the stand-in"; prepare_stand_in; build_system embedded >/dev/null; site_up
-[ "$*" = previous_state ] || { step "the first boot"; test_first_boot; }
-[ $# -gt 0 ] || set -- archive flow_history firewall isolation link_down renewal start_without_link dhcp_without_router rollback restore sizing proxy join released_state previous_state
+[[ $* =~ ^((previous|recent)_state ?)+$ ]] || { step "the first boot"; test_first_boot; }
+[ $# -gt 0 ] || set -- archive flow_history firewall isolation link_down renewal start_without_link dhcp_without_router rollback restore sizing proxy join released_state previous_state recent_state
 for name; do step "${name//_/ }"; "test_$name"; done
 end_step

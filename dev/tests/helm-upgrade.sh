@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Installations of released charts are upgraded with their values unchanged. 'dev/test helm-upgrade' starts a cluster with DNS and
 # a store, loads the images and makes the chart.
-#   dev/tests/helm-upgrade.sh [RELEASE...]   (b9d0b08 or 801334b0; the default is both)
+#   dev/tests/helm-upgrade.sh [RELEASE...]   (b9d0b08, 801334b0 or d7bf8c57; the default is all)
 set -euo pipefail
 PROGRAM=helm-upgrade
 for lib in ../lib/common ../lib/prebuilt ../lib/overlay ../lib/analyst ../lib/operations ../lib/released checks; do
@@ -94,13 +94,15 @@ site_user_downloads() {
     "${TRAWLCTL%/*}/trawl-traffic" verify "$2" --stream 0 --expect 100
 }
 
-# With a generated key, an issued certificate and the search engine.
+# values_with_search: also with a generated key and an issued certificate.
+values_with_search() {
+  write_values | awk '/^[a-z]/ { keep = /^config:/ } keep'
+  echo "search: {enabled: true, image: $SEARCH_IMAGE, keepFree: 256Mi}"
+}
+
 from_801334b0() {
   local key hold
-  {
-    write_values | awk '/^[a-z]/ { keep = /^config:/ } keep'
-    echo "search: {enabled: true, image: $SEARCH_IMAGE, keepFree: 256Mi}"
-  } >"$WORK/values.yaml"
+  values_with_search >"$WORK/values.yaml"
   succeeds "801334b0 is installed" install_chart "$OLD_CHART" -f "$WORK/values.yaml"
   key=$(kube get configmap trawl-config -o 'jsonpath={.data.public-keys}')
   succeeds "a tap works" create_tap
@@ -128,8 +130,68 @@ from_801334b0() {
   succeeds "the ledger is whole, and begins with the old records" ledger_continues
 }
 
-[ $# != 0 ] || set -- b9d0b08 801334b0
-for release; do declare -F "from_$release" >/dev/null || die "unknown release '$release': name b9d0b08 or 801334b0"; done
+# raises_alert KNOWN-IDS: sends a harmless flow and one to the port of the rule, and prints the ID of a new alert.
+raises_alert() {
+  "${TRAWLCTL%/*}/trawl-traffic" send -i "$MIRROR_PEER" --sender packet --qdisc --count 4 --match 1/2 --rate 400 >/dev/null && sleep 3 &&
+    alerts | grep -vxF "$1" | sed -n 1p | grep .
+}
+alerts() { trawlctl alerts --rule 1000099 -o json | jq -r .id; }
+has_alerts() { local found; found=$(alerts) && ! grep -vxF "$found" <<<"$1"; }
+archive() { kube get networktap/mirror -o json | jq -e ".status.targets[0].archive | $1"; }
+specs() { kube get networktaps,capturepolicies -o json | jq -cS '.items[] | [.metadata.uid, .spec]'; }
+# exports_alert ID FILE [OPTION...]
+exports_alert() { trawlctl capture create --for "$1" --download "$2" "${@:3}" && jq -e .archive "$2.manifest.json"; }
+port_counts() { local port; for port in 9999 9000; do tcpdump -nr "$1" udp port $port 2>/dev/null | grep -c . || true; done | paste -sd ' '; }
+
+# With the search engine, and the release's own sample policy, which archives flows.
+from_d7bf8c57() {
+  local alert known before events
+  { values_with_search && echo 'archive: {keepFree: 256Mi}'; } >"$WORK/values.yaml"
+  echo 'alert udp any any -> any 9999 (msg:"LOCAL datagram to the needle port"; dsize:>0; priority:1; sid:1000099; rev:1;)' >>"$DATA_DIR/rules/local.rules"
+  succeeds "d7bf8c57 is installed" install_chart "$OLD_CHART" -f "$WORK/values.yaml"
+  succeeds "a tap works" create_tap
+  sed 's/north-south-mirror/mirror/; s/duration: 5m/duration: 2s/' "$WORK/d7bf8c57/deploy/samples/capturepolicy-suricata.yaml" | kube apply -f - >/dev/null
+  succeeds "and its policy" kube wait capturepolicy/on-severe-alert --for=condition=Ready --timeout=240s
+  succeeds "and a capture" with_old_trawlctl capture held
+  succeeds "it gets a legal hold" with_old_trawlctl trawlctl capture legal-hold held --reason 'case 17' --until "$(date -u -d '+1 year' +%FT%TZ)"
+  succeeds "it is downloaded" with_old_trawlctl patiently 5 trawlctl capture download held -o "$WORK/held.before"
+  succeeds "Suricata raises an alert" with_old_trawlctl patiently 30 raises_alert none
+  succeeds "which is archived" patiently 30 archive '.events > 0'
+  known=$(with_old_trawlctl alerts) alert=$(sed -n 1p <<<"$known")
+  succeeds "and exported" with_old_trawlctl exports_alert "$alert" "$WORK/flow.before"
+  with_old_trawlctl ledger >"$WORK/ledger.before"
+  before=$(specs) events=$(archive .events)
+
+  start_admission_load
+  succeeds "it is upgraded" install_chart "$TRAWL_CHART" -f "$WORK/values.yaml"
+  sleep 10
+  none_refused "no change is refused meanwhile"
+  succeeds "with its search engine" kube rollout status deployment/trawl-search --timeout=180s
+  tap_is_upgraded
+  equal "the tap and the policy are unchanged" "$(specs)" "$before"
+  succeeds "the old capture is downloaded, with a valid signature" patiently 5 trawlctl capture download held -o "$WORK/held.after"
+  succeeds "it is unchanged" cmp "$WORK"/held.{before,after}
+  check "its hold still prevents deletion" 'is held until' kube delete capturejob held --dry-run=server
+  succeeds "a search finds the old alerts" patiently 15 has_alerts "$known"
+  succeeds "the archive has all old events" patiently 30 archive ".events >= $events"
+  succeeds "an old alert is exported" exports_alert "$alert" "$WORK/flow.after"
+  equal "with the same packets" "$(port_counts "$WORK/flow.after")" "$(port_counts "$WORK/flow.before")"
+
+  known=$(alerts)
+  succeeds "Suricata raises a new alert" patiently 30 raises_alert "$known"
+  succeeds "which is archived too" patiently 30 archive ".events > $events"
+  succeeds "the old trawlctl exports it" with_old_trawlctl exports_alert "$(alerts | grep -vxF "$known" | sed -n 1p)" "$WORK/flow.new"
+  check "without the harmless flow of its hosts" '^[1-9][0-9]* 0$' port_counts "$WORK/flow.new"
+  empty "no flow history is on disk" "$(find "$DATA_DIR"/{archive,history} -name '*.segment' -path '*/flows/*' 2>/dev/null)"
+  empty "and none is reported" "$(kube get networktap/mirror -o 'jsonpath={.status.targets[0].flowHistory.disk}')"
+  check "expired CaptureJobs are kept, as before" 'false' kube get configmap trawl-defaults -o 'jsonpath={.data}'
+  succeeds "the hold can be lifted" trawlctl capture legal-hold held --lift
+  succeeds "the ledger is whole, and begins with the old records" ledger_continues
+  kube delete capturepolicy --all >/dev/null
+}
+
+[ $# != 0 ] || set -- b9d0b08 801334b0 d7bf8c57
+for release; do declare -F "from_$release" >/dev/null || die "unknown release '$release': name b9d0b08, 801334b0 or d7bf8c57"; done
 write_content
 for release; do
   load_release "$release"
