@@ -17,9 +17,9 @@ use std::time::Duration;
 
 use jiff::{SignedDuration, Timestamp};
 use trawl_events::Observation;
-use trawl_events::details::ObservationType::{ClusterFlow, Signature};
 use trawl_search::Filter;
 use trawl_search::answer::{Coverage, Gap, Ranking, Records};
+use trawl_search::filter::EVENT_TYPES;
 use trawl_search::join::shift;
 use trawl_search::row::{self, FORMAT, Fields};
 
@@ -153,7 +153,7 @@ impl<'a> Search<'a> {
         let rows = self.rows(&query).await?;
         let oldest = |row: &Fields| value::<Timestamp>(row, "oldest");
         let is_event = |row: &&Fields| {
-            [Signature, ClusterFlow]
+            EVENT_TYPES
                 .iter()
                 .any(|type_| type_.as_str() == text(row, "observation_type"))
         };

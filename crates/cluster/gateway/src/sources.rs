@@ -104,7 +104,8 @@ impl Sources {
         })
     }
 
-    /// Only its sensor knows how far the context of an alert reaches.
+    /// The records of a host around a time, with the periods that the context of `alert`, or else of the nearest archived
+    /// alert, covers. Only its sensor knows those.
     pub async fn timeline(
         &self,
         address: IpAddr,
@@ -132,7 +133,7 @@ impl Sources {
         }
         let found = tokio::time::timeout(CONTEXT_TIMEOUT, self.search_archives(&query)).await;
         for (id, stored) in found.ok().flatten().unwrap_or_default().packets {
-            if let Some(copy) = stored.archive.filter(|copy| copy.context_periods.is_some()) {
+            if let Some(copy) = stored.archive {
                 timeline.packets.entry(id).or_default().add_context_of(copy);
             }
         }

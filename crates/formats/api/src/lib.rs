@@ -46,7 +46,7 @@ pub use network::Network;
 pub use network_tap::*;
 pub use network_tap_status::*;
 pub use port_mirror::*;
-pub use quantities::{ByteSize, GoDuration};
+pub use quantities::{ByteSize, GoDuration, counter};
 pub use trawl_artifact::outcome::{FailureReason, Outcome, StopReason};
 pub use trawl_text::sanitize;
 pub use trawl_text::{MAX_MESSAGE_BYTES, clean};

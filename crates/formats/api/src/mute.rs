@@ -80,7 +80,7 @@ impl MuteAuthors {
     /// With this, the names of all mutes fit into an annotation.
     const MAX_NAME_BYTES: usize = 253;
 
-    /// Reads the annotation. An invalid one names nobody.
+    /// Reads the annotation. A missing or invalid one gives no authors.
     #[must_use]
     pub fn parse(annotation: Option<&str>) -> Self {
         Self(
@@ -108,7 +108,8 @@ impl MuteAuthors {
         self.0.insert(Self::key(mute), name.into());
     }
 
-    /// It has the end, so that a mute which was renewed under an earlier version does not keep its author.
+    /// The rule, the network and the end of a mute. The end is part of it, so that a mute which was renewed under an
+    /// earlier version does not keep its author.
     fn key(mute: &Mute) -> String {
         match &mute.until {
             Some(until) => format!("{mute} until {:.0}", until.0),

@@ -11,3 +11,9 @@ pub use duration::GoDuration;
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
 pub struct QuantityError(String);
+
+/// A count as a status has it. Kubernetes has no unsigned integers.
+#[must_use]
+pub fn counter(value: u64) -> i64 {
+    i64::try_from(value).unwrap_or(i64::MAX)
+}

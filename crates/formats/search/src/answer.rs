@@ -166,9 +166,10 @@ pub struct StoredPackets {
 }
 
 impl StoredPackets {
-    /// Takes what a sensor says of the context now. The archive may have evicted one that it was told to keep.
+    /// Takes what a sensor says of the context now, if `copy` has that. The archive may have evicted one that it was told to keep.
     pub fn add_context_of(&mut self, copy: Archived) {
         match &mut self.archive {
+            _ if copy.context_periods.is_none() => {}
             Some(known) => {
                 known.has_context &= copy.has_context;
                 known.context_periods = copy.context_periods;

@@ -1,4 +1,4 @@
-//! The rows of the engine, in the format `trawl.search/v1`: `docs/reference/formats.md`.
+//! The rows of the engine, in the format `trawl.search/v1`: `docs/contributing/cluster/sensor-worker.md`.
 //!
 //! The engine flattens objects, turns every value into text and drops empty ones. So the envelope of an observation is
 //! stored as fields, and its `details` as one JSON text in `_msg`, from which they come back exactly. What searches need of

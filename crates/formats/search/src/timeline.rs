@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use trawl_events::Observation;
 use trawl_events::details::Details;
 
-use crate::answer::{Coverage, PacketIndex};
+use crate::answer::{Archived, Coverage, PacketIndex};
 use crate::filter::Id;
 use crate::join::shift;
 
@@ -46,14 +46,35 @@ impl HostTimeline {
     /// The archived alert whose context is most likely to have the flows around `time`.
     pub fn nearest_archived_alert(&self, time: Timestamp) -> Option<Id> {
         let ranked = self.entries.iter().filter_map(|Entry { observation, .. }| {
-            let copy = self.packets.get(&observation.id)?.archive.as_ref()?;
+            let copy = archived_copy(observation, &self.packets)?;
             let rank = (
                 !copy.has_context,
                 observation.event_time.duration_since(time).abs(),
             );
-            copy.was_stored().then_some((rank, &observation.id))
+            Some((rank, &observation.id))
         });
         ranked.min()?.1.parse().ok()
+    }
+
+    /// The end of the part of its period that has passed.
+    pub fn elapsed_until(&self, now: Timestamp) -> Timestamp {
+        now.max(self.since).min(self.until)
+    }
+}
+
+/// What the archive has stored of a record.
+pub fn archived_copy<'a>(record: &Observation, index: &'a PacketIndex) -> Option<&'a Archived> {
+    let copy = index.get(&record.id)?.archive.as_ref()?;
+    copy.was_stored().then_some(copy)
+}
+
+/// The time around which the archive keeps the context of a record. An alert at a timeout comes minutes after its traffic.
+pub fn context_middle(record: &Observation) -> Timestamp {
+    match &record.details {
+        Details::Signature(alert) if alert.late == Some(true) => alert
+            .flow_start
+            .map_or(record.event_time, |start| start.min(record.event_time)),
+        _ => record.event_time,
     }
 }
 

@@ -111,7 +111,7 @@ impl<'a> ArchiveSearch<'a> {
                 .describe_context(DescribeContext { tap, context })
                 .await?;
             copy.has_context = !found.is_unstored;
-            copy.context_periods = Some(context::complete_periods(found.part));
+            copy.context_periods = Some(context::complete_periods(&found.part));
         }
         Ok(())
     }

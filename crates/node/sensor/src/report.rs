@@ -5,6 +5,7 @@ use k8s_openapi::api::core::v1::ConfigMap;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::api::{Patch, PatchParams};
 use kube::{Api, Client};
+use trawl_api::counter;
 use trawl_api::names::sensor_field_manager;
 use trawl_api::{
     DiskHistory, FlowHistory, FlowHistoryDisk, LocalRef, NetworkTap, TargetInterface, TargetStatus,
@@ -255,11 +256,6 @@ fn disk_history(status: &DiskHistoryStatus) -> DiskHistory {
 
 fn timestamp(ns: u64) -> Option<Timestamp> {
     Timestamp::from_nanosecond(ns.into()).ok()
-}
-
-/// A counter as the API has them.
-pub fn counter(value: u64) -> i64 {
-    i64::try_from(value).unwrap_or(i64::MAX)
 }
 
 #[cfg(test)]

@@ -6,13 +6,13 @@ use std::time::Duration;
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use reqwest::StatusCode;
+use trawl_api::counter;
 use trawl_api::{SearchDelivery, TargetStatus};
 use trawl_control::{Client, Feature, ShareDisk};
 use trawl_search::delivery::{CHECK_PATH, Check, Checked, INSERT_PATH, Inserted, Receipt, Span};
 use trawl_search_engine::outbox::{Destination, Outbox, OutboxState, Undelivered};
 use trawl_worker_client::{Refused, WorkerClient};
 
-use crate::report::counter;
 use crate::states::States;
 
 /// Longer than a batch waits while delivery works.

@@ -92,27 +92,6 @@ pub fn refuse_archive(file: &File, path: &Path) -> Result<(), Failure> {
     }
 }
 
-/// A signature covers the bytes of a file as they were, so a verification decompresses nothing.
-pub fn refuse_compressed(file: &File, path: &Path) -> Result<(), Failure> {
-    const PROGRAMS: [(&[u8], &str); 5] = [
-        (b"\x1f\x8b", "gunzip"),
-        (b"\x28\xb5\x2f\xfd", "unzstd"),
-        (b"\xfd7zX", "unxz"),
-        (b"BZh", "bunzip2"),
-        (b"PK\x03\x04", "unzip"),
-    ];
-    let mut head = [0; 4];
-    let is_read = file.read_exact_at(&mut head, 0).is_ok();
-    match PROGRAMS
-        .iter()
-        .find(|(magic, _)| is_read && head.starts_with(magic))
-    {
-        None => Ok(()),
-        Some((_, program)) => Err(Failure::new(format!("{} is compressed", path.display()))
-            .hint(format!("run {program} on it, and verify the result"))),
-    }
-}
-
 /// Lists the parts, and saves those that a verification needs in `directory`.
 ///
 /// Refuses every entry that could make `tar` unpack another capture than the one that is verified.

@@ -51,8 +51,15 @@ pub fn parse_keys(keys: &[String]) -> Result<Option<TrustedKeys>, Failure> {
     if keys.is_empty() {
         return Ok(None);
     }
-    let keys =
-        TrustedKeys::parse(keys).map_err(|error| Failure::usage(format!("--manifest-key: {error}")))?;
+    let keys = TrustedKeys::parse(keys).map_err(|error| {
+        let failure = Failure::usage(format!("--manifest-key: {error}"));
+        match keys.iter().find(|key| Path::new(key).is_file()) {
+            Some(file) => failure.hint(format!(
+                "it takes the key itself: --manifest-key \"$(cat {file})\""
+            )),
+            None => failure,
+        }
+    })?;
     Ok(Some(keys))
 }
 

@@ -4,6 +4,7 @@ mod archive;
 
 use std::fs::File;
 use std::io::Read;
+use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 
 use serde_json::json;
@@ -12,6 +13,7 @@ use trawl_artifact::manifest::Manifest;
 use trawl_artifact::verdict::{COMMENT_PREFIX, Verdict};
 use trawl_artifact::verify::{compare, timestamp};
 use trawl_artifact::{Measured, Verifier};
+use trawl_decompress::Format;
 use trawl_text::clean;
 
 use crate::cli::{ClusterArgs, VerifyArgs};
@@ -34,11 +36,7 @@ enum Reference {
 /// Measures the file, compares, reports; fails when anything disagrees.
 pub async fn run(cluster_args: &ClusterArgs, mut args: VerifyArgs) -> Result<(), Failure> {
     let file = File::open(&args.file).map_err(|error| unreadable(&args.file, &error))?;
-    // The first header of a tar file has 512 bytes.
-    let is_cut_archive = args.file.extension().is_some_and(|end| end == "tar")
-        && file.metadata().is_ok_and(|found| found.len() < 512);
-    crate::handover::refuse_compressed(&file, &args.file)?;
-    if is_cut_archive || crate::handover::is_archive(&file) {
+    if file_kind(&file, &args.file)? == FileKind::Handover {
         return tokio::task::block_in_place(|| archive::run(&file, &args));
     }
     args.manifest = manifest_to_check(&args)?;
@@ -92,6 +90,32 @@ pub async fn run(cluster_args: &ClusterArgs, mut args: VerifyArgs) -> Result<(),
     }))
 }
 
+#[derive(PartialEq, Eq)]
+enum FileKind {
+    Capture,
+    Handover,
+}
+
+/// Refuses a compressed file, because a signature covers the bytes of a file as they were.
+fn file_kind(file: &File, path: &Path) -> Result<FileKind, Failure> {
+    let mut magic = [0; 6];
+    if let Some(format) = file
+        .read_exact_at(&mut magic, 0)
+        .ok()
+        .and_then(|()| Format::of(&magic))
+    {
+        return Err(Failure::new(format!("{} is compressed", path.display()))
+            .hint(format!("run {} on it, and verify the result", format.command)));
+    }
+    // The first header of a tar file has 512 bytes.
+    let is_truncated_tar = path.extension().is_some_and(|end| end == "tar")
+        && file.metadata().is_ok_and(|found| found.len() < 512);
+    Ok(match is_truncated_tar || crate::handover::is_archive(file) {
+        true => FileKind::Handover,
+        false => FileKind::Capture,
+    })
+}
+
 /// A key asks for a signature to be checked, so it selects the manifest beside the file.
 fn manifest_to_check(args: &VerifyArgs) -> Result<Option<PathBuf>, Failure> {
     if args.trust.manifest_key.is_empty() || args.job.is_some() {
@@ -131,7 +155,12 @@ async fn reference(cluster_args: &ClusterArgs, args: &VerifyArgs) -> Result<Refe
 fn content_warnings(path: &Path, reference: &Reference, measured: &Measured) -> Vec<String> {
     let file = &measured.salvageable;
     match reference {
-        Reference::Nothing => Vec::new(),
+        Reference::Nothing => Vec::from_iter(view::find_manifest(path, None).map(|manifest| {
+            format!(
+                "the file was not compared with {}, and its signature was not checked; give --manifest-key KEY",
+                manifest.display()
+            )
+        })),
         Reference::Manifest { manifest, .. } => {
             [warnings(&file.comments, manifest), claim_warnings(path, manifest)].concat()
         }

@@ -35,21 +35,53 @@ impl fmt::Display for Compression {
     }
 }
 
+/// A format of compressed files.
+#[derive(Clone, Copy, Debug)]
+pub struct Format {
+    pub name: &'static str,
+    /// The command that decompresses it.
+    pub command: &'static str,
+    readable: Option<Compression>,
+}
+
+impl Format {
+    /// The format of a file that begins with `magic`. `None` if it is not compressed.
+    #[must_use]
+    pub fn of(magic: &[u8]) -> Option<Self> {
+        let (name, command, readable) = match magic {
+            [0x1F, 0x8B, ..] => ("gzip", "gunzip", Some(Compression::Gzip)),
+            // pzstd begins with a skippable frame.
+            [0x28, 0xB5, 0x2F, 0xFD, ..] | [0x50..=0x5F, 0x2A, 0x4D, 0x18, ..] => {
+                ("zstd", "unzstd", Some(Compression::Zstd))
+            }
+            [0xFD, b'7', b'z', b'X', b'Z', 0, ..] => ("xz", "xz -d", None),
+            [b'B', b'Z', b'h', b'1'..=b'9', ..] => ("bzip2", "bzip2 -d", None),
+            [0x04, 0x22, 0x4D, 0x18, ..] => ("lz4", "lz4 -d", None),
+            [b'P', b'K', 3, 4, ..] => ("zip", "unzip", None),
+            _ => return None,
+        };
+        Some(Self {
+            name,
+            command,
+            readable,
+        })
+    }
+}
+
 impl Compression {
     /// The format of a file that begins with `magic`.
     fn recognise(magic: &[u8]) -> io::Result<Option<Self>> {
-        let (format, command) = match magic {
-            [0x1F, 0x8B, ..] => return Ok(Some(Self::Gzip)),
-            // pzstd begins with a skippable frame.
-            [0x28, 0xB5, 0x2F, 0xFD, ..] | [0x50..=0x5F, 0x2A, 0x4D, 0x18, ..] => {
-                return Ok(Some(Self::Zstd));
-            }
-            [0xFD, b'7', b'z', b'X', b'Z', 0] => ("xz", "xz -d"),
-            [b'B', b'Z', b'h', b'1'..=b'9', ..] => ("bzip2", "bzip2 -d"),
-            [0x04, 0x22, 0x4D, 0x18, ..] => ("lz4", "lz4 -d"),
-            [b'P', b'K', 3, 4, ..] => ("zip", "unzip"),
-            _ => return Ok(None),
+        let Some(Format {
+            name: format,
+            command,
+            readable,
+        }) = Format::of(magic)
+        else {
+            return Ok(None);
         };
+        if readable.is_some() {
+            return Ok(readable);
+        }
         Err(io::Error::new(
             ErrorKind::Unsupported,
             format!(

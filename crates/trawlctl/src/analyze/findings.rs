@@ -2,6 +2,8 @@
 
 use std::path::Path;
 
+use trawl_events::Blindness;
+
 use super::alerts::{AlertTotals, MAX_ROWS};
 use super::counted;
 use super::messages::{Messages, RejectedRule};
@@ -148,9 +150,16 @@ impl Analysis<'_> {
             None => problems.push("Suricata did not report how many packets it read".into()),
         }
         let blindness = self.totals.statistics.blindness;
+        // An insert also fails at the memory cap, but then the pressure shows that.
+        let is_far_below_cap = blindness
+            .peak_pressure
+            .is_some_and(|percent| percent < Blindness::HIGH_PRESSURE);
+        let far_segments = blindness.failed_inserts.filter(|_| is_far_below_cap);
+        let at_cap = (blindness.segment_memcap).map(|all| all.saturating_sub(far_segments.unwrap_or(0)));
         for (count, setting) in [
             (blindness.session_memcap, "stream.memcap"),
-            (blindness.segment_memcap, "stream.reassembly.memcap"),
+            (at_cap, "stream.reassembly.memcap"),
+            (far_segments, "stream.reassembly.max-regions"),
             (blindness.flow_memcap.max(blindness.flow_evicted), "flow.memcap"),
             (blindness.http_memcap, "app-layer.protocols.http.memcap"),
             (blindness.defrag_memcap, "defrag.memcap"),

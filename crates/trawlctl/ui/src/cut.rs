@@ -39,13 +39,6 @@ impl CutWarnings {
             .unwrap_or_default()
     }
 
-    /// Adds one to those of a capture that was just created.
-    pub fn add(&self, name: &str, warning: String) {
-        if let Some(created) = self.0.lock().iter_mut().find(|created| created.name == name) {
-            created.warnings.push(warning);
-        }
-    }
-
     fn remember(&self, created: Created) {
         let mut all = self.0.lock();
         if all.len() == MAX_REMEMBERED {
@@ -83,33 +76,41 @@ pub async fn may_create(connection: &Connection) -> bool {
 }
 
 /// Which capture of a record is to be made.
-#[derive(Clone, Copy, Default)]
-pub struct Wanted {
+#[derive(Default)]
+pub struct CaptureOptions {
     pub source: Option<PacketSource>,
     pub with_context: bool,
     pub is_temporary: bool,
     /// Whether it takes the place of a capture with a file, and so must not have less.
     pub replaces: bool,
+    /// Shown on its pages, beside what it is known to lack.
+    pub warning: Option<String>,
 }
 
 /// Creates the job, and returns its name.
-pub async fn create(cluster: &LiveCluster, id: Id, nonce: u32, wanted: Wanted) -> Result<String, Failure> {
+pub async fn create(
+    cluster: &LiveCluster,
+    id: Id,
+    nonce: u32,
+    options: CaptureOptions,
+) -> Result<String, Failure> {
     let context = find(cluster, id)
         .await?
         .ok_or_else(|| trawl_client::search::unknown_id(id))?;
-    let mut plan = plan(cluster, &context, wanted.source).await?;
-    if wanted.replaces && plan.reach != Reach::Whole && !plan.is_known_to_be_archived() {
+    let mut plan = plan(cluster, &context, options.source).await?;
+    if options.replaces && plan.reach != Reach::Whole && !plan.is_known_to_be_archived() {
         return Err(Failure::new(plan.verdict));
     }
-    if wanted.with_context {
+    if options.with_context {
         plan.add_context();
     }
-    if wanted.is_temporary {
+    if options.is_temporary {
         plan.make_temporary();
     }
-    let prefix = if wanted.is_temporary { "look" } else { "flow" };
+    let prefix = if options.is_temporary { "look" } else { "flow" };
     let (name, connection) = (job_name(prefix, id, nonce), &cluster.connection);
-    let warnings = submit(connection.client(), &connection.namespace, plan, &name).await?;
+    let mut warnings = submit(connection.client(), &connection.namespace, plan, &name).await?;
+    warnings.extend(options.warning);
     cluster.cut_warnings.remember(Created {
         name: name.clone(),
         warnings,

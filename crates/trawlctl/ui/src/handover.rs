@@ -71,7 +71,7 @@ pub(crate) struct Handover<'a> {
 }
 
 impl Handover<'_> {
-    /// `show` gets the progress of the capture, and what the archive lacks.
+    /// Makes or finds a capture, downloads it, and collects the documents. `show` gets its progress, and what the handover lacks.
     pub async fn gather(&self, show: output::Show) -> Result<Contents, Failure> {
         let (Self { cluster, id, .. }, Downloader { args, tokens }) = (self, self.downloader);
         let gateway = search::Client::new(args, tokens, Some(cluster), &cluster.namespace).await?;
@@ -82,7 +82,7 @@ impl Handover<'_> {
         // An archived alert can be handed over without a search engine.
         let (timeline, mut warnings) = match RecordTimeline::fetch(&gateway, &context, None).await {
             Ok(timeline) => (timeline, Vec::new()),
-            Err(failure) => (None, vec![format!("the archive has no timeline: {failure}")]),
+            Err(failure) => (None, vec![format!("the handover has no timeline: {failure}")]),
         };
         let (job, planned) = self.capture(&client, &gateway, &context, &taps, show).await?;
         let files = self.downloader.all(cluster, &job, &Progress::hidden()).await?;
@@ -103,7 +103,7 @@ impl Handover<'_> {
         }
         let mut documents = documents::of_records(&context, timeline.as_ref());
         if let Some(timeline) = &timeline {
-            let (filter, coverage) = (&timeline.scope(), &timeline.timeline.coverage);
+            let (filter, coverage) = (&timeline.scope(), &timeline.host.coverage);
             warnings.extend(timeline.limits());
             warnings.extend(completeness::warnings(&SearchOutcome {
                 filter,
@@ -173,7 +173,10 @@ impl Handover<'_> {
         if !plan.as_ref().is_ok_and(for_record::Plan::is_known_to_be_archived)
             && let Some(name) = existing_capture(client, namespace, context, reach).await?
         {
-            let job = ended(client, namespace, &name, show).await?;
+            let mut job = resource::get(client, namespace, &name).await?;
+            if !has_artifact(&job, Timestamp::now()) {
+                job = wait_for_capture(client, namespace, &name, show).await?;
+            }
             let warning = format!(
                 "the packets are those of the earlier capture {name}, so later ones of the flow are missing"
             );
@@ -183,7 +186,7 @@ impl Handover<'_> {
         // Without a stored context, the flow history may still have one.
         plan.add_context();
         let warnings = cut::submit(client.clone(), namespace, plan, &name).await?;
-        Ok((ended(client, namespace, &name, show).await?, warnings))
+        Ok((wait_for_capture(client, namespace, &name, show).await?, warnings))
     }
 }
 
@@ -216,16 +219,12 @@ async fn existing_capture(
     )
 }
 
-async fn ended(
+async fn wait_for_capture(
     client: &kube::Client,
     namespace: &str,
     name: &str,
     show: output::Show,
 ) -> Result<CaptureJob, Failure> {
-    let job = resource::get(client, namespace, name).await?;
-    if has_artifact(&job, Timestamp::now()) {
-        return Ok(job);
-    }
     let followed =
         tokio::time::timeout(CAPTURE_TIMEOUT, capture::follow(client, namespace, name, show)).await;
     followed.map_err(|_| {

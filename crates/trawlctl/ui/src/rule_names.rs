@@ -30,7 +30,7 @@ impl RuleNames {
     }
 
     /// Takes the answer to a search for the alerts of `rules`.
-    pub fn learn(&self, rules: &[u32], found: &AlertSummary) {
+    pub fn insert_from(&self, rules: &[u32], found: &AlertSummary) {
         let mut names = self.0.lock();
         for rule in rules {
             names.entry(*rule).or_default();
@@ -73,6 +73,6 @@ async fn search(cluster: &LiveCluster, rules: &[u32]) {
         ..Filter::default()
     };
     if let Ok(found) = cluster.search(async |client| client.alerts(&filter).await).await {
-        cluster.rule_names.learn(rules, &found);
+        cluster.rule_names.insert_from(rules, &found);
     }
 }

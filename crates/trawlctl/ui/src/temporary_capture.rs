@@ -8,12 +8,14 @@ use trawl_api::limits::RETENTION;
 use trawl_api::{CaptureJob, JobPhase};
 use trawl_artifact::manifest::Manifest;
 use trawl_client::Failure;
+use trawl_client::connect::api_failure;
 use trawl_search::filter::Id;
 use trawl_transcript::Transcript;
 
 use crate::capture_row::{CaptureRow, is_in_progress};
 use crate::cluster::LiveCluster;
-use crate::cut::{self, Wanted};
+use crate::connection::Connection;
+use crate::cut::{self, CaptureOptions};
 use crate::download::{FileState, has_artifact};
 use crate::pages::captures::newest_first;
 use crate::pages::transcript::TranscriptQuery;
@@ -38,25 +40,28 @@ pub async fn capture_for(
         .map_err(|error| Failure::new(format!("id: {error}")))?;
     let existing = Some(query.name.clone())
         .filter(|name| !name.is_empty())
-        .or_else(|| newest(cluster, query));
-    if let Some(name) = &existing
-        && !needs_another(cluster, query, name).await
+        .or_else(|| newest_temporary_capture(cluster, query));
+    let job = match &existing {
+        Some(name) => cluster.job(name).await.ok().flatten(),
+        None => None,
+    };
+    if let (Some(name), Some(job)) = (&existing, &job)
+        && !needs_another(cluster, query, job).await
     {
         return Ok(name.clone());
     }
     // A later click on the same page must get another name.
     let period = (Timestamp::now().as_second() / FRESH_FOR.as_secs()) as u32;
-    let job = cluster.job(existing.as_deref().unwrap_or_default()).await;
-    let replaces = job.is_ok_and(|job| job.is_some_and(|job| has_artifact(&job, Timestamp::now())));
+    let replaces = job.is_some_and(|job| has_artifact(&job, Timestamp::now()));
     let created = cut::create(
         cluster,
         id,
         nonce.wrapping_add(period),
-        Wanted {
-            source: None,
+        CaptureOptions {
             with_context: !query.alert.is_empty(),
             is_temporary: true,
             replaces,
+            ..CaptureOptions::default()
         },
     )
     .await;
@@ -66,49 +71,69 @@ pub async fn capture_for(
 
 /// Keeps the packets of a temporary capture as evidence, and returns the name of the capture that has them. Only a
 /// retention administrator may keep the file itself, so other users get the packets from the sensor again.
-pub async fn keep(cluster: &LiveCluster, name: &str, id: Id, nonce: u32) -> Result<String, Failure> {
+pub async fn keep_as_evidence(
+    cluster: &LiveCluster,
+    name: &str,
+    id: Id,
+    nonce: u32,
+) -> Result<String, Failure> {
     let (job, connection) = (cluster.job(name).await.ok().flatten(), &cluster.connection);
     let stored = job.as_ref().filter(|job| has_artifact(job, Timestamp::now()));
-    let retention = json!({"spec": {"retention": RETENTION.max_text}});
-    if let Some(job) = stored {
-        let jobs = Api::<CaptureJob>::namespaced(connection.client(), &connection.namespace);
-        if !job.is_temporary()
-            || connection.may("patch", "capturejobs", Some(name)).await
-                && jobs
-                    .patch(name, &PatchParams::default(), &Patch::Merge(&retention))
-                    .await
-                    .is_ok()
-        {
-            return Ok(name.into());
-        }
+    if let Some(job) = stored
+        && (!job.is_temporary() || extend_retention(connection, name).await?)
+    {
+        return Ok(name.into());
     }
-    let wanted = Wanted {
-        with_context: job.as_ref().is_none_or(|job| job.spec.has_context()),
+    let deadline = stored.and_then(|job| job.status.as_ref()?.retention_deadline.as_ref());
+    let advice = deadline.map(|deadline| {
+        format!(
+            "the temporary capture {name} has the packets until {:.0}; download it before that, or have a retention \
+             administrator run: kubectl -n {} patch capturejob {name} --type merge -p '{}'",
+            deadline.0,
+            connection.namespace,
+            longest_retention()
+        )
+    });
+    let with_context = job.as_ref().is_none_or(|job| job.spec.has_context());
+    // The flow history may have moved on, and a full archive evicts contexts first.
+    let warning = (advice.as_ref().filter(|_| with_context))
+        .map(|advice| format!("the context was read again; in case this file lacks a flow, {advice}"));
+    let options = CaptureOptions {
+        with_context,
         replaces: stored.is_some(),
-        ..Wanted::default()
+        warning,
+        ..CaptureOptions::default()
     };
-    let deadline = stored.and_then(|job| job.status.as_ref()?.retention_deadline.clone());
-    let created = cut::create(cluster, id, nonce, wanted).await;
-    let Some(deadline) = deadline else {
-        return created;
-    };
-    let advice = format!(
-        "the temporary capture {name} has the packets until {:.0}; download it before that, or have a retention \
-         administrator run: kubectl -n {} patch capturejob {name} --type merge -p '{retention}'",
-        deadline.0, connection.namespace
-    );
-    let kept = created.map_err(|failure| failure.hint(&advice))?;
-    if wanted.with_context {
-        // The flow history may have moved on, and a full archive evicts contexts first.
-        cluster.cut_warnings.add(
-            &kept,
-            format!("the context was read again; in case this file lacks a flow, {advice}"),
-        );
-    }
-    Ok(kept)
+    let created = cut::create(cluster, id, nonce, options).await;
+    created.map_err(|failure| match advice {
+        Some(advice) => failure.hint(advice),
+        None => failure,
+    })
 }
 
-fn newest(cluster: &LiveCluster, query: &TranscriptQuery) -> Option<String> {
+fn longest_retention() -> serde_json::Value {
+    json!({"spec": {"retention": RETENTION.max_text}})
+}
+
+/// Gives a capture the longest retention. Returns `false` if RBAC or the webhook does not allow that.
+async fn extend_retention(connection: &Connection, name: &str) -> Result<bool, Failure> {
+    if !connection.may("patch", "capturejobs", Some(name)).await {
+        return Ok(false);
+    }
+    let jobs = Api::<CaptureJob>::namespaced(connection.client(), &connection.namespace);
+    let patch = Patch::Merge(longest_retention());
+    match jobs.patch(name, &PatchParams::default(), &patch).await {
+        Ok(_) => Ok(true),
+        Err(kube::Error::Api(status)) if (400..500).contains(&status.code) => Ok(false),
+        Err(error) => Err(api_failure(
+            "the capture was not kept",
+            &connection.namespace,
+            &error,
+        )),
+    }
+}
+
+fn newest_temporary_capture(cluster: &LiveCluster, query: &TranscriptQuery) -> Option<String> {
     let is_usable = |row: &CaptureRow| {
         row.is_temporary
             && row.origin.observation.as_deref() == Some(query.captured_record())
@@ -122,12 +147,10 @@ fn newest(cluster: &LiveCluster, query: &TranscriptQuery) -> Option<String> {
 }
 
 /// Downloads the capture to find out.
-async fn needs_another(cluster: &LiveCluster, query: &TranscriptQuery, name: &str) -> bool {
-    let (Ok(Some(job)), now) = (cluster.job(name).await, Timestamp::now()) else {
-        return true;
-    };
+async fn needs_another(cluster: &LiveCluster, query: &TranscriptQuery, job: &CaptureJob) -> bool {
+    let now = Timestamp::now();
     let status = job.status.clone().unwrap_or_default();
-    if !has_artifact(&job, now) {
+    if !has_artifact(job, now) {
         return !is_in_progress(status.phase);
     }
     let is_fresh = status
@@ -136,7 +159,7 @@ async fn needs_another(cluster: &LiveCluster, query: &TranscriptQuery, name: &st
     if is_fresh || cluster.read_packets(job.clone()).await.is_err() {
         return false;
     }
-    let (FileState::Read(view, file), Ok(selection)) = (cluster.file_state(&job), query.selection()) else {
+    let (FileState::Read(view, file), Ok(selection)) = (cluster.file_state(job), query.selection()) else {
         return false;
     };
     let find = || tokio::task::block_in_place(|| Transcript::find(&*file, &selection)).ok();

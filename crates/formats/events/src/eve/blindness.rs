@@ -42,6 +42,9 @@ pub struct Blindness {
 }
 
 impl Blindness {
+    /// From this pressure on, in percent, a failed insert is blamed on the memory cap.
+    pub const HIGH_PRESSURE: u64 = 80;
+
     pub(super) fn from_stats(stats: &Fields, detect: Option<&Fields>) -> Self {
         let sections =
             ["tcp", "flow", "defrag", "http", "decoder"].map(|name| stats.if_valid::<Fields>(name));

@@ -1,26 +1,21 @@
 //! Which context an alert has, and of which periods it is complete.
 
 use jiff::Timestamp;
-use trawl_control::{ContextPart, ContextRequest, context_time_ns};
+use trawl_control::{ContextPart, ContextRequest};
 use trawl_events::Observation;
 use trawl_events::details::Details;
 use trawl_policy::Address;
+use trawl_proof::Periods;
 use trawl_search::answer::HostPeriod;
+use trawl_search::timeline::context_middle;
 
 /// What an export of the event asks for. `None` for an event without addresses.
 pub fn request(record: &Observation) -> Option<ContextRequest> {
-    let nanoseconds = |time: Timestamp| u64::try_from(time.as_nanosecond()).ok();
-    let (flow, event_ns) = (record.flow.as_ref()?, nanoseconds(record.event_time)?);
-    let (unverified, time_ns) = match &record.details {
-        Details::Signature(alert) => (
-            alert.unverified_ip,
-            context_time_ns(
-                event_ns,
-                alert.late == Some(true),
-                alert.flow_start.and_then(nanoseconds),
-            ),
-        ),
-        _ => (None, event_ns),
+    let flow = record.flow.as_ref()?;
+    let time_ns = u64::try_from(context_middle(record).as_nanosecond()).ok()?;
+    let unverified = match &record.details {
+        Details::Signature(alert) => alert.unverified_ip,
+        _ => None,
     };
     let ends = [flow.source.ip, flow.destination.ip].into_iter();
     let mut hosts = Vec::from_iter(ends.filter(|ip| Some(*ip) != unverified).map(Address::get));
@@ -29,28 +24,19 @@ pub fn request(record: &Observation) -> Option<ContextRequest> {
 }
 
 /// The window of each host, without its gaps.
-pub fn complete_periods(mut part: ContextPart) -> Vec<HostPeriod> {
+pub fn complete_periods(context: &ContextPart) -> Vec<HostPeriod> {
     let time = |ns: u64| Timestamp::from_nanosecond(ns.into()).unwrap_or(Timestamp::MAX);
-    part.gaps.sort_by_key(|gap| gap.from_ns);
-    let mut periods = Vec::new();
-    for host in part.hosts {
-        let gaps = part.gaps.iter().filter(|gap| gap.host == host);
-        let mut since_ns = part.from_ns;
-        for gap in gaps
-            .map(|gap| gap.from_ns..gap.until_ns)
-            .chain(std::iter::once(part.until_ns..u64::MAX))
-        {
-            if since_ns < gap.start {
-                periods.push(HostPeriod {
-                    host,
-                    since: time(since_ns),
-                    until: time(gap.start),
-                });
-            }
-            since_ns = since_ns.max(gap.end);
-        }
-    }
-    periods
+    let of_host = |&host| {
+        let gaps = context.gaps.iter().filter(|gap| gap.host == host);
+        let gaps = Periods::from_iter(gaps.map(|gap| gap.from_ns..gap.until_ns));
+        let complete = gaps.missing_in(&(context.from_ns..context.until_ns));
+        complete.into_iter().map(move |period| HostPeriod {
+            host,
+            since: time(period.start),
+            until: time(period.end),
+        })
+    };
+    context.hosts.iter().flat_map(of_host).collect()
 }
 
 #[cfg(test)]
@@ -64,7 +50,7 @@ mod tests {
         let gap = |from, until| json!({"host": "10.0.0.1", "cause": trawl_control::OmissionCause::NotRecorded, "fromNs": from, "untilNs": until});
         let part = json!({"hosts": ["10.0.0.1", "10.0.0.2"], "fromNs": 10, "untilNs": 90, "requestedUntilNs": 99,
             "flowFromNs": 0, "packets": 0, "gaps": [gap(50, 70), gap(10, 20), gap(55, 60)]});
-        let periods = complete_periods(from_value(part).unwrap());
+        let periods = complete_periods(&from_value(part).unwrap());
         let found = periods.iter().map(|period| {
             format!(
                 "{} {}..{}",

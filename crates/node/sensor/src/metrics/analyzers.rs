@@ -4,6 +4,7 @@ use std::fmt;
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use trawl_analyzer::logs::Sign;
+use trawl_api::counter;
 use trawl_api::{AnalyzerName, AnalyzerState};
 use trawl_events::details::ObservationType;
 use trawl_search_engine::outbox::OutboxState;
@@ -13,7 +14,6 @@ use trawl_serve::metrics::metrics::MetricType::{self, Counter, Gauge};
 use super::Exporter;
 use crate::alerts::AlertState;
 use crate::analyzer::AnalyzerReport;
-use crate::report::counter;
 
 struct Sample {
     /// The name and value of a label beside `analyzer`.

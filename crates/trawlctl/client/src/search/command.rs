@@ -222,15 +222,15 @@ impl Session<'_> {
             now: Timestamp::now(),
         };
         output::line(&match args.output {
-            Some(ReportFormat::Json) => print::json_line(&found.timeline),
+            Some(ReportFormat::Json) => print::json_line(&found.host),
             None => found.text(&judge),
         })?;
         warn(found.limits());
         warn(
             self.warnings(
                 &found.scope(),
-                &found.timeline.coverage,
-                found.timeline.entries.is_empty(),
+                &found.host.coverage,
+                found.host.entries.is_empty(),
             )
             .await,
         );

@@ -7,12 +7,12 @@ use std::net::IpAddr;
 
 use kube::ResourceExt;
 use trawl_events::Observation;
-use trawl_events::details::{Details, Signature};
+use trawl_events::details::Details;
 use trawl_events::text::Text;
 use trawl_search::Filter;
 use trawl_search::answer::{Archived, Context, HostPeriod, PacketIndex};
 use trawl_search::join;
-use trawl_search::timeline::{self, Entry, HostTimeline, REACH};
+use trawl_search::timeline::{self, Entry, HostTimeline, REACH, archived_copy, context_middle};
 use trawl_view::table::{self, or_dash};
 
 use super::describe::{summary, visible};
@@ -24,7 +24,7 @@ use crate::capture::for_record::{self, Reach};
 /// The timeline around one record.
 pub struct RecordTimeline<'a> {
     pub record: &'a Observation,
-    pub timeline: HostTimeline,
+    pub host: HostTimeline,
 }
 
 pub struct Row<'a> {
@@ -51,7 +51,7 @@ impl<'a> RecordTimeline<'a> {
             return Ok(None);
         };
         let record = &context.observation;
-        let alert = copy_of(record, &context.packets).and_then(|_| record.id.parse().ok());
+        let alert = archived_copy(record, &context.packets).and_then(|_| record.id.parse().ok());
         let timeline = client.timeline(address, record.event_time, alert).await?;
         Ok(Some(Self::new(context, timeline)))
     }
@@ -60,46 +60,46 @@ impl<'a> RecordTimeline<'a> {
         for (id, mut stored) in context.packets.clone() {
             // Only the timeline has the periods of a context, but it may lack the rest.
             let described = timeline.packets.remove(&id).and_then(|known| known.archive);
-            if let Some(copy) = described.filter(|copy| copy.context_periods.is_some()) {
+            if let Some(copy) = described {
                 stored.add_context_of(copy);
             }
             timeline.packets.insert(id, stored);
         }
         Self {
             record: &context.observation,
-            timeline,
+            host: timeline,
         }
     }
 
     pub fn packets(&self) -> &PacketIndex {
-        &self.timeline.packets
+        &self.host.packets
     }
 
     /// What the warnings about the timeline concern.
     pub fn scope(&self) -> Filter {
         Filter {
-            since: Some(self.timeline.since),
-            until: Some(self.timeline.until),
-            addresses: vec![self.timeline.address.into()],
+            since: Some(self.host.since),
+            until: Some(self.host.until),
+            addresses: vec![self.host.address.into()],
             ..Filter::default()
         }
     }
 
     /// Whether an export of the record can have other flows of its hosts.
     pub fn has_context(&self) -> bool {
-        copy_of(self.record, self.packets()).is_some_and(has_context)
+        archived_copy(self.record, self.packets()).is_some_and(has_context)
     }
 
     /// `judge` has the index of [`Self::packets`].
     pub fn rows(&self, judge: &PacketJudge<'_>) -> Vec<Row<'_>> {
-        let records = self.timeline.entries.iter().map(|entry| &entry.observation);
+        let records = self.host.entries.iter().map(|entry| &entry.observation);
         let alerts = [self.record].into_iter().chain(records).filter_map(|alert| {
-            let copy = copy_of(alert, self.packets()).filter(|copy| has_context(copy))?;
+            let copy = archived_copy(alert, self.packets()).filter(|copy| has_context(copy))?;
             let found = archive::judge(alert, self.packets().get(&alert.id)?, judge.taps, judge.now);
             (found.presence <= Presence::Partial).then_some((alert, copy))
         });
         let alerts = Vec::from_iter(alerts);
-        let entries = self.timeline.entries.iter();
+        let entries = self.host.entries.iter();
         entries.map(|entry| self.row(entry, &alerts, judge)).collect()
     }
 
@@ -147,7 +147,7 @@ impl<'a> RecordTimeline<'a> {
             shortened,
             omitted,
             ..
-        } = &self.timeline;
+        } = &self.host;
         let limits = [
             shortened.then(|| format!("the host has too many records, so the timeline covers only {} s", until.duration_since(*since).as_secs())),
             (*omitted > 0).then(|| format!("{omitted} records are left out of the timeline; it prefers what is new, rare and near in time")),
@@ -157,7 +157,7 @@ impl<'a> RecordTimeline<'a> {
 
     /// What "new" means in this timeline.
     pub fn novelty(&self) -> String {
-        match self.timeline.compared_since {
+        match self.host.compared_since {
             Some(since) => format!("A name or a peer is new if the host has no earlier record with it since {since:.0}."),
             None => "It is unknown which names and peers are new: the search engine has no earlier records, or was too slow.".into(),
         }
@@ -184,13 +184,8 @@ impl<'a> RecordTimeline<'a> {
                 summary,
             ]
         });
-        let HostTimeline {
-            address,
-            since,
-            until,
-            ..
-        } = &self.timeline;
-        let until = judge.now.max(*since).min(*until);
+        let HostTimeline { address, since, .. } = &self.host;
+        let until = self.host.elapsed_until(judge.now);
         let table = table::render(
             &["TIME", "ID", "TYPE", "FLOW", "COUNT", "NEW", "PACKETS", "SUMMARY"],
             &Vec::from_iter(rows),
@@ -246,14 +241,6 @@ fn is_among(
     }
 }
 
-fn copy_of<'a>(record: &Observation, index: &'a PacketIndex) -> Option<&'a Archived> {
-    index
-        .get(&record.id)?
-        .archive
-        .as_ref()
-        .filter(|copy| copy.was_stored())
-}
-
 /// Without a stored context, the flow history may still have one.
 fn has_context(copy: &Archived) -> bool {
     copy.has_context
@@ -266,17 +253,9 @@ fn has_context(copy: &Archived) -> bool {
 /// What the context of an alert has of the flow of a record. `None` if it is known to have nothing.
 fn in_context(record: &Observation, alert: &Observation, copy: &Archived) -> Option<Judgement> {
     let (ends, hosts, time) = (hosts(record)?, hosts(alert)?, join::lifetime(record).first);
-    let middle = match &alert.details {
-        Details::Signature(Signature {
-            late: Some(true),
-            flow_start: Some(start),
-            ..
-        }) => *start,
-        _ => alert.event_time,
-    };
     let is_near = ends.iter().any(|end| hosts.contains(end))
         && (&record.tap, &record.target.node) == (&alert.tap, &alert.target.node)
-        && time.duration_since(middle).abs() <= REACH;
+        && time.duration_since(context_middle(alert)).abs() <= REACH;
     let has_flow =
         |period: &HostPeriod| ends.contains(&period.host) && (period.since..period.until).contains(&time);
     let is_complete = copy

@@ -425,6 +425,51 @@ async fn alerts_without_addresses_are_listed() {
 }
 
 #[tokio::test]
+async fn segments_that_lie_far_apart_do_not_blame_the_memory_cap() {
+    let desk = Desk::new(&capture(&conversation()), RULE);
+    desk.write(
+        "far.json",
+        include_str!("../../../../formats/events/tests/data/eve/far-segments.json"),
+    );
+    desk.write_suricata(&format!(
+        "suricata \"$@\" && cat {} >>eve.json",
+        desk.path("far.json").display()
+    ));
+    let done = desk.analyze(&["--suricata", "./suricata"]).await;
+    expect(&done, 1, &["reached stream.reassembly.max-regions"]);
+    assert!(!done.err.contains("reassembly.memcap"), "{done:?}");
+}
+
+#[tokio::test]
+async fn manifest_beside_a_file_and_a_key_in_a_file_are_pointed_out() {
+    let bytes = capture(&conversation());
+    let desk = Desk::new(&bytes, RULE);
+    desk.write(
+        "x.pcapng.manifest.json",
+        signed_json(manifest("n", "a", "u", &bytes)),
+    );
+    desk.write("public-key", PUBLIC_KEY);
+    let verify = async |flags: &[&str]| {
+        let mut command = trawlctl();
+        command
+            .current_dir(desk.0.path())
+            .args(["capture", "verify", "x.pcapng"])
+            .args(flags);
+        run(command).await
+    };
+    expect(
+        &verify(&[]).await,
+        0,
+        &["was not compared with x.pcapng.manifest.json"],
+    );
+    expect(
+        &verify(&["--manifest-key", "public-key"]).await,
+        2,
+        &["$(cat public-key)"],
+    );
+}
+
+#[tokio::test]
 async fn invalid_alerts_are_counted() {
     let rule = r#"alert tcp any any -> any any (msg:"zero"; flags:S; priority:0; sid:9;)"#;
     let done = Desk::new(&capture(&conversation()), rule).analyze(&[]).await;

@@ -155,7 +155,7 @@ async fn form_page(cluster: &LiveCluster, form: &MuteForm, failure: Option<Failu
                 .unwrap_or_else(|_| Err(Failure::new("the search is slow; choose Preview to wait for it"))),
         };
         if let Ok(found) = &found {
-            cluster.rule_names.learn(&[], found);
+            cluster.rule_names.insert_from(&[], found);
         }
         Some(Preview::new(&tap, &scope, found, now))
     };

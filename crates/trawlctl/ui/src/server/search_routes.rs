@@ -20,7 +20,7 @@ use trawl_search::{Filter, Request};
 use super::cluster_routes::{AppState, page, to_capture};
 use super::{file_attachment, respond};
 use crate::cluster::LiveCluster;
-use crate::cut::{self, Wanted};
+use crate::cut::{self, CaptureOptions};
 use crate::handover::Handover;
 use crate::html::{Level, Page, Tab, notice};
 use crate::pages::search::packets::{self, Packets};
@@ -284,7 +284,7 @@ async fn find_record(
         Ok(Some(found)) => {
             more_warnings = completeness::warnings(&SearchOutcome {
                 filter: &found.scope(),
-                coverage: &found.timeline.coverage,
+                coverage: &found.host.coverage,
                 taps: cached.taps.as_deref(),
                 is_empty: false,
                 now,
@@ -323,15 +323,15 @@ async fn cut(State(cluster): State<AppState>, Query(query): Query<CutQuery>) -> 
     let created = async {
         let (id, nonce) = (query.id()?, query.nonce);
         match &query.name {
-            Some(name) => temporary_capture::keep(&cluster, name, id, nonce).await,
+            Some(name) => temporary_capture::keep_as_evidence(&cluster, name, id, nonce).await,
             None => {
                 cut::create(
                     &cluster,
                     id,
                     nonce,
-                    Wanted {
+                    CaptureOptions {
                         source: query.source,
-                        ..Wanted::default()
+                        ..CaptureOptions::default()
                     },
                 )
                 .await

@@ -26,7 +26,7 @@ pub fn judge(
     let expiry = archived.expires_at;
     match archived.outcome {
         ArchiveOutcome::NeverRecorded => Presence::NotKept.because("the flow matches the neverRecord filter of its tap"),
-        ArchiveOutcome::Missing => Presence::Missed.because("the flow was not archived, because the history did not have its packets, or the event names no usable flow"),
+        ArchiveOutcome::Missing => Presence::Missed.because("the flow was not archived, because the history did not have its packets, neverRecord excluded them, or the event names no usable flow"),
         ArchiveOutcome::NotStored => Presence::Missed.because("the flow was not confirmed as archived, because the disk or the capture daemon failed or was too slow"),
         _ if expiry <= now => Presence::Expired.because(format!("the archived flow expired at {expiry:.0}")),
         _ => fresh_report(record, archived.tap.as_str(), taps, now)

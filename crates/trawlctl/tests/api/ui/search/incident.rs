@@ -91,7 +91,7 @@ async fn end_history(scene: &Scene) -> Result<()> {
 }
 
 /// Opens the transcript of connection 2 from the history, with so many frames. Returns its address and its capture.
-async fn look_at_connection(scene: &Scene, frames: usize) -> Result<(String, String)> {
+async fn open_connection_transcript(scene: &Scene, frames: usize) -> Result<(String, String)> {
     let transcript = click(scene, &address(&scene.ui.page(&record(2)).await?, "follow?")?).await?;
     let name = complete_with(scene, "look-", frames).await.name_any();
     scene.shows(&transcript, 200, &[MARK]).await?;
@@ -103,10 +103,10 @@ async fn look_at_connection(scene: &Scene, frames: usize) -> Result<(String, Str
 async fn flow_is_fetched_anew_until_it_has_ended() -> Result<()> {
     let engine = TestEngine::start();
     let scene = incident(&engine).await?;
-    let (open, _) = look_at_connection(&scene, 4).await?;
+    let (open, _) = open_connection_transcript(&scene, 4).await?;
     // Creation times are whole seconds, and the newest capture is chosen.
     tokio::time::sleep(Duration::from_secs(1)).await;
-    let (ended, _) = look_at_connection(&scene, usize::MAX).await?;
+    let (ended, _) = open_connection_transcript(&scene, usize::MAX).await?;
     assert_ne!(open, ended);
     scene.shows(&ended, 200, &["fine"]).await?;
     let button = address(&scene.ui.page(&record(2)).await?, "follow?")?;
@@ -121,7 +121,7 @@ async fn flow_is_fetched_anew_until_it_has_ended() -> Result<()> {
 async fn packets_that_only_a_temporary_capture_has_can_be_handed_over_and_kept() -> Result<()> {
     let engine = TestEngine::start();
     let scene = incident(&engine).await?;
-    let (transcript, name) = look_at_connection(&scene, usize::MAX).await?;
+    let (transcript, name) = open_connection_transcript(&scene, usize::MAX).await?;
     end_history(&scene).await?;
     let post = async |button: &str| scene.ui.request(Method::POST, button).send().await?.text().await;
     let keep = address(&scene.ui.page(&transcript).await?, "cut?")?;

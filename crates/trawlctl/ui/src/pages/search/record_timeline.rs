@@ -25,7 +25,7 @@ const COLUMNS: [&str; 7] = [
 
 /// Without a `nonce`, the user may not create captures, and gets no buttons.
 pub fn content(found: &RecordTimeline<'_>, judge: &PacketJudge<'_>, nonce: Option<u32>) -> Markup {
-    let (timeline, period) = (&found.timeline, period_with(found.record.event_time, judge.now));
+    let (timeline, period) = (&found.host, period_with(found.record.event_time, judge.now));
     let own_page = SearchForm::new(SearchPage::Record).with(Input::Id, &found.record.id);
     let seconds = timeline.until.duration_since(timeline.since).as_secs();
     let all = SearchForm::new(SearchPage::Records)
@@ -34,7 +34,7 @@ pub fn content(found: &RecordTimeline<'_>, judge: &PacketJudge<'_>, nonce: Optio
     let rows = found.rows(judge);
     let content = html! {
         p.muted {
-            "From " (html::time(timeline.since)) " to " (html::time(judge.now.max(timeline.since).min(timeline.until))) ". " a href=(all.link()) { "All records" }
+            "From " (html::time(timeline.since)) " to " (html::time(timeline.elapsed_until(judge.now))) ". " a href=(all.link()) { "All records" }
             @for other in hosts_of(found.record).into_iter().filter(|host| *host != timeline.address) {
                 " · " a href=(own_page.clone().with(Input::Address, other).link()) { "Timeline of " (other) }
             }
