@@ -6,12 +6,13 @@ mod tests;
 use std::time::{Duration, Instant};
 
 use trawl_api::AnalyzerState::{self, ContentStale, Degraded, Failed, Running, Starting};
+use trawl_api::counter;
 use trawl_api::{AnalyzerName, AnalyzerStatus};
 use trawl_events::{Counters, Statistics};
 
 use crate::blindness::{Blindness, Remedies};
 use crate::intake::{Drops, Intake};
-use crate::statistics::{Sign, StatisticsTotals, counter};
+use crate::statistics::{Sign, StatisticsTotals};
 
 const DEFAULT_INTERVAL_SECONDS: u64 = 8;
 /// Until two statistics show the interval.
@@ -49,6 +50,8 @@ pub struct ExternalFacts {
     pub tap_packets: Option<u64>,
     /// Whether almost no traffic is to or from its `HOME_NET`.
     pub misses_home: bool,
+    /// Whether it reads a feed, whose rings it cannot size.
+    pub has_feed: bool,
 }
 
 #[derive(Debug)]
@@ -237,8 +240,12 @@ impl ExternalMonitor {
         if self.totals.latest.rules_loaded == Some(0) {
             return rules;
         }
+        let remedy = match facts.has_feed {
+            true => "give it more --threads, add --cut-encrypted",
+            false => "raise threads or ring-size in suricata.yaml",
+        };
         let loss = (self.drops.problem())
-            .map(|loss| format!("{loss}; raise threads or ring-size in suricata.yaml, or load fewer rules"))
+            .map(|loss| format!("{loss}; {remedy}, or load fewer rules"))
             .or_else(|| self.blindness.memcap(now))
             .or_else(|| self.blindness.checksums(now))
             .or_else(|| self.blindness.gaps(now));

@@ -5,9 +5,6 @@ use trawl_events::{Blindness, Statistics};
 /// More than any link carries between two records. A forged one must not leave the totals no room to grow.
 const MAX_INCREASE: u64 = 1 << 34;
 
-/// The percentage of a memory cap from which a failed insert is attributed to the cap.
-const HIGH_PRESSURE: u64 = 80;
-
 /// A counter that shows what an analyzer could not inspect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Sign {
@@ -117,7 +114,9 @@ impl StatisticsTotals {
         let new_peak = new
             .peak_pressure
             .filter(|_| new.peak_pressure > counted.peak_pressure);
-        if new.pressure.is_none() || new.pressure.max(counted.pressure).max(new_peak) >= Some(HIGH_PRESSURE) {
+        if new.pressure.is_none()
+            || new.pressure.max(counted.pressure).max(new_peak) >= Some(Blindness::HIGH_PRESSURE)
+        {
             return Some(std::mem::take(&mut self.unexplained_inserts)).filter(|inserts| *inserts > 0);
         }
         let inserts = |blindness: &Blindness| blindness.failed_inserts.unwrap_or(0);
@@ -150,11 +149,6 @@ impl StatisticsTotals {
             .filter_map(|(sign, _)| self.sign(*sign))
             .reduce(u64::saturating_add)
     }
-}
-
-/// A counter as the API has them.
-pub fn counter(value: u64) -> i64 {
-    i64::try_from(value).unwrap_or(i64::MAX)
 }
 
 fn add(total: &mut Option<u64>, new: Option<u64>, counted: Option<u64>) {

@@ -79,9 +79,9 @@ kinds! {
     NoRules: Analyzer, Blind, "no alert is raised", "give Suricata rules";
     LogUnreadable: Analyzer, Blind, "alerts are not read", "make Suricata write the log that --eve names";
     AnalyzerStarting: Analyzer, Degraded, "it is not known to analyze yet", "wait for its first statistics";
-    AnalyzerDegraded: Analyzer, Degraded, "some of its records are missing or wrong", "check its load and its log";
+    AnalyzerDegraded: Analyzer, Degraded, "some of its records are missing or wrong", "follow the advice in the message, or check its load and its log";
     ContentIncomplete: Analyzer, Degraded, "some rules or scripts do not run", "correct the rules or scripts, or their download";
-    AnalyzerWarning: Analyzer, Warning, "it runs, but needs attention", "check its settings and its log";
+    AnalyzerWarning: Analyzer, Warning, "it runs, but needs attention", "follow the advice in the message, or check its settings and its log";
     HistoryFailing: History, Warning, "captures may not reach as far back", "check the disk of the history";
     ArchiveFailing: Archive, Warning, "new alerts may have no packets", "check the disk, and the log of trawl-captured for errors and restarts";
     FlowsLost: Archive, Warning, "some earlier alerts have no packets", "check the disk, because a file is damaged or was deleted";

@@ -202,7 +202,7 @@ fn outage(status: &AttachmentStatus) -> Option<Problem> {
 /// Whether a problem says only that the capture daemon has not answered in time. Released statuses and stored periods
 /// give that no kind of its own.
 pub fn is_timeout_of_daemon(kind: Kind, message: &str) -> bool {
-    kind == Kind::NoInterface && message.starts_with("timed out: trawl-captured did not answer")
+    kind == Kind::NoInterface && message.starts_with(trawl_control::TIMED_OUT)
 }
 
 #[cfg(test)]

@@ -21,7 +21,7 @@ pub mod validation;
 
 pub use checksum::{Checksum, ChecksumAlgorithm};
 #[cfg(target_os = "linux")]
-pub use client::{Attachment, CancelHandle, Client, ClientError, FeedGuard, Replies};
+pub use client::{Attachment, CancelHandle, Client, ClientError, FeedGuard, Replies, TIMED_OUT};
 #[cfg(target_os = "linux")]
 pub use connection::{Connection, ConnectionError};
 pub use messages::*;

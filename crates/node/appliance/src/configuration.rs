@@ -281,17 +281,42 @@ struct Requirement {
     is_met: bool,
     /// The message if it does not.
     problem: &'static str,
+    /// The index of the wrong item of a list.
+    item: Option<usize>,
 }
 
 fn require(is_met: bool, problem: &'static str) -> Requirement {
-    Requirement { is_met, problem }
+    Requirement {
+        is_met,
+        problem,
+        item: None,
+    }
+}
+
+/// Requires a list of at most `max` valid and different items, and names the first that is not.
+fn require_set<T: PartialEq>(
+    all: &[T],
+    max: usize,
+    is_valid: impl Fn(&T) -> bool,
+    problem: &'static str,
+) -> Requirement {
+    let is_wrong = |(index, one): (usize, &T)| index >= max || !is_valid(one) || all[..index].contains(one);
+    let item = all.iter().enumerate().position(is_wrong);
+    Requirement {
+        is_met: item.is_none(),
+        problem,
+        item,
+    }
 }
 
 fn violations(requirements: impl IntoIterator<Item = Requirement>) -> impl Iterator<Item = String> {
     requirements
         .into_iter()
         .filter(|requirement| !requirement.is_met)
-        .map(|requirement| requirement.problem.into())
+        .map(|Requirement { problem, item, .. }| match item {
+            Some(index) => format!("{problem}; correct its item number {}", index + 1),
+            None => problem.into(),
+        })
 }
 
 /// Takes the notations of Linux, Windows and Cisco, and the bare digits of a label.

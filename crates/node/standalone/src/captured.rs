@@ -1,7 +1,7 @@
 //! Has captured attach the interface, and starts a daemon where none runs.
 
 use std::path::Path;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, anyhow, ensure};
 use jiff::Timestamp;
@@ -29,6 +29,7 @@ pub struct TapFacts {
     pub packets: Option<u64>,
     /// Those that Suricata should read: all, or those for the feed that this program has started.
     pub packets_for_suricata: Option<u64>,
+    pub has_feed: bool,
     /// `None` while the history still grows.
     pub history_reach: Option<Duration>,
     pub capture_reserve: Option<CaptureReserve>,
@@ -39,6 +40,8 @@ pub struct Captured {
     facts: watch::Sender<TapFacts>,
     /// The name of the feed that this program has started.
     feed: Option<String>,
+    /// Since when the archive is seen to open.
+    opening_since: Option<Instant>,
     daemon: Option<OwnDaemon>,
 }
 
@@ -76,6 +79,7 @@ impl Captured {
             tap,
             facts: watch::Sender::default(),
             feed: None,
+            opening_since: None,
             daemon,
         })
     }
@@ -124,7 +128,10 @@ impl Captured {
         let Some(own) = status else { return problems };
         problems.extend(storage::of_history(own.disk_problem()));
         if let Some(misses) = archive {
-            problems.extend(storage::of_archive(&misses.judge(own.archive.as_ref(), now)));
+            let is_opening = own.archive.as_ref().is_some_and(|archive| !archive.is_open);
+            self.opening_since = is_opening.then(|| self.opening_since.unwrap_or_else(Instant::now));
+            let opening_for = self.opening_since.map_or(Duration::ZERO, |since| since.elapsed());
+            problems.extend(misses.problems(own.archive.as_ref(), opening_for, now));
         }
         if matches!(own.source, Source::MirrorInterface(_)) && own.feeds.is_empty() && self.feed.is_none() {
             let message = "with --mirror, Suricata gets packets only from a feed; put its command after --";
@@ -147,6 +154,7 @@ impl Captured {
                     .map(|feed| feed.packets + feed.dropped),
                 None => Some(own.counters.packets),
             },
+            has_feed: self.feed.is_some(),
             capture_reserve: own.archive.as_ref().and_then(|archive| archive.capture_reserve),
             history_reach: [
                 of_full.map(Duration::from_nanos),
@@ -175,6 +183,8 @@ async fn find_or_start_daemon(args: &Args) -> anyhow::Result<(Client, Option<Own
             "no trawl-captured listens at {DEFAULT_SOCKET}; start it, or run this as root"
         );
         let daemon = OwnDaemon::start(&state, ArchivePaths::default(), &args.tunnel_ports).await?;
+        let socket = daemon.client.socket().display();
+        tracing::info!("started a trawl-captured; its commands reach it with --socket {socket}");
         return Ok((daemon.client.clone(), Some(daemon)));
     }
     if !args.tunnel_ports.is_empty() {

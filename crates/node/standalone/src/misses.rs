@@ -15,6 +15,7 @@ use tokio::sync::watch;
 use trawl_api::FlowArchive;
 use trawl_clock::ClockFile;
 use trawl_control::ArchiveStatus;
+use trawl_coverage::{Problem, storage};
 use trawl_recorder::archive::ArchiveDelivery;
 use trawl_tap::{ArchiveState, DaemonArchive};
 
@@ -25,6 +26,8 @@ const FILE: &str = "misses.json";
 const FILE_BYTES: usize = 4096;
 /// The shortest time between two writes, and the pause before a failed one is repeated.
 const SAVE_INTERVAL: Duration = Duration::from_millis(200);
+/// How long the archive may take to open before that is a problem.
+const MAX_OPENING: Duration = Duration::from_secs(15);
 
 /// The fields of [`ArchiveDelivery`] that outlast a process.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -86,14 +89,18 @@ pub struct MissRecord {
     saved: Arc<Mutex<Option<Misses>>>,
 }
 
+/// Setting the clock back must not hide a miss.
+fn clamp_to_now(times: [&mut Option<Timestamp>; 2], now: Timestamp) {
+    for time in times {
+        *time = (*time).min(Some(now));
+    }
+}
+
 impl MissRecord {
     pub fn open(output: &Path, delivery: watch::Receiver<ArchiveDelivery>) -> Self {
         let now = Timestamp::now();
         let mut earlier = Misses::load(output, now);
-        // The clock may have been set back.
-        for time in [&mut earlier.last_missing, &mut earlier.last_not_stored] {
-            *time = (*time).min(Some(now));
-        }
+        clamp_to_now([&mut earlier.last_missing, &mut earlier.last_not_stored], now);
         Self {
             file: output.join(STATE).join(FILE),
             earlier,
@@ -113,13 +120,24 @@ impl MissRecord {
         delivery
     }
 
-    /// Judges the archive with these misses. `status` is `None` for a daemon without an archive.
-    pub fn judge(&self, status: Option<&ArchiveStatus>, now: Timestamp) -> FlowArchive {
-        let mut delivery = self.delivery();
-        // Setting the clock back must not hide a miss.
-        for time in [&mut delivery.last_missing, &mut delivery.last_not_stored] {
-            *time = (*time).min(Some(now));
+    /// The problems of the archive. That it still opens is none at first, because events and exports wait for it.
+    pub fn problems(
+        &self,
+        status: Option<&ArchiveStatus>,
+        opening_for: Duration,
+        now: Timestamp,
+    ) -> Vec<Problem> {
+        let archive = self.judge(status, now);
+        match archive.events.is_none() && archive.problem.is_none() && opening_for < MAX_OPENING {
+            true => Vec::new(),
+            false => storage::of_archive(&archive),
         }
+    }
+
+    /// Judges the archive with these misses. `status` is `None` for a daemon without an archive.
+    fn judge(&self, status: Option<&ArchiveStatus>, now: Timestamp) -> FlowArchive {
+        let mut delivery = self.delivery();
+        clamp_to_now([&mut delivery.last_missing, &mut delivery.last_not_stored], now);
         let state = ArchiveState {
             delivery,
             ..ArchiveState::default()
@@ -208,6 +226,17 @@ mod tests {
             assert!(after(14).problem.is_some() && after(15).problem.is_none());
             assert!(record.judge(Some(&status), now - 60 * MINUTE).problem.is_some());
         }
+    }
+
+    #[test]
+    fn archive_that_opens_is_a_problem_only_after_a_while() {
+        let (_output, record) = after_restart(ArchiveDelivery::default());
+        let problems = |time| {
+            record
+                .problems(Some(&ArchiveStatus::default()), time, Timestamp::now())
+                .len()
+        };
+        assert_eq!([Duration::from_secs(1), MINUTE].map(problems), [0, 1]);
     }
 
     #[test]

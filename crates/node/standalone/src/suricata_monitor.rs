@@ -96,12 +96,18 @@ impl SuricataMonitor {
         command: watch::Receiver<Option<SuricataCommand>>,
     ) {
         let (mut samples, mut home) = (Samples::default(), None);
+        let mut has_warned = false;
         // The command that was asked last, and when.
         let mut asked: Option<(SuricataCommand, Instant)> = None;
         loop {
             tokio::time::sleep(home_networks::INTERVAL).await;
             let (packets, command) = (facts.borrow().packets, command.borrow().clone());
             let Some((packets, command)) = packets.zip(command) else {
+                if packets > Some(0) && !std::mem::replace(&mut has_warned, true) {
+                    tracing::warn!(
+                        "cannot check whether the HOME_NET of Suricata fits the traffic: its command is unknown"
+                    );
+                }
                 continue;
             };
             samples.take(&daemon, &tap, packets).await;
@@ -165,11 +171,17 @@ impl SuricataMonitor {
                 command.send_replace(Some(found));
             }
             let misses_home = self.0.lock().misses_home;
+            let TapFacts {
+                packets_for_suricata,
+                has_feed,
+                ..
+            } = *tap.borrow();
             let problem = self.problem(ExternalFacts {
                 now: Instant::now(),
                 has_log_open,
                 misses_home,
-                tap_packets: tap.borrow().packets_for_suricata,
+                tap_packets: packets_for_suricata,
+                has_feed,
             });
             reports.set(Part::Analyzer, problem);
             tokio::time::sleep(CHECK_INTERVAL).await;

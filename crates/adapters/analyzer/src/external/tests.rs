@@ -32,6 +32,7 @@ impl Fixture {
                 has_log_open: Some(true),
                 tap_packets: Some(7000),
                 misses_home: false,
+                has_feed: false,
             },
             statistics,
             interval,
@@ -107,6 +108,20 @@ fn bursts_quiet_times_long_intervals_and_old_losses_are_no_problem() {
             f.rate = rate;
             f.stays_healthy(130);
         }
+    }
+}
+
+#[test]
+fn advice_for_losses_fits_how_suricata_gets_its_packets() {
+    for (has_feed, advice) in [(false, "ring-size"), (true, "--threads")] {
+        let mut f = Fixture::healthy();
+        f.facts.has_feed = has_feed;
+        f.run(60, |statistics, packets| {
+            analyze(statistics, packets);
+            add(&mut statistics.drops, 5);
+        });
+        let status = format!("{:?}", f.monitor.status(f.facts));
+        assert!(status.contains(advice), "{status}");
     }
 }
 

@@ -8,6 +8,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
+use trawl_api::counter;
 use trawl_api::{AnalyzerStatus, FeedKind, clean, sanitize};
 use trawl_config::pods::Analyzer;
 use trawl_content::{Applied, CURRENT};
@@ -28,7 +29,6 @@ use super::{AnalyzerReport, suricata};
 use crate::home_networks::{self, Samples};
 use crate::logs::{LogState, Sign};
 use crate::note::Note;
-use crate::statistics::counter;
 
 /// Longest `reason` in the status.
 const MAX_REASON_BYTES: usize = 256;

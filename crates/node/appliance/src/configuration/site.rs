@@ -15,7 +15,7 @@ use trawl_config::notifications::Notifications;
 use trawl_config::store::S3Config;
 use trawl_control::validation::MAX_INTERFACES;
 
-use super::{Configuration, Mode, Requirement, is_interface_name, require, violations};
+use super::{Configuration, Mode, Requirement, is_interface_name, require, require_set, violations};
 use crate::reboot::turn::TURNS;
 
 /// The NetworkTap `mirror`.
@@ -260,10 +260,6 @@ pub(super) fn problems(file: &Configuration, mode: Option<Mode>) -> Vec<String> 
 fn detection_rules(file: &Configuration) -> Vec<Requirement> {
     let (tap, policy) = (file.tap.as_ref(), file.policy.as_ref());
     let additional = tap.map_or(&[][..], |tap| &tap.additional_interfaces);
-    let are_networks =
-        |all: &[String]| all.len() <= 256 && is_set(all) && all.iter().all(|one| is_network(one));
-    let are_rules = |all: &[u32]| all.len() <= MAX_DISABLED_RULES && is_set(all) && !all.contains(&0);
-    let are_acceptable = |all: &[String]| is_set(all) && all.iter().all(|kind| is_acceptable_problem(kind));
     let are_severities =
         |all: &[u8]| !all.is_empty() && is_set(all) && all.iter().all(|one| (1..=4).contains(one));
     vec![
@@ -290,16 +286,22 @@ fn detection_rules(file: &Configuration) -> Vec<Requirement> {
             !additional.contains(&file.management.interface),
             "tap.additionalInterfaces: contains the management interface; name only NICs that get the mirrored traffic",
         ),
-        require(
-            tap.is_none_or(|tap| are_networks(&tap.home_networks)),
+        require_set(
+            tap.map_or(&[][..], |tap| &tap.home_networks),
+            256,
+            |one| is_network(one),
             "tap.homeNetworks: must be at most 256 different addresses or networks, such as 10.0.0.0/8",
         ),
-        require(
-            tap.is_none_or(|tap| are_rules(&tap.disabled_rules)),
+        require_set(
+            tap.map_or(&[][..], |tap| &tap.disabled_rules),
+            MAX_DISABLED_RULES,
+            |rule| *rule != 0,
             "tap.disabledRules: must be at most 4096 different signature IDs, such as 2210045",
         ),
-        require(
-            tap.is_none_or(|tap| are_acceptable(&tap.accepted_problems)),
+        require_set(
+            tap.map_or(&[][..], |tap| &tap.accepted_problems),
+            usize::MAX,
+            |kind| is_acceptable_problem(kind),
             "tap.acceptedProblems: must be different kinds of problems that can be accepted, such as OneDirection",
         ),
         require(

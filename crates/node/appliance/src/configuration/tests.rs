@@ -232,7 +232,8 @@ fn each_wrong_setting_is_named_by_field_without_its_value() {
         (silence("8761h"), "tap.maxSilence: must"),
         (silence("hunter2"), "tap.maxSilence: must"),
         (networks(json!(["10.0.0.0/33"])), "tap.homeNetworks"),
-        (networks(json!(["10.0.0.0/8", "10.0.0.0/8"])), "tap.homeNetworks"),
+        (networks(json!(["10.0.0.0/8", "10.0.0.0/8"])), "item number 2"),
+        (networks(json!(["10.0.0.0/8", "::1", "hunter2"])), "item number 3"),
         (json!({"policy": {}}), "policy: needs the field tap"),
         (
             policy(json!({"maxCapturesPerRule": 0})),

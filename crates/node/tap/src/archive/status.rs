@@ -2,6 +2,7 @@
 
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use trawl_api::counter;
 use trawl_api::{FlowArchive, FlowArchiveCause, legacy_text};
 use trawl_control::{ArchiveCause, ArchiveStatus};
 use trawl_coverage::storage::reported_loss;
@@ -163,8 +164,4 @@ fn daemon_problem(status: &ArchiveStatus) -> Option<(FlowArchiveCause, String)> 
 
 fn time(second: u64) -> Option<Time> {
     Timestamp::from_second(counter(second)).ok().map(Time)
-}
-
-fn counter(value: u64) -> i64 {
-    value.try_into().unwrap_or(i64::MAX)
 }

@@ -133,7 +133,10 @@ impl Monitor {
 
     /// What the running process has said about an input file. Zeek says it once, and goes on without the file.
     pub fn unreadable_input<'a>(&self, f: &'a Facts) -> Option<&'a str> {
-        let TimedMessage { at, message } = f.logs.last_unreadable_input.as_ref()?;
+        self.of_newest_process(f.logs.last_unreadable_input.as_ref()?)
+    }
+
+    fn of_newest_process<'a>(&self, TimedMessage { at, message }: &'a TimedMessage) -> Option<&'a str> {
         self.is_of_newest_process(*at).then_some(message)
     }
 
@@ -148,8 +151,7 @@ impl Monitor {
 
     /// What the running process has said about a log whose writer has ended. Zeek says that only once too.
     pub fn stopped_log<'a>(&self, f: &'a Facts) -> Option<&'a str> {
-        let TimedMessage { at, message } = f.logs.last_stopped_log.as_ref()?;
-        self.is_of_newest_process(*at).then_some(message)
+        self.of_newest_process(f.logs.last_stopped_log.as_ref()?)
     }
 
     fn lost_records(&self, f: &Facts) -> Option<String> {
