@@ -3,7 +3,6 @@
 use std::io::Write;
 
 use trawl_fixtures::observations::{CLIENT, SERVER, alert};
-use trawl_fixtures::wait;
 use trawl_testbed::gateway::TestEngine;
 use trawl_testbed::gateway::search::client_of;
 
@@ -29,11 +28,7 @@ fn bare_rows(fields: &str, minutes: std::ops::Range<i64>, now: Timestamp) -> Vec
 
 fn restart(engine: &mut TestEngine, flag: &str) {
     // Only a shutdown writes all rows to the disk. A snapshot skips those that are being merged.
-    engine.process.signal("TERM");
-    let status = format!("/proc/{}/status", engine.process.pid());
-    wait::blocking::until_true("the engine has ended", || {
-        std::fs::read_to_string(&status).unwrap().contains("zombie")
-    });
+    engine.process.stop();
     engine.process.restart(&[flag]);
     // The old client still has connections to the old process.
     engine.client = client_of(&engine.process.url());
