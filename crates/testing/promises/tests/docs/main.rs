@@ -7,6 +7,7 @@ mod documents;
 mod evidence;
 mod helm;
 mod kubectl;
+mod length;
 mod links;
 mod manual;
 mod page_paths;
