@@ -99,11 +99,8 @@ enum FileKind {
 /// Refuses a compressed file, because a signature covers the bytes of a file as they were.
 fn file_kind(file: &File, path: &Path) -> Result<FileKind, Failure> {
     let mut magic = [0; 6];
-    if let Some(format) = file
-        .read_exact_at(&mut magic, 0)
-        .ok()
-        .and_then(|()| Format::of(&magic))
-    {
+    let length = file.read_at(&mut magic, 0).unwrap_or(0);
+    if let Some(format) = Format::of(&magic[..length]) {
         return Err(Failure::new(format!("{} is compressed", path.display()))
             .hint(format!("run {} on it, and verify the result", format.command)));
     }
