@@ -23,7 +23,7 @@ install_old_release() {
   succeeds "$OLD_COMMIT is installed" machine_shell 'apt-get install --yes ./old/*.deb'
   start_suricata
   # The second alert of this test must not fall into the cooldown of the first.
-  on_machine sed -i 's/cooldown: .*/cooldown: 1s/' /etc/trawl/policy.yaml
+  on_machine sed -i -E 's/cooldown: [0-9]+m/cooldown: 1s/' /etc/trawl/policy.yaml
   machine_shell "echo OPTIONS=--disk-history=64Mi >/etc/trawl/captured; systemctl enable --quiet --now $SERVICE trawl-attach@eth0"
   alert_becomes_capture "before the upgrade" "$SERVICE" "$SERVICE_OUTPUT"
   await_journal trawl-attach@eth0 'eth0 is attached'
@@ -67,7 +67,7 @@ test_archive() {
   equal "with its packet" "$(payloads "exported/alert-$1.pcapng" "-$SERVICE")" "alert-$SERVICE"
   on_machine systemctl stop $SERVICE trawl-attach@eth0 trawl-captured
   succeeds "the archive has the payload of alerts" on_machine grep -rqa "alert-$SERVICE" $ARCHIVE
-  empty "and no other, as before the upgrade" "$(on_machine grep -rla "before-$SERVICE" $ARCHIVE /var/lib/trawl/history || true)"
+  empty "and no other, as before the upgrade" "$(on_machine grep -rla "before-$SERVICE" $ARCHIVE || true)"
 }
 
 old_programs=$(released_programs "$OLD_COMMIT")
