@@ -191,7 +191,7 @@ fn ring_of_an_unknown_version_is_refused_by_name() {
 async fn serve_archive(directory: &Path) -> (KillOnDrop, Client) {
     let client = Client::new(directory.join("captured.sock"));
     let mut command = Command::new(env!("CARGO_BIN_EXE_trawl-captured"));
-    command.args("serve --log-level error --archive-dir . --socket".split(' '));
+    command.args("serve --log-level error --archive-dir . --disk-history-age 10000h --socket".split(' '));
     command.arg(client.socket()).current_dir(directory);
     command.arg(format!("--socket-group={}", rustix::process::getegid().as_raw()));
     if directory.join("test.key").exists() {
@@ -202,16 +202,29 @@ async fn serve_archive(directory: &Path) -> (KillOnDrop, Client) {
     (daemon, client)
 }
 
+/// The second host of a context is only in the flow history on disk.
 #[tokio::test]
-async fn archived_flow_is_exported_as_by_its_writer() {
-    for fixture in ["d7bf8c57/archive", "d7bf8c57/archive-encrypted"] {
+async fn archived_flow_and_its_context_are_exported_as_by_their_writer() {
+    for fixture in [
+        "d7bf8c57/archive",
+        "d7bf8c57/archive-encrypted",
+        "0.4.0/archive",
+        "0.4.0/archive-encrypted",
+    ] {
+        let mut released = stored::document(&format!("{fixture}/export.json"));
         let directory = tempfile::tempdir().unwrap();
         stored::copy(fixture, directory.path());
         let (_daemon, client) = serve_archive(directory.path()).await;
-        let request = json!({"fingerprint": "event-0", "capture": {
+        let mut request = json!({"fingerprint": "event-0", "capture": {
             "tap": {"namespace": "trawl-system", "name": "north-south", "uid": "1"},
             "durationMs": 1000, "maxSizeBytes": 1 << 20, "snaplen": 0,
         }});
+        if let Some(Value::Object(context)) = released["notes"].get_mut("context") {
+            let event = &stored::document(&format!("{fixture}/list.json"))["events"][0];
+            request["context"] = json!({"hosts": context["hosts"], "timeNs": event["timeNs"]});
+            // These end at the time of the export.
+            context.retain(|name, _| name != "untilNs" && name != "gaps");
+        }
         let file = directory.path().join("today.pcapng");
         let export = client.export_flow(
             serde_json::from_value(request).unwrap(),
@@ -223,15 +236,15 @@ async fn archived_flow_is_exported_as_by_its_writer() {
                 break json!(ended);
             }
         };
-        let released = stored::document(&format!("{fixture}/export.json"));
         for field in ["stopReason", "balance", "notes"] {
             assert_whole(&ended[field], &released[field]);
         }
-        let read = packets(&file);
+        let (read, headers) = (packets(&file), &stored::frame(0)[..42]);
         assert_eq!(read, packets(&directory.path().join("export.pcapng")));
         assert!(
             read.into_iter()
                 .map(|(_, frame)| frame)
+                .filter(|frame| frame.starts_with(headers))
                 .eq((0..10).map(stored::frame))
         );
     }

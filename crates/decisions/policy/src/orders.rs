@@ -197,11 +197,13 @@ mod stored {
 
     #[test]
     fn policies_on_a_sensors_disk_stay_whole_and_valid() {
-        let released = document("d7bf8c57/sensor/policies.json");
-        let armed = ArmedPolicies::deserialize(&released).unwrap();
-        assert_whole(&json!(armed), &released);
-        for policy in &armed.policies {
-            assert!(Policy::new(policy, Ok(ResolvedTap::on_node("1", "sensor-1"))).is_ok());
+        for version in ["d7bf8c57", "0.4.0"] {
+            let released = document(&format!("{version}/sensor/policies.json"));
+            let armed = ArmedPolicies::deserialize(&released).unwrap();
+            assert_whole(&json!(armed), &released);
+            for policy in &armed.policies {
+                assert!(Policy::new(policy, Ok(ResolvedTap::on_node("1", "sensor-1"))).is_ok());
+            }
         }
     }
 }

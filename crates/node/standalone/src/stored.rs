@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 use tempfile::TempDir;
+use trawl_artifact::alert_match::AlertMatch;
 use trawl_artifact::manifest::Manifest;
 use trawl_artifact::signature::TrustedKeys;
 use trawl_fixtures::capture::PUBLIC_KEY;
@@ -16,7 +17,7 @@ use trawl_api::CaptureJob;
 use trawl_events::event::Event;
 use trawl_policy::Outcome;
 
-const VERSIONS: [&str; 3] = ["b9d0b08", "801334b0", "d7bf8c57"];
+const VERSIONS: [&str; 4] = ["b9d0b08", "801334b0", "d7bf8c57", "0.4.0"];
 
 /// A copy of the directory, its finished job, and the job that `kill -9` has interrupted.
 fn open(version: &str) -> (TempDir, Directory, [CaptureJob; 2]) {
@@ -184,7 +185,11 @@ fn saved_clock_is_read_whole() {
 #[test]
 fn misses_problems_and_archive_source_are_read_whole() {
     let now = "2027-01-02T00:00:00Z".parse().unwrap();
-    for fixture in ["d7bf8c57/standalone", "d7bf8c57/standalone-misses"] {
+    for fixture in [
+        "d7bf8c57/standalone",
+        "d7bf8c57/standalone-misses",
+        "0.4.0/standalone",
+    ] {
         let output = stored::path(fixture);
         for (name, read) in [
             ("misses", json!(misses::Misses::load(&output, now))),
@@ -198,23 +203,35 @@ fn misses_problems_and_archive_source_are_read_whole() {
 
 #[tokio::test]
 async fn interrupted_capture_is_salvaged_with_its_packets() {
-    let (root, _directory, [_, job]) = open("d7bf8c57");
-    let tap = ArchiveSource::load(root.path()).unwrap().tap;
-    let spec = trawl_lifecycle::capture::recording(&job, tap, CaptureDefaults::default());
-    let part = root.path().join(format!("{}.pcapng.part", directory::name(&job)));
-    let recording = trawl_recorder::Recording::salvage(&spec, &part).await.unwrap();
-    assert_eq!(recording.manifest.packet_count, 10);
-    assert_eq!(
-        trawl_testbed::capture_files::packets(&part).unwrap(),
-        Vec::from_iter((10..20).map(stored::frame))
-    );
+    for (version, excluded) in [("d7bf8c57", &[][..]), ("0.4.0", &["net 10.8.0.0/24"])] {
+        let (root, _directory, [_, job]) = open(version);
+        let tap = ArchiveSource::load(root.path()).unwrap().tap;
+        let spec = trawl_lifecycle::capture::recording(&job, tap, CaptureDefaults::default());
+        let part = root.path().join(format!("{}.pcapng.part", directory::name(&job)));
+        let recording = trawl_recorder::Recording::salvage(&spec, &part).await.unwrap();
+        assert_eq!(recording.manifest.packet_count, 10);
+        assert_eq!(
+            trawl_testbed::capture_files::packets(&part).unwrap(),
+            Vec::from_iter((10..20).map(stored::frame))
+        );
+        let periods = recording.manifest.never_record.iter();
+        assert_eq!(
+            Vec::from_iter(periods.map(|period| period.filter.as_str())),
+            excluded
+        );
+    }
 }
 
 #[test]
 fn archived_alert_keeps_its_description_and_fingerprint() {
-    let released = stored::document("d7bf8c57/archived-alert.json");
-    let description = released["description"].as_str().unwrap();
-    let alert: trawl_policy::archive::ArchivedEvent = serde_json::from_str(description).unwrap();
-    assert_whole(&json!(alert), &stored::documents(description)[0]);
-    assert_eq!(released["fingerprint"], trawl_policy::fingerprint(&alert.id));
+    for version in ["d7bf8c57", "0.4.0"] {
+        let released = stored::document(&format!("{version}/archived-alert.json"));
+        let description = released["description"].as_str().unwrap();
+        let alert: trawl_policy::archive::ArchivedEvent = serde_json::from_str(description).unwrap();
+        let (mut read, written) = (json!(alert), stored::documents(description).remove(0));
+        read["match"] =
+            json!(serde_json::from_value::<Option<AlertMatch>>(written["match"].clone()).unwrap());
+        assert_whole(&read, &written);
+        assert_eq!(released["fingerprint"], trawl_policy::fingerprint(&alert.id));
+    }
 }

@@ -4,6 +4,7 @@ use std::fs::{self, File};
 use std::path::PathBuf;
 
 use serde_json::{Value, json};
+use trawl_artifact::alert_match::AlertMatch;
 use trawl_artifact::annex::Annex;
 use trawl_artifact::keys::{annex_key, capture_key, manifest_key};
 use trawl_artifact::manifest::Manifest;
@@ -16,6 +17,12 @@ use crate::{VERSIONS, run, trawlctl};
 
 const NAMESPACE: &str = "trawl-system";
 const UID: &str = "22222222-2222-4222-8222-222222222222";
+/// An export with a context, one without the opening of its connection, and one with only the packet that its alert logged.
+const EXPORTS: [&str; 3] = [
+    "standalone/alert-fc15c8050bf20d7304b8dbb2988c19f4-context.pcapng",
+    "exports/alert-459112de0cd80ac272b2e2310f37f180.pcapng",
+    "exports/alert-3c8b968e9b6a76386b4efee4045c09d0.pcapng",
+];
 
 /// Where today's keys say that an object is.
 fn object(version: &str, key: fn(&str, &str) -> String) -> PathBuf {
@@ -83,6 +90,50 @@ fn flow_from_the_archive_verifies_and_keeps_its_manifest() {
     let manifest = Manifest::from_json(stored::text(&name).as_bytes()).unwrap();
     assert!(manifest.archive.is_some());
     assert_whole(&json!(manifest), &stored::document(&name));
+}
+
+#[test]
+fn contexts_omissions_and_excluded_traffic_verify_and_keep_their_manifests() {
+    let own = EXPORTS.map(|file| (file, format!("{file}.manifest.json")));
+    let variants = ["idle", "unclosed"].map(|name| (EXPORTS[0], format!("manifest-{name}.json")));
+    for (file, name) in own.into_iter().chain(variants) {
+        let command = format!("capture verify {file} --manifest {name} --manifest-key {PUBLIC_KEY}");
+        let report = &trawlctl(&stored::path("0.4.0"), &command)[0];
+        assert_whole(report, &json!({"verified": true, "signatureChecked": true}));
+        let text = stored::text(&format!("0.4.0/{name}"));
+        let manifest = Manifest::from_json(text.as_bytes()).unwrap();
+        assert_whole(&json!(manifest), &stored::documents(&text)[0]);
+    }
+}
+
+#[test]
+fn exports_keep_what_their_alerts_matched() {
+    for file in EXPORTS {
+        let mut verifier = trawl_artifact::Verifier::new();
+        verifier.push(&fs::read(stored::path("0.4.0").join(file)).unwrap());
+        let comments = verifier.measure().salvageable.comments;
+        let written = comments.iter().find_map(|text| text.strip_prefix("trawl match "));
+        assert_whole(
+            &json!(AlertMatch::of_file(&comments)),
+            &stored::documents(written.unwrap())[0],
+        );
+    }
+}
+
+#[test]
+fn handover_verifies_and_has_every_part() {
+    let expected = json!({
+        "verified": true, "packetCount": 12,
+        "signedParts": ["capture.pcapng.manifest.json", "capture.pcapng"],
+        "unsignedParts": [
+            "README.txt", "report.html", "timeline.txt", "records.jsonl", "alerts.rules", "public-key.txt",
+            "capture.pcapng.annex.json",
+        ],
+    });
+    for key in [String::new(), format!(" --manifest-key {PUBLIC_KEY}")] {
+        let command = format!("capture verify handover.tar{key}");
+        assert_whole(&trawlctl(&stored::path("0.4.0"), &command)[0], &expected);
+    }
 }
 
 #[test]

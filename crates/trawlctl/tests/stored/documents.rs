@@ -4,6 +4,7 @@ use kube::CustomResourceExt;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
+use trawl_api::names::FLOW_ANNOTATION;
 use trawl_api::{CaptureJob, CapturePolicy, Kind, NetworkTap, PortMirror};
 use trawl_config::installation::Installation;
 use trawl_events::Observation;
@@ -14,7 +15,7 @@ use trawl_spool::Spool;
 use crate::{VERSIONS, trawlctl};
 
 /// The versions that have left observations and a spool, and the number of their observations.
-const SENSORS: [(&str, usize); 3] = [("b9d0b08", 12), ("801334b0", 15), ("d7bf8c57", 4)];
+const SENSORS: [(&str, usize); 4] = [("b9d0b08", 12), ("801334b0", 15), ("d7bf8c57", 4), ("0.4.0", 6)];
 
 fn read_whole<T: Serialize + DeserializeOwned>(document: &Value) -> T {
     let read = T::deserialize(document).unwrap_or_else(|error| panic!("{error}: {document}"));
@@ -50,8 +51,8 @@ fn assert_spec_is_valid(object: &Value) {
 }
 
 fn check_objects<T: Serialize + DeserializeOwned + CustomResourceExt>(kind: Kind, count: usize) {
-    let texts =
-        ["105d3af", "801334b0", "d7bf8c57"].map(|version| stored::text(&format!("{version}/objects.jsonl")));
+    let texts = ["105d3af", "801334b0", "d7bf8c57", "0.4.0"]
+        .map(|version| stored::text(&format!("{version}/objects.jsonl")));
     let mut objects = stored::documents(&texts.concat());
     objects.retain(|object| object["kind"] == kind.as_str());
     assert_eq!(objects.len(), count);
@@ -81,15 +82,26 @@ fn check_objects<T: Serialize + DeserializeOwned + CustomResourceExt>(kind: Kind
 
 #[test]
 fn api_objects_keep_every_field_of_spec_and_status() {
-    check_objects::<NetworkTap>(Kind::NetworkTap, 13);
-    check_objects::<CapturePolicy>(Kind::CapturePolicy, 5);
-    check_objects::<CaptureJob>(Kind::CaptureJob, 10);
+    check_objects::<NetworkTap>(Kind::NetworkTap, 14);
+    check_objects::<CapturePolicy>(Kind::CapturePolicy, 6);
+    check_objects::<CaptureJob>(Kind::CaptureJob, 12);
     check_objects::<PortMirror>(Kind::PortMirror, 3);
 }
 
 #[test]
+fn annotations_keep_their_meaning() {
+    let objects = stored::documents(&stored::text("0.4.0/objects.jsonl"));
+    let (tap, job): (NetworkTap, CaptureJob) = (read_whole(&objects[0]), read_whole(&objects[3]));
+    let authors = tap.mute_authors();
+    let users = Vec::from_iter(tap.mutes().iter().map(|mute| authors.of(mute)));
+    assert_eq!(users, [Some("ana"), Some("ben")]);
+    assert!(job.is_temporary());
+    assert!(job.metadata.annotations.unwrap()[FLOW_ANNOTATION].starts_with("tcp 10.0.0.50:49832"));
+}
+
+#[test]
 fn configuration_files_keep_every_value() {
-    for version in VERSIONS {
+    for version in VERSIONS.into_iter().chain(["0.4.0"]) {
         for store in ["s3", "directory"] {
             let name = format!("{version}/trawl-{store}.yaml");
             let installation = Installation::load(&stored::path(&name)).unwrap();

@@ -175,11 +175,30 @@ mod stored {
 
     #[test]
     fn state_and_report_are_read_whole() {
-        for directory in ["notifications-v1", "d7bf8c57/notifications"] {
+        for directory in [
+            "notifications-v1",
+            "d7bf8c57/notifications",
+            "0.4.0/notifications",
+        ] {
             let [state, report] =
                 ["state", "report"].map(|name| document(&format!("{directory}/{name}.json")));
             assert_whole(&json!(State::deserialize(&state).unwrap()), &state);
             assert_whole(&json!(SensorReport::deserialize(&report).unwrap()), &report);
         }
+    }
+
+    #[test]
+    fn digest_is_read_whole() {
+        let digest = document("0.4.0/notifications/digest.json");
+        assert_whole(&json!(AlertDigest::deserialize(&digest).unwrap()), &digest);
+    }
+
+    #[test]
+    fn summary_is_read_whole_and_does_not_replace_its_queue() {
+        let [queue, summary] =
+            ["state", "summary"].map(|name| document(&format!("0.4.0/notifications/{name}.json")));
+        assert_whole(&json!(State::deserialize(&summary).unwrap()), &summary);
+        let [queue, summary] = [queue, summary].map(|state| Some(state.to_string().into_bytes()));
+        assert_eq!(State::newest_stored(queue.clone(), summary), queue);
     }
 }

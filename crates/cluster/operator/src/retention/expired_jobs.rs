@@ -122,3 +122,16 @@ async fn list_due(ctx: &Context, deletes_all: bool) -> Result<Vec<(String, Preco
     .await?;
     Ok(due)
 }
+
+#[cfg(test)]
+mod stored {
+    use super::*;
+
+    #[test]
+    fn saved_default_keeps_its_name_and_entry() {
+        let released = trawl_fixtures::stored::document("0.4.0/trawl-defaults.json");
+        let map: ConfigMap = serde_json::from_value(released).unwrap();
+        assert_eq!(map.name_any(), CONFIG_MAP);
+        assert_eq!(config_map::entry(&map, ENTRY), "true");
+    }
+}

@@ -86,12 +86,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn first_version_keeps_every_field() {
-        let stored = trawl_fixtures::stored::document("resume-v1/state.json");
-        let state: ResumeState = serde_json::from_value(stored.clone()).unwrap();
-        assert_eq!(
-            serde_json::from_slice::<serde_json::Value>(&state.to_bytes()).unwrap(),
-            stored
-        );
+    fn stored_states_keep_every_field() {
+        for name in ["resume-v1/state.json", "0.4.0/archive/resume.json"] {
+            let stored = trawl_fixtures::stored::document(name);
+            let state: ResumeState = serde_json::from_value(stored.clone()).unwrap();
+            assert_eq!(
+                serde_json::from_slice::<serde_json::Value>(&state.to_bytes()).unwrap(),
+                stored
+            );
+        }
     }
 }

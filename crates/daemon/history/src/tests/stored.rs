@@ -19,10 +19,18 @@ use crate::{DiskSpace, EncryptionKey, Packet};
 
 const VARIANTS: &str = "d7bf8c57/archive-variants";
 const ARCHIVES: [&str; 3] = ["d7bf8c57/archive", "d7bf8c57/archive-encrypted", VARIANTS];
-const RINGS: [&str; 3] = [
+/// Each has several rules.
+const CLAIMED_ARCHIVES: [&str; 3] = [
+    "0.4.0/archive",
+    "0.4.0/archive-encrypted",
+    "0.4.0/archive-variants",
+];
+const RINGS: [&str; 5] = [
     "d7bf8c57/history",
     "d7bf8c57/history-encrypted",
     "d7bf8c57/history-losses",
+    "0.4.0/archive/flows",
+    "0.4.0/archive-encrypted/flows",
 ];
 
 fn tap() -> TapIdentity {
@@ -55,7 +63,7 @@ fn frames_of(archive: &Archive, fingerprint: &str) -> Vec<Vec<u8>> {
 
 #[test]
 fn fields_and_variants_keep_their_position_and_value() {
-    for fixture in [ARCHIVES, RINGS].concat() {
+    for fixture in [&ARCHIVES[..], &CLAIMED_ARCHIVES, &RINGS].concat() {
         let released = stored::text(&format!("{fixture}/decoded.txt"));
         let today = decode::lines(&stored::path(fixture));
         for (today, released) in today.iter().zip(released.lines()) {
@@ -67,7 +75,7 @@ fn fields_and_variants_keep_their_position_and_value() {
 
 #[test]
 fn archives_list_every_event_and_loss() {
-    for fixture in ARCHIVES {
+    for fixture in [ARCHIVES, CLAIMED_ARCHIVES].concat() {
         let directory = tempfile::tempdir().unwrap();
         let request = ListArchive {
             tap: tap(),
@@ -79,7 +87,7 @@ fn archives_list_every_event_and_loss() {
         let page = open_copy(fixture, directory.path()).list(&request).unwrap();
         let mut released = stored::document(&format!("{fixture}/list.json"));
         // These describe the process and its disk.
-        for field in ["budgetBytes", "indexBytes", "problem"] {
+        for field in ["budgetBytes", "captureReserve", "indexBytes", "problem"] {
             released["status"].as_object_mut().unwrap().remove(field);
         }
         assert_whole(&json!(page), &released);
@@ -161,6 +169,38 @@ fn same_flow_gets_the_stored_key() {
         start_ns: Some(part.period.start),
     };
     assert_eq!(FlowKey::new(&flow, part.event_ns), part.flow);
+}
+
+#[test]
+fn contexts_and_marked_flows_get_their_stored_keys() {
+    let [host, peer] = ["10.9.0.1", "10.9.0.2"].map(|address| address.parse().unwrap());
+    let state = stored::document("0.4.0/archive-encrypted/resume.json");
+    let open = &state["flows"][0];
+    let flow = FlowKey::new(&serde_json::from_value(open["flow"].clone()).unwrap(), 0);
+    for (fixture, key) in [
+        ("archive-encrypted", FlowKey::of_hosts(host, None)),
+        ("archive-encrypted", FlowKey::of_hosts(host, Some(peer))),
+        ("archive-encrypted", flow.connectionless()),
+        ("archive-variants", flow.logged()),
+    ] {
+        let released = stored::text(&format!("0.4.0/{fixture}/decoded.txt"));
+        assert!(released.contains(&json!(key).to_string()), "{key:?}");
+    }
+}
+
+#[test]
+fn archives_keep_the_state_of_their_archiver() {
+    for fixture in ["0.4.0/archive", "0.4.0/archive-encrypted"] {
+        let directory = tempfile::tempdir().unwrap();
+        let archive = open_copy(fixture, directory.path());
+        // This waits until the archive is open.
+        archive.flow_of((&tap()).into(), "event-0").unwrap();
+        let state = archive.resume_state((&tap()).into()).unwrap();
+        assert_eq!(
+            str::from_utf8(&state).unwrap(),
+            stored::text(&format!("{fixture}/resume.json"))
+        );
+    }
 }
 
 #[test]

@@ -145,6 +145,20 @@ fn sizing_shares_and_receivers_keep_their_values() {
     stored::assert_whole(&json!(notifications), &written["notifications"]);
 }
 
+#[test]
+fn exclusions_flow_history_and_labels_keep_their_values() {
+    let name = "0.4.0/trawl-embedded.json";
+    let (file, mut written) = (parse(name, Mode::Embedded), stored::document(name));
+    let (tap, policy) = (file.tap.unwrap(), file.policy.unwrap());
+    let read = json!({
+        "tap": {"neverRecord": tap.never_record, "disabledRules": tap.disabled_rules, "acceptedProblems": tap.accepted_problems},
+        "policy": {"flowHistoryOnDisk": policy.flow_history_on_disk},
+    });
+    stored::assert_whole(&written, &read);
+    written["notifications"]["secrets"].take();
+    stored::assert_whole(&json!(file.notifications), &written["notifications"]);
+}
+
 /// An update does not partition the disk again, so it must find the partitions by the same labels and types, and fit.
 #[test]
 fn image_keeps_the_labels_types_and_sizes_of_its_partitions() {

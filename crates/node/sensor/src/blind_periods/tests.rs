@@ -221,7 +221,7 @@ async fn downtime_is_spooled_without_the_api_server() {
 
 mod stored {
     use serde_json::json;
-    use trawl_fixtures::stored::{assert_whole, document};
+    use trawl_fixtures::stored::{assert_whole, copy, document};
 
     use super::*;
 
@@ -230,6 +230,20 @@ mod stored {
         let released = document("d7bf8c57/sensor/blind-periods.json");
         let checkpoint: Checkpoint = serde_json::from_value(released.clone()).unwrap();
         assert_whole(&json!(checkpoint), &released);
+    }
+
+    #[test]
+    fn checkpoint_is_found_under_the_name_of_its_tap() {
+        let root = tempfile::tempdir().unwrap();
+        copy("0.4.0/sensor", root.path());
+        let tap = ObjectIdentity {
+            namespace: "trawl-system".into(),
+            name: "north-south".into(),
+            uid: "1".into(),
+        };
+        let bytes = fs::read(checkpoint_file(&root.path().join("1"), &tap)).unwrap();
+        let checkpoint: Checkpoint = serde_json::from_slice(&bytes).unwrap();
+        assert_whole(&json!(checkpoint), &serde_json::from_slice(&bytes).unwrap());
     }
 }
 

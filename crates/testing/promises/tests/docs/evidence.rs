@@ -42,3 +42,14 @@ fn standard_tools_verify_a_capture_and_notice_each_change() {
         ));
     }
 }
+
+#[test]
+fn standard_tools_verify_an_export_with_a_context() {
+    let name = "0.4.0/standalone/alert-fc15c8050bf20d7304b8dbb2988c19f4-context.pcapng";
+    let file = fs::read(stored::path(name)).expect("file");
+    assert!(verifies(
+        &file,
+        &stored::text(&format!("{name}.manifest.json")),
+        PUBLIC_KEY
+    ));
+}

@@ -31,10 +31,10 @@ fn start() -> (TempDir, VictoriaLogs, Engine) {
 }
 
 /// Puts each stored row back into the stream that it was in, without today's writer.
-async fn fill(process: &VictoriaLogs) {
+async fn fill(process: &VictoriaLogs, version: &str) {
     let http = reqwest::Client::builder().no_proxy().tls_certs_only([]);
     let http = http.build().unwrap();
-    for mut row in documents("search-rows.jsonl") {
+    for mut row in stored::documents(&stored::text(&format!("{version}/search-rows.jsonl"))) {
         let fields = row.as_object_mut().unwrap();
         let [stream, _] = ["_stream", "_stream_id"].map(|name| fields.remove(name).unwrap());
         let pairs = stream.as_str().unwrap().trim_start_matches('{').split(',');
@@ -66,7 +66,7 @@ async fn assert_has_the_sensor(engine: &Engine) {
 #[tokio::test]
 async fn rows_answer_every_kind_of_search() {
     let (_directory, process, engine) = start();
-    fill(&process).await;
+    fill(&process, VERSION).await;
     assert_has_the_sensor(&engine).await;
 
     let observations = documents("observations.jsonl");
@@ -100,6 +100,14 @@ async fn rows_answer_every_kind_of_search() {
     let host = search(&engine).host([10, 77, 0, 10].into(), since, until).await;
     let peer = json!({"address": "10.77.0.20", "port": 80, "connections": 1, "bytes": 20_294});
     assert_whole(&json!(host.unwrap().outbound.items), &json!([peer]));
+}
+
+#[tokio::test]
+async fn rows_are_found_by_their_ja4() {
+    let (_directory, process, engine) = start();
+    fill(&process, "0.4.0").await;
+    let query = filter("ja4=t13d1516h2_8daaf6152771_02713d6af862");
+    assert_eq!(found(&engine, &query).await.len(), 2);
 }
 
 #[tokio::test(flavor = "multi_thread")]

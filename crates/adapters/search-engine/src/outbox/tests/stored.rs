@@ -61,6 +61,30 @@ fn rows_of_the_engine_keep_every_field_of_observations_and_decisions() {
     }
 }
 
+#[test]
+fn rows_of_the_engine_keep_fingerprints_cut_files_and_contexts() {
+    let (mut read, mut archived) = (Vec::new(), Vec::new());
+    for row in documents("0.4.0", "search-rows.jsonl") {
+        let row: Fields = serde_json::from_value(row).unwrap();
+        match row["observation_type"].as_str() {
+            row::ARCHIVED => archived.push(row::read_archived(&row).unwrap()),
+            _ => read.push(json!(row::read_observation(&row).unwrap())),
+        }
+    }
+    for observation in documents("0.4.0", "observations.jsonl") {
+        let found = read.iter().find(|found| found["id"] == observation["id"]);
+        assert_whole(found.unwrap(), &observation);
+    }
+    archived.sort_by_key(|archived| archived.outcome);
+    let outcomes = archived
+        .iter()
+        .map(|archived| (archived.outcome.as_str(), archived.has_context));
+    assert_eq!(
+        Vec::from_iter(outcomes),
+        [("Whole", true), ("NeverRecorded", false)]
+    );
+}
+
 /// Flattens a value as the engine does.
 fn add_fields(fields: &mut Fields, name: &str, value: &Value) {
     if let Value::Object(object) = value {

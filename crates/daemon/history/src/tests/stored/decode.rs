@@ -13,7 +13,8 @@ use crate::{EncryptionKey, Packet, Segment, block};
 
 /// One line for each value, in the order of the files.
 pub fn lines(store: &Path) -> Vec<String> {
-    let key = EncryptionKey::read(&store.join("test.key")).ok();
+    // The flow history lies in its archive, and has its key.
+    let key = (store.ancestors().take(2)).find_map(|path| EncryptionKey::read(&path.join("test.key")).ok());
     let is_archive = store.join("archive.json").exists();
     let mut entries = Vec::from_iter(store.read_dir().unwrap().map(|entry| entry.unwrap().path()));
     entries.sort();
@@ -47,17 +48,21 @@ fn add_segment(lines: &mut Vec<String>, segment: &Segment, key: Option<&Encrypti
         if is_archive {
             for part in FlowPart::decode(payload, 0).expect("valid parts") {
                 lines.push(line("part", &part));
-                lines.extend(part.records.packets().map(packet_line));
+                if !part.claims.is_empty() {
+                    lines.push(line("claims", &(&part.claims, part.claimed_from_ns)));
+                }
+                lines.extend(part.records.packets().map(|packet| packet_line(packet, false)));
             }
         } else {
-            lines.extend(block::packets(&header.contents, payload).map(packet_line));
+            let records = block::records(&header.contents, payload);
+            lines.extend(records.map(|(packet, marks_bulk)| packet_line(packet, marks_bulk)));
         }
     }
 }
 
-fn packet_line(packet: Packet<'_>) -> String {
+fn packet_line(packet: Packet<'_>, marks_bulk: bool) -> String {
     line(
-        "packet",
+        if marks_bulk { "bulk" } else { "packet" },
         &(
             packet.stamp_ns,
             packet.wire_length,
