@@ -3,7 +3,6 @@
 
 mod cached_verdicts;
 mod frame_shape;
-mod hit_rate;
 mod relevant_bytes;
 
 use std::collections::BTreeSet;
@@ -12,7 +11,6 @@ use std::net::IpAddr;
 pub use cached_verdicts::CachedVerdicts;
 use cached_verdicts::Combinations;
 use frame_shape::FrameShape;
-use hit_rate::HitRate;
 use relevant_bytes::RelevantBytes;
 
 use crate::decode::mirror;
@@ -30,7 +28,6 @@ pub struct FilterSet {
     /// How frames of each shape are judged, from the first one on.
     plans: [Option<Plan>; FrameShape::COUNT],
     combinations: Combinations,
-    hit_rate: HitRate,
     /// Verdicts that are not in the cache, one bit for each filter.
     verdicts: Vec<u64>,
     /// All filters look at the frame inside ERSPAN and TZSP.
@@ -72,7 +69,6 @@ impl FilterSet {
         Self {
             plans: [const { None }; FrameShape::COUNT],
             combinations: Combinations::new(verdict_words),
-            hit_rate: HitRate::default(),
             verdicts: vec![0; verdict_words],
             skips_erspan: programs().all(|program| program.skipped_layers().erspan),
             opens_tunnels: filters.iter().any(Filter::opens_tunnels),
@@ -89,11 +85,11 @@ impl FilterSet {
         is_fragment(frame, self.opens_tunnels, &self.tunnel_ports)
     }
 
-    /// Whether cached verdicts save time: it has enough filters, and enough frames belong to known flows.
+    /// Whether it has so many filters that cached verdicts save time.
     #[must_use]
     #[inline]
     pub fn uses_cache(&self) -> bool {
-        self.filters.len() > LOOKUP_COST && !self.hit_rate.is_paused()
+        self.filters.len() > LOOKUP_COST
     }
 
     /// The filters that keep a frame: for each of them the result is that of [`Filter::matches`]. `cached` should belong
@@ -112,8 +108,6 @@ impl FilterSet {
                 words: &[],
             };
         }
-        let is_paused = self.hit_rate.count_paused_frame();
-        let cached = cached.filter(|_| !is_paused);
         let words = match cached.and_then(|cached| Some((self.cacheable_frame(frame)?, cached))) {
             Some(((frame, shape), cached)) => self.look_up(frame, shape, wire_length, cached),
             None => {
@@ -174,9 +168,7 @@ impl FilterSet {
                 assign(verdicts, *i, self.filters[*i].matches_itself(frame, wire_length));
             }
         };
-        let found = self.combinations.find(*cached, hash);
-        self.hit_rate.count_lookup(found.is_some());
-        match found {
+        match self.combinations.find(*cached, hash) {
             Some(number) if plan.judged.is_empty() => return self.combinations.get(number),
             Some(number) => self.verdicts.copy_from_slice(self.combinations.get(number)),
             None => {

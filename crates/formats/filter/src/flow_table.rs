@@ -30,6 +30,8 @@ const STEP_SETS: usize = 512;
 const ROUTE_SEED: [u64; 2] = [0x9e37_79b9_7f4a_7c15, 0xbf58_476d_1ce4_e5b9];
 /// Secret, so that a sender cannot choose addresses that collide.
 static SEED: LazyLock<[u64; 2]> = LazyLock::new(secret_seed);
+/// A probe of a scan is shorter, so its answer also lies before this offset.
+const PROBE_BYTES: u32 = 128;
 const FIN: u8 = 0x01;
 const SYN: u8 = 0x02;
 const RST: u8 = 0x04;
@@ -317,13 +319,15 @@ impl FlowTable {
         }
     }
 
-    /// Where a [`FilterSet`](crate::FilterSet) remembers its verdicts on a flow, if they were asked for.
+    /// Where a [`FilterSet`](crate::FilterSet) remembers its verdicts on a frame's flow, if they were asked for. The first
+    /// frames get none: in a scan no further frame follows, and a miss takes a fifth longer than no lookup.
     #[inline]
-    pub fn verdicts(&mut self, Slot(slot): Slot) -> Option<&mut CachedVerdicts> {
+    pub fn verdicts(&mut self, frame: &TrackedFrame) -> Option<&mut CachedVerdicts> {
+        let Slot(slot) = frame.slot;
         let set = self
             .verdicts
             .get_mut(slot as usize / (2 * WAYS))
-            .filter(|_| self.options.verdicts)?;
+            .filter(|_| self.options.verdicts && frame.offset >= PROBE_BYTES)?;
         Some(&mut set.0[slot as usize % (2 * WAYS)])
     }
 

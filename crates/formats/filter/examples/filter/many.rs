@@ -3,13 +3,12 @@
 use std::hint::black_box;
 use std::time::Instant;
 
-use trawl_filter::flow_table::{FlowPacket, FlowTable, Slot, TrackingOptions};
+use trawl_filter::flow_table::{FlowPacket, FlowTable, TrackingOptions};
 use trawl_filter::{Filter, FilterSet, compile};
 
 const ROUNDS: usize = 11;
 const FRAMES: usize = 1 << 17;
-/// So long that each slice has the cache's pauses and its attempts between them.
-const SLICE_FRAMES: usize = 1 << 15;
+const SLICE_FRAMES: usize = 1 << 12;
 const BATCH_FRAMES: usize = 64;
 const FRAME_BYTES: usize = 128;
 const TABLE_BYTES: usize = 8 << 20;
@@ -101,10 +100,10 @@ impl Receiver {
             table.visit_memory(packet.hash, prefetch);
             packet
         });
-        let slots: [Slot; BATCH_FRAMES] = packets.map(|packet| table.track(&packet, 0).slot);
-        let judged = batch.iter().zip(slots);
+        let tracked = packets.map(|packet| table.track(&packet, 0));
+        let judged = batch.iter().zip(&tracked);
         judged
-            .map(|(frame, slot)| set.matches(frame, 1000, table.verdicts(slot)).count())
+            .map(|(frame, tracked)| set.matches(frame, 1000, table.verdicts(tracked)).count())
             .sum()
     }
 }

@@ -153,25 +153,6 @@ fn packets_of_a_known_flow_are_not_judged_again() {
 }
 
 #[test]
-fn scan_pauses_the_cache_and_known_flows_bring_it_back() {
-    let (mut set, mut known) = (FilterSet::new(needles()), CachedVerdicts::default());
-    let mut looked_up = 0;
-    for flow in 0..100_000 {
-        looked_up += u32::from(set.uses_cache());
-        let mut found = set.matches(&packet(flow, 0), 100, Some(&mut CachedVerdicts::default()));
-        assert_eq!(found.any(|i| i == 1), flow == 1);
-    }
-    assert!((1..10_000).contains(&looked_up), "{looked_up}");
-    let mut frame_of_known_flow = || {
-        assert!(set.matches(&packet(1, 0), 100, Some(&mut known)).any(|i| i == 1));
-        set.uses_cache()
-    };
-    // The scan has also spoilt the window that it ended in.
-    (0..40_000).for_each(|_| _ = frame_of_known_flow());
-    assert!((0..10_000).all(|_| frame_of_known_flow()));
-}
-
-#[test]
 fn verdicts_of_another_set_are_not_used() {
     let mut cached = CachedVerdicts::default();
     for (text, count) in [("host 10.0.0.9", 0), ("host 10.0.0.1", 8), ("host 10.0.0.9", 0)] {

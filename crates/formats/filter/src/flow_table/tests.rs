@@ -52,6 +52,26 @@ fn is_open(table: &FlowTable, client: u32, flags: u8, ms: u64) -> bool {
 }
 
 #[test]
+fn probe_and_its_answer_get_no_cached_verdicts() {
+    let mut table = FlowTable::new(1 << 20);
+    table.prepare(TrackingOptions {
+        verdicts: true,
+        ..TrackingOptions::default()
+    });
+    let frames = [
+        (false, SYN, 20),
+        (true, SYN | ACK, 20),
+        (false, ACK, 12),
+        (true, ACK, 12),
+    ];
+    let has_verdicts = frames.map(|(is_reply, flags, options)| {
+        let tracked = send(&mut table, 0, 1, is_reply, flags, options);
+        table.verdicts(&tracked).is_some()
+    });
+    assert_eq!(has_verdicts, [false, false, true, true]);
+}
+
+#[test]
 fn download_keeps_its_start_its_end_and_every_later_request() {
     let table = &mut FlowTable::new(1 << 16);
     let mut within = 0;

@@ -75,7 +75,7 @@ impl ReceiveLoop {
             end,
             |number, frame, tracked, table| {
                 if has_captures {
-                    captures.offer(frame, number, table.verdicts(tracked.slot), pool);
+                    captures.offer(frame, number, table.verdicts(tracked), pool);
                 }
                 self.excluded.deliver_before(number, |frame, mark| {
                     offer(feeds, direct_feeds, frame, mark, pool);
