@@ -22,9 +22,6 @@ pub const DEFAULT_ANSWER_TIMEOUT: Duration = Duration::from_secs(30);
 /// Extra time to read a reply that had arrived when the timeout expired.
 const LATE_REPLY_GRACE: Duration = Duration::from_millis(100);
 
-/// How the message of [`ClientError::TimedOut`] begins. Stored periods are recognised by it, so it must not change.
-pub const TIMED_OUT: &str = "timed out: trawl-captured did not answer";
-
 /// Why a request failed.
 #[derive(Debug, thiserror::Error)]
 pub enum ClientError {
@@ -37,7 +34,7 @@ pub enum ClientError {
         problem: io::Error,
     },
     /// No reply in time.
-    #[error("{TIMED_OUT} within {} s; check its log, or restart it", .0.as_secs_f64())]
+    #[error("{} within {} s; check its log, or restart it", crate::TIMED_OUT, .0.as_secs_f64())]
     TimedOut(Duration),
     /// The connection failed, or carried an invalid message.
     #[error("connection to trawl-captured failed: {0}")]

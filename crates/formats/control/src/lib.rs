@@ -21,9 +21,12 @@ pub mod validation;
 
 pub use checksum::{Checksum, ChecksumAlgorithm};
 #[cfg(target_os = "linux")]
-pub use client::{Attachment, CancelHandle, Client, ClientError, FeedGuard, Replies, TIMED_OUT};
+pub use client::{Attachment, CancelHandle, Client, ClientError, FeedGuard, Replies};
 #[cfg(target_os = "linux")]
 pub use connection::{Connection, ConnectionError};
 pub use messages::*;
 #[cfg(target_os = "linux")]
 pub use peer_fd::PeerFd;
+
+/// How a client's message for a missing reply begins. Stored periods are recognised by it, so it must not change.
+pub const TIMED_OUT: &str = "timed out: trawl-captured did not answer";

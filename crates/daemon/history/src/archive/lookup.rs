@@ -302,8 +302,10 @@ impl Archive {
     /// Passes on the parts that overlap a period, the newest events first, until the deadline. It leaves out the frames that
     /// alerts have logged, and what the archive's key does not vouch for. Blocks, also while the archive opens.
     pub fn scan(&self, tap: TapKey, period: &Range<u64>, deadline: Instant, mut each: impl FnMut(&FlowPart)) {
-        let time_left = deadline.saturating_duration_since(Instant::now());
-        let Ok((mut search, mut segments)) = self.search(tap, time_left) else {
+        // The archive opens about a second after a start. A longer wait would leave no time to read it, while the newer
+        // packets of the capture wait in memory.
+        let open_timeout = deadline.saturating_duration_since(Instant::now()) / 3;
+        let Ok((mut search, mut segments)) = self.search(tap, open_timeout) else {
             return;
         };
         let may_have = |contents: &Contents| {

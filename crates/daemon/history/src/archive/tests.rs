@@ -612,7 +612,7 @@ fn second_daemon_waits_for_the_directory() {
 }
 
 #[test]
-fn scan_waits_until_its_deadline_for_an_archive_that_is_opening() {
+fn scan_waits_a_while_for_an_archive_that_is_opening() {
     let mut node = Node::new();
     node.store(SEVERE, 1..2, 60);
     drop(node.writer);

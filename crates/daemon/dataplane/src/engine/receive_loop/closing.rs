@@ -21,6 +21,7 @@ impl ReceiveLoop {
         // While the ring has frames, the clock says nothing about them. The newest may be one that no capture gets.
         let complete_until = if drained {
             now.saturating_sub(self.ring.visibility_delay_ns())
+                .min(self.detached_ns)
         } else {
             self.history.newest_ns().unwrap_or(0)
         };
