@@ -49,7 +49,7 @@ pub fn reported_loss(loss: &ArchiveLoss) -> FlowArchiveLoss {
         rule_id: loss.rule.map(|rule| rule.id),
         from: time(loss.period.from_ns / SECOND_NS),
         until: time(loss.period.until_ns.div_ceil(SECOND_NS)),
-        events: loss.events.try_into().unwrap_or(i64::MAX),
+        events: trawl_api::counter(loss.events),
     }
 }
 

@@ -160,10 +160,8 @@ fn is_void(job: &CaptureJob) -> bool {
             let verdict = find(&status.conditions, ConditionType::EventCaptured)
                 .and_then(|found| Reason::from_wire(&found.reason));
             matches!(status.phase, Some(JobPhase::Failed | JobPhase::Expired))
-                || status
-                    .runner_result
-                    .as_ref()
-                    .is_some_and(|result| result.outcome == Outcome::Failed)
+                // A completed capture can have the failure of a repeated pod.
+                || status.phase != Some(JobPhase::Completed) && status.runner_result.as_ref().is_some_and(|result| result.outcome == Outcome::Failed)
                 || matches!(verdict, Some(Reason::HistoryTooShort | Reason::SizeLimitReached))
         })
 }

@@ -100,8 +100,8 @@ impl JobClient {
     /// Applies the owned fields without force, so that a field of another owner is an error. The resource version
     /// excludes a re-created job: in a patch of a custom resource's status the API server ignores the UID.
     pub(crate) async fn apply(&self, status: &OwnedStatus, version: &JobVersion) -> Result<(), ReportError> {
-        // Kubernetes can run a Job's pod twice. The second runner cannot replace the stored capture, and its failure
-        // would make the operator delete that capture.
+        // Kubernetes can run a Job's pod twice. The second runner cannot replace the stored capture, so the status
+        // keeps describing the first.
         let seconds = |time: &Option<Time>| time.as_ref().map(|time| time.0.as_second());
         if version.started_at.is_some() && seconds(&version.started_at) != seconds(&status.started_at) {
             return Err(ReportError::OtherPod {

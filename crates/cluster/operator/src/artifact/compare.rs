@@ -15,7 +15,7 @@ pub(super) fn find_difference(
     if let Some(field) = differs_from_request(expected, manifest) {
         return Some(format!("{field}: the manifest differs from the CaptureJob"));
     }
-    // A failure claims no stored file. It can be that of a repeated pod, which has found the first pod's capture.
+    // A failed result may be that of a repeated pod, so only a successful one is compared.
     let result = expected.status.runner_result.as_ref();
     let result = result.filter(|result| result.outcome == Outcome::Succeeded)?;
     if manifest.outcome == Outcome::Failed {

@@ -60,6 +60,12 @@ async fn failure_of_a_repeated_pod_keeps_the_stored_capture() {
             JobPhase::Completed,
         ),
         ("partial", Outcome::Failed, "UploadFailed", JobPhase::Failed),
+        (
+            "no-start",
+            Outcome::Failed,
+            "InterfaceUnavailable",
+            JobPhase::Failed,
+        ),
     ];
     for (name, stored, reason, phase) in cases {
         let job = cluster.make_capture(name, "mirror").await;
@@ -68,6 +74,9 @@ async fn failure_of_a_repeated_pod_keeps_the_stored_capture() {
         cluster.upload(&job, &pcapng(5), &first).await;
         let mut second = result(&manifest(&job, &pcapng(2), Outcome::Failed));
         second["runnerResult"]["reason"] = reason.into();
+        if reason == "InterfaceUnavailable" {
+            second = json!({"runnerResult": {"outcome": "Failed", "reason": reason, "exitCode": 11}});
+        }
         cluster.report(name, second).await;
         let status = cluster.until(name, "its end", |s| s.completed_at.is_some()).await;
         assert_eq!(

@@ -3,7 +3,7 @@
 mod builder;
 
 use trawl_api::conditions::{ConditionStatus, ConditionType, ObservedCondition, Reason};
-use trawl_api::{CaptureJobStatus, JobPhase};
+use trawl_api::{CaptureJobStatus, JobPhase, Outcome};
 
 use super::facts::VerifiedArtifact;
 pub(super) use builder::StatusBuilder;
@@ -31,11 +31,17 @@ fn capture_phase(status: &CaptureJobStatus) -> JobPhase {
 /// Whether the reporter's fields describe another run than the stored capture. After an outage of the API server,
 /// Kubernetes can repeat a pod whose reports never arrived.
 pub(super) fn is_reported_by_repeated_pod(status: &CaptureJobStatus, artifact: &VerifiedArtifact) -> bool {
-    let reported = status
-        .runner_result
-        .as_ref()
-        .and_then(|result| result.sha256.as_ref());
-    reported.is_some_and(|hash| *hash != artifact.sha256)
+    let Some(result) = &status.runner_result else {
+        return false;
+    };
+    match &result.sha256 {
+        Some(hash) => *hash != artifact.sha256,
+        // The pod that has stored the capture knew its hash.
+        None => {
+            result.outcome == Outcome::Failed
+                && (status.started_at.as_ref()).is_none_or(|start| start.0 > artifact.run_period.end)
+        }
+    }
 }
 
 /// Whether a Job was ever created for this CaptureJob. Any trace of one counts, so that no second one is created.
