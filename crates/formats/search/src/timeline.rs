@@ -9,6 +9,7 @@ use std::net::IpAddr;
 
 use jiff::{SignedDuration, Timestamp};
 use serde::{Deserialize, Serialize};
+use trawl_control::context_time_ns;
 use trawl_events::Observation;
 use trawl_events::details::Details;
 
@@ -68,14 +69,19 @@ pub fn archived_copy<'a>(record: &Observation, index: &'a PacketIndex) -> Option
     copy.was_stored().then_some(copy)
 }
 
-/// The time around which the archive keeps the context of a record. An alert at a timeout comes minutes after its traffic.
+/// The time around which the archive keeps the context of a record.
 pub fn context_middle(record: &Observation) -> Timestamp {
-    match &record.details {
-        Details::Signature(alert) if alert.late == Some(true) => alert
-            .flow_start
-            .map_or(record.event_time, |start| start.min(record.event_time)),
-        _ => record.event_time,
-    }
+    let nanoseconds = |time: Timestamp| u64::try_from(time.as_nanosecond()).ok();
+    let (Details::Signature(alert), Some(event_ns)) = (&record.details, nanoseconds(record.event_time))
+    else {
+        return record.event_time;
+    };
+    let middle_ns = context_time_ns(
+        event_ns,
+        alert.late == Some(true),
+        alert.flow_start.and_then(nanoseconds),
+    );
+    Timestamp::from_nanosecond(middle_ns.into()).unwrap_or(record.event_time)
 }
 
 /// A record and its repeats.

@@ -314,7 +314,7 @@ fn violations(requirements: impl IntoIterator<Item = Requirement>) -> impl Itera
         .into_iter()
         .filter(|requirement| !requirement.is_met)
         .map(|Requirement { problem, item, .. }| match item {
-            Some(index) => format!("{problem}; correct its item number {}", index + 1),
+            Some(index) => format!("{problem}; correct its item [{index}], counted from 0"),
             None => problem.into(),
         })
 }

@@ -216,8 +216,8 @@ fn target_interface(status: &InterfaceStatus) -> TargetInterface {
 
 fn flow_history(attachment: &AttachmentStatus) -> Option<FlowHistory> {
     let disk = attachment.flows_on_disk.as_ref().map(|disk| FlowHistoryDisk {
-        bytes: disk.bytes.try_into().unwrap_or(i64::MAX),
-        limit_bytes: disk.budget_bytes.try_into().unwrap_or(i64::MAX),
+        bytes: counter(disk.bytes),
+        limit_bytes: counter(disk.budget_bytes),
         expected_reach_seconds: disk.expected_reach_seconds.map(counter),
         problem: disk
             .problem

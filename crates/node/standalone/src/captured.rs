@@ -154,7 +154,7 @@ impl Captured {
                     .map(|feed| feed.packets + feed.dropped),
                 None => Some(own.counters.packets),
             },
-            has_feed: self.feed.is_some(),
+            has_feed: self.feed.is_some() || !own.feeds.is_empty(),
             capture_reserve: own.archive.as_ref().and_then(|archive| archive.capture_reserve),
             history_reach: [
                 of_full.map(Duration::from_nanos),

@@ -189,7 +189,8 @@ pub struct ExportArgs {
     /// Selects all alerts from this time on: an age such as 2h or 3d, or a time such as 2026-08-29T19:30:00Z
     #[arg(long, value_name = "TIME", group = "alerts", value_parser = past_time)]
     pub since: Option<Timestamp>,
-    /// Adds the starts of the other flows of the alert's hosts, from ten minutes before it to ten minutes after it
+    /// Adds the starts of the other flows of the alert's hosts, from ten minutes before it to ten minutes after it.
+    /// The file is then alert-ID-context.pcapng
     #[arg(long, conflicts_with = "list")]
     pub context: bool,
     /// Writes the files into this directory, which may be on another disk. Trawl never deletes them there

@@ -120,7 +120,7 @@ impl MissRecord {
         delivery
     }
 
-    /// The problems of the archive. That it still opens is none at first, because events and exports wait for it.
+    /// The problems of the archive. An opening archive is one only after [`MAX_OPENING`], because events wait for it.
     pub fn problems(
         &self,
         status: Option<&ArchiveStatus>,

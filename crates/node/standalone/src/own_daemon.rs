@@ -44,7 +44,10 @@ impl OwnDaemon {
             history_key: path_in(HISTORY_KEY_VARIABLE).or(archive.history_key),
             history_age: std::env::var(HISTORY_AGE_VARIABLE).ok().or(archive.history_age),
         };
-        let (program, socket_directory) = (captured_program()?, TempDir::with_prefix("trawl-")?);
+        let (program, socket_directory) = (
+            captured_program()?,
+            TempDir::with_prefix("trawl-").context("cannot create a directory in TMPDIR")?,
+        );
         let client = Client::new(socket_directory.path().join("captured.sock"));
         let mut child = Command::new(&program)
             .args(["serve", "--log-level=warn", "--stop-with-parent", "--socket"])

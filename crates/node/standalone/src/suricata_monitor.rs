@@ -27,6 +27,7 @@ use crate::suricata_settings::SuricataCommand;
 const CHECK_INTERVAL: Duration = Duration::from_secs(2);
 /// Its files can change while its command stays the same.
 const SETTINGS_INTERVAL: Duration = Duration::from_secs(60);
+const ROUNDS_TO_FIND_COMMAND: u32 = 5;
 /// Suricata writes statistics when it stops, so the end of its log has some.
 const TAIL_BYTES: u64 = 1 << 20;
 
@@ -96,16 +97,19 @@ impl SuricataMonitor {
         command: watch::Receiver<Option<SuricataCommand>>,
     ) {
         let (mut samples, mut home) = (Samples::default(), None);
-        let mut has_warned = false;
+        let mut rounds_without_command = 0;
         // The command that was asked last, and when.
         let mut asked: Option<(SuricataCommand, Instant)> = None;
         loop {
             tokio::time::sleep(home_networks::INTERVAL).await;
             let (packets, command) = (facts.borrow().packets, command.borrow().clone());
             let Some((packets, command)) = packets.zip(command) else {
-                if packets > Some(0) && !std::mem::replace(&mut has_warned, true) {
+                // The command is found soon after Suricata has opened its log.
+                rounds_without_command += u32::from(packets > Some(0) && self.0.lock().last_record.is_some());
+                if rounds_without_command == ROUNDS_TO_FIND_COMMAND {
+                    rounds_without_command += 1;
                     tracing::warn!(
-                        "cannot check whether the HOME_NET of Suricata fits the traffic: its command is unknown"
+                        "cannot check whether the HOME_NET of Suricata fits the traffic, because its command is unknown; check it yourself"
                     );
                 }
                 continue;

@@ -312,7 +312,7 @@ fn detection_rules(file: &Configuration) -> Vec<Requirement> {
         require(
             tap.and_then(|tap| tap.never_record.as_deref())
                 .is_none_or(is_filter_text),
-            "tap.neverRecord: must be a BPF filter of at most 1024 printable ASCII characters, such as net 10.9.0.0/24",
+            "tap.neverRecord: must be a valid BPF filter of at most 1024 printable ASCII characters, such as net 10.9.0.0/24; trawlctl filter test names the mistake",
         ),
         require(
             policy.is_none_or(|policy| are_severities(&policy.severities)),
@@ -510,6 +510,7 @@ fn is_network(text: &str) -> bool {
 fn is_filter_text(text: &str) -> bool {
     (1..=trawl_api::limits::MAX_FILTER).contains(&text.len())
         && text.bytes().all(|byte| matches!(byte, b' '..=b'~'))
+        && matches!(trawl_filter::Exclusion::compile(text), Ok(Some(_)))
 }
 
 fn is_duration(text: &str, range: DurationRange) -> bool {

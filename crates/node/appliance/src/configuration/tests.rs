@@ -228,12 +228,20 @@ fn each_wrong_setting_is_named_by_field_without_its_value() {
             json!({"tap": {"interface": "enp5s0", "acceptedProblems": ["NoRules"]}}),
             "tap.acceptedProblems: must",
         ),
+        (
+            json!({"tap": {"interface": "enp5s0", "neverRecord": "10.9.0.0/24"}}),
+            "tap.neverRecord: must",
+        ),
+        (
+            json!({"tap": {"interface": "enp5s0", "neverRecord": "hunter2 (("}}),
+            "tap.neverRecord: must",
+        ),
         (silence("9s"), "tap.maxSilence: must"),
         (silence("8761h"), "tap.maxSilence: must"),
         (silence("hunter2"), "tap.maxSilence: must"),
         (networks(json!(["10.0.0.0/33"])), "tap.homeNetworks"),
-        (networks(json!(["10.0.0.0/8", "10.0.0.0/8"])), "item number 2"),
-        (networks(json!(["10.0.0.0/8", "::1", "hunter2"])), "item number 3"),
+        (networks(json!(["10.0.0.0/8", "10.0.0.0/8"])), "item [1]"),
+        (networks(json!(["10.0.0.0/8", "::1", "hunter2"])), "item [2]"),
         (json!({"policy": {}}), "policy: needs the field tap"),
         (
             policy(json!({"maxCapturesPerRule": 0})),
