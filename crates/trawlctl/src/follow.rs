@@ -36,7 +36,7 @@ pub async fn run(cluster_args: &ClusterArgs, args: &FollowArgs) -> Result<(), Fa
     if !source.problems.is_empty() {
         return Err(
             Failure::new(format!("{name}: {}", visible(&source.problems.join("; "))))
-                .hint("do not rely on this file; fetch it again with trawlctl capture download"),
+                .hint(trawl_client::view::GET_AGAIN),
         );
     }
     warn(&source.warnings());

@@ -115,7 +115,9 @@ pub fn unpack(archive: impl Read, directory: &Path) -> io::Result<Vec<Part>> {
                 .bytes()
                 .all(|byte| byte.is_ascii_alphanumeric() || byte == b'-');
         if !is_plain || *own_directory.get_or_insert_with(|| parent.to_owned()) != parent {
-            return Err(refusal("is outside the archive's directory"));
+            return Err(refusal(
+                "is outside the archive's directory; if trawlctl capture handover did not write this archive, unpack it and verify its capture file",
+            ));
         }
         let part = match (
             type_,

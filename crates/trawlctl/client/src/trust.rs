@@ -19,7 +19,7 @@ use crate::connect::Cluster;
 /// The entry of [`CONFIG_MAP`] that holds the configuration of the installation.
 pub const CONFIG_KEY: &str = "trawl.yaml";
 
-const ADVICE: &str = "give --manifest-key KEY (the administrator knows it: signing.publicKeys in the configuration), \
+const ADVICE: &str = "give --manifest-key KEY (signing.publicKeys in the configuration, or the file public-key of trawl-standalone), \
                       or --no-signature-check to skip the verification";
 
 /// The trusted keys; `None` with `--no-signature-check`.

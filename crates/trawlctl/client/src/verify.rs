@@ -86,7 +86,7 @@ pub async fn run(cluster_args: &ClusterArgs, mut args: VerifyArgs) -> Result<(),
     ))
     .hint(match reference {
         Reference::Nothing => "trawlctl capture view shows what can be read of it; it also reads pcap files",
-        _ => "do not rely on this file; fetch it again with trawlctl capture download",
+        _ => view::GET_AGAIN,
     }))
 }
 
@@ -119,7 +119,9 @@ fn manifest_to_check(args: &VerifyArgs) -> Result<Option<PathBuf>, Failure> {
         return Ok(args.manifest.clone());
     }
     let found = view::find_manifest(&args.file, args.manifest.as_deref());
-    found.map(Some).ok_or_else(view::no_manifest_for_key)
+    found
+        .map(Some)
+        .ok_or_else(|| view::no_manifest_for_key(&args.file))
 }
 
 async fn reference(cluster_args: &ClusterArgs, args: &VerifyArgs) -> Result<Reference, Failure> {
@@ -132,7 +134,7 @@ async fn reference(cluster_args: &ClusterArgs, args: &VerifyArgs) -> Result<Refe
         })?;
         let manifest = trust::parse_manifest(&bytes, keys.as_ref()).map_err(|problem| {
             Failure::new(format!("--manifest: {} is rejected: {problem}", path.display()))
-                .hint("see --manifest-key and --no-signature-check")
+                .hint("check the key of --manifest-key, or download, export or copy the manifest again")
         })?;
         return Ok(Reference::Manifest {
             manifest: Box::new(manifest),

@@ -12,6 +12,10 @@ use crate::download::{annex_path, manifest_path};
 use crate::progress::Progress;
 use crate::{Failure, output, trust};
 
+const NO_MANIFEST: &str = "--manifest-key: there is no manifest whose signature could be checked";
+/// For a file that differs from its manifest.
+pub const GET_AGAIN: &str = "do not rely on this file; download, export or copy it again";
+
 /// Reads the file once and shows its content; fails if it differs from its manifest.
 pub fn run(args: &ViewArgs) -> Result<(), Failure> {
     args.tunnel_ports.configure();
@@ -35,7 +39,7 @@ pub fn check(view: &View) -> Result<(), Failure> {
     }
     let failure = Failure::new(format!("{}: {}", view.name(), view.problems().join("; ")));
     Err(failure.hint(match view.manifest() {
-        Some(_) => "do not rely on this file; fetch it again with trawlctl capture download",
+        Some(_) => GET_AGAIN,
         None => {
             "only the packets before the error were read; copy the file again, or wait until it is complete"
         }
@@ -77,7 +81,7 @@ pub fn read(
     progress: &Progress,
 ) -> Result<View, Failure> {
     if manifest.is_none() && keys.is_some() {
-        return Err(no_manifest_for_key());
+        return Err(no_manifest_for_key(file));
     }
     let manifest = manifest.map(|path| load_manifest(path, keys)).transpose()?;
     let mut view = read_capture(file, manifest, progress)?;
@@ -87,9 +91,18 @@ pub fn read(
     Ok(view)
 }
 
-pub fn no_manifest_for_key() -> Failure {
-    Failure::usage("--manifest-key: there is no manifest whose signature could be checked")
-        .hint("give --manifest FILE")
+/// Blames the capture file if that is missing or may not be read, because its manifest is then not found either.
+pub fn no_manifest_for_key(file: &Path) -> Failure {
+    if file == Path::new("-") {
+        return Failure::usage(NO_MANIFEST).hint("give --manifest FILE");
+    }
+    match File::open(file) {
+        Ok(_) => Failure::usage(NO_MANIFEST).hint(format!(
+            "give --manifest FILE, or save it as {}",
+            manifest_path(file).display()
+        )),
+        Err(error) => Failure::usage(format!("cannot read {}: {error}", file.display())),
+    }
 }
 
 fn load_manifest(path: PathBuf, keys: Option<&TrustedKeys>) -> Result<LoadedManifest, Failure> {
@@ -97,7 +110,7 @@ fn load_manifest(path: PathBuf, keys: Option<&TrustedKeys>) -> Result<LoadedMani
         .map_err(|error| Failure::usage(format!("--manifest: {}: {error}", path.display())))?;
     let manifest = trust::parse_manifest(&bytes, keys).map_err(|problem| {
         Failure::new(format!("--manifest: {} is rejected: {problem}", path.display()))
-            .hint("check the key, or fetch both files again with trawlctl capture download")
+            .hint("check the key, or download, export or copy both files again")
     })?;
     Ok(LoadedManifest {
         signature: trust::signature_check(&manifest, keys),

@@ -103,7 +103,7 @@ impl Handover<'_> {
         }
         let mut documents = documents::of_records(&context, timeline.as_ref());
         if let Some(timeline) = &timeline {
-            let (filter, coverage) = (&timeline.scope(), &timeline.host.coverage);
+            let (filter, coverage) = (&timeline.scope(), &timeline.answer.coverage);
             warnings.extend(timeline.limits());
             warnings.extend(completeness::warnings(&SearchOutcome {
                 filter,

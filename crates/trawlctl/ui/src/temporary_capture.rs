@@ -79,11 +79,6 @@ pub async fn keep_as_evidence(
 ) -> Result<String, Failure> {
     let (job, connection) = (cluster.job(name).await.ok().flatten(), &cluster.connection);
     let stored = job.as_ref().filter(|job| has_artifact(job, Timestamp::now()));
-    if let Some(job) = stored
-        && (!job.is_temporary() || extend_retention(connection, name).await?)
-    {
-        return Ok(name.into());
-    }
     let deadline = stored.and_then(|job| job.status.as_ref()?.retention_deadline.as_ref());
     let advice = deadline.map(|deadline| {
         format!(
@@ -94,6 +89,15 @@ pub async fn keep_as_evidence(
             longest_retention()
         )
     });
+    let with_advice = |failure: Failure| match &advice {
+        Some(advice) => failure.hint(advice),
+        None => failure,
+    };
+    if let Some(job) = stored
+        && (!job.is_temporary() || extend_retention(connection, name).await.map_err(with_advice)?)
+    {
+        return Ok(name.into());
+    }
     let with_context = job.as_ref().is_none_or(|job| job.spec.has_context());
     // The flow history may have moved on, and a full archive evicts contexts first.
     let warning = (advice.as_ref().filter(|_| with_context))
@@ -104,11 +108,9 @@ pub async fn keep_as_evidence(
         warning,
         ..CaptureOptions::default()
     };
-    let created = cut::create(cluster, id, nonce, options).await;
-    created.map_err(|failure| match advice {
-        Some(advice) => failure.hint(advice),
-        None => failure,
-    })
+    cut::create(cluster, id, nonce, options)
+        .await
+        .map_err(with_advice)
 }
 
 fn longest_retention() -> serde_json::Value {
@@ -124,7 +126,7 @@ async fn extend_retention(connection: &Connection, name: &str) -> Result<bool, F
     let patch = Patch::Merge(longest_retention());
     match jobs.patch(name, &PatchParams::default(), &patch).await {
         Ok(_) => Ok(true),
-        Err(kube::Error::Api(status)) if (400..500).contains(&status.code) => Ok(false),
+        Err(kube::Error::Api(status)) if matches!(status.code, 400 | 403 | 422) => Ok(false),
         Err(error) => Err(api_failure(
             "the capture was not kept",
             &connection.namespace,

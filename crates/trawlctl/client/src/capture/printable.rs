@@ -7,6 +7,14 @@ use super::watch::{NO_PACKETS, is_empty};
 use crate::resource::{Description, Printable, WARNING_COLUMN};
 use trawl_view::table::{age, bytes, or_dash, until};
 
+/// Absent if the result is that of a repeated pod, and not of the stored capture.
+fn stop_reason(status: &trawl_api::CaptureJobStatus) -> Option<StopReason> {
+    let result = status.runner_result.as_ref()?;
+    let is_other_file =
+        (result.sha256.as_ref().zip(status.sha256.as_ref())).is_some_and(|(own, stored)| own != stored);
+    result.stop_reason.filter(|_| !is_other_file)
+}
+
 impl Printable for CaptureJob {
     const SINGULAR: &'static str = "capture";
     const PREFIX: &'static str = "capturejob.trawl.cloud";
@@ -26,10 +34,7 @@ impl Printable for CaptureJob {
     fn row(&self, now: Timestamp) -> Vec<String> {
         let status = self.status.clone().unwrap_or_default();
         let size = status.size_bytes.and_then(|size| u64::try_from(size).ok());
-        let stop = status
-            .runner_result
-            .as_ref()
-            .and_then(|result| result.stop_reason);
+        let stop = stop_reason(&status);
         let warning = super::list_warning(&status).map(|condition| condition.reason.clone());
         let warning = warning.or_else(|| is_empty(&status).then(|| NO_PACKETS.into()));
         vec![
@@ -175,10 +180,7 @@ impl Parts for CaptureJob {
             .optional("Packets", status.packet_count)
             .optional("Size", status.size_bytes)
             .optional("SHA-256", status.sha256.clone());
-        let stop = status
-            .runner_result
-            .as_ref()
-            .and_then(|result| result.stop_reason);
+        let stop = stop_reason(&status);
         // An export has no duration that could stop it.
         if let Some(reason) =
             stop.filter(|reason| !self.spec.is_from_archive() || *reason != StopReason::Duration)

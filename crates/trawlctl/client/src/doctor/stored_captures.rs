@@ -29,8 +29,14 @@ impl CaptureReach {
             .max(result.store_room_bytes.map(|bytes| (created.0, bytes)));
         if status.phase == Some(JobPhase::Completed) {
             let age = Duration::try_from(now.duration_since(created.0)).unwrap_or_default();
-            self.stored
-                .add(age, result.size_bytes.unwrap_or(0).unsigned_abs());
+            self.stored.add(
+                age,
+                status
+                    .size_bytes
+                    .or(result.size_bytes)
+                    .unwrap_or(0)
+                    .unsigned_abs(),
+            );
         }
     }
 

@@ -222,15 +222,15 @@ impl Session<'_> {
             now: Timestamp::now(),
         };
         output::line(&match args.output {
-            Some(ReportFormat::Json) => print::json_line(&found.host),
+            Some(ReportFormat::Json) => print::json_line(&found.answer),
             None => found.text(&judge),
         })?;
         warn(found.limits());
         warn(
             self.warnings(
                 &found.scope(),
-                &found.host.coverage,
-                found.host.entries.is_empty(),
+                &found.answer.coverage,
+                found.answer.entries.is_empty(),
             )
             .await,
         );

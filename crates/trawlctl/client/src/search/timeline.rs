@@ -24,7 +24,7 @@ use crate::capture::for_record::{self, Reach};
 /// The timeline around one record.
 pub struct RecordTimeline<'a> {
     pub record: &'a Observation,
-    pub host: HostTimeline,
+    pub answer: HostTimeline,
 }
 
 pub struct Row<'a> {
@@ -67,20 +67,20 @@ impl<'a> RecordTimeline<'a> {
         }
         Self {
             record: &context.observation,
-            host: timeline,
+            answer: timeline,
         }
     }
 
     pub fn packets(&self) -> &PacketIndex {
-        &self.host.packets
+        &self.answer.packets
     }
 
     /// What the warnings about the timeline concern.
     pub fn scope(&self) -> Filter {
         Filter {
-            since: Some(self.host.since),
-            until: Some(self.host.until),
-            addresses: vec![self.host.address.into()],
+            since: Some(self.answer.since),
+            until: Some(self.answer.until),
+            addresses: vec![self.answer.address.into()],
             ..Filter::default()
         }
     }
@@ -92,14 +92,14 @@ impl<'a> RecordTimeline<'a> {
 
     /// `judge` has the index of [`Self::packets`].
     pub fn rows(&self, judge: &PacketJudge<'_>) -> Vec<Row<'_>> {
-        let records = self.host.entries.iter().map(|entry| &entry.observation);
+        let records = self.answer.entries.iter().map(|entry| &entry.observation);
         let alerts = [self.record].into_iter().chain(records).filter_map(|alert| {
             let copy = archived_copy(alert, self.packets()).filter(|copy| has_context(copy))?;
             let found = archive::judge(alert, self.packets().get(&alert.id)?, judge.taps, judge.now);
             (found.presence <= Presence::Partial).then_some((alert, copy))
         });
         let alerts = Vec::from_iter(alerts);
-        let entries = self.host.entries.iter();
+        let entries = self.answer.entries.iter();
         entries.map(|entry| self.row(entry, &alerts, judge)).collect()
     }
 
@@ -147,7 +147,7 @@ impl<'a> RecordTimeline<'a> {
             shortened,
             omitted,
             ..
-        } = &self.host;
+        } = &self.answer;
         let limits = [
             shortened.then(|| format!("the host has too many records, so the timeline covers only {} s", until.duration_since(*since).as_secs())),
             (*omitted > 0).then(|| format!("{omitted} records are left out of the timeline; it prefers what is new, rare and near in time")),
@@ -157,7 +157,7 @@ impl<'a> RecordTimeline<'a> {
 
     /// What "new" means in this timeline.
     pub fn novelty(&self) -> String {
-        match self.host.compared_since {
+        match self.answer.compared_since {
             Some(since) => format!("A name or a peer is new if the host has no earlier record with it since {since:.0}."),
             None => "It is unknown which names and peers are new: the search engine has no earlier records, or was too slow.".into(),
         }
@@ -184,8 +184,8 @@ impl<'a> RecordTimeline<'a> {
                 summary,
             ]
         });
-        let HostTimeline { address, since, .. } = &self.host;
-        let until = self.host.elapsed_until(judge.now);
+        let HostTimeline { address, since, .. } = &self.answer;
+        let until = self.answer.elapsed_until(judge.now);
         let table = table::render(
             &["TIME", "ID", "TYPE", "FLOW", "COUNT", "NEW", "PACKETS", "SUMMARY"],
             &Vec::from_iter(rows),

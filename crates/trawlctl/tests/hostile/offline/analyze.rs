@@ -462,6 +462,9 @@ async fn manifest_beside_a_file_and_a_key_in_a_file_are_pointed_out() {
         0,
         &["was not compared with x.pcapng.manifest.json"],
     );
+    let mut view = trawlctl();
+    view.args(["capture", "view", "absent.pcapng", "--manifest-key", PUBLIC_KEY]);
+    expect(&run(view).await, 2, &["cannot read absent.pcapng"]);
     expect(
         &verify(&["--manifest-key", "public-key"]).await,
         2,

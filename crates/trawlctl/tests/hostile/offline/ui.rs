@@ -251,7 +251,7 @@ async fn cut_file_is_explained_and_the_page_recovers() -> Result<()> {
     let ui = show(&file, PUBLIC_KEY).await?;
     let mut page = ui.live("").await?;
     page.until(
-        &["Verification failed.", "<dd>99</dd>", "fetch it again"],
+        &["Verification failed.", "<dd>99</dd>", "or copy it again"],
         &["Verified.", r#"<dd><span class="badge good">"#],
     )
     .await?;

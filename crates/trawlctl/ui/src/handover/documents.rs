@@ -15,7 +15,7 @@ pub fn of_records(context: &Context, timeline: Option<&RecordTimeline<'_>>) -> V
     let related = context.related.iter().map(|related| &related.observation);
     let others = timeline
         .into_iter()
-        .flat_map(|timeline| &timeline.host.entries)
+        .flat_map(|timeline| &timeline.answer.entries)
         .map(|entry| &entry.observation);
     let records = others.chain(related).chain([&context.observation]);
     let records = BTreeMap::from_iter(records.map(|record| ((record.event_time, &record.id), record)));

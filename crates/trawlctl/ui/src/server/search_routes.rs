@@ -284,7 +284,7 @@ async fn find_record(
         Ok(Some(found)) => {
             more_warnings = completeness::warnings(&SearchOutcome {
                 filter: &found.scope(),
-                coverage: &found.host.coverage,
+                coverage: &found.answer.coverage,
                 taps: cached.taps.as_deref(),
                 is_empty: false,
                 now,

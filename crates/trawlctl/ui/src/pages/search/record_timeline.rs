@@ -25,7 +25,7 @@ const COLUMNS: [&str; 7] = [
 
 /// Without a `nonce`, the user may not create captures, and gets no buttons.
 pub fn content(found: &RecordTimeline<'_>, judge: &PacketJudge<'_>, nonce: Option<u32>) -> Markup {
-    let (timeline, period) = (&found.host, period_with(found.record.event_time, judge.now));
+    let (timeline, period) = (&found.answer, period_with(found.record.event_time, judge.now));
     let own_page = SearchForm::new(SearchPage::Record).with(Input::Id, &found.record.id);
     let seconds = timeline.until.duration_since(timeline.since).as_secs();
     let all = SearchForm::new(SearchPage::Records)
