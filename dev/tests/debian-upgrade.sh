@@ -67,7 +67,7 @@ test_archive() {
   equal "with its packet" "$(payloads "exported/alert-$1.pcapng" "-$SERVICE")" "alert-$SERVICE"
   on_machine systemctl stop $SERVICE trawl-attach@eth0 trawl-captured
   succeeds "the archive has the payload of alerts" on_machine grep -rqa "alert-$SERVICE" $ARCHIVE
-  empty "and no other, as before the upgrade" "$(on_machine grep -rla "before-$SERVICE" $ARCHIVE || true)"
+  equal "and no other, as before the upgrade" "$(on_machine grep -rla "before-$SERVICE" $ARCHIVE || echo "exit $?")" 'exit 1'
 }
 
 old_programs=$(released_programs "$OLD_COMMIT")

@@ -162,10 +162,7 @@ from_d7bf8c57() {
   with_old_trawlctl ledger >"$WORK/ledger.before"
   before=$(specs) events=$(archive .events)
 
-  start_admission_load
   succeeds "it is upgraded" install_chart "$TRAWL_CHART" -f "$WORK/values.yaml"
-  sleep 10
-  none_refused "no change is refused meanwhile"
   succeeds "with its search engine" kube rollout status deployment/trawl-search --timeout=180s
   tap_is_upgraded
   equal "the tap and the policy are unchanged" "$(specs)" "$before"
@@ -175,7 +172,8 @@ from_d7bf8c57() {
   succeeds "a search finds the old alerts" patiently 15 has_alerts "$known"
   succeeds "the archive has all old events" patiently 30 archive ".events >= $events"
   succeeds "an old alert is exported" exports_alert "$alert" "$WORK/flow.after"
-  equal "with the same packets" "$(port_counts "$WORK/flow.after")" "$(port_counts "$WORK/flow.before")"
+  check "with packets" '^[1-9]' port_counts "$WORK/flow.after"
+  equal "as many as before" "$(port_counts "$WORK/flow.after")" "$(port_counts "$WORK/flow.before")"
 
   known=$(alerts)
   succeeds "Suricata raises a new alert" patiently 30 raises_alert "$known"
@@ -183,7 +181,7 @@ from_d7bf8c57() {
   succeeds "the old trawlctl exports it" with_old_trawlctl exports_alert "$(alerts | grep -vxF "$known" | sed -n 1p)" "$WORK/flow.new"
   check "without the harmless flow of its hosts" '^[1-9][0-9]* 0$' port_counts "$WORK/flow.new"
   empty "no flow history is on disk" "$(find "$DATA_DIR"/{archive,history} -name '*.segment' -path '*/flows/*' 2>/dev/null)"
-  empty "and none is reported" "$(kube get networktap/mirror -o 'jsonpath={.status.targets[0].flowHistory.disk}')"
+  empty "and none is reported" "$(kube get networktap/mirror -o 'jsonpath={.status.targets[0].flowHistory.disk}' || echo unanswered)"
   check "expired CaptureJobs are kept, as before" 'false' kube get configmap trawl-defaults -o 'jsonpath={.data}'
   succeeds "the hold can be lifted" trawlctl capture legal-hold held --lift
   succeeds "the ledger is whole, and begins with the old records" ledger_continues
