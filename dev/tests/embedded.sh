@@ -493,7 +493,7 @@ test_recent_state() {
 }
 # The analyzers of an appliance with automatic sizing get the sizes of the booted version.
 starter_objects() {
-  kube get networktap/mirror capturepolicy/alerts -o json | jq -cS '[.items[] | .metadata.uid, (.spec | del(.analyzers[]?.resources))]'
+  kube get networktap/mirror capturepolicy/alerts -o json | jq -cS '[.items[] | .metadata.uid, (.spec | del(.analyzers.suricata.resources))]'
 }
 
 check_isolation() { in_container "$SENSOR" systemctl start trawl-check-network-policies; }
