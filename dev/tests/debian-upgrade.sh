@@ -65,7 +65,7 @@ test_archive() {
   succeeds "the archive has the alerts of both versions" eventually 30 has_archived 2
   succeeds "the old one is exported and verified" exports_alert "$1"
   equal "with its packet" "$(payloads "exported/alert-$1.pcapng" "-$SERVICE")" "alert-$SERVICE"
-  on_machine systemctl stop $SERVICE trawl-attach@eth0 trawl-captured
+  on_machine systemctl stop "$SERVICE" trawl-attach@eth0 trawl-captured
   succeeds "the archive has the payload of alerts" on_machine grep -rqa "alert-$SERVICE" $ARCHIVE
   equal "and no other, as before the upgrade" "$(on_machine grep -rla "before-$SERVICE" $ARCHIVE || echo "exit $?")" 'exit 1'
 }
