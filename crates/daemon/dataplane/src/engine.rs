@@ -400,6 +400,7 @@ impl Engine {
     /// Stops the receive threads and closes the rings. Captures end with [`StopReason::Error`] and this message.
     /// Waits for the receive threads and the archiver, but not for the writers.
     pub fn stop(&self, message: &str) {
+        self.end_captures(message);
         if let Some(archiver) = &*self.archiver.lock() {
             archiver.input.stop_at(clock::realtime_ns());
         }

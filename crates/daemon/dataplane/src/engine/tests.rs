@@ -53,6 +53,17 @@ fn spec(text: &str) -> CaptureSpec {
     }
 }
 
+/// Stops an engine whose detach takes a second, and returns when that has ended.
+fn stop_slowly(engine: &Engine) -> u64 {
+    std::thread::scope(|scope| {
+        let guard = engine.guard.lock();
+        scope.spawn(|| engine.stop(""));
+        std::thread::sleep(Duration::from_secs(1));
+        drop(guard);
+        clock::realtime_ns()
+    })
+}
+
 fn empty_file() -> File {
     tempfile::tempfile().unwrap()
 }

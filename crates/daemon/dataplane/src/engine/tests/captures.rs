@@ -58,6 +58,18 @@ fn frames_of_all_queues_arrive_in_one_file_in_order() {
     }
 }
 
+#[test]
+fn capture_that_a_stop_ends_does_not_cover_the_time_of_the_detach() {
+    let (engine, wires) = engine(1, FRAMES);
+    let capture = begin(&engine, spec("udp"));
+    wires[0].send(10);
+    blocking::until_true("they arrive", || engine.counters().packets == 10);
+    let detached_ns = stop_slowly(&engine);
+    let (ended, packets) = capture.end();
+    assert_eq!((ended.stop_reason, packets.len()), (StopReason::Error, 10));
+    assert!(ended.ended_at_ns < detached_ns - 200_000_000);
+}
+
 struct Stamps(Arc<Mutex<Vec<u64>>>);
 
 impl FeedOutput for Stamps {

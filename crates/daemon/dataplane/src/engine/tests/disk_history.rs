@@ -96,14 +96,7 @@ fn time_in_which_the_interface_is_detached_is_not_recorded() {
     blocking::until_true("a writer", || ring.has_writer());
     wires[0].send(10);
     blocking::until_true("they arrive", || engine.counters().packets == 10);
-    let detached_ns = std::thread::scope(|scope| {
-        // While the guard is locked, it is dropped as slowly as that of a real interface.
-        let guard = engine.guard.lock();
-        scope.spawn(|| engine.stop(""));
-        std::thread::sleep(Duration::from_secs(1));
-        drop(guard);
-        clock::realtime_ns()
-    });
+    let detached_ns = stop_slowly(&engine);
     blocking::until_true("the writer ends", || !ring.has_writer());
     assert!(ring.snapshot().until_ns().unwrap() < detached_ns - 200_000_000);
 }
