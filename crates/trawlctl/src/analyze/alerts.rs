@@ -1,6 +1,6 @@
 //! Prints the alerts in Suricata's eve.json, and keeps its last counters.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
 use std::io::{BufRead, BufReader};
 
@@ -17,6 +17,12 @@ use trawl_client::{Failure, output};
 /// A table is held in memory to align its columns.
 pub const MAX_ROWS: usize = 1000;
 const COLUMNS: [&str; 5] = ["TIME", "SEVERITY", "RULE", "FLOW", "MESSAGE"];
+/// The anomalies with which Suricata stops decompressing a body. The first includes its time limit.
+const DECOMPRESSION_LIMITS: [&str; 3] = [
+    "COMPRESSION_BOMB",
+    "TOO_MANY_ENCODING_LAYERS",
+    "LZMA_MEMLIMIT_REACHED",
+];
 
 #[derive(Debug, Default)]
 pub struct AlertTotals {
@@ -26,6 +32,8 @@ pub struct AlertTotals {
     pub omitted: u64,
     /// Alerts that are no valid observations, such as those of priority 0, by rule and cause.
     pub unlisted: BTreeMap<String, u64>,
+    /// Suricata's IDs of the flows in which it reached a limit of decompression.
+    pub partly_decompressed: BTreeSet<u64>,
     pub statistics: Statistics,
     /// The object `stats` of the last record, for the counters that a sensor does not use.
     counters: Value,
@@ -44,7 +52,18 @@ pub fn list(eve: File, origin: Origin, is_json: bool) -> Result<AlertTotals, Fai
     let now = Timestamp::now();
     for line in BufReader::new(eve).split(b'\n') {
         let line = line.map_err(|error| Failure::new(format!("cannot read Suricata's alerts: {error}")))?;
-        let record = || serde_json::from_slice::<Value>(&line).unwrap_or_default();
+        let mut record = serde_json::from_slice::<Value>(&line).unwrap_or_default();
+        if record["event_type"] == "anomaly" {
+            if DECOMPRESSION_LIMITS
+                .iter()
+                .any(|name| record["anomaly"]["event"] == *name)
+            {
+                totals
+                    .partly_decompressed
+                    .insert(record["flow_id"].as_u64().unwrap_or(0));
+            }
+            continue;
+        }
         match normalizer.normalize(&mut Format::Eve, &line, now) {
             Ok(Normalized::Observation(alert)) => {
                 totals.alerts += 1;
@@ -57,11 +76,11 @@ pub fn list(eve: File, origin: Origin, is_json: bool) -> Result<AlertTotals, Fai
                 }
             }
             Ok(Normalized::Statistics(statistics)) => {
-                (totals.statistics, totals.counters) = (statistics, record()["stats"].take());
+                (totals.statistics, totals.counters) = (statistics, record["stats"].take());
             }
             Ok(_) => {}
             Err(rejection) => {
-                let alert = &record()["alert"];
+                let alert = &record["alert"];
                 if let Some(rule) = alert["signature_id"].as_u64() {
                     let message = alert["signature"].as_str().unwrap_or_default();
                     totals.alerts += 1;

@@ -239,6 +239,11 @@ impl Analysis<'_> {
                 "TCP stream",
                 "inspected only up to stream.reassembly.depth of --config",
             ),
+            (
+                Some(self.totals.partly_decompressed.len() as u64),
+                "HTTP connection",
+                "with a body that Suricata stopped decompressing, at its limit of time, size or layers",
+            ),
         ] {
             if let Some(count @ 1..) = count {
                 warnings.push(format!("{} {what}", counted(count, noun)));

@@ -34,6 +34,7 @@ app-layer.protocols.smtp.inspected-tracker: {content-limit: 0, content-inspect-m
 app-layer.protocols.tls.encryption-handling: track-only
 ";
 /// Read after `--config`. Alerts carry no packet, because eve.json has a name and so outlives a SIGKILL.
+/// Suricata logs the anomalies of HTTP only beside a log of its requests.
 /// The limits on bodies are here because any other setting of libhtp in `--config` would restore them.
 const OVERRIDES: &str = "\
 outputs:
@@ -41,7 +42,8 @@ outputs:
       enabled: yes
       filename: eve.json
       community-id: true
-      types: [{alert: {metadata: {rule: {raw: yes}}}}, stats]
+      types: [{alert: {metadata: {rule: {raw: yes}}}}, stats, {anomaly: {types: {applayer: yes}}}]
+  - eve-log: {enabled: yes, filename: /dev/null, types: [http]}
 stats: {enabled: yes, interval: 600}
 logging: {default-log-level: notice, outputs: [{console: {enabled: yes, type: json}}]}
 pcap-file: {checksum-checks: no}

@@ -151,7 +151,7 @@ async fn outputs_of_a_sensor_give_references_and_keep_the_rest() {
     let rule = RULE.replace("sid:7", "metadata:cve CVE_2021_44228; sid:7");
     let desk = Desk::new(&capture(&conversation()), &rule);
     // Without the outputs of the command, those of the sensor's suricata.yaml apply.
-    desk.write_suricata(r#"sed -i '/^outputs:/,/types:/d' analyze.yaml; exec suricata "$@""#);
+    desk.write_suricata(r#"sed -i '/^outputs:/,/\[http]/d' analyze.yaml; exec suricata "$@""#);
     let done = desk.analyze(&["--suricata", "./suricata", "-o", "json"]).await;
     let fields = [
         r#""references":["cve,2021-44228","url,a.example/b"]"#,
@@ -279,6 +279,49 @@ async fn rules_reach_the_end_and_the_hash_of_a_large_file() {
     let done = desk.analyze(&[]).await;
     expect(&done, 0, &["4 alerts"]);
     assert!(!done.err.contains("warning"), "{done:?}");
+}
+
+#[tokio::test]
+async fn compressed_body_is_read_to_its_end_or_causes_a_warning() {
+    let rule = "alert http any any -> any any (msg:\"end\"; file.data; content:\"LAST-BYTES\"; sid:1;)";
+    let (desk, mut body) = (
+        Desk::new(&[], rule),
+        [&vec![b'.'; 3 << 20][..], b"LAST-BYTES"].concat(),
+    );
+    for layers in 1..=3 {
+        desk.write("body", &body);
+        body = Command::new("gzip")
+            .arg("-c")
+            .arg(desk.path("body"))
+            .output()
+            .unwrap()
+            .stdout;
+        let (encoding, length) = (vec!["gzip"; layers].join(", "), body.len());
+        let head =
+            format!("HTTP/1.1 200 OK\r\nContent-Encoding: {encoding}\r\nContent-Length: {length}\r\n\r\n");
+        let mut connection = Connection::new(0);
+        let mut packets = connection.open().to_vec();
+        packets.push(connection.send(Side::Client, b"GET / HTTP/1.1\r\nHost: a\r\n\r\n"));
+        for segment in [head.as_bytes(), &body].concat().chunks(1400) {
+            packets.extend([
+                connection.send(Side::Server, segment),
+                connection.acknowledge(Side::Client),
+            ]);
+        }
+        packets.extend(connection.close());
+        desk.write("x.pcapng", capture(&packets));
+        let done = desk.analyze(&[]).await;
+        if layers < 3 {
+            expect(&done, 0, &[FOUND]);
+            assert!(!done.err.contains("warning"), "{done:?}");
+        } else {
+            expect(
+                &done,
+                0,
+                &["No alerts", "1 HTTP connection with a body that Suricata stopped"],
+            );
+        }
+    }
 }
 
 #[tokio::test]
