@@ -1,14 +1,14 @@
 #!/usr/bin/env bash
-# Types the README's commands as a user with sudo and rustup, in a new Debian 12 with a clone of the last commit. That root
-# compiles everything again. It gets this machine's Rust, name servers and CAs, and has only what rustup and a clone need.
-#   usage: dev/tests/clean-root.sh [demo] [test] [packages]   (default: all)
+# Types the README's commands and 'cargo install' as a user with sudo and rustup, in a new Debian 12 with a clone of the last commit.
+# That root compiles everything again. It gets this machine's Rust, name servers and CAs, and has only what rustup and a clone need.
+#   usage: dev/tests/clean-root.sh [demo] [test] [install] [packages]   (default: all)
 set -euo pipefail
 PROGRAM=dev/tests/clean-root.sh
 for lib in ../lib/{common,packages} checks; do
   # shellcheck disable=SC1090 # our own libraries
   . "$(dirname "${BASH_SOURCE[0]}")/$lib.sh"
 done
-[ $# -gt 0 ] || set -- demo test packages
+[ $# -gt 0 ] || set -- demo test install packages
 need_root
 require_rust
 ROOT=$(mktemp -d /var/tmp/trawl-clean-root.XXXXXX)
@@ -56,6 +56,20 @@ as_printed() {
   empty "it leaves no file of root in the user's home" "$(find "$ROOT/home/user" -uid 0 -print -quit)"
 }
 
+# This answers the question that apt would ask.
+confirm_apt() { echo 'APT::Get::Assume-Yes "true";' >"$ROOT/etc/apt/apt.conf.d/yes"; }
+
+# install_with_cargo: outside the checkout. The root has no systemd, so the programs then go to the container of install.sh.
+install_with_cargo() {
+  local commands
+  commands=$(grep -E '^(sudo apt install build-essential|cargo install) ' "$CHECKOUT/docs/install/one-machine.md") ||
+    die "the manual has no 'cargo install'"
+  confirm_apt
+  as_user "cd; sudo apt update; ${commands/URL/file:///home/user/trawl}" || { fail "cargo install --git" "exit $?"; return; }
+  succeeds "the programs of 'cargo install --git' make a capture of an alert" \
+    "$DEV_DIR/tests/install.sh" --binaries "$ROOT/home/user/.cargo/bin"
+}
+
 make_root
 copy_rustup
 git clone --quiet --no-local "$DEV_DIR/.." "$CHECKOUT"
@@ -63,14 +77,14 @@ chroot "$ROOT" chown --recursive --no-dereference user: /home/user
 for part; do
   case $part in
     demo | test) as_printed "dev/$part " ;;
+    install) install_with_cargo ;;
     packages)
       as_printed 'sudo dev/packages '
       as_printed 'dev/release --debian '
-      # This answers the question that apt would ask.
-      echo 'APT::Get::Assume-Yes "true";' >"$ROOT/etc/apt/apt.conf.d/yes"
+      confirm_apt
       as_printed 'sudo apt install '
-      succeeds "the installed programs start" as_user 'trawlctl --version; trawl-captured --version; trawl-standalone --version' ;;
-    *) die "no part '$part'; there are demo, test and packages" ;;
+      succeeds "the installed programs start" as_user 'PATH=/usr/bin; trawlctl --version; trawl-captured --version; trawl-standalone --version' ;;
+    *) die "no part '$part'; there are demo, test, install and packages" ;;
   esac
 done
 echo "$PASSED passed, $FAILED failed"
