@@ -148,6 +148,29 @@ async fn packets_that_only_a_temporary_capture_has_can_be_handed_over_and_kept()
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn partial_file_of_a_failed_capture_is_handed_over_when_nothing_else_is_left() -> Result<()> {
+    let engine = TestEngine::start();
+    let scene = incident(&engine).await?;
+    let (_, name) = open_connection_transcript(&scene, usize::MAX).await?;
+    scene.site.status(&name, json!({"phase": "Failed"})).await;
+    end_history(&scene).await?;
+    let button = address(&scene.ui.page(&record(2)).await?, "handover?")?;
+    let archive = scene
+        .ui
+        .request(Method::POST, &button)
+        .send()
+        .await?
+        .text()
+        .await?;
+    assert!(
+        archive.contains(MARK) && archive.contains(&format!("the earlier capture {name}")),
+        "{archive}"
+    );
+    assert_eq!(scene.jobs().await?.len(), 1);
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn one_temporary_job_serves_the_timeline_until_it_is_kept() -> Result<()> {
     let engine = TestEngine::start();
     let scene = incident(&engine).await?;
@@ -188,9 +211,13 @@ async fn one_temporary_job_serves_the_timeline_until_it_is_kept() -> Result<()> 
         .shows(&address(&list, "captures?q=")?, 200, &[&job.name_any()])
         .await?;
 
-    click(&scene, &address(&shown, "cut?")?).await?;
+    let page = click(&scene, &address(&shown, "cut?")?).await?;
     let kept = complete(&scene, "flow-").await;
     assert!(!kept.is_temporary() && kept.spec.has_context());
+    let advice = format!("the temporary capture {} has the packets until", job.name_any());
+    scene
+        .shows(&page, 200, &["the context was read again", &advice])
+        .await?;
     Ok(())
 }
 
