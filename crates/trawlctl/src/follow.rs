@@ -40,7 +40,6 @@ pub async fn run(cluster_args: &ClusterArgs, args: &FollowArgs) -> Result<(), Fa
         );
     }
     warn(&source.warnings());
-    warn(&trawl_view::content_warnings(None, source.manifest.as_ref()));
     let file = seekable(source.content).map_err(no_temporary_file)?;
     let transcript = Transcript::find(&file, &selection).map_err(|error| failure(&name, &error))?;
     warn(&transcript.warnings);

@@ -6,7 +6,6 @@ use std::io;
 use std::os::fd::AsFd;
 use std::path::Path;
 
-use trawl_api::Outcome;
 use trawl_api::validation::is_subdomain;
 use trawl_artifact::manifest::{DiskPart, Manifest};
 use trawl_client::cli::{ClusterArgs, GatewayArgs};
@@ -52,18 +51,12 @@ impl Source {
         }
     }
 
-    /// What was lost while capturing, by the manifest.
+    /// What the file lacks, by its manifest.
     pub fn warnings(&self) -> Vec<String> {
         let Some(manifest) = &self.manifest else {
             return Vec::new();
         };
-        let mut warnings = Vec::new();
-        if manifest.outcome == Outcome::Failed {
-            warnings.push(format!(
-                "the capture is partial: it failed at {:.0}",
-                manifest.ended_at
-            ));
-        }
+        let mut warnings = trawl_view::content_warnings(None, Some(manifest));
         if let Some(lost @ 1..) = manifest.lost() {
             warnings.push(format!(
                 "{} got lost while capturing",

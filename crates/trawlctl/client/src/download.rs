@@ -201,12 +201,6 @@ pub async fn save(
         manifest.sha256
     ))?;
     show(&format!("{}: its manifest", manifest_file.display()))?;
-    if manifest.outcome == trawl_api::Outcome::Failed {
-        eprintln!(
-            "warning: the capture is partial: it failed at {:.0}",
-            manifest.ended_at
-        );
-    }
     crate::verify::warn_of_missing_packets(output, manifest);
     let save = |annex: Vec<u8>| save_annex(&annex, manifest, &annex_path(output), show);
     if let Some(Err(failure)) = download.annex().await.map(|annex| annex.and_then(save)) {

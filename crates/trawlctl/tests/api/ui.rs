@@ -15,7 +15,7 @@ use kube::config::Kubeconfig;
 use reqwest::Method;
 use serde_json::{Value, json};
 use trawl_api::{CaptureJob, CapturePolicy, NetworkTap, PortMirror};
-use trawl_fixtures::capture::{PUBLIC_KEY, manifest, pcapng, signed_json};
+use trawl_fixtures::capture::{PUBLIC_KEY, pcapng};
 use trawl_testbed::gateway::{Run, Site, kubeconfig_path};
 use trawl_testbed::stored_job::create_stored_job;
 use trawl_testbed::tcp_proxy::{Link, TcpProxy};
@@ -423,21 +423,11 @@ async fn failed_capture_is_shown_as_partial_until_its_deadline() -> Result<()> {
     let (site, content) = (Site::new(Run::Library).await, pcapng(10));
     site.analyst("ana").await;
     let uid = site.ready("x", &content).await;
-    let (mut manifest, mut failed) = (
-        manifest(&site.namespace, "x", &uid, &content),
-        site.completed(&uid, &content),
-    );
-    manifest.outcome = trawl_api::Outcome::Failed;
-    std::fs::write(
-        site.object_path(&uid).with_file_name("manifest.json"),
-        signed_json(manifest),
-    )?;
-    (failed["phase"], failed["conditions"][0]["type"]) = ("Failed".into(), "ArtifactVerified".into());
-    site.status("x", failed).await;
+    site.fail("x", &uid).await;
     let ui = start_with_gateway(&site).await?;
     ui.request(Method::POST, "read?name=x").send().await?;
     let mut page = ui.live("capture?name=x").await?;
-    page.until(&["Verified.", "Partial."], &[]).await?;
+    page.until(&["Verified.", "The capture is partial"], &[]).await?;
     // A Failed capture keeps its phase, and names its artifact after the deletion, too.
     site.status("x", json!({"retentionDeadline": "2020-01-01T00:00:00Z"}))
         .await;

@@ -654,6 +654,8 @@ mod tests {
         );
         manifest.truncated = true;
         assert!(crate::content_warnings(None, Some(&manifest))[0].contains("salvaged"));
+        manifest.outcome = trawl_artifact::outcome::Outcome::Failed;
+        assert!(crate::content_warnings(None, Some(&manifest))[1].contains("is partial"));
         let [start, end] = ["2026-03-01T12:00:00Z", "2026-03-01T12:10:00Z"];
         let context = serde_json::json!({"hosts": ["10.0.0.1"], "from": start, "until": start, "requestedUntil": end,
             "flowFrom": start, "packets": 0});

@@ -4,6 +4,7 @@ use trawl_artifact::archive::ArchivePart;
 use trawl_artifact::context::ContextPart;
 use trawl_artifact::manifest::Manifest;
 use trawl_artifact::omission;
+use trawl_artifact::outcome::Outcome;
 use trawl_artifact::verdict::{COMMENT_PREFIX, Finding, Verdict};
 
 use crate::View;
@@ -16,6 +17,9 @@ pub fn content_warnings(verdict: Option<&Verdict>, manifest: Option<&Manifest>) 
     let salvaged = manifest
         .filter(|manifest| manifest.truncated)
         .map(|_| "the file was salvaged from an interrupted capture".to_owned());
+    let partial = manifest
+        .filter(|manifest| manifest.outcome == Outcome::Failed)
+        .map(|manifest| format!("the capture is partial: it failed at {:.0}", manifest.ended_at));
     let omissions = omission::describe(manifest.iter().flat_map(|manifest| &manifest.omissions));
     let archive = manifest.and_then(|manifest| manifest.archive.as_ref());
     let of_archive = archive.into_iter().flat_map(ArchivePart::shortfalls);
@@ -27,6 +31,7 @@ pub fn content_warnings(verdict: Option<&Verdict>, manifest: Option<&Manifest>) 
         .chain(
             salvaged
                 .into_iter()
+                .chain(partial)
                 .chain(archive.and_then(ArchivePart::authentication_warning))
                 .chain(of_archive)
                 .chain(omissions)

@@ -7,7 +7,7 @@ use kube::Api;
 use kube::api::{Patch, PatchParams, PostParams};
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
-use trawl_api::CaptureJob;
+use trawl_api::{CaptureJob, Outcome};
 use trawl_artifact::keys;
 use trawl_fixtures::capture;
 
@@ -85,6 +85,22 @@ impl Site {
         )
         .expect("manifest");
         self.status(name, self.completed(uid, content)).await;
+    }
+
+    /// Turns a completed job into one that has failed and left its file.
+    pub async fn fail(&self, name: &str, uid: &str) {
+        let path = self.object_path(uid);
+        let content = std::fs::read(&path).expect("object");
+        let mut manifest = capture::manifest(&self.namespace, name, uid, &content);
+        manifest.outcome = Outcome::Failed;
+        std::fs::write(
+            path.with_file_name("manifest.json"),
+            capture::signed_json(manifest),
+        )
+        .expect("manifest");
+        let mut status = self.completed(uid, &content);
+        (status["phase"], status["conditions"][0]["type"]) = ("Failed".into(), "ArtifactVerified".into());
+        self.status(name, status).await;
     }
 
     /// Where the directory store keeps the capture of job `uid`.

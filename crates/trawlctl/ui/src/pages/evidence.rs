@@ -3,7 +3,7 @@
 use jiff::Timestamp;
 use kube::ResourceExt;
 use maud::{Markup, html};
-use trawl_api::{CaptureJob, Outcome};
+use trawl_api::CaptureJob;
 use trawl_artifact::manifest::Manifest;
 use trawl_artifact::verdict::Verdict;
 use trawl_view::table::bytes;
@@ -105,9 +105,6 @@ impl Evidence<'_> {
                 @if let Some(Verification { level, title, explanation }) = self.verification() { (notice(level, title, html! { (explanation) })) }
                 @if let Err(failure) = self.check() { (html::failure(&failure)) }
                 @for warning in warnings { (notice(Level::Warn, "Warning.", html! { (html::capitalized(&warning)) })) }
-                @if let Some(manifest) = view.manifest().filter(|manifest| manifest.outcome == Outcome::Failed) {
-                    (notice(Level::Warn, "Partial.", html! { "The capture failed at " (html::time(manifest.ended_at)) "." }))
-                }
             }
             dl.tiles {
                 div.card { dt { "Packets" } dd { (number(view.count().packets)) } }

@@ -6,7 +6,7 @@ mod query;
 use http::StatusCode;
 use jiff::Timestamp;
 use maud::{Markup, html};
-use trawl_api::{CaptureJob, Outcome};
+use trawl_api::CaptureJob;
 use trawl_artifact::manifest::DiskPart;
 use trawl_client::Failure;
 use trawl_transcript::{Capture, Error, Line, Note, Page, Row, Side, Transcript};
@@ -106,10 +106,6 @@ fn shortfalls(view: &View) -> Vec<String> {
     let mut all = trawl_view::content_warnings(None, view.manifest());
     all.extend(view.claim_warnings());
     if let Some(manifest) = view.manifest() {
-        all.extend(
-            (manifest.outcome == Outcome::Failed)
-                .then(|| format!("the capture failed at {:.0}", manifest.ended_at)),
-        );
         all.extend(
             manifest
                 .lost()

@@ -152,7 +152,8 @@ async fn partial_file_of_a_failed_capture_is_handed_over_when_nothing_else_is_le
     let engine = TestEngine::start();
     let scene = incident(&engine).await?;
     let (_, name) = open_connection_transcript(&scene, usize::MAX).await?;
-    scene.site.status(&name, json!({"phase": "Failed"})).await;
+    let uid = scene.jobs().await?[0].uid().unwrap();
+    scene.site.fail(&name, &uid).await;
     end_history(&scene).await?;
     let button = address(&scene.ui.page(&record(2)).await?, "handover?")?;
     let archive = scene
@@ -166,6 +167,7 @@ async fn partial_file_of_a_failed_capture_is_handed_over_when_nothing_else_is_le
         archive.contains(MARK) && archive.contains(&format!("the earlier capture {name}")),
         "{archive}"
     );
+    assert!(archive.contains("the capture is partial"), "{archive}");
     assert_eq!(scene.jobs().await?.len(), 1);
     Ok(())
 }
@@ -216,7 +218,7 @@ async fn one_temporary_job_serves_the_timeline_until_it_is_kept() -> Result<()> 
     assert!(!kept.is_temporary() && kept.spec.has_context());
     let advice = format!("the temporary capture {} has the packets until", job.name_any());
     scene
-        .shows(&page, 200, &["the context was read again", &advice])
+        .shows(&page, 200, &["The context was read again", &advice])
         .await?;
     Ok(())
 }
