@@ -162,9 +162,10 @@ def alerts() -> set[str]:
 
 def stored(sensor: Sensor) -> set[str]:
     """Captures, files of the archive and the history, and days of observations wherever they are."""
+    # A tap has a resume file only while one of its archived flows is open.
     script = """cd /var/lib/trawl
     find captures -name '*.pcapng' | grep .
-    find archive -type f ! -name 'clock.*' | grep .
+    find archive -type f ! -name 'clock.*' ! -name '*.resume*' | grep .
     find history -name '*.segment' | grep .
     find search* -maxdepth 2 -name '2???????' -printf '%f\\n' | grep ."""
     return set(sensor.wait_until_succeeds(script).split())
