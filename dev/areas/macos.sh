@@ -1,7 +1,8 @@
 # shellcheck shell=bash
 about="trawlctl compiles for macOS; needs micromamba"
-tiers='full:140'
-whole_budget=60
+tiers='due:165'
+budget=60
 packages='@base @build'
+inputs='bin:trawlctl @included dev/tests/macos.sh'
 
 area_macos() { run_step macos "$DEV_DIR/tests/macos.sh"; }
