@@ -56,16 +56,21 @@ as_printed() {
   empty "it leaves no file of root in the user's home" "$(find "$ROOT/home/user" -uid 0 -print -quit)"
 }
 
-# This answers the question that apt would ask.
-confirm_apt() { echo 'APT::Get::Assume-Yes "true";' >"$ROOT/etc/apt/apt.conf.d/yes"; }
+# confirming_apt COMMAND...: answers the question that apt would ask, for this command only.
+confirming_apt() {
+  local setting=$ROOT/etc/apt/apt.conf.d/yes status=0
+  echo 'APT::Get::Assume-Yes "true";' >"$setting"
+  "$@" || status=$?
+  rm "$setting"
+  return "$status"
+}
 
 # install_with_cargo: outside the checkout. The root has no systemd, so the programs then go to the container of install.sh.
 install_with_cargo() {
   local commands
   commands=$(grep -E '^(sudo apt install build-essential|cargo install) ' "$CHECKOUT/docs/install/one-machine.md") ||
     die "the manual has no 'cargo install'"
-  confirm_apt
-  as_user "cd; sudo apt update; ${commands/URL/file:///home/user/trawl}" || { fail "cargo install --git" "exit $?"; return; }
+  confirming_apt as_user "cd; sudo apt update; ${commands/URL/file:///home/user/trawl}" || { fail "cargo install --git" "exit $?"; return; }
   succeeds "the programs of 'cargo install --git' make a capture of an alert" \
     "$DEV_DIR/tests/install.sh" --binaries "$ROOT/home/user/.cargo/bin"
 }
@@ -81,8 +86,7 @@ for part; do
     packages)
       as_printed 'sudo dev/packages '
       as_printed 'dev/release --debian '
-      confirm_apt
-      as_printed 'sudo apt install '
+      confirming_apt as_printed 'sudo apt install '
       succeeds "the installed programs start" as_user 'PATH=/usr/bin; trawlctl --version; trawl-captured --version; trawl-standalone --version' ;;
     *) die "no part '$part'; there are demo, test, install and packages" ;;
   esac
