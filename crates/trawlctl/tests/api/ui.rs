@@ -423,7 +423,7 @@ async fn failed_capture_is_shown_as_partial_until_its_deadline() -> Result<()> {
     let (site, content) = (Site::new(Run::Library).await, pcapng(10));
     site.analyst("ana").await;
     let uid = site.ready("x", &content).await;
-    site.fail("x", &uid).await;
+    site.fail_with_partial_file("x", &uid).await;
     let ui = start_with_gateway(&site).await?;
     ui.request(Method::POST, "read?name=x").send().await?;
     let mut page = ui.live("capture?name=x").await?;

@@ -78,29 +78,24 @@ impl Site {
         let path = self.object_path(uid);
         std::fs::create_dir_all(path.parent().expect("parent")).expect("directory");
         std::fs::write(&path, content).expect("object");
-        let manifest = capture::manifest(&self.namespace, name, uid, content);
-        std::fs::write(
-            path.with_file_name("manifest.json"),
-            capture::signed_json(manifest),
-        )
-        .expect("manifest");
+        self.write_manifest(name, uid, content, Outcome::Succeeded);
         self.status(name, self.completed(uid, content)).await;
     }
 
     /// Turns a completed job into one that has failed and left its file.
-    pub async fn fail(&self, name: &str, uid: &str) {
-        let path = self.object_path(uid);
-        let content = std::fs::read(&path).expect("object");
-        let mut manifest = capture::manifest(&self.namespace, name, uid, &content);
-        manifest.outcome = Outcome::Failed;
-        std::fs::write(
-            path.with_file_name("manifest.json"),
-            capture::signed_json(manifest),
-        )
-        .expect("manifest");
+    pub async fn fail_with_partial_file(&self, name: &str, uid: &str) {
+        let content = std::fs::read(self.object_path(uid)).expect("object");
+        self.write_manifest(name, uid, &content, Outcome::Failed);
         let mut status = self.completed(uid, &content);
         (status["phase"], status["conditions"][0]["type"]) = ("Failed".into(), "ArtifactVerified".into());
         self.status(name, status).await;
+    }
+
+    fn write_manifest(&self, name: &str, uid: &str, content: &[u8], outcome: Outcome) {
+        let mut manifest = capture::manifest(&self.namespace, name, uid, content);
+        manifest.outcome = outcome;
+        let path = self.object_path(uid).with_file_name("manifest.json");
+        std::fs::write(path, capture::signed_json(manifest)).expect("manifest");
     }
 
     /// Where the directory store keeps the capture of job `uid`.

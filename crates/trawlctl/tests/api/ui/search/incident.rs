@@ -153,7 +153,7 @@ async fn partial_file_of_a_failed_capture_is_handed_over_when_nothing_else_is_le
     let scene = incident(&engine).await?;
     let (_, name) = open_connection_transcript(&scene, usize::MAX).await?;
     let uid = scene.jobs().await?[0].uid().unwrap();
-    scene.site.fail(&name, &uid).await;
+    scene.site.fail_with_partial_file(&name, &uid).await;
     end_history(&scene).await?;
     let button = address(&scene.ui.page(&record(2)).await?, "handover?")?;
     let archive = scene
