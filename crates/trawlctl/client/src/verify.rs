@@ -184,18 +184,30 @@ fn print_warnings(warnings: &[String]) {
 
 /// Prints what a verified file lacks of its event or its window.
 pub fn warn_of_missing_packets(path: &Path, manifest: &Manifest) {
+    print_warnings(&warnings_of_saved_file(path, manifest));
+}
+
+fn warnings_of_saved_file(path: &Path, manifest: &Manifest) -> Vec<String> {
+    let stated = match header_comments(path) {
+        Ok(comments) => warnings(&comments, manifest),
+        Err(error) => [
+            trawl_view::content_warnings(None, Some(manifest)),
+            vec![format!(
+                "the file's verdict was not read: {error}; run trawlctl capture view"
+            )],
+        ]
+        .concat(),
+    };
+    [stated, claim_warnings(path, manifest)].concat()
+}
+
+fn header_comments(path: &Path) -> std::io::Result<Vec<String>> {
     // The longest section header.
     const HEADER_BYTES: u64 = 64 << 10;
     let (mut head, mut verifier) = (Vec::new(), Verifier::new());
-    if File::open(path)
-        .and_then(|file| file.take(HEADER_BYTES).read_to_end(&mut head))
-        .is_err()
-    {
-        return;
-    }
+    File::open(path)?.take(HEADER_BYTES).read_to_end(&mut head)?;
     verifier.push(&head);
-    print_warnings(&warnings(&verifier.measure().salvageable.comments, manifest));
-    print_warnings(&claim_warnings(path, manifest));
+    Ok(verifier.measure().salvageable.comments)
 }
 
 /// Reads a file from the archive again, to check the claims of its manifest against its frames.
@@ -367,6 +379,17 @@ fn report(
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn file_that_cannot_be_read_again_keeps_the_warnings_of_its_manifest() {
+        let mut manifest = trawl_fixtures::capture::manifest("ns", "x", "uid", &[]);
+        manifest.outcome = trawl_api::Outcome::Failed;
+        let directory = tempfile::tempdir().unwrap();
+        let warnings = warnings_of_saved_file(&directory.path().join("moved.pcapng"), &manifest);
+        assert_eq!(warnings.len(), 2, "{warnings:?}");
+        assert!(warnings[0].contains("the capture is partial"));
+        assert!(warnings[1].contains("verdict was not read"));
+    }
 
     #[test]
     fn key_without_a_manifest_is_never_ignored() {
