@@ -85,6 +85,6 @@ pub async fn analyze(cluster_args: &ClusterArgs, args: &AnalyzeArgs) -> Result<(
 }
 
 /// `1 rule`, `2 rules`.
-pub fn counted(count: u64, noun: &str) -> String {
+fn counted(count: u64, noun: &str) -> String {
     format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
 }

@@ -7,7 +7,7 @@ use std::os::fd::AsFd;
 use std::path::Path;
 
 use trawl_api::validation::is_subdomain;
-use trawl_artifact::manifest::{DiskPart, Manifest};
+use trawl_artifact::manifest::Manifest;
 use trawl_client::cli::{ClusterArgs, GatewayArgs};
 use trawl_client::download::{CaptureRef, Download, Installation, PartFile, TokenSource};
 use trawl_client::progress::Progress;
@@ -53,18 +53,7 @@ impl Source {
 
     /// What the file lacks, by its manifest.
     pub fn warnings(&self) -> Vec<String> {
-        let Some(manifest) = &self.manifest else {
-            return Vec::new();
-        };
-        let mut warnings = trawl_view::content_warnings(None, Some(manifest));
-        if let Some(lost @ 1..) = manifest.lost() {
-            warnings.push(format!(
-                "{} got lost while capturing",
-                crate::analyze::counted(lost, "packet")
-            ));
-        }
-        warnings.extend(manifest.disk.iter().flat_map(DiskPart::shortfalls));
-        warnings
+        trawl_view::content_warnings(None, self.manifest.as_ref())
     }
 }
 

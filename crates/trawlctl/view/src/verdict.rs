@@ -2,7 +2,7 @@
 
 use trawl_artifact::archive::ArchivePart;
 use trawl_artifact::context::ContextPart;
-use trawl_artifact::manifest::Manifest;
+use trawl_artifact::manifest::{DiskPart, Manifest};
 use trawl_artifact::omission;
 use trawl_artifact::outcome::Outcome;
 use trawl_artifact::verdict::{COMMENT_PREFIX, Finding, Verdict};
@@ -35,10 +35,23 @@ pub fn content_warnings(verdict: Option<&Verdict>, manifest: Option<&Manifest>) 
                 .chain(archive.and_then(ArchivePart::authentication_warning))
                 .chain(of_archive)
                 .chain(omissions)
+                .chain(manifest.into_iter().flat_map(losses))
                 .chain(contexts.flat_map(ContextPart::shortfalls))
                 .filter(is_new),
         )
         .collect()
+}
+
+/// What the history has left out on purpose is stated as such, and does not count as lost.
+fn losses(manifest: &Manifest) -> impl Iterator<Item = String> {
+    let left_out = manifest.disk.as_ref().map_or(0, DiskPart::left_out);
+    manifest
+        .lost()
+        .map(|lost| lost.saturating_sub(left_out))
+        .filter(|lost| *lost > 0)
+        .map(|lost| format!("packets that were lost while capturing: {lost}"))
+        .into_iter()
+        .chain(manifest.disk.iter().flat_map(DiskPart::shortfalls))
 }
 
 impl View {
@@ -55,5 +68,30 @@ impl View {
         }
         let manifest = self.manifest().filter(|_| self.problems.is_empty());
         Verdict::of_file(comments, self.tally.count.packets, manifest)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn lost_packets_and_gaps_of_the_history_are_warned_of() {
+        let mut manifest = trawl_fixtures::capture::manifest("ns", "x", "uid", &[]);
+        assert_eq!(content_warnings(None, Some(&manifest)), [""; 0]);
+        let balance = manifest.loss_balance.as_mut().unwrap();
+        (balance.lost_ring, balance.lost_history) = (Some(3), 40);
+        let [from, until] = ["2026-03-01T12:00:00Z", "2026-03-01T12:00:02Z"];
+        let disk = serde_json::json!({"until": until, "packets": 1, "lost": 0, "encrypted": 40,
+            "gaps": [{"from": from, "until": until}]});
+        manifest.disk = serde_json::from_value(disk).unwrap();
+        assert_eq!(
+            content_warnings(None, Some(&manifest)),
+            [
+                "packets that were lost while capturing: 3",
+                "the history has no record of 2.0 s of the window",
+                "the history kept only the start of encrypted flows, and cut 40 packets"
+            ]
+        );
     }
 }

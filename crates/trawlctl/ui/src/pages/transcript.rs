@@ -7,7 +7,6 @@ use http::StatusCode;
 use jiff::Timestamp;
 use maud::{Markup, html};
 use trawl_api::CaptureJob;
-use trawl_artifact::manifest::DiskPart;
 use trawl_client::Failure;
 use trawl_transcript::{Capture, Error, Line, Note, Page, Row, Side, Transcript};
 use trawl_view::View;
@@ -88,7 +87,9 @@ pub fn content(
         .partition(|warning| warning.level == Level::Bad);
     let doubts = [
         mild.iter().map(Warning::sentence).collect(),
-        shortfalls(view),
+        // A transcript cannot show a lost datagram, or the lost end of a stream.
+        trawl_view::content_warnings(None, view.manifest()),
+        view.claim_warnings(),
         known.to_vec(),
     ]
     .concat();
@@ -99,22 +100,6 @@ pub fn content(
         (content)
     };
     (status, page)
-}
-
-/// What the manifest says is missing. A transcript cannot show a lost datagram, or the lost end of a stream.
-fn shortfalls(view: &View) -> Vec<String> {
-    let mut all = trawl_view::content_warnings(None, view.manifest());
-    all.extend(view.claim_warnings());
-    if let Some(manifest) = view.manifest() {
-        all.extend(
-            manifest
-                .lost()
-                .filter(|lost| *lost > 0)
-                .map(|lost| format!("packets got lost while capturing: {}", number(lost))),
-        );
-        all.extend(manifest.disk.iter().flat_map(DiskPart::shortfalls));
-    }
-    all
 }
 
 fn warnings(all: &[String]) -> Markup {
