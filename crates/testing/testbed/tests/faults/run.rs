@@ -19,10 +19,12 @@ use crate::points::{Exchange, Point};
 use crate::report::Outcome;
 use crate::retention;
 use crate::special;
-use crate::table::{Component, End, Fault, MANY, Row, Until};
+use crate::table::{Component, End, Fault, MANY, Row, Special, Until};
 
 /// Duration of each capture.
 const DURATION: &str = "4s";
+/// That of a capture whose fault first waits for a report of the kubelet.
+const LONG_DURATION: &str = "30s";
 /// Timeout for an exchange to be reached, which may need a retry.
 const REACHED: Duration = Duration::from_secs(90);
 /// Timeout for the end of a capture after the fault.
@@ -64,14 +66,18 @@ async fn run_steps(
     if two {
         leader_election::scale(installation, 2).await?;
     }
-    let beside = subject(installation, &format!("beside-{index:02}"), false).await?;
+    let beside = subject(installation, &format!("beside-{index:02}"), false, DURATION).await?;
     let name = format!("fault-{index:02}");
     // The operator acts before the client has the response with the UID: those rules match the name.
     let early_rule = match early_rule(row) {
         Some((exchange, action, limit)) => Some(installation.add_rule(&exchange, &name, "", action, limit)?),
         None => None,
     };
-    let target = subject(installation, &name, row.large).await?;
+    let duration = match row.fault {
+        Fault::Special(Special::NodeGone) => LONG_DURATION,
+        _ => DURATION,
+    };
+    let target = subject(installation, &name, row.large, duration).await?;
     let proof = inject(installation, row, &target, early_rule).await;
     if row.alone {
         installation.repair(row.component).await?;
@@ -150,14 +156,14 @@ fn early_rule(row: &Row) -> Option<(Exchange, Action, u64)> {
     proxy_rule(row.fault).filter(|(exchange, ..)| exchange.can_be_early())
 }
 
-async fn subject(installation: &Installation, name: &str, large: bool) -> Result<Subject> {
+async fn subject(installation: &Installation, name: &str, large: bool, duration: &str) -> Result<Subject> {
     let port = installation.traffic.open(large);
     let filter = format!("udp dst port {port}");
     let request = JobRequest {
         tap: TAP,
         node: &installation.cluster.node,
         filter: Some(&filter),
-        duration: DURATION,
+        duration,
         max_size: if large { "64Mi" } else { "1Mi" },
         snaplen: 0,
         pre_trigger: None,

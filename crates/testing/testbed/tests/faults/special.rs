@@ -6,7 +6,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, bail};
 use k8s_openapi::api::batch::v1::Job;
 use k8s_openapi::api::core::v1::Pod;
-use kube::api::{DeleteParams, PostParams};
+use kube::api::{DeleteParams, ListParams, PostParams};
 use kube::{Api, Resource, ResourceExt};
 use serde_json::json;
 use trawl_fixtures::wait::Wait;
@@ -54,6 +54,7 @@ pub async fn inject(
         Special::FullDisk => full_disk(installation, target).await,
         Special::NodeGone => {
             capturing(installation, target).await?;
+            wait_for_running_pod(installation, target).await?;
             let proof = kill(installation, Component::Node, target).await?;
             let dead = installation.pods("trawl-runner", &target.uid).is_empty();
             if !dead {
@@ -65,6 +66,23 @@ pub async fn inject(
             Ok(format!("{proof}, and with it every process of the node"))
         }
     }
+}
+
+/// A kubelet that has lost its containers starts a pod anew unless it has reported that the pod runs.
+async fn wait_for_running_pod(installation: &Installation, target: &Subject) -> Result<()> {
+    let pods: Api<Pod> = Api::namespaced(installation.cluster.client.clone(), NAMESPACE);
+    let running = ListParams::default()
+        .labels(&format!("batch.kubernetes.io/job-name={}", job_name(target)))
+        .fields("status.phase=Running");
+    let count = async || Ok(pods.list(&running).await?.items.len());
+    wait_until(
+        "the kubelet reports the pod",
+        Duration::from_secs(20),
+        count,
+        |count| *count > 0,
+    )
+    .await?;
+    Ok(())
 }
 
 async fn meanwhile(installation: &Installation, special: Special, target: &Subject) -> Result<String> {
