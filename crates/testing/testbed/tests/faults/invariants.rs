@@ -9,6 +9,7 @@ use sha2::{Digest, Sha256};
 use tokio::process::Command;
 use trawl_api::{CaptureJob, JobPhase};
 use trawl_artifact::manifest::Manifest;
+use trawl_control::validation::MAX_RESERVATION_MS;
 use trawl_fixtures::wait::Wait;
 use trawl_testbed::capture_files;
 use trawl_testbed::cluster::var;
@@ -185,7 +186,9 @@ pub async fn delete_and_check(
 pub async fn check_leaks(installation: &Installation) -> Vec<String> {
     let mut violations = Vec::new();
     let open = async || installation.open_captures().await;
+    // The reservation of a job that was deleted before its pod ran counts as a capture until it expires.
     let closed = soon("captured holds no capture")
+        .within(Duration::from_millis(MAX_RESERVATION_MS) + Duration::from_secs(30))
         .until(open, |open| matches!(open, Ok(0)))
         .await;
     violations.extend(closed.err().map(|timeout| timeout.to_string()));
