@@ -143,7 +143,8 @@ node_up() {
     ${NODE_TAINT:+"--register-with-taints=$NODE_TAINT"}
   proxy_config
   spawn_in_node proxy "${TOOL[kube-proxy]}" --config="$S/node/proxy.yaml"
-  wait_for 60 "node $NODE_NAME Ready" kubelet node_ready_since "$since"
+  # After a long outage of the API server, the kubelet and the controllers renew their caches only after a minute or two.
+  wait_for 180 "node $NODE_NAME Ready" kubelet node_ready_since "$since"
   wait_for 30 "Services routed (kube-proxy)" proxy in_node curl -sf http://127.0.0.1:10256/healthz
   wait_for 30 "API server reached by its ClusterIP $API_SERVICE_IP" proxy \
     curl -sf -m 2 --cacert "$PKI/ca.crt" --cert "$PKI/admin.crt" --key "$PKI/admin.key" "https://$(in_brackets "$API_SERVICE_IP")/readyz"

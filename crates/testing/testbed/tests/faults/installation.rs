@@ -134,8 +134,8 @@ impl Installation {
         Ok(())
     }
 
-    /// Waits until captures can start again, and puts the proxy in front of captured's socket.
-    pub async fn settle(&self) -> Result<()> {
+    /// Waits until the API server reaches the operator's webhooks.
+    pub async fn wait_for_admission(&self) -> Result<()> {
         let request = JobRequest {
             tap: TAP,
             node: &self.cluster.node,
@@ -151,7 +151,12 @@ impl Installation {
             async || objects::would_admit(&self.cluster.client, &request).await,
             |()| true,
         )
-        .await?;
+        .await
+    }
+
+    /// Waits until captures can start again, and puts the proxy in front of captured's socket.
+    pub async fn settle(&self) -> Result<()> {
+        self.wait_for_admission().await?;
         wait_until(
             "captured answers",
             SOON,

@@ -83,11 +83,9 @@ async fn all(wanted: &[String]) -> Result<Vec<Outcome>> {
     }
     // No row about taps needs the proxy, which would keep a killed captured from starting again.
     installation.forget_socket();
+    let tap_rows = || TAP_ROWS.iter().enumerate().filter(|(_, row)| chosen(row.name));
     for (is_shared, at_once) in [(false, CONCURRENT_TAPS), (true, 1)] {
-        let rows = TAP_ROWS
-            .iter()
-            .enumerate()
-            .filter(|(_, row)| chosen(row.name) && row.is_shared() == is_shared);
+        let rows = tap_rows().filter(|(_, row)| row.is_shared() == is_shared && !row.runs_last());
         let runs = stream::iter(rows).map(|(index, row)| taps::run(&installation, index, row));
         outcomes.extend(
             runs.buffer_unordered(at_once)
@@ -98,6 +96,9 @@ async fn all(wanted: &[String]) -> Result<Vec<Outcome>> {
     }
     for (index, row) in POLICY_ROWS.iter().enumerate().filter(|(_, row)| chosen(row.name)) {
         outcomes.push(report::print_row(policies::run(&installation, index, row).await));
+    }
+    for (index, row) in tap_rows().filter(|(_, row)| row.runs_last()) {
+        outcomes.push(report::print_row(taps::run(&installation, index, row).await));
     }
     outcomes.sort_by_key(|outcome| names().position(|name| name == outcome.name));
     Ok(outcomes)

@@ -204,6 +204,7 @@ pub async fn with_fault(
             sleep(Duration::from_secs(seconds)).await;
             let (raised, back) = (raise_alerts().await, Timestamp::now());
             installation.repair(Component::ApiServer).await.and(raised)?;
+            installation.wait_for_admission().await?;
             tap.wait("a new heartbeat", |status| {
                 status.targets[0].heartbeat_time.0 > back
             })

@@ -48,6 +48,11 @@ impl TapRow {
         )
     }
 
+    /// After a long outage of the API server, Kubernetes may not follow a replaced pod with its Service.
+    pub fn runs_last(&self) -> bool {
+        matches!(self.fault, ApiServerAway(_))
+    }
+
     /// Whether a capture that runs on the tap must complete without a gap.
     pub fn spares_captures(&self) -> bool {
         !matches!(self.fault, InterfaceRemoved | CapturedKilled)
