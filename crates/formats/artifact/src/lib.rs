@@ -10,6 +10,7 @@ pub mod context;
 pub mod event_comment;
 pub mod join;
 pub mod keys;
+pub mod loss;
 pub mod manifest;
 pub mod omission;
 pub mod outcome;

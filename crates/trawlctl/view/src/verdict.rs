@@ -2,10 +2,10 @@
 
 use trawl_artifact::archive::ArchivePart;
 use trawl_artifact::context::ContextPart;
-use trawl_artifact::manifest::{DiskPart, Manifest};
-use trawl_artifact::omission;
+use trawl_artifact::manifest::Manifest;
 use trawl_artifact::outcome::Outcome;
 use trawl_artifact::verdict::{COMMENT_PREFIX, Finding, Verdict};
+use trawl_artifact::{loss, omission};
 
 use crate::View;
 
@@ -23,6 +23,9 @@ pub fn content_warnings(verdict: Option<&Verdict>, manifest: Option<&Manifest>) 
     let omissions = omission::describe(manifest.iter().flat_map(|manifest| &manifest.omissions));
     let archive = manifest.and_then(|manifest| manifest.archive.as_ref());
     let of_archive = archive.into_iter().flat_map(ArchivePart::shortfalls);
+    let losses = manifest
+        .into_iter()
+        .flat_map(|manifest| loss::warnings(manifest.lost().unwrap_or(0), manifest.disk.as_ref()));
     let contexts = manifest.iter().flat_map(|manifest| &manifest.context);
     let is_new = |text: &String| stated.as_ref().is_none_or(|stated| !stated.contains(text));
     stated
@@ -35,23 +38,11 @@ pub fn content_warnings(verdict: Option<&Verdict>, manifest: Option<&Manifest>) 
                 .chain(archive.and_then(ArchivePart::authentication_warning))
                 .chain(of_archive)
                 .chain(omissions)
-                .chain(manifest.into_iter().flat_map(losses))
+                .chain(losses)
                 .chain(contexts.flat_map(ContextPart::shortfalls))
                 .filter(is_new),
         )
         .collect()
-}
-
-/// What the history has left out on purpose is stated as such, and does not count as lost.
-fn losses(manifest: &Manifest) -> impl Iterator<Item = String> {
-    let left_out = manifest.disk.as_ref().map_or(0, DiskPart::left_out);
-    manifest
-        .lost()
-        .map(|lost| lost.saturating_sub(left_out))
-        .filter(|lost| *lost > 0)
-        .map(|lost| format!("packets that were lost while capturing: {lost}"))
-        .into_iter()
-        .chain(manifest.disk.iter().flat_map(DiskPart::shortfalls))
 }
 
 impl View {
@@ -88,7 +79,7 @@ mod tests {
         assert_eq!(
             content_warnings(None, Some(&manifest)),
             [
-                "packets that were lost while capturing: 3",
+                "3 packets of the interface were lost, besides the 40 that the history cut; see the manifest",
                 "the history has no record of 2.0 s of the window",
                 "the history kept only the start of encrypted flows, and cut 40 packets"
             ]

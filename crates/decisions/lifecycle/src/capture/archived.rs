@@ -7,7 +7,7 @@ use trawl_artifact::context::ContextPart;
 use trawl_artifact::omission::{Omission, OmissionCause};
 
 use super::facts::VerifiedArtifact;
-use super::trigger::losses;
+use super::trigger::loss_warnings;
 
 /// Why an export that has ended without an error is no success.
 pub(super) fn why_not_the_flow(artifact: &VerifiedArtifact) -> Option<&'static str> {
@@ -54,7 +54,7 @@ pub(super) fn shortfalls(artifact: &VerifiedArtifact) -> impl Iterator<Item = St
         .chain(late)
         .chain(full)
         .chain(artifact.archive.iter().flat_map(ArchivePart::shortfalls))
-        .chain(losses(artifact))
+        .chain(loss_warnings(artifact))
         .chain(artifact.context.iter().flat_map(ContextPart::shortfalls))
 }
 

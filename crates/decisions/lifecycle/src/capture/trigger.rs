@@ -3,8 +3,7 @@
 use k8s_openapi::jiff::Timestamp;
 use trawl_api::{CaptureJob, DropPoint, FlowSnapshot, HubbleSnapshot, SuricataSnapshot, TriggerSnapshot};
 use trawl_artifact::event_comment::{BY_REQUESTER, event_line, flow_line};
-use trawl_artifact::manifest::DiskPart;
-use trawl_artifact::omission;
+use trawl_artifact::{loss, omission};
 
 use super::VerifiedArtifact;
 use trawl_policy::drill::is_drill;
@@ -60,7 +59,7 @@ pub fn shortfalls(trigger: &TriggerSnapshot, artifact: &VerifiedArtifact) -> imp
     let elsewhere = why_not_on_interface(trigger).map(str::to_owned);
     late.into_iter()
         .chain(full)
-        .chain(losses(artifact))
+        .chain(loss_warnings(artifact))
         .chain(elsewhere)
 }
 
@@ -74,17 +73,14 @@ pub fn manual_shortfalls(artifact: &VerifiedArtifact) -> impl Iterator<Item = St
     let full = full.map(|before| {
         format!("maxSize was reached {before:.1} s before the start; raise it, or narrow the filter")
     });
-    late.into_iter().chain(full).chain(losses(artifact))
+    late.into_iter().chain(full).chain(loss_warnings(artifact))
 }
 
-pub(super) fn losses(artifact: &VerifiedArtifact) -> impl Iterator<Item = String> {
-    let left_out = artifact.disk.as_ref().map_or(0, DiskPart::left_out);
-    let lost = artifact.lost.saturating_sub(left_out);
-    let lost = (lost > 0).then(|| format!("{lost} packets of the interface were lost; see the manifest"));
+/// Warnings of the periods and the packets that the file lacks.
+pub(super) fn loss_warnings(artifact: &VerifiedArtifact) -> impl Iterator<Item = String> {
     omission::describe(&artifact.omissions)
         .into_iter()
-        .chain(lost)
-        .chain(artifact.disk.iter().flat_map(DiskPart::shortfalls))
+        .chain(loss::warnings(artifact.lost, artifact.disk.as_ref()))
 }
 
 /// One line each for the event, its flow, its rule or drop reason, and its message.
@@ -196,7 +192,7 @@ mod tests {
         };
         let expected = [
             "the history reached only 540.0 s back",
-            "3 packets of the interface were lost; see the manifest",
+            "3 packets of the interface were lost, besides the 90 that the history cut; see the manifest",
             "the history has no record of 4.0 s of the window",
             "the history kept only 4096 bytes of each flow, and cut off 70 packets",
             "the history kept only the start of encrypted flows, and cut 20 packets",
