@@ -160,7 +160,7 @@ impl Installation {
         wait_until(
             "captured answers",
             SOON,
-            async || Ok(self.open_captures().await.is_ok()),
+            async || Ok(self.open_and_expired().await.is_ok()),
             |ok| *ok,
         )
         .await?;
@@ -205,10 +205,17 @@ impl Installation {
         );
     }
 
-    /// How many captures captured holds open.
-    pub async fn open_captures(&self) -> Result<u32> {
+    /// The captures that are open, and the reservations that have expired so far.
+    pub async fn open_and_expired(&self) -> Result<(u64, u64)> {
         let status = Captured::new(&self.socket_path).status().await?;
-        Ok(status.attachments.iter().map(|a| a.active_captures).sum())
+        let attachments = || status.attachments.iter();
+        Ok((
+            attachments().map(|a| u64::from(a.active_captures)).sum(),
+            attachments()
+                .filter_map(|a| a.reservations)
+                .map(|r| r.expired)
+                .sum(),
+        ))
     }
 
     /// Adds a rule to the proxy of the exchange.

@@ -4,7 +4,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 use sha2::{Digest, Sha256};
 use tokio::process::Command;
 use trawl_api::{CaptureJob, JobPhase};
@@ -182,16 +182,33 @@ pub async fn delete_and_check(
     violations
 }
 
+/// Waits until captured holds no capture. Only a reservation may take longer than [`SOON`]: that of a job which was
+/// deleted before its pod ran counts as a capture until it expires.
+async fn wait_for_no_capture(installation: &Installation) -> Result<()> {
+    let counts = async || installation.open_and_expired().await;
+    let is_idle = |counts: &Result<(u64, u64)>| matches!(counts, Ok((0, _)));
+    let idle = || soon("captured holds no capture");
+    if idle().until(counts, is_idle).await.is_ok() {
+        return Ok(());
+    }
+    let (open, expired_before) = counts().await?;
+    let (_, expired) = idle()
+        .within(Duration::from_millis(MAX_RESERVATION_MS))
+        .until(counts, is_idle)
+        .await??;
+    let reservations = expired.saturating_sub(expired_before);
+    ensure!(
+        reservations >= open,
+        "captured held {open} captures for over {SOON:?}, and only {reservations} were reservations"
+    );
+    Ok(())
+}
+
 /// Checks that node and store hold nothing while no capture runs.
 pub async fn check_leaks(installation: &Installation) -> Vec<String> {
     let mut violations = Vec::new();
-    let open = async || installation.open_captures().await;
-    // The reservation of a job that was deleted before its pod ran counts as a capture until it expires.
-    let closed = soon("captured holds no capture")
-        .within(Duration::from_millis(MAX_RESERVATION_MS) + Duration::from_secs(30))
-        .until(open, |open| matches!(open, Ok(0)))
-        .await;
-    violations.extend(closed.err().map(|timeout| timeout.to_string()));
+    let closed = wait_for_no_capture(installation).await;
+    violations.extend(closed.err().map(|error| error.to_string()));
     let parts = installation.store_root.join(".sgwtmp/multipart");
     let left = files_below(&parts);
     if !left.is_empty() {

@@ -23,7 +23,7 @@ use crate::table::{Component, End, Fault, MANY, Row, Special, Until};
 
 /// Duration of each capture.
 const DURATION: &str = "4s";
-/// That of a capture whose fault first waits for a report of the kubelet.
+/// Duration of a capture whose fault first waits for a report of the kubelet.
 const LONG_DURATION: &str = "30s";
 /// Timeout for an exchange to be reached, which may need a retry.
 const REACHED: Duration = Duration::from_secs(90);

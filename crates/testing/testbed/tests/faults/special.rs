@@ -68,7 +68,7 @@ pub async fn inject(
     }
 }
 
-/// A kubelet that has lost its containers starts a pod anew unless it has reported that the pod runs.
+/// Waits until the kubelet has reported that the pod runs. Before that, a kubelet that loses its containers starts the pod anew.
 async fn wait_for_running_pod(installation: &Installation, target: &Subject) -> Result<()> {
     let pods: Api<Pod> = Api::namespaced(installation.cluster.client.clone(), NAMESPACE);
     let running = ListParams::default()

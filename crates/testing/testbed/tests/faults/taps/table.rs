@@ -48,7 +48,7 @@ impl TapRow {
         )
     }
 
-    /// After a long outage of the API server, Kubernetes may not follow a replaced pod with its Service.
+    /// Whether the row runs after all others. After a long outage of the API server, a Service may still point to a replaced pod.
     pub fn runs_last(&self) -> bool {
         matches!(self.fault, ApiServerAway(_))
     }
