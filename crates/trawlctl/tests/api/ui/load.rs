@@ -12,6 +12,7 @@ use trawl_testbed::command::isolated;
 use super::*;
 
 const CAPTURES: usize = 10_000;
+const CAPTURES_ON_PAGE: usize = 25;
 const TAPS: usize = 64;
 const MINUTES: usize = 60;
 /// The first minutes, in which memory rises in a few steps of 2 MiB.
@@ -84,7 +85,7 @@ fn largest_steps(memory: &[u64]) -> u64 {
 async fn time_first_pages(site: &Site) -> Result<()> {
     for (page, part, count) in [
         ("", r#"class="tap""#, TAPS),
-        ("captures", "alice@example.org", 25),
+        ("captures", "alice@example.org", CAPTURES_ON_PAGE),
     ] {
         let mut times = Vec::new();
         for _ in 0..5 {
@@ -109,10 +110,8 @@ async fn measure_memory(site: &Site) -> Result<Vec<u64>> {
         start_release(site).await?,
         Arc::new(AtomicU64::new(0)),
     );
-    ui.live("captures")
-        .await?
-        .until(&["Page 1 of 200"], &["so far"])
-        .await?;
+    let pages = format!("Page 1 of {}", CAPTURES / CAPTURES_ON_PAGE);
+    ui.live("captures").await?.until(&[&pages], &["so far"]).await?;
     println!("all captures are loaded after {:.1?}", started.elapsed());
     for page in [
         "",
