@@ -283,6 +283,7 @@ test_sizing() {
   alert; verify
 }
 has_fixed_sizes() { [ "$(kube get networktap/mirror -o 'jsonpath={.spec.analyzers.suricata.resources.requests.memory}')" = 512Mi ]; }
+has_hardware_sizes() { kube get networktap/mirror >/dev/null && ! has_fixed_sizes; }
 
 # The server of the rules listens on the loopback interface of the laptop, so only the proxy can reach it.
 test_proxy() {
@@ -305,6 +306,8 @@ test_proxy() {
     configure_container "$SENSOR"
   boot privateCa up --argstr caPem "$(<"$site/tls.crt")"
   wait_for 300 "a request of the proxy for the signature" rules grep -q rules.tar.gz.minisig "$S/logs/rules.log"
+  # k3s may apply the tap late, which replaces the sensor's pod once more.
+  wait_for 120 "the sizes of the hardware" "$SENSOR" has_hardware_sizes
   wait_for 300 "the tap and the policy" "$SENSOR" is_detecting 0
   alert 6667; verify
 }
