@@ -13,12 +13,17 @@ use crate::sensor::{SHIPPED_POLICY, Sensor};
 
 const PROGRAM: &str = env!("CARGO_BIN_EXE_trawl-standalone");
 const CRATE: &str = env!("CARGO_MANIFEST_DIR");
+/// The office has addresses for documentation, which the default `HOME_NET` lacks.
+const OFFICE_AS_HOME: &str = "vars.address-groups.HOME_NET=[192.0.2.0/24]";
 
 #[test]
 #[ignore = "takes ten minutes: dev/test slow"]
 fn office_and_mix_give_no_warning() {
     let seconds = std::env::var("TRAWL_QUIET_SECONDS").map_or(600, |text| text.parse().unwrap());
-    let [office, mixed] = [(); 2].map(|()| Sensor::new(SHIPPED_POLICY));
+    let [mut office, mixed] = [(); 2].map(|()| Sensor::new(SHIPPED_POLICY));
+    office
+        .suricata
+        .extend(["--set", OFFICE_AS_HOME].map(String::from));
     let mut script = office.namespace.command("bash");
     script.args([
         format!("{CRATE}/tests/evidence/office.sh"),
