@@ -13,7 +13,7 @@ const FIRST_SID: u32 = 4_200_000_000;
 /// Suricata's default for `stream.reassembly.depth`, which Trawl keeps.
 pub const STREAM_DEPTH_BYTES: u64 = 1 << 20;
 /// The events of a segment that lies beyond the window. An unexpected FIN raises one of the first two.
-const BEYOND_WINDOW: [&str; 12] = [
+const BEYOND_WINDOW: [&str; 13] = [
     "pkt_invalid_ack",
     "fin_out_of_window",
     "est_packet_out_of_window",
@@ -26,6 +26,7 @@ const BEYOND_WINDOW: [&str; 12] = [
     "closing_ack_wrong_seq",
     "lastack_ack_wrong_seq",
     "timewait_ack_wrong_seq",
+    "pkt_bad_window_update",
 ];
 
 /// The cuts of a feed.

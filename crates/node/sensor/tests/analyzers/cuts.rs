@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fs;
+use std::ops::Range;
 use std::path::Path;
 use std::time::Duration;
 
@@ -32,6 +33,23 @@ fn download(number: u32, segments: usize, is_lost: bool) -> Vec<Vec<u8>> {
         packets.extend(both.into_iter().filter(|_| !is_lost));
     }
     packets.push(connection.finish(Side::Server));
+    Vec::from_iter(packets.iter().map(|(_, packet)| ethernet(packet)))
+}
+
+/// An upload far beyond a cut-off of 64 KiB. The client acknowledges the answer and the FIN with a smaller window.
+fn upload_with_shrinking_window(number: u32) -> Vec<Vec<u8>> {
+    const WINDOW: Range<usize> = 34..36;
+    let mut connection = Connection::new(number);
+    let mut packets = connection.open().to_vec();
+    for _ in 0..200 {
+        packets.push(connection.send(Side::Client, &[0; 1400]));
+        packets.push(connection.acknowledge(Side::Server));
+    }
+    packets.push(connection.send(Side::Server, b"done"));
+    packets.push(connection.finish(Side::Server));
+    let mut last = connection.acknowledge(Side::Client);
+    last.1[WINDOW].copy_from_slice(&2000_u16.to_be_bytes());
+    packets.push(last);
     Vec::from_iter(packets.iter().map(|(_, packet)| ethernet(packet)))
 }
 
@@ -197,7 +215,8 @@ fn suricata_of_the_user_gets_the_rules_for_its_cut() {
         |log| log.contains("ngine started"),
     );
     let sender = namespace.sender(FAR);
-    for frame in [download(1, 200, false), download(2, 100, true)].concat() {
+    let cut = [download(1, 200, false), upload_with_shrinking_window(3)].concat();
+    for frame in [cut, download(2, 100, true)].concat() {
         sender.send(&frame).unwrap();
     }
     let alerts = blocking::until(
@@ -205,5 +224,8 @@ fn suricata_of_the_user_gets_the_rules_for_its_cut() {
         || read("fast.log"),
         |log| log.contains(":10002"),
     );
-    assert!(!alerts.contains(":10001"), "{alerts}");
+    assert!(
+        !alerts.contains(":10001") && !alerts.contains(":10003"),
+        "{alerts}"
+    );
 }
