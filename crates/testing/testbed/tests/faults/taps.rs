@@ -34,6 +34,8 @@ async fn run_steps(
     row: &TapRow,
     outcome: &mut Outcome,
 ) -> Result<()> {
+    // The previous row may have restarted the API server or the operator.
+    installation.wait_for_admission().await?;
     let tap = TestTap::start(&installation.cluster, &format!("f{index}")).await?;
     inject::prepare(&tap, row.fault).await?;
     let pids = || {
