@@ -86,6 +86,10 @@ impl Connection {
         self.segment(side, RST | ACK, &[])
     }
 
+    pub fn reset_without_acknowledgment(&mut self, side: Side) -> Packet {
+        self.segment(side, RST, &[])
+    }
+
     pub fn close(&mut self) -> [Packet; 3] {
         [
             self.finish(Side::Client),

@@ -12,7 +12,8 @@ const SETTINGS_FILE: &str = "trawl-cuts.yaml";
 const FIRST_SID: u32 = 4_200_000_000;
 /// Suricata's default for `stream.reassembly.depth`, which Trawl keeps.
 pub const STREAM_DEPTH_BYTES: u64 = 1 << 20;
-/// The events of a segment that lies beyond the window. An unexpected FIN raises one of the first two.
+/// The events of a segment that lies beyond the window, or acknowledges data there. An unexpected FIN raises one of the
+/// first two.
 const BEYOND_WINDOW: [&str; 13] = [
     "pkt_invalid_ack",
     "fin_out_of_window",
@@ -46,7 +47,7 @@ impl Cuts {
         self.cut_off_bytes.map(|bytes| bytes / 8 * 7)
     }
 
-    /// Each rule passes a closing packet of a cut connection: a segment beyond the window, or any reset of a download that
+    /// Each rule passes a closing packet of a cut connection: a segment beyond the window, or the reset of a download that
     /// was cut off. None matches a short plain connection.
     pub fn rules(self) -> Vec<String> {
         let mut cut_flows = Vec::new();
@@ -64,7 +65,8 @@ impl Cuts {
             let ends = BEYOND_WINDOW[..2]
                 .iter()
                 .map(|event| format!("stream-event:{event}"));
-            let ends = ends.chain(["flags:R+".into()]);
+            // After a reset without ACK, Suricata takes 0 for the server's next number, and any connection looks long.
+            let ends = ends.chain(["flags:RA+".into()]);
             options.extend(ends.map(|end| format!("{end}; stream_size:server,>=,{bytes}; bypass;")));
         }
         let rule = |(options, sid): (String, u32)| {

@@ -53,6 +53,21 @@ fn upload_with_shrinking_window(number: u32) -> Vec<Vec<u8>> {
     Vec::from_iter(packets.iter().map(|(_, packet)| ethernet(packet)))
 }
 
+/// A request that gets no answer. The client's reset has no ACK, as Linux sends it for a closed socket.
+fn abandoned_request(number: u32) -> Vec<Vec<u8>> {
+    let mut connection = Connection::new(number);
+    let mut packets = connection.open().to_vec();
+    packets.extend([
+        connection.send(
+            Side::Client,
+            b"GET /abandoned HTTP/1.1\r\nHost: example.com\r\n\r\n",
+        ),
+        connection.acknowledge(Side::Server),
+        connection.reset_without_acknowledgment(Side::Client),
+    ]);
+    Vec::from_iter(packets.iter().map(|(_, packet)| ethernet(packet)))
+}
+
 fn count<K: Ord>(keys: impl IntoIterator<Item = K>) -> BTreeMap<K, usize> {
     let mut counts = BTreeMap::new();
     keys.into_iter()
@@ -105,7 +120,7 @@ async fn compare_with_uncut(program: &str, event_rules: &Path) -> Vec<Pod> {
                 // The frames of a second come at once.
                 std::thread::sleep(Duration::from_millis(if sent.is_multiple_of(20) { 4 } else { 0 }));
             });
-            for frame in download(0, 100, true) {
+            for frame in [abandoned_request(1), download(0, 100, true)].concat() {
                 senders.iter().for_each(|sender| sender.send(&frame).unwrap());
             }
         };
