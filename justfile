@@ -33,14 +33,12 @@ lint:
 unit CRATE:
     cargo test -p {{CRATE}} --lib
 
-# Write CRDs and generated documentation anew, and record additions to the public surface
+# Write CRDs and generated documentation anew
 generate:
     cargo run -p trawl-api --bin crdgen -- crds --webhooks deploy/base/webhooks.yaml --reference docs/reference/api.md --conditions docs/reference/conditions.md
     cargo run -p trawl-operator -- config reference >docs/reference/configuration.md
     cargo run -p trawl-events --example schema >docs/observation.schema.json
     dev/nix-check --write
-    cargo build --workspace --bins
-    TRAWL_RECORD_SURFACE=1 cargo test --workspace --test surface
 
 # The programs, optimized
 build:

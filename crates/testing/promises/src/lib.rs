@@ -1,7 +1,7 @@
 //! Tests of what Trawl promises as a whole. They depend on many crates, and no crate depends on them.
 //!
-//! `fault_table` checks that every view shows every problem. `tests/` checks the manual, the public surface and the
-//! borders between crates.
+//! `fault_table` checks that every view shows every problem. `tests/` checks the manual and the borders between
+//! crates.
 
 #[cfg(test)]
 mod fault_table;

@@ -1,12 +1,12 @@
 //! Parses each example of a Trawl program with the program's own definition of its command line.
 
-use anyhow::{Result, bail, ensure};
+use anyhow::{Context, Result, bail, ensure};
 use clap::error::{ContextKind, ErrorKind};
 use clap::{ArgMatches, Command, CommandFactory};
 use trawl_fixtures::capture::PUBLIC_KEY;
 
 use crate::manual::{self, Example, INLINE, assert_refused, check_all};
-use crate::{shell, source};
+use crate::{programs, shell};
 
 /// Values for the placeholders that a program would refuse. The others are passed as they are.
 const PLACEHOLDERS: [(&str, &str); 7] = [
@@ -45,7 +45,7 @@ fn check(example: &Example) -> Result<usize> {
         match programs().into_iter().find(|program| program.get_name() == name) {
             Some(program) => parse(program, words, is_inline).map(|()| true),
             None if is_inline => Ok(false),
-            None => is_recorded(name, &words[1..]).map(|()| true),
+            None => check_against_help(name, &words[1..]).map(|()| true),
         }
     })
 }
@@ -92,21 +92,19 @@ fn compile_filters(matches: &ArgMatches) -> Result<()> {
         .map_or(Ok(()), |(_, inner)| compile_filters(inner))
 }
 
-/// For the other programs, compares the subcommand and the long flags with the recorded surface.
-fn is_recorded(name: &str, arguments: &[String]) -> Result<()> {
-    let recorded = source::read("crates/testing/promises/tests/surface/recorded/commands.txt")?;
-    let subcommand = arguments.first().filter(|word| !word.starts_with('-'));
-    let command = subcommand.map_or(name.to_owned(), |word| format!("{name} {word}"));
+/// For the other programs, compares the subcommand and the long flags with `--help`.
+fn check_against_help(name: &str, arguments: &[String]) -> Result<()> {
     ensure!(
-        recorded.contains(&format!("\n{command}: command")),
+        programs::names()?.iter().any(|program| program == name),
         "no such command"
     );
+    let subcommands = arguments.iter().take_while(|word| !word.starts_with('-'));
+    let command = subcommands.fold(name.to_owned(), |command, word| format!("{command} {word}"));
+    let commands = programs::commands(name)?;
+    let flags = commands.get(&command).context("no such command")?;
     for word in arguments.iter().filter(|word| word.starts_with("--")) {
         let flag = word.split('=').next().unwrap_or_default();
-        ensure!(
-            recorded.contains(&format!("\n{command} {flag}: flag")),
-            "no flag {flag}"
-        );
+        ensure!(flags.contains(flag), "no flag {flag}");
     }
     Ok(())
 }
@@ -151,6 +149,7 @@ fn programs_accept_the_examples_in_their_help() {
 fn wrong_commands_flags_values_and_filters_are_noticed() {
     for (language, text, reason) in [
         ("sh", "trawlcl doctor", "no such command"),
+        ("sh", "trawl-testbed scenario reboot", "no such command"),
         ("sh", "trawl-testbed routeros --folder x", "no flag --folder"),
         ("sh", "trawlctl capture describe", "required arguments"),
         ("sh", "trawlctl alerts --since yesterday", "invalid value"),

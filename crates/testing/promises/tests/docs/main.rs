@@ -11,10 +11,10 @@ mod length;
 mod links;
 mod manual;
 mod page_paths;
+mod programs;
 mod resources;
 mod scripts;
 mod shell;
-#[path = "../surface/source.rs"]
 mod source;
 
 use std::collections::BTreeSet;
