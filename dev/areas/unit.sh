@@ -14,6 +14,7 @@ unit_steps() {
   "$1" "unit: stored data" nextest --test stored
   "$1" "unit: every test runs" "$DEV_DIR/tests/targets.sh"
   "$1" "unit: judge of replayed captures" python3 -B "$DEV_DIR/replay/test_judge.py"
+  "$1" "unit: helpers of shell tests" "$DEV_DIR/tests/checks-test.sh"
   "$1" "unit: schedule" "$DEV_DIR/tests/schedule.sh"
   [ -n "$SHORT" ] || "$1" "unit: examples in comments" cargo test --workspace --locked --doc
 }
