@@ -1,9 +1,6 @@
 //! Stand-ins for what a test cannot have, as a program.
 
-use std::ffi::OsString;
-use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 
 use anyhow::Context;
 use clap::Parser;
@@ -32,17 +29,6 @@ More: docs/contributing/routeros-stand-in.md")]
     /// One step of a test on virtual machines; prints each check, and fails at the first that does not hold
     #[command(subcommand)]
     Scenario(Scenario),
-    /// Former name of `trawl-traffic send`
-    Traffic(Forwarded),
-    /// Former name of `trawl-traffic verify`
-    Verify(Forwarded),
-}
-
-#[derive(clap::Args)]
-#[command(disable_help_flag = true)]
-struct Forwarded {
-    #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
-    arguments: Vec<OsString>,
 }
 
 #[tokio::main(flavor = "current_thread")]
@@ -50,19 +36,7 @@ async fn main() -> anyhow::Result<()> {
     match Cli::parse() {
         Cli::Routeros { directory, options } => routeros(&directory, &options).await,
         Cli::Scenario(scenario) => scenario.run().await,
-        Cli::Traffic(forwarded) => exec_traffic("send", &forwarded),
-        Cli::Verify(forwarded) => exec_traffic("verify", &forwarded),
     }
-}
-
-/// Replaces this process with the `trawl-traffic` in the same directory.
-fn exec_traffic(command: &str, forwarded: &Forwarded) -> anyhow::Result<()> {
-    let program = std::env::current_exe()?.with_file_name("trawl-traffic");
-    let error = Command::new(&program)
-        .arg(command)
-        .args(&forwarded.arguments)
-        .exec();
-    Err(error).with_context(|| format!("cannot run {}", program.display()))
 }
 
 async fn routeros(directory: &Path, options: &Options) -> anyhow::Result<()> {
