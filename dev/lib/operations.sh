@@ -31,7 +31,7 @@ send_packets() { "${TRAWLCTL%/*}/trawl-traffic" send -i "$MIRROR_PEER" --sender 
 download() {
   kube wait "capturejob/$1" --for='jsonpath={.status.phase}=Completed' --timeout=240s &&
     kube create token analyst --audience trawl-artifact-gateway |
-    trawlctl capture download "$1" -o "$2" --token-stdin --gateway "https://$(cluster_ip trawl-gateway)" --ca "$CA_CERT" &&
+    trawlctl capture download "$1" -o "$2" --token-stdin --gateway "https://$(cluster_ip trawl-gateway)" --gateway-ca "$CA_CERT" &&
     "${TRAWLCTL%/*}/trawl-traffic" verify "$2" --stream 0 --expect 100
 }
 

@@ -55,16 +55,16 @@ pub enum Command {
     /// Show what the host of an alert did in the minutes around it
     Timeline(Box<TimelineArgs>),
     /// Create, download, verify and manage packet captures (CaptureJobs)
-    #[command(subcommand, visible_aliases = ["captures"])]
+    #[command(subcommand)]
     Capture(CaptureCommand),
     /// Show the NetworkTaps, which define the interfaces that Trawl monitors, and mute their rules
-    #[command(subcommand, visible_aliases = ["taps"])]
+    #[command(subcommand)]
     Tap(TapCommand),
     /// Show, arm and test the CapturePolicies, which start captures on alerts and dropped flows
-    #[command(subcommand, visible_aliases = ["policies"])]
+    #[command(subcommand)]
     Policy(PolicyCommand),
     /// Show and check the PortMirrors, which configure port mirroring (SPAN) on switches
-    #[command(subcommand, visible_aliases = ["mirrors"])]
+    #[command(subcommand)]
     Mirror(MirrorCommand),
     /// Fetch the kubeconfig of an embedded appliance over SSH, and make it the current context
     Connect(ConnectArgs),
@@ -108,7 +108,7 @@ Examples:
   trawlctl lint --retention-ceiling 14d -o json policy.yaml | jq '.documents[].problems'")]
     Lint(LintArgs),
     /// Explain a capture filter (BPF), or test it on a pcap file. Needs no cluster
-    #[command(subcommand, visible_aliases = ["filters"])]
+    #[command(subcommand)]
     Filter(FilterCommand),
     /// List the records of the audit ledger, or verify its integrity. Needs no cluster
     #[command(subcommand)]
@@ -117,7 +117,7 @@ Examples:
     #[command(subcommand)]
     Store(crate::store::args::StoreCommand),
     /// Generate the key that signs capture manifests. Needs no cluster
-    #[command(subcommand, visible_aliases = ["key"])]
+    #[command(subcommand)]
     Keys(KeysCommand),
     /// Print a completion script for a shell
     #[command(after_help = "Example:\n  trawlctl completion bash > /etc/bash_completion.d/trawlctl")]
@@ -125,30 +125,16 @@ Examples:
         /// Shell to print the script for
         shell: clap_complete::Shell,
     },
-    /// Print the manual page, or write all pages into a directory
+    /// Print the manual page
     Man {
         /// Write one page per command into this directory, instead of printing the main page
-        #[arg(long, value_name = "DIR", value_hint = ValueHint::DirPath)]
+        #[arg(long, hide = true, value_name = "DIR", value_hint = ValueHint::DirPath)]
         directory: Option<PathBuf>,
     },
 }
 
 #[cfg(test)]
 mod search_tests;
-
-/// Reads `--context` without a value in `capture create` as `--with-context`. With a value, it names a kubeconfig context.
-pub fn with_bare_context(mut words: Vec<std::ffi::OsString>) -> Vec<std::ffi::OsString> {
-    let command = words.windows(2).position(|pair| pair == ["capture", "create"]);
-    for at in command.unwrap_or(words.len())..words.len() {
-        let has_value = words
-            .get(at + 1)
-            .is_some_and(|next| !next.as_encoded_bytes().starts_with(b"-"));
-        if words[at] == "--context" && !has_value {
-            words[at] = "--with-context".into();
-        }
-    }
-    words
-}
 
 #[cfg(test)]
 mod tests {
@@ -159,24 +145,6 @@ mod tests {
     #[test]
     fn the_command_line_is_consistent() {
         Cli::command().debug_assert();
-    }
-
-    #[test]
-    fn context_with_a_value_still_names_a_kubeconfig_context() {
-        for (line, expected) in [
-            (
-                "capture create --for 1 --context",
-                "capture create --for 1 --with-context",
-            ),
-            (
-                "capture create --context lab --context --wait",
-                "capture create --context lab --with-context --wait",
-            ),
-            ("capture list --context", "capture list --context"),
-        ] {
-            let words = with_bare_context(line.split(' ').map(Into::into).collect());
-            assert_eq!(words, Vec::from_iter(expected.split(' ')));
-        }
     }
 
     #[test]

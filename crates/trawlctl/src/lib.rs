@@ -29,7 +29,7 @@ use trawl_client::{
 
 /// Parses the arguments, runs the command and reports its failure. Exit codes: 0 done, 1 failed, 2 wrong usage.
 pub fn main() -> ExitCode {
-    let cli = Cli::parse_from(cli::with_bare_context(std::env::args_os().collect()));
+    let cli = Cli::parse();
     // A second installation in one process is the only error, and there is none before this line.
     let _ = rustls::crypto::ring::default_provider().install_default();
     let runtime = match tokio::runtime::Builder::new_multi_thread()

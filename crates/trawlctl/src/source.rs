@@ -95,13 +95,16 @@ async fn download(
     gateway: &GatewayArgs,
     partial: bool,
 ) -> Result<Source, Failure> {
-    let installation = Installation::find(cluster_args, gateway).map_err(|failure| {
+    let installation = Installation::find(cluster_args, &gateway.route).map_err(|failure| {
         failure.hint(format!(
             "there is no file {}, so it was taken for the name of a capture",
             visible(name)
         ))
     })?;
-    let (tokens, progress) = (TokenSource::choose(gateway)?, Progress::bytes("downloading"));
+    let (tokens, progress) = (
+        TokenSource::choose(&gateway.route)?,
+        Progress::bytes("downloading"),
+    );
     let capture = CaptureRef {
         namespace: &installation.namespace,
         name,

@@ -4,25 +4,23 @@ use std::path::PathBuf;
 
 use reqwest::Url;
 
+/// Where the pods mount the Secret trawl-search.
+const CREDENTIALS_DIRECTORY: &str = "/search";
+
 /// Where VictoriaLogs is.
 #[derive(Clone, Debug, clap::Args)]
 pub struct EngineArgs {
     /// Address of VictoriaLogs, which keeps observations for searches. Without it, none are kept
-    #[arg(long, env = "TRAWL_SEARCH_URL", value_name = "URL", value_parser = parse_url)]
+    #[arg(long, hide = true, env = "TRAWL_SEARCH_URL", value_name = "URL", value_parser = parse_url)]
     pub search_url: Option<Url>,
     /// Address for inserts, where a cluster of VictoriaLogs has one of its own
-    #[arg(long, env = "TRAWL_SEARCH_INSERT_URL", value_name = "URL", value_parser = parse_url, requires = "search_url")]
+    #[arg(long, hide = true, env = "TRAWL_SEARCH_INSERT_URL", value_name = "URL", value_parser = parse_url, requires = "search_url")]
     pub search_insert_url: Option<Url>,
     /// Tenant of VictoriaLogs
-    #[arg(long, env = "TRAWL_SEARCH_TENANT", value_name = "ACCOUNT:PROJECT", default_value = "0:0", value_parser = parse_tenant)]
+    #[arg(long, hide = true, env = "TRAWL_SEARCH_TENANT", value_name = "ACCOUNT:PROJECT", default_value = "0:0", value_parser = parse_tenant)]
     pub search_tenant: Tenant,
     /// Directory with the files for VictoriaLogs, each optional: ca.crt, and token or username and password
-    #[arg(
-        long,
-        env = "TRAWL_SEARCH_CREDENTIALS",
-        value_name = "DIR",
-        default_value = "/search"
-    )]
+    #[arg(skip = CREDENTIALS_DIRECTORY)]
     pub search_credentials_dir: PathBuf,
 }
 
@@ -42,7 +40,7 @@ impl EngineArgs {
             search_url: Some(parse_url(url)?),
             search_insert_url: None,
             search_tenant: Tenant::default(),
-            search_credentials_dir: "/search".into(),
+            search_credentials_dir: CREDENTIALS_DIRECTORY.into(),
         })
     }
 }

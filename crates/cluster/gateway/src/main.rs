@@ -13,31 +13,31 @@ use trawl_serve::logs::LogArgs;
 #[command(name = "trawl-gateway", version)]
 struct Flags {
     /// The installation's configuration file
-    #[arg(long, default_value = "/etc/trawl/trawl.yaml")]
+    #[arg(long, hide = true, default_value = "/etc/trawl/trawl.yaml")]
     config: PathBuf,
     /// Namespace to serve, in place of that of the configuration
-    #[arg(long, env = "POD_NAMESPACE")]
+    #[arg(long, hide = true, env = "POD_NAMESPACE")]
     namespace: Option<String>,
     /// Directory with access-key-id and secret-access-key; not used by the directory store
-    #[arg(long, default_value = "/credentials")]
+    #[arg(long, hide = true, default_value = "/credentials")]
     credentials_dir: PathBuf,
     /// Address of the audit sink, https://host:port; otherwise that of the Service trawl-audit
-    #[arg(long)]
+    #[arg(long, hide = true)]
     audit_url: Option<String>,
     /// Directory with ca.crt, tls.crt and tls.key for the audit sink; read again when they change
-    #[arg(long, default_value = "/audit-tls")]
+    #[arg(long, hide = true, default_value = "/audit-tls")]
     audit_tls_dir: PathBuf,
     /// PEM certificate chain to serve with; read again when it changes
-    #[arg(long, default_value = "/tls/tls.crt")]
+    #[arg(long, hide = true, default_value = "/tls/tls.crt")]
     tls_cert: PathBuf,
     /// PEM private key of the certificate
-    #[arg(long, default_value = "/tls/tls.key")]
+    #[arg(long, hide = true, default_value = "/tls/tls.key")]
     tls_key: PathBuf,
     /// Address to serve downloads on, always with TLS
-    #[arg(long, default_value = "0.0.0.0:8443")]
+    #[arg(long, hide = true, default_value = "0.0.0.0:8443")]
     listen: SocketAddr,
     /// Address to serve /healthz and /readyz on, plain HTTP
-    #[arg(long)]
+    #[arg(long, hide = true)]
     health_listen: Option<SocketAddr>,
     #[command(flatten)]
     search: EngineArgs,

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Context as _;
-use clap::{Parser, value_parser};
+use clap::Parser;
 use futures::FutureExt;
 use trawl_audit::{SinkClient, sink};
 use trawl_serve::health::{self, Readiness};
@@ -22,23 +22,17 @@ use crate::{MirrorMetrics, Settings, Timing};
 #[derive(Debug, Parser)]
 #[command(name = "trawl-mirror", version)]
 pub struct Flags {
-    /// Seconds between two read-backs of a device, which find and repair drift
-    #[arg(long, env = "RESYNC_SECONDS", default_value_t = 300, value_parser = value_parser!(u64).range(1..=600))]
-    resync_seconds: u64,
-    /// Seconds that a device has to answer one command
-    #[arg(long, env = "DEVICE_TIMEOUT_SECONDS", default_value_t = trawl_routeros::DEFAULT_TIMEOUT.as_secs(), value_parser = value_parser!(u64).range(1..=60))]
-    device_timeout_seconds: u64,
     /// The audit sink, as https://HOST:PORT; otherwise the Service trawl-audit
-    #[arg(long, value_name = "URL")]
+    #[arg(long, hide = true, value_name = "URL")]
     audit_url: Option<String>,
     /// Directory with ca.crt, tls.crt and tls.key for the audit sink; read for every record
-    #[arg(long, default_value = "/audit-tls")]
+    #[arg(long, hide = true, default_value = "/audit-tls")]
     audit_tls_dir: PathBuf,
     /// Name of this replica in the leader election
-    #[arg(long, env = "POD_NAME")]
+    #[arg(long, hide = true, env = "POD_NAME")]
     identity: String,
     /// Address to serve /healthz, /readyz and /metrics on, plain HTTP
-    #[arg(long, default_value = "0.0.0.0:8081")]
+    #[arg(long, hide = true, default_value = "0.0.0.0:8081")]
     health_listen: SocketAddr,
     #[command(flatten)]
     logs: LogArgs,
@@ -60,8 +54,6 @@ pub async fn run(flags: Flags, timing: Timing) -> anyhow::Result<()> {
     let settings = Settings {
         ledger: Arc::new(SinkClient::new(&audit_url, &flags.audit_tls_dir).context("--audit-url")?),
         metrics: MirrorMetrics::new(&metrics),
-        resync: Duration::from_secs(flags.resync_seconds),
-        device_timeout: Duration::from_secs(flags.device_timeout_seconds),
         timing,
     };
     health::start(flags.health_listen, Readiness::waiting_for(&[]), metrics).await?;

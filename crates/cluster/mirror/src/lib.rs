@@ -20,7 +20,6 @@ mod watches;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::Duration;
 
 use futures::FutureExt;
 use kube::runtime::reflector::Store;
@@ -44,10 +43,6 @@ const LEASE: &str = "trawl-mirror";
 pub struct Settings {
     pub ledger: Arc<dyn Ledger>,
     pub metrics: MirrorMetrics,
-    /// Time between two read-backs of a device.
-    pub resync: Duration,
-    /// Time for one command to a device.
-    pub device_timeout: Duration,
     pub timing: Timing,
 }
 

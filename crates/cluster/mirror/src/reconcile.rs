@@ -119,7 +119,7 @@ impl Reconciliation<'_> {
                 .map(Credential::address_digest)
                 .map_err(Problem::clone),
         );
-        let (fence, timeout) = (self.term.fence.clone(), self.term.settings.device_timeout);
+        let (fence, timeout) = (self.term.fence.clone(), self.term.settings.timing.device_timeout);
         self.driver = credential
             .ok()
             .map(|credential| trawl_routeros::driver(credential, timeout, move || fence.check().is_ok()));

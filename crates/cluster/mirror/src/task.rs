@@ -14,7 +14,7 @@ use trawl_util::Backoff;
 
 use crate::reconcile::{Reconciliation, reconcile};
 use crate::sampler::Sampler;
-use crate::{Settings, Term};
+use crate::{Term, Timing};
 
 #[derive(Default)]
 pub struct Signals {
@@ -26,23 +26,19 @@ pub struct Signals {
 
 /// Returns when the PortMirror is deleted. Uses only the immutable fields of `mirror`.
 pub async fn run(term: Arc<Term>, mirror: Arc<PortMirror>, signals: Arc<Signals>) {
-    let (name, uid, resync) = (
-        mirror.name_any(),
-        mirror.uid().unwrap_or_default(),
-        term.settings.resync,
-    );
+    let (name, uid) = (mirror.name_any(), mirror.uid().unwrap_or_default());
     let timing = term.settings.timing;
     // By name, because the Role allows no other Secrets. The first event is the Secret as it is.
     let mut secret = ObjectWatch::default();
     secret.add::<Secret>(term.api(), &mirror.spec.device_ref.name);
     secret.changed(timing.secret_wait).await;
     let mut sampler = Sampler::new(&term, &name);
-    let mut backoff = Backoff::new(timing.first_backoff, resync);
+    let mut backoff = Backoff::new(timing.first_backoff, timing.resync);
     loop {
         let max_backoff = match reconcile(&term, &uid).await {
             Ok(None) => return sampler.unpublish().await,
             Ok(Some(done)) => {
-                let max_backoff = max_backoff(&done, &term.settings);
+                let max_backoff = max_backoff(&done, &timing);
                 sampler.reconciled(done);
                 max_backoff
             }
@@ -52,7 +48,7 @@ pub async fn run(term: Arc<Term>, mirror: Arc<PortMirror>, signals: Arc<Signals>
                 Some(timing.max_backoff)
             }
         };
-        let due = Instant::now() + max_backoff.map_or(resync, |max| backoff.next_delay().min(max));
+        let due = Instant::now() + max_backoff.map_or(timing.resync, |max| backoff.next_delay().min(max));
         if max_backoff.is_none() {
             backoff.reset();
         }
@@ -66,11 +62,11 @@ pub async fn run(term: Arc<Term>, mirror: Arc<PortMirror>, signals: Arc<Signals>
 }
 
 /// `None` when there is nothing to retry.
-fn max_backoff(done: &Reconciliation<'_>, settings: &Settings) -> Option<Duration> {
+fn max_backoff(done: &Reconciliation<'_>, timing: &Timing) -> Option<Duration> {
     match done.reason() {
         Reason::MirrorConfigured => None,
-        Reason::DeviceRefused | Reason::DeviceUnsupported | Reason::MirrorDrifted => Some(settings.resync),
-        _ if done.facts.attempt.is_some() => Some(settings.resync),
-        _ => Some(settings.timing.max_backoff),
+        Reason::DeviceRefused | Reason::DeviceUnsupported | Reason::MirrorDrifted => Some(timing.resync),
+        _ if done.facts.attempt.is_some() => Some(timing.resync),
+        _ => Some(timing.max_backoff),
     }
 }

@@ -1,4 +1,4 @@
-//! The timers of trawl-mirror that have no flag.
+//! The timers of trawl-mirror.
 
 use std::time::Duration;
 
@@ -9,6 +9,10 @@ use trawl_kube::lease::LeaseTiming;
 pub struct Timing {
     /// The timeouts of the leader election.
     pub lease: LeaseTiming,
+    /// Interval between two read-backs of a device, which find and repair drift.
+    pub resync: Duration,
+    /// How long a device has to answer one command.
+    pub device_timeout: Duration,
     /// How long the first reconciliation waits for the watch of the Secret. A watch that starts later causes a second one.
     pub secret_wait: Duration,
     /// Pause after a failed reconciliation; doubled after each failure in a row.
@@ -27,6 +31,8 @@ impl Default for Timing {
     fn default() -> Self {
         Self {
             lease: LeaseTiming::default(),
+            resync: Duration::from_mins(5),
+            device_timeout: trawl_routeros::DEFAULT_TIMEOUT,
             secret_wait: Duration::from_secs(1),
             first_backoff: Duration::from_secs(1),
             max_backoff: Duration::from_secs(30),

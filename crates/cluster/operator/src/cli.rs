@@ -44,41 +44,41 @@ pub struct Cli {
     #[command(subcommand)]
     command: Option<Command>,
     /// Configuration file of the installation.
-    #[arg(long, default_value = "/etc/trawl/trawl.yaml")]
+    #[arg(long, hide = true, default_value = "/etc/trawl/trawl.yaml")]
     config: PathBuf,
     /// Namespace to work in, in place of that of the configuration.
-    #[arg(long, env = "POD_NAMESPACE")]
+    #[arg(long, hide = true, env = "POD_NAMESPACE")]
     namespace: Option<String>,
     /// How long to go on serving after SIGTERM, so that the API server can learn that this replica ends.
-    #[arg(long, value_name = "SECONDS", default_value_t = 5)]
+    #[arg(long, hide = true, value_name = "SECONDS", default_value_t = 5)]
     shutdown_delay: u64,
     /// Directory with the files access-key-id and secret-access-key; the directory store does not use it.
-    #[arg(long, default_value = "/credentials")]
+    #[arg(long, hide = true, default_value = "/credentials")]
     credentials_dir: PathBuf,
     /// Directory with the same files for the bucket of the audit ledger; a local ledger does not use it.
-    #[arg(long, default_value = "/ledger-credentials")]
+    #[arg(long, hide = true, default_value = "/ledger-credentials")]
     ledger_credentials_dir: PathBuf,
     /// Where other programs commit audit records, always with TLS and certificates on both sides.
-    #[arg(long, default_value = "0.0.0.0:9444")]
+    #[arg(long, hide = true, default_value = "0.0.0.0:9444")]
     audit_listen: SocketAddr,
     /// Address to serve /healthz, /readyz and /metrics on.
-    #[arg(long, default_value = "0.0.0.0:8081")]
+    #[arg(long, hide = true, default_value = "0.0.0.0:8081")]
     health_listen: SocketAddr,
     /// Where the API server reaches the webhooks, always with TLS.
-    #[arg(long, default_value = "0.0.0.0:9443")]
+    #[arg(long, hide = true, default_value = "0.0.0.0:9443")]
     webhook_listen: SocketAddr,
     /// Directory with the files tls.crt and tls.key, read again when they change. Without it the operator makes and
     /// rotates its own certificate, and puts its authority into the webhook configurations.
     #[arg(long)]
     webhook_tls_dir: Option<PathBuf>,
     /// Providers that a new PortMirror may name, separated by commas. The component port-mirror sets them.
-    #[arg(long, env = "MIRROR_PROVIDERS", value_delimiter = ',')]
+    #[arg(long, hide = true, env = "MIRROR_PROVIDERS", value_delimiter = ',')]
     mirror_providers: Vec<MirrorProvider>,
     /// Have the captures of node taps name their pods. The component pod-names sets it.
-    #[arg(long, env = "TRAWL_POD_NAMES")]
+    #[arg(long, hide = true, env = "TRAWL_POD_NAMES")]
     pod_names: bool,
     /// Name of this replica among those that want to lead; without it the host's, which is the pod's.
-    #[arg(long)]
+    #[arg(long, hide = true)]
     identity: Option<String>,
     #[command(flatten)]
     logs: LogArgs,

@@ -1,7 +1,7 @@
 //! The event worker.
 
-use std::net::SocketAddr;
-use std::path::PathBuf;
+use std::net::{Ipv4Addr, SocketAddr, SocketAddrV4};
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::Context as _;
@@ -18,47 +18,46 @@ use trawl_serve::tls;
 use trawl_worker::authenticate::Authenticator;
 use trawl_worker::{PodWatch, Search, Timing, Worker, ingest, leader};
 
+/// Where the sensors send their alerts, always with TLS.
+const ADDRESS: SocketAddr = SocketAddr::V4(SocketAddrV4::new(Ipv4Addr::UNSPECIFIED, 8443));
+/// Has Relay's ca.crt, and for mutual TLS tls.crt and tls.key.
+const HUBBLE_TLS_DIRECTORY: &str = "/hubble";
+/// Has the drops and decisions that wait for the search engine.
+const SEARCH_SPOOL_DIRECTORY: &str = "/search-spool";
+
 /// Turns alerts and dropped flows into CaptureJobs, by the CapturePolicies of its namespace.
 ///
 /// For a machine without a cluster, see trawl-standalone.
 #[derive(Debug, Parser)]
 #[command(name = "trawl-worker", version)]
 struct Flags {
-    /// Address to receive alerts on, always with TLS
-    #[arg(long, default_value = "0.0.0.0:8443")]
-    listen: SocketAddr,
     /// Directory with tls.crt and tls.key; read again when they change
-    #[arg(long, default_value = "/tls")]
+    #[arg(long, hide = true, default_value = "/tls")]
     tls_dir: PathBuf,
     /// Hubble Relay, such as https://hubble-relay.kube-system.svc:443. Without it HubbleDrop policies are Degraded
-    #[arg(long, env = "HUBBLE_RELAY", value_name = "URL", value_parser = relay_url)]
+    #[arg(long, hide = true, env = "HUBBLE_RELAY", value_name = "URL", value_parser = relay_url)]
     hubble_relay: Option<Uri>,
     /// A name that the certificate of Relay is valid for
     #[arg(
         long,
+        hide = true,
         env = "HUBBLE_SERVER_NAME",
         default_value = "instance.hubble-relay.cilium.io"
     )]
     hubble_server_name: String,
-    /// Directory with Relay's ca.crt, and for mutual TLS tls.crt and tls.key; read for every connection
-    #[arg(long, default_value = "/hubble")]
-    hubble_tls_dir: PathBuf,
     /// Name of this cluster in a Cluster Mesh. Drops on the nodes of other clusters are then ignored
-    #[arg(long, env = "HUBBLE_CLUSTER", value_name = "NAME")]
+    #[arg(long, hide = true, env = "HUBBLE_CLUSTER", value_name = "NAME")]
     hubble_cluster: Option<String>,
     #[command(flatten)]
     search: EngineArgs,
-    /// Directory for the drops and decisions that wait for the search engine
-    #[arg(long, value_name = "DIR", default_value = "/search-spool")]
-    search_spool_dir: PathBuf,
     /// Watch the pods of all namespaces, so that the records and captures of node taps name them
-    #[arg(long, env = "TRAWL_POD_NAMES")]
+    #[arg(long, hide = true, env = "TRAWL_POD_NAMES")]
     pod_names: bool,
     /// Name of this replica in the leader election
-    #[arg(long, env = "POD_NAME")]
+    #[arg(long, hide = true, env = "POD_NAME")]
     identity: String,
     /// Address to serve /healthz, /readyz and /metrics on, plain HTTP
-    #[arg(long, default_value = "0.0.0.0:8081")]
+    #[arg(long, hide = true, default_value = "0.0.0.0:8081")]
     health_listen: SocketAddr,
     #[command(flatten)]
     logs: LogArgs,
@@ -80,21 +79,21 @@ async fn main() -> anyhow::Result<()> {
     let client = trawl_kube::client::infer().await?;
     let namespace = client.default_namespace().to_owned();
     let certificate = tls::load(tls::Files::in_directory(&flags.tls_dir), tls::HTTP1).await?;
-    let listener = trawl_serve::listen::bind(flags.listen)
+    let listener = trawl_serve::listen::bind(ADDRESS)
         .await
-        .context("--listen")?;
-    tracing::info!(namespace, address = %flags.listen, "trawl-worker starts");
+        .with_context(|| format!("cannot listen on {ADDRESS}"))?;
+    tracing::info!(namespace, address = %ADDRESS, "trawl-worker starts");
 
     let metrics = Metrics::default();
     let relay = flags.hubble_relay.map(|url| RelayConfig {
         url,
         server_name: flags.hubble_server_name,
-        tls_directory: flags.hubble_tls_dir,
+        tls_directory: HUBBLE_TLS_DIRECTORY.into(),
         cluster: flags.hubble_cluster,
     });
     let timing = Timing::default();
-    let search =
-        Engine::new(&flags.search).map(|engine| Search::new(engine, &flags.search_spool_dir, &namespace));
+    let search = Engine::new(&flags.search)
+        .map(|engine| Search::new(engine, Path::new(SEARCH_SPOOL_DIRECTORY), &namespace));
     if let Some(search) = search.clone() {
         let delivery = search.run(outbox::Timing::default(), tasks.shutdown());
         tasks.spawn("search", delivery.map(anyhow::Ok));

@@ -202,18 +202,9 @@ Example:
 
 Exit codes: 0 the daemon answered, 1 it did not, 2 wrong usage.")]
     Status(StatusArgs),
-    /// Create the directories of this node that the other pods of Trawl write to.
-    #[command(after_help = "\
-The Helm chart runs this before the daemon. A directory that exists is not changed.
-
-Example:
-  trawl-captured directories /var/lib/trawl/captures /var/lib/trawl/audit
-
-Exit codes: 0 all exist, 1 one could not be created, 2 wrong usage.")]
+    /// For the Helm chart: create the directories that the other pods of Trawl write to. One that exists is not changed.
+    #[command(hide = true)]
     Directories {
-        /// The group that may write to them. The process must be a member of it, or have CAP_CHOWN.
-        #[arg(long, value_name = "GID", default_value_t = 65532)]
-        group: u32,
         /// The directories.
         #[arg(value_name = "DIR", required = true)]
         directories: Vec<PathBuf>,
@@ -223,10 +214,10 @@ Exit codes: 0 all exist, 1 one could not be created, 2 wrong usage.")]
 Example:
   trawl-captured completion bash > /etc/bash_completion.d/trawl-captured")]
     Completion { shell: clap_complete::Shell },
-    /// Print the manual page, or write the pages of all commands into a directory.
+    /// Print the manual page.
     Man {
         /// Directory for one page per command; it must exist.
-        #[arg(long, value_name = "DIR")]
+        #[arg(long, hide = true, value_name = "DIR")]
         directory: Option<PathBuf>,
     },
 }
@@ -269,7 +260,7 @@ pub(crate) struct RingArgs {
     pub flow_history: Option<u64>,
     /// Receive threads for a node's own interface, 1 to 64; a mirror interface has one for each of its queues. A tap
     /// never has more receive threads than there are cores.
-    #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..=64))]
+    #[arg(long, hide = true, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..=64))]
     pub node_threads: u32,
     /// How mirror interfaces are read. The default is af-xdp if the NIC supports zero-copy, and otherwise the backend that
     /// keeps the frames unchanged and receives more of them. The status names af-xdp by its mode: zero-copy, copy or generic.
@@ -345,10 +336,10 @@ pub(crate) struct ServeArgs {
     #[arg(long, value_name = "GID", default_value_t = 65532)]
     pub socket_group: u32,
     /// Stop when the process that started this one ends, also when that is killed.
-    #[arg(long)]
+    #[arg(long, hide = true)]
     pub stop_with_parent: bool,
     /// Leave 32 KiB of the size limit of each capture on a node interface free, for the names of pods.
-    #[arg(long, env = "TRAWL_POD_NAMES")]
+    #[arg(long, hide = true, env = "TRAWL_POD_NAMES")]
     pub pod_names: bool,
     #[command(flatten)]
     pub logs: LogArgs,

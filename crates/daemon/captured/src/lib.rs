@@ -90,7 +90,7 @@ pub fn run(cli: Cli) -> anyhow::Result<ExitCode> {
         Command::History(command) => history::run(&command),
         Command::Check(args) => check::run(&args),
         Command::Selftest(args) => Ok(selftest::run(args)),
-        Command::Directories { group, directories } => directories::run(group, &directories),
+        Command::Directories { directories } => directories::run(directories::POD_GROUP, &directories),
         Command::Completion { shell } => generate::completion(shell),
         Command::Man { directory } => generate::man(directory.as_deref()),
     }

@@ -133,20 +133,28 @@ pub enum Cli {
         name: String,
     },
     /// For systemd: apply trawl.json
+    #[command(hide = true)]
     Configure,
     /// For systemd: mount the data disk that trawl.json names, and finish a pending restore
+    #[command(hide = true)]
     PrepareStorage,
     /// For systemd: install on the disk that trawl.json names, and turn the machine off
+    #[command(hide = true)]
     AutoInstall,
     /// For systemd: keep the search engine from deleting observations after a clock jump
+    #[command(hide = true)]
     ProtectObservations,
     /// For systemd: print the status on all consoles whenever it changes
+    #[command(hide = true)]
     Console,
     /// For systemd: record which checks pass now, because a new version must pass them too
+    #[command(hide = true)]
     SaveBaseline,
     /// For systemd: reboot into a new version when the captures have ended and it is this sensor's turn
+    #[command(hide = true)]
     Reboot,
     /// For systemd: wait until a new version passes its checks
+    #[command(hide = true)]
     VerifyBoot {
         /// Maximum time to wait, in seconds
         #[arg(long)]

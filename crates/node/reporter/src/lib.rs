@@ -28,15 +28,15 @@ pub struct Arguments {
     #[command(flatten)]
     pub logs: LogArgs,
     /// Namespace of the CaptureJob.
-    #[arg(long)]
+    #[arg(long, hide = true)]
     pub namespace: String,
     /// Name of the CaptureJob.
-    #[arg(long)]
+    #[arg(long, hide = true)]
     pub job: String,
     /// UID of the CaptureJob; a job of the same name with another UID is not changed.
-    #[arg(long)]
+    #[arg(long, hide = true)]
     pub job_uid: String,
     /// Directory of the runner's progress records.
-    #[arg(long, value_name = "DIR")]
+    #[arg(long, hide = true, value_name = "DIR")]
     pub progress_dir: PathBuf,
 }

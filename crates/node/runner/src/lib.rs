@@ -30,25 +30,25 @@ pub struct Arguments {
     #[command(flatten)]
     pub logs: LogArgs,
     /// What to capture and where to store it: a RunnerSpec as JSON.
-    #[arg(long, value_name = "JSON")]
+    #[arg(long, hide = true, value_name = "JSON")]
     pub spec: String,
     /// Control socket of captured.
-    #[arg(long, default_value = trawl_control::DEFAULT_SOCKET, value_name = "PATH")]
+    #[arg(long, hide = true, default_value = trawl_control::DEFAULT_SOCKET, value_name = "PATH")]
     pub socket: PathBuf,
     /// Directory for the capture file.
-    #[arg(long, value_name = "DIR")]
+    #[arg(long, hide = true, value_name = "DIR")]
     pub work_dir: PathBuf,
     /// Directory for progress records, shared with the reporter.
-    #[arg(long, value_name = "DIR")]
+    #[arg(long, hide = true, value_name = "DIR")]
     pub progress_dir: PathBuf,
     /// Directory with access-key-id and secret-access-key.
-    #[arg(long, value_name = "DIR")]
+    #[arg(long, hide = true, value_name = "DIR")]
     pub credentials_dir: PathBuf,
     /// Private key that the manifest is signed with (Ed25519, PKCS #8 in PEM).
-    #[arg(long, value_name = "FILE")]
+    #[arg(long, hide = true, value_name = "FILE")]
     pub signing_key: PathBuf,
     /// Directory with the worker's address, its CA and a token. With it, the capture names its pods.
-    #[arg(long, env = "TRAWL_WORKER_DIR", value_name = "DIR")]
+    #[arg(long, hide = true, env = "TRAWL_WORKER_DIR", value_name = "DIR")]
     pub worker_dir: Option<PathBuf>,
 }
 

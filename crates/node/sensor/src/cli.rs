@@ -60,10 +60,10 @@ enum Command {
 #[derive(Debug, Args)]
 struct PodArgs {
     /// The sensor's configuration as JSON, which the operator writes.
-    #[arg(long)]
+    #[arg(long, hide = true)]
     spec: String,
     /// Directory in which the volumes are mounted.
-    #[arg(long, default_value = volumes::ROOT)]
+    #[arg(long, hide = true, default_value = volumes::ROOT)]
     volumes: PathBuf,
 }
 
@@ -79,19 +79,19 @@ struct RunArgs {
     #[command(flatten)]
     pod: PodArgs,
     /// Socket of trawl-captured.
-    #[arg(long, default_value = trawl_control::DEFAULT_SOCKET)]
+    #[arg(long, hide = true, default_value = trawl_control::DEFAULT_SOCKET)]
     socket: PathBuf,
     /// Name of this node.
-    #[arg(long, env = "NODE_NAME")]
+    #[arg(long, hide = true, env = "NODE_NAME")]
     node_name: String,
     /// Name of this pod.
-    #[arg(long, env = "POD_NAME")]
+    #[arg(long, hide = true, env = "POD_NAME")]
     pod_name: String,
     /// Disk space for observations that wait for the search engine.
-    #[arg(long, env = SEARCH_SPOOL_VARIABLE, default_value_t = DEFAULT_SEARCH_SPOOL_MIB)]
+    #[arg(long, hide = true, env = SEARCH_SPOOL_VARIABLE, default_value_t = DEFAULT_SEARCH_SPOOL_MIB)]
     search_spool_mib: u32,
     /// Address to serve /healthz, /readyz and /metrics on.
-    #[arg(long, default_value = "0.0.0.0:8081")]
+    #[arg(long, hide = true, default_value = "0.0.0.0:8081")]
     health_listen: SocketAddr,
 }
 

@@ -72,9 +72,6 @@ pub struct Args {
     /// tunnels. Suricata still gets them
     #[arg(long, value_name = "EXPR", value_parser = exclusion)]
     pub never_record: Option<String>,
-    /// Has no effect: filters always match packets inside tunnels, whose inner addresses alerts name
-    #[arg(long)]
-    pub filter_tunnels: bool,
     /// Also decode VXLAN, Geneve and TZSP on this UDP port; may be repeated. A trawl-captured that runs separately needs
     /// the same flag. An alert that names its tunnel needs none
     #[arg(

@@ -136,8 +136,8 @@ async fn watch(args: Args) -> anyhow::Result<()> {
     );
     let misses = MissRecord::open(&args.output, reader.delivery.clone());
     let defaults = CaptureDefaults {
-        filter_tunnels: args.filter_tunnels,
         drop_duplicates: args.drop_duplicates,
+        ..CaptureDefaults::default()
     };
     let report_file = ReportFile::new(args.report.clone());
     let mut captures = Captures::new(

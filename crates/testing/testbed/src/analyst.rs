@@ -73,7 +73,7 @@ pub async fn download(cluster: &Cluster, job: &CaptureJob, out: &Path) -> Result
             "--gateway",
             &cluster.gateway_url,
         ])
-        .arg("--ca")
+        .arg("--gateway-ca")
         .arg(&cluster.gateway_ca)
         .arg("-o")
         .arg(out)

@@ -41,10 +41,8 @@ pub struct ClusterArgs {
 #[derive(Debug, Subcommand)]
 pub enum TapCommand {
     /// List taps
-    #[command(visible_alias = "ls")]
     List(ListArgs),
     /// Show the spec, status and conditions of a tap
-    #[command(visible_alias = "get")]
     Describe(NameArgs),
     /// Hide the alerts of a Suricata rule for a time, for all hosts or for one host or network
     Mute(Box<MuteArgs>),
@@ -56,10 +54,8 @@ pub enum TapCommand {
 #[derive(Debug, Subcommand)]
 pub enum PolicyCommand {
     /// List policies
-    #[command(visible_alias = "ls")]
     List(ListArgs),
     /// Show the trigger, limits, decision counts and conditions of a policy
-    #[command(visible_alias = "get")]
     Describe(NameArgs),
     /// Allow a policy to start captures
     #[command(after_help = "Example:\n  trawlctl policy arm on-severe-alert")]

@@ -18,7 +18,7 @@ use trawl_artifact::annex::Annex;
 use trawl_artifact::manifest::Manifest;
 use trawl_artifact::signature::TrustedKeys;
 
-use crate::cli::{ClusterArgs, DownloadArgs, GatewayArgs};
+use crate::cli::{ClusterArgs, DownloadArgs, GatewayArgs, RouteArgs};
 use crate::connect::Cluster;
 use crate::progress::Progress;
 use crate::{Failure, output, trust};
@@ -63,7 +63,7 @@ impl<'a> Download<'a> {
         progress: &'a Progress,
     ) -> Result<Self, Failure> {
         let keys = trust::trusted_keys(&args.trust, cluster).await?;
-        let routes = endpoint::find(args, cluster).await?;
+        let routes = endpoint::find(&args.route, cluster).await?;
         let credentials = Credentials {
             source: tokens,
             cluster,
@@ -131,7 +131,7 @@ pub struct Installation {
 }
 
 impl Installation {
-    pub fn find(cluster_args: &ClusterArgs, gateway: &GatewayArgs) -> Result<Self, Failure> {
+    pub fn find(cluster_args: &ClusterArgs, gateway: &RouteArgs) -> Result<Self, Failure> {
         let flags_suffice = gateway.url.is_some() && (gateway.token_stdin || gateway.token_exec.is_some());
         match (Cluster::load(cluster_args), &cluster_args.namespace) {
             (Ok(cluster), _) => Ok(Self {
@@ -151,8 +151,8 @@ impl Installation {
 pub async fn run(cluster_args: &ClusterArgs, args: DownloadArgs) -> Result<(), Failure> {
     // Before any request and any token.
     let destination = Destination::new(["--output", "--manifest"], &args.output, args.manifest)?;
-    let Installation { cluster, namespace } = Installation::find(cluster_args, &args.gateway)?;
-    let tokens = TokenSource::choose(&args.gateway)?;
+    let Installation { cluster, namespace } = Installation::find(cluster_args, &args.gateway.route)?;
+    let tokens = TokenSource::choose(&args.gateway.route)?;
     let capture = CaptureRef {
         namespace: &namespace,
         name: &args.name,

@@ -10,7 +10,7 @@ use trawl_api::{ConditionType, MirrorPhase, PortMirror};
 use crate::resource::{Description, Printable};
 use trawl_view::table::{age, or_dash};
 
-/// Longer than the longest resync of trawl-mirror.
+/// Longer than two resyncs of trawl-mirror.
 const STALE_AFTER: SignedDuration = SignedDuration::from_mins(12);
 
 /// Why the switch cannot be relied on to mirror what is declared; `None` if it can.

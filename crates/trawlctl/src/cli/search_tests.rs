@@ -49,11 +49,14 @@ fn refuses_wrong_values_and_flags_that_would_be_ignored() {
         "alerts --by-rule --limit 5",
         "search --id ID --exclude-rule 7",
         "alerts --follow --until 1h",
+        "alerts --no-signature-check",
+        "tap mute t 7 --reason r --manifest-key k",
         "capture create",
         "capture create --for ID --filter tcp",
         "capture create --for ID --from -1m",
         "capture create --tap t --force",
         "capture create --tap t --gateway https://g",
+        "capture create --tap t --no-signature-check",
     ] {
         assert_eq!(parse(line).expect_err(line).exit_code(), 2, "{line}");
     }

@@ -52,7 +52,7 @@ fn download(site: &Site, gateway: &str, name: &str, output: &Path, exec: &str) -
         name,
         "--gateway",
         gateway,
-        "--ca",
+        "--gateway-ca",
     ]);
     command
         .arg(&site.certificates.ca)
@@ -293,7 +293,7 @@ async fn downloads_without_a_trusted_key_only_on_request() {
         command.args(["-n", &site.namespace, "capture", "download", "good", "-o"]);
         command
             .arg(&output)
-            .args(["--gateway", &site.gateway.url(), "--ca"]);
+            .args(["--gateway", &site.gateway.url(), "--gateway-ca"]);
         command.arg(&site.certificates.ca).args(flags);
         command.args(["--token-exec", &format!("touch {}; {exec}", spent.display())]);
         command.env("KUBECONFIG", kubeconfig_path());
@@ -413,7 +413,7 @@ async fn config_map_and_exec_plugin_replace_the_flags() {
         .arg(&output)
         .arg("--gateway")
         .arg(site.gateway.url())
-        .arg("--ca")
+        .arg("--gateway-ca")
         .arg(&site.certificates.ca);
     // The token of the plugin is none for the API server, which therefore cannot be asked for the key.
     command.args(["--manifest-key", PUBLIC_KEY]);

@@ -125,7 +125,14 @@ async fn tokens_sent(site: &Site, kubeconfig: &Path, flags: &[&str]) -> (Vec<Str
         StatusCode::UNAUTHORIZED
     };
     let url = serve_tls(site, |_| Router::new().fallback(note)).await;
-    let gateway = ["--gateway", &url, "--ca", "ca.crt", "--manifest-key", PUBLIC_KEY];
+    let gateway = [
+        "--gateway",
+        &url,
+        "--gateway-ca",
+        "ca.crt",
+        "--manifest-key",
+        PUBLIC_KEY,
+    ];
     let done = download(site, kubeconfig, &[&gateway, flags].concat()).await;
     let tokens = tokens.lock().clone();
     (tokens, done)

@@ -35,7 +35,7 @@ async fn resumes_s3_download_with_a_new_presigned_url() {
         .args(["-n", &site.namespace, "capture", "download", "good", "-o"])
         .arg(&output);
     command
-        .args(["--gateway", &site.gateway.url(), "--ca"])
+        .args(["--gateway", &site.gateway.url(), "--gateway-ca"])
         .arg(&site.certificates.ca);
     command.args(["--token-exec", &format!("cat {}", token.display())]);
     command.args(["--manifest-key", PUBLIC_KEY]);
@@ -80,7 +80,13 @@ async fn gateway_sends_the_bytes_of_a_store_that_the_client_cannot_use() {
         "good",
         "--token-stdin",
     ]);
-    command.args(["--manifest-key", PUBLIC_KEY, "--gateway", &path.url(), "--ca"]);
+    command.args([
+        "--manifest-key",
+        PUBLIC_KEY,
+        "--gateway",
+        &path.url(),
+        "--gateway-ca",
+    ]);
     command.arg(&site.certificates.ca).arg("-o").arg(&output);
     let done = command::run_with_input(command, &site.token("ana").await).await;
     assert!(done.code == 0 && done.err.contains("resuming at"), "{done:?}");

@@ -80,7 +80,7 @@ struct OpenCapture {
 impl LiveCluster {
     pub async fn start(args: &ClusterArgs, gateway: GatewayArgs, ledger: Ledger) -> Result<Self, Failure> {
         let cluster = Cluster::load(args)?;
-        trawl_client::download::check_flags(&gateway)?;
+        trawl_client::download::check_flags(&gateway.route)?;
         trawl_client::trust::parse_keys(&gateway.trust.manifest_key)?;
         let downloader = Arc::new(Downloader::new(gateway)?);
         let connection = Connection::open(args, cluster).await?;
@@ -133,7 +133,7 @@ impl LiveCluster {
     ) -> Result<T, Failure> {
         let (cluster, Downloader { args, tokens }) = (self.connection.reload()?, &*self.downloader);
         let search =
-            async { ask(Client::new(args, tokens, Some(&cluster), &cluster.namespace).await?).await };
+            async { ask(Client::new(&args.route, tokens, Some(&cluster), &cluster.namespace).await?).await };
         timeout(SEARCH_TIMEOUT, search).await.map_err(|_| {
             Failure::new(format!("the search timed out after {} s", SEARCH_TIMEOUT.as_secs()))
                 .hint("check whether the command that makes the token waits for a login, and what the page Health says of the gateway")

@@ -70,7 +70,7 @@ impl Downloader {
     /// Reads standard input with `--token-stdin`.
     pub fn new(args: GatewayArgs) -> Result<Self, Failure> {
         Ok(Self {
-            tokens: TokenSource::choose(&args)?,
+            tokens: TokenSource::choose(&args.route)?,
             args,
         })
     }

@@ -74,7 +74,7 @@ impl Handover<'_> {
     /// Makes or finds a capture, downloads it, and collects the documents. `show` gets its progress, and what the handover lacks.
     pub async fn gather(&self, show: output::Show) -> Result<Contents, Failure> {
         let (Self { cluster, id, .. }, Downloader { args, tokens }) = (self, self.downloader);
-        let gateway = search::Client::new(args, tokens, Some(cluster), &cluster.namespace).await?;
+        let gateway = search::Client::new(&args.route, tokens, Some(cluster), &cluster.namespace).await?;
         let context = gateway.context(*id).await?.ok_or_else(|| unknown_id(*id))?;
         let client = cluster.client().await?;
         let taps = resource::all::<NetworkTap>(&client, &cluster.namespace).await;

@@ -40,7 +40,7 @@ async fn losers_make_no_device_call_and_take_over_in_turn() -> Result<()> {
 
 #[tokio::test]
 async fn interleaved_loser_with_the_same_secret_makes_no_device_call() -> Result<()> {
-    let site = Site::new(&[], &["--device-timeout-seconds=60"]).await?;
+    let site = Site::new(&[], &[(DEVICE_TIMEOUT, 60)]).await?;
     // The first read hangs until the test breaks its connection.
     let proxy = TcpProxy::start(site.switch.ssh, Vec::new(), None).await;
     let mut secret = site.secret(SSH);

@@ -80,7 +80,7 @@ async fn half_written_mirror_is_reverted_after_kill_edit_and_deletion() -> Resul
 #[tokio::test]
 async fn second_replica_finishes_the_change_of_a_frozen_leader() -> Result<()> {
     // The hanging write times out during the freeze, so the old leader wakes up with an outcome to record.
-    let mut site = Site::with_timers(Timers::ShortLease, &[], &["--device-timeout-seconds=5"]).await?;
+    let mut site = Site::with_timers(Timers::ShortLease, &[], &[(DEVICE_TIMEOUT, 5)]).await?;
     site.switch.device().fault = Some((Trigger::AppliedWrite(0), Fault::Hang));
     site.apply("span", REST, json!({})).await?;
     site.wait_for_device("the first write", |device| device.fault.is_none())
@@ -96,7 +96,7 @@ async fn second_replica_finishes_the_change_of_a_frozen_leader() -> Result<()> {
 
 #[tokio::test]
 async fn failed_read_back_is_recorded_as_unknown_and_then_resolved() -> Result<()> {
-    let site = Site::new(&[], &["--device-timeout-seconds=3"]).await?;
+    let site = Site::new(&[], &[(DEVICE_TIMEOUT, 3)]).await?;
     site.switch.device().fault = Some((Trigger::AppliedWrite(2), Fault::Hang));
     site.apply("span", REST, json!({})).await?;
     site.wait_for_device("the last write", |device| device.fault.is_none())

@@ -53,7 +53,7 @@ async fn each_change_has_intent_and_outcome_with_both_providers() -> Result<()> 
 
 #[tokio::test]
 async fn former_mirror_is_recorded_before_the_first_write() -> Result<()> {
-    let site = Site::new(&[Quirk::ForeignMirror], &["--device-timeout-seconds=4"]).await?;
+    let site = Site::new(&[Quirk::ForeignMirror], &[(DEVICE_TIMEOUT, 4)]).await?;
     site.switch.device().fault = Some((Trigger::Write(0), Fault::Hang));
     site.apply("span", REST, json!({})).await?;
     site.wait_for_device("the first write", |device| !device.writes.is_empty())
@@ -79,7 +79,7 @@ async fn former_mirror_is_recorded_before_the_first_write() -> Result<()> {
 
 #[tokio::test]
 async fn resync_repairs_drift_and_otherwise_writes_nothing() -> Result<()> {
-    let site = Site::new(&[], &["--resync-seconds=1"]).await?;
+    let site = Site::new(&[], &[(RESYNC, 1)]).await?;
     site.activate(SSH).await?;
     let (wanted, logins) = {
         let device = site.switch.device();

@@ -15,6 +15,10 @@ use trawl_mirror::{Timing, cli};
 const FLAGS: &str = "TRAWL_TEST_MIRROR_FLAGS";
 /// Is set for [`Timers::ShortLease`].
 const SHORT_LEASE: &str = "TRAWL_TEST_MIRROR_SHORT_LEASE";
+/// Has the seconds of [`Timing::resync`].
+pub const RESYNC: &str = "TRAWL_TEST_MIRROR_RESYNC";
+/// Has the seconds of [`Timing::device_timeout`].
+pub const DEVICE_TIMEOUT: &str = "TRAWL_TEST_MIRROR_DEVICE_TIMEOUT";
 
 pub const SAMPLE_INTERVAL: Duration = Duration::from_millis(500);
 
@@ -71,6 +75,14 @@ async fn process_with_short_timers() -> Result<()> {
             renew_interval: Duration::from_millis(200),
             ..timing.lease
         };
+    }
+    for (variable, timer) in [
+        (RESYNC, &mut timing.resync),
+        (DEVICE_TIMEOUT, &mut timing.device_timeout),
+    ] {
+        if let Ok(seconds) = std::env::var(variable) {
+            *timer = Duration::from_secs(seconds.parse()?);
+        }
     }
     let flags: Vec<String> = serde_json::from_str(&flags)?;
     let flags = cli::Flags::try_parse_from(["trawl-mirror".into()].into_iter().chain(flags))?;

@@ -17,7 +17,7 @@ use trawl_testbed::gateway::{TestNamespace, new_namespace};
 pub use trawl_testbed::routeros::*;
 
 use crate::replica;
-pub use crate::replica::Timers;
+pub use crate::replica::{DEVICE_TIMEOUT, RESYNC, Timers};
 
 pub const DEPLOY: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../deploy");
 
@@ -35,11 +35,11 @@ pub struct Site {
 }
 
 impl Site {
-    pub async fn new(quirks: &[Quirk], flags: &[&str]) -> Result<Self> {
-        Self::with_timers(Timers::Short, quirks, flags).await
+    pub async fn new(quirks: &[Quirk], seconds: &[(&str, u32)]) -> Result<Self> {
+        Self::with_timers(Timers::Short, quirks, seconds).await
     }
 
-    pub async fn with_timers(timers: Timers, quirks: &[Quirk], flags: &[&str]) -> Result<Self> {
+    pub async fn with_timers(timers: Timers, quirks: &[Quirk], seconds: &[(&str, u32)]) -> Result<Self> {
         let TestNamespace {
             mut kubeconfig,
             admin,
@@ -73,17 +73,18 @@ impl Site {
         for provider in [REST, SSH] {
             site.put_secret(site.secret(provider)).await?;
         }
-        site.start("first", flags)?;
+        site.start("first", seconds)?;
         Ok(site)
     }
 
-    pub fn start(&mut self, identity: &str, flags: &[&str]) -> Result<()> {
+    /// Starts a replica. `seconds` overrides its [`RESYNC`] or [`DEVICE_TIMEOUT`], except with [`Timers::Default`].
+    pub fn start(&mut self, identity: &str, seconds: &[(&str, u32)]) -> Result<()> {
         let log = File::options()
             .create(true)
             .append(true)
             .open(self.directory.path().join("log"))?;
         let tls = self.sink.tls.to_string_lossy();
-        let common = [
+        let flags = [
             "--identity",
             identity,
             "--health-listen=127.0.0.1:0",
@@ -93,9 +94,14 @@ impl Site {
             "--audit-tls-dir",
             &tls,
         ];
-        let mut command = replica::command(self.timers, &[&common, flags].concat())?;
+        let mut command = replica::command(self.timers, &flags)?;
         command
             .env("KUBECONFIG", self.directory.path().join("kubeconfig"))
+            .envs(
+                seconds
+                    .iter()
+                    .map(|(timer, seconds)| (timer, seconds.to_string())),
+            )
             .stdout(log.try_clone()?)
             .stderr(log);
         self.replicas.push(KillOnDrop::spawn(&mut command));

@@ -79,7 +79,7 @@ pub(crate) enum HistoryCommand {
     #[command(after_help = "\
 Examples:
   trawl-captured history list
-  trawl-captured history list --interface mirror0 --segments")]
+  trawl-captured history list --interface mirror0 --json")]
     List(ListArgs),
     /// List the flows of a window, the largest first.
     #[command(after_help = "\
@@ -119,7 +119,7 @@ pub(crate) struct RingChoice {
 #[derive(Debug, Args)]
 pub(crate) struct ListArgs {
     /// One line for each segment.
-    #[arg(long)]
+    #[arg(long, hide = true)]
     pub segments: bool,
     /// Print JSON.
     #[arg(long)]

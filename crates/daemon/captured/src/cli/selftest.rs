@@ -27,7 +27,7 @@ pub(crate) struct SelftestArgs {
     #[arg(long, value_name = "DIR", default_value = "/var/tmp")]
     pub dir: PathBuf,
     /// Threads that send at full rate, 1 to 64. Without this option there is one for every four CPUs, and at most 8.
-    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=64))]
+    #[arg(long, hide = true, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=64))]
     pub send_threads: Option<u32>,
     /// Print the report as JSON.
     #[arg(long)]

@@ -7,6 +7,9 @@ use std::process::ExitCode;
 
 use anyhow::{Context, ensure};
 
+/// The group of Trawl's unprivileged pods. The process must be a member of it, or have `CAP_CHOWN`.
+pub(crate) const POD_GROUP: u32 = 65532;
+
 /// Creates those that are missing, writable for `group`. Existing ones keep their owner and mode, unless the kubelet has
 /// just created them for a pod that came first.
 pub(crate) fn run(group: u32, directories: &[PathBuf]) -> anyhow::Result<ExitCode> {

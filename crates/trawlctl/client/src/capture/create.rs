@@ -22,7 +22,7 @@ pub async fn create(cluster_args: &ClusterArgs, mut args: CreateArgs) -> Result<
     if let Some(text) = &args.filter {
         check_filter(text, args.tunnels || args.pod.is_some())?;
     }
-    if args.gateway.token_stdin
+    if args.gateway.route.token_stdin
         && args
             .observations
             .as_deref()
@@ -37,7 +37,7 @@ pub async fn create(cluster_args: &ClusterArgs, mut args: CreateArgs) -> Result<
         .as_deref()
         .map(|file| PlannedDownload::new(file, &args.gateway, cluster_args))
         .transpose()?;
-    let tokens = TokenSource::choose(&args.gateway)?;
+    let tokens = TokenSource::choose(&args.gateway.route)?;
     let cluster = Cluster::load(cluster_args)?;
     let (client, namespace) = (cluster.client().await?, &cluster.namespace);
     for_pod::resolve(&mut args, &client, namespace).await?;
@@ -117,7 +117,7 @@ impl PlannedDownload {
                 directory.display()
             )));
         }
-        download::check_flags(gateway)?;
+        download::check_flags(&gateway.route)?;
         trust::parse_keys(&gateway.trust.manifest_key)?;
         Ok(Self {
             destination,
@@ -167,7 +167,7 @@ fn demanded_source(args: &CreateArgs) -> Result<Option<PacketSource>, Failure> {
     let needs_history = args.force || args.duration.get() != Duration::from_secs(1);
     match args.source {
         _ if args.with_context && needs_history => {
-            Err(Failure::usage("--context cannot be used with --duration")
+            Err(Failure::usage("--with-context cannot be used with --duration")
                 .hint("a context ends ten minutes after its alert"))
         }
         _ if args.with_context => Ok(Some(PacketSource::Archive)),
@@ -190,7 +190,7 @@ async fn plan_for(
     let (context, gateway) = match &args.observations {
         Some(path) => (observation_file::context(path, id)?, None),
         None => {
-            let gateway = search::Client::new(&args.gateway, tokens, Some(cluster), namespace).await?;
+            let gateway = search::Client::new(&args.gateway.route, tokens, Some(cluster), namespace).await?;
             (
                 gateway.context(id).await?.ok_or_else(|| search::unknown_id(id))?,
                 Some(gateway),
@@ -259,7 +259,7 @@ async fn job_on_tap(args: &CreateArgs, client: &Client, namespace: &str) -> Resu
         duration: args.duration.clone(),
         snaplen: 0,
         max_size: max_size.clone(),
-        pre_trigger: args.pre_trigger.clone().or(args.from.clone()),
+        pre_trigger: args.from.clone(),
         retention: None,
         policy_ref: None,
         trigger: None,

@@ -80,8 +80,10 @@ fn apply(
     });
     // Between nodes, most pod networks use VXLAN, Geneve or IP in IP.
     args.tunnels = true;
-    let before = args.pre_trigger.as_ref().or(args.from.as_ref());
-    let begin = before.and_then(|time| now.checked_sub(time.get()).ok());
+    let begin = args
+        .from
+        .as_ref()
+        .and_then(|time| now.checked_sub(time.get()).ok());
     let started = status
         .start_time
         .filter(|started| begin.is_some_and(|begin| begin < started.0));
@@ -143,14 +145,14 @@ mod tests {
     #[test]
     fn pod_selects_tap_node_and_both_addresses() {
         let running = || ("/status/phase", json!("Running"));
-        let (args, warning) = plan("--filter udp --pre-trigger 30s", running()).unwrap();
+        let (args, warning) = plan("--filter udp --from -30s", running()).unwrap();
         assert!(args.tunnels && warning.is_none());
         assert_eq!(
             [args.tap, args.node, args.filter].map(Option::unwrap),
             ["nodes", "sensor-01", "(host 10.0.0.1 or host fd00::1) and (udp)"]
         );
         assert!(
-            plan("--pre-trigger 5m", running())
+            plan("--from -5m", running())
                 .unwrap()
                 .1
                 .unwrap()

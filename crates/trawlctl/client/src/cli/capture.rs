@@ -45,16 +45,12 @@ pub enum CaptureCommand {
   job=$(trawlctl capture create --tap north-south -o name)")]
     Create(Box<CreateArgs>),
     /// List captures
-    #[command(
-        visible_alias = "ls",
-        after_help = "Examples:
+    #[command(after_help = "Examples:
   trawlctl capture list
   trawlctl capture list --tap north-south --phase Failed -o wide
-  trawlctl capture list -o name"
-    )]
+  trawlctl capture list -o name")]
     List(CaptureListArgs),
     /// Show the limits, trigger, times, result and conditions of a capture
-    #[command(visible_alias = "get")]
     Describe(NameArgs),
     /// Print the phases of a capture until it ends; exits with 0 only if it is Completed
     #[command(after_help = "Example:
@@ -125,17 +121,14 @@ Examples:
     /// Write a self-contained HTML report on a capture, with its chain of custody
     Report(Box<ReportArgs>),
     /// Delete captures and their stored files, after a confirmation
-    #[command(
-        visible_alias = "rm",
-        after_help = "\
+    #[command(after_help = "\
 The file and the manifest are deleted from the store, and then the CaptureJob is removed from the
 cluster. A running capture is stopped. You do not need this command for expired captures, because
 Trawl deletes their files automatically.
 
 Examples:
   trawlctl capture delete manual-x7k2p
-  trawlctl capture delete --yes --wait manual-x7k2p manual-b2m9d"
-    )]
+  trawlctl capture delete --yes --wait manual-x7k2p manual-b2m9d")]
     Delete(DeleteArgs),
     /// Place or lift a legal hold, which protects a capture from expiry and deletion
     #[command(after_help = "\
@@ -236,7 +229,7 @@ pub struct CreateArgs {
     pub name: Option<String>,
     /// Extract the flow of this alert or other record from the archive or the packet history; trawlctl alerts and search
     /// print the IDs. Sets the tap, node, filter, start time, size and --tunnels, and a duration of 1s
-    #[arg(long = "for", value_name = "ID", conflicts_with_all = ["filter", "pre_trigger", "from"])]
+    #[arg(long = "for", value_name = "ID", conflicts_with_all = ["filter", "from"])]
     pub record: Option<Id>,
     /// With --for: read the record from this log of a sensor instead of the search engine; - is standard input
     #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath, requires = "record")]
@@ -246,7 +239,7 @@ pub struct CreateArgs {
     #[arg(long, value_enum, requires = "record")]
     pub source: Option<PacketSource>,
     /// With --for: add the starts of the other flows of the alert's hosts, from ten minutes before it to ten minutes after
-    /// it. The flow comes from the archive. --context without a value means the same
+    /// it. The flow comes from the archive
     #[arg(long = "with-context", requires = "record", conflicts_with_all = ["source", "force"])]
     pub with_context: bool,
     /// With --for: capture from the packet history even if the flow is no longer in it
@@ -283,11 +276,9 @@ pub struct CreateArgs {
     /// retention.ceiling, which is 30d unless it was lowered
     #[arg(long, value_name = "TIME", value_parser = duration)]
     pub retention: Option<GoDuration>,
-    /// Also include the packets of this period before now, as far as the node's packet history reaches; at most 24h
-    #[arg(long, value_name = "TIME", value_parser = duration)]
-    pub pre_trigger: Option<GoDuration>,
-    /// Start the capture at a past time, such as -10m or 2026-03-01T12:00:00Z; an alternative to --pre-trigger
-    #[arg(long, value_name = "TIME", value_parser = time_ago, allow_hyphen_values = true, conflicts_with = "pre_trigger")]
+    /// Start the capture at a past time, such as -10m or 2026-03-01T12:00:00Z, as far as the node's packet history reaches; at
+    /// most 24h ago
+    #[arg(long, value_name = "TIME", value_parser = time_ago, allow_hyphen_values = true)]
     pub from: Option<GoDuration>,
     /// Wait until the capture ends, as trawlctl capture watch does
     #[arg(long)]
@@ -311,7 +302,6 @@ pub enum PacketSource {
 }
 
 #[derive(Debug, Args)]
-#[command(mut_arg("gateway_ca", |flag| flag.visible_alias("ca")))]
 pub struct DownloadArgs {
     /// Name of the capture
     pub name: String,
@@ -328,10 +318,20 @@ pub struct DownloadArgs {
     pub gateway: GatewayArgs,
 }
 
-/// How the gateway is reached.
+/// How captures are downloaded from the gateway and verified.
 #[derive(Clone, Debug, Args)]
 #[command(next_help_heading = "Gateway")]
 pub struct GatewayArgs {
+    #[command(flatten)]
+    pub route: RouteArgs,
+    #[command(flatten)]
+    pub trust: TrustArgs,
+}
+
+/// How the gateway is reached.
+#[derive(Clone, Debug, Args)]
+#[command(next_help_heading = "Gateway")]
+pub struct RouteArgs {
     /// URL of the gateway. Default: the key "url" of the ConfigMap trawl-gateway, or else a connection through the API
     /// server
     #[arg(long = "gateway", value_name = "URL")]
@@ -347,8 +347,6 @@ pub struct GatewayArgs {
     /// the kubeconfig
     #[arg(long, value_name = "COMMAND", value_hint = ValueHint::CommandString)]
     pub token_exec: Option<String>,
-    #[command(flatten)]
-    pub trust: TrustArgs,
 }
 
 #[derive(Debug, Args)]

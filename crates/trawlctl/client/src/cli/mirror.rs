@@ -9,10 +9,8 @@ use super::{ListArgs, NameArgs};
 #[derive(Debug, Subcommand)]
 pub enum MirrorCommand {
     /// List port mirrors
-    #[command(visible_alias = "ls")]
     List(ListArgs),
     /// Show the spec and conditions of a port mirror, and the state that the switch reports
-    #[command(visible_alias = "get")]
     Describe(NameArgs),
     /// Compare the spec of a PortMirror with the last reported state of the switch, port by port
     #[command(after_help = "\

@@ -3,7 +3,7 @@
 use clap::Args;
 use trawl_search::filter::Network;
 
-use super::GatewayArgs;
+use super::RouteArgs;
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
@@ -26,7 +26,7 @@ pub struct MuteArgs {
     #[arg(long, value_name = "DURATION", default_value = crate::tap::mute::DEFAULT_DURATION)]
     pub duration: String,
     #[command(flatten)]
-    pub gateway: GatewayArgs,
+    pub gateway: RouteArgs,
 }
 
 #[derive(Debug, Args)]

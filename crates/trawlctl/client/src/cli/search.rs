@@ -3,7 +3,7 @@
 use std::net::IpAddr;
 
 use clap::builder::RangedU64ValueParser;
-use clap::{Arg, Args, value_parser};
+use clap::{Args, value_parser};
 use jiff::Timestamp;
 use trawl_events::details::ObservationType;
 use trawl_events::pod::Pod;
@@ -11,11 +11,10 @@ use trawl_search::Filter;
 use trawl_search::filter::{Exclusions, FileHash, Id, Name, Network, Url, Word, parse_type};
 use trawl_search::request::{DEFAULT_LIMIT, MAX_LIMIT};
 
-use super::{GatewayArgs, ReportFormat};
+use super::{ReportFormat, RouteArgs};
 use crate::search::parse_time;
 
 #[derive(Debug, Args)]
-#[command(mut_args(hide_trust_flags))]
 #[command(after_help = "\
 Prints the most recent alerts of all sensors, in chronological order. If the result may be
 incomplete, a warning goes to standard error. You need the RBAC verb list on observations. The
@@ -37,11 +36,10 @@ pub struct AlertsArgs {
     #[command(flatten)]
     pub query: QueryArgs,
     #[command(flatten)]
-    pub gateway: GatewayArgs,
+    pub gateway: RouteArgs,
 }
 
 #[derive(Debug, Args)]
-#[command(mut_args(hide_trust_flags))]
 #[command(after_help = "\
 Prints the most recent records (observations) of all sensors, in chronological order. If the
 result may be incomplete, a warning goes to standard error. You need the RBAC verb list on
@@ -70,11 +68,10 @@ pub struct SearchArgs {
     #[command(flatten)]
     pub query: QueryArgs,
     #[command(flatten)]
-    pub gateway: GatewayArgs,
+    pub gateway: RouteArgs,
 }
 
 #[derive(Debug, Args)]
-#[command(mut_args(hide_trust_flags))]
 #[command(after_help = "\
 Prints the lookups, connections, files and alerts of one host, from ten minutes before the record
 to ten minutes after it. Repeats are folded into one row. NEW marks the names and peers that the
@@ -97,7 +94,7 @@ pub struct TimelineArgs {
     #[arg(long, short, value_enum)]
     pub output: Option<ReportFormat>,
     #[command(flatten)]
-    pub gateway: GatewayArgs,
+    pub gateway: RouteArgs,
 }
 
 const SELECTION: &str = "Filters (all must match; a filter with several values needs one of them)";
@@ -223,10 +220,4 @@ fn since(text: &str) -> Result<Since, String> {
 
 fn time(text: &str) -> Result<Timestamp, &'static str> {
     parse_time(text, Timestamp::now())
-}
-
-/// A search fetches no manifest.
-fn hide_trust_flags(flag: Arg) -> Arg {
-    let is_about_manifests = matches!(flag.get_id().as_str(), "manifest_key" | "no_signature_check");
-    flag.hide(is_about_manifests)
 }

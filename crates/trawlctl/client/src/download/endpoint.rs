@@ -13,7 +13,7 @@ use trawl_config::installation::ISSUED_CA_FILE;
 use super::https::Https;
 use super::route::Route;
 use crate::Failure;
-use crate::cli::GatewayArgs;
+use crate::cli::RouteArgs;
 use crate::connect::{Cluster, Proxies, api_failure};
 
 /// ConfigMap in the namespace with the URL of the gateway.
@@ -28,7 +28,7 @@ pub struct Routes {
 }
 
 /// From the flags, or from the ConfigMap where flags are absent.
-pub async fn find(args: &GatewayArgs, cluster: Option<&Cluster>) -> Result<Routes, Failure> {
+pub async fn find(args: &RouteArgs, cluster: Option<&Cluster>) -> Result<Routes, Failure> {
     let authorities = read_ca(args)?;
     let Some(url) = &args.url else {
         let cluster = cluster.ok_or_else(|| Failure::usage("--gateway is needed without a kubeconfig"))?;
@@ -58,7 +58,7 @@ pub async fn find(args: &GatewayArgs, cluster: Option<&Cluster>) -> Result<Route
 }
 
 /// Checks the flags that name the gateway, without any request.
-pub fn check_flags(args: &GatewayArgs) -> Result<(), Failure> {
+pub fn check_flags(args: &RouteArgs) -> Result<(), Failure> {
     args.url
         .as_ref()
         .map(|url| parse_url("--gateway", url))
@@ -66,7 +66,7 @@ pub fn check_flags(args: &GatewayArgs) -> Result<(), Failure> {
     read_ca(args).map(drop)
 }
 
-fn read_ca(args: &GatewayArgs) -> Result<Option<Vec<Certificate>>, Failure> {
+fn read_ca(args: &RouteArgs) -> Result<Option<Vec<Certificate>>, Failure> {
     let Some(path) = &args.gateway_ca else {
         return Ok(None);
     };

@@ -11,7 +11,7 @@ use tokio::io::AsyncReadExt;
 use tokio::process::Command;
 
 use crate::Failure;
-use crate::cli::GatewayArgs;
+use crate::cli::RouteArgs;
 
 /// Longest token and longest output of a command, in bytes.
 const MAX_TOKEN_BYTES: usize = 64 * 1024;
@@ -77,7 +77,7 @@ pub enum TokenSource {
 
 impl TokenSource {
     /// By the flags, otherwise the kubeconfig. Reads standard input.
-    pub fn choose(args: &GatewayArgs) -> Result<Self, Failure> {
+    pub fn choose(args: &RouteArgs) -> Result<Self, Failure> {
         if args.token_stdin {
             return Ok(Self::Given(read_stdin()?));
         }

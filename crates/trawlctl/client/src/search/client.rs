@@ -18,7 +18,7 @@ use trawl_text::clean;
 
 use super::describe::visible;
 use crate::Failure;
-use crate::cli::GatewayArgs;
+use crate::cli::RouteArgs;
 use crate::connect::Cluster;
 use crate::download::{
     Connection, Credentials, Purpose, Refusal, Route, Target, TokenSource, TransferError, describe_error,
@@ -44,7 +44,7 @@ pub struct Client<'a> {
 impl<'a> Client<'a> {
     /// Finds the routes to the gateway, and sends nothing to it.
     pub async fn new(
-        args: &GatewayArgs,
+        args: &RouteArgs,
         tokens: &'a TokenSource,
         cluster: Option<&'a Cluster>,
         namespace: &str,

@@ -19,7 +19,7 @@ use super::packets::{CaptureState, Captures, PacketJudge};
 use super::print::{self, Printer};
 use super::timeline::RecordTimeline;
 use super::{Client, follow, rules, unknown_id};
-use crate::cli::{AlertsArgs, ClusterArgs, GatewayArgs, QueryArgs, ReportFormat, SearchArgs, TimelineArgs};
+use crate::cli::{AlertsArgs, ClusterArgs, QueryArgs, ReportFormat, RouteArgs, SearchArgs, TimelineArgs};
 use crate::connect::Cluster;
 use crate::download::{Installation, TokenSource};
 use crate::output::{self, note, warn};
@@ -58,7 +58,7 @@ enum Task<'a> {
 
 async fn run(
     cluster_args: &ClusterArgs,
-    gateway: &GatewayArgs,
+    gateway: &RouteArgs,
     format: Option<ReportFormat>,
     task: Task<'_>,
 ) -> Result<(), Failure> {

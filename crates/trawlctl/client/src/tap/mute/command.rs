@@ -9,7 +9,7 @@ use trawl_search::answer::AlertSummary;
 
 use super::preview::{self, Preview};
 use super::{Change, apply, complete, revert_warning, scope, status, yaml};
-use crate::cli::{ClusterArgs, GatewayArgs, MuteArgs, MuteScopeArgs};
+use crate::cli::{ClusterArgs, MuteArgs, MuteScopeArgs, RouteArgs};
 use crate::connect::{Connected, connect};
 use crate::download::{Installation, TokenSource};
 use crate::output::{self, note, warn};
@@ -62,7 +62,7 @@ pub async fn unmute(cluster_args: &ClusterArgs, args: &MuteScopeArgs) -> Result<
 
 async fn count(
     cluster_args: &ClusterArgs,
-    gateway: &GatewayArgs,
+    gateway: &RouteArgs,
     filter: &Filter,
 ) -> Result<AlertSummary, Failure> {
     let Installation { cluster, namespace } = Installation::find(cluster_args, gateway)?;
