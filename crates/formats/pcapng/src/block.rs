@@ -38,7 +38,7 @@ pub(crate) mod option {
     pub const ISB_USRDELIV: u16 = 8;
 }
 
-/// Byte order of a section or of a pcap file.
+/// Byte order of a section.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ByteOrder {
     Little,

@@ -1,6 +1,7 @@
 //! Returns the packets of pcapng (draft-ietf-opsawg-pcapng) and pcap (draft-ietf-opsawg-pcap) files one after the other.
 //!
-//! No length is trusted, and at most one block is held.
+//! `pcap-file` splits a file into blocks or records. Its own readers refuse files that Wireshark reads, so the fields of a
+//! pcapng block are read here (ADR 36). No length is trusted, and at most one block and one read are held.
 
 mod pcap;
 mod pcapng;
@@ -8,8 +9,12 @@ mod pcapng;
 mod tests;
 
 use std::io::{self, Read};
+use std::ops::Range;
 
-use crate::block::{ByteOrder, SECTION_HEADER};
+use crate::block::SECTION_HEADER;
+
+/// Bytes that one read asks for.
+const READ_SIZE: usize = 32 << 10;
 
 /// Why reading stopped. Offsets are bytes from the start of the file to the start of the block or record.
 #[derive(Debug, thiserror::Error)]
@@ -65,27 +70,23 @@ impl<R: Read> PacketReader<R> {
     pub fn open(reader: R) -> Result<Self, ReadError> {
         let mut source = Source {
             reader,
-            order: ByteOrder::Little,
+            buffer: Vec::new(),
+            unparsed: 0..0,
             at: 0,
         };
-        let mut head = [0; 12];
-        let got = source.fill(&mut head)?;
-        let magic: [u8; 4] = match head[..got].first_chunk() {
+        while source.unparsed.len() < 4 && source.read_more()? {}
+        let magic: [u8; 4] = match source.bytes().first_chunk() {
             Some(magic) => *magic,
-            None if got == 0 => return Err(ReadError::Empty),
+            None if source.unparsed.is_empty() => return Err(ReadError::Empty),
             None => return Err(ReadError::UnknownFormat),
         };
-        let is_pcapng = magic == SECTION_HEADER.to_be_bytes();
-        let pcap = pcap::recognise(magic);
-        if !is_pcapng && pcap.is_none() {
-            return Err(ReadError::UnknownFormat);
-        }
-        if got < head.len() {
-            return Err(ReadError::Incomplete { at: 0 });
-        }
-        let format = match pcap {
-            Some(variant) => Format::Pcap(pcap::FileHeader::read(&mut source, variant)?),
-            None => Format::Pcapng(pcapng::Context::read(&mut source, &head)?),
+        let format = if magic == SECTION_HEADER.to_be_bytes() {
+            let mut context = pcapng::Context::new();
+            source.parse(|bytes| context.block(bytes))?;
+            Format::Pcapng(context)
+        } else {
+            let header = source.parse(pcap::FileHeader::parse)?;
+            Format::Pcap(header.ok_or(ReadError::Empty)?)
         };
         Ok(Self { source, format })
     }
@@ -93,8 +94,15 @@ impl<R: Read> PacketReader<R> {
     /// The next packet, or `None` after the last.
     pub fn next_packet(&mut self) -> Result<Option<Packet>, ReadError> {
         match &mut self.format {
-            Format::Pcap(header) => header.next_packet(&mut self.source),
-            Format::Pcapng(context) => context.next_packet(&mut self.source),
+            Format::Pcap(header) => self.source.parse(|bytes| header.record(bytes)),
+            Format::Pcapng(context) => {
+                while let Some(packet) = self.source.parse(|bytes| context.block(bytes))? {
+                    if packet.is_some() {
+                        return Ok(packet);
+                    }
+                }
+                Ok(None)
+            }
         }
     }
 
@@ -112,52 +120,68 @@ impl<R: Read> PacketReader<R> {
     }
 }
 
-/// The file, its byte order, and the position in it.
+/// Why a parser has no value for the bytes that it was given.
+enum ParseError {
+    /// The block or record goes on behind these bytes.
+    Incomplete,
+    UnknownFormat,
+    Damaged(&'static str),
+}
+
+/// The length of a block or record, and its content.
+type Parsed<T> = Result<(usize, T), ParseError>;
+
+/// The file, and the position in it.
 struct Source<R> {
     reader: R,
-    order: ByteOrder,
-    /// Offset of the block or record that is read next.
+    buffer: Vec<u8>,
+    /// The part of the buffer that is read, but not yet parsed.
+    unparsed: Range<usize>,
+    /// Offset of the block or record that is parsed next.
     at: u64,
 }
 
 impl<R: Read> Source<R> {
-    /// Reads until the buffer is full or the file ends.
-    fn fill(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        let mut got = 0;
-        while got < buffer.len() {
-            match self.reader.read(&mut buffer[got..]) {
-                Ok(0) => break,
-                Ok(count) => got += count,
+    fn bytes(&self) -> &[u8] {
+        &self.buffer[self.unparsed.clone()]
+    }
+
+    /// Parses the next block or record, or returns `None` at the end of the file.
+    fn parse<T>(&mut self, mut parser: impl FnMut(&[u8]) -> Parsed<T>) -> Result<Option<T>, ReadError> {
+        let at = self.at;
+        loop {
+            match parser(self.bytes()) {
+                Ok((length, value)) => {
+                    self.unparsed.start += length;
+                    self.at += length as u64;
+                    return Ok(Some(value));
+                }
+                Err(ParseError::Incomplete) if self.read_more()? => {}
+                Err(ParseError::Incomplete) if self.unparsed.is_empty() => return Ok(None),
+                Err(ParseError::Incomplete) => return Err(ReadError::Incomplete { at }),
+                Err(ParseError::UnknownFormat) => return Err(ReadError::UnknownFormat),
+                Err(ParseError::Damaged(problem)) => return Err(ReadError::Damaged { at, problem }),
+            }
+        }
+    }
+
+    /// Reads once, and returns `false` at the end of the file. Memory grows with what the file holds, not with what it claims.
+    fn read_more(&mut self) -> io::Result<bool> {
+        let kept = self.unparsed.len();
+        if self.unparsed.start > 0 {
+            self.buffer.copy_within(self.unparsed.clone(), 0);
+            self.unparsed = 0..kept;
+        }
+        self.buffer.resize(self.buffer.len().max(kept + READ_SIZE), 0);
+        loop {
+            match self.reader.read(&mut self.buffer[kept..kept + READ_SIZE]) {
+                Ok(count) => {
+                    self.unparsed.end += count;
+                    return Ok(count > 0);
+                }
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
                 Err(error) => return Err(error),
             }
         }
-        Ok(got)
-    }
-
-    /// The head of the next block or record, or `None` at the end of the file.
-    fn head<const N: usize>(&mut self) -> Result<Option<[u8; N]>, ReadError> {
-        let mut head = [0; N];
-        match self.fill(&mut head)? {
-            0 => Ok(None),
-            got if got == N => Ok(Some(head)),
-            _ => Err(ReadError::Incomplete { at: self.at }),
-        }
-    }
-
-    /// The next `length` bytes, appended to `bytes`. Memory grows with what the file holds, not with what it claims.
-    fn append(&mut self, length: u32, mut bytes: Vec<u8>) -> Result<Vec<u8>, ReadError> {
-        bytes.reserve(length.min(u16::MAX.into()) as usize);
-        let got = (&mut self.reader)
-            .take(u64::from(length))
-            .read_to_end(&mut bytes)?;
-        if got < length as usize {
-            return Err(ReadError::Incomplete { at: self.at });
-        }
-        Ok(bytes)
-    }
-
-    fn damaged(&self, problem: &'static str) -> ReadError {
-        ReadError::Damaged { at: self.at, problem }
     }
 }

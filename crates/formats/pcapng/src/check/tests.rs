@@ -348,7 +348,7 @@ fn counts_the_same_packets_as_the_pcap_file_crate() {
         let mut reader = pcap_file::pcapng::PcapNgReader::new(&file[..]).unwrap();
         let mut packets = 0;
         while let Some(block) = reader.next_block() {
-            packets += u64::from(block.unwrap().into_enhanced_packet().is_some());
+            packets += u64::from(block.unwrap().0.into_enhanced_packet().is_some());
         }
         assert_eq!(packets, check(&file, 4_096).unwrap().packets);
     }

@@ -1,76 +1,72 @@
-//! Classic pcap (draft-ietf-opsawg-pcap).
+//! Classic pcap (draft-ietf-opsawg-pcap), and the modified pcap that FRITZ!Box routers write.
 
-use std::io::Read;
+use byteorder::{BigEndian, LittleEndian};
+use pcap_file::Endianness;
+use pcap_file::pcap::{PcapHeader, PcapParseError, PcapTsResolution, RawPcapPacket};
 
-use super::{Packet, ReadError, Source};
-use crate::TimestampResolution;
-use crate::block::{ByteOrder, MAX_BLOCK};
+use super::{Packet, ParseError, Parsed};
+use crate::block::MAX_BLOCK;
 
-/// What the first four bytes say.
-#[derive(Clone, Copy)]
-pub(super) struct Variant {
-    order: ByteOrder,
-    resolution: TimestampResolution,
-    /// Bytes between the usual head of a record and its packet.
-    extra_bytes: u32,
-}
-
-/// The variant of a file that begins with these bytes.
-pub(super) fn recognise(magic: [u8; 4]) -> Option<Variant> {
-    [ByteOrder::Little, ByteOrder::Big].into_iter().find_map(|order| {
-        let (digits, extra_bytes) = match order.u32(&magic, 0) {
-            0xA1B2_C3D4 => (6, 0),
-            0xA1B2_3C4D => (9, 0),
-            // "Modified" pcap, which FRITZ!Box routers write, adds interface, protocol and packet type.
-            0xA1B2_CD34 => (6, 8),
-            _ => return None,
-        };
-        Some(Variant {
-            order,
-            resolution: TimestampResolution::Decimal(digits),
-            extra_bytes,
-        })
-    })
-}
+const FILE_HEADER_BYTES: usize = 24;
+const RECORD_HEADER_BYTES: usize = 16;
+/// Modified pcap has interface, protocol and packet type between the header of a record and its packet.
+const MODIFIED_EXTRA_BYTES: usize = 8;
 
 /// What the file header says about all packets.
 pub(super) struct FileHeader {
-    link_type: u16,
-    variant: Variant,
+    header: PcapHeader,
+    /// Offset of the packet in a record.
+    packet_start: usize,
 }
 
 impl FileHeader {
-    /// Reads the header after its first 12 bytes.
-    pub(super) fn read(source: &mut Source<impl Read>, variant: Variant) -> Result<Self, ReadError> {
-        let rest = source.append(12, Vec::new())?;
-        source.order = variant.order;
-        source.at = 24;
-        Ok(Self {
-            // The upper half says whether frames end in a frame check sequence.
-            link_type: variant.order.u32(&rest, 8) as u16,
-            variant,
-        })
+    /// Parses the start of a file, which has at least four bytes.
+    pub(super) fn parse(bytes: &[u8]) -> Parsed<Self> {
+        // Zeros stand in for missing bytes, so that a short file of another format is not called incomplete.
+        let mut head = [0; FILE_HEADER_BYTES];
+        let present = bytes.len().min(FILE_HEADER_BYTES);
+        head[..present].copy_from_slice(&bytes[..present]);
+        // `pcap-file` lacks the magic number of modified pcap, whose file header is otherwise the usual one.
+        let (magic, extra_bytes) = match [head[0], head[1], head[2], head[3]] {
+            [0xA1, 0xB2, 0xCD, 0x34] => ([0xA1, 0xB2, 0xC3, 0xD4], MODIFIED_EXTRA_BYTES),
+            [0x34, 0xCD, 0xB2, 0xA1] => ([0xD4, 0xC3, 0xB2, 0xA1], MODIFIED_EXTRA_BYTES),
+            magic => (magic, 0),
+        };
+        head[..4].copy_from_slice(&magic);
+        let (_, header) = PcapHeader::from_slice(&head).map_err(|_| ParseError::UnknownFormat)?;
+        if present < FILE_HEADER_BYTES {
+            return Err(ParseError::Incomplete);
+        }
+        let packet_start = RECORD_HEADER_BYTES + extra_bytes;
+        Ok((FILE_HEADER_BYTES, Self { header, packet_start }))
     }
 
-    pub(super) fn next_packet(&self, source: &mut Source<impl Read>) -> Result<Option<Packet>, ReadError> {
-        let Some(head) = source.head::<16>()? else {
-            return Ok(None);
+    /// Parses the record at the start of `bytes`. Its packet may be longer than the file's snaplen.
+    pub(super) fn record(&self, bytes: &[u8]) -> Parsed<Packet> {
+        let record = match self.header.endianness {
+            Endianness::Little => RawPcapPacket::from_slice::<LittleEndian>(bytes),
+            Endianness::Big => RawPcapPacket::from_slice::<BigEndian>(bytes),
         };
-        let word = |at| source.order.u32(&head, at);
-        let (seconds, fraction, captured, wire_length) = (word(0), word(4), word(8), word(12));
-        if captured > MAX_BLOCK {
-            return Err(source.damaged("its length is larger than any packet"));
-        }
-        source.append(self.variant.extra_bytes, Vec::new())?;
-        let data = source.append(captured, Vec::new())?;
-        source.at += 16 + u64::from(self.variant.extra_bytes + captured);
-        let fraction = self.variant.resolution.nanoseconds(fraction.into(), 0);
-        Ok(Some(Packet {
-            link_type: self.link_type,
-            wire_length: wire_length.max(captured),
-            data,
-            time_ns: fraction.map(|ns| u64::from(seconds) * 1_000_000_000 + ns),
+        let (_, record) = record.map_err(|error| match error {
+            PcapParseError::IncompleteBuffer(captured, _) if captured <= MAX_BLOCK as usize => {
+                ParseError::Incomplete
+            }
+            _ => ParseError::Damaged("its length is larger than any packet"),
+        })?;
+        let end = self.packet_start + record.data.len();
+        let data = bytes.get(self.packet_start..end).ok_or(ParseError::Incomplete)?;
+        let tick_ns = match self.header.ts_resolution {
+            PcapTsResolution::MicroSecond => 1000,
+            PcapTsResolution::NanoSecond => 1,
+        };
+        let packet = Packet {
+            // The upper half says whether frames end in a frame check sequence.
+            link_type: u32::from(self.header.datalink) as u16,
+            wire_length: record.orig_len.max(record.incl_len),
+            data: data.to_vec(),
+            time_ns: Some(u64::from(record.ts_sec) * 1_000_000_000 + u64::from(record.ts_frac) * tick_ns),
             comment: None,
-        }))
+        };
+        Ok((end, packet))
     }
 }

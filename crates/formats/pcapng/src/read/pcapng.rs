@@ -1,8 +1,10 @@
 //! pcapng (draft-ietf-opsawg-pcapng).
 
-use std::io::Read;
+use byteorder::{BigEndian, LittleEndian};
+use pcap_file::pcapng::{PcapNgFormatError, RawBlock, RawBlockParseError};
 
-use super::{Packet, ReadError, Source};
+use super::ParseError::{self, Damaged};
+use super::{Packet, Parsed};
 use crate::block::{self, ByteOrder, MAX_BLOCK, Options, option};
 use crate::{Interface, TimestampResolution};
 
@@ -15,6 +17,8 @@ pub(super) const MAX_STATISTICS: usize = 16;
 
 /// What the blocks before a packet say.
 pub(super) struct Context {
+    /// Byte order of the current section.
+    order: ByteOrder,
     /// Interfaces of the current section.
     interfaces: Vec<Interface>,
     /// Comments of interface statistics, the last ones.
@@ -22,89 +26,65 @@ pub(super) struct Context {
 }
 
 impl Context {
-    /// Reads the first section header after its first 12 bytes.
-    pub(super) fn read(source: &mut Source<impl Read>, head: &[u8; 12]) -> Result<Self, ReadError> {
-        let mut context = Self {
+    pub(super) fn new() -> Self {
+        Self {
+            order: ByteOrder::Little,
             interfaces: Vec::new(),
             statistics: Vec::new(),
-        };
-        context.block(source, head)?;
-        Ok(context)
+        }
     }
 
     pub(super) fn statistics_comments(&self) -> &[String] {
         &self.statistics
     }
 
-    pub(super) fn next_packet(
-        &mut self,
-        source: &mut Source<impl Read>,
-    ) -> Result<Option<Packet>, ReadError> {
-        while let Some(head) = source.head()? {
-            let packet = self.block(source, &head)?;
-            if packet.is_some() {
-                return Ok(packet);
+    /// Parses the block at the start of `bytes`, and returns the packet that it holds.
+    pub(super) fn block(&mut self, bytes: &[u8]) -> Parsed<Option<Packet>> {
+        let order = self.order;
+        let raw = match order {
+            ByteOrder::Little => RawBlock::from_slice::<LittleEndian>(bytes),
+            ByteOrder::Big => RawBlock::from_slice::<BigEndian>(bytes),
+        };
+        let (_, raw) = raw.map_err(parse_error)?;
+        let body = &raw.body[..];
+        let packet = match raw.type_ {
+            block::SECTION_HEADER => {
+                let magic = body.first_chunk::<16>().map(|fields| &fields[..4]);
+                let order = magic.and_then(ByteOrder::from_magic);
+                self.order = order.ok_or(Damaged("a section header that is too short"))?;
+                self.interfaces.clear();
+                None
             }
-        }
-        Ok(None)
-    }
-
-    /// Reads a block after its first 12 bytes, and returns the packet that it holds.
-    fn block(
-        &mut self,
-        source: &mut Source<impl Read>,
-        head: &[u8; 12],
-    ) -> Result<Option<Packet>, ReadError> {
-        // The type of a section header is the same in both byte orders.
-        let block_type = source.order.u32(head, 0);
-        if block_type == block::SECTION_HEADER {
-            self.begin_section(source, head)?;
-        }
-        let body = read_body(source, head)?;
-        let order = source.order;
-        let packet = match block_type {
             block::INTERFACE_DESCRIPTION => {
                 if body.len() < 8 || self.interfaces.len() == MAX_INTERFACES {
-                    return Err(source.damaged("it describes no interface that can be used"));
+                    return Err(Damaged("it describes no interface that can be used"));
                 }
-                self.interfaces.push(interface(order, &body));
+                self.interfaces.push(interface(order, body));
                 None
             }
             block::INTERFACE_STATISTICS => {
                 if self.statistics.len() == MAX_STATISTICS {
                     self.statistics.remove(0);
                 }
-                self.statistics.extend(comment(order, &body, 12));
+                self.statistics.extend(comment(order, body, 12));
                 None
             }
-            block::ENHANCED_PACKET => Some(self.packet(source, order.u32(&body, 0), &body)?),
-            block::OBSOLETE_PACKET => Some(self.packet(source, order.u16(&body, 0).into(), &body)?),
-            block::SIMPLE_PACKET => Some(self.simple_packet(source, &body)?),
+            block::ENHANCED_PACKET => Some(self.packet(order.u32(body, 0), body)?),
+            block::OBSOLETE_PACKET => Some(self.packet(order.u16(body, 0).into(), body)?),
+            block::SIMPLE_PACKET => Some(self.simple_packet(body)?),
             _ => None,
         };
-        source.at += 12 + body.len() as u64;
-        Ok(packet)
-    }
-
-    /// Each section has a byte order and interfaces of its own.
-    fn begin_section(&mut self, source: &mut Source<impl Read>, head: &[u8; 12]) -> Result<(), ReadError> {
-        let order = ByteOrder::from_magic(&head[8..]);
-        source.order = order.ok_or_else(|| source.damaged("a section header without a byte order"))?;
-        self.interfaces.clear();
-        if source.order.u32(head, 4) < 28 {
-            return Err(source.damaged("a section header that is too short"));
-        }
-        Ok(())
+        Ok((raw.initial_len as usize, packet))
     }
 
     /// An enhanced or obsolete packet block: both have the same fields after the interface.
-    fn packet(&self, source: &Source<impl Read>, interface: u32, body: &[u8]) -> Result<Packet, ReadError> {
-        let order = source.order;
+    fn packet(&self, interface: u32, body: &[u8]) -> Result<Packet, ParseError> {
+        let order = self.order;
         let interface = usize::try_from(interface)
             .ok()
             .and_then(|n| self.interfaces.get(n));
         let captured = order.u32(body, 12);
-        let packet = packet(source, interface, body, 20, captured, order.u32(body, 16))?;
+        let packet = packet(interface, body, 20, captured, order.u32(body, 16))?;
         let ticks = u64::from(order.u32(body, 4)) << 32 | u64::from(order.u32(body, 8));
         Ok(Packet {
             time_ns: interface.and_then(|interface| interface.nanoseconds(ticks)),
@@ -113,44 +93,40 @@ impl Context {
         })
     }
 
-    fn simple_packet(&self, source: &Source<impl Read>, body: &[u8]) -> Result<Packet, ReadError> {
+    fn simple_packet(&self, body: &[u8]) -> Result<Packet, ParseError> {
         let interface = self.interfaces.first();
-        let wire_length = source.order.u32(body, 0);
+        let wire_length = self.order.u32(body, 0);
         let captured = interface.map_or(0, |interface| interface.captured(wire_length));
-        packet(source, interface, body, 4, captured, wire_length)
+        packet(interface, body, 4, captured, wire_length)
     }
 }
 
-/// The rest of a block without its two lengths, which are compared.
-fn read_body(source: &mut Source<impl Read>, head: &[u8; 12]) -> Result<Vec<u8>, ReadError> {
-    let length = source.order.u32(head, 4);
-    if length < 12 || !length.is_multiple_of(4) {
-        return Err(source.damaged("its length is no length of a block"));
+fn parse_error(error: RawBlockParseError) -> ParseError {
+    /// `pcap-file` counts the bytes that a block needs without its type and its first length.
+    const MAX_NEEDED: usize = MAX_BLOCK as usize - 8;
+    match error {
+        RawBlockParseError::IncompleteBuffer(..=MAX_NEEDED, _) => ParseError::Incomplete,
+        RawBlockParseError::IncompleteBuffer(..) => Damaged("it is larger than 16 MiB"),
+        RawBlockParseError::InvalidFormat(error) => Damaged(match error {
+            PcapNgFormatError::InvalidMagicNumber(_) => "a section header without a byte order",
+            PcapNgFormatError::BlockLengthMismatch(..) => "its two lengths differ",
+            _ => "its length is no length of a block",
+        }),
     }
-    if length > MAX_BLOCK {
-        return Err(source.damaged("it is larger than 16 MiB"));
-    }
-    let mut body = source.append(length - 12, head[8..].to_vec())?;
-    let trailer = body.split_off(body.len() - 4);
-    if source.order.u32(&trailer, 0) != length {
-        return Err(source.damaged("its two lengths differ"));
-    }
-    Ok(body)
 }
 
 /// A packet whose bytes begin at `start` of the body. `captured` is its length in the file.
 fn packet(
-    source: &Source<impl Read>,
     interface: Option<&Interface>,
     body: &[u8],
     start: usize,
     captured: u32,
     wire_length: u32,
-) -> Result<Packet, ReadError> {
-    let interface = interface.ok_or_else(|| source.damaged("its interface is not described"))?;
+) -> Result<Packet, ParseError> {
+    let interface = interface.ok_or(Damaged("its interface is not described"))?;
     let length = usize::try_from(captured).unwrap_or(usize::MAX);
     let data = body.get(start..start.saturating_add(length));
-    let data = data.ok_or_else(|| source.damaged("its packet is longer than the block"))?;
+    let data = data.ok_or(Damaged("its packet is longer than the block"))?;
     Ok(Packet {
         link_type: interface.link_type,
         wire_length: wire_length.max(captured),

@@ -51,6 +51,20 @@ fn enhanced(order: ByteOrder, interface: u32, wire: u32, data: &[u8]) -> Vec<u8>
     block(order, ENHANCED_PACKET, &body)
 }
 
+/// Little-endian.
+fn option(code: u16, value: &[u8]) -> Vec<u8> {
+    let mut bytes = [code.to_le_bytes(), (value.len() as u16).to_le_bytes()].concat();
+    bytes.extend(value);
+    bytes.resize(bytes.len().next_multiple_of(4), 0);
+    bytes
+}
+
+/// A little-endian description of an Ethernet interface.
+fn described(options: &[Vec<u8>]) -> Vec<u8> {
+    let body = [&[1, 0, 0, 0, 0, 0, 0, 0][..], &options.concat()].concat();
+    block(ByteOrder::Little, INTERFACE_DESCRIPTION, &body)
+}
+
 fn pcapng(order: ByteOrder) -> Vec<u8> {
     let mut old = match order {
         ByteOrder::Little => vec![1, 0, 0, 0],
@@ -240,16 +254,6 @@ fn one_wrong_byte_never_causes_a_panic() {
 #[test]
 fn converts_time_stamps_to_nanoseconds() {
     use ByteOrder::{Big, Little};
-    let option = |code: u16, value: &[u8]| {
-        let mut bytes = [code.to_le_bytes(), (value.len() as u16).to_le_bytes()].concat();
-        bytes.extend(value);
-        bytes.resize(bytes.len().next_multiple_of(4), 0);
-        bytes
-    };
-    let described = |options: &[Vec<u8>]| {
-        let body = [&[1, 0, 0, 0][..], &words(Little, &[0]), &options.concat()].concat();
-        block(Little, INTERFACE_DESCRIPTION, &body)
-    };
     let stamped = |ticks: u64| {
         let mut body = words(Little, &[0, (ticks >> 32) as u32, ticks as u32, 1, 1]);
         body.extend([7, 0, 0, 0]);
@@ -318,4 +322,102 @@ fn keeps_a_bounded_number_of_statistics_comments() {
         file.statistics_comments().last().map(String::as_str),
         Some("seen 39")
     );
+}
+
+/// ADR 36 rests on this: once `PcapNgReader` reads all of these files, it can replace the module `pcapng`.
+#[test]
+fn reads_files_that_the_reader_of_pcap_file_refuses() {
+    use ByteOrder::Little;
+    let latin_1 = b"Verbindung f\xFCr G\xE4ste";
+    let plain = [
+        section(Little),
+        described(&[]),
+        enhanced(Little, 0, 4, &[1, 2, 3, 4]),
+    ];
+    let commented = |kind, fields: &[u32]| {
+        block(
+            Little,
+            kind,
+            &[words(Little, fields), option(1, latin_1)].concat(),
+        )
+    };
+    for (case, index, replacement) in [
+        (
+            "text of a section",
+            0,
+            commented(SECTION_HEADER, &[0x1A2B_3C4D, 1, 0, 0]),
+        ),
+        ("name of an interface", 1, described(&[option(2, latin_1)])),
+        ("picoseconds", 1, described(&[option(9, &[12])])),
+        ("2^-32 seconds", 1, described(&[option(9, &[0x80 | 32])])),
+        ("empty filter", 1, described(&[option(11, &[])])),
+        (
+            "reserved field",
+            1,
+            block(Little, INTERFACE_DESCRIPTION, &words(Little, &[0x1_0001, 0])),
+        ),
+        (
+            "comment of a packet",
+            2,
+            commented(ENHANCED_PACKET, &[0, 0, 0, 4, 4, 0x0403_0201]),
+        ),
+        ("no length on the wire", 2, enhanced(Little, 0, 0, &[1, 2, 3, 4])),
+    ] {
+        let mut blocks = plain.clone();
+        blocks[index] = replacement;
+        let file = blocks.concat();
+        let found = Vec::from_iter(
+            read(&file)
+                .expect(case)
+                .into_iter()
+                .map(|p| (p.wire_length, p.data)),
+        );
+        assert_eq!(found, [(4, vec![1, 2, 3, 4])], "{case}");
+        let by_library = pcap_file::pcapng::PcapNgReader::new(&file[..])
+            .and_then(|reader| reader.into_iter().collect::<Result<Vec<_>, _>>());
+        assert!(by_library.is_err(), "{case}");
+    }
+}
+
+#[test]
+fn reads_the_largest_block_and_record() {
+    let order = ByteOrder::Little;
+    let data = vec![7; MAX_BLOCK as usize - 32];
+    let pcapng = [section(order), described(&[]), enhanced(order, 0, 0, &data)].concat();
+    assert!(read(&pcapng).expect("reads") == [packet(MAX_BLOCK - 32, &data)]);
+    let data = vec![7; MAX_BLOCK as usize];
+    let pcap = [
+        &words(
+            order,
+            &[0xA1B2_C3D4, 0x0004_0002, 0, 0, 96, 1, 0, 0, MAX_BLOCK, 0],
+        ),
+        &data[..],
+    ]
+    .concat();
+    assert!(read(&pcap).expect("reads") == [packet(MAX_BLOCK, &data)]);
+}
+
+#[test]
+fn returns_each_packet_of_a_pipe_without_waiting_for_more() {
+    /// Gives one byte at a time, and then fails where a pipe would block.
+    struct Pipe<'a>(&'a [u8]);
+    impl std::io::Read for Pipe<'_> {
+        fn read(&mut self, buffer: &mut [u8]) -> std::io::Result<usize> {
+            if self.0.is_empty() {
+                return Err(std::io::ErrorKind::WouldBlock.into());
+            }
+            self.0.read(&mut buffer[..1])
+        }
+    }
+    for whole in [pcapng(ByteOrder::Big), pcap(ByteOrder::Little, 0xA1B2_C3D4, 1)] {
+        let mut file = PacketReader::open(Pipe(&whole)).expect("file");
+        for expected in read(&whole).expect("reads") {
+            assert_eq!(
+                file.next_packet().expect("reads").expect("packet").data,
+                expected.data
+            );
+        }
+        assert!(matches!(file.next_packet(), Err(ReadError::Io(_))));
+        assert_eq!(file.position(), whole.len() as u64);
+    }
 }
