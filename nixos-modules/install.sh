@@ -12,8 +12,6 @@ if [ ! -d "$keys" ]; then
   openssl genpkey -algorithm ed25519 -out "$keys.new/private-key.pem"
   openssl req -x509 "${new_key[@]}" -subj /CN=trawl-gateway-ca -addext keyUsage=critical,keyCertSign \
     -keyout "$keys.new/ca.key" -out "$keys.new/ca.crt"
-  # Marks a new installation. It is among the keys so that a backup has it.
-  touch "$keys.new/gateway-by-role"
   sync "$keys.new"/*
   mv "$keys.new" "$keys"
   sync "$STATE_DIRECTORY"
@@ -24,8 +22,6 @@ trap 'rm -rf "$work"' EXIT
 cp -r --no-preserve=mode "$DEPLOYMENT/deploy" "$DEPLOYMENT/crds" "$work/"
 cd "$work/deploy/overlays/directory"
 cp "$keys/ca.crt" "$keys/private-key.pem" ../embedded/network.yaml .
-# k3s deletes what has left its file, and the site's own roles in an older installation may rely on the binding to all users.
-[ -e "$keys/gateway-by-role" ] || sed -i '\|/components/gateway-by-role|d' kustomization.yaml
 
 case $name in
   *:*) subject=IP:$name host="[$name]" ;;
@@ -52,8 +48,7 @@ for link in "${manifest%/*}"/*; do [ -e "$link" ] || rm -f "$link"; done
 mkdir ../site
 jq '{apiVersion: "v1", kind: "List", items: .objects}' "$site" >../site/objects.yaml
 jq '{resources: (["../embedded"] + if .objects == [] then [] else ["objects.yaml"] end), patches}' "$site" >../site/kustomization.yaml
-# `cluster.deployment` may be of a version without the search engine.
-if [ -d ../../components/search ] && jq -e .search "$site" >/dev/null; then
+if jq -e .search "$site" >/dev/null; then
   disk=$(($(stat --file-system --format '%b * %S' "$STATE_DIRECTORY") >> 20))
   # It stops storing while the status still calls the space enough, and later than the disk history stops growing.
   min_free=$((disk / 6 < 10240 ? disk / 6 : 10240))

@@ -104,6 +104,7 @@ spec:
     - {name: before, expression: 'dyn(oldObject).?data.orValue({})'}
     - {name: after, expression: 'dyn(object).?data.orValue({})'}
   validations:
+    # An operator of 0.4.0 writes trawl-defaults, and runs under this policy during an upgrade.
     - expression: >-
         request.kind.kind == "Secret" ? variables.target.type == "Opaque" : variables.name.matches("^trawl-(capture|tap)-")
         || request.kind.kind == "ConfigMap" && variables.name in ["trawl-audit-replay", "trawl-clock", "trawl-defaults", "trawl-notification-queue", "trawl-notification-state", "trawl-severe-alerts", "trawl-webhook-proofs", "trawl-worker"]

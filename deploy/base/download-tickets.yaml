@@ -182,17 +182,3 @@ rules:
     resources: [services/proxy]
     resourceNames: ["https:trawl-gateway:https"]
     verbs: [get]
----
-# Installations may have roles of their own that rely on this binding. New ones leave it out, with components/gateway-by-role.
-apiVersion: rbac.authorization.k8s.io/v1
-kind: RoleBinding
-metadata:
-  name: trawl-download-tickets
-roleRef:
-  apiGroup: rbac.authorization.k8s.io
-  kind: Role
-  name: trawl-download-tickets
-subjects:
-  - apiGroup: rbac.authorization.k8s.io
-    kind: Group
-    name: system:authenticated

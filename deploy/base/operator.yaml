@@ -14,7 +14,7 @@ spec:
       labels:
         app.kubernetes.io/name: trawl-operator
         sidecar.istio.io/inject: "false"
-        # The operator refuses direct calls to the webhooks once all of its pods have this label: docs/operate/webhooks.md.
+        # During an upgrade, an operator of 0.4.0 accepts any caller of its webhooks while a pod lacks this label.
         trawl.cloud/webhook-proofs: "true"
       annotations: {linkerd.io/inject: disabled}
     spec:

@@ -36,7 +36,7 @@ audit:
 
 retention:
   ceiling: 30d
-  # deleteExpiredJobs: true deletes a CaptureJob 30 days after its retention has ended. New installations do that by default.
+  # A CaptureJob is deleted 30 days after its retention has ended, unless you add deleteExpiredJobs: false.
 
 # Without publicKeys, the operator generates the signing key. `trawlctl keys generate` makes a key of your own.
 signing:
@@ -54,10 +54,6 @@ gateway:
   issueCertificate: false
   certificate: "" # trawl-gateway-tls
   privateKey: ""
-  # true lets all authenticated users reach the gateway through the API server, which only roles of your own may need:
-  # docs/investigate/download.md. With auto, a new installation does not, and an upgrade changes nothing. Argo CD and `helm template` cannot
-  # tell the two apart, so there auto means true.
-  allowAllAuthenticated: auto
 
 # Pin the images by digest for production. Suricata gets the rules of ET Open. `config.analyzers` has the other settings. If you name
 # an image there, neither image below is used, and neither is ET Open. With an empty image, a tap that enables the analyzer is Degraded.

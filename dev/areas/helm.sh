@@ -1,7 +1,7 @@
 # shellcheck shell=bash
 about="the chart's values, and the manual's commands on two fresh clusters, one of them with IPv6 only"
 tiers='due:40'
-budget=520 whole_budget=990
+budget=520 whole_budget=1110
 needs='root go helm'
 packages='@installation'
 libraries='release-tests'
@@ -19,4 +19,5 @@ area_helm() {
   area_helm_tunnel
   down_all
   run_step "helm: network policies" "$DEV_DIR/tests/cluster-network.sh" "$TRAWL_CHART"
+  run_step "helm: forced upgrades" "$DEV_DIR/tests/helm-api.sh" "$TRAWL_CHART" "${TRAWLCTL%/*}/trawl-operator"
 }

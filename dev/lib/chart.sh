@@ -25,8 +25,7 @@ blank_overlay() (
   cd "$work/deploy/overlays/$1" || exit
   mkdir -p credentials/{runner,operator,gateway,ledger}
   touch trawl.yaml url ca.crt private-key.pem tls.{crt,key} credentials/{runner,operator,gateway,ledger}/{access-key-id,secret-access-key}
-  # The chart has a value in place of this component, and a tool that prunes must still find the binding in install.yaml.
-  sed -i -e '/^  - path: network.yaml/d' -e '\|components/gateway-by-role|d' kustomization.yaml
+  sed -i '/^  - path: network.yaml/d' kustomization.yaml
 )
 
 # render RESOURCES COMPONENTS [PATCHES [TRANSFORMERS]]: each a list in YAML's flow style, with paths below deploy/.
@@ -77,12 +76,11 @@ make_manifests() {
     patches+="{target: {kind: $kind, name: '$of_site'}, patch: '{kind: $kind, metadata: {name: any}, \$patch: delete}'}, "
   done
   render ../overlays/s3 '' "$patches" >"$out/install.yaml"
-  render ../overlays/s3 ../components/gateway-by-role "$patches" >"$out/install-by-role.yaml"
-  sed -i "s|image: localhost/trawl/|image: $registry/|" "$out"/install*.yaml
+  sed -i "s|image: localhost/trawl/|image: $registry/|" "$out/install.yaml"
   render '../../crds, ../namespace' '' >"$out/crds.yaml"
 }
 
-# make_chart_and_manifests OUT WORK IMAGES VERSION REGISTRY KUBECTL: writes trawl-VERSION.tgz, install*.yaml and crds.yaml into OUT.
+# make_chart_and_manifests OUT WORK IMAGES VERSION REGISTRY KUBECTL: writes trawl-VERSION.tgz, install.yaml and crds.yaml into OUT.
 # IMAGES is what images/pack wrote. The current directory must be the top of the repository.
 make_chart_and_manifests() {
   local out=$1 work=$2 images=$3 version=$4 registry=$5 kubectl=$6 chart=$2/trawl

@@ -10,11 +10,13 @@ wait_for_rollout() {
   for workload in daemonset/trawl-captured deployment/trawl-{operator,gateway,worker}; do kube rollout status "$workload" --timeout=180s || return; done
 }
 
-# create_tap: also the analyst. The tap has no cutEncrypted, which the releases before d7bf8c57 lack.
+upgrade_as_printed() { grep -m 1 '^helm upgrade' "$DEV_DIR/../docs/install/upgrade.md" | sed "s|\bCHART\b|$TRAWL_CHART|" | bash -e; }
+
+# create_tap: also the analyst.
 create_tap() {
   kube create serviceaccount analyst
   kube create rolebinding analyst --role=trawl-analyst --serviceaccount="$NAMESPACE:analyst"
-  TAP=mirror render_tap | sed "s/trawl-system/$NAMESPACE/; /cutEncrypted/d" >"$WORK/tap.yaml"
+  TAP=mirror render_tap | sed "s/trawl-system/$NAMESPACE/" >"$WORK/tap.yaml"
   eventually 30 kube apply -f "$WORK/tap.yaml"
   kube wait networktap/mirror --for=condition=WorkloadReady --timeout=180s
 }
@@ -73,8 +75,8 @@ none_refused() {
   [ -z "${2:-}" ] || echo "     before that, $(grep -vc ' 200$' "$WORK/load") were"
 }
 
-# write_values: for the chart, with S3, a key and a certificate of its own, and narrowed policies. It uses only values that
-# b9d0b08 has. The cluster has no DNS, so two Services get addresses that are known beforehand.
+# write_values: for the chart, with S3, a key and a certificate of its own, and narrowed policies. A cluster may have no DNS,
+# so two Services get addresses that are known beforehand.
 write_values() {
   local services=${SERVICE_CIDR%.0/24} public_key server user
   public_key=$(write_signing_key "$WORK")

@@ -149,8 +149,8 @@ bad_values() {
   refused "and so is what is no list" 'network.store must be a list' '{store: all}'
 }
 
-# The expected lines are what the chart of b9d0b08 renders, in which network.apiServer was required.
-upgrade() {
+# Values that name the API server's addresses get no defaults.
+whole_network() {
   local api='[{cidr: 192.0.2.10/32, port: 6443}, {cidr: 10.96.0.1/32, port: "443", note: Service}]' expected
   expected="$INSIDE
 api-server 10.96.0.1/32 TCP:443
@@ -160,16 +160,15 @@ webhooks 192.0.2.10/32 TCP:9443
 hubble kube-system/hubble-relay TCP:4245
 mirror-devices anywhere TCP:443
 $(printf 'dns %s\n' "${CLUSTER_DNS[@]}")"
-  old_values() {
+  site_values() {
     with_store https://s3.example '' 'webIdentity: true'
     printf '%s\n' 'signing: {publicKeys: [GWJBQlvMvzQPLXPRr3stT5n6GsF0lP6NKzUfHFJqQyo=]}' 'gateway: {url: "https://trawl.example"}' \
       'hubble: {enabled: true}' 'portMirror: {secrets: [switch]}' 'config: {content: {proxy: "http://proxy.example:3128"}}' "network: $1"
   }
-  given "$(old_values "{apiServer: $api}")"
-  equal "old values allow what they did, and empty lists nothing" "$RULES" "$(LC_ALL=C sort <<<"$expected")"
-  given "$(old_values "{apiServer: $api, webhooks: null, dns: null, switches: null, cilium: null,
-    store: [{cidr: 192.0.2.20/32}], content: [{cidr: 10.96.0.10/32, port: 53}]}")"
-  equal "so do old lists, without the new keys" "$RULES" \
+  given "$(site_values "{apiServer: $api}")"
+  equal "with addresses of the API server, empty lists allow nothing" "$RULES" "$(LC_ALL=C sort <<<"$expected")"
+  given "$(site_values "{apiServer: $api, store: [{cidr: 192.0.2.20/32}], content: [{cidr: 10.96.0.10/32, port: 53}]}")"
+  equal "and other lists allow only their entries" "$RULES" \
     "$(printf '%s\n' "$expected" 'store 192.0.2.20/32 TCP:all' "content 10.96.0.10/32 $DNS" | LC_ALL=C sort)"
 }
 
@@ -195,7 +194,7 @@ overlays() {
 
 cilium() {
   local filter='select(.kind == "CiliumNetworkPolicy")' policy
-  empty "only Cilium's users get its policy" "$(render_policies '{}' | as_json | jq "$filter")"
+  lacks "only Cilium's users get its policy" CiliumNetworkPolicy render_policies '{}'
   given 'network: {cilium: true}'
   allows "Cilium's entity replaces the open ports" api-server
   allows "and leaves the other defaults" webhooks 'anywhere TCP:9443'
@@ -211,7 +210,7 @@ stores
 content
 narrowing
 bad_values
-upgrade
+whole_network
 overlays
 cilium
 echo "$PASSED passed, $FAILED failed"

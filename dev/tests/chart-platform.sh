@@ -38,7 +38,8 @@ refused_by_constraints() {
 }
 
 render --set 'portMirror.secrets={switch}'
-empty "no SELinux type is set by default" "$(selinux_types)$(configured_type)"
+empty "no SELinux type is set by default" selinux_types
+empty "nor is one configured" configured_type
 equal "nor are there constraints" "$(constraints)" '[]'
 equal "every Deployment refuses sidecars" "$(query '[.[] | select(.kind == "Deployment") | .spec.template.metadata
   | [.labels."sidecar.istio.io/inject", .annotations."linkerd.io/inject"]] | unique')" '[["false","disabled"]]'
@@ -53,7 +54,7 @@ check "a whole label is refused as a type" 'seLinux.type: .* must be the name of
 
 render --set openshift.enabled=true --set diskHistory.size=1Gi --set audit.volume=true --set hubble.enabled=true --set 'portMirror.secrets={switch}'
 equal "OpenShift gets spc_t" "$(configured_type)" spc_t
-empty "its constraints allow what the workloads need" "$(refused_by_constraints 2>&1)"
+empty "its constraints allow what the workloads need" refused_by_constraints
 equal "only captured may use its own" "$(query '."RoleBinding/trawl-captured-constraints" | [.metadata.namespace, .subjects[][]]')" '["sensors","ServiceAccount","trawl-captured"]'
 of_chart="$(selinux_types) $(constraints)"
 cp -r "$DEV_DIR/../deploy" "$WORK/"
@@ -88,7 +89,5 @@ equal "pod names reach three programs" "$(pod_names)" "$enabled"
 sed -i 's|^components:.*|components: [../components/pod-names]|' "$WORK/deploy/site/kustomization.yaml"
 "$KUBECTL" kustomize "$WORK/deploy/site" | to_objects
 equal "their component gives the same" "$(pod_names)" "$enabled"
-
-succeeds "the values of an older chart render" template --set seLinux=null,podNames=null,openshift=null,hubble.enabled=true,hubble.relay=null,hubble.serverName=null,hubble.cluster=null
 echo "$PASSED passed, $FAILED failed"
 [ "$FAILED" = 0 ]

@@ -49,11 +49,6 @@ render
 equal "turning it on does not replace captured" "$(query '."DaemonSet/trawl-captured"')" "$captured"
 check "which creates its directory" '"/var/lib/trawl/search"' directories
 equal "the chart holds no password" "$(query '."Secret/trawl-search".data')" null
-defaults=$(summary)
-nulls=$(printf 'search.%s=null,' image retention size keepFree volume volumeSize storageClass node resources url insertUrl tenant credentials caPem)
-render --set "${nulls}network.search=null"
-equal "the values of an older chart get the same" "$(summary)" "$defaults"
-succeeds "and render without search" helm template trawl "$CHART" --set search=null
 
 render --set openshift.enabled=true
 of_chart=$(summary)

@@ -31,7 +31,9 @@ equal "the operator fills the certificate, and no replacement can reach its key"
 check "the analyzers have images and rules" 'suricata:image:docker.io/jasonish.*suricataUpdate.*zeek:image:docker.io/zeek' analyzers
 # The chart's value or a transformer replaces the image of engine.yaml; dev/tests/publish.sh renders the latter.
 images=$(grep -rhoP --exclude-dir=templates --exclude=engine.yaml '\b(image|newName): "?\K[\w.:/-]+' "$DEV_DIR/../deploy")
-empty "every image in deploy/ names its registry, as CRI-O demands" "$(grep -vE '^(localhost|[^/]+\.[^/]+)/' <<<"$images")"
+empty "every image in deploy/ names its registry, as CRI-O demands" matching -vE '^(localhost|[^/]+\.[^/]+)/' <<<"$images"
+equal "the operator's pods have the label that operators of 0.4.0 look for" \
+  "$(object Deployment trawl-operator '.spec.template.metadata.labels["trawl.cloud/webhook-proofs"]')" true
 state() { echo "$(sed -n 's/^  stateDirectory: //p' "$WORK/trawl.yaml") $(pod DaemonSet captured '[.initContainers[]?.args[] | select(test("sensor|own"))]')"; }
 equal "a new pod has the last good rules" "$(state)" '/var/lib/trawl/sensor ["/var/lib/trawl/sensor"]'
 render --set history.memoryLimit=8Gi
@@ -88,9 +90,9 @@ archive() {
 }
 RESERVE=KEEP_FREE=$(sed -n 's/.*TRAWL_ARCHIVE_KEEP_FREE, value: \(.*\)}/\1/p' "$DEV_DIR/../deploy/base/captured.yaml")
 equal "the archive needs no value, and has the same reserve as with kustomize" "$(archive)" "/var/lib/trawl/archive $RESERVE"
-empty "the chart brings no policy that would turn it on" "$(jq '.[] | select(.kind == "CapturePolicy")' "$WORK/objects.json")"
-render --set archive=null --set-json 'patches={"DaemonSet/trawl-captured": {"spec": {"template": {"spec": {"containers": [{"name": "own"}, {"name": "captured"}]}}}}}'
-equal "older values that replace the containers get it too" "$(archive)" "/var/lib/trawl/archive $RESERVE"
+empty "the chart brings no policy that would turn it on" jq '.[] | select(.kind == "CapturePolicy")' "$WORK/objects.json"
+render --set-json 'patches={"DaemonSet/trawl-captured": {"spec": {"template": {"spec": {"containers": [{"name": "own"}, {"name": "captured"}]}}}}}'
+equal "a patch that replaces the containers keeps it" "$(archive)" "/var/lib/trawl/archive $RESERVE"
 render --set-json "${S3%,}" --set dataDirectory=/var/mnt/trawl
 equal "with S3 on Talos it needs no user volume" "$(archive)" "/var/lib/trawl/archive $RESERVE"
 render --set archive.size=50Gi,archive.keepFree=0,archive.keySecret=own,archive.directory=/var/mnt/trawl-flows,diskHistory.size=1Gi
@@ -100,13 +102,7 @@ for size in 15Mi 50GB 100%; do check "an archive of $size is refused" 'archive.s
 check "a misspelt value does not leave it unencrypted" 'archive.encrypted is no value' template --set archive.encrypted=true
 check "its directory must pass the pod policy" 'archive.directory must begin with' template --set archive.directory=/srv/flows
 
-gateway_users() { render "$@" && object RoleBinding trawl-download-tickets '.subjects[].name'; }
-equal "without a cluster to ask, no user is locked out" "$(gateway_users)" system:authenticated
-render --set gateway.allowAllAuthenticated=false
-empty "a value removes the binding to all users" "$(object RoleBinding trawl-download-tickets .)"
-equal "but not one with the site's own subjects" "$(gateway_users --set gateway.allowAllAuthenticated=false \
-  --set-json 'patches={"RoleBinding/trawl-download-tickets": {"subjects": [{"kind": "Group", "name": "soc"}]}}')" soc
-check "another word is not taken for true" 'must be true, false or auto' template --set gateway.allowAllAuthenticated=no
+lacks "no role is bound to all users, even if an unknown value asks for it" system:authenticated template --set gateway.allowAllAuthenticated=true
 
 render --set-json "${S3%,}" --set 'store.webIdentity=true,portMirror.secrets={switch}'
 equal "two components change one container" "$(pod Deployment operator '.containers[0] | [.env[].name, .volumeMounts[].name | select(test("MIRROR|web"))]')" \
@@ -128,7 +124,7 @@ check "a certificate is given or issued" 'set either' template --set gateway.cer
 slack='notifications.receivers[0].name=chat,notifications.receivers[0].format=slack,notifications.receivers[0]' hook=https://chat.example/hunter2
 render --set "$slack.urlSecret=hook,notifications.secrets.hook=$hook"
 equal "a receiver's URL is in its Secret" "$(object Secret trawl-notifications '.data.hook | @base64d')" $hook
-refuses "and nowhere else" grep -q hunter2 "$WORK/objects.json"
+lacks "and nowhere else" hunter2 cat "$WORK/objects.json"
 check "trawl.yaml names the receiver" 'urlSecret: hook' cat "$WORK/trawl.yaml"
 check "a URL for Slack reaches no ConfigMap" 'is a secret' template --set "$slack.url=$hook"
 check "nor one for Teams" 'is a secret' template --set "$slack.format=teams,${slack##*,}.url=$hook"

@@ -1,9 +1,9 @@
 #!/usr/bin/env bash
 # An embedded appliance on a real k3s keeps capturing through what happens to a sensor that is left alone.
-# Arguments name the cases to run after the first boot; the default is all of them. previous_state and recent_state need no first boot.
+# Arguments name the cases to run after the first boot; the default is all of them.
 set -euo pipefail
 PROGRAM=dev/tests/embedded.sh
-for lib in common installation embedded released; do
+for lib in common installation embedded; do
   # shellcheck disable=SC1090 # our own libraries
   . "$(dirname "${BASH_SOURCE[0]}")/../lib/$lib.sh"
 done
@@ -240,8 +240,6 @@ test_rollback() {
   boot older up
   ! grep -q 'name: portmirrors.trawl.cloud' "$S/$SENSOR$K3S/server/manifests/trawl.yaml" || die "the older manifests have the CRD"
   wait_for 120 "k3s to prune a role that the older manifests lack" "$SENSOR" is_absent role/trawl-viewer
-  wait_for 120 "k3s to prune the search engine" "$SENSOR" is_absent deployment/trawl-search
-  [ -n "$(ls "$S/$SENSOR/var/lib/trawl/search/partitions")" ] || die "the rollback has deleted the observations"
   [ -z "$(kube get crd portmirrors.trawl.cloud -o 'jsonpath={.metadata.deletionTimestamp}' || echo gone)" ] || die "the rollback has deleted a CRD"
   [ "$(kube get portmirrors -o 'jsonpath={..uid}')" = "$uid" ] || die "the rollback has deleted a PortMirror"
   JOB=$earlier verify
@@ -330,7 +328,6 @@ test_join() {
   wait_for 300 "the node $AGENT" $AGENT kube wait "node/$AGENT" --for=condition=Ready --timeout=10s
   [ "$(kube get node $AGENT -o 'jsonpath={.spec.taints[?(@.key=="trawl.cloud/sensor")].effect}')" = NoSchedule ] || die "$AGENT lacks its taint"
   wait_for 300 "a tap on $AGENT" $AGENT add_tap $AGENT
-  declare_quiet
   wait_for 600 "the tap and the policy" $AGENT is_detecting "$started"
   alert; verify
   [ "$(kube get "capturejob/$JOB" -o 'jsonpath={.spec.targetNode}')" = $AGENT ] || die "$JOB was not captured on $AGENT"
@@ -377,128 +374,6 @@ test_firewall() {
 is_port_open() { on_laptop socat -u /dev/null "TCP:$SENSOR_ADDRESS:$1,connect-timeout=3" 2>/dev/null; }
 wait_for_status_line() { wait_for 60 "'$1' in the status" "$SENSOR" status_has -F "$1"; }
 
-# released_system COMMIT SYSTEM: prints /etc of a release, from its own modules, manifests and programs.
-released_system() {
-  set -e
-  local S=$S/release-$1 PROGRAMS
-  local old=$S/tree
-  PROGRAMS=$(released_programs "$1")
-  released_tree "$1" "$old"
-  cp -r "$DEV_DIR"/nix/{stand-in,options-used.json} "$old/dev/nix/"
-  prepare_stand_in >&2
-  stand_in_build "$old/dev/nix/stand-in/containers.nix" --attr "$2"
-}
-
-has_only_current_images() {
-  local image
-  for image in $(kube get pods -l '!job-name' -o 'jsonpath={..spec.containers[*].image}' || echo unanswered); do
-    grep -qF "$image" "$S/$SENSOR$K3S/server/manifests/trawl.yaml" || return
-  done
-}
-
-test_released_state() {
-  local system earlier started
-  system=$(released_system b9d0b08 localRules)
-  power_off $AGENT; power_off "$SENSOR"
-  rm -rf --one-file-system "${S:?}/$SENSOR/var"
-  sensor_configuration '{name, management, sshKeys}' | configure_container "$SENSOR"
-  install -D -m 0644 /dev/stdin "$S/$SENSOR/var/lib/trawl/rules/local.rules" <<<"$RULE"
-  boot_container "$SENSOR" "$system" up "$MIRROR"
-  wait_for 600 "the release to accept a tap and a policy" "$SENSOR" add_tap "$SENSOR"
-  wait_for 600 "the tap and the policy of the release" "$SENSOR" is_detecting 0
-  alert
-  earlier=$JOB
-  shut_down
-  system=$(build_system localRules) started=$(date +%s)
-  boot_container "$SENSOR" "$system" up "$MIRROR"
-  wait_for 600 "this version to accept maxSilence" "$SENSOR" declare_quiet
-  wait_for 300 "the pods of this version" "$SENSOR" has_only_current_images
-  wait_for 600 "the tap and the policy" "$SENSOR" is_detecting "$started"
-  wait_for 120 "the sensor to deliver to the search engine" "$SENSOR" is_delivering
-  connect_laptop
-  JOB=$earlier verify
-  alert; verify
-  wait_for 120 "trawlctl alerts to list the alert" "$SENSOR" lists_alert
-  [ -z "$(ls -A "$S/$SENSOR/var/lib/trawl/archive")" ] || die "the update has turned on the archive"
-}
-
-# The state and the trawl.json of 801334b0 go through an update, and through a rollback.
-test_previous_state() {
-  local previous current system tap first_alert started
-  previous=$(released_system 801334b0 embedded)
-  current=$(build_system embedded)
-  power_off $AGENT; power_off "$SENSOR"
-  rm -rf --one-file-system "${S:?}/$SENSOR/var"
-  sensor_configuration '{name, management, sshKeys, rules, retention,
-    tap: (.tap | {interface, homeNetworks}), policy: (.policy | {duration, maxCapturesPerHour})}' | configure_container "$SENSOR"
-  first_boot "$SENSOR" "$previous" "$MIRROR"
-  wait_for 600 "the tap and the policy of the release" "$SENSOR" is_detecting 0
-  wait_for 120 "the sensor to deliver to the search engine" "$SENSOR" is_delivering
-  connect_laptop
-  alert
-  wait_for 120 "trawlctl alerts to list the alert" "$SENSOR" lists_alert
-  first_alert=$ALERT tap=$(starter_tap)
-
-  for system in "$current" "$previous"; do
-    shut_down
-    started=$(date +%s)
-    boot_container "$SENSOR" "$system" up "$MIRROR"
-    [ "$system" = "$previous" ] || wait_for 600 "this version to accept maxSilence" "$SENSOR" declare_quiet
-    wait_for 600 "the pods of the booted version" "$SENSOR" has_only_current_images
-    wait_for 600 "the tap and the policy" "$SENSOR" is_detecting "$started"
-    # The capture that the other version has made.
-    verify
-    wait_for 120 "trawlctl alerts to list the first alert" "$SENSOR" lists_alert "$first_alert"
-    alert; verify
-    [ "$(starter_tap)" = "$tap" ] || die "the tap has changed from $tap to $(starter_tap)"
-    [ "$system" = "$previous" ] || status_has 'these sizes are fixed' || die "the update has turned on automatic sizing"
-  done
-}
-starter_tap() { kube get networktap/mirror -o json | jq -cS '[.metadata.uid, (.spec | del(.maxSilence))]'; }
-
-# The state and the trawl.json of d7bf8c57, with its archive, go through an update. It stores no other traffic afterwards.
-test_recent_state() {
-  local system first_mark first_alert objects started harmless
-  system=$(released_system d7bf8c57 embedded)
-  power_off $AGENT; power_off "$SENSOR"
-  rm -rf --one-file-system "${S:?}/$SENSOR/var"
-  sensor_configuration '.history.size = "0"' | configure_container "$SENSOR"
-  first_boot "$SENSOR" "$system" "$MIRROR"
-  wait_for 600 "the tap and the policy of the release" "$SENSOR" is_detecting 0
-  wait_for 120 "the sensor to deliver to the search engine" "$SENSOR" is_delivering
-  connect_laptop
-  alert
-  wait_for 120 "trawlctl alerts to list the alert" "$SENSOR" lists_alert
-  wait_for 120 "the archive to have it" "$SENSOR" archive_has '.events == 1'
-  first_mark=$MARK first_alert=$ALERT objects=$(starter_objects)
-
-  shut_down
-  system=$(build_system embedded) started=$(date +%s)
-  boot_container "$SENSOR" "$system" up "$MIRROR"
-  wait_for 600 "the pods of this version" "$SENSOR" has_only_current_images
-  wait_for 600 "the tap and the policy" "$SENSOR" is_detecting "$started"
-  verify
-  wait_for 120 "trawlctl alerts to list the first alert" "$SENSOR" lists_alert "$first_alert"
-  trawlctl capture create --for "$first_alert" --download "$S/archived.pcapng"
-  jq -e .archive "$S/archived.pcapng.manifest.json" >/dev/null && grep -qaF "$first_mark" "$S/archived.pcapng" ||
-    die "the archive lacks the flow that the release has stored"
-  rm "$S"/archived.pcapng*
-  [ "$(starter_objects)" = "$objects" ] || die "the tap or the policy has changed from $objects to $(starter_objects)"
-
-  harmless=$(openssl rand -hex 16)
-  in_office desk socat -u - "UDP-SENDTO:$WEB:7777" <<<"$harmless"
-  alert; verify
-  wait_for 120 "the archive to have both alerts" "$SENSOR" archive_has '.events == 2'
-  in_container "$SENSOR" trawlctl audit verify --file /var/lib/trawl/audit/ledger.jsonl
-  shut_down
-  grep -rqaF "$MARK" "$S/$SENSOR/var/lib/trawl/archive" || die "the archive lacks the new alert"
-  ! grep -rlaF --exclude-dir=captures "$harmless" "$S/$SENSOR/var/lib/trawl" || die "the update has stored a flow without an alert"
-}
-# The analyzers of an appliance with automatic sizing get the sizes of the booted version.
-starter_objects() {
-  kube get networktap/mirror capturepolicy/alerts -o json | jq -cS '[.items[] | .metadata.uid, (.spec | del(.analyzers.suricata.resources))]'
-}
-
 check_isolation() { in_container "$SENSOR" systemctl start trawl-check-network-policies; }
 # k3s may write its rules again at any moment.
 notices_missing_rules() {
@@ -535,7 +410,7 @@ trap on_exit EXIT
 trap 'exit 130' INT TERM
 
 step "the stand-in"; prepare_stand_in; build_system embedded >/dev/null; site_up
-[[ $* =~ ^((previous|recent)_state ?)+$ ]] || { step "the first boot"; test_first_boot; }
-[ $# -gt 0 ] || set -- archive flow_history firewall isolation link_down renewal start_without_link dhcp_without_router rollback restore sizing proxy join released_state previous_state recent_state
+step "the first boot"; test_first_boot
+[ $# -gt 0 ] || set -- archive flow_history firewall isolation link_down renewal start_without_link dhcp_without_router rollback restore sizing proxy join
 for name; do step "${name//_/ }"; "test_$name"; done
 end_step

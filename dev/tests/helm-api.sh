@@ -4,7 +4,7 @@
 #   dev/tests/helm-api.sh CHART OPERATOR
 set -euo pipefail
 PROGRAM=helm-api
-for lib in ../lib/common ../lib/prebuilt ../lib/overlay ../lib/chart ../lib/released checks; do
+for lib in ../lib/common ../lib/prebuilt ../lib/overlay checks; do
   # shellcheck disable=SC1090 # our own libraries
   . "$(dirname "${BASH_SOURCE[0]}")/$lib.sh"
 done
@@ -22,7 +22,6 @@ private_key_hash() { kube get secret trawl-generated-key -o 'jsonpath={.data.pri
 public_keys() { kube get configmap trawl-config -o 'jsonpath={.data.public-keys}' | grep .; }
 public_keys_changed() { public_keys && [ "$(public_keys)" != "$PUBLIC_KEYS" ]; }
 remember_keys() { PRIVATE_KEY_HASH=$(private_key_hash) PUBLIC_KEYS=$(public_keys); }
-is_open_to_all() { kube auth can-i get services/https:trawl-gateway:https --subresource=proxy --as=stranger || true; }
 empty_objects() { kube get secrets,configmaps -o json | jq -r '[.items[] | select(.data == null).metadata.name] | sort | join(" ")'; }
 # The first two are overwritten by programs that do not run here, and only webhook calls fill the third.
 is_filled() { [[ $(empty_objects) =~ ^'trawl-hubble-cursor trawl-mirror-counters'( trawl-webhook-proofs)?$ ]] && public_keys; }
@@ -68,26 +67,6 @@ uninstall() { release "$HELM_4" uninstall >/dev/null && kube delete secret trawl
 set_entry() { kube patch "$1" "$2" --field-manager=trawl-operator -p "$(jq -n --arg value "$5" "{$3: {\"$4\": \$value}}")" >/dev/null; }
 is_copied() { [ "$(kube get secret trawl-generated-key -o 'jsonpath={.metadata.annotations.trawl\.cloud/public-keys}')" = "$PUBLIC_KEYS" ]; }
 
-# No pod runs here, so any digest will do.
-make_released_chart() {
-  local part
-  mkdir "$WORK/images"
-  for part in "${RELEASED_IMAGES[@]}"; do
-    printf '%s_IMAGE=localhost/trawl/%s@sha256:%064d\n' "${part^^}" "$part" 0
-    touch "$WORK/images/$part.tar"
-  done >"$WORK/images/images.env"
-  released_tree 801334b0 "$WORK/tree"
-  RELEASED_CHART=$(released_chart "$WORK/tree" "$WORK/images")
-}
-
-# install_released HELM: with a key that was rotated once.
-install_released() {
-  release "$1" install "$RELEASED_CHART" --create-namespace "${VALUES[@]}" >/dev/null
-  set_entry configmap trawl-config data public-keys "$({ write_signing_key "$WORK"; write_signing_key "$WORK"; } | tac)"
-  set_entry secret trawl-generated-key stringData private-key.pem "$(<"$WORK/private-key.pem")"
-  remember_keys
-}
-
 new_installation() {
   local size
   release "$HELM_3" install "$CHART" --create-namespace "${VALUES[@]}" >/dev/null
@@ -95,9 +74,9 @@ new_installation() {
   succeeds "an operator whose requests fail says so" eventually 30 grep 'signing key is not ready' "$WORK/log"
   if stop_operator; then pass "and ends on SIGTERM"; else fail "and ends on SIGTERM" "status $?"; fi
   run_operator_until "a new installation gets its key and certificates" is_filled
-  equal "its gateway is not open to all users" "$(is_open_to_all)" no
-  empty "the operator's other state is in no manifest" \
-    "$("$HELM_3" get manifest trawl -n trawl-system | grep -E '^  name: trawl-(clock|notification-queue|notification-state|audit-replay|webhook-proofs)$')"
+  equal "its gateway is not open to all users" "$(kube auth can-i get services/https:trawl-gateway:https --subresource=proxy --as=stranger)" no
+  lacks "the operator's other state is in no manifest" '^  name: trawl-(clock|notification-queue|notification-state|audit-replay|webhook-proofs)$' \
+    "$HELM_3" get manifest trawl -n trawl-system
   remember_keys
   kube patch secret trawl-generated-key -p '{"data": null}' >/dev/null
   run_operator_until "the key is rotated" public_keys_changed
@@ -108,52 +87,30 @@ new_installation() {
   set_entry configmap trawl-config data public-keys "$PUBLIC_KEYS"
   run_operator_until "a public key that is deleted leaves the copy too" is_copied
   keeps_keys "Helm 4 forces an upgrade" release "$HELM_4" upgrade "$CHART" --force-replace
-  equal "upgrades have not opened the gateway" "$(is_open_to_all)" no
 
-  release "$HELM_4" upgrade "$CHART" --reuse-values --set gateway.allowAllAuthenticated=true,diskHistory.size=1Gi,podNames.enabled=true >/dev/null
-  equal "a value opens it" "$(is_open_to_all)" yes
+  release "$HELM_4" upgrade "$CHART" --reuse-values --set diskHistory.size=1Gi,podNames.enabled=true >/dev/null
   size=$(kube get secrets -l owner=helm,status=deployed -o 'jsonpath={.items[0].data.release}' | base64 -d | wc -c)
   succeeds "Helm's record takes less than half of the 1 MiB of a Secret: $size bytes" test "$size" -gt 0 -a "$size" -lt 524288
   uninstall
 }
 
-# upgrade_of_release INSTALLING-HELM UPGRADING-HELM OPTION...
-upgrade_of_release() {
-  install_released "$1"
-  keeps_keys "801334b0 is upgraded with ${*:3}" release "$2" upgrade "$CHART" "${@:3}"
-  equal "  no user is locked out" "$(is_open_to_all)" yes
-  # With client-side apply, Helm or the policy trawl-generated-key refuses it.
-  release "$2" rollback 1 || true
-  equal "  a rollback keeps the key" "$(private_key_hash)" "$PRIVATE_KEY_HASH"
-  keeps_keys "  an upgrade returns to the old chart" release "$2" upgrade "$RELEASED_CHART"
-  uninstall
-  # A rollback that has failed leaves the objects of the newer chart behind.
-  "$KUBECTL" delete validatingadmissionpolicies,validatingadmissionpolicybindings --all >/dev/null
-}
-
-later_upgrades() {
-  install_released "$HELM_3"
+# The key was rotated once, and its Secret has no copy of the public keys yet.
+uncopied_keys() {
+  release "$HELM_3" install "$CHART" "${VALUES[@]}" >/dev/null
+  set_entry configmap trawl-config data public-keys "$({ write_signing_key "$WORK"; write_signing_key "$WORK"; } | tac)"
+  kube create secret generic trawl-generated-key --from-file="$WORK/private-key.pem" >/dev/null
+  remember_keys
   release "$HELM_3" upgrade "$CHART" --force >/dev/null
-  check "after a forced upgrade the chart still refuses to drop the key" 'add the generated key' \
+  refuses "after a forced upgrade the chart still refuses to drop the key" 'add the generated key' \
     release "$HELM_3" upgrade "$CHART" --set "signing.publicKeys={$(write_signing_key "$WORK")}"
   keeps_keys "a second one follows before the operator has run" release "$HELM_3" upgrade "$CHART" --force
-  equal "it locks out no user either" "$(is_open_to_all)" yes
-  release "$HELM_3" upgrade "$CHART" --reuse-values --set gateway.allowAllAuthenticated=false >/dev/null
-  release "$HELM_3" upgrade "$CHART" --reset-values "${VALUES[@]}" >/dev/null
-  equal "a gateway that was closed stays so without the value" "$(is_open_to_all)" no
-  VALUES+=(--set gateway.allowAllAuthenticated=false)
   keeps_keys "kubectl replaces all objects, as Argo CD does with Replace" replace_objects
-  check "a forced return to the old chart is refused" 'would erase the signing key' release "$HELM_3" upgrade "$RELEASED_CHART" --force
 }
 
-make_released_chart
 "$DEV_DIR/control-plane" up --name helm-api
 KUBECONFIG=$("$DEV_DIR/control-plane" kubeconfig --name helm-api)
 export KUBECONFIG
 new_installation
-upgrade_of_release "$HELM_3" "$HELM_3" --force --reuse-values
-upgrade_of_release "$HELM_3" "$HELM_4" --force-replace --reset-then-reuse-values
-upgrade_of_release "$HELM_4" "$HELM_4" --reuse-values
-later_upgrades
+uncopied_keys
 echo "$PASSED passed, $FAILED failed"
 [ "$FAILED" = 0 ]

@@ -54,7 +54,7 @@ dns_query() { printf '\0\1\1\0\0\1\0\0\0\0\0\0\6marker\4test\0\0\1\0\1'; }
 capture_pod() {
   local sender status=0
   touch querying
-  while [ -e querying ]; do dns_query; sleep 0.2; done >"/dev/udp/$2/53" &
+  while [ -e querying ]; do dns_query || true; sleep 0.2; done >"/dev/udp/$2/53" &
   sender=$!
   timeout 90 "$TRAWLCTL" -n "$NAMESPACE" capture create $POD_CAPTURE --pod "$1" --filter 'udp port 53' --duration 3s --download pod.pcapng || status=$?
   rm querying

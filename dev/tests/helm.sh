@@ -28,8 +28,6 @@ as_printed() {
   [ -s "$WORK/commands" ] && bash -e "$WORK/commands"
 }
 
-upgrade_as_printed() { grep -m 1 '^helm upgrade' "$DEV_DIR/../docs/install/upgrade.md" | sed "s|\bCHART\b|$TRAWL_CHART|" | bash -e; }
-
 # step_as_printed HEADING WORDS: runs the first command with these words among the numbered steps below this heading.
 step_as_printed() {
   awk -F '`' -v heading="## $1" -v words="$2" '/^## / { here = $0 == heading }
@@ -82,7 +80,7 @@ installation() {
   succeeds "a role is bound" as_printed Users
   succeeds "its user downloads with a client certificate" download_as alice
   succeeds "and the ledger names her" ledger_has '"alice"'
-  refuses "a user without the role gets nothing" download_as mallory
+  refuses "a user without the role gets nothing" 'is forbidden|for the role trawl-download-tickets' download_as mallory
 }
 
 # download_as USER
@@ -157,7 +155,7 @@ policy_and_troubleshooting() {
   succeeds "a rule about them fires" patiently 30 sends_and_alerts
   succeeds "the tap is described" step_as_printed 'Set the home networks' 'tap describe'
 
-  empty "installation and upgrades have archived nothing" "$(ls -A "$DATA_DIR/archive" 2>&1)"
+  empty "installation and upgrades have archived nothing" ls -A "$DATA_DIR/archive"
   cp "$DEV_DIR/../deploy/samples/capturepolicy-suricata.yaml" policy.yaml
   cp "$DEV_DIR/../deploy/samples/capturepolicy-low-severity.yaml" .
   succeeds "the policy for low severities is applied" step_as_printed 'Apply a policy' 'apply -f capturepolicy-low'
@@ -232,7 +230,8 @@ key_and_address() {
     --for='jsonpath={.status.containerStatuses[0].restartCount}=1' --timeout=120s
   succeeds "the old capture is still downloaded" still_downloads
   succeeds "and a new one" trawlctl capture create --tap $TAP --duration 1s --download second.pcapng
-  refuses "which the old key has not signed" trawlctl capture verify second.pcapng --manifest second.pcapng.manifest.json --manifest-key "$old"
+  refuses "which the old key has not signed" 'signed with a key that is not trusted' \
+    trawlctl capture verify second.pcapng --manifest second.pcapng.manifest.json --manifest-key "$old"
 
   address=$(cluster_ip trawl-gateway)
   [[ $address != *:* ]] || address=[$address]

@@ -59,17 +59,11 @@ raises_no_alert() {
   eventually 30 budget_counts "$2" || true
   equal "$1" "$(kube get pdb trawl-capture -o 'jsonpath={.status.desiredHealthy} {.status.currentHealthy} {.status.conditions[0].reason}')" "0 $2 InsufficientPods"
 }
-apply_old_budget() {
-  kube delete pdb trawl-capture --ignore-not-found >/dev/null
-  kube apply "$@" -f - >/dev/null <<<'{"apiVersion": "policy/v1", "kind": "PodDisruptionBudget", "metadata": {"name": "trawl-capture"},
-    "spec": {"minAvailable": 100000, "selector": {"matchLabels": {"app.kubernetes.io/name": "trawl-capture"}}}}'
-}
 
 start_control_plane
 kube apply -k "$BASE/../namespace" >/dev/null
 kube create -f - >/dev/null <<<'{"apiVersion": "v1", "kind": "Node", "metadata": {"name": "sensor", "labels": {"kubernetes.io/os": "linux", "trawl.cloud/sensor": "true"}}}'
 kube patch node sensor -p '{"spec": {"taints": null}}' >/dev/null
-apply_old_budget --server-side
 kube apply --server-side -k "$BASE" >/dev/null
 
 check "a namespace without a quota gets no critical pod" 'insufficient quota' admit /run/trawl system-node-critical default
@@ -83,10 +77,7 @@ for path in /var/mnt /var/mnt/other /var/mnt/trawler /var/mnt/trawl/../other; do
   check "no pod may mount $path" 'hostPath is allowed below|must not contain' admit $path
 done
 
-raises_no_alert "after an upgrade the budget wants no pod" 0
-apply_old_budget
-kube apply -f "$BASE/disruption.yaml" >/dev/null 2>&1
-raises_no_alert "nor after a client-side apply" 0
+raises_no_alert "without captures the budget wants no pod" 0
 pod_spec /run/trawl | jq '{apiVersion: "batch/v1", kind: "Job", metadata: {name: "capture"},
   spec: {completions: 2, parallelism: 2, template: {metadata: {labels: {"app.kubernetes.io/name": "trawl-capture"}}, spec: .}}}' | kube create -f - >/dev/null
 kube wait job/capture --for='jsonpath={.status.active}=2' --timeout=60s >/dev/null

@@ -1,7 +1,7 @@
-{{/* The directory of the node that has the archive of alert flows. Values of an older chart have no `archive`. */}}
+{{/* The directory of the node that has the archive of alert flows. */}}
 {{- define "trawl.archive.directory" }}
 {{- $data := include "trawl.mayLackDataVolume" . | empty | ternary (include "trawl.dataDirectory" .) "/var/lib/trawl" }}
-{{- include "trawl.hostPath" (list "archive.directory" ((.Values.archive).directory | default (print $data "/archive"))) }}
+{{- include "trawl.hostPath" (list "archive.directory" (.Values.archive.directory | default (print $data "/archive"))) }}
 {{- end }}
 
 {{/* Refuses values with which the capture daemon would not start, or would silently not encrypt. Takes `archive`. */}}
@@ -27,12 +27,12 @@
 {{- end }}
 
 {{/*
-Gives captured its archive. It runs after the patches, which replace whole lists and may be older than the archive. What a patch
-sets itself stays. Takes the root context and the pod's spec.
+Gives captured its archive. It runs after the patches, which replace whole lists. What a patch sets itself stays.
+Takes the root context and the pod's spec.
 */}}
 {{- define "trawl.archive.connect" }}
 {{- $root := first . }}{{ $pod := last . }}
-{{- $archive := $root.Values.archive | default dict }}
+{{- $archive := $root.Values.archive }}
 {{- include "trawl.archive.check" $archive }}
 {{- $captured := first $pod.containers }}
 {{- range $pod.containers }}{{ if eq .name "captured" }}{{ $captured = . }}{{ end }}{{ end }}

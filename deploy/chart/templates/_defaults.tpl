@@ -1,4 +1,4 @@
-{{/* What the chart provides where the values give nothing. `helm upgrade --reuse-values` from an older chart has no new values. */}}
+{{/* What the chart provides where the values give nothing. */}}
 
 {{- define "trawl.namespace" }}{{ .Values.namespace | default .Release.Namespace }}{{ end }}
 
@@ -26,7 +26,7 @@
 {{- end }}
 
 {{/*
-The generated public keys, until the operator has copied them to the key's Secret. The operator of 0.2.0 has them only in
+The generated public keys, until the operator has copied them to the key's Secret. Until then they are only in
 trawl-config, which a forced upgrade replaces.
 */}}
 {{- define "trawl.uncopiedPublicKeys" }}
@@ -43,21 +43,6 @@ trawl-config, which a forced upgrade replaces.
 {{/* An annotation in the cluster. Takes the root context, the object's kind and name, and the part after trawl.cloud/. */}}
 {{- define "trawl.liveAnnotation" }}
 {{- lookup "v1" (index . 1) (include "trawl.namespace" (first .)) (index . 2) | dig "metadata" "annotations" (print "trawl.cloud/" (last .)) "" }}
-{{- end }}
-
-{{/*
-Whether all authenticated users get the Role trawl-download-tickets: `true` or `false`. An installation keeps the answer that trawl-config
-records. Older charts recorded none, and their users may depend on the binding. Without a cluster to ask, as in Argo CD, an
-upgrade looks like a new installation, so both get the binding.
-*/}}
-{{- define "trawl.allowsAllAuthenticated" }}
-{{- $value := dig "allowAllAuthenticated" "auto" .Values.gateway | toString }}
-{{- if has $value (list "true" "false") }}{{ $value }}
-{{- else if ne $value "auto" }}{{ fail "gateway.allowAllAuthenticated must be true, false or auto" }}
-{{- else if lookup "v1" "ConfigMap" (include "trawl.namespace" .) "trawl-config" }}
-  {{- ne (include "trawl.liveAnnotation" (list . "ConfigMap" "trawl-config" "allow-all-authenticated")) "false" }}
-{{- else }}{{ empty (lookup "v1" "Service" "default" "kubernetes") }}
-{{- end }}
 {{- end }}
 
 {{/* Not empty when the operator issues the gateway's certificate. It goes on when a URL is added, until there is another certificate. */}}
@@ -77,7 +62,7 @@ upgrade looks like a new installation, so both get the binding.
 {{- $analyzers := dict }}
 {{- $own := .Values.config.analyzers | default dict }}
 {{- $hasOwnImage := or ($own.suricata).image ($own.zeek).image }}
-{{- range $name, $default := .Values.analyzers | default dict }}
+{{- range $name, $default := .Values.analyzers }}
   {{- if or (not (has $name (list "suricata" "zeek"))) (not (kindIs "map" $default)) (omit $default "image") }}
     {{- fail (printf "analyzers.%s: only suricata.image and zeek.image are values; put other settings below config.analyzers" $name) }}
   {{- end }}

@@ -175,7 +175,7 @@ The rules for the server of a URL. Takes {url, scope}. A policy knows no host na
 
 {{/* What the values change in the NetworkPolicies, by kind and name. */}}
 {{- define "trawl.network" }}
-{{- $network := .Values.network | default dict }}
+{{- $network := .Values.network }}
 {{- $dnsPorts := list (dict "protocol" "UDP" "port" 53) (dict "protocol" "TCP" "port" 53) }}
 {{- $clusterDns := (include "trawl.network.base" (list . "trawl-dns") | fromYaml).egress | toYaml }}
 

@@ -1,7 +1,7 @@
-{{/* The SELinux type of the pods that mount directories of the node. Values of an older chart have neither key. */}}
+{{/* The SELinux type of the pods that mount directories of the node. */}}
 {{- define "trawl.seLinuxType" }}
-{{- $default := (.Values.openshift | default dict).enabled | default false | ternary "spc_t" "" }}
-{{- $type := (.Values.seLinux | default dict).type | default $default | toString }}
+{{- $default := .Values.openshift.enabled | default false | ternary "spc_t" "" }}
+{{- $type := .Values.seLinux.type | default $default | toString }}
 {{- if not (regexMatch "^([A-Za-z][A-Za-z0-9_.-]{0,127})?$" $type) }}
   {{- fail (printf "seLinux.type: %q must be the name of a type, such as spc_t" $type) }}
 {{- end }}

@@ -1,8 +1,8 @@
-{{/* The search engine: docs/install/search-engine.md. What the values lack, as after `--reuse-values`, stays as manifests/search.yaml has it. */}}
+{{/* The search engine: docs/install/search-engine.md. */}}
 
 {{/* Where observations are kept: `directory`, `volume`, `external`, or empty without search. */}}
 {{- define "trawl.search.place" }}
-{{- $search := .Values.search | default dict }}
+{{- $search := .Values.search }}
 {{- if not (kindIs "map" $search) }}{{ fail "search must have keys; to turn it on, set search.enabled=true" }}{{ end }}
 {{- if not (kindIs "bool" ($search.enabled | default false)) }}{{ fail "search.enabled must be true or false" }}{{ end }}
 {{- if not $search.enabled }}
@@ -29,7 +29,7 @@
 {{/* Refuses values that would be ignored, or that the programs would refuse when they start. */}}
 {{- define "trawl.search.check" }}
 {{- $place := include "trawl.search.place" . }}
-{{- $search := .Values.search | default dict }}
+{{- $search := .Values.search }}
 {{- $ofBundled := list "image" "retention" "size" "keepFree" "volume" "volumeSize" "storageClass" "node" "resources" }}
 {{- $ofExternal := list "insertUrl" "tenant" "credentials" "caPem" }}
 {{- $known := concat (list "enabled" "url") $ofBundled $ofExternal }}
@@ -57,10 +57,10 @@
   {{- range $ofExternal }}
     {{- if get $search . }}{{ fail (printf "search.%s is for an engine of your own, and needs search.url" .) }}{{ end }}
   {{- end }}
-  {{- if (.Values.network | default dict).search }}{{ fail "network.search is for an engine of your own, and needs search.url" }}{{ end }}
+  {{- if .Values.network.search }}{{ fail "network.search is for an engine of your own, and needs search.url" }}{{ end }}
   {{- if and $search.node (eq $place "volume") }}{{ fail "search.node names the node of a directory; leave out search.volume and search.storageClass" }}{{ end }}
   {{- /* The engine takes a number without a unit for months, and refuses more than 100 years. */}}
-  {{- if not (regexMatch "^[1-9][0-9]{0,3}d$" (dig "retention" "30d" $search | toString)) }}
+  {{- if not (regexMatch "^[1-9][0-9]{0,3}d$" (toString $search.retention)) }}
     {{- fail (printf "search.retention: %q must be whole days from 1d to 9999d" (toString $search.retention)) }}
   {{- end }}
 {{- end }}
@@ -104,7 +104,7 @@ trawl-search: {{ toJson $files }}
 {{- $root := first . }}{{ $object := last . }}
 {{- $search := $root.Values.search }}
 {{- $place := include "trawl.search.place" $root }}
-{{- $size := include "trawl.search.mebibytes" (list "size" (dig "size" "10Gi" $search)) }}
+{{- $size := include "trawl.search.mebibytes" (list "size" $search.size) }}
 {{- if eq $place "external" }}
   {{- if eq $object.kind "Secret" }}{{ $_ := unset $object.metadata.labels "trawl.cloud/generate-password" }}
   {{- else if ne $object.metadata.name "trawl-search-client" }}unwanted

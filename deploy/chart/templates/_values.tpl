@@ -10,7 +10,7 @@
 {{- if include "trawl.issuesCertificate" . }}{{ $_ := set $config "gateway" (dict "issueCertificate" true) }}{{ end }}
 {{- with include "trawl.analyzers" . | fromYaml }}{{ $_ := set $config "analyzers" . }}{{ end }}
 {{- with include "trawl.seLinuxType" . }}{{ $_ := set $config "pods" (dict "seLinuxType" .) }}{{ end }}
-{{- $notifications := omit ($v.notifications | default dict) "secrets" }}
+{{- $notifications := omit $v.notifications "secrets" }}
 {{- if not $notifications.installation }}{{ $_ := unset $notifications "installation" }}{{ end }}
 {{- /* A misspelt key is passed on, and refused. */}}
 {{- if or $notifications.receivers (omit $notifications "receivers" "blindSeconds") }}{{ $_ := set $config "notifications" $notifications }}{{ end }}
@@ -57,12 +57,9 @@
 {{- define "trawl.patches" }}
 {{- $v := .Values }}
 ConfigMap/trawl-config:
-  metadata:
-    annotations:
-      trawl.cloud/allow-all-authenticated: {{ include "trawl.allowsAllAuthenticated" . | toJson }}
-      {{- with include "trawl.uncopiedPublicKeys" . }}
-      trawl.cloud/public-keys: {{ toJson . }}
-      {{- end }}
+  {{- with include "trawl.uncopiedPublicKeys" . }}
+  metadata: {annotations: {trawl.cloud/public-keys: {{ toJson . }}}}
+  {{- end }}
   data: {trawl.yaml: {{ include "trawl.config" . | toJson }}}
 ConfigMap/trawl-gateway:
   data: {url: {{ toJson $v.gateway.url }}, ca.crt: {{ toJson $v.gateway.caPem }}}

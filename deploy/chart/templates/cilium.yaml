@@ -1,5 +1,5 @@
 {{- /* deploy/components/cilium, with the ports of this cluster. */}}
-{{- if (.Values.network | default dict).cilium }}
+{{- if .Values.network.cilium }}
 {{- $ports := list }}
 {{- range include "trawl.network.apiPorts" . | splitList "," }}{{ $ports = append $ports (dict "protocol" "TCP" "port" .) }}{{ end }}
 {{- $pods := (include "trawl.network.base" (list . "trawl-api-server") | fromYaml).podSelector }}

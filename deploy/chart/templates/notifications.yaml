@@ -1,7 +1,7 @@
 {{- /* The Secret of the receivers, and deploy/components/notifications with their ports. */}}
 {{- $metadata := dict "name" "trawl-notifications" "namespace" (include "trawl.namespace" .) "labels" (dict "app.kubernetes.io/part-of" "trawl") }}
 {{- $config := (include "trawl.config" . | fromYaml).notifications | default dict }}
-{{- $secrets := (.Values.notifications).secrets | default dict }}
+{{- $secrets := .Values.notifications.secrets | default dict }}
 {{- $objects := list }}
 {{- /* The operator would refuse these too, but only after they have been written into a ConfigMap. */}}
 {{- range keys (omit $config "installation" "blindSeconds" "receivers") }}
@@ -26,7 +26,7 @@
   {{- $default = print $default (include "trawl.network.url" (dict "url" $origin "scope" "name")) }}
 {{- end }}
 {{- if $config.receivers }}
-  {{- $entries := (.Values.network).notifications | default (list "default") }}
+  {{- $entries := .Values.network.notifications | default (list "default") }}
   {{- $rules := include "trawl.network.list" (dict "name" "notifications" "entries" $entries "words" (dict "default" $default) "direction" "to" "port" "") }}
   {{- $spec := dict "podSelector" (dict "matchLabels" (dict "app.kubernetes.io/name" "trawl-operator")) "policyTypes" (list "Egress")
         "egress" (fromYamlArray $rules | default list | uniq) }}

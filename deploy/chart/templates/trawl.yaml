@@ -9,9 +9,9 @@
 {{- with or $patches.Error $secrets.Error }}{{ fail . }}{{ end }}
 {{- $files := list "crds" (empty $v.store.s3 | ternary "directory" "s3") }}
 {{- if $v.monitoring.enabled }}{{ $files = append $files "monitoring" }}{{ end }}
-{{- if ($v.openshift | default dict).enabled }}{{ $files = append $files "openshift" }}{{ end }}
+{{- if $v.openshift.enabled }}{{ $files = append $files "openshift" }}{{ end }}
 {{- if $searchPlace }}{{ $files = append $files "search" }}{{ end }}
-{{- $namesPods := ($v.podNames | default dict).enabled }}
+{{- $namesPods := $v.podNames.enabled }}
 {{- if $namesPods }}{{ $files = append $files "pod-names" }}{{ end }}
 {{- range $file := $files }}
   {{- $objects := dict }}
@@ -24,10 +24,6 @@
       {{- $_ := set $object "data" $data }}
       {{- $isWanted = not (empty $data) }}
     {{- end }}
-    {{- /* With subjects of the site's own, it is no longer the binding to all users. */}}
-    {{- if and (eq $name "RoleBinding/trawl-download-tickets") (not (dig $name "subjects" "" $v.patches)) }}
-      {{- $isWanted = eq (include "trawl.allowsAllAuthenticated" $) "true" }}
-    {{- end }}
     {{- if has $name (list "Secret/trawl-manifest-key" "PersistentVolumeClaim/trawl-audit" "PersistentVolumeClaim/trawl-search") }}
       {{- $_ := set $object.metadata "annotations" (dict "helm.sh/resource-policy" "keep") }}
     {{- end }}
@@ -38,8 +34,7 @@
       {{- include "trawl.volumes" (list $ $name $object.spec.template.spec) }}
     {{- end }}
     {{- if eq $name "DaemonSet/trawl-captured" }}
-      {{- /* `helm upgrade --reuse-values` from an older chart has no `history`. */}}
-      {{- $history := $v.history | default dict }}
+      {{- $history := $v.history }}
       {{- $captured := first $object.spec.template.spec.containers }}
       {{- $_ := unset $captured "env" }}
       {{- if $v.diskHistory.size }}{{ $_ := set $captured "env" (include "trawl.diskHistory" $v.diskHistory | fromYamlArray) }}{{ end }}
@@ -50,7 +45,7 @@
       {{- end }}
       {{- $flowsSize := dig "flowsSize" "" $history | toString }}
       {{- if $flowsSize }}{{ $_ := set $captured "args" (append $captured.args (printf "--flow-history=%s" $flowsSize)) }}{{ end }}
-      {{- $daemon := $v.captured | default dict }}
+      {{- $daemon := $v.captured }}
       {{- with $daemon.busyPollMicroseconds }}{{ $_ := set $captured "args" (append $captured.args (printf "--busy-poll=%v" .)) }}{{ end }}
       {{- with $daemon.cpuRequest }}{{ $_ := set $captured.resources.requests "cpu" (toString .) }}{{ end }}
       {{- range $v.tunnelPorts }}{{ $_ := set $captured "args" (append $captured.args (printf "--tunnel-port=%v" .)) }}{{ end }}

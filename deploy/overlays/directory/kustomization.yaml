@@ -13,7 +13,6 @@ resources:
   - ../../base
 components:
   - ../../rbac
-  - ../../components/gateway-by-role
   # - ../../components/audit-volume # when the cluster provides volumes; without it the ledger ends with the pod
 transformers:
   - ../../components/search/image-name # does nothing without that component

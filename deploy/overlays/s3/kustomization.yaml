@@ -21,7 +21,6 @@ resources:
   - disruption.yaml
 components:
   - ../../rbac
-  - ../../components/gateway-by-role
 transformers:
   - ../../components/search/image-name # does nothing without that component
   - ../../components/cert-manager/names # does nothing without that component

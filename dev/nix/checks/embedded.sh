@@ -36,10 +36,4 @@ for wanted in 'url: https://sensor-2.example:30443' 'nodePort: 30443' 'externalT
   grep -F "$wanted" manifests/trawl.yaml || { echo "the manifests lack $wanted"; exit 1; }
 done
 grep -A1 KEEP_FREE manifests/trawl.yaml | grep -F "value: $(<state/search-min-free)MiB"
-if grep 'suricataUpdate\|CONFIGURATION_HASH\|image: [^@]*$' manifests/trawl.yaml; then exit 1; fi
-
-# Only an installation whose keys an older version made keeps the binding to all users.
-if grep system:authenticated manifests/trawl.yaml; then exit 1; fi
-rm state/keys/gateway-by-role
-render sensor-2.example -verify_hostname
-grep system:authenticated manifests/trawl.yaml
+if grep 'suricataUpdate\|system:authenticated\|CONFIGURATION_HASH\|image: [^@]*$' manifests/trawl.yaml; then exit 1; fi

@@ -20,14 +20,6 @@ in
   join = system { };
   embedded = system { trawl.cluster.mode = "embedded"; };
 
-  # For a version whose trawl.json cannot name the source of its rules.
-  localRules = system {
-    trawl.cluster = {
-      mode = "embedded";
-      configuration.analyzers.suricata.upstream.directory.path = "/var/lib/trawl/rules";
-    };
-  };
-
   # Trusts the server of its rules.
   privateCa =
     { caPem }:
@@ -44,15 +36,13 @@ in
     k3s.nodeIP = "198.51.100.5";
   };
 
-  # A version without the CRD of PortMirror, the role trawl-viewer and the search engine.
+  # A version without the CRD of PortMirror and the role trawl-viewer.
   older = system {
     trawl.cluster = {
       mode = "embedded";
       deployment = pkgs.runCommand "older-manifests" { } ''
         cp -r --no-preserve=mode ${flake.packages.x86_64-linux.manifests} $out
         sed -i /portmirrors/d $out/crds/kustomization.yaml
-        rm -r $out/deploy/components/search
-        sed -i '\|/components/search/|d' $out/deploy/overlays/*/kustomization.yaml
         grep -rlw trawl-viewer $out/deploy | xargs sed -i s/trawl-viewer/trawl-older-viewer/
       '';
     };

@@ -25,7 +25,7 @@ const ASK: &str = "get list watch create";
 const NONE: &str = "";
 
 /// The roles of `docs/install/roles.md`: file, role, and the verbs on taps, policies, jobs, `capturejobs/download`, mirrors.
-const ROLES: [(&str, &str, [&str; 5]); 9] = [
+const ROLES: [(&str, &str, [&str; 5]); 7] = [
     ("viewer", "trawl-viewer", [READ, READ, NONE, NONE, NONE]),
     ("analyst", "trawl-analyst", [READ, READ, ASK, "get", NONE]),
     ("operator", "trawl-user-operator", [ALL, ALL, ASK, "get", NONE]),
@@ -43,16 +43,6 @@ const ROLES: [(&str, &str, [&str; 5]); 9] = [
     (
         "port-mirror/admin",
         "port-mirror-admin",
-        [READ, NONE, NONE, NONE, ALL],
-    ),
-    (
-        "port-mirror/viewer-alias",
-        "trawl-port-mirror-viewer",
-        [READ, NONE, NONE, NONE, READ],
-    ),
-    (
-        "port-mirror/admin-alias",
-        "trawl-port-mirror-admin",
         [READ, NONE, NONE, NONE, ALL],
     ),
 ];
@@ -285,12 +275,7 @@ fn only_the_component_ships_port_mirror_roles() {
     );
     assert_eq!(
         listed("rbac/port-mirror", "resources"),
-        set(&[
-            "viewer.yaml",
-            "admin.yaml",
-            "viewer-alias.yaml",
-            "admin-alias.yaml"
-        ])
+        set(&["viewer.yaml", "admin.yaml"])
     );
     for overlay in fs::read_dir(directory().join("overlays")).expect("overlays") {
         let name = overlay.expect("an overlay").file_name();
@@ -310,22 +295,6 @@ fn only_the_component_ships_port_mirror_roles() {
             !parts.iter().any(|p| p.contains("port-mirror")),
             "{name} lets somebody reconfigure switches by default"
         );
-    }
-}
-
-#[test]
-fn port_mirror_roles_also_ship_under_their_old_names() {
-    let component = yaml("rbac/port-mirror/kustomization.yaml");
-    let files = component["resources"].as_array().expect("resources").iter();
-    let roles: Vec<_> = files
-        .map(|file| yaml(&format!("rbac/port-mirror/{}", file.as_str().expect("a path"))))
-        .collect();
-    let rules = |name: &str| {
-        let role = roles.iter().find(|role| role["metadata"]["name"] == name);
-        &role.unwrap_or_else(|| panic!("the component has no role {name}"))["rules"]
-    };
-    for name in ["port-mirror-viewer", "port-mirror-admin"] {
-        assert_eq!(rules(&format!("trawl-{name}")), rules(name), "{name}");
     }
 }
 

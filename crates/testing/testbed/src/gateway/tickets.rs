@@ -39,7 +39,7 @@ async fn apply<K: Resource + Clone + DeserializeOwned + std::fmt::Debug>(api: Ap
 
 impl Site {
     /// Applies what tickets need, and waits until it is in effect. The policy is bound to this namespace alone, under its
-    /// name, so that a test can remove the binding.
+    /// name, so that a test can remove the binding. All users get the Role of tickets, so that a test need not bind it.
     pub async fn install_tickets(&self) {
         let (admin, namespace, name) = (|| self.admin.clone(), &self.namespace, "trawl-download-tickets");
         let definition = shipped("CustomResourceDefinition", "downloadtickets.gateway.trawl.cloud");
@@ -60,10 +60,14 @@ impl Site {
         .await;
         let mut of_gateway = shipped("RoleBinding", "trawl-gateway");
         of_gateway["subjects"][0]["name"] = json!("gateway");
-        for (name, binding) in [
-            (name, shipped("RoleBinding", name)),
-            ("trawl-gateway", of_gateway),
-        ] {
+        let of_users = json!({
+            "apiVersion": "rbac.authorization.k8s.io/v1",
+            "kind": "RoleBinding",
+            "metadata": {"name": name},
+            "roleRef": {"apiGroup": "rbac.authorization.k8s.io", "kind": "Role", "name": name},
+            "subjects": [{"apiGroup": "rbac.authorization.k8s.io", "kind": "Group", "name": "system:authenticated"}],
+        });
+        for (name, binding) in [(name, of_users), ("trawl-gateway", of_gateway)] {
             apply::<Role>(Api::namespaced(admin(), namespace), shipped("Role", name)).await;
             apply::<RoleBinding>(Api::namespaced(admin(), namespace), binding).await;
         }
