@@ -124,7 +124,7 @@ impl History {
 fn packets(file: &Path) -> Vec<(Duration, Vec<u8>)> {
     let (mut reader, mut packets) = (PcapNgReader::new(File::open(file).unwrap()).unwrap(), Vec::new());
     while let Some(block) = reader.next_block() {
-        let packet = block.unwrap().into_enhanced_packet();
+        let packet = block.unwrap().0.into_enhanced_packet();
         packets.extend(packet.map(|packet| (packet.timestamp, packet.data.into_owned())));
     }
     packets

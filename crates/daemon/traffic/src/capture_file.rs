@@ -1,55 +1,82 @@
-//! Reads packets from pcapng and pcap files of any byte order and timestamp resolution. Safe on untrusted files.
+//! Reads the packets of pcapng and pcap files with the readers of `pcap-file`.
 //!
-//! This reader shares no code with `trawl-pcapng`, on purpose: it checks the files that Trawl's programs write, and a
-//! shared bug would hide itself.
+//! `trawl-pcapng` is not used, on purpose: this reader checks the files that Trawl's programs write, and a shared bug would
+//! hide itself.
 
-mod pcap;
-mod pcapng;
-
-use std::io::{self, Read};
+use std::error::Error;
+use std::io::{self, Chain, Cursor, Read};
 use std::time::Duration;
 
-/// Largest block or record that is read, in bytes.
-pub const MAX_BLOCK: u32 = 16 << 20;
+use pcap_file::Endianness;
+use pcap_file::pcap::{PcapPacket, PcapReadError, PcapReader, PcapValidationError, PcapWriter};
+use pcap_file::pcapng::blocks::SECTION_HEADER_BLOCK;
+use pcap_file::pcapng::blocks::enhanced_packet::EnhancedPacketOption;
+use pcap_file::pcapng::blocks::opt_common::CommonOption;
+use pcap_file::pcapng::{Block, PcapNgReadError, PcapNgReader};
 
-/// Why a file cannot be read further. Offsets are bytes from its start.
+const EPB_QUEUE: u16 = 6;
+
+/// Why a file cannot be read further.
 #[derive(Debug, thiserror::Error)]
 pub enum FileError {
     /// The file has neither magic number.
     #[error("this is neither a pcapng nor a pcap file")]
     Unknown,
-    /// The file ends inside a block or record.
-    #[error("the file ends inside the block or record at byte {0}")]
-    Truncated(u64),
-    /// An invalid length.
-    #[error("the block or record at byte {at} has the invalid length {length}")]
-    Length {
-        /// Where it begins.
-        at: u64,
-        /// The invalid length.
-        length: u32,
-    },
+    /// The file ends inside a block or record, or that has a length of more than 8 MB.
+    #[error("the file ends inside a block or record, or has one of more than 8 MB")]
+    Truncated,
     /// Fields that contradict each other or the format.
-    #[error("the block at byte {at} is invalid: {what}")]
-    Invalid {
-        /// Where it begins.
-        at: u64,
-        /// The problem.
-        what: &'static str,
-    },
+    #[error("the file is invalid: {0}")]
+    Invalid(String),
     /// The error of the system.
     #[error("cannot read the file: {0}")]
-    Io(#[from] io::Error),
+    Io(io::Error),
+}
+
+impl FileError {
+    /// With every cause, because the outer errors of `pcap-file` name only the step.
+    fn invalid(error: &dyn Error) -> Self {
+        let causes = std::iter::successors(Some(error), |&error| error.source());
+        Self::Invalid(causes.map(ToString::to_string).collect::<Vec<_>>().join(": "))
+    }
+}
+
+impl From<io::Error> for FileError {
+    fn from(error: io::Error) -> Self {
+        match error.kind() {
+            io::ErrorKind::UnexpectedEof => Self::Truncated,
+            _ => Self::Io(error),
+        }
+    }
+}
+
+impl From<PcapNgReadError> for FileError {
+    fn from(error: PcapNgReadError) -> Self {
+        match error {
+            PcapNgReadError::Io(error) => error.into(),
+            other => Self::invalid(&other),
+        }
+    }
+}
+
+impl From<PcapReadError> for FileError {
+    fn from(error: PcapReadError) -> Self {
+        match error {
+            PcapReadError::Io(error) => error.into(),
+            PcapReadError::Validation(PcapValidationError::InvalidMagicNumber(_)) => Self::Unknown,
+            other => Self::invalid(&other),
+        }
+    }
 }
 
 /// One packet.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Packet<'a> {
     /// Which interface of its section it came in by; always 0 in pcap.
     pub interface: u32,
     /// `epb_queue`, when there.
     pub queue: Option<u32>,
-    /// Nanoseconds since the epoch, when the block carries a stamp.
+    /// Nanoseconds since the epoch, when the block carries a stamp before the year 2554.
     pub stamp_ns: Option<u64>,
     /// Length on the wire.
     pub wire_length: u32,
@@ -58,113 +85,60 @@ pub struct Packet<'a> {
 }
 
 /// A pcap file of Ethernet frames that follow each other with this pause.
+///
+/// # Panics
+/// A frame has more than 65,535 bytes.
 #[must_use]
 pub fn pcap_of(frames: &[Vec<u8>], pause: Duration) -> Vec<u8> {
-    const HEADER: [u32; 6] = [0xa1b2_c3d4, 0x0004_0002, 0, 0, 65_535, 1];
-    let mut file = HEADER.map(u32::to_le_bytes).concat();
+    let mut writer = PcapWriter::new(Vec::new()).expect("memory can be written");
     for (frame, number) in frames.iter().zip(0..) {
-        let (time, length) = (
-            Duration::from_secs(1_800_000_000) + pause * number,
-            frame.len() as u32,
-        );
-        file.extend(
-            [time.as_secs() as u32, time.subsec_micros(), length, length]
-                .map(u32::to_le_bytes)
-                .concat(),
-        );
-        file.extend(frame);
+        let time = Duration::from_secs(1_800_000_000) + pause * number;
+        let packet = PcapPacket::new(time, frame.len() as u32, frame).expect("the time is before 2106");
+        writer.write_packet(&packet).expect("the frame fits the snaplen");
     }
-    file
+    writer.into_inner()
 }
 
-/// The byte order of numbers.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum ByteOrder {
-    Little,
-    Big,
-}
-
-impl ByteOrder {
-    /// `at + 2` must lie within `bytes`.
-    fn u16(self, bytes: &[u8], at: usize) -> u16 {
-        let two = [bytes[at], bytes[at + 1]];
-        match self {
-            Self::Little => u16::from_le_bytes(two),
-            Self::Big => u16::from_be_bytes(two),
-        }
-    }
-
-    /// `at + 4` must lie within `bytes`.
-    fn u32(self, bytes: &[u8], at: usize) -> u32 {
-        let four = [bytes[at], bytes[at + 1], bytes[at + 2], bytes[at + 3]];
-        match self {
-            Self::Little => u32::from_le_bytes(four),
-            Self::Big => u32::from_be_bytes(four),
-        }
-    }
-}
-
-/// A reader that counts its bytes.
-#[derive(Debug)]
-pub(crate) struct ByteReader<R> {
-    reader: R,
-    /// Bytes read so far.
-    at: u64,
-}
-
-impl<R: Read> ByteReader<R> {
-    /// Fills the buffer; `false` when the file ends before its first byte. `start` is where the block began.
-    fn fill(&mut self, buffer: &mut [u8], start: u64) -> Result<bool, FileError> {
-        let mut filled = 0;
-        while filled < buffer.len() {
-            match self.reader.read(&mut buffer[filled..]) {
-                Ok(0) if filled == 0 => return Ok(false),
-                Ok(0) => return Err(FileError::Truncated(start)),
-                Ok(n) => filled += n,
-                Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
-                Err(error) => return Err(error.into()),
-            }
-        }
-        self.at += filled as u64;
-        Ok(true)
-    }
-
-    /// As [`ByteReader::fill`], inside a block, where the file must not end.
-    fn fill_all(&mut self, buffer: &mut [u8], start: u64) -> Result<(), FileError> {
-        if buffer.is_empty() || self.fill(buffer, start)? {
-            Ok(())
-        } else {
-            Err(FileError::Truncated(start))
-        }
-    }
-}
+/// The magic number that was read to choose the format, and the rest of the file.
+type Rejoined<R> = Chain<Cursor<[u8; 4]>, R>;
 
 #[derive(Debug)]
-enum Format<R> {
-    Pcapng(pcapng::Reader<R>),
-    Pcap(pcap::Reader<R>),
+enum Format<R: Read> {
+    Pcapng(PcapNgReader<Rejoined<R>>),
+    Pcap(PcapReader<Rejoined<R>>),
 }
 
 /// Reads packets in file order.
 #[derive(Debug)]
-pub struct PacketReader<R>(Format<R>);
+pub struct PacketReader<R: Read> {
+    format: Format<R>,
+    /// The bytes of the last packet. A loop that skips other blocks cannot lend them from the reader of `pcap-file`.
+    bytes: Vec<u8>,
+}
 
 impl<R: Read> PacketReader<R> {
     /// Detects the format and reads the header.
     ///
     /// # Errors
     /// The file has neither format, or an invalid header.
-    pub fn new(reader: R) -> Result<Self, FileError> {
-        let mut source = ByteReader { reader, at: 0 };
+    pub fn new(mut reader: R) -> Result<Self, FileError> {
         let mut magic = [0; 4];
-        source.fill_all(&mut magic, 0).map_err(|error| match error {
-            FileError::Truncated(_) => FileError::Unknown,
-            other => other,
-        })?;
-        if magic == pcapng::MAGIC {
-            return Ok(Self(Format::Pcapng(pcapng::Reader::new(source)?)));
-        }
-        Ok(Self(Format::Pcap(pcap::Reader::new(source, magic)?)))
+        reader
+            .read_exact(&mut magic)
+            .map_err(|error| match error.into() {
+                FileError::Truncated => FileError::Unknown,
+                other => other,
+            })?;
+        let file = Cursor::new(magic).chain(reader);
+        let format = if magic == SECTION_HEADER_BLOCK.to_be_bytes() {
+            Format::Pcapng(PcapNgReader::new(file)?)
+        } else {
+            Format::Pcap(PcapReader::new(file)?)
+        };
+        Ok(Self {
+            format,
+            bytes: Vec::new(),
+        })
     }
 
     /// The next packet; `None` at the end of the file.
@@ -172,11 +146,76 @@ impl<R: Read> PacketReader<R> {
     /// # Errors
     /// The file is invalid from here on; the packets before were whole.
     pub fn next_packet(&mut self) -> Result<Option<Packet<'_>>, FileError> {
-        match &mut self.0 {
-            Format::Pcapng(reader) => reader.next_packet(),
-            Format::Pcap(reader) => reader.next_packet(),
-        }
+        let bytes = &mut self.bytes;
+        let packet = match &mut self.format {
+            Format::Pcapng(reader) => next_of_pcapng(reader, bytes)?,
+            Format::Pcap(reader) => reader.next_packet().transpose()?.map(|packet| {
+                copy(
+                    0,
+                    Some(packet.timestamp()),
+                    packet.orig_len(),
+                    packet.data(),
+                    bytes,
+                )
+            }),
+        };
+        Ok(packet.map(|packet| Packet { bytes, ..packet }))
     }
+}
+
+/// Returns the next packet without its bytes, which replace those of `bytes`.
+fn next_of_pcapng(
+    reader: &mut PcapNgReader<impl Read>,
+    bytes: &mut Vec<u8>,
+) -> Result<Option<Packet<'static>>, FileError> {
+    while let Some((block, state)) = reader.next_block().transpose()? {
+        return Ok(Some(match block {
+            Block::EnhancedPacket(p) => Packet {
+                queue: queue(&p.options, state.endianness()),
+                ..copy(p.interface_id, Some(p.timestamp), p.original_len, &p.data, bytes)
+            },
+            Block::Packet(p) => copy(
+                p.interface_id.into(),
+                Some(p.timestamp),
+                p.original_len,
+                &p.data,
+                bytes,
+            ),
+            Block::SimplePacket(p) => copy(0, None, p.original_len, &p.data, bytes),
+            _ => continue,
+        }));
+    }
+    Ok(None)
+}
+
+/// Copies `data` to `bytes`, and returns the other fields as a packet.
+fn copy(
+    interface: u32,
+    time: Option<Duration>,
+    wire_length: u32,
+    data: &[u8],
+    bytes: &mut Vec<u8>,
+) -> Packet<'static> {
+    data.clone_into(bytes);
+    Packet {
+        interface,
+        stamp_ns: time.and_then(|time| time.as_nanos().try_into().ok()),
+        wire_length,
+        ..Packet::default()
+    }
+}
+
+fn queue(options: &[EnhancedPacketOption<'_>], order: Endianness) -> Option<u32> {
+    let value = options.iter().find_map(|option| match option {
+        EnhancedPacketOption::Common(CommonOption::Unknown(option)) if option.code == EPB_QUEUE => {
+            option.value[..].try_into().ok()
+        }
+        _ => None,
+    })?;
+    Some(match order {
+        Endianness::Little => u32::from_le_bytes(value),
+        Endianness::Big => u32::from_be_bytes(value),
+    })
 }
 
 #[cfg(test)]

@@ -16,7 +16,7 @@ pub fn packets(file: &Path) -> Result<Vec<Vec<u8>>> {
         PcapNgReader::new(File::open(file).with_context(|| format!("cannot open {}", file.display()))?)?;
     let mut out = Vec::new();
     while let Some(block) = reader.next_block() {
-        match block? {
+        match block?.0 {
             Block::EnhancedPacket(p) => out.push(p.data.into_owned()),
             Block::SimplePacket(p) => out.push(p.data.into_owned()),
             _ => {}

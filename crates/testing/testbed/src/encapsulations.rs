@@ -5,6 +5,7 @@ use std::path::Path;
 
 use anyhow::{Context, Result, ensure};
 use pcap_file::pcapng::blocks::enhanced_packet::EnhancedPacketOption;
+use pcap_file::pcapng::blocks::opt_common::CommonOption;
 use pcap_file::pcapng::{Block, PcapNgReader};
 use trawl_fixtures::encapsulations::{Conversation, Encapsulation, cases};
 
@@ -88,11 +89,11 @@ impl Encapsulated {
 fn packet_comment(file: &Path) -> Result<String> {
     let mut reader = PcapNgReader::new(std::fs::File::open(file)?)?;
     while let Some(block) = reader.next_block() {
-        let Block::EnhancedPacket(packet) = block? else {
+        let Block::EnhancedPacket(packet) = block?.0 else {
             continue;
         };
         for option in packet.options {
-            if let EnhancedPacketOption::Comment(text) = option {
+            if let EnhancedPacketOption::Common(CommonOption::Comment(text)) = option {
                 return Ok(text.into());
             }
         }

@@ -5,8 +5,9 @@
 
 use std::collections::HashMap;
 use std::fs::File;
-use std::io::{self, BufWriter, Read, Seek, Write};
+use std::io::{self, BufWriter, Read, Seek};
 
+use pcap_file::pcap::{PcapHeader, PcapWriteError, PcapWriter, RawPcapPacket};
 use trawl_decompress::Decompressor;
 use trawl_filter::decode::{Packets, configured_ports, unknown_tunnel_port};
 use trawl_filter::{Conversation, TzspUnwrapper, mirrored_frame};
@@ -110,10 +111,12 @@ fn write_pcap(
     file: File,
     networks: &Networks,
 ) -> io::Result<(File, PacketSummary)> {
-    let (mut pcap, mut summary, mut micros) = (BufWriter::new(file), PacketSummary::default(), 0);
-    // Microseconds, version 2.4.
-    let header = [0xA1B2_C3D4, 4 << 16 | 2, 0, 0, SNAPLEN, link::ETHERNET.into()];
-    pcap.write_all(header.map(u32::to_le_bytes).as_flattened())?;
+    let header = PcapHeader {
+        snaplen: SNAPLEN,
+        ..PcapHeader::default()
+    };
+    let mut pcap = PcapWriter::with_header(BufWriter::new(file), header).map_err(io_error)?;
+    let (mut summary, mut micros) = (PacketSummary::default(), 0);
     let mut tzsp = TzspUnwrapper::default();
     summary.damage = loop {
         let packet = match reader.next_packet() {
@@ -140,11 +143,12 @@ fn write_pcap(
             let inner = inside_undecoded_tunnel(frame).unwrap_or(frame);
             let wire_length = wire_length.saturating_sub((frame.len() - inner.len()) as u32);
             summary.add(inner, wire_length, networks);
-            write_record(&mut pcap, inner, wire_length, micros)?;
+            pcap.write_raw_packet(&record(inner, wire_length, micros))
+                .map_err(io_error)?;
         }
     };
     summary.tzsp_errors = tzsp.take_errors(u64::MAX);
-    let mut file = pcap.into_inner()?;
+    let mut file = pcap.into_inner().into_inner()?;
     file.rewind()?;
     Ok((file, summary))
 }
@@ -170,10 +174,21 @@ fn inside_undecoded_tunnel(frame: &[u8]) -> Option<&[u8]> {
         .filter(|_| is_undecoded && !Conversation::of(frame).is_fragment)
 }
 
-fn write_record(pcap: &mut impl Write, frame: &[u8], wire_length: u32, micros: u64) -> io::Result<()> {
-    let seconds = u32::try_from(micros / 1_000_000).unwrap_or(u32::MAX);
+fn record(frame: &[u8], wire_length: u32, micros: u64) -> RawPcapPacket<'_> {
     let kept = (frame.len() as u32).min(SNAPLEN);
-    let record = [seconds, (micros % 1_000_000) as u32, kept, wire_length];
-    pcap.write_all(record.map(u32::to_le_bytes).as_flattened())?;
-    pcap.write_all(&frame[..kept as usize])
+    RawPcapPacket {
+        ts_sec: u32::try_from(micros / 1_000_000).unwrap_or(u32::MAX),
+        ts_frac: (micros % 1_000_000) as u32,
+        incl_len: kept,
+        orig_len: wire_length,
+        data: frame[..kept as usize].into(),
+    }
+}
+
+/// The message of `pcap-file` lacks the cause, such as a full disk.
+fn io_error(error: PcapWriteError) -> io::Error {
+    match error {
+        PcapWriteError::Io(cause) | PcapWriteError::FieldWriteFailed(_, cause) => cause,
+        PcapWriteError::Validation(cause) => io::Error::other(cause),
+    }
 }

@@ -69,15 +69,16 @@ async fn files_open_in_tshark_tcpdump_and_capinfos() {
 /// Number and queue of each packet.
 fn queues_of(path: &std::path::Path) -> Vec<(u32, u32)> {
     use pcap_file::pcapng::blocks::enhanced_packet::EnhancedPacketOption;
+    use pcap_file::pcapng::blocks::opt_common::CommonOption;
     use pcap_file::pcapng::{Block, PcapNgReader};
     let mut reader = PcapNgReader::new(std::fs::File::open(path).unwrap()).unwrap();
     let mut found = Vec::new();
     while let Some(block) = reader.next_block() {
-        let Block::EnhancedPacket(packet) = block.unwrap() else {
+        let Block::EnhancedPacket(packet) = block.unwrap().0 else {
             continue;
         };
         let queue = packet.options.iter().find_map(|option| match option {
-            EnhancedPacketOption::Unknown(o) if o.code == 6 => {
+            EnhancedPacketOption::Common(CommonOption::Unknown(o)) if o.code == 6 => {
                 Some(u32::from_le_bytes(o.value[..].try_into().unwrap()))
             }
             _ => None,

@@ -94,13 +94,14 @@ impl Read {
 /// The packets of a file, read by a reader that is not ours.
 fn read(bytes: &[u8]) -> Vec<Read> {
     use pcap_file::pcapng::blocks::enhanced_packet::EnhancedPacketOption;
+    use pcap_file::pcapng::blocks::opt_common::CommonOption;
     use pcap_file::pcapng::{Block, PcapNgReader};
     let mut reader = PcapNgReader::new(bytes).unwrap();
     let mut packets = Vec::new();
     while let Some(block) = reader.next_block() {
-        if let Block::EnhancedPacket(p) = block.unwrap() {
+        if let Block::EnhancedPacket(p) = block.unwrap().0 {
             let queue = p.options.iter().find_map(|o| match o {
-                EnhancedPacketOption::Unknown(o) if o.code == 6 => {
+                EnhancedPacketOption::Common(CommonOption::Unknown(o)) if o.code == 6 => {
                     Some(u32::from_le_bytes(o.value[..].try_into().unwrap()))
                 }
                 _ => None,

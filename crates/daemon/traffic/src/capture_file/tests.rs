@@ -1,12 +1,12 @@
 use std::time::Duration;
 
-use pcap_file::pcap::{PcapHeader, PcapPacket, PcapWriter};
+use pcap_file::pcap::{PcapHeader, PcapPacket, PcapTsResolution, PcapWriter};
 use pcap_file::pcapng::PcapNgWriter;
 use pcap_file::pcapng::blocks::enhanced_packet::{EnhancedPacketBlock, EnhancedPacketOption};
 use pcap_file::pcapng::blocks::interface_description::{
-    InterfaceDescriptionBlock, InterfaceDescriptionOption,
+    InterfaceDescriptionBlock, InterfaceDescriptionOption, InterfaceTsResolution,
 };
-use pcap_file::{DataLink, Endianness, TsResolution};
+use pcap_file::{DataLink, Endianness};
 use proptest::prelude::*;
 
 use super::*;
@@ -32,12 +32,12 @@ fn read(bytes: &[u8]) -> Result<Vec<Sample>, FileError> {
     Ok(found)
 }
 
-fn pcapng(samples: &[Sample], order: Endianness, resolution: u8) -> Vec<u8> {
+fn pcapng(samples: &[Sample], order: Endianness) -> Vec<u8> {
     let mut writer = PcapNgWriter::with_endianness(vec![], order).unwrap();
     let interface = InterfaceDescriptionBlock {
         linktype: DataLink::ETHERNET,
         snaplen: 0,
-        options: vec![InterfaceDescriptionOption::IfTsResol(resolution)],
+        options: vec![InterfaceDescriptionOption::IfTsResol(InterfaceTsResolution::NANO)],
     };
     writer.write_pcapng_block(interface).unwrap();
     for (stamp, bytes) in samples {
@@ -56,31 +56,31 @@ fn pcapng(samples: &[Sample], order: Endianness, resolution: u8) -> Vec<u8> {
 fn pcap(samples: &[Sample], order: Endianness) -> Vec<u8> {
     let header = PcapHeader {
         endianness: order,
-        ts_resolution: TsResolution::NanoSecond,
+        ts_resolution: PcapTsResolution::NanoSecond,
         ..PcapHeader::default()
     };
     let mut writer = PcapWriter::with_header(vec![], header).unwrap();
     for (stamp, bytes) in samples {
         let packet = PcapPacket::new(Duration::from_nanos(*stamp), bytes.len() as u32, bytes);
-        writer.write_packet(&packet).unwrap();
+        writer.write_packet(&packet.unwrap()).unwrap();
     }
-    writer.into_writer()
+    writer.into_inner()
 }
 
 proptest! {
     #[test]
-    fn reads_files_of_another_writer_in_either_format_and_byte_order(samples in samples()) {
+    fn reads_files_in_either_format_and_byte_order(samples in samples()) {
         for order in [Endianness::Little, Endianness::Big] {
-            prop_assert_eq!(&read(&pcapng(&samples, order, 9)).unwrap(), &samples);
+            prop_assert_eq!(&read(&pcapng(&samples, order)).unwrap(), &samples);
             prop_assert_eq!(&read(&pcap(&samples, order)).unwrap(), &samples);
         }
     }
 
     #[test]
     fn truncated_file_yields_its_whole_packets_and_then_an_error(samples in samples(), cut in any::<prop::sample::Index>()) {
-        let whole = pcapng(&samples, Endianness::Little, 9);
+        let whole = pcapng(&samples, Endianness::Little);
         let cut = &whole[..cut.index(whole.len())];
-        let end_of = |packets| pcapng(&samples[..packets], Endianness::Little, 9).len();
+        let end_of = |packets| pcapng(&samples[..packets], Endianness::Little).len();
         let count = (1..=samples.len()).filter(|packets| end_of(*packets) <= cut.len()).count();
         let mut found = vec![];
         if let Ok(mut packets) = PacketReader::new(cut) {
@@ -98,7 +98,7 @@ proptest! {
     fn corrupted_files_cause_no_panic_and_no_invented_bytes(
         samples in samples(), changes in prop::collection::vec((any::<prop::sample::Index>(), any::<u8>()), 1..8),
     ) {
-        for mut file in [pcapng(&samples, Endianness::Big, 9), pcap(&samples, Endianness::Little)] {
+        for mut file in [pcapng(&samples, Endianness::Big), pcap(&samples, Endianness::Little)] {
             for (at, byte) in &changes {
                 let at = at.index(file.len());
                 file[at] = *byte;
@@ -113,7 +113,7 @@ proptest! {
     #[test]
     fn any_bytes_are_refused_or_read_without_a_panic(bytes in prop::collection::vec(any::<u8>(), 0..300)) {
         let _ = read(&bytes);
-        let mut section = pcapng(&[], Endianness::Little, 9);
+        let mut section = pcapng(&[], Endianness::Little);
         section.extend(bytes);
         let _ = read(&section);
     }
@@ -126,34 +126,24 @@ fn the_queue_of_a_packet_is_read_in_either_order() {
     let mut little: Vec<u8> = words.iter().flat_map(|word| word.to_le_bytes()).collect();
     little[28..32].copy_from_slice(&[6, 0, 4, 0]);
     for (order, block) in [(Endianness::Big, big), (Endianness::Little, little)] {
-        let file = [pcapng(&[], order, 9), block].concat();
+        let file = [pcapng(&[], order), block].concat();
         let mut packets = PacketReader::new(file.as_slice()).unwrap();
         assert_eq!(packets.next_packet().unwrap().unwrap().queue, Some(3));
     }
 }
 
 #[test]
-fn every_resolution_that_a_header_can_name_is_taken() {
-    for resolution in 0..=u8::MAX {
-        let mut file = pcapng(&[], Endianness::Little, resolution);
-        // A packet block of no bytes, stamped 1 << 32 ticks.
-        file.extend([6, 0, 0, 0, 32, 0, 0, 0, 0, 0, 0, 0, 1, 0, 0, 0]);
-        file.extend([0; 12]);
-        file.extend([32, 0, 0, 0]);
-        // The whole nanoseconds in that many ticks, by one division for each power.
-        let base = if resolution & 0x80 == 0 { 10 } else { 2 };
-        let stamp = (0..resolution & 0x7f).fold(1_000_000_000u64 << 32, |stamp, _| stamp / base);
-        assert_eq!(read(&file).unwrap(), [(stamp, vec![])], "{resolution:#x}");
-    }
-}
-
-#[test]
-fn microseconds_are_the_default_and_powers_of_two_are_understood() {
-    for (resolution, stamp) in [(6, 4_294_967_296_000), (0x80 | 32, 1_000_000_000)] {
-        let mut file = pcapng(&[], Endianness::Little, resolution);
-        file.extend([6, 0, 0, 0, 32, 0, 0, 0, 0, 0, 0, 0, 1, 0, 0, 0]);
-        file.extend([0; 12]);
-        file.extend([32, 0, 0, 0]);
-        assert_eq!(read(&file).unwrap(), [(stamp, vec![])]);
+fn errors_name_the_cause() {
+    let whole = pcapng(&[(1, vec![7; 8])], Endianness::Little);
+    let mut unequal = whole.clone();
+    *unequal.last_mut().unwrap() = 1;
+    for (file, cause) in [
+        (&b"GIF"[..], "neither a pcapng nor a pcap file"),
+        (&[b'x'; 64], "neither a pcapng nor a pcap file"),
+        (&whole[..whole.len() - 1], "ends inside a block"),
+        (&unequal, "length fields don't match"),
+    ] {
+        let error = read(file).unwrap_err().to_string();
+        assert!(error.contains(cause), "{error}");
     }
 }

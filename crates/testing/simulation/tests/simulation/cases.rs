@@ -16,12 +16,12 @@ fn replayed(pcap: &[u8]) -> Conversation {
     let (mut reader, mut frames) = (PcapReader::new(pcap).unwrap(), Vec::<SentFrame>::new());
     while let Some(packet) = reader.next_packet().transpose().unwrap() {
         frames.push(SentFrame {
-            stamp_ns: packet.timestamp.as_nanos() as u64,
+            stamp_ns: packet.timestamp().as_nanos() as u64,
             side: frames
                 .first()
-                .is_some_and(|first| first.bytes[26..30] != packet.data[26..30])
+                .is_some_and(|first| first.bytes[26..30] != packet.data()[26..30])
                 .into(),
-            bytes: packet.data.into(),
+            bytes: packet.data().into(),
             connection: Some(0),
             ..SentFrame::default()
         });

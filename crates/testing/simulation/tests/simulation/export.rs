@@ -203,7 +203,7 @@ pub fn export(
     let view = View::read(String::new(), File::open(&path).unwrap(), Some(claim), drop).unwrap();
     let (mut reader, mut frames) = (PcapNgReader::new(File::open(path).unwrap()).unwrap(), vec![]);
     while let Some(block) = reader.next_block() {
-        if let Block::EnhancedPacket(packet) = block.unwrap() {
+        if let Block::EnhancedPacket(packet) = block.unwrap().0 {
             frames.push((packet.timestamp.as_nanos() as u64, packet.data.to_vec()));
         }
     }

@@ -23,7 +23,7 @@ pub fn is_finished(path: &Path) -> bool {
     let Ok(mut reader) = PcapNgReader::new(File::open(path).unwrap()) else {
         return false;
     };
-    while let Some(Ok(block)) = reader.next_block() {
+    while let Some(Ok((block, _))) = reader.next_block() {
         if matches!(block, Block::InterfaceStatistics(_)) {
             return true;
         }
@@ -35,7 +35,7 @@ fn read(path: &Path, expected_statistics: usize) -> Vec<Packet> {
     let mut reader = PcapNgReader::new(File::open(path).unwrap()).unwrap();
     let (mut packets, mut statistics) = (Vec::new(), 0);
     while let Some(block) = reader.next_block() {
-        match block.unwrap() {
+        match block.unwrap().0 {
             Block::EnhancedPacket(p) => {
                 assert_eq!(statistics, 0, "packets after the statistics");
                 packets.push(Packet {

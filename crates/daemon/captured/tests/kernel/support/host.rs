@@ -298,7 +298,7 @@ impl Tcpdump {
             let Ok(mut reader) = reader else { return vec![] };
             let mut packets = Vec::new();
             while let Some(Ok(packet)) = reader.next_packet() {
-                packets.push(packet.data.to_vec());
+                packets.push(packet.data().to_vec());
             }
             packets
         };
