@@ -14,8 +14,8 @@ count_frames() { frames "$@" | wc -l; }
 # directions the order depends on where one stands: the sender acknowledges a frame after the switch has seen the next.
 same_conversation() {
   local reference=$1 capture=$2 filter=$3 address=$4 direction all foreign
-  all=$(count_frames "$capture")
-  foreign=$(count_frames "$capture" not \( "$filter" \))
+  all=$(count_frames "$capture") && foreign=$(count_frames "$capture" not \( "$filter" \)) ||
+    { say "tcpdump cannot read $capture with the filter '$filter'"; return 1; }
   [ "$all" != 0 ] || { say "the capture holds no packet"; return 1; }
   [ "$foreign" = 0 ] || { say "the capture holds $foreign packets that do not match '$filter'"; return 1; }
   for direction in src dst; do

@@ -2,7 +2,7 @@
 # An embedded appliance in a container, on the mirror port of the office, and what its owner does on a laptop.
 # Callers have loaded installation.sh, and set S and PROGRAMS.
 
-for lib in process packages prebuilt vm stand-in images ../../images/{oci,suricata} host links node container office steps; do
+for lib in process packages prebuilt vm stand-in images ../../images/{oci,suricata} host links node container office steps blocked; do
   # shellcheck disable=SC1090 # our own libraries
   . "$DEV_DIR/lib/$lib.sh"
 done
@@ -141,8 +141,9 @@ stop_probe() { kube delete --namespace "$1" pod probe >/dev/null; }
 
 # check_pod_network: the cluster DNS has the name of the audit sink, and a NetworkPolicy keeps other pods from it.
 check_pod_network() {
-  local address
-  [ -z "$(kube get pods -o 'jsonpath={..hostAliases}')" ] || die "a pod of Trawl has a host alias"
+  local address aliases
+  aliases=$(kube get pods -o 'jsonpath={..hostAliases}')
+  [ -z "$aliases" ] || die "a pod of Trawl has a host alias"
   address=$(kube get service trawl-audit -o 'jsonpath={.spec.clusterIP}')
   start_probe default
   in_probe default nslookup -type=a trawl-audit.$NAMESPACE.svc.cluster.local | grep -qx "Address: $address" ||
@@ -150,9 +151,9 @@ check_pod_network() {
   echo "  CoreDNS gives $address for trawl-audit.$NAMESPACE.svc"
   can_connect trawl-gateway || die "a pod cannot connect to the gateway, which admits every client"
   echo "  a pod of the namespace default connects to the gateway"
-  ! can_connect trawl-audit || die "a pod can connect to the audit sink: NetworkPolicies are not enforced"
+  is_blocked can_connect trawl-audit || die "no NetworkPolicy keeps a pod from the audit sink"
   echo "  and is refused by the audit sink, which admits only the gateway and trawl-mirror"
-  ! can_connect trawl-search || die "a pod can connect to the search engine"
+  is_blocked can_connect trawl-search || die "no NetworkPolicy keeps a pod from the search engine"
   echo "  and by the search engine, which admits only the gateway and the worker"
   stop_probe default
 }

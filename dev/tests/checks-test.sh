@@ -3,7 +3,7 @@
 # shellcheck disable=SC2030,SC2031 # the helper under test has counters of its own
 set -euo pipefail
 PROGRAM=dev/tests/checks-test.sh
-for lib in ../lib/common checks; do
+for lib in ../lib/common ../lib/blocked checks; do
   # shellcheck disable=SC1090 # our own libraries
   . "$(dirname "${BASH_SOURCE[0]}")/$lib.sh"
 done
@@ -64,6 +64,20 @@ expect FAIL "fails for a missing command" check no-such-command no-such-command
 expect ok "passes for equal values" equal a a
 expect FAIL "fails for different values" equal a b
 expect FAIL "fails for the empty outputs of failed commands" equal "$(false)" "$(false)"
+
+blocked() { succeeds "$1" is_blocked "${@:2}"; }
+expect ok "passes for a rejected connection" blocked complains "nc: can't connect to remote host (192.0.2.1): Connection refused" 1
+expect ok "passes for one with IPv6" blocked complains "nc: can't connect to remote host: Connection refused" 1
+expect ok "passes for a dropped connection" blocked complains 'nc: timed out' 1
+expect ok "passes for a rejected call of the API server" blocked \
+  complains 'Error from server (ServiceUnavailable): error trying to reach service: dial tcp 192.0.2.1:9444: connect: connection refused' 1
+expect FAIL "fails for a connection" blocked true
+expect FAIL "fails for a silent failure" blocked false
+expect FAIL "fails for a missing command" blocked no-such-command
+expect FAIL "fails for a missing pod" blocked complains 'Error from server (NotFound): pods "trawl-tap" not found' 1
+expect FAIL "fails for an unknown name" blocked complains "nc: bad address 'minio.store.svc'" 1
+expect FAIL "fails for an exec that does not reach the kubelet" blocked \
+  complains 'Error from server: error dialing backend: dial tcp 192.0.2.1:10250: connect: connection refused' 1
 
 echo "$PASSED passed, $FAILED failed"
 [ "$FAILED" = 0 ]

@@ -48,12 +48,12 @@ as_user() {
     env -i /usr/sbin/runuser --login user --command "set -e; cd trawl; $2"; exit' - "$ROOT" "$1"
 }
 
-# as_printed START: the README's line that begins so. Its output is shown as it comes, because it takes long.
+# as_printed START [WRAPPER]: the README's line that begins so. Its output is shown as it comes, because it takes long.
 as_printed() {
   local command
   command=$(grep -m 1 "^$1" "$CHECKOUT/README.md") || die "the README has no line that begins with '$1'"
-  if as_user "$command"; then pass "$command"; else fail "$command" "exit $?"; fi
-  empty "it leaves no file of root in the user's home" "$(find "$ROOT/home/user" -uid 0 -print -quit)"
+  if "${@:2}" as_user "$command"; then pass "$command"; else fail "$command" "exit $?"; fi
+  empty "it leaves no file of root in the user's home" find "$ROOT/home/user" -uid 0 -print -quit
 }
 
 # confirming_apt COMMAND...: answers the question that apt would ask, for this command only.
@@ -86,7 +86,7 @@ for part; do
     packages)
       as_printed 'sudo dev/packages '
       as_printed 'dev/release --debian '
-      confirming_apt as_printed 'sudo apt install '
+      as_printed 'sudo apt install ' confirming_apt
       succeeds "the installed programs start" as_user 'PATH=/usr/bin; trawlctl --version; trawl-captured --version; trawl-standalone --version' ;;
     *) die "no part '$part'; there are demo, test, install and packages" ;;
   esac

@@ -38,6 +38,7 @@ trap cleanup EXIT
 of() { (S=$STATE_ROOT/$1 && pid_of "$2"); }
 pids_of() { local p; for p in "$STATE_ROOT/$1"/pids/*; do of "$1" "$(basename "$p")" || true; done; }
 kube() { "${TOOL[kubectl]}" --kubeconfig "$STATE_ROOT/$1/kubeconfig" --request-timeout=20s "${@:2}"; }
+files_in() { [ ! -e "$1" ] || ls -A "$1"; }
 timed() { local s; s=$(now_ms); "$@"; local rc=$?; TOOK=$(seconds_since "$s"); return $rc; }
 
 up_twice() {
@@ -50,13 +51,13 @@ up_twice() {
   before=$(pids_of $A)
   succeeds "up is idempotent" "$DEV/cluster" up --name $A
   equal "a second up keeps every process" "$(pids_of $A)" "$before"
-  check "its name is refused in another state root" 'another cluster has the name' env TRAWL_DEV_STATE="$WORK/state" "$DEV/cluster" up --name $A
+  refuses "its name is refused in another state root" 'another cluster has the name' env TRAWL_DEV_STATE="$WORK/state" "$DEV/cluster" up --name $A
   TRAWL_DEV_STATE=$WORK/state "$DEV/cluster" down --name $A
   succeeds "status of a whole cluster is zero" "$DEV/cluster" status --name $A
   check "the node is Ready and labelled for sensors" 'True true' kube $A get node node-$A \
     -o 'jsonpath={.status.conditions[?(@.type=="Ready")].status} {.metadata.labels.trawl\.cloud/sensor}'
-  refuses "a name is either a cluster or a control plane" "$DEV/control-plane" up --name $A
-  refuses "a name that does not fit is refused" "$DEV/cluster" up --name 'No_Such'
+  refuses "a name is either a cluster or a control plane" 'is already a cluster' "$DEV/control-plane" up --name $A
+  refuses "a name that does not fit is refused" 'use 1 to 15 characters' "$DEV/cluster" up --name 'No_Such'
   equal "clusters share no address" "$(cat "$STATE_ROOT"/{$A,$B}/kubeconfig | grep -c 'server:') $(cat "$STATE_ROOT"/{$A,$B}/kubeconfig | grep 'server:' | sort -u | wc -l)" "2 2"
 }
 
@@ -116,7 +117,7 @@ s3_beside() {
   eval "$("$DEV/s3" env --name $A | grep S3_ENDPOINT)"
   check "a pod reaches it and trusts its certificate" 'status 200' kube $A exec -n pods web -c web -- /usr/bin/probe get "$S3_ENDPOINT/health"
   kill -KILL "$(of $A s3)"
-  refuses "its status tells that it was killed" "$DEV/s3" status --name $A
+  refuses "its status tells that it was killed" "s3 of $A is stopped" "$DEV/s3" status --name $A
   succeeds "up starts it again on what it stored" "$DEV/s3" up --name $A
 }
 
@@ -126,7 +127,7 @@ killed_processes_come_back() {
   for victim in etcd apiserver kcm scheduler kubelet containerd proxy; do
     old=$(of $A $victim); kill -KILL "$old"
     eventually 5 test ! -e "/proc/$old" || true
-    refuses "status tells that $victim was killed" "$DEV/cluster" status --name $A
+    refuses "status tells that $victim was killed" "^$victim +stopped" "$DEV/cluster" status --name $A
     succeeds "up starts $victim again" "$DEV/cluster" up --name $A
   done
   check "the pod outlived all of that, unrestarted" "^$uid 0\$" kube $A get pod -n pods web -o 'jsonpath={.metadata.uid} {.status.containerStatuses[0].restartCount}'
@@ -146,7 +147,7 @@ failing_up() {
   local bin=$WORK/bin
   mkdir -p "$bin"
   printf '#!/bin/sh\necho "E0101 00:00:00.000000 1 run.go:1] broken on purpose" >&2\nexit 1\n' >"$bin/kubelet"; chmod +x "$bin/kubelet"
-  check "a failing up prints the log line that says why" 'kubelet says: .*broken on purpose' env TRAWL_BIN_DIR="$bin" "$DEV/cluster" up --name $B
+  refuses "a failing up prints the log line that says why" 'kubelet says: .*broken on purpose' env TRAWL_BIN_DIR="$bin" "$DEV/cluster" up --name $B
   succeeds "down after a failed up" "$DEV/cluster" down --name $B
   succeeds "a cluster comes up" "$DEV/cluster" up --name $B
   # The kubelet writes on while its files are being deleted.
@@ -166,13 +167,13 @@ control_plane_alone() {
   kube $C create namespace kept >/dev/null
   kill -KILL "$(of $C etcd)"
   succeeds "up after etcd alone was killed" "$DEV/control-plane" up --name $C
-  check "and its objects are kept" kept kube $C get namespace kept -o name
+  check "and its objects are kept" '^namespace/kept$' kube $C get namespace kept -o name
   # A pid file whose pid now belongs to another process must neither count as running nor be killed.
   sleep 300 & local stranger=$!
   kill -KILL "$(of $C scheduler)"; sed -i "s/^[0-9]*/$stranger/" "$STATE_ROOT/$C/pids/scheduler"
   succeeds "up is not deceived by a reused pid" "$DEV/control-plane" up --name $C
   succeeds "an S3 server comes up beside it" "$DEV/s3" up --name $C
-  check "its certificate is of the same CA" OK curl -sS --noproxy '*' --cacert "$STATE_ROOT/$C/pki/ca.crt" "https://$(cat "$STATE_ROOT/$C/s3/listen")/health"
+  check "its certificate is of the same CA" '^OK' curl -sS --noproxy '*' --cacert "$STATE_ROOT/$C/pki/ca.crt" "https://$(cat "$STATE_ROOT/$C/s3/listen")/health"
   succeeds "down" "$DEV/control-plane" down --name $C
   succeeds "the stranger was left alone" kill "$stranger"
 }
@@ -193,10 +194,10 @@ failing_up
 control_plane_alone
 succeeds "down of a cluster with pods" "$DEV/cluster" down --name $A
 machine_traces >"$WORK/after"
-empty "no mount, namespace, link, route, table, cgroup, sysctl or directory is left" "$(new_traces "$WORK/before" "$WORK/after" "$MARKS")"
-empty "no process is left" "$(processes_of "$STATE_ROOT")"
+empty "no mount, namespace, link, route, table, cgroup, sysctl or directory is left" new_traces "$WORK/before" "$WORK/after" "$MARKS"
+empty "no process is left" processes_of "$STATE_ROOT"
 [ "$(wc -l <"$WORK/namespaces")" -ge 8 ] && pass "the namespaces of node and pods were seen ($(wc -l <"$WORK/namespaces"))" || fail "the namespaces of node and pods were seen" "$(cat "$WORK/namespaces")"
-empty "no namespace of the node or of a pod is left" "$(namespaces_alive "$WORK/namespaces")"
-empty "no file is left" "$(ls -A "$STATE_ROOT" 2>/dev/null)"
+empty "no namespace of the node or of a pod is left" namespaces_alive "$WORK/namespaces"
+empty "no file is left" files_in "$STATE_ROOT"
 echo "$PASSED passed, $FAILED failed"
 [ "$FAILED" = 0 ]

@@ -4,7 +4,7 @@
 #   usage: dev/tests/cluster-network.sh CHART   (as root; about 3 minutes)
 set -euo pipefail
 PROGRAM=dev/tests/cluster-network.sh
-for lib in ../lib/common ../lib/prebuilt ../lib/images ../lib/chart-policies checks; do
+for lib in ../lib/common ../lib/prebuilt ../lib/images ../lib/chart-policies ../lib/blocked checks; do
   # shellcheck disable=SC1090 # our own libraries
   . "$(dirname "${BASH_SOURCE[0]}")/$lib.sh"
 done
@@ -66,10 +66,9 @@ apply_policies() { render_policies "$1" --dry-run=server --take-ownership | kube
 connects() { kube exec "trawl-$1" -- busybox nc -w 3 "$2" "$3" -e busybox true; }
 # is_called PROGRAM PORT: by the API server itself.
 is_called() { [ "$(kube get --request-timeout=5s --raw "/api/v1/namespaces/trawl-system/pods/trawl-$1:$2/proxy/")" = "trawl-$1" ]; }
-fails() { ! "$@"; }
 # Policies take effect a moment after they are applied. Each connection that is denied is also shown to work without them.
 allowed() { if eventually 10 "${@:2}"; then pass "$FAMILY: $1"; else fail "$FAMILY: $1" "$("${@:2}" 2>&1)"; fi; }
-denied() { allowed "$1" fails "${@:2}"; }
+denied() { allowed "$1" is_blocked "${@:2}"; }
 
 without_policies() {
   allowed "without policies a tap reaches a private address" connects tap "$NODE_IP" 443
@@ -126,16 +125,16 @@ without_policies
 by_default
 narrowed 32
 cilium_policy
-refuses "the options of a running cluster cannot change" "$DEV_DIR/cluster" up --name "$CLUSTER" --ipv6
+refuses "the options of a running cluster cannot change" 'is up with other options' "$DEV_DIR/cluster" up --name "$CLUSTER" --ipv6
 "$DEV_DIR/cluster" down --name "$CLUSTER"
 
 FAMILY=IPv6
 start_cluster 2001:db8::1 --ipv6
-empty "node and pods have no IPv4 address" "$("$KUBECTL" get pods --all-namespaces --output 'jsonpath={..podIPs[*].ip} {..hostIPs[*].ip}' | grep -F .)"
+lacks "node and pods have no IPv4 address" '[.]' "$KUBECTL" get pods --all-namespaces --output 'jsonpath={..podIPs[*].ip} {..hostIPs[*].ip}'
 without_policies
 by_default
 narrowed 128
 "$DEV_DIR/cluster" down --name "$CLUSTER"
-empty "no address or route of it stays" "$({ ip -6 address; ip -6 route; } | grep -F -e "${HOST_IP%1}" -e "$POD_CIDR" -e "$SERVICE_CIDR")"
+for object in address route; do lacks "no $object of it stays" "${HOST_IP%1}|$POD_CIDR|$SERVICE_CIDR" ip -6 $object; done
 echo "$PASSED passed, $FAILED failed"
 [ "$FAILED" = 0 ]

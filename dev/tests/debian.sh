@@ -18,6 +18,8 @@ trap remove_machine EXIT
 
 release() { DPKG_DEB_COMPRESSOR_LEVEL=0 "$DEV_DIR/release" --debian --binaries "$PROGRAMS" --out "$1"; }
 running_units() { on_machine systemctl list-units --plain --no-legend --state=active,activating 'trawl*.service'; }
+# files_with PATTERN DIRECTORY
+files_with() { machine_shell "grep -rlaE ${1@Q} ${2@Q} || [ \$? = 1 ]"; }
 evidence() { on_machine find "$SERVICE_OUTPUT" -type f \( -name '*.pcapng*' -o -name '*key*' \) -exec sha256sum {} + | sort; }
 
 test_files() {
@@ -28,7 +30,7 @@ test_files() {
 
 test_quality() {
   (umask 077; release "$S/again")
-  empty "a second build gives the same packages" "$(diff "$S"/{home,again}/SHA256SUMS)"
+  empty "a second build gives the same packages" diff "$S"/{home,again}/SHA256SUMS
   succeeds "lintian finds no error" lintian --fail-on error "$S"/home/*.deb
 }
 
@@ -38,9 +40,9 @@ test_installation() {
   on_machine groupadd --non-unique --gid 65532 unrelated
   succeeds "the manual's command installs both packages" follow 'From the Debian packages'
   check "a new installation has the packaged policy" 'maxCapturesPerRule: 3' on_machine cat /etc/trawl/policy.yaml
-  empty "no service runs" "$(running_units)"
-  empty "no service is enabled" "$(on_machine find /etc/systemd/system -name 'trawl*')"
-  empty "systemd finds no fault in the units" "$(on_machine systemd-analyze verify "${UNITS[@]/%/.service}" 2>&1 || echo failed)"
+  empty "no service runs" running_units
+  empty "no service is enabled" on_machine find /etc/systemd/system -name 'trawl*'
+  empty "systemd finds no fault in the units" with_stderr on_machine systemd-analyze verify "${UNITS[@]/%/.service}"
   check "trawl has the licence of a C library inside a crate" '^libxdp-sys .*libbpf/LICENSE.BSD' on_machine zcat /usr/share/doc/trawl/licenses.txt.gz
   check "trawlctl has the copyright notices of its crates" 'Copyright .* Tokio Contributors' on_machine zcat /usr/share/doc/trawlctl/licenses.txt.gz
   check "trawl-standalone has a manual page" '--policy' on_machine man trawl-standalone
@@ -59,7 +61,7 @@ test_archive() {
   on_machine ip netns exec far bash -c 'exec >/dev/udp/192.0.2.1/7777; echo before-low; echo alert-low'
   succeeds "the confined daemon archives its flow" eventually 30 on_machine grep -rqa --exclude-dir=flows alert-low $ARCHIVE
   equal "only the user trawl can read the archive" "$(on_machine stat -c '%U %a' $ARCHIVE)" 'trawl 700'
-  refuses "the alert has started no capture" on_machine grep -rqa alert-low "$SERVICE_OUTPUT"
+  empty "the alert has started no capture" files_with alert-low "$SERVICE_OUTPUT"
   on_machine systemctl restart trawl-captured
   eventually 30 on_machine trawl-captured status
   succeeds "the flows are exported after a restart" machine_shell "sudo trawl-standalone export -o $SERVICE_OUTPUT --since 1h"
@@ -67,7 +69,7 @@ test_archive() {
   equal "one file holds that flow from its start" "$(payloads "$file" -low)" 'before-low alert-low'
   succeeds "the key of the service has signed it" on_machine trawlctl capture verify "$file" \
     --manifest "$file.manifest.json" --manifest-key "$(on_machine cat "$SERVICE_OUTPUT/public-key")"
-  empty "the export leaves nothing that the service does not own" "$(on_machine find "$SERVICE_OUTPUT" ! -user trawl)"
+  empty "the export leaves nothing that the service does not own" on_machine find "$SERVICE_OUTPUT" ! -user trawl
 }
 
 status_has() { [[ $(on_machine systemctl show --value -p StatusText "$SERVICE") =~ $1 ]]; }
@@ -83,7 +85,7 @@ test_status() {
   succeeds "systemd shows that Suricata has stopped" eventually 120 status_has '^Blind: .*AnalyzerDown'
   equal "status has the exit code of a blind sensor" "$(exit_code_of_status)" 5
   check "the problem has the priority of a warning" '^[{].*AnalyzerDown since' warnings
-  empty "other lines have a lower priority" "$(warnings | grep '"INFO"')"
+  lacks "other lines have a lower priority" '"INFO"' warnings
   start_suricata
   succeeds "the problem ends when Suricata runs again" eventually 60 status_has "$working"
   on_machine systemctl stop "$SERVICE"
@@ -100,7 +102,7 @@ test_notifications() {
   on_machine systemctl enable --quiet --now $unit
   succeeds "status shows the undelivered message about the stopped service" eventually 60 sender_has 'waiting: Connection refused'
   check "the sender may read the report" 'stopped reporting|AnalyzerDown' on_machine cat /var/lib/trawl-notify/enp5s0/state.json
-  check "but not the captures and keys" 'Permission denied' on_machine setpriv --reuid trawl-notify --regid trawl --clear-groups ls "$SERVICE_OUTPUT"
+  refuses "but not the captures and keys" '^ls: .*Permission denied' on_machine setpriv --reuid trawl-notify --regid trawl --clear-groups ls "$SERVICE_OUTPUT"
 }
 
 test_log_of_a_group() {
@@ -136,13 +138,16 @@ test_corrected_flags() {
 }
 has_restarted() { [ "$(on_machine systemctl show --value -p NRestarts trawl-captured)" -ge "$1" ]; }
 
+# has_other_pid UNIT PID: systemd gives 0 for a unit that does not run.
+has_other_pid() { local pid; pid=$(main_pid "$1") && [ "$pid" -gt 0 ] && [ "$pid" != "$2" ]; }
+
 test_upgrade() {
   local unit before=()
   for unit in "${UNITS[@]}"; do before+=("$(main_pid "$unit")"); done
   succeeds "the package installs over itself" machine_shell 'dpkg --install trawl_*.deb'
   await_journal "$SERVICE" '^watching'
   await_journal trawl-attach@eth0 'eth0 is attached'
-  for unit in "${!UNITS[@]}"; do refuses "${UNITS[unit]} has restarted" test "$(main_pid "${UNITS[unit]}")" = "${before[unit]}"; done
+  for unit in "${!UNITS[@]}"; do succeeds "${UNITS[unit]} has restarted" has_other_pid "${UNITS[unit]}" "${before[unit]}"; done
   equal "trawl-attach has waited for the daemon instead of failing" "$(on_machine systemctl show --value -p NRestarts trawl-attach@eth0)" 0
   check "the edited policy stays" 'preTrigger: 5s' on_machine cat /etc/trawl/policy.yaml
 }
@@ -150,14 +155,14 @@ test_upgrade() {
 test_removal() {
   succeeds "the package is removed" on_machine dpkg --remove trawl
   succeeds "archived flows outlive upgrade and removal" on_machine grep -rqa --exclude-dir=flows alert-low $ARCHIVE
-  empty "its services have stopped" "$(running_units)"
-  empty "the interfaces are released" "$(on_machine ip -details link | grep -E 'xdp|promiscuity [1-9]')"
+  empty "its services have stopped" running_units
+  lacks "the interfaces are released" 'xdp|promiscuity [1-9]' on_machine ip -details link
   check "the policy stays" 'preTrigger: 5s' on_machine cat /etc/trawl/policy.yaml
   succeeds "the package is installed again" machine_shell 'dpkg --install trawl_*.deb'
   succeeds "the enabled service runs again" await_journal "$SERVICE" '^watching'
   succeeds "the package is purged" on_machine dpkg --purge trawl
-  refuses "the policy is gone" on_machine test -e /etc/trawl/policy.yaml
-  empty "no service stays enabled" "$(on_machine find /etc/systemd/system -name 'trawl*')"
+  succeeds "the policy is gone" on_machine test ! -e /etc/trawl/policy.yaml
+  empty "no service stays enabled" on_machine find /etc/systemd/system -name 'trawl*'
 }
 
 # The package of 801334b0 has the policy of this sample, as a conffile.
@@ -171,11 +176,11 @@ test_upgrade_from_conffile() {
   on_machine tee old.deb <"$S/old.deb" >/dev/null
   succeeds "a package with the conffile is upgraded" machine_shell 'dpkg --install old.deb && dpkg --install trawl_*.deb'
   equal "its unedited policy stays" "$(on_machine cat /etc/trawl/policy.yaml)" "$(cat "$policy")"
-  refuses "so the upgrade turns on no archive" on_machine grep -r -e archiveFlows -e flowHistoryOnDisk /etc/trawl
+  empty "so the upgrade turns on no archive" files_with 'archiveFlows|flowHistoryOnDisk' /etc/trawl
   succeeds "the package is removed and installed again" machine_shell 'dpkg --remove trawl && dpkg --install trawl_*.deb'
   equal "that policy still stays" "$(on_machine cat /etc/trawl/policy.yaml)" "$(cat "$policy")"
   succeeds "the upgraded package is purged" on_machine dpkg --purge trawl
-  refuses "that policy is gone" on_machine test -e /etc/trawl/policy.yaml
+  succeeds "that policy is gone" on_machine test ! -e /etc/trawl/policy.yaml
 }
 
 test_files

@@ -18,9 +18,8 @@ succeeds "good files, untyped tests and exempt files pass" "$DEV_DIR/lint" .
 
 # rejects LAW FILE CONTENT PATTERN
 rejects() {
-  local output
   printf '%b' "$3" >"$2"; chmod +x "$2"
-  if ! output=$("$DEV_DIR/lint" . 2>&1) && grep -q "$4" <<<"$output"; then pass "$1"; else fail "$1" "$output"; fi
+  refuses "$1" "$4" "$DEV_DIR/lint" .
   rm "$2"
 }
 rejects "an unused import in a Python test fails" tests/new.py 'import os\n' F401
@@ -29,6 +28,8 @@ rejects "a Python script without a suffix is checked" tool '#!/usr/bin/env pytho
 rejects "an undefined name in JavaScript fails" new.js 'missing();\n' no-undef
 rejects "Go that is not formatted fails" program/new.go 'package  main\n' 'not formatted'
 rejects "a wrong format string in Go fails" program/new.go 'package main\n\nimport "fmt"\n\nfunc f() { fmt.Printf("%d", "") }\n' 'wrong type'
+install -D /dev/stdin .git/broken/gofmt <<<$'#!/bin/sh\necho gofmt is broken >&2; exit 2'
+refuses "a gofmt that fails is no pass" 'gofmt is broken' env PATH="$work/.git/broken:$PATH" "$DEV_DIR/lint" .
 rejects "a work tree whose files cannot be listed fails" .git/index junk 'cannot list'
 
 # lint_rust ACTIVE INSTALLED ARGUMENT...: with these versions of Rust in PATH and in rustup. Prints the command that it runs.
@@ -43,8 +44,8 @@ lint_rust() {
 pinned=$(<"$DEV_DIR/linters/rust-version")
 equal "the pinned Rust in PATH needs no rustup" "$(lint_rust "$pinned" none clippy)" 'cargo clippy -- -D warnings'
 equal "a newer Rust does not lint" "$(lint_rust 9.0.0 "$pinned" clippy)" "rustup run $pinned cargo clippy -- -D warnings"
-refuses "the lint fails without the pinned Rust" lint_rust 9.0.0 none clippy
-check "and says how to install it" 'dev/lint-rust install' lint_rust 9.0.0 none fmt
+refuses "the lint fails without the pinned Rust" "Rust $pinned with 'cargo clippy' is not installed" lint_rust 9.0.0 none clippy
+refuses "and says how to install it" 'dev/lint-rust install' lint_rust 9.0.0 none fmt
 check "with --available, another clippy only warns" '^cargo clippy -- --cap-lints warn$' lint_rust 9.0.0 none --available clippy
 echo "$PASSED passed, $FAILED failed"
 [ "$FAILED" = 0 ]

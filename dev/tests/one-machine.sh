@@ -27,7 +27,7 @@ alert_becomes_capture() {
   await_journal "$2" '^auto-[^ ]+: (completed|partial|failed)'
   result=$(journal_has "$2" '^auto-[^ ]+: (completed|partial|failed|warning)') name=${result%%:*}
   check "$1: the capture completes" ': completed' echo "$result"
-  empty "$1: there is no warning about it" "$(grep ': warning' <<<"$result")"
+  lacks "$1: there is no warning about it" ': warning' echo "$result"
   view=$(manual_block 'Captures around alerts' 2 | sed -e "s|NAME|$name|" -e "s|captures/|$3/|g")
   succeeds "$1: the manual's command shows it" machine_shell "$view"
   succeeds "$1: its signature and its hash are right" on_machine trawlctl capture verify "$3/$name.pcapng" \

@@ -18,7 +18,7 @@ install_chart() { helm upgrade --install trawl "$WORK"/release/trawl-*.tgz -n $N
 stored() { find "$TRAWL_STORE_ROOT/captures/$NAMESPACE" -name capture.pcapng | wc -l; }
 ready_operators() { kube get endpointslices -l kubernetes.io/service-name=trawl-webhook -o json | jq '[.items[].endpoints[] | select(.conditions.ready)] | length'; }
 has_operators() { [ "$(ready_operators)" = "$1" ]; }
-has_no_pods() { [ -z "$(kube get pods -o name)" ]; }
+has_no_pods() { local pods; pods=$(kube get pods -o name) && [ -z "$pods" ]; }
 restart_operators() { kube rollout restart deployment/trawl-operator && wait_for_rollout && sleep 8; }
 ledger() { trawlctl audit "$@" --config "$WORK/trawl.yaml" --credentials-dir "$S3_CREDENTIALS/auditor"; }
 adopt() { trawlctl capture adopt --config "$WORK/trawl.yaml" --credentials-dir "$S3_CREDENTIALS/gateway"; }
@@ -30,7 +30,7 @@ requester() { kube get capturejob "$1" -o 'jsonpath={.metadata.annotations.trawl
 installation() {
   "$DEV_DIR/release" --out "$WORK/release" --images "$TRAWL_IMAGES"
   succeeds "the release has its checksums" env -C "$WORK/release" sha256sum --check SHA256SUMS
-  empty "install.yaml names every image by digest" "$(grep 'image: [^@]*$' "$WORK/release/install.yaml" || true)"
+  lacks "install.yaml names every image by digest" 'image: [^@]*$' cat "$WORK/release/install.yaml"
   write_content
   write_values >"$WORK/values.yaml"
   echo 'archive: {keepFree: 256Mi}' >>"$WORK/values.yaml"
@@ -38,10 +38,11 @@ installation() {
     --set monitoring.enabled=true,diskHistory.encrypted=true,hubble.enabled=true,store.webIdentity=true,portMirror.secrets={lab-switch} | tr -d '\n'"
   check "the chart sizes the history" '=65532 *- --history=auto *- --history-time=30s.*memory: 2Gi.*memory: 576Mi' sh -c "helm template '$WORK'/release/trawl-*.tgz -f '$WORK/values.yaml' \
     --set history.time=30s,history.memoryLimit=2Gi | tr -d '\n'"
-  check "the chart refuses a history beyond the memory limit" 'set history.memoryLimit to 2176Mi' sh -c "! helm template '$WORK'/release/trawl-*.tgz -f '$WORK/values.yaml' --set history.size=1Gi 2>&1"
+  refuses "the chart refuses a history beyond the memory limit" 'set history.memoryLimit to 2176Mi' \
+    helm template "$WORK"/release/trawl-*.tgz -f "$WORK/values.yaml" --set history.size=1Gi
   succeeds "one command installs it" install_chart
   kube get configmap trawl-config -o 'jsonpath={.data.trawl\.yaml}' >"$WORK/trawl.yaml"
-  check "the pod policy holds there" "ValidatingAdmissionPolicy 'trawl-pods'" kube run root --image=localhost/x --privileged --dry-run=server \
+  refuses "the pod policy holds there" "ValidatingAdmissionPolicy 'trawl-pods'" kube run root --image=localhost/x --privileged --dry-run=server \
     --overrides='{"spec": {"serviceAccountName": "trawl-gateway"}}'
   succeeds "a tap works" create_tap
   # The link of this test is silent for minutes.
@@ -219,8 +220,8 @@ namespace_deleted() {
   check "a second restore changes nothing" '^0 objects were' restore "$WORK"/{backup,left}.json
   succeeds "the restored analyst downloads every capture as it was" same_as_before restored saved held unsaved
   equal "they keep their requester" "$(requester saved) $(requester unsaved)" "admin admin"
-  check "the legal hold holds" 'held until' kube delete capturejob held
-  empty "none runs again" "$(kube get jobs -o name)"
+  refuses "the legal hold holds" 'held until' kube delete capturejob held
+  empty "none runs again" kube get jobs -o name
   succeeds "the ledger is whole" ledger verify
   succeeds "and continues" test "$(ledger list -o json | wc -l)" -gt "$records"
 }

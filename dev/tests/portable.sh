@@ -30,9 +30,10 @@ cp "$DEV_DIR/../deploy/samples/capturepolicy-suricata.yaml" "$ROOT/policy.yaml"
 
 check "trawlctl starts" "^trawlctl $("$DEV_DIR/release" --version)" in_root /trawlctl --version
 succeeds "it compiles the filter of a policy" in_root /trawlctl lint /policy.yaml
-check "it finds no API server" '[Cc]onnection refused' in_root /trawlctl tap list
+refuses "it finds no API server" '[Cc]onnection refused' in_root /trawlctl tap list
 check "but has resolved its name" '6443.*127\.0\.0\.9' cat "$WORK/calls"
-empty "without looking for a library" "$(sed -n '/kubeconfig/,$p' "$WORK/calls" | grep -F .so)"
+# shellcheck disable=SC2016 # for sed
+lacks "without looking for a library" '[.]so' sed -n '/kubeconfig/,$p' "$WORK/calls"
 succeeds "trawl-appliance starts" in_root /trawl-appliance check --help
 succeeds "the archive has the licences" test -s "$ROOT/licenses/crates.txt" -a -s "$ROOT/licenses/glibc.txt" -a -s "$ROOT/licenses/libpcap.txt"
 echo "$PASSED passed, $FAILED failed"

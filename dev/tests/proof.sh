@@ -54,22 +54,23 @@ the_proof() {
   local middle
   middle=$(($(count_frames "$S/right.pcap") / 2))
   succeeds "the conversation as the mirror carried it is accepted" proof_of right.pcap
-  refuses "a capture with the other conversations in it is refused" proof_of wire.pcap
+  refuses "a capture with the other conversations in it is refused" 'packets that do not match' proof_of wire.pcap
   editcap -F pcap "$S/right.pcap" "$S/hole.pcap" "$middle"
-  refuses "a capture that lacks one packet is refused" proof_of hole.pcap
+  refuses "a capture that lacks one packet is refused" 'packets with .* differ' proof_of hole.pcap
   editcap -F pcap -r "$S/right.pcap" "$S/one.pcap" "$middle"
   mergecap -a -F pcap -w "$S/twice.pcap" "$S/right.pcap" "$S/one.pcap"
-  refuses "a capture that holds one packet twice is refused" proof_of twice.pcap
+  refuses "a capture that holds one packet twice is refused" 'packets with .* differ' proof_of twice.pcap
   editcap -F pcap -r "$S/right.pcap" "$S/first.pcap" "1-$middle"
   editcap -F pcap -r "$S/right.pcap" "$S/last.pcap" "$((middle + 1))-1000000"
   mergecap -a -F pcap -w "$S/order.pcap" "$S/last.pcap" "$S/first.pcap"
-  refuses "a capture in another order is refused" proof_of order.pcap
+  refuses "a capture in another order is refused" 'packets with .* differ' proof_of order.pcap
   editcap -F pcap -s 60 "$S/right.pcap" "$S/short.pcap"
-  refuses "a capture of shortened packets is refused" proof_of short.pcap
+  refuses "a capture of shortened packets is refused" 'packets with .* differ' proof_of short.pcap
   tcpdump -r "$S/right.pcap" -w "$S/none.pcap" 'udp' 2>/dev/null
-  refuses "an empty capture is refused" proof_of none.pcap
+  refuses "an empty capture is refused" 'holds no packet' proof_of none.pcap
+  refuses "a filter that tcpdump rejects proves nothing" 'cannot read' same_conversation "$S/sender.pcap" "$S/wire.pcap" 'no filter' "$DESK"
   tcpdump -r "$S/wire.pcap" -w "$S/quiet.pcap" 'not ether proto 0x88cc' 2>/dev/null
-  refuses "noise that lacks one kind of frame is refused" holds_noise "$S/quiet.pcap"
+  refuses "noise that lacks one kind of frame is refused" 'has no LLDP' holds_noise "$S/quiet.pcap"
 }
 
 fails_halfway() { echo 'compiler: no' >&2; false; echo 'went on' >&2; }
@@ -99,7 +100,7 @@ images() {
   equal "the same programs give the same digests" "$(cat "$S/a/images.env")" "$(cat "$S/b/images.env")"
   equal "every image is named by digest" "$(grep -cE '^[A-Z]+_IMAGE=localhost/trawl/[a-z]+@sha256:[0-9a-f]{64}$' "$S/a/images.env")" 8
   rm "$S/bin/trawl-runner"
-  refuses "a missing program is named, not skipped" "$DEV_DIR/../images/pack" --out "$S/c" --binaries "$S/bin"
+  refuses "a missing program is named, not skipped" 'trawl-runner is missing' "$DEV_DIR/../images/pack" --out "$S/c" --binaries "$S/bin"
 }
 
 one_conversation

@@ -49,21 +49,21 @@ test_files() {
 
 test_signature() {
   offline cosign generate-key-pair
-  check "unsigned files are not uploaded" 'is not signed' offline "$DEV_DIR/publish" github release
+  refuses "unsigned files are not uploaded" 'is not signed' offline "$DEV_DIR/publish" github release
   succeeds "the checksums are signed" offline "$DEV_DIR/publish" sign release cluster --key cosign.key
   succeeds "also a second time" offline "$DEV_DIR/publish" sign release cluster --key cosign.key
   succeeds "cosign accepts the signature" verify release/SHA256SUMS-cluster
   sed 1d release/SHA256SUMS-cluster >changed
-  refuses "but not for another list" verify changed
+  refuses "but not for another list" 'invalid signature' verify changed
   equal "the list covers every file" "$(env -C release sha256sum --check SHA256SUMS-cluster | sed 's/: OK$//' | sort)" \
     "$(find release -type f ! -name 'SHA256SUMS*' -printf '%P\n' | sort)"
 }
 
 test_push() {
-  check "a registry that is down is named" "cannot push .* to $REGISTRY" push
+  refuses "a registry that is down is named" "cannot push .* to $REGISTRY" push
   start_registry
   echo >>release/crds.yaml
-  check "changed files are not pushed" 'have changed since they were built' push
+  refuses "changed files are not pushed" 'have changed since they were built' push
   truncate --size=-1 release/crds.yaml
   succeeds "images and chart are pushed" push
   succeeds "also a second time" push

@@ -37,6 +37,6 @@ jq -s '{groups: [{name: "panels", rules: [.[].panels[].targets[].expr | gsub("[$
   | to_entries | map({record: "panel\(.key)", expr: .value})}]}' "$rules"/dashboards/*.json >"$work/panels.yml"
 check "promtool accepts the queries of the dashboards" 'SUCCESS: [1-9][0-9]* rules' "$promtool" check rules "$work/panels.yml"
 sed 's/> 0.001/> 0.00001/' -i "$work/rules.yml"
-refuses "their tests notice a changed threshold" "$promtool" test rules "$work/rules.test.yaml"
+refuses "their tests notice a changed threshold" 'alertname: ' "$promtool" test rules "$work/rules.test.yaml"
 echo "$PASSED passed, $FAILED failed"
 [ "$FAILED" = 0 ]

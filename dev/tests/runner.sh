@@ -59,8 +59,9 @@ equal "a second run with the same results is refused" "$(grep -xE 'first|second'
 run 'leave() { setsid sleep 600 & echo $! >pid; }; run_step leaky leave'
 equal "a step that leaves a process behind fails" "$(results)" "leaky FAILED"
 check "the process is named" 'left behind: [0-9]+ sleep 600' cat "$RESULTS/failures"
-has_ended() { ! grep -qs '^State:.[^Z]' "/proc/$(<"$WORK/pid")/status"; }
+has_ended() { [ -s "$WORK/pid" ] && ! grep -qs '^State:.[^Z]' "/proc/$(<"$WORK/pid")/status"; }
 succeeds "the process is ended" eventually 10 has_ended
+rm -f "$WORK/pid"
 
 run 'area_hit() { local area=$BASHPID; run_step hit interrupt; }
   interrupt() { echo so far; setsid sleep 600 & echo $! >pid; kill -TERM $area; }; run_areas hit'

@@ -12,12 +12,34 @@ WORK=$(mktemp -d); trap 'rm -rf "$WORK"' EXIT
 cd "$TRAWL_REPO"
 
 # areas_with FILE: those that a change to this file makes due.
-areas_with() { (cd "$WORK/inputs" && grep -lxF "$1" -- * | xargs) || true; }
+areas_with() (cd "$WORK/inputs" && matching -lxF "$1" -- * | xargs -r)
+
+# each_scheduled COMMAND...: runs the command with each scheduled area as its last argument.
+each_scheduled() { local area; for area in "${SCHEDULED[@]}"; do "$@" "$area"; done; }
+# unless TEST AREA: prints the area if the test fails for it.
+unless() { "$1" "$2" || echo "$2"; }
+has_inputs() { [ -n "${INPUTS[$1]}" ]; }
+fits_beside_core() { [ "${BUDGET[$1]:-$RUN_LIMIT}" -le $((RUN_LIMIT - core)) ]; }
+has_only_own_area_file() { [ "$(grep '^dev/areas/' "$WORK/inputs/$1")" = "dev/areas/$1.sh" ]; }
+
+# words_other_than PATTERN WORDS
+words_other_than() { xargs -n 1 <<<"$2" | matching -vxE "$1"; }
+unknown_keys() {
+  grep -hE '^[a-z_]+=' dev/areas/*.sh | sed "s/['\"].*//" | grep -oE '[a-z_]+=' |
+    matching -vxE '(about|tiers|budget|whole_budget|needs|packages|libraries|inputs)='
+}
+missing_libraries() { xargs -n 1 <<<"${LIBRARIES[*]}" | while read -r name; do [ -f "dev/lib/$name.sh" ] || echo "$name"; done; }
+names_defined_twice() { grep -ohE '^([a-z0-9_]+\(\)|[A-Z0-9_]+=)' dev/areas/*.sh | sort | uniq -d; }
+programs_unknown_to_nix() { git ls-files 'crates/*/src/main.rs' | matching -vxFf "$WORK/inputs/nix"; }
+unfollowed_loads() {
+  sort -u "$WORK"/inputs/* | grep -E '^(dev|images|vm-tests)/' | grep -v '^dev/schedule/' | xargs grep -E '^ *(\.|source) .*\.sh"?$' |
+    matching -vE '\. "(\$DEV_DIR|\$\(dirname "\$\{BASH_SOURCE\[0\]\}"\))/'
+}
 
 # not_among_inputs AREA <WORDS: the words that name a file which is no input of the area.
 not_among_inputs() {
   local file
-  sort -u | { grep -vxFf "$WORK/inputs/$1" || true; } | while read -r file; do [ ! -f "$file" ] || echo "$1: $file"; done
+  sort -u | matching -vxFf "$WORK/inputs/$1" | while read -r file; do [ ! -f "$file" ] || echo "$1: $file"; done
 }
 
 # undeclared_files AREA: the pages and manifests that its tests name, and the files that its crates include, unless they are inputs.
@@ -48,28 +70,28 @@ undeclared_scripts() (
 
 # uses_without CRATE-DIRECTORY PATTERN: the tests that match, in the areas that do not have this crate as an input.
 uses_without() {
-  grep -LxF "$1/src/lib.rs" "$WORK"/inputs/* | xargs grep -hE '^(dev/tests/|crates/testing/|crates/.*/tests/).*\.(rs|sh)$' | sort -u |
-    xargs grep -E "$2" | grep -vE '^[^:]*: *(#|//)' || true
+  local tests
+  tests=$(matching -LxF "$1/src/lib.rs" "$WORK"/inputs/* | xargs grep -hE '^(dev/tests/|crates/testing/|crates/.*/tests/).*\.(rs|sh)$' | sort -u)
+  mapfile -t tests <<<"$tests"
+  matching -HE "$2" "${tests[@]}" | matching -vE '^[^:]*: *(#|//)'
 }
 
-# is_due_after AREA FILTER: whether this change to the graph of the crates changes the inputs of the area.
-is_due_after() {
-  local before CRATE_GRAPH=$CRATE_GRAPH
-  before=$(input_checksums "$1")
-  CRATE_GRAPH=$(jq -c "$2" <<<"$CRATE_GRAPH")
-  [ "$(input_checksums "$1")" != "$before" ]
+# state_after AREA FILTER: prints 'due' if this change to the graph of the crates changes the inputs of the area, or else 'unchanged'.
+state_after() {
+  local before after CRATE_GRAPH=$CRATE_GRAPH
+  before=$(input_checksums "$1") && CRATE_GRAPH=$(jq -c "$2" <<<"$CRATE_GRAPH") && after=$(input_checksums "$1") || return
+  if [ "$after" = "$before" ]; then echo unchanged; else echo due; fi
 }
 
 definitions() {
   equal "every area is in a tier" "$(printf '%s\n' "${AREAS[@]}" | sort)" "$(printf '%s\n' "${!ABOUT[@]}" | sort)"
-  empty "dev/test knows every need" "$(xargs -n 1 <<<"${NEEDS[*]}" | grep -vxE 'root|go|node|helm|fluent-bit' || true)"
-  empty "dev/test knows every tier" "$(xargs -n 1 <<<"${TIERS[*]}" | grep -vxE '(gate|core|due|all|full|default|part):[0-9]+' || true)"
-  empty "dev/test knows every key" "$(grep -hE '^[a-z_]+=' dev/areas/*.sh | sed "s/['\"].*//" | grep -oE '[a-z_]+=' |
-    grep -vxE '(about|tiers|budget|whole_budget|needs|packages|libraries|inputs)=' || true)"
-  empty "every scheduled area has inputs" "$(for area in "${SCHEDULED[@]}"; do [ -n "${INPUTS[$area]}" ] || echo "$area"; done)"
-  empty "every library exists" "$(xargs -n 1 <<<"${LIBRARIES[*]}" | while read -r name; do [ -f "dev/lib/$name.sh" ] || echo "$name"; done)"
+  empty "dev/test knows every need" words_other_than 'root|go|node|helm|fluent-bit' "${NEEDS[*]}"
+  empty "dev/test knows every tier" words_other_than '(gate|core|due|all|full|default|part):[0-9]+' "${TIERS[*]}"
+  empty "dev/test knows every key" unknown_keys
+  empty "every scheduled area has inputs" each_scheduled unless has_inputs
+  empty "every library exists" missing_libraries
   succeeds "every list of packages exists" packages_of "${AREAS[@]/#/areas/}"
-  empty "no two areas define the same name" "$(grep -ohE '^([a-z0-9_]+\(\)|[A-Z0-9_]+=)' dev/areas/*.sh | sort | uniq -d)"
+  empty "no two areas define the same name" names_defined_twice
 }
 
 budgets() {
@@ -77,8 +99,7 @@ budgets() {
   for area in "${GATE[@]}" "${CORE[@]}"; do core=$((core + ${BUDGET[$area]})); done
   succeeds "the gate and the core have a budget of at most 20 minutes" test "$core" -le "$CORE_LIMIT" -a "$CORE_LIMIT" -le 1200
   equal "a run has 30 minutes" "$RUN_LIMIT" 1800
-  empty "every scheduled area fits beside the core" \
-    "$(for area in "${SCHEDULED[@]}"; do [ "${BUDGET[$area]:-$RUN_LIMIT}" -le $((RUN_LIMIT - core)) ] || echo "$area"; done)"
+  empty "every scheduled area fits beside the core" each_scheduled unless fits_beside_core
   areas=$(sed -nE 's/^area_([a-z_]+)\(\).*/\1/p' dev/areas/*.sh | tr _ - | sort)
   equal "every area has a budget" "$(printf '%s\n' "${!BUDGET[@]}" "${!WHOLE_BUDGET[@]}" | sort -u)" "$areas"
 }
@@ -100,45 +121,41 @@ inputs() {
   mkdir "$WORK/inputs"
   cache_graphs
   for area in "${SCHEDULED[@]}"; do input_files "$area" | tr '\0' '\n' >"$WORK/inputs/$area"; done
-  empty "every declared input exists" "$(unmatched_pathspecs)"
-  empty "what an area reads is among its inputs" "$(for area in "${SCHEDULED[@]}"; do undeclared_files "$area"; done)"
+  empty "every declared input exists" unmatched_pathspecs
+  empty "what an area reads is among its inputs" each_scheduled undeclared_files
   equal "a change to the chart makes the Helm areas due" "$(areas_with deploy/chart/values.yaml)" 'helm helm-tunnel publish'
   equal "a page of the manual makes only the areas due that run its commands" "$(areas_with docs/install/install.md)" 'helm helm-tunnel'
-  empty "most pages make no area due" "$(areas_with docs/detect/policies.md)"
-  empty "no page makes the virtual machines due" "$(grep '^docs/' "$WORK/inputs/vm" || true)"
+  empty "most pages make no area due" areas_with docs/detect/policies.md
+  lacks "no page makes the virtual machines due" '^docs/' cat "$WORK/inputs/vm"
   check "a crate makes the areas of its dependents due" '\bvm\b' areas_with crates/formats/pcapng/src/lib.rs
-  refuses "but not the others" grep -q '^crates/cluster/operator/src/' "$WORK/inputs/vm"
+  lacks "but not the others" '^crates/cluster/operator/src/' cat "$WORK/inputs/vm"
   equal "a test makes only its own area due" "$(areas_with crates/testing/testbed/tests/faults/main.rs)" cluster-faults
-  check "a selector without a target is an error" 'no crate has test:none' crate_pathspecs test:none
+  refuses "a selector without a target is an error" 'no crate has test:none' crate_pathspecs test:none
 }
 
 crate_inputs() {
   local feature='with_entries(if .key | startswith("kube@") then .value.build += ["feature"] else . end)'
   equal "trawl-standalone makes no VM, Helm or cluster area due" "$(areas_with crates/node/standalone/src/main.rs)" 'debian dev evidence nix'
   equal "nor does a web page" "$(areas_with crates/trawlctl/ui/src/live.js)" 'api-tools debian hostile macos nix store'
-  empty "the other areas open no page" "$(uses_without crates/trawlctl/ui '"ui"|TestUi::|(trawlctl|TRAWLCTL).* ui\b|capture(", "| )report\b')"
-  empty "an area without trawl-appliance does not call it" "$(uses_without crates/node/appliance trawl_appliance)"
+  empty "the other areas open no page" uses_without crates/trawlctl/ui '"ui"|TestUi::|(trawlctl|TRAWLCTL).* ui\b|capture(", "| )report\b'
+  empty "an area without trawl-appliance does not call it" uses_without crates/node/appliance trawl_appliance
   check "the other crates inside trawlctl make Helm due" '\bhelm helm-tunnel\b' areas_with crates/trawlctl/client/src/lib.rs
   check "such a crate counts without trawlctl" '\bdev\b' areas_with crates/trawlctl/view/src/lib.rs
   equal "of the benchmarks and the tests of promises, only Nix reads the manifests" \
     "$(cd "$WORK/inputs" && grep -E '^crates/testing/(bench|promises)/' -- * | xargs)" "$(echo nix:crates/testing/{bench,promises}/Cargo.toml)"
-  empty "Nix has every program as an input" "$(git ls-files 'crates/*/src/main.rs' | grep -vxFf "$WORK/inputs/nix" || true)"
+  empty "Nix has every program as an input" programs_unknown_to_nix
   equal "only Nix reads all of Cargo.lock" "$(areas_with Cargo.lock)" nix
-  succeeds "a new feature of a dependency makes an area due that links it" is_due_after notify "$feature"
-  refuses "but no other area" is_due_after vm "$feature"
+  equal "a new feature of a dependency makes an area due that links it" "$(state_after notify "$feature")" due
+  equal "but no other area" "$(state_after vm "$feature")" unchanged
 }
 
 script_inputs() {
-  local area
-  empty "the file of an area makes only that area due" \
-    "$(for area in "${SCHEDULED[@]}"; do [ "$(grep '^dev/areas/' "$WORK/inputs/$area")" = "dev/areas/$area.sh" ] || echo "$area"; done)"
-  empty "the scripts of its steps are among its inputs" "$(for area in "${SCHEDULED[@]}"; do undeclared_scripts "$area"; done)"
+  empty "the file of an area makes only that area due" each_scheduled unless has_only_own_area_file
+  empty "the scripts of its steps are among its inputs" each_scheduled undeclared_scripts
   equal "a library makes the areas due that load it, also through another" "$(areas_with dev/lib/container-root.sh)" debian
   equal "the module of jq that builds the chart makes its areas due" "$(areas_with dev/lib/changes.jq)" 'helm helm-tunnel publish'
   equal "a toolchain makes the areas due that run it" "$(areas_with dev/toolchain/hubble/go.mod)" 'cluster cluster-faults hubble'
-  empty "scripts load their libraries in a form that the schedule follows" \
-    "$(sort -u "$WORK"/inputs/* | grep -E '^(dev|images|vm-tests)/' | grep -v '^dev/schedule/' | xargs grep -E '^ *(\.|source) .*\.sh"?$' |
-      grep -vE '\. "(\$DEV_DIR|\$\(dirname "\$\{BASH_SOURCE\[0\]\}"\))/' || true)"
+  empty "scripts load their libraries in a form that the schedule follows" unfollowed_loads
 }
 
 # run SCRIPT: a new run in the checkout $REPO, which has the areas a, b and c, each with the file of its name as input.

@@ -76,6 +76,6 @@ start '{"KEEP_FREE": "1000TiB"}'
 check "short of free space, it refuses new rows" 'read-only' insert '{"_msg": "private-refused"}'
 succeeds "and still finds those from before its restart" finds private-stored
 stop
-empty "its log has no rows and no search terms" "$(grep private "$WORK/log" || true)"
+lacks "its log has no rows and no search terms" private cat "$WORK/log"
 echo "$PASSED passed, $FAILED failed"
 [ "$FAILED" = 0 ]

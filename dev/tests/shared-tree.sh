@@ -63,7 +63,7 @@ equal "the checkout is left as it was" "$(contents origin)" "$before"
 echo changed >"$SHARED/tree/trawl-word/word"; touch "$SHARED"/{tree/ignored,target/debug/trawl-removed}
 equal "what a test has changed in the work tree is restored" "$(run origin)" 'trawl-word new'
 run shallow >/dev/null
-empty "no file or program of an earlier run is left" "$(find "$SHARED" -name untracked -o -name ignored -o -name trawl-removed)"
+empty "no file or program of an earlier run is left" find "$SHARED" -name untracked -o -name ignored -o -name trawl-removed
 
 find "$SHARED/target" -exec touch -d tomorrow {} +
 equal "a clock that was set back hides no change" "$(run 'second clone')" 'base trawl-word one'

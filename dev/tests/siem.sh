@@ -84,21 +84,36 @@ request 'trawl-*/_search?size=10000' | jq '[.hits.hits[]._source]' >"$work/store
 stored() { jq -c ".[] | select(.event.id == \"$1\") | $2" "$work/stored"; }
 found() { request 'trawl-*/_count' -G --data-urlencode "q=$1" | jq .count; }
 
-refused=$work/spool/rsyslog/trawl-refused.json
-empty "no record is refused" "$([ ! -e "$refused" ] || jq -c '.reply.items[].index.error // empty' "$refused")"
-empty "every observation is stored once, and nothing else" \
-  "$(diff <(jq -r '.[].event.id' "$work/stored" | sort) <({ jq -r .id "$work/observations"; echo last; } | sort -u))"
-empty "every field outside trawl is one of ECS, with its type" "$(request 'trawl-*/_mapping/field/*' | jq -r --slurpfile ecs "$work/ecs.json" '
-  .[].mappings[] | select(.full_name | test("^(_|trawl\\.)") | not) | select(.mapping[].type != $ecs[0][.full_name].type) | .full_name')"
-empty "every field with a list of allowed values keeps to it" "$(jq -r --slurpfile ecs "$work/ecs.json" '
-  ($ecs[0][] | select(.allowed_values)) as $field | .[] | [getpath($field.flat_name | split(".")) // empty] | flatten
-  | . - [$field.allowed_values[].name] | .[]' "$work/stored")"
-empty "no field of the schema is lost" "$(jq -r --slurpfile stored "$work/stored" '
-  def values: [.. | scalars | tostring];
-  .id as $id | ($stored[0][] | select(.event.id == $id) | values) as $kept | values - $kept | .[]' "$work/examples")"
-empty "every field that the pipeline renames exists in the schema" "$(
+refused_records() {
+  local refused=$work/spool/rsyslog/trawl-refused.json
+  [ ! -e "$refused" ] || jq -c '.reply.items[].index.error // empty' "$refused"
+}
+fields_outside_ecs() {
+  request 'trawl-*/_mapping/field/*' | jq -r --slurpfile ecs "$work/ecs.json" '
+    .[].mappings[] | select(.full_name | test("^(_|trawl\\.)") | not) | select(.mapping[].type != $ecs[0][.full_name].type) | .full_name'
+}
+values_outside_ecs() {
+  jq -r --slurpfile ecs "$work/ecs.json" '
+    ($ecs[0][] | select(.allowed_values)) as $field | .[] | [getpath($field.flat_name | split(".")) // empty] | flatten
+    | . - [$field.allowed_values[].name] | .[]' "$work/stored"
+}
+lost_values() {
+  jq -r --slurpfile stored "$work/stored" '
+    def values: [.. | scalars | tostring];
+    .id as $id | ($stored[0][] | select(.event.id == $id) | values) as $kept | values - $kept | .[]' "$work/examples"
+}
+unknown_renamed_fields() {
   sed -n 's/.*rename: {field: trawl\.\([^,]*\),.*/\1/p' deploy/logging/ecs-pipeline.yaml | grep -v '\.metadata\.' |
-    grep -vxFf <(jq -r 'paths | map(strings) | join(".")' "$work/examples"))"
+    matching -vxFf <(jq -r 'paths | map(strings) | join(".")' "$work/examples")
+}
+
+empty "no record is refused" refused_records
+empty "every observation is stored once, and nothing else" \
+  diff <(jq -r '.[].event.id' "$work/stored" | sort) <({ jq -r .id "$work/observations"; echo last; } | sort -u)
+empty "every field outside trawl is one of ECS, with its type" fields_outside_ecs
+empty "every field with a list of allowed values keeps to it" values_outside_ecs
+empty "no field of the schema is lost" lost_values
+empty "every field that the pipeline renames exists in the schema" unknown_renamed_fields
 equal "the version of ECS is the one compared with" "$(stored last .ecs.version)" "\"$ECS_VERSION\""
 equal "an alert names its rule, CVE and technique" "$(stored cve '[.event.kind, .message == .rule.name, .vulnerability.id, .threat.technique.id]')" \
   '["alert",true,["CVE-2021-44228"],["T1190"]]'

@@ -29,6 +29,7 @@ block() {
       -e "s|master.example:9333|127.0.0.1:$(s3_inner_port 0).$(s3_inner_port 1)|" | grep .
 }
 follow() { local commands; commands=$(block "$1") && bash -euo pipefail -c "$commands"; }
+check_remarks() { follow Check 2>&1 | matching -v '^ok '; }
 apply() { trawlctl store apply --server "$S3_SERVER" --credentials-dir admin "$@"; }
 
 shipped_policies() {
@@ -36,11 +37,11 @@ shipped_policies() {
   policy() { trawlctl store policy "${printed[@]}" "$@" | sed -E 's/zzz-[a-z]+/BUCKET/'; }
   for user in runner operator gateway ledger auditor; do
     printed+=(--user "$user=${user^^}")
-    empty "identities/$user.json is what trawlctl prints" "$(diff <(policy $user) "$POLICIES/identities/$user.json")"
+    empty "identities/$user.json is what trawlctl prints" diff <(policy $user) "$POLICIES/identities/$user.json"
   done
   for name in captures ledger; do
-    empty "$name.json is what trawlctl prints" "$(diff <(policy $name-bucket --server versitygw) "$POLICIES/$name.json")"
-    empty "seaweedfs/$name.json is what trawlctl prints" "$(diff <(policy $name-bucket --server seaweedfs) "$POLICIES/seaweedfs/$name.json")"
+    empty "$name.json is what trawlctl prints" diff <(policy $name-bucket --server versitygw) "$POLICIES/$name.json"
+    empty "seaweedfs/$name.json is what trawlctl prints" diff <(policy $name-bucket --server seaweedfs) "$POLICIES/seaweedfs/$name.json"
   done
 }
 
@@ -48,12 +49,12 @@ wrong_usage() {
   check "the plan for MinIO has a policy for each user" 'user or role trawl-auditor' trawlctl store plan --values values.yaml --server minio
   check "the plan for SeaweedFS has a policy for each bucket" 'Policy of the bucket manual-ledger' trawlctl store plan --values values.yaml --server seaweedfs
   check "the example of trawl.yaml names its bucket" ':::trawl-ledger/' trawlctl store policy ledger --config "$POLICIES/../trawl.example.yaml"
-  check "values are not taken for trawl.yaml" 'has no store.backend.s3' trawlctl store plan --config values.yaml --server aws
-  check "MinIO gets no bucket policy" anonymous trawlctl store policy ledger-bucket --values values.yaml --server minio
-  check "a principal on AWS is an ARN" 'ledger=arn:' trawlctl store policy ledger-bucket --values values.yaml
-  check "a user is no wildcard" 'name of one user' trawlctl store plan --values values.yaml --server aws --user 'runner=*'
-  check "one bucket does not serve both" 'a bucket each' apply --endpoint "$S3_ENDPOINT" --ledger-bucket trawl-captures
-  check "a ledger needs object lock" 'bucket has no object lock' apply --endpoint "$S3_ENDPOINT" --captures-bucket manual-other --ledger-bucket manual-captures
+  refuses "values are not taken for trawl.yaml" 'has no store.backend.s3' trawlctl store plan --config values.yaml --server aws
+  refuses "MinIO gets no bucket policy" anonymous trawlctl store policy ledger-bucket --values values.yaml --server minio
+  refuses "a principal on AWS is an ARN" 'ledger=arn:' trawlctl store policy ledger-bucket --values values.yaml
+  refuses "a user is no wildcard" 'name of one user' trawlctl store plan --values values.yaml --server aws --user 'runner=*'
+  refuses "one bucket does not serve both" 'a bucket each' apply --endpoint "$S3_ENDPOINT" --ledger-bucket trawl-captures
+  refuses "a ledger needs object lock" 'bucket has no object lock' apply --endpoint "$S3_ENDPOINT" --captures-bucket manual-other --ledger-bucket manual-captures
 }
 
 other_statements_stay() {
@@ -68,12 +69,12 @@ manual() {
   local user
   block 'Name the buckets' >values.yaml
   succeeds "the manual makes the keys" follow 'Make the keys'
-  refuses "the check fails before the set-up" follow Check
+  refuses "the check fails before the set-up" '^fail +runner ' follow Check
   succeeds "the manual sets up $1" follow "$1"
   # A server may learn of a new policy a moment later.
   eventually 20 follow Check || true
   succeeds "the check passes" follow Check
-  empty "the check has no warning, and skips nothing" "$(follow Check 2>&1 | grep -v '^ok ')"
+  empty "the check has no warning, and skips nothing" check_remarks
   check "the auditor verifies the new ledger" '^0 records in 0 chains, whole' \
     trawlctl audit verify --endpoint "$S3_ENDPOINT" --bucket manual-ledger --credentials-dir credentials/auditor
   mkdir one-key
@@ -85,11 +86,10 @@ manual() {
 garage_is_refused() {
   local buckets=(--endpoint "$S3_ENDPOINT" --captures-bucket "$S3_BUCKET" --ledger-bucket "$S3_LEDGER_BUCKET") port image
   local reason='replaces existing objects despite If-None-Match: \* and has no object lock'
-  check "apply refuses Garage" 'the server has no object lock' trawlctl store apply "${buckets[@]}" --server versitygw --credentials-dir admin
-  refuses "the check fails on Garage" trawlctl store check "${buckets[@]}" --credentials-dir "$S3_CREDENTIALS"
-  check "the check names the reason for captures" '^fail +runner .*replaces existing objects' trawlctl store check "${buckets[@]}" --credentials-dir "$S3_CREDENTIALS"
-  check "the check names the reasons for the ledger" "^fail +ledger .*$reason" trawlctl store check "${buckets[@]}" --credentials-dir "$S3_CREDENTIALS"
-  check "audit verify names the reason" 'no versioning' trawlctl audit verify --endpoint "$S3_ENDPOINT" --bucket "$S3_LEDGER_BUCKET" --credentials-dir admin
+  refuses "apply refuses Garage" 'the server has no object lock' trawlctl store apply "${buckets[@]}" --server versitygw --credentials-dir admin
+  refuses "the check names the reason for captures" '^fail +runner .*replaces existing objects' trawlctl store check "${buckets[@]}" --credentials-dir "$S3_CREDENTIALS"
+  refuses "the check names the reasons for the ledger" "^fail +ledger .*$reason" trawlctl store check "${buckets[@]}" --credentials-dir "$S3_CREDENTIALS"
+  refuses "audit verify names the reason" 'no versioning' trawlctl audit verify --endpoint "$S3_ENDPOINT" --bucket "$S3_LEDGER_BUCKET" --credentials-dir admin
   image=registry.example/trawl@sha256:$(printf '%064d' 0)
   cat >trawl.yaml <<YAML
 apiVersion: config.trawl.cloud/v1

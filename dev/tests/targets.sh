@@ -15,6 +15,13 @@ untested_sources() {
     | if .kind[0] == "example" then .src_path | rtrimstr("/main.rs") elif .kind[0] == "lib" then .src_path | rtrimstr("/lib.rs") else .src_path end' <<<"$METADATA"
 }
 
+untested_sources_with_tests() {
+  local sources
+  sources=$(untested_sources)
+  mapfile -t sources <<<"$sources"
+  matching -rlE '#\[(tokio::)?test\b|#\[cfg\(test\)\]' "${sources[@]}"
+}
+
 # Libraries are left out, because the area 'unit' runs them all.
 unselected_targets() {
   local option
@@ -24,8 +31,8 @@ unselected_targets() {
 
 succeeds "nextest lists the tests" jq -e 'map(.testcases | length) | add > 0' <<<"$SUITES"
 empty "every test executable has a test; otherwise give its target 'test = false'" \
-  "$(jq -r '.[] | select(.status == "listed" and (.testcases | length) == 0)["binary-id"]' <<<"$SUITES")"
-empty "no target with 'test = false' has a test" "$(untested_sources | xargs grep -rlE '#\[(tokio::)?test\b|#\[cfg\(test\)\]' || true)"
-empty "an area runs every target that has tests" "$(unselected_targets)"
+  jq -r '.[] | select(.status == "listed" and (.testcases | length) == 0)["binary-id"]' <<<"$SUITES"
+empty "no target with 'test = false' has a test" untested_sources_with_tests
+empty "an area runs every target that has tests" unselected_targets
 echo "$PASSED passed, $FAILED failed"
 [ "$FAILED" = 0 ]

@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# What a cluster could leave on the machine, as sorted lines that can be compared before and after.
+# What a cluster could leave on the machine, as sorted lines that can be compared before and after. Callers have loaded checks.sh.
 
 # machine_traces: one line per mount, namespace, link, route, nft table, cgroup, sysctl and directory in question.
 machine_traces() {
@@ -21,7 +21,7 @@ machine_traces() {
 
 # new_traces BEFORE AFTER: what is there now and was not. With TRAWL_TEST_SHARED_MACHINE set, only what bears
 # the marks of the names under test ($3, a regular expression), because others make links and mounts meanwhile.
-new_traces() { comm -13 "$1" "$2" | { if [ -n "${TRAWL_TEST_SHARED_MACHINE:-}" ]; then grep -E "$3" || true; else cat; fi; }; }
+new_traces() { comm -13 "$1" "$2" | { if [ -n "${TRAWL_TEST_SHARED_MACHINE:-}" ]; then matching -E "$3"; else cat; fi; }; }
 
 # processes_of STATE_ROOT: pid and command line of each process that names it in arguments or environment.
 processes_of() {
@@ -53,5 +53,6 @@ in_tree() {
 # namespaces_alive FILE: those listed in FILE in which some process still lives.
 namespaces_alive() {
   local ns
-  for ns in /proc/[0-9]*/ns/*; do readlink "$ns"; done 2>/dev/null | sort -u | comm -12 - "$1"
+  # A process may end before its links are read.
+  for ns in /proc/[0-9]*/ns/*; do readlink "$ns" || true; done 2>/dev/null | sort -u | comm -12 - "$1"
 }
