@@ -5,6 +5,7 @@ mod commands;
 mod deployed;
 mod documents;
 mod evidence;
+mod flags;
 mod helm;
 mod kubectl;
 mod length;

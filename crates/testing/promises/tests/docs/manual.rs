@@ -74,7 +74,8 @@ pub fn examples() -> Vec<Example> {
     examples
 }
 
-fn examples_of(name: &str, page: &str) -> Vec<Example> {
+/// The examples in the text of one page.
+pub fn examples_of(name: &str, page: &str) -> Vec<Example> {
     let mut examples = vec![];
     let mut lines = page.lines().zip(1..);
     while let Some((line, number)) = lines.next() {

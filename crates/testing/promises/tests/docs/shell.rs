@@ -41,7 +41,8 @@ pub fn is_placeholder(word: &str) -> bool {
     word.starts_with(['$', '[']) || word.starts_with(char::is_uppercase) && !word.contains(char::is_lowercase)
 }
 
-fn commands(example: &Example) -> Vec<Words> {
+/// The simple commands of an example.
+pub fn commands(example: &Example) -> Vec<Words> {
     match &*example.language {
         "sh" | INLINE => parse(&example.text),
         "console" => {
