@@ -67,17 +67,11 @@ laptop_kubectl() { on_laptop "$S/programs/kubectl" "$@"; }
 # add_rules CONTAINER <RULES
 add_rules() { in_container "$1" trawl-appliance rules -; }
 
-# add_tap NODE: the tap `mirror` with Suricata alone, and the policy `alerts`, without the fields that b9d0b08 lacks.
-# Fails until the webhooks answer.
+# add_tap NODE: the tap `mirror` with Suricata alone, and the policy `alerts`. Fails until the webhooks answer.
 add_tap() {
-  sed -e "s/talos-sensor-01/$1/; s/name: north-south-mirror/name: mirror/; s/cpu: 250m/cpu: 100m/; /cutEncrypted/d; /^    zeek:/,\$d" \
-    "$DEV_DIR/../deploy/samples/networktap-mirror.yaml" | kube apply -f - &&
-    sed 's/around-severe-alerts/alerts/; s/office-mirror/mirror/; /archiveFlows/d' "$DEV_DIR/analyzers/policy.yaml" | kube apply -f -
-}
-
-# declare_quiet: lets the tap of add_tap be idle. Fails while an older CRD drops the field.
-declare_quiet() {
-  [ "$(kube patch networktap/mirror --type merge -p '{"spec": {"maxSilence": "24h"}}' -o 'jsonpath={.spec.maxSilence}')" = 24h ]
+  sed -e "s/talos-sensor-01/$1/; s/name: north-south-mirror/name: mirror/; s/cpu: 250m/cpu: 100m/; /^    zeek:/,\$d" \
+    -e '/^spec:/a\  maxSilence: 24h' "$DEV_DIR/../deploy/samples/networktap-mirror.yaml" | kube apply -f - &&
+    sed 's/around-severe-alerts/alerts/; s/office-mirror/mirror/' "$DEV_DIR/analyzers/policy.yaml" | kube apply -f -
 }
 
 # is_detecting SINCE: whether the tap has had a packet since this time, and policy and gateway are ready. The status

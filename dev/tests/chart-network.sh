@@ -30,7 +30,13 @@ as_lines() {
 # given VALUES [OPTION...]: renders them for the checks that follow.
 given() { RULES=$(render_policies "$@" | as_lines) || die "the chart does not render with: $1"; }
 # allows LAW POLICY [RULE...]: the policy has these rules and no other.
-allows() { equal "$1" "$(sed -n "s/^$2 //p" <<<"$RULES")" "$(printf '%s\n' "${@:3}" | LC_ALL=C sort)"; }
+allows() {
+  if [ $# = 2 ]; then
+    lacks "$1" "^$2 " echo "$RULES"
+  else
+    equal "$1" "$(sed -n "s/^$2 //p" <<<"$RULES")" "$(printf '%s\n' "${@:3}" | LC_ALL=C sort)"
+  fi
+}
 # refused LAW MESSAGE NETWORK
 refused() { check "$1" "^Error: .*$2" render_policies "network: $3"; }
 
@@ -58,9 +64,6 @@ defaults() {
   allows "a directory needs no store" store
   allows "programs reach any resolver" dns "${CLUSTER_DNS[@]}" "anywhere $DNS"
   allows "taps reach the internet and known resolvers only" content "${DEFAULT_CONTENT[@]}"
-  local rules=$RULES
-  given 'network: null'
-  equal "values without network get the same" "$RULES" "$rules"
 }
 
 notifications() {
@@ -72,7 +75,7 @@ notifications() {
   allows "entries replace their ports" notifications '192.0.2.0/24 TCP:443'
   given 'notifications: {receivers: [{name: a, format: slack, urlSecret: own}]}'
   allows "a URL in the user's Secret gets HTTPS" notifications 'anywhere TCP:443'
-  given 'notifications: null'
+  given '{}'
   allows "without receivers nothing is opened" notifications
 }
 

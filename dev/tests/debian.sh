@@ -165,24 +165,6 @@ test_removal() {
   empty "no service stays enabled" on_machine find /etc/systemd/system -name 'trawl*'
 }
 
-# The package of 801334b0 has the policy of this sample, as a conffile.
-test_upgrade_from_conffile() {
-  local old=$S/old policy=$DEV_DIR/../deploy/samples/capturepolicy-categories.yaml
-  install -D -m 0644 "$policy" "$old/etc/trawl/policy.yaml"
-  install -d -m 0755 "$old/DEBIAN"
-  echo /etc/trawl/policy.yaml >"$old/DEBIAN/conffiles"
-  printf '%s\n' 'Package: trawl' 'Version: 0~old' 'Architecture: all' 'Maintainer: test' 'Description: test' >"$old/DEBIAN/control"
-  dpkg-deb --root-owner-group --build "$old" "$S/old.deb" >/dev/null
-  on_machine tee old.deb <"$S/old.deb" >/dev/null
-  succeeds "a package with the conffile is upgraded" machine_shell 'dpkg --install old.deb && dpkg --install trawl_*.deb'
-  equal "its unedited policy stays" "$(on_machine cat /etc/trawl/policy.yaml)" "$(cat "$policy")"
-  empty "so the upgrade turns on no archive" files_with 'archiveFlows|flowHistoryOnDisk' /etc/trawl
-  succeeds "the package is removed and installed again" machine_shell 'dpkg --remove trawl && dpkg --install trawl_*.deb'
-  equal "that policy still stays" "$(on_machine cat /etc/trawl/policy.yaml)" "$(cat "$policy")"
-  succeeds "the upgraded package is purged" on_machine dpkg --purge trawl
-  succeeds "that policy is gone" on_machine test ! -e /etc/trawl/policy.yaml
-}
-
 test_files
 [ $# = 1 ] || test_quality
 boot_machine
@@ -203,7 +185,6 @@ test_upgrade
 test_corrected_flags
 on_machine systemctl stop suricata
 test_removal
-test_upgrade_from_conffile
 equal "captures and keys outlive upgrade, removal and purge" "$(evidence)" "$kept"
 echo "$PASSED passed, $FAILED failed"
 [ "$FAILED" = 0 ]

@@ -40,8 +40,7 @@ search_image() (
 test_files() {
   skopeo copy --quiet oci-archive:release/captured.tar oci:layout:captured && umoci raw unpack --image layout:captured captured
   succeeds "an image has the licences of its crates and libraries" ls captured/usr/share/doc/{trawl/licenses.txt,libc6/copyright}
-  succeeds "install.yaml keeps the binding to all users" grep 'name: system:authenticated' release/install.yaml
-  equal "install-by-role.yaml lacks it" "$(grep -c 'name: system:authenticated' release/install-by-role.yaml)" 0
+  lacks "install.yaml binds no role to all users" system:authenticated cat release/install.yaml
   equal "an overlay qualifies the search engine's image" "$(search_image)" docker.io/victoriametrics/victoria-logs
   equal "unless it has an entry for the short name" \
     "$(search_image '{name: victoriametrics/victoria-logs, newName: mirror.example/victoria-logs}')" mirror.example/victoria-logs
