@@ -112,11 +112,12 @@ pods_run() {
 }
 
 s3_beside() {
-  local S3_ENDPOINT
+  local S3_ENDPOINT old
   succeeds "an S3 server comes up beside the cluster" "$DEV/s3" up --name $A
   eval "$("$DEV/s3" env --name $A | grep S3_ENDPOINT)"
   check "a pod reaches it and trusts its certificate" 'status 200' kube $A exec -n pods web -c web -- /usr/bin/probe get "$S3_ENDPOINT/health"
-  kill -KILL "$(of $A s3)"
+  old=$(of $A s3); kill -KILL "$old"
+  eventually 5 test ! -e "/proc/$old" || true
   refuses "its status tells that it was killed" "s3 of $A is stopped" "$DEV/s3" status --name $A
   succeeds "up starts it again on what it stored" "$DEV/s3" up --name $A
 }
