@@ -18,8 +18,8 @@ trap remove_machine EXIT
 
 release() { DPKG_DEB_COMPRESSOR_LEVEL=0 "$DEV_DIR/release" --debian --binaries "$PROGRAMS" --out "$1"; }
 running_units() { on_machine systemctl list-units --plain --no-legend --state=active,activating 'trawl*.service'; }
-# files_with PATTERN DIRECTORY
-files_with() { machine_shell "grep -rlaE ${1@Q} ${2@Q} || [ \$? = 1 ]"; }
+# captures_with TEXT: leaves out the service's state, whose temporary files may vanish while grep runs.
+captures_with() { machine_shell "grep -rlaF --exclude-dir=.state ${1@Q} $SERVICE_OUTPUT || [ \$? = 1 ]"; }
 evidence() { on_machine find "$SERVICE_OUTPUT" -type f \( -name '*.pcapng*' -o -name '*key*' \) -exec sha256sum {} + | sort; }
 
 test_files() {
@@ -61,7 +61,7 @@ test_archive() {
   on_machine ip netns exec far bash -c 'exec >/dev/udp/192.0.2.1/7777; echo before-low; echo alert-low'
   succeeds "the confined daemon archives its flow" eventually 30 on_machine grep -rqa --exclude-dir=flows alert-low $ARCHIVE
   equal "only the user trawl can read the archive" "$(on_machine stat -c '%U %a' $ARCHIVE)" 'trawl 700'
-  empty "the alert has started no capture" files_with alert-low "$SERVICE_OUTPUT"
+  empty "the alert has started no capture" captures_with alert-low
   on_machine systemctl restart trawl-captured
   eventually 30 on_machine trawl-captured status
   succeeds "the flows are exported after a restart" machine_shell "sudo trawl-standalone export -o $SERVICE_OUTPUT --since 1h"
@@ -69,7 +69,7 @@ test_archive() {
   equal "one file holds that flow from its start" "$(payloads "$file" -low)" 'before-low alert-low'
   succeeds "the key of the service has signed it" on_machine trawlctl capture verify "$file" \
     --manifest "$file.manifest.json" --manifest-key "$(on_machine cat "$SERVICE_OUTPUT/public-key")"
-  empty "the export leaves nothing that the service does not own" on_machine find "$SERVICE_OUTPUT" ! -user trawl
+  empty "the export leaves nothing that the service does not own" on_machine find "$SERVICE_OUTPUT" -ignore_readdir_race ! -user trawl
 }
 
 status_has() { [[ $(on_machine systemctl show --value -p StatusText "$SERVICE") =~ $1 ]]; }
