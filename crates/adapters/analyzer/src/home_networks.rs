@@ -4,8 +4,9 @@ use std::collections::VecDeque;
 use std::net::IpAddr;
 use std::time::Duration;
 
-use trawl_api::Network;
+use ipnet::IpNet;
 use trawl_control::{Client, TapIdentity};
+use trawl_text::parse_network;
 
 /// How often to [sample](Samples::take).
 pub const INTERVAL: Duration = Duration::from_secs(2);
@@ -44,8 +45,8 @@ impl Samples {
     }
 
     /// Whether there are enough of them, and hardly any is to or from these networks.
-    pub fn miss(&self, home: &[Network]) -> bool {
-        let is_home = |address: &IpAddr| home.iter().any(|network| network.contains(*address));
+    pub fn miss(&self, home: &[IpNet]) -> bool {
+        let is_home = |address: &IpAddr| home.iter().any(|network| network.contains(address));
         let matching = self.pairs.iter().filter(|pair| pair.iter().any(is_home)).count();
         self.pairs.len() >= MIN_SAMPLES && matching * 100 < self.pairs.len()
     }
@@ -53,7 +54,7 @@ impl Samples {
 
 /// Networks that include all of `HOME_NET`, from what `suricata --dump-config` prints. `None` if none are known, as for
 /// `any`, a range, or only exclusions.
-pub fn parse_home_net(settings: &str) -> Option<Vec<Network>> {
+pub fn parse_home_net(settings: &str) -> Option<Vec<IpNet>> {
     let value = |name: &str| {
         let mut lines = settings.lines();
         lines.find_map(|line| {
@@ -74,7 +75,7 @@ pub fn parse_home_net(settings: &str) -> Option<Vec<Network>> {
         for word in words.filter(|word| !word.is_empty() && !word.starts_with('!')) {
             match word.strip_prefix('$') {
                 Some(name) => open.push(value(name)?),
-                None => networks.push(Network::parse(word)?),
+                None => networks.push(parse_network(word)?),
             }
         }
     }
@@ -110,7 +111,7 @@ mod tests {
 
     #[test]
     fn home_is_missed_below_one_percent_of_enough_unicast() {
-        let (home, mut samples) = ([Network::parse("10.0.0.0/8").unwrap()], Samples::default());
+        let (home, mut samples) = ([parse_network("10.0.0.0/8").unwrap()], Samples::default());
         let mut misses_after = |count, pair: [&str; 2]| {
             samples.add(vec![pair.map(|address| address.parse().unwrap()); count]);
             samples.miss(&home)

@@ -1,7 +1,6 @@
 //! Records as JSON: limits, hashes and comparison.
 
 use sha2::{Digest, Sha256};
-use trawl_text::hex;
 use trawl_text::sanitize;
 use trawl_text::{MAX_MESSAGE_BYTES, clean};
 
@@ -40,7 +39,7 @@ pub fn is_same_content(a: &Entry, b: &Entry) -> bool {
 
 /// SHA-256 in lower-case hex.
 pub fn sha256_hex(bytes: &[u8]) -> String {
-    hex(&sha256(bytes))
+    hex::encode(sha256(bytes))
 }
 
 /// SHA-256.

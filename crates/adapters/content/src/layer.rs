@@ -141,7 +141,7 @@ impl LayerWriter {
 
 /// Whether a file that begins so is gzip or tar.
 pub fn is_archive(head: &[u8]) -> bool {
-    head.starts_with(GZIP_MAGIC) || head.get(257..262) == Some(b"ustar")
+    head.starts_with(GZIP_MAGIC) || infer::archive::is_tar(head)
 }
 
 fn check_path(path: &Path) -> Result<(), ContentError> {

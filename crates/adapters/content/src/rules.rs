@@ -12,11 +12,12 @@ mod tests;
 mod text;
 
 use std::collections::{BTreeMap, HashSet};
-use std::fs::{self, File};
+use std::fs::File;
 use std::io::{self, BufReader, BufWriter, Read, Write};
 use std::path::Path;
 
 use serde::{Deserialize, Serialize};
+use trawl_util::{Flush, replace_file_with};
 
 use crate::tree;
 pub use index::Index;
@@ -102,13 +103,14 @@ fn begins_with_rule(path: &Path) -> io::Result<bool> {
 /// It cannot be read or written.
 pub fn rewrite(
     path: &Path,
-    write: impl FnOnce(BufReader<File>, &mut BufWriter<File>) -> io::Result<()>,
+    write: impl FnOnce(BufReader<File>, &mut BufWriter<&mut File>) -> io::Result<()>,
 ) -> io::Result<()> {
     let partial = path.with_file_name(".partial");
-    let mut output = BufWriter::new(File::create(&partial)?);
-    write(BufReader::new(File::open(path)?), &mut output)?;
-    output.flush()?;
-    fs::rename(partial, path)
+    replace_file_with(path, &partial, 0o666, Flush::Nothing, |file| {
+        let mut output = BufWriter::new(file);
+        write(BufReader::new(File::open(path)?), &mut output)?;
+        output.flush()
+    })
 }
 
 /// Turns the refused ones among these rules into comments.

@@ -44,7 +44,7 @@ pub fn fingerprint(root: &Path, salt: &str, select: impl Fn(&Path) -> bool) -> i
 pub(crate) fn sha256(bytes: impl Read) -> io::Result<String> {
     let mut hash = Sha256::new();
     for_each_chunk(bytes, |chunk| hash.update(chunk))?;
-    Ok(trawl_text::hex(&hash.finalize()))
+    Ok(hex::encode(hash.finalize()))
 }
 
 pub(crate) fn for_each_chunk(bytes: impl Read, mut consume: impl FnMut(&[u8])) -> io::Result<()> {

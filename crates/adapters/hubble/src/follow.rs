@@ -10,14 +10,15 @@ use tokio::time::{Instant, sleep};
 use trawl_events::event::Event;
 use trawl_events::gap::{Gap, GapCause};
 use trawl_events::hubble::node_name;
-use trawl_util::Backoff;
+use trawl_util::backoff;
 
 use crate::nodes::{self, Nodes};
 use crate::proto::{self, FlowsResponse};
 use crate::relay::{Relay, RelayError};
 use crate::{Cursor, RelayConfig, flow};
 
-const BACKOFF: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(30));
+const MIN_BACKOFF: Duration = Duration::from_secs(1);
+const MAX_BACKOFF: Duration = Duration::from_secs(30);
 /// A stream says nothing of nodes that come back, so Relay is asked for them.
 const NODES_INTERVAL: Duration = Duration::from_secs(3);
 /// A stream that has neither flows nor any answer of Relay for so long is replaced. TCP keepalive does not end a
@@ -49,7 +50,7 @@ pub async fn follow(
         updates,
         is_streaming: false,
     };
-    let mut backoff = BACKOFF;
+    let mut delays = backoff(MIN_BACKOFF, MAX_BACKOFF);
     loop {
         let began = Instant::now();
         let Err(error) = follower.stream(config, window()).await else {
@@ -63,10 +64,10 @@ pub async fn follow(
                 )
                 .await;
             if began.elapsed() > NODES_INTERVAL {
-                backoff.reset();
+                delays = backoff(MIN_BACKOFF, MAX_BACKOFF);
             }
         }
-        let delay = backoff.next_delay();
+        let delay = delays.next().unwrap_or(MAX_BACKOFF);
         tracing::warn!(%error, retry_seconds = delay.as_secs(), "no flows from Hubble Relay");
         follower.send(Update::Connection(Err(error.to_string()))).await;
         sleep(delay).await;

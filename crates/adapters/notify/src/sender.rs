@@ -9,7 +9,7 @@ use jiff::Timestamp;
 use serde_json::Value;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 use trawl_config::notifications::{MessageFormat, NotificationReceiver, Topic};
-use trawl_util::Backoff;
+use trawl_util::{Backoff, backoff};
 
 use crate::client::Client;
 use crate::{AlertDigest, Message, Rejection, State, TapCoverage, format};
@@ -18,7 +18,7 @@ use crate::{AlertDigest, Message, Rejection, State, TapCoverage, format};
 pub const CAPTURES_PER_POLL: usize = 20;
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
 const SOURCE_TIMEOUT: Duration = Duration::from_secs(8);
-const BACKOFF: Backoff = Backoff::new(Duration::from_secs(1), MAX_BACKOFF);
+const MIN_BACKOFF: Duration = Duration::from_secs(1);
 const MAX_BACKOFF: Duration = Duration::from_secs(60);
 /// Alertmanager forgets its alerts when it restarts.
 const REPEAT_INTERVAL: Duration = Duration::from_secs(15);
@@ -71,7 +71,7 @@ impl<'a> Schedule<'a> {
             receiver,
             ready_at: Some(now),
             repeat_at: now,
-            backoff: BACKOFF,
+            backoff: backoff(MIN_BACKOFF, MAX_BACKOFF),
             is_behind: true,
         }
     }
@@ -106,10 +106,14 @@ impl<'a> Schedule<'a> {
 
     fn finish(&mut self, result: &Result<(), Rejection>) {
         let Err(rejection) = result else {
-            (self.ready_at, self.backoff) = (Some(Instant::now()), BACKOFF);
+            (self.ready_at, self.backoff) = (Some(Instant::now()), backoff(MIN_BACKOFF, MAX_BACKOFF));
             return;
         };
-        let pause = self.backoff.next_delay().max(rejection.retry_after);
+        let pause = self
+            .backoff
+            .next()
+            .unwrap_or(MAX_BACKOFF)
+            .max(rejection.retry_after);
         tracing::warn!(
             receiver = self.receiver.name,
             error = rejection.cause,

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use bytesize::ByteSize;
 use jiff::Timestamp;
 use trawl_search::delivery::{DiskUsage, Usage};
 
@@ -19,17 +20,6 @@ const TIME_UNITS: [(&str, u64); 6] = [
     ("d", DAY),
     ("w", 7 * DAY),
     ("y", 365 * DAY),
-];
-const SIZE_UNITS: [(&str, u64); 9] = [
-    ("", 1),
-    ("KB", 1000),
-    ("MB", 1000_u64.pow(2)),
-    ("GB", 1000_u64.pow(3)),
-    ("TB", 1000_u64.pow(4)),
-    ("KiB", 1 << 10),
-    ("MiB", 1 << 20),
-    ("GiB", 1 << 30),
-    ("TiB", 1 << 40),
 ];
 
 impl Engine {
@@ -59,8 +49,8 @@ impl Engine {
 /// The rate is the average over what the engine has.
 fn estimate(metrics: &str, now: Timestamp) -> Option<Usage> {
     let used = sum(metrics, "vl_data_size_bytes")?;
-    let keep_free_bytes = flag(metrics, "storage.minFreeDiskSpaceBytes", &SIZE_UNITS)?;
-    let retention = Duration::from_secs(flag(metrics, "retentionPeriod", &TIME_UNITS)?);
+    let ByteSize(keep_free_bytes) = flag(metrics, "storage.minFreeDiskSpaceBytes")?.parse().ok()?;
+    let retention = Duration::from_secs(seconds(flag(metrics, "retentionPeriod")?)?);
     let size = sum(metrics, "vl_max_disk_space_usage_bytes").filter(|size| *size > 0);
     let size = size.unwrap_or(u64::MAX);
     let room = used.saturating_add(sum(metrics, "vl_free_disk_space_bytes")?.saturating_sub(keep_free_bytes));
@@ -89,14 +79,18 @@ fn sum(metrics: &str, name: &str) -> Option<u64> {
     values.map(|value| value as u64).reduce(u64::saturating_add)
 }
 
-fn flag(metrics: &str, name: &str, units: &[(&str, u64)]) -> Option<u64> {
+fn flag<'a>(metrics: &'a str, name: &str) -> Option<&'a str> {
     let start = format!("flag{{name=\"{name}\", value=\"");
     let (value, _) = metrics
         .lines()
         .find_map(|line| line.strip_prefix(&start))?
         .split_once('"')?;
+    Some(value)
+}
+
+fn seconds(value: &str) -> Option<u64> {
     let (number, unit) = value.split_at(value.find(char::is_alphabetic).unwrap_or(value.len()));
-    let (_, factor) = units.iter().find(|(known, _)| *known == unit)?;
+    let (_, factor) = TIME_UNITS.iter().find(|(known, _)| *known == unit)?;
     Some((number.parse::<f64>().ok()? * *factor as f64) as u64)
 }
 

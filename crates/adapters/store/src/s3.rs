@@ -20,7 +20,7 @@ use object_store::{BackoffConfig, ObjectStore, RetryConfig};
 use sha2::{Digest, Sha256};
 use tokio::sync::OnceCell;
 use trawl_config::store::S3Config;
-use trawl_util::Backoff;
+use trawl_util::backoff;
 
 use crate::clients::{self, IDLE_TIMEOUT, ReadClient};
 use crate::refusal::Refusal;
@@ -30,7 +30,7 @@ use crate::{Key, ObjectInfo, StoreError, credentials, error};
 /// Pause after the first piece of a repeated upload, in which a server that refuses it can respond.
 const BODY_DELAY: Duration = Duration::from_secs(2);
 /// Attempts to create an object while another upload of it is running (409).
-const CONFLICT_ATTEMPTS: u32 = 6;
+const CONFLICT_ATTEMPTS: usize = 6;
 /// Largest response that is read, in bytes. A page of 1000 entries needs less than a tenth.
 pub(crate) const MAX_RESPONSE: usize = 8 * 1024 * 1024;
 /// Time limit of a request without a file.
@@ -161,11 +161,10 @@ impl S3 {
     }
 
     pub(crate) async fn create(&self, key: &Key, source: &Source) -> Result<ObjectInfo, StoreError> {
-        let mut backoff = Backoff::new(Duration::from_millis(50), Duration::MAX);
-        for _ in 1..CONFLICT_ATTEMPTS {
+        for delay in backoff(Duration::from_millis(50), Duration::MAX).take(CONFLICT_ATTEMPTS - 1) {
             match self.create_once(key, source).await? {
                 Some(info) => return Ok(info),
-                None => tokio::time::sleep(backoff.next_delay()).await,
+                None => tokio::time::sleep(delay).await,
             }
         }
         let problem = "other uploads of the same object are under way".into();

@@ -8,6 +8,8 @@ use std::fs::{self, File};
 use std::io::{self, Read, Write};
 use std::path::{Path, PathBuf};
 
+use trawl_util::{Flush, replace_file_with};
+
 /// Files take whole blocks of the disk.
 const BLOCK_BYTES: u64 = 4096;
 
@@ -115,11 +117,8 @@ impl Spool {
         }
         fs::create_dir_all(&self.directory)?;
         let partial = self.directory.join("partial");
-        let mut file = File::create(&partial)?;
-        file.write_all(batch)?;
-        file.sync_data()?;
-        fs::rename(partial, self.path(self.next))?;
-        File::open(&self.directory)?.sync_all()?;
+        let (path, flush) = (self.path(self.next), Flush::FileAndDirectory);
+        replace_file_with(&path, &partial, 0o666, flush, |file| file.write_all(batch))?;
         self.batches.insert(self.next, length);
         (self.used_bytes, self.next) = (used_bytes, self.next + 1);
         Ok(())

@@ -4,10 +4,12 @@
 mod digest;
 mod duration;
 mod limits;
+mod network;
 mod sanitize;
 mod wire_names;
 
-pub use digest::{hex, is_sha256, sha256_from_hex, short_digest};
+pub use digest::{is_sha256, sha256_from_hex, short_digest};
 pub use duration::{format_duration, parse_duration};
 pub use limits::{MAX_MESSAGE_BYTES, clean};
+pub use network::{parse_cidr, parse_network};
 pub use sanitize::{REDACTED, sanitize};

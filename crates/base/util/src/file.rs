@@ -1,9 +1,11 @@
 //! Atomic replacement of a file.
 
-use std::fs::{self, File};
+use std::fs::File;
 use std::io::{self, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
+
+use tempfile::TempPath;
 
 /// What [`replace_file`] flushes to the disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -22,26 +24,38 @@ pub enum Flush {
 /// The umask applies to `mode`.
 pub fn replace_file(path: &Path, bytes: &[u8], mode: u32, flush: Flush) -> io::Result<()> {
     let partial = path.with_extension("partial");
+    replace_file_with(path, &partial, mode, flush, |file| file.write_all(bytes))
+}
+
+/// Like [`replace_file`], with the content that `write` puts into the file `partial`. A failure removes `partial`, and
+/// the next call overwrites what a crash leaves of it.
+pub fn replace_file_with<T>(
+    path: &Path,
+    partial: &Path,
+    mode: u32,
+    flush: Flush,
+    write: impl FnOnce(&mut File) -> io::Result<T>,
+) -> io::Result<T> {
+    let partial = TempPath::try_from_path(partial)?;
     let mut options = File::options();
     options.write(true).create(true).truncate(true).mode(mode);
     let mut file = options.open(&partial)?;
-    file.write_all(bytes)
-        .and_then(|()| match flush {
-            Flush::Nothing => Ok(()),
-            Flush::Data => file.sync_data(),
-            Flush::File | Flush::FileAndDirectory => file.sync_all(),
-        })
-        .and_then(|()| fs::rename(&partial, path))
-        // The remains would take space on a disk that is probably full.
-        .inspect_err(|_| drop(fs::remove_file(&partial)))?;
+    let written = write(&mut file)?;
+    match flush {
+        Flush::Nothing => {}
+        Flush::Data => file.sync_data()?,
+        Flush::File | Flush::FileAndDirectory => file.sync_all()?,
+    }
+    partial.persist(path)?;
     if flush == Flush::FileAndDirectory {
         File::open(path.with_file_name("."))?.sync_all()?;
     }
-    Ok(())
+    Ok(written)
 }
 
 #[cfg(test)]
 mod tests {
+    use std::fs;
     use std::os::unix::fs::MetadataExt;
 
     use super::*;
@@ -60,6 +74,17 @@ mod tests {
         assert!(replace_file(&path, b"newer", 0o600, Flush::Nothing).is_err());
         assert_eq!(fs::read(&path)?, b"new");
         assert!(!partial.exists());
+        Ok(())
+    }
+
+    #[test]
+    fn overwrites_what_a_crash_left() -> io::Result<()> {
+        let directory = tempfile::tempdir()?;
+        let path = directory.path().join("state.json");
+        fs::write(directory.path().join("state.partial"), "cut off by a cra")?;
+        replace_file(&path, b"new", 0o666, Flush::Nothing)?;
+        assert_eq!(fs::read(&path)?, b"new");
+        assert_eq!(fs::read_dir(&directory)?.count(), 1);
         Ok(())
     }
 }

@@ -1,8 +1,8 @@
-//! What the standard library lacks. The privileged daemon contains this crate, so it has no dependencies.
+//! Exponential backoff, and atomic replacement of files.
 #![forbid(unsafe_code)]
 
 mod backoff;
 mod file;
 
-pub use backoff::Backoff;
-pub use file::{Flush, replace_file};
+pub use backoff::{Backoff, backoff};
+pub use file::{Flush, replace_file, replace_file_with};

@@ -91,7 +91,7 @@ fn describe(request: &Request) -> String {
         true => String::new(),
         false => format!(" by {}", parameters.join(", ")),
     };
-    let hash = trawl_text::hex(&Sha256::digest(request.query()));
+    let hash = hex::encode(Sha256::digest(request.query()));
     format!(
         "search of kind {}{by}{period} (SHA-256 of the query {hash})",
         request.kind()

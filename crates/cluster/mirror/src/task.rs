@@ -10,7 +10,7 @@ use tokio::time::{Instant, sleep_until};
 use trawl_api::{PortMirror, Reason};
 use trawl_kube::apply::is_conflict;
 use trawl_kube::watch::ObjectWatch;
-use trawl_util::Backoff;
+use trawl_util::backoff;
 
 use crate::reconcile::{Reconciliation, reconcile};
 use crate::sampler::Sampler;
@@ -33,7 +33,8 @@ pub async fn run(term: Arc<Term>, mirror: Arc<PortMirror>, signals: Arc<Signals>
     secret.add::<Secret>(term.api(), &mirror.spec.device_ref.name);
     secret.changed(timing.secret_wait).await;
     let mut sampler = Sampler::new(&term, &name);
-    let mut backoff = Backoff::new(timing.first_backoff, timing.resync);
+    let new_backoff = || backoff(timing.first_backoff, timing.resync);
+    let mut delays = new_backoff();
     loop {
         let max_backoff = match reconcile(&term, &uid).await {
             Ok(None) => return sampler.unpublish().await,
@@ -48,15 +49,16 @@ pub async fn run(term: Arc<Term>, mirror: Arc<PortMirror>, signals: Arc<Signals>
                 Some(timing.max_backoff)
             }
         };
-        let due = Instant::now() + max_backoff.map_or(timing.resync, |max| backoff.next_delay().min(max));
+        let due =
+            Instant::now() + max_backoff.map_or(timing.resync, |max| delays.next().unwrap_or(max).min(max));
         if max_backoff.is_none() {
-            backoff.reset();
+            delays = new_backoff();
         }
         tokio::select! {
             () = sleep_until(due) => {}
             () = sampler.run_until_drift(&signals.capture) => {}
-            () = signals.changed.notified() => backoff.reset(),
-            () = secret.changed(Duration::MAX) => backoff.reset(),
+            () = signals.changed.notified() => delays = new_backoff(),
+            () = secret.changed(Duration::MAX) => delays = new_backoff(),
         }
     }
 }

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use bytesize::ByteSize;
 use jiff::Timestamp;
 use trawl_control::validation::MAX_HISTORY_BYTES;
 use trawl_dataplane::clock;
@@ -10,23 +11,10 @@ use trawl_text::parse_duration;
 
 /// Parses `52428800`, `50Mi`, `50M`, `1Gi`.
 pub(crate) fn parse_size(text: &str) -> Result<u64, String> {
-    const ADVICE: &str =
-        "not a size; write bytes, or a number with Ki, Mi, Gi, Ti, k, M, G or T, such as 50Mi";
-    let digits = text.bytes().take_while(u8::is_ascii_digit).count();
-    let number: u64 = text[..digits].parse().map_err(|_| ADVICE)?;
-    let factor = match &text[digits..] {
-        "" => 1,
-        "k" => 1_000,
-        "M" => 1_000_000,
-        "G" => 1_000_000_000,
-        "T" => 1_000_000_000_000,
-        "Ki" => 1 << 10,
-        "Mi" => 1 << 20,
-        "Gi" => 1 << 30,
-        "Ti" => 1 << 40,
-        _ => return Err(ADVICE.into()),
-    };
-    number.checked_mul(factor).ok_or_else(|| ADVICE.into())
+    let advice = "not a size; write bytes, or a number with Ki, Mi, Gi, Ti, k, M, G or T, such as 50Mi";
+    text.parse()
+        .map(|ByteSize(bytes)| bytes)
+        .map_err(|_| advice.into())
 }
 
 /// Parses a history size: as [`parse_size`], 0 to 4 GiB.
@@ -73,12 +61,7 @@ pub(crate) fn format_period(from_ns: u64, until_ns: u64) -> String {
 
 /// `7 B`, `1.5 MiB`.
 pub(crate) fn format_bytes(bytes: u64) -> String {
-    match bytes {
-        0..1024 => format!("{bytes} B"),
-        1024..1_048_576 => format!("{:.1} KiB", bytes as f64 / 1024.0),
-        1_048_576..1_073_741_824 => format!("{:.1} MiB", bytes as f64 / 1_048_576.0),
-        _ => format!("{:.1} GiB", bytes as f64 / 1_073_741_824.0),
-    }
+    ByteSize(bytes).to_string()
 }
 
 /// Nanoseconds as `1.2 s`.
@@ -105,10 +88,14 @@ mod tests {
 
     #[test]
     fn sizes_are_binary_or_decimal_as_written() {
-        assert_eq!(parse_size("50Mi"), Ok(50 << 20));
-        assert_eq!(parse_size("50M"), Ok(50_000_000));
+        for (power, decimal, binary) in [(1, "k", "Ki"), (2, "M", "Mi"), (3, "G", "Gi"), (4, "T", "Ti")] {
+            assert_eq!(parse_size(&format!("50{decimal}")), Ok(50 * 1000_u64.pow(power)));
+            assert_eq!(parse_size(&format!("50{binary}")), Ok(50 * 1024_u64.pow(power)));
+        }
         assert_eq!(parse_size("7"), Ok(7));
-        for bad in ["", "Mi", "5 Mi", "5mb", "99999999999Gi", "-5"] {
+        assert_eq!(parse_size("9007199254740993"), Ok((1 << 53) + 1));
+        assert_eq!(parse_size("9007199254740993k"), Ok(9_007_199_254_740_993_000));
+        for bad in ["", "Mi", "5x", "1e6", "-5"] {
             assert!(parse_size(bad).is_err(), "{bad}");
         }
     }

@@ -65,7 +65,7 @@ impl RingOwner {
     /// Names come from clients, so they are hashed rather than put into a path.
     fn directory_name(&self) -> String {
         let hash = Sha256::digest(serde_json::to_vec(self).unwrap_or_default());
-        trawl_text::hex(&hash[..16])
+        hex::encode(&hash[..16])
     }
 
     /// Creates the directory of its ring, or raises the version that it states.

@@ -81,7 +81,7 @@ pub fn verify(reader: impl Read, expectations: &Expectations) -> io::Result<Repo
     io::copy(&mut hashed, &mut io::sink())?;
     let mut report = verifier.finish();
     report.bytes = hashed.bytes;
-    report.sha256 = trawl_text::hex(&hashed.hash.finalize());
+    report.sha256 = hex::encode(hashed.hash.finalize());
     Ok(report)
 }
 

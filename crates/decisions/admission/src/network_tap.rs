@@ -1,9 +1,8 @@
 //! NetworkTap.
 
-use std::net::IpAddr;
-
 use serde_json::Value;
-use trawl_api::{Network, NetworkTapSpec};
+use trawl_api::NetworkTapSpec;
+use trawl_text::parse_cidr;
 
 use crate::findings::Findings;
 use crate::{Kind, spec};
@@ -31,13 +30,12 @@ pub fn validate(object: &Value, old: Option<&Value>, findings: &mut Findings) {
     }
     for (index, mute) in new.analyzers.suricata.mutes.iter().flatten().enumerate() {
         if let Some(text) = &mute.network
-            && let Some(network) = Network::parse(text)
-            && let Some((address, _)) = text.split_once('/')
-            && address.parse::<IpAddr>() != Ok(network.address)
+            && let Some(network) = parse_cidr(text)
+            && network != network.trunc()
         {
             findings.warn(
                 &format!("spec.analyzers.suricata.mutes[{index}].network"),
-                &format!("has host bits, and mutes all of {network}"),
+                &format!("has host bits, and mutes all of {}", network.trunc()),
             );
         }
     }

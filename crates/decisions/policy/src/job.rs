@@ -13,13 +13,12 @@ use trawl_events::details::Signature;
 use trawl_events::event::{DroppedPacket, Event, EventKind};
 use trawl_events::observation::Flow;
 use trawl_events::text::Text;
-use trawl_text::hex;
 
 use super::wanted::WantedCapture;
 use super::{Failure, drill, window};
 
 pub(super) fn sha256(text: &str) -> String {
-    hex(&Sha256::digest(text))
+    hex::encode(Sha256::digest(text))
 }
 
 /// Builds the job, or says why the event gives none.

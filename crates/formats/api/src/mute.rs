@@ -4,13 +4,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::net::IpAddr;
 
+use ipnet::IpNet;
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use trawl_text::parse_network;
 
 use crate::names::MUTED_BY_ANNOTATION;
-use crate::{AnalyzerConfig, Network, NetworkTap};
+use crate::{AnalyzerConfig, NetworkTap};
 
 /// The key of the mutes in the ConfigMap of a tap. No node can have this name.
 pub const MUTES_KEY: &str = "_mutes";
@@ -43,14 +45,14 @@ impl Mute {
     /// Whether both mute the same rule for the same hosts.
     #[must_use]
     pub fn has_scope_of(&self, other: &Self) -> bool {
-        let scope = |mute: &Self| (mute.rule_id, mute.network.as_deref().map(Network::parse));
+        let scope = |mute: &Self| (mute.rule_id, mute.network.as_deref().map(parse_network));
         scope(self) == scope(other)
     }
 
     /// `None` for an invalid mute, which hides nothing.
     fn scope(&self) -> Option<Scope> {
         let network = match &self.network {
-            Some(text) => Some(Network::parse(text)?),
+            Some(text) => Some(parse_network(text)?),
             None => None,
         };
         let rule = u32::try_from(self.rule_id).ok().filter(|rule| *rule > 0)?;
@@ -61,7 +63,7 @@ impl Mute {
 #[derive(Clone, Copy, Debug)]
 struct Scope {
     rule: u32,
-    network: Option<Network>,
+    network: Option<IpNet>,
 }
 
 /// Names the rule and the hosts.
@@ -133,7 +135,7 @@ impl Suppressions {
     /// Whether they hide an alert of this rule between these hosts.
     #[must_use]
     pub fn covers(&self, rule: u32, hosts: &[IpAddr]) -> bool {
-        let has_host = |network: Network| hosts.iter().any(|host| network.contains(*host));
+        let has_host = |network: IpNet| hosts.iter().any(|host| network.contains(host));
         (self.0.iter()).any(|scope| scope.rule == rule && scope.network.is_none_or(has_host))
     }
 

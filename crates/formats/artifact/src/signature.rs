@@ -6,6 +6,7 @@
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use pem::{EncodeConfig, LineEnding, Pem};
 use ring::signature::{ED25519, Ed25519KeyPair, KeyPair, UnparsedPublicKey};
 
 use crate::manifest::{Manifest, ManifestError, Signature, StoredText};
@@ -52,13 +53,8 @@ impl SigningKey {
     pub fn generate() -> Result<(Self, String), SignatureError> {
         let random = ring::rand::SystemRandom::new();
         let der = Ed25519KeyPair::generate_pkcs8(&random).map_err(|_| SignatureError::NoRandomness)?;
-        let mut text = String::from("-----BEGIN PRIVATE KEY-----\n");
-        let letters = STANDARD.encode(&der);
-        for line in letters.as_bytes().chunks(64) {
-            text.push_str(&String::from_utf8_lossy(line));
-            text.push('\n');
-        }
-        text.push_str("-----END PRIVATE KEY-----\n");
+        let config = EncodeConfig::new().set_line_ending(LineEnding::LF);
+        let text = pem::encode_config(&Pem::new("PRIVATE KEY", der.as_ref()), config);
         Ok((Self::from_pem(&text)?, text))
     }
 
@@ -67,14 +63,10 @@ impl SigningKey {
     /// # Errors
     /// [`SignatureError::PrivateKey`].
     pub fn from_pem(text: &str) -> Result<Self, SignatureError> {
-        let inside = text
-            .trim()
-            .strip_prefix("-----BEGIN PRIVATE KEY-----")
-            .and_then(|rest| rest.strip_suffix("-----END PRIVATE KEY-----"))
-            .ok_or(SignatureError::PrivateKey)?;
-        let letters: String = inside.chars().filter(|c| !c.is_ascii_whitespace()).collect();
-        let der = STANDARD.decode(letters).map_err(|_| SignatureError::PrivateKey)?;
-        Ed25519KeyPair::from_pkcs8_maybe_unchecked(&der)
+        // The parser takes the lines before an empty one for headers.
+        let lines = Vec::from_iter(text.lines().filter(|line| !line.is_empty()));
+        let key = pem::parse(lines.join("\n")).map_err(|_| SignatureError::PrivateKey)?;
+        Ed25519KeyPair::from_pkcs8_maybe_unchecked(key.contents())
             .map(Self)
             .map_err(|_| SignatureError::PrivateKey)
     }
@@ -331,6 +323,32 @@ MC4CAQAwBQYDK2VwBCIEIP13aGx74e+Xcoz+MFFKrWpXr9vc7euBtMYCZMlVteh0
         }
         let good = STANDARD.decode(PUBLIC).unwrap().try_into().unwrap();
         assert!(!can_be_forged(&good) && TrustedKeys::parse(&[PUBLIC]).is_ok());
+    }
+
+    #[test]
+    fn reads_a_key_as_editors_save_it() {
+        for text in [
+            PEM.replace('\n', "\r\n"),
+            PEM.replace('\n', "\r\n\r\n"),
+            PEM.replace('\n', "\n  "),
+            PEM.replace('\n', " "),
+            format!("\u{feff}{PEM}"),
+            format!("The key of our sensors:\n\n{PEM}\nKeep it secret."),
+        ] {
+            assert_eq!(
+                SigningKey::from_pem(&text).unwrap().public_key(),
+                PUBLIC,
+                "{text:?}"
+            );
+        }
+    }
+
+    #[test]
+    fn generated_key_has_lines_of_64_letters_and_line_feeds() {
+        let (_, text) = SigningKey::generate().unwrap();
+        let lines = Vec::from_iter(text.split('\n'));
+        assert_eq!((lines[0], lines[1].len()), ("-----BEGIN PRIVATE KEY-----", 64));
+        assert_eq!(lines[3..], ["-----END PRIVATE KEY-----", ""]);
     }
 
     #[test]

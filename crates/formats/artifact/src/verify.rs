@@ -3,7 +3,6 @@
 use jiff::Timestamp;
 use sha2::{Digest, Sha256};
 use trawl_pcapng::{CheckError, Checker, FileSummary, TimeSpan};
-use trawl_text::hex;
 
 use crate::manifest::Manifest;
 
@@ -48,7 +47,7 @@ impl Verifier {
     pub fn measure(self) -> Measured {
         let salvageable = self.checker.summary().clone();
         Measured {
-            sha256: hex(&self.hash.finalize()),
+            sha256: hex::encode(self.hash.finalize()),
             size_bytes: self.bytes,
             contents: self.checker.finish(),
             salvageable,
@@ -261,7 +260,7 @@ mod tests {
 
     fn matching() -> Manifest {
         Manifest {
-            sha256: hex(&Sha256::digest(file())),
+            sha256: hex::encode(Sha256::digest(file())),
             size_bytes: file().len() as u64,
             ended_at: timestamp(5).unwrap(),
             packet_count: 1,
@@ -403,7 +402,7 @@ mod tests {
         verifier.push(b"not a");
         verifier.push(b" capture");
         let measured = verifier.measure();
-        assert_eq!(measured.sha256, hex(&Sha256::digest(b"not a capture")));
+        assert_eq!(measured.sha256, hex::encode(Sha256::digest(b"not a capture")));
         assert_eq!((measured.size_bytes, measured.contents.is_err()), (13, true));
     }
 }

@@ -85,7 +85,7 @@ impl Hasher {
     #[must_use]
     pub fn finish(self) -> Checksum {
         match self {
-            Self::Sha256(hash) => Checksum::Sha256(trawl_text::hex(&hash.finalize())),
+            Self::Sha256(hash) => Checksum::Sha256(hex::encode(hash.finalize())),
             Self::Crc32(hash) => Checksum::Crc32(hash.finalize()),
         }
     }

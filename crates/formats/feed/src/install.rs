@@ -1,8 +1,11 @@
 //! Writes the preloaded library, and names the variables with which a program uses it.
 
+use std::fs::Permissions;
+use std::io::{self, Write};
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
-use std::{fs, io};
+
+use trawl_util::{Flush, replace_file_with};
 
 use crate::preload::{PROBE_VARIABLE, SOCKET_VARIABLE};
 
@@ -20,9 +23,10 @@ const BYTES: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/libtrawl-feed.so"
 pub fn install_library(directory: &Path) -> io::Result<PathBuf> {
     let path = directory.join(LIBRARY);
     let partial = path.with_extension("partial");
-    fs::write(&partial, BYTES)?;
-    fs::set_permissions(&partial, fs::Permissions::from_mode(0o755))?;
-    fs::rename(partial, &path)?;
+    replace_file_with(&path, &partial, 0o755, Flush::Nothing, |file| {
+        file.set_permissions(Permissions::from_mode(0o755))?;
+        file.write_all(BYTES)
+    })?;
     Ok(path)
 }
 

@@ -7,7 +7,7 @@ use std::fmt;
 use std::net::IpAddr;
 use std::str::FromStr;
 
-use ipnet::{IpNet, Ipv4Net};
+use ipnet::IpNet;
 use jiff::Timestamp;
 use trawl_events::Observation;
 use trawl_events::details::ObservationType;
@@ -173,19 +173,12 @@ impl FromStr for Network {
     type Err = ValueError;
 
     fn from_str(text: &str) -> Result<Self, ValueError> {
-        let (address, prefix) = text.split_once('/').map_or((text, None), |(a, p)| (a, Some(p)));
-        let address: IpAddr = address.parse().map_err(|_| ValueError::Network)?;
-        let Some(prefix) = prefix else {
-            return Ok(address.into());
-        };
-        let prefix: u8 = prefix.parse().map_err(|_| ValueError::Network)?;
-        let network = match address.to_canonical() {
-            IpAddr::V4(mapped) if address.is_ipv6() && prefix >= 96 => {
-                Ipv4Net::new(mapped, prefix - 96).map(IpNet::V4)
-            }
-            _ => IpNet::new(address, prefix),
-        };
-        Ok(Self(network.map_err(|_| ValueError::Network)?.trunc()))
+        let network = trawl_text::parse_network(text).ok_or(ValueError::Network)?;
+        // Without its host bits, an IPv4-mapped network has a prefix of at least 96.
+        Ok(Self(match (network, network.addr().to_canonical()) {
+            (IpNet::V6(_), mapped @ IpAddr::V4(_)) => IpNet::new_assert(mapped, network.prefix_len() - 96),
+            _ => network,
+        }))
     }
 }
 
@@ -286,6 +279,7 @@ mod tests {
             ("192.0.2.7/24", "192.0.2.0/24"),
             ("::ffff:192.0.2.7", "192.0.2.7"),
             ("::ffff:192.0.2.7/120", "192.0.2.0/24"),
+            ("::ffff:192.0.2.7/95", "::fffe:0:0/95"),
             ("2001:DB8:0::1/32", "2001:db8::/32"),
         ] {
             assert_eq!(text.parse::<Network>().unwrap().to_string(), canonical);

@@ -10,7 +10,6 @@ use k8s_openapi::api::authentication::v1::UserInfo;
 use kube::CustomResource;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
-use trawl_text::hex;
 
 /// Longest and default validity of a ticket.
 pub const MAX_EXPIRATION_SECONDS: u32 = 60;
@@ -62,14 +61,14 @@ impl DownloadTicket {
         if let Some(extra) = &mut user.extra {
             extra.remove(CREDENTIAL_ID);
         }
-        let token = format!("{TOKEN_PREFIX}{}", hex(random));
+        let token = format!("{TOKEN_PREFIX}{}", hex::encode(random));
         let spec = DownloadTicketSpec {
             capture_job: capture_job.into(),
             search: false,
             user,
             expiration_seconds: MAX_EXPIRATION_SECONDS,
         };
-        (Self::new(&hex(&Sha256::digest(&token)), spec), token)
+        (Self::new(&hex::encode(Sha256::digest(&token)), spec), token)
     }
 
     /// A ticket of `user` for one search, and the bearer token that redeems it.
@@ -93,7 +92,7 @@ impl DownloadTicket {
 pub fn name_of(token: &str) -> Option<String> {
     token
         .starts_with(TOKEN_PREFIX)
-        .then(|| hex(&Sha256::digest(token)))
+        .then(|| hex::encode(Sha256::digest(token)))
 }
 
 #[cfg(test)]

@@ -7,7 +7,6 @@ use reqwest::{Certificate, Client, ClientBuilder, StatusCode};
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
 use sha2::{Digest, Sha256};
-use trawl_text::hex;
 
 use crate::token::{Credential, Token};
 
@@ -69,7 +68,7 @@ async fn try_probe(server: &str, token: Token<'_>, has_joined: bool) -> reqwest:
     let has_hash = |bytes: &[u8]| {
         token
             .ca_hash
-            .is_none_or(|hash| hash == hex(&Sha256::digest(bytes)))
+            .is_none_or(|hash| hash == hex::encode(Sha256::digest(bytes)))
     };
     authorities.retain(|certificate| has_hash(&bundle) || has_hash(certificate));
     if authorities.is_empty() {
@@ -139,7 +138,7 @@ mod tests {
     }
 
     fn token(hashed: impl AsRef<[u8]>, password: &str) -> String {
-        format!("K10{}::server:{password}", hex(&Sha256::digest(hashed)))
+        format!("K10{}::server:{password}", hex::encode(Sha256::digest(hashed)))
     }
 
     async fn join(server: &str, token: &str) -> ProbeResult {

@@ -7,6 +7,7 @@ use std::path::Path;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use ipnet::IpNet;
 use reqwest::Url;
 use serde::Deserialize;
 use serde_json::{Map, Value};
@@ -112,7 +113,7 @@ pub(crate) struct Management {
 
 impl Management {
     pub fn own_address(&self) -> Option<IpAddr> {
-        Some(address_with_prefix(self.address.as_deref()?)?.address)
+        Some(address_with_prefix(self.address.as_deref()?)?.addr())
     }
 }
 
@@ -344,31 +345,14 @@ fn is_host(text: &str) -> bool {
 }
 
 /// An address with the prefix length of its network.
-#[derive(Clone, Copy)]
-struct HostAddress {
-    address: IpAddr,
-    prefix: u32,
+fn address_with_prefix(text: &str) -> Option<IpNet> {
+    trawl_text::parse_cidr(text).filter(|host| text.contains('/') && host.prefix_len() > 0)
 }
 
-fn address_with_prefix(text: &str) -> Option<HostAddress> {
-    let (address, prefix) = text.split_once('/').filter(|_| !text.contains('+'))?;
-    let host = HostAddress {
-        address: address.parse().ok()?,
-        prefix: prefix.parse().ok()?,
-    };
-    let longest = if host.address.is_ipv4() { 32 } else { 128 };
-    (1..=longest).contains(&host.prefix).then_some(host)
-}
-
-fn is_on_link(HostAddress { address, prefix }: HostAddress, other: IpAddr) -> bool {
-    address != other
-        && match (address, other) {
-            (IpAddr::V4(a), IpAddr::V4(b)) => (a.to_bits() ^ b.to_bits()).leading_zeros() >= prefix,
-            (IpAddr::V6(a), IpAddr::V6(b)) => {
-                (a.to_bits() ^ b.to_bits()).leading_zeros() >= prefix || b.is_unicast_link_local()
-            }
-            _ => false,
-        }
+fn is_on_link(host: IpNet, other: IpAddr) -> bool {
+    let is_link_local =
+        matches!((host, other), (IpNet::V6(_), IpAddr::V6(other)) if other.is_unicast_link_local());
+    host.addr() != other && (host.contains(&other) || is_link_local)
 }
 
 fn is_server(text: &str) -> bool {

@@ -77,7 +77,7 @@ impl<R: Read> Hashed<R> {
 
     /// SHA-256 in hex of what was read.
     pub fn finish(self) -> String {
-        trawl_text::hex(&sha2::Digest::finalize(self.hash))
+        hex::encode(sha2::Digest::finalize(self.hash))
     }
 }
 

@@ -6,9 +6,10 @@
 
 use std::fs::{self, File};
 use std::io;
-use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, PoisonError};
+
+use trawl_util::{Flush, replace_file_with};
 
 use crate::{capture_file, run_record_path};
 
@@ -41,7 +42,6 @@ impl Annotation {
                     tracing::warn!(%error, "cannot annotate a copy of the capture file; annotating it in place");
                 }
             }
-            let _ = fs::remove_file(annotated_copy_path(path));
         }
         match fs::remove_file(run_record_path(path)) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => {}
@@ -53,22 +53,15 @@ impl Annotation {
 
 fn replace_by_copy<T>(path: &Path, annotate: impl Fn(&mut File) -> io::Result<T>) -> io::Result<T> {
     let (mut original, copy_path) = (File::open(path)?, annotated_copy_path(path));
-    let mut copy = File::options()
-        .read(true)
-        .write(true)
-        .create(true)
-        .truncate(true)
-        .mode(0o600)
-        .open(&copy_path)?;
-    // To fill the disk, even for a moment, would end the captures that still run.
-    let disk = rustix::fs::fstatvfs(&copy)?;
-    if original.metadata()?.len() > disk.f_bavail.saturating_mul(disk.f_frsize) / 2 {
-        return Err(io::ErrorKind::StorageFull.into());
-    }
-    io::copy(&mut original, &mut copy)?;
-    let result = annotate(&mut copy)?;
-    copy.sync_all()?;
-    fs::rename(copy_path, path).map(|()| result)
+    replace_file_with(path, &copy_path, 0o600, Flush::File, |copy| {
+        // To fill the disk, even for a moment, would end the captures that still run.
+        let disk = rustix::fs::fstatvfs(&*copy)?;
+        if original.metadata()?.len() > disk.f_bavail.saturating_mul(disk.f_frsize) / 2 {
+            return Err(io::ErrorKind::StorageFull.into());
+        }
+        io::copy(&mut original, copy)?;
+        annotate(&mut capture_file::open(&copy_path)?)
+    })
 }
 
 fn flush_directory(file: &Path) -> io::Result<()> {

@@ -1,10 +1,14 @@
 //! What the manifest needs to know of a running capture. It is kept beside the file, for the case that the recorder is
 //! killed.
 
+use std::fs::File;
+use std::io::Write;
 use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
+use tokio::task::spawn_blocking;
 use trawl_control::{CaptureNotes, Started};
+use trawl_util::{Flush, replace_file_with};
 
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -28,13 +32,12 @@ impl RunRecord {
         let path = run_record_path(capture);
         let partial = path.with_added_extension("partial");
         let saved = async {
-            tokio::fs::write(&partial, serde_json::to_vec(self)?).await?;
-            tokio::fs::File::open(&partial).await?.sync_all().await?;
-            tokio::fs::rename(&partial, path).await
+            let bytes = serde_json::to_vec(self)?;
+            let write = move |file: &mut File| file.write_all(&bytes);
+            spawn_blocking(move || replace_file_with(&path, &partial, 0o666, Flush::File, write)).await?
         };
         if let Err(error) = saved.await {
             tracing::warn!(%error, "cannot save the state of a capture");
-            let _ = tokio::fs::remove_file(partial).await;
         }
     }
 

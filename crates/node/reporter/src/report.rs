@@ -6,7 +6,7 @@ use std::time::Duration;
 use kube::Client;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 use trawl_artifact::progress::{ProgressReader, ProgressRecord};
-use trawl_util::Backoff;
+use trawl_util::backoff;
 
 use crate::directory_watcher::DirectoryWatcher;
 use crate::job::{JobClient, ReportError};
@@ -94,11 +94,12 @@ struct Reporter {
 impl Reporter {
     /// Never returns, because a native sidecar runs until SIGTERM.
     async fn report_changes(&mut self) {
-        let mut backoff = Backoff::new(self.timing.retry_delay, self.timing.max_retry_delay);
+        let (first, max) = (self.timing.retry_delay, self.timing.max_retry_delay);
+        let mut delays = backoff(first, max);
         loop {
             match self.report().await {
                 Ok(()) => {
-                    backoff.reset();
+                    delays = backoff(first, max);
                     self.wait_for_change().await;
                 }
                 Err(error) => {
@@ -106,7 +107,7 @@ impl Reporter {
                     if !error.is_retryable() {
                         return std::future::pending().await;
                     }
-                    sleep(backoff.next_delay()).await;
+                    sleep(delays.next().unwrap_or(max)).await;
                 }
             }
         }

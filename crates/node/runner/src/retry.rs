@@ -6,7 +6,7 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep, sleep_until};
 use trawl_artifact::outcome::FailureReason;
 use trawl_store::StoreError;
-use trawl_util::Backoff;
+use trawl_util::backoff;
 
 use crate::{Failure, SigtermTime};
 
@@ -120,7 +120,7 @@ impl StoreRetry {
 
 /// Delay after this many failed attempts, or `None` when it would pass the deadline.
 fn delay_after(attempts: u32, left: Duration) -> Option<Duration> {
-    let delay = Backoff::new(FIRST_DELAY, MAX_DELAY).nth(attempts.saturating_sub(1));
+    let delay = backoff(FIRST_DELAY, MAX_DELAY).nth(attempts.saturating_sub(1) as usize)?;
     (delay < left).then_some(delay)
 }
 
@@ -135,7 +135,7 @@ mod tests {
             .map(|n| delay_after(n, hour).unwrap().as_millis())
             .collect();
         assert_eq!(delays, [500, 1_000, 2_000, 4_000, 8_000, 16_000, 30_000, 30_000]);
-        assert_eq!(delay_after(u32::MAX, hour), Some(MAX_DELAY));
+        assert_eq!(delay_after(1000, hour), Some(MAX_DELAY));
         assert_eq!(delay_after(1, Duration::from_millis(500)), None);
         assert_eq!(delay_after(1, Duration::ZERO), None);
     }

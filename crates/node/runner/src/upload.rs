@@ -7,7 +7,6 @@ use bytes::Bytes;
 use futures::StreamExt;
 use sha2::{Digest, Sha256};
 use trawl_store::{Store, StoreError};
-use trawl_text::hex;
 
 use crate::Failure;
 use crate::retry::{StoreRetry, upload_failed};
@@ -50,7 +49,7 @@ pub(crate) async fn bytes(
     bytes: Bytes,
     retry: &mut StoreRetry,
 ) -> Result<(), Failure> {
-    let sha256 = hex(&Sha256::digest(&bytes));
+    let sha256 = hex::encode(Sha256::digest(&bytes));
     let mut may_exist = false;
     let attempt = async || {
         let outcome = store.put_if_absent(key, bytes.clone()).await.map(drop);
@@ -87,5 +86,5 @@ async fn sha256(store: &Store, key: &str) -> Result<String, StoreError> {
     while let Some(chunk) = stream.next().await {
         hash.update(&chunk?);
     }
-    Ok(hex(&hash.finalize()))
+    Ok(hex::encode(hash.finalize()))
 }

@@ -10,7 +10,7 @@ use tokio_util::sync::CancellationToken;
 use trawl_api::{AnalyzerState, AnalyzerStatus, FlowArchive, TargetStatus};
 use trawl_coverage::{Area, Kind, Tracker, list_problems, of_report};
 use trawl_lifecycle::tap::relay::Report;
-use trawl_util::Backoff;
+use trawl_util::backoff;
 
 use crate::context::Sensor;
 use crate::health::Health;
@@ -276,7 +276,8 @@ fn pause(interval: Duration, failures: u32) -> Duration {
         return interval;
     }
     let percent = 50 + RandomState::new().hash_one(()) % 50;
-    Backoff::new(interval, MAX_BACKOFF).nth(failures) * percent as u32 / 100
+    let delay = backoff(interval, MAX_BACKOFF).nth(failures as usize);
+    delay.unwrap_or(MAX_BACKOFF) * percent as u32 / 100
 }
 
 async fn request<T>(what: &str, request: impl Future<Output = kube::Result<T>>) -> Option<T> {

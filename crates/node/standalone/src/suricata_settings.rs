@@ -7,9 +7,9 @@ use std::process::Stdio;
 use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
+use ipnet::IpNet;
 use tokio::process::Command;
 use trawl_analyzer::home_networks;
-use trawl_api::Network;
 
 const TIMEOUT: Duration = Duration::from_secs(10);
 /// The options that choose settings. Each has a value.
@@ -41,7 +41,7 @@ impl SuricataCommand {
     }
 
     /// `None` when `HOME_NET` is no list of networks, such as `any`.
-    pub async fn home_networks(&self) -> anyhow::Result<Option<Vec<Network>>> {
+    pub async fn home_networks(&self) -> anyhow::Result<Option<Vec<IpNet>>> {
         // Never the program of the other process, which may belong to a user with fewer rights.
         let mut command = Command::new("suricata");
         command.arg("--dump-config").args(&self.arguments);

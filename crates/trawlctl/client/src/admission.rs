@@ -1,9 +1,11 @@
 //! Retries changes that the API server could not have admitted, because it called an operator that is frozen or lost.
 //! The API server itself never retries a webhook.
 
+use std::sync::Once;
 use std::time::Duration;
 
-use tokio::time::{Instant, sleep};
+use backon::Retryable;
+use tokio::time::Instant;
 use trawl_kube::admission::AdmissionError;
 
 /// Longer than Kubernetes needs to take the operator of a lost node out of its Service.
@@ -12,20 +14,17 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Makes a change, and repeats it while the webhook cannot be called. Nothing was stored then, so that is safe.
 pub async fn retrying<T>(change: impl AsyncFn() -> kube::Result<T>) -> kube::Result<T> {
-    let deadline = Instant::now() + RETRY_TIMEOUT;
-    let mut result = change().await;
-    if is_unavailable(&result) {
-        eprintln!("warning: an operator is unavailable; retrying for up to {RETRY_TIMEOUT:?}");
-    }
-    while is_unavailable(&result) && Instant::now() < deadline {
-        sleep(RETRY_INTERVAL).await;
-        result = change().await;
-    }
-    result
+    let (deadline, warning) = (Instant::now() + RETRY_TIMEOUT, Once::new());
+    let warn = || eprintln!("warning: an operator is unavailable; retrying for up to {RETRY_TIMEOUT:?}");
+    (|| change())
+        .retry(std::iter::repeat(RETRY_INTERVAL))
+        .when(|error| is_unavailable(error) && Instant::now() < deadline)
+        .notify(|_, _| warning.call_once(warn))
+        .await
 }
 
-fn is_unavailable<T>(result: &kube::Result<T>) -> bool {
-    let Err(kube::Error::Api(status)) = result else {
+fn is_unavailable(error: &kube::Error) -> bool {
+    let kube::Error::Api(status) = error else {
         return false;
     };
     status.code == 500

@@ -74,7 +74,9 @@ pub fn write(
 /// Whether a file begins as a tar file does, and not as a pcapng file.
 pub fn is_archive(file: &File) -> bool {
     let mut head = [0; 262];
-    file.read_exact_at(&mut head, 0).is_ok() && head.ends_with(b"ustar") && !head.starts_with(b"\n\r\r\n")
+    file.read_exact_at(&mut head, 0).is_ok()
+        && infer::archive::is_tar(&head)
+        && !head.starts_with(b"\n\r\r\n")
 }
 
 /// For the commands that read a capture file.

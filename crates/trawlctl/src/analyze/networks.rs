@@ -2,7 +2,9 @@
 
 use std::net::IpAddr;
 
-use trawl_api::{AnalyzerSelection, Network};
+use ipnet::IpNet;
+use trawl_api::AnalyzerSelection;
+use trawl_text::parse_network;
 
 use super::settings;
 use trawl_client::cli::AnalyzeArgs;
@@ -10,8 +12,8 @@ use trawl_client::cli::AnalyzeArgs;
 /// An empty list leaves the variable to Suricata's configuration.
 #[derive(Debug, Default)]
 pub struct Networks {
-    pub home: Vec<Network>,
-    pub external: Vec<Network>,
+    pub home: Vec<IpNet>,
+    pub external: Vec<IpNet>,
 }
 
 impl Networks {
@@ -20,7 +22,7 @@ impl Networks {
             texts
                 .iter()
                 .flatten()
-                .filter_map(|text| Network::parse(text))
+                .filter_map(|text| parse_network(text))
                 .collect()
         };
         Self {
@@ -42,28 +44,28 @@ impl Networks {
             networks.home = settings::default_home_networks();
         }
         // Suricata refuses the default, which negates the home networks, when they hold all addresses.
-        if networks.external.is_empty() && networks.home.iter().any(|home| home.prefix == 0) {
+        if networks.external.is_empty() && networks.home.iter().any(|home| home.prefix_len() == 0) {
             networks.external = ["0.0.0.0/0", "::/0"]
                 .into_iter()
-                .filter_map(Network::parse)
+                .filter_map(parse_network)
                 .collect();
         }
         networks
     }
 
     pub fn is_home(&self, address: IpAddr) -> bool {
-        self.home.iter().any(|network| network.contains(address))
+        self.home.iter().any(|network| network.contains(&address))
     }
 
     pub fn is_external(&self, address: IpAddr) -> bool {
         match self.external.is_empty() {
             true => !self.is_home(address),
-            false => self.external.iter().any(|network| network.contains(address)),
+            false => self.external.iter().any(|network| network.contains(&address)),
         }
     }
 }
 
 /// As Suricata and `--home-net` take them.
-pub fn joined(networks: &[Network]) -> String {
+pub fn joined(networks: &[IpNet]) -> String {
     Vec::from_iter(networks.iter().map(ToString::to_string)).join(",")
 }

@@ -3,10 +3,11 @@
 use std::path::Path;
 use std::{fs, io};
 
+use ipnet::IpNet;
 use serde_json::json;
 use trawl_analyzer::settings::{self, DEFAULT_HOME_NETWORKS, MemoryCaps, YAML_HEADER};
-use trawl_api::Network;
 use trawl_events::{category, references};
+use trawl_text::parse_network;
 
 use super::networks::{Networks, joined};
 use super::rules::RuleFile;
@@ -157,9 +158,9 @@ pub fn sets(configuration: &str, key: &str) -> bool {
     settings.any(|setting| setting.contains(&format!("{key}:")))
 }
 
-pub fn default_home_networks() -> Vec<Network> {
+pub fn default_home_networks() -> Vec<IpNet> {
     DEFAULT_HOME_NETWORKS
         .into_iter()
-        .filter_map(Network::parse)
+        .filter_map(parse_network)
         .collect()
 }

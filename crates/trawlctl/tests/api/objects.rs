@@ -166,11 +166,7 @@ async fn a_list_of_many_pages_is_whole() {
                 "{command}: {}",
                 listed.err
             );
-            assert_eq!(
-                listed.out.contains("2.0Ki") || listed.out.contains("2Ki"),
-                lines > 0,
-                "{command}"
-            );
+            assert_eq!(listed.out.contains("2.0 KiB"), lines > 0, "{command}");
         }
     }
     site.end().await;

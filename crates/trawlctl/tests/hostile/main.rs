@@ -21,7 +21,6 @@ use rcgen::{CertificateParams, KeyPair};
 use trawl_artifact::manifest::Manifest;
 use trawl_fixtures::capture::{self, PUBLIC_KEY, pcapng, signed_json};
 use trawl_testbed::command::{self, Finished, isolated};
-use trawl_text::hex;
 
 const TOKEN: &str = "hush-hush-token";
 /// A name in the certificate of each server, which only a proxy resolves.
@@ -124,7 +123,7 @@ fn answer(status: u16, headers: &[(&str, &str)], body: impl Into<Body>) -> Respo
 
 fn sha256(bytes: &[u8]) -> String {
     use sha2::Digest;
-    hex(&sha2::Sha256::digest(bytes))
+    hex::encode(sha2::Sha256::digest(bytes))
 }
 
 struct Attempt {

@@ -7,7 +7,6 @@ use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 use trawl_audit::{Entry, Ledger, LedgerError, LocalLedger, ObjectLedger, Record};
 use trawl_fixtures::stored::{self, assert_whole};
-use trawl_text::hex;
 
 use crate::bucket::TestBucket;
 use crate::{run, trawlctl};
@@ -21,7 +20,7 @@ fn later() -> Timestamp {
 }
 
 fn sha256(text: &str) -> String {
-    hex(&Sha256::digest(text))
+    hex::encode(Sha256::digest(text))
 }
 
 /// The key and the text of each object below `audit/v1/PREFIX`.

@@ -132,7 +132,7 @@ impl fmt::Display for BinaryBody {
             self.size
         )?;
         match self.sha256 {
-            Some(hash) => write!(f, ", SHA-256 {}", trawl_text::hex(&hash))?,
+            Some(hash) => write!(f, ", SHA-256 {}", hex::encode(hash))?,
             None => f.write_str(", incomplete and so without a hash")?,
         }
         self.content_at.map_or(Ok(()), |at| {

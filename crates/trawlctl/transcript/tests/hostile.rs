@@ -10,7 +10,6 @@ use std::process::Command;
 use proptest::collection::vec;
 use proptest::prelude::*;
 use trawl_fixtures::encapsulations::pcap;
-use trawl_text::hex;
 use trawl_transcript::{Content, Selection, Transcript};
 use wire::Connection;
 
@@ -122,7 +121,7 @@ fn by_trawl(file: &Vec<u8>, port: u16) -> Turns {
             let Content::Data(bytes) = piece.content else {
                 panic!("{piece:?}")
             };
-            turns.push(piece.origin.side as usize, &hex(bytes));
+            turns.push(piece.origin.side as usize, &hex::encode(bytes));
             ControlFlow::Continue(())
         });
     assert!(read.unwrap().is_continue());
@@ -144,7 +143,7 @@ proptest! {
         let tshark = by_tshark(&file);
         for (port, (next, flights)) in &cases {
             let (trawl, mut sent) = (by_trawl(&file, *port), Turns::default());
-            flights.iter().for_each(|flight| sent.push(flight.side, &hex(&flight.bytes)));
+            flights.iter().for_each(|flight| sent.push(flight.side, &hex::encode(&flight.bytes)));
             prop_assert_eq!(&trawl, &sent, "{:?} {:?}", next, flights);
             prop_assert_eq!(&trawl, &tshark[port], "tshark differs: {:?} {:?}", next, flights);
         }

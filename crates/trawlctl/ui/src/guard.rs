@@ -4,7 +4,6 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use http::{HeaderMap, Uri, header};
 use subtle::ConstantTimeEq;
-use trawl_text::hex;
 
 use trawl_client::Failure;
 
@@ -40,7 +39,7 @@ impl Session {
             getrandom::fill(&mut bytes).map_err(|error| {
                 Failure::new(format!("cannot generate the secrets of the session: {error}"))
             })?;
-            Ok::<_, Failure>(hex(&bytes))
+            Ok::<_, Failure>(hex::encode(bytes))
         };
         Ok(Self {
             port,

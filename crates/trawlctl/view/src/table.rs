@@ -49,22 +49,9 @@ fn short_duration(seconds: i64) -> String {
     }
 }
 
-/// Bytes with a binary unit and one decimal: `512`, `1.5Ki`, `50.0Mi`.
+/// Bytes with a binary unit and one decimal: `512 B`, `1.5 KiB`, `50.0 MiB`.
 pub fn bytes(count: u64) -> String {
-    let mut value = count as f64;
-    let mut unit = "";
-    for next in ["Ki", "Mi", "Gi"] {
-        if value < 1024.0 {
-            break;
-        }
-        value /= 1024.0;
-        unit = next;
-    }
-    if unit.is_empty() {
-        count.to_string()
-    } else {
-        format!("{value:.1}{unit}")
-    }
+    bytesize::ByteSize(count).to_string()
 }
 
 /// Formats nanoseconds: `128ms`, `1.5s`, `61m1s`.
@@ -158,11 +145,11 @@ mod tests {
     #[test]
     fn sizes_are_short_and_an_absent_number_is_no_zero() {
         for (count, text) in [
-            (0, "0"),
-            (1023, "1023"),
-            (1536, "1.5Ki"),
-            (52_428_800, "50.0Mi"),
-            (1 << 40, "1024.0Gi"),
+            (0, "0 B"),
+            (1023, "1023 B"),
+            (1536, "1.5 KiB"),
+            (52_428_800, "50.0 MiB"),
+            (1 << 40, "1.0 TiB"),
         ] {
             assert_eq!(bytes(count), text);
         }

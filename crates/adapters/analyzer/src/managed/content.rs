@@ -3,15 +3,15 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use ipnet::IpNet;
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
-use trawl_api::Network;
 use trawl_config::pods::{AnalyzerSpec, SensorSpec};
 use trawl_config::volumes::Volumes;
 use trawl_content::rules::SkippedRule;
 use trawl_content::{Analyzer, Applied, CURRENT, Content, Sources};
 use trawl_supervisor::ClientError;
-use trawl_util::Backoff;
+use trawl_util::backoff;
 
 use super::program::Program;
 use super::site::SiteLayer;
@@ -41,7 +41,7 @@ pub struct ContentState {
     /// Why the program or its content cannot use a feed through shared memory.
     pub ring_obstacle: Option<String>,
     /// Suricata's `HOME_NET`, where it is known.
-    pub home_networks: Option<Vec<Network>>,
+    pub home_networks: Option<Vec<IpNet>>,
     /// The rules of the current content that are not loaded.
     pub skipped: Arc<[SkippedRule]>,
     /// `None` for Zeek, and without content.
@@ -112,7 +112,8 @@ pub(super) async fn run(
     content.recheck().await;
     publish(&content, None);
     let interval = Duration::from_secs(sensor.content.refresh_seconds.into());
-    let mut backoff = Backoff::new(timing.content_backoff, timing.max_content_backoff);
+    let new_backoff = || backoff(timing.content_backoff, timing.max_content_backoff.min(interval));
+    let mut delays = new_backoff();
     let _ = timeout(SITE_TIMEOUT, site.wait_for(Option::is_some)).await;
     loop {
         if let Some(files) = site.borrow_and_update().clone() {
@@ -125,9 +126,9 @@ pub(super) async fn run(
             tracing::warn!(analyzer = %spec.name, problem, "cannot use the newest content");
         }
         let pause = if refresh.should_retry {
-            backoff.next_delay().min(interval)
+            delays.next().unwrap_or(interval)
         } else {
-            backoff.reset();
+            delays = new_backoff();
             interval
         };
         tokio::select! {

@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 
 use trawl_config::pods::Analyzer;
 use trawl_control::FeedStatus;
-use trawl_util::Backoff;
+use trawl_util::backoff;
 
 use super::content::ContentState;
 use super::context::AlertState;
@@ -205,9 +205,9 @@ impl Monitor {
     }
 
     fn is_backing_off(&self, now: Instant) -> bool {
-        let backoff = Backoff::new(self.timing.restart_backoff / 2, self.timing.max_restart_backoff);
+        let mut delays = backoff(self.timing.restart_backoff / 2, self.timing.max_restart_backoff);
         self.last_failure
             .as_ref()
-            .is_some_and(|failure| now - failure.at < backoff.nth(self.consecutive_failures))
+            .is_some_and(|failure| Some(now - failure.at) < delays.nth(self.consecutive_failures as usize))
     }
 }

@@ -4,8 +4,9 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 use std::{fs, io};
 
+use ipnet::IpNet;
 use tokio::io::{AsyncBufRead, AsyncReadExt, AsyncWriteExt};
-use trawl_api::{FeedKind, Network};
+use trawl_api::FeedKind;
 use trawl_config::analyzers::ContentSettings;
 use trawl_config::pods::{Analyzer, AnalyzerSpec};
 use trawl_config::volumes::{self, FEED_SOCKET, SUPERVISOR_SOCKET, Volumes};
@@ -68,7 +69,7 @@ impl Program {
     }
 
     /// Suricata's `HOME_NET`, unless only its content knows that.
-    pub fn home_networks(&self) -> Option<Vec<Network>> {
+    pub fn home_networks(&self) -> Option<Vec<IpNet>> {
         let mut texts = site::settings_in(&self.config.join(CURRENT)).ok()?.home_networks;
         if texts.is_empty() && self.own_setting("HOME_NET").is_none() {
             texts = crate::settings::DEFAULT_HOME_NETWORKS.map(String::from).into();

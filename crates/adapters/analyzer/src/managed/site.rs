@@ -2,9 +2,10 @@
 
 use std::path::Path;
 
-use trawl_api::Network;
+use ipnet::IpNet;
 use trawl_config::site::SiteSettings;
 use trawl_content::{ContentError, SiteFiles};
+use trawl_text::parse_network;
 
 /// Holds the settings in the layer, so that they are checked, stored and rolled back with the rest of the content.
 pub const SETTINGS_FILE: &str = "trawl-site.json";
@@ -23,10 +24,10 @@ pub(super) fn settings_in(directory: &Path) -> Result<SiteSettings, ContentError
 }
 
 /// Parses the networks, so that nothing else reaches a configuration file.
-pub(super) fn networks(texts: &[String]) -> Result<Vec<Network>, ContentError> {
+pub(super) fn networks(texts: &[String]) -> Result<Vec<IpNet>, ContentError> {
     let invalid = || ContentError::Invalid("a network of the tap is not an IP address or CIDR block".into());
     texts
         .iter()
-        .map(|text| Network::parse(text).ok_or_else(invalid))
+        .map(|text| parse_network(text).ok_or_else(invalid))
         .collect()
 }

@@ -39,9 +39,9 @@ pub fn last_script(site: &SiteSettings) -> Result<String, ContentError> {
     script += "redef Reporter::warnings_to_stderr = F;\nredef Reporter::errors_to_stderr = F;\n";
     let subnets = networks(&site.home_networks)?
         .into_iter()
-        .map(|network| match network.address {
+        .map(|network| match network.addr() {
             IpAddr::V4(_) => network.to_string(),
-            IpAddr::V6(address) => format!("[{address}]/{}", network.prefix),
+            IpAddr::V6(address) => format!("[{address}]/{}", network.prefix_len()),
         });
     if !site.home_networks.is_empty() {
         // Otherwise Zeek adds all private ranges when it starts.

@@ -9,7 +9,6 @@ use std::future::Future;
 use jiff::Timestamp;
 use ring::rand::{SecureRandom as _, SystemRandom};
 use tokio::sync::{Mutex, MutexGuard};
-use trawl_text::hex;
 
 use super::bucket::BucketError;
 use super::keys::Claim;
@@ -91,7 +90,7 @@ impl Chains {
                 key: "random numbers".into(),
                 why: "are not available".into(),
             })?;
-        let writer = format!("{}-{}", self.replica, hex(&random));
+        let writer = format!("{}-{}", self.replica, hex::encode(random));
         Ok((Chain { writer, last_hash }, Some(beginning)))
     }
 }

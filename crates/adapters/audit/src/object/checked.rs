@@ -7,7 +7,7 @@ use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 use trawl_store::LockCheck;
-use trawl_util::Backoff;
+use trawl_util::backoff;
 
 use super::{ObjectLedger, keys};
 use crate::{Entry, Ledger, LedgerError, Record};
@@ -94,7 +94,7 @@ async fn check_until_passed(
     results: watch::Sender<Option<Outcome>>,
     on_passed: Option<OnPassed>,
 ) {
-    let mut rechecks = Backoff::new(FIRST_RECHECK_DELAY, Duration::MAX);
+    let mut rechecks = backoff(FIRST_RECHECK_DELAY, Duration::MAX);
     while !results.is_closed() {
         let outcome = check(&ledger).await;
         match &outcome {
@@ -125,7 +125,7 @@ async fn check_until_passed(
             results.send_replace(Some(outcome));
         }
         if matches!(*results.borrow(), Some(Ok(_))) {
-            sleep(rechecks.next_delay()).await;
+            sleep(rechecks.next().unwrap_or(Duration::MAX)).await;
         } else {
             sleep(RETRY_DELAY).await;
         }

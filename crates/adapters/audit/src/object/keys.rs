@@ -3,7 +3,6 @@
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
-use trawl_text::hex;
 
 use super::content;
 use crate::{Entry, Record, SCHEMA, encoding};
@@ -80,7 +79,7 @@ pub fn content_hash(entry: &Entry) -> String {
     let mut hash = Sha256::new();
     // Serializing a plain structure to JSON cannot fail.
     hash.update(serde_json::to_vec(&timeless).unwrap_or_default());
-    hex(&hash.finalize())
+    hex::encode(hash.finalize())
 }
 
 /// Sorts before the key of every record that was claimed at `time` or later: keys sort by time.

@@ -104,7 +104,7 @@ impl TestBucket {
             .skip_while(|a| **a != "--data-binary")
             .nth(1)
             .unwrap_or(&"");
-        let hash = trawl_text::hex(&Sha256::digest(body.as_bytes()));
+        let hash = hex::encode(Sha256::digest(body.as_bytes()));
         let secret = |file: &str| std::fs::read_to_string(self.credentials.join("root").join(file)).unwrap();
         let user = format!("{}:{}", secret("access-key-id"), secret("secret-access-key"));
         let url = format!("{}/{}{path}", self.config.endpoint, self.bucket_name);

@@ -122,7 +122,7 @@ fn directory() -> TestStore {
 
 fn sha256(bytes: &[u8]) -> String {
     use sha2::Digest;
-    trawl_text::hex(&sha2::Sha256::digest(bytes))
+    hex::encode(sha2::Sha256::digest(bytes))
 }
 
 async fn content(store: &Store, key: &str) -> Vec<u8> {

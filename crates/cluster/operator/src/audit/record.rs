@@ -10,7 +10,6 @@ use trawl_api::names::{GROUP, OPERATOR_FIELD_MANAGER};
 use trawl_api::{CaptureJob, CaptureJobStatus, JobPhase};
 use trawl_artifact::audit_message;
 use trawl_audit::{Action, Actor, Decision, Entry, Ledger, LedgerError, Record, Resource};
-use trawl_text::hex;
 
 /// The CaptureJob of an act.
 #[derive(Clone, Copy, Debug)]
@@ -132,7 +131,7 @@ fn digest(entry: &Entry, action: &str, decision: &str) -> String {
         hash.update((part.len() as u64).to_be_bytes());
         hash.update(part);
     }
-    hex(&hash.finalize())
+    hex::encode(hash.finalize())
 }
 
 /// The digest in keys of version 1, which had the names of Rust's enum variants in it. These literals never change.

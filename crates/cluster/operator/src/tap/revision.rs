@@ -50,7 +50,7 @@ impl Revision {
     /// The revision that the pods should have, after the one that their workload has.
     pub(super) fn wanted(tap: &NetworkTap, installation: &Analyzers, current: Option<&Self>) -> Self {
         let settings = serde_json::json!(site::split(&tap.spec).1).to_string();
-        let settings = trawl_text::hex(&Sha256::digest(settings)[..16]);
+        let settings = hex::encode(&Sha256::digest(settings)[..16]);
         let needs_net_raw = |analyzer: &Analyzer| {
             let setting = match analyzer {
                 Analyzer::Suricata => installation.suricata.feed,

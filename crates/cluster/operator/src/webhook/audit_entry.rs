@@ -94,7 +94,7 @@ pub fn entry(
 
 fn sha256(mut value: Value) -> String {
     value.sort_all_objects();
-    trawl_text::hex(&Sha256::digest(value.to_string()))
+    hex::encode(Sha256::digest(value.to_string()))
 }
 
 /// What changes of how long a capture is kept: its retention, its legal hold, or both.
@@ -168,7 +168,7 @@ fn exclusion_change(old: Option<&Value>, new: &Value) -> String {
         "" => format!("{SEPARATOR}removes neverRecord"),
         _ => format!(
             "{SEPARATOR}sets neverRecord (sha256 {:.16})",
-            trawl_text::hex(&Sha256::digest(new))
+            hex::encode(Sha256::digest(new))
         ),
     }
 }

@@ -14,7 +14,6 @@ use trawl_config::installation::Installation;
 use trawl_fixtures::capture::{self, FIRST_PACKET_NS, PUBLIC_KEY, pcapng, sign};
 use trawl_lifecycle::capture::ArtifactFact;
 use trawl_operator::artifact::{ExpectedArtifact, verify};
-use trawl_text::hex;
 
 use super::*;
 
@@ -106,7 +105,7 @@ fn large(size: u64) -> (tempfile::NamedTempFile, Manifest, CaptureJob) {
     let mut claims = manifest(&job, &one);
     claims.packet_count = packets;
     claims.size_bytes = head.len() as u64 + packets * packet.len() as u64;
-    claims.sha256 = hex(&hash.finalize());
+    claims.sha256 = hex::encode(hash.finalize());
     (file, claims, job)
 }
 
@@ -338,7 +337,7 @@ async fn hostile_object_costs_little_memory_and_time() {
         let job = job("some-uid", "1Gi");
         let mut claims = manifest(&job, &pcapng(0));
         claims.size_bytes = file.len() as u64;
-        claims.sha256 = hex(&Sha256::digest(&file));
+        claims.sha256 = hex::encode(Sha256::digest(&file));
         claims.ended_at = timestamp(FIRST_PACKET_NS + 2_000_000_000).unwrap();
         let root = tempfile::tempdir().unwrap();
         let config = StoreConfig {

@@ -27,7 +27,9 @@ impl Backoff {
     /// Counts an attempt. The delay begins anew when the interface worked for longer than twice the last one.
     pub fn attempt(&mut self, now: Instant, worked: Duration) {
         let last = self.0.map(|last| last.delay).filter(|last| worked <= 2 * *last);
-        let delay = trawl_util::Backoff::new(MIN_DELAY, MAX_DELAY).after(last);
+        let delay = last
+            .and_then(|last| trawl_util::backoff(last, MAX_DELAY).nth(1))
+            .unwrap_or(MIN_DELAY);
         self.0 = Some(Attempt { at: now, delay });
     }
 }

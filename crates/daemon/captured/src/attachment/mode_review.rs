@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use trawl_control::Counters;
 use trawl_dataplane::ring::mirror::MIN_RATE;
-use trawl_util::Backoff;
+use trawl_util::backoff;
 
 /// Checks in a row, a second apart, that must find new losses.
 const LOSING_CHECKS: u32 = 5;
@@ -48,7 +48,10 @@ impl ModeReview {
 
     /// Notes that the modes are compared now.
     pub fn begin(&mut self, now: Instant) {
-        let pause = Backoff::new(FIRST_PAUSE, MAX_PAUSE).after(self.compared.map(|last| last.pause));
+        let doubled = self
+            .compared
+            .and_then(|last| backoff(last.pause, MAX_PAUSE).nth(1));
+        let pause = doubled.unwrap_or(FIRST_PAUSE);
         self.compared = Some(Comparison { began: now, pause });
     }
 }

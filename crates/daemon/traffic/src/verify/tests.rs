@@ -50,7 +50,7 @@ fn whole_stream_is_good_and_reports_the_file_hash() {
         },
     );
     assert!(report.is_good(), "{report}");
-    let hash = trawl_text::hex(&Sha256::digest(file(&packets)));
+    let hash = hex::encode(Sha256::digest(file(&packets)));
     assert_eq!(report.sha256, hash);
     assert_eq!(
         (report.streams[0].first, report.streams[0].last),

@@ -5,12 +5,13 @@ use std::collections::BTreeMap;
 use k8s_openapi::api::core::v1::ResourceRequirements;
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, LabelSelectorRequirement};
+use trawl_text::parse_network;
 
 use super::FieldProblem;
 use super::capture_job::FIRST_SECOND_OF_9999;
 use super::checks::{self, Problems};
 use crate::quantities::nanos;
-use crate::{AnalyzerConfig, InterfaceSource, Mute, Network, NetworkTapSpec, TapType, limits, messages};
+use crate::{AnalyzerConfig, InterfaceSource, Mute, NetworkTapSpec, TapType, limits, messages};
 
 impl NetworkTapSpec {
     /// Every rule that this spec breaks; empty when it is sound.
@@ -76,7 +77,7 @@ impl NetworkTapSpec {
                     &mut problems,
                     field,
                     networks,
-                    |text| Network::parse(text).is_some(),
+                    |text| parse_network(text).is_some(),
                     messages::NETWORK,
                 );
             }
@@ -238,7 +239,7 @@ impl Mute {
         let mut problems = Problems::default();
         problems.require(is_rule_id(self.rule_id), "ruleID", RULE_ID);
         if let Some(network) = &self.network {
-            problems.require(Network::parse(network).is_some(), "network", messages::NETWORK);
+            problems.require(parse_network(network).is_some(), "network", messages::NETWORK);
         }
         if let Some(reason) = &self.reason {
             let fits = (1..=limits::MAX_MUTE_REASON).contains(&reason.chars().count());

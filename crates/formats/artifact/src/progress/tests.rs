@@ -122,7 +122,7 @@ fn never_replaces_a_record() {
 #[test]
 fn ignores_the_partial_record_of_a_killed_writer() {
     let directory = tempfile::tempdir().unwrap();
-    fs::write(directory.path().join(".01-filter.json.tmp"), b"{\"sche").unwrap();
+    fs::write(directory.path().join(".tmpAb12Cd"), b"{\"sche").unwrap();
     assert!(read(directory.path()).unwrap().is_empty());
     ProgressWriter::new(directory.path(), UID)
         .write(filter(), at(0))

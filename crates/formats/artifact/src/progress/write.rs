@@ -1,8 +1,8 @@
 //! Writes progress records atomically.
 
-use std::fs::{self, File, OpenOptions};
+use std::fs::{File, Permissions};
 use std::io::{self, Write};
-use std::os::unix::fs::OpenOptionsExt;
+use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
 
 use jiff::Timestamp;
@@ -48,23 +48,12 @@ impl ProgressWriter {
     }
 
     fn place(&self, file: &str, bytes: &[u8]) -> io::Result<()> {
-        let temporary = self.directory.join(format!(".{file}.tmp"));
-        // A killed writer may have left a partial record.
-        match fs::remove_file(&temporary) {
-            Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
-            _ => {}
-        }
-        let mut out = OpenOptions::new()
-            .write(true)
-            .create_new(true)
-            .mode(0o640)
-            .open(&temporary)?;
+        let mut out = tempfile::Builder::new()
+            .permissions(Permissions::from_mode(0o640))
+            .tempfile_in(&self.directory)?;
         out.write_all(bytes)?;
-        out.sync_all()?;
-        // A link, unlike a rename, never replaces.
-        let placed = fs::hard_link(&temporary, self.directory.join(file));
-        fs::remove_file(&temporary)?;
-        placed?;
+        out.as_file().sync_all()?;
+        out.persist_noclobber(self.directory.join(file))?;
         File::open(&self.directory)?.sync_all()
     }
 }

@@ -1,7 +1,5 @@
 //! The archive of alert flows: what clients put into it, and what the daemon reports of it.
 
-mod hex;
-
 use std::fmt;
 use std::net::IpAddr;
 

@@ -1,5 +1,6 @@
 //! Shows how the machine is divided, and whether that is enough for its link.
 
+use bytesize::ByteSize;
 use trawl_control::AttachmentStatus;
 
 use super::Check;
@@ -46,15 +47,15 @@ fn allocations(sizing: &Sizing) -> Vec<String> {
     let mut lines = vec![format!(
         "{} and {} of memory; the capture daemon may use {}",
         counted(sizing.machine.cpus, "CPU"),
-        size(sizing.machine.memory_mib),
-        size(sizing.captured_mib)
+        ByteSize::mib(sizing.machine.memory_mib),
+        ByteSize::mib(sizing.captured_mib)
     )];
     lines.extend(sizing.analyzers.iter().map(|one| {
         format!(
             "{:?}: {} and {}",
             one.analyzer,
             counted(one.cpus, "CPU"),
-            size(one.limit_mib)
+            ByteSize::mib(one.limit_mib)
         )
     }));
     if !sizing.is_automatic && !sizing.analyzers.is_empty() {
@@ -78,12 +79,12 @@ fn storage(tap: &AttachmentStatus) -> String {
         ("archive", archive.map(|archive| archive.budget_bytes)),
     ];
     let limits = limits.map(|(name, bytes)| match bytes {
-        Some(bytes) => format!("{name} {}", size(bytes >> 20)),
+        Some(bytes) => format!("{name} {}", ByteSize(bytes)),
         None => format!("no {name}"),
     });
     let flows = tap.flows_on_disk.as_ref().and_then(|disk| {
         let since = jiff::Timestamp::from_nanosecond(disk.from_ns?.into()).ok()?;
-        let limit = size(disk.budget_bytes >> 20);
+        let limit = ByteSize(disk.budget_bytes);
         Some(format!(
             ", flow history on disk {limit} back to {}",
             since.strftime("%F %R UTC")
@@ -120,13 +121,6 @@ fn counted(count: u64, noun: &str) -> String {
     format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
 }
 
-fn size(mib: u64) -> String {
-    match mib {
-        ..1024 => format!("{mib} MiB"),
-        _ => format!("{:.1} GiB", mib as f64 / 1024.0),
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use serde_json::{Value, json};
@@ -157,7 +151,7 @@ mod tests {
             line(machine(8, 16), Some(1000), json!({})).text(),
             "8 CPUs and 15.2 GiB of memory; the capture daemon may use 3.8 GiB\n\
              Suricata: 6 CPUs and 2.5 GiB\n\
-             mirror: history in memory 512 MiB, no history on disk, no archive\n\
+             mirror: history in memory 512.0 MiB, no history on disk, no archive\n\
              estimate, not measured: analyzes about 1200 Mbit/s from 1 receive queue"
         );
     }

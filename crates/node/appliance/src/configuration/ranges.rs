@@ -3,32 +3,18 @@
 
 use std::net::{IpAddr, Ipv4Addr};
 
+use ipnet::Ipv4Net;
+
 use super::{Configuration, unusable};
 
-/// A network that the embedded cluster uses.
-struct Taken {
-    network: Ipv4Addr,
-    prefix: u32,
-    user: &'static str,
-}
-
-/// As `nixos-modules/cluster.nix` and k3s set them.
-const TAKEN: [Taken; 3] = [
-    Taken {
-        network: Ipv4Addr::new(10, 42, 0, 0),
-        prefix: 16,
-        user: "its pods",
-    },
-    Taken {
-        network: Ipv4Addr::new(10, 43, 0, 0),
-        prefix: 16,
-        user: "its Services",
-    },
-    Taken {
-        network: Ipv4Addr::new(10, 44, 0, 1),
-        prefix: 32,
-        user: "its node",
-    },
+/// The networks that the embedded cluster uses, as `nixos-modules/cluster.nix` and k3s set them.
+const TAKEN: [(Ipv4Net, &str); 3] = [
+    (Ipv4Net::new_assert(Ipv4Addr::new(10, 42, 0, 0), 16), "its pods"),
+    (
+        Ipv4Net::new_assert(Ipv4Addr::new(10, 43, 0, 0), 16),
+        "its Services",
+    ),
+    (Ipv4Net::new_assert(Ipv4Addr::new(10, 44, 0, 1), 32), "its node"),
 ];
 pub(crate) const ONLY_IPV6: &str =
     "an embedded control plane serves its API and downloads over IPv4 only; give the sensor an IPv4 address";
@@ -36,15 +22,9 @@ pub(crate) const ONLY_IPV6: &str =
 /// Why the sensor cannot have or reach this address.
 pub(crate) fn conflict(address: IpAddr) -> Option<String> {
     let IpAddr::V4(address) = address else { return None };
-    let Taken {
-        network,
-        prefix,
-        user,
-    } = TAKEN
-        .iter()
-        .find(|taken| (taken.network.to_bits() ^ address.to_bits()).leading_zeros() >= taken.prefix)?;
+    let (network, user) = TAKEN.iter().find(|(network, _)| network.contains(&address))?;
     Some(format!(
-        "lies in {network}/{prefix}, which the embedded cluster uses for {user}; use another network"
+        "lies in {network}, which the embedded cluster uses for {user}; use another network"
     ))
 }
 

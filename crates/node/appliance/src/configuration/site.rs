@@ -1,7 +1,5 @@
 //! The fields of `trawl.json` that say what a sensor watches, and where it keeps and gets things.
 
-use std::net::IpAddr;
-
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use reqwest::Url;
@@ -289,7 +287,7 @@ fn detection_rules(file: &Configuration) -> Vec<Requirement> {
         require_set(
             tap.map_or(&[][..], |tap| &tap.home_networks),
             256,
-            |one| is_network(one),
+            |one| trawl_text::parse_network(one).is_some(),
             "tap.homeNetworks: must be at most 256 different addresses or networks, such as 10.0.0.0/8",
         ),
         require_set(
@@ -497,14 +495,6 @@ pub(super) fn parse_mib(text: &str) -> Option<u64> {
         (gib @ ..=9_999_999, "Gi") => Some(gib << 10),
         _ => None,
     }
-}
-
-fn is_network(text: &str) -> bool {
-    let (address, prefix) = text.split_once('/').unwrap_or((text, "0"));
-    matches!(
-        (address.parse(), number_and_unit(prefix)),
-        (Ok(IpAddr::V4(_)), Some((0..=32, ""))) | (Ok(IpAddr::V6(_)), Some((0..=128, "")))
-    )
 }
 
 fn is_filter_text(text: &str) -> bool {

@@ -56,7 +56,7 @@ fn offset_of(text: &str, error: &serde_json::Error) -> usize {
     let lines_before = text.split_inclusive('\n').take(error.line().saturating_sub(1));
     // Columns count bytes from 1. A line break is reported as column 0 of the next line.
     let offset = (lines_before.map(str::len).sum::<usize>() + error.column()).saturating_sub(1);
-    (0..=offset).rfind(|at| text.is_char_boundary(*at)).unwrap_or(0)
+    text.floor_char_boundary(offset)
 }
 
 fn explain(text: &str, error: &serde_json::Error) -> String {

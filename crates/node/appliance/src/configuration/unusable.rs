@@ -3,9 +3,10 @@
 
 use std::net::IpAddr;
 
+use ipnet::IpNet;
 use reqwest::Url;
 
-use super::{Configuration, HostAddress, Management, address_with_prefix};
+use super::{Configuration, Management, address_with_prefix};
 
 const SIGNATURE_TAG: u8 = 2;
 
@@ -71,16 +72,17 @@ pub(super) fn problems(file: &Configuration) -> Vec<String> {
 
 /// The fields with an address that no host of its network can have.
 fn impossible_addresses(management: &Management) -> Vec<String> {
-    let Some(HostAddress { address: own, prefix }) =
-        management.address.as_deref().and_then(address_with_prefix)
-    else {
+    let Some(host) = management.address.as_deref().and_then(address_with_prefix) else {
         return Vec::new();
     };
     let is_impossible = |address: IpAddr| {
-        let is_edge = matches!(address, IpAddr::V4(v4) if prefix < 31 && [0, u32::MAX << prefix].contains(&(v4.to_bits() << prefix)));
+        let is_edge = address.is_ipv4()
+            && host.prefix_len() < 31
+            && IpNet::new(address, host.prefix_len())
+                .is_ok_and(|net| [net.network(), net.broadcast()].contains(&address));
         is_edge || address.is_loopback() || address.is_multicast() || address.is_unspecified()
     };
-    let fields = [("address", Some(own)), ("gateway", management.gateway)].into_iter();
+    let fields = [("address", Some(host.addr())), ("gateway", management.gateway)].into_iter();
     fields
         .filter(|(_, address)| address.is_some_and(is_impossible))
         .map(|(field, _)| format!("management.{field}: must be the address of a host, and not a network, broadcast, multicast or loopback address"))

@@ -15,7 +15,7 @@ use super::{PROFILE, Site};
 
 /// Lower-case hex of the SHA-256 of `bytes`.
 pub fn sha256(bytes: &[u8]) -> String {
-    trawl_text::hex(&Sha256::digest(bytes))
+    hex::encode(Sha256::digest(bytes))
 }
 
 impl Site {

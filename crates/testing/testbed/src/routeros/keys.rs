@@ -11,7 +11,6 @@ use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, 
 use russh::keys::PrivateKey;
 use rustls::ServerConfig;
 use rustls::server::ResolvesServerCertUsingSni;
-use trawl_text::hex;
 
 use super::{Options, Quirk, USERNAME};
 use crate::command::output;
@@ -154,5 +153,5 @@ fn random_hex<const BYTES: usize>() -> Result<String> {
         .secure_random
         .fill(&mut bytes)
         .map_err(|_| anyhow!("no random numbers"))?;
-    Ok(hex(&bytes))
+    Ok(hex::encode(bytes))
 }

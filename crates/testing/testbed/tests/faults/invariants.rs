@@ -80,7 +80,7 @@ pub async fn check_ended(
     }
     if status.artifact.is_some() && status.phase != Some(JobPhase::Expired) {
         let bytes = fs::read(&file).context("the artifact that the status names")?;
-        let hash = trawl_text::hex(&Sha256::digest(&bytes));
+        let hash = hex::encode(Sha256::digest(&bytes));
         check(
             status.sha256.as_deref() == Some(hash.as_str()),
             "the artifact has another hash than the status".into(),

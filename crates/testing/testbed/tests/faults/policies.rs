@@ -201,11 +201,11 @@ impl Scene<'_> {
                     .policy
                     .tap
                     .volume(&format!("state/trawl-tap-{}/alerts/partial", self.policy.tap.uid))?;
-                std::os::unix::fs::symlink("/dev/full", &partial)?;
+                // The write that fails removes the link.
+                std::os::unix::fs::symlink("/dev/full", partial)?;
                 self.trigger().await?;
                 self.shows("SourceDisconnected", "did not reach the worker")
                     .await?;
-                std::fs::remove_file(partial)?;
                 self.shows("SourceGap", "lost 1 alerts").await
             }
             PolicyFault::RelayKilled | PolicyFault::RingOverwritten | PolicyFault::AgentKilled => {

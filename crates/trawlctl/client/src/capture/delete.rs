@@ -135,7 +135,7 @@ mod tests {
             json!({"phase": "Completed", "sizeBytes": 1536, "retentionDeadline": "2026-03-01T12:00:00Z"});
         assert_eq!(
             describe_loss(&job(completed)),
-            "j: its file of 1.5Ki and its manifest, retained until 2026-03-01T12:00:00Z"
+            "j: its file of 1.5 KiB and its manifest, retained until 2026-03-01T12:00:00Z"
         );
         for (phase, words) in [
             ("Pending", "still running"),

@@ -3,7 +3,8 @@
 use std::path::PathBuf;
 
 use clap::{Args, ValueHint};
-use trawl_api::Network;
+use ipnet::IpNet;
+use trawl_text::parse_network;
 
 use super::{GatewayArgs, ReportFormat, TunnelPortArgs};
 
@@ -28,11 +29,11 @@ pub struct AnalyzeArgs {
     /// HOME_NET for the rules; may be repeated. Default: the home networks of the capture's tap, or else the private
     /// ranges
     #[arg(long, value_name = "CIDR", value_delimiter = ',', value_parser = network)]
-    pub home_net: Vec<Network>,
+    pub home_net: Vec<IpNet>,
     /// EXTERNAL_NET for the rules; may be repeated. Default: the external networks of the capture's tap, or else
     /// everything outside HOME_NET
     #[arg(long, value_name = "CIDR", value_delimiter = ',', value_parser = network)]
-    pub external_net: Vec<Network>,
+    pub external_net: Vec<IpNet>,
     /// Name or path of the Suricata program
     #[arg(long, value_name = "PROGRAM", default_value = "suricata", value_hint = ValueHint::CommandName)]
     pub suricata: PathBuf,
@@ -51,6 +52,6 @@ pub struct AnalyzeArgs {
     pub tunnel_ports: TunnelPortArgs,
 }
 
-fn network(text: &str) -> Result<Network, &'static str> {
-    Network::parse(text.trim()).ok_or("expected an address or a CIDR block, such as 192.0.2.0/24")
+fn network(text: &str) -> Result<IpNet, &'static str> {
+    parse_network(text.trim()).ok_or("expected an address or a CIDR block, such as 192.0.2.0/24")
 }

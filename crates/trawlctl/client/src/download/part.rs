@@ -4,9 +4,9 @@ use std::fs::File;
 use std::io::{self, Read, Seek, Write};
 use std::path::{Path, PathBuf};
 
-use rustix::fs::{FlockOperation, Mode, OFlags, RenameFlags};
+use rustix::fs::{FlockOperation, Mode, OFlags};
 use sha2::{Digest, Sha256};
-use trawl_text::hex;
+use tempfile::TempPath;
 
 use crate::Failure;
 
@@ -153,7 +153,7 @@ impl PartFile {
 
     /// SHA-256 so far, in lower-case hex.
     pub fn sha256(&self) -> String {
-        hex(&self.hash.clone().finalize())
+        hex::encode(self.hash.clone().finalize())
     }
 
     /// Syncs the file and renames it; never replaces another file.
@@ -163,7 +163,10 @@ impl PartFile {
                 .hint(format!("the verified bytes are in {}", self.path.display()))
         };
         self.file.sync_all().map_err(fail)?;
-        rename_if_free(&self.path, &self.output).map_err(fail)?;
+        let mut part = TempPath::try_from_path(&self.path).map_err(fail)?;
+        part.disable_cleanup(true);
+        part.persist_noclobber(&self.output)
+            .map_err(|error| fail(error.into()))?;
         let directory = self
             .output
             .parent()
@@ -205,19 +208,6 @@ fn check_resumable(path: &Path, stat: &rustix::fs::Stat) -> Result<(), Failure> 
         return Err(not_resumable(path, "other users have access to it"));
     }
     Ok(())
-}
-
-fn rename_if_free(from: &Path, to: &Path) -> io::Result<()> {
-    use rustix::fs::CWD;
-    use rustix::io::Errno;
-    match rustix::fs::renameat_with(CWD, from, CWD, to, RenameFlags::NOREPLACE) {
-        // File systems without RENAME_NOREPLACE: link(2) never replaces.
-        Err(Errno::INVAL | Errno::NOSYS | Errno::NOTSUP) => {
-            std::fs::hard_link(from, to)?;
-            std::fs::remove_file(from)
-        }
-        result => result.map_err(Into::into),
-    }
 }
 
 #[cfg(test)]

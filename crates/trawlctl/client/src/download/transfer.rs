@@ -5,7 +5,7 @@ use std::time::Duration;
 use reqwest::{Response, StatusCode, header};
 use trawl_artifact::manifest::{MAX_MANIFEST_BYTES, Manifest};
 use trawl_artifact::range::{ContentRange, content_range, unsatisfied_range};
-use trawl_util::Backoff;
+use trawl_util::{Backoff, backoff};
 
 use super::gateway::{Artifact, Gateway};
 use super::https::describe_error;
@@ -20,7 +20,8 @@ const MAX_EMPTY_ATTEMPTS: u32 = 5;
 const MAX_ATTEMPTS: u32 = 30;
 /// Largest artifact: the ceiling of `maxSize`.
 const MAX_BYTES: u64 = 1 << 30;
-const BACKOFF: Backoff = Backoff::new(Duration::from_millis(500), Duration::from_secs(8));
+const MIN_BACKOFF: Duration = Duration::from_millis(500);
+const MAX_BACKOFF: Duration = Duration::from_secs(8);
 
 /// Retries with exponential backoff.
 struct Retries {
@@ -34,7 +35,7 @@ impl Retries {
         Self {
             attempts: 0,
             empty_attempts: 0,
-            backoff: BACKOFF,
+            backoff: backoff(MIN_BACKOFF, MAX_BACKOFF),
         }
     }
 
@@ -42,14 +43,14 @@ impl Retries {
     fn next_delay(&mut self, received_bytes: bool, asked: Option<Duration>) -> Option<Duration> {
         self.attempts += 1;
         if received_bytes {
-            (self.empty_attempts, self.backoff) = (0, BACKOFF);
+            (self.empty_attempts, self.backoff) = (0, backoff(MIN_BACKOFF, MAX_BACKOFF));
         } else {
             self.empty_attempts += 1;
         }
         if self.empty_attempts >= MAX_EMPTY_ATTEMPTS || self.attempts >= MAX_ATTEMPTS {
             return None;
         }
-        Some(asked.unwrap_or(self.backoff.next_delay()))
+        asked.or(self.backoff.next())
     }
 
     /// Waits for the next attempt, or returns the failure after the last one.

@@ -1,18 +1,19 @@
 //! Changes the user's kubeconfig file, whole or not at all.
 
+use std::env;
 use std::fs::{self, DirBuilder, File};
 use std::io::{self, ErrorKind, Write};
 use std::os::unix::fs::{DirBuilderExt, MetadataExt, fchown};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
-use std::{env, thread};
 
+use backon::BlockingRetryable;
 use serde_json::{Value, json};
 use tempfile::NamedTempFile;
 
 use crate::Failure;
 
-const LOCK_ATTEMPTS: u32 = 30;
+const LOCK_RETRIES: usize = 30;
 const LOCK_PAUSE: Duration = Duration::from_millis(100);
 
 /// The files of a kubeconfig. The first file wins when they are merged.
@@ -149,17 +150,16 @@ impl Lock {
     fn take(kubeconfig: &Path) -> Result<Self, String> {
         let mut path = kubeconfig.as_os_str().to_owned();
         path.push(".lock");
-        for _ in 0..LOCK_ATTEMPTS {
-            match File::create_new(&path) {
-                Ok(_) => return Ok(Self(path.into())),
-                Err(error) if error.kind() == ErrorKind::AlreadyExists => thread::sleep(LOCK_PAUSE),
-                Err(error) => return Err(format!("cannot create {}: {error}", path.display())),
-            }
+        let is_taken = |error: &io::Error| error.kind() == ErrorKind::AlreadyExists;
+        let pauses = std::iter::repeat_n(LOCK_PAUSE, LOCK_RETRIES);
+        match (|| File::create_new(&path)).retry(pauses).when(is_taken).call() {
+            Ok(_) => Ok(Self(path.into())),
+            Err(error) if is_taken(&error) => Err(format!(
+                "{} exists; remove it if no kubectl is running",
+                path.display()
+            )),
+            Err(error) => Err(format!("cannot create {}: {error}", path.display())),
         }
-        Err(format!(
-            "{} exists; remove it if no kubectl is running",
-            path.display()
-        ))
     }
 }
 

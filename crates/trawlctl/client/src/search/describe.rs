@@ -66,7 +66,7 @@ fn parts(details: &Details) -> Vec<Option<String>> {
         Details::File(file) => vec![
             text(&file.name).or_else(|| word(file.file_id.as_str())),
             text(&file.mime_type),
-            file.seen_bytes.map(|count| format!("{} bytes", bytes(count))),
+            file.seen_bytes.map(bytes),
             (file.truncated == Some(true)).then(|| "truncated".into()),
         ],
         Details::Notice(notice) => vec![word(notice.name.as_str()), text(&notice.message)],
@@ -99,7 +99,7 @@ fn list(items: &Option<TextList>) -> Option<String> {
 
 fn connection_summary(connection: &Connection) -> String {
     let amount =
-        |count: Option<u64>, verb: &dyn Display| count.map(|count| format!("{} bytes {verb}", bytes(count)));
+        |count: Option<u64>, verb: &dyn Display| count.map(|count| format!("{} {verb}", bytes(count)));
     let parts = [
         Some(
             text(&connection.service).map_or("connection".into(), |service| format!("{service} connection")),
@@ -192,12 +192,12 @@ mod tests {
         let cases = json!([
             [{"signature": {"rule_id": 7, "severity": 2, "category": "", "message": "Bad"}}, "rule 7, severity 2: Bad"],
             [{"connection": {"service": "ssl", "state": "SF", "duration_seconds": 1.5, "source_bytes": 0, "destination_bytes": 2048}},
-                "ssl connection, state SF, lasted 1.5s, 0 bytes sent, 2.0Ki bytes received"],
+                "ssl connection, state SF, lasted 1.5s, 0 B sent, 2.0 KiB received"],
             [{"dns": {"query": "a.test", "query_type": "A", "answers": ["192.0.2.1", "192.0.2.2"]}}, "A a.test -> 192.0.2.1, 192.0.2.2"],
             [{"http": {"method": "GET", "host": "a.test", "path": "/x", "status_code": 404}}, "GET a.test/x -> 404"],
             [{"tls": {"server_name": "a.test", "established": false}}, "a.test not established"],
             [{"certificate": {"fingerprint": "ab", "subject": "CN=a", "issuer": "CN=b"}}, "CN=a issued by CN=b"],
-            [{"file": {"file_id": "F1", "mime_type": "text/html", "seen_bytes": 9}}, "F1 text/html 9 bytes"],
+            [{"file": {"file_id": "F1", "mime_type": "text/html", "seen_bytes": 9}}, "F1 text/html 9 B"],
             [{"notice": {"name": "Scan", "message": "20 ports"}}, "Scan 20 ports"],
             [{"weird": {"name": "bad_checksum"}}, "bad_checksum"],
             [{"cluster_flow": {"verdict": "DROPPED", "source_namespace": "shop"}}, "DROPPED from namespace shop"],

@@ -12,7 +12,7 @@ use trawl_search::Filter;
 use trawl_search::answer::{BlindPeriod, Coverage, PacketIndex, Update};
 use trawl_search::filter::Id;
 use trawl_search::row::BLIND_LEASE;
-use trawl_util::Backoff;
+use trawl_util::backoff;
 
 use super::Updates;
 use super::command::Session;
@@ -148,13 +148,13 @@ impl Stream {
         let (cursor, earliest) = (Some(self.update.cursor), self.opened_at + MIN_BACKOFF);
         drop(self);
         sleep_until(earliest).await;
-        let mut backoff = Backoff::new(MIN_BACKOFF, MAX_BACKOFF);
+        let mut delays = backoff(MIN_BACKOFF, MAX_BACKOFF);
         loop {
             match &error {
                 None => {}
                 Some(TransferError::Final(failure)) => return Err(failure.clone()),
                 Some(TransferError::Retryable { failure, wait }) => {
-                    let wait = backoff.next_delay().max(wait.unwrap_or_default());
+                    let wait = delays.next().max(*wait).unwrap_or(MAX_BACKOFF);
                     note(&format!("warning: not live: {failure}; retrying in {wait:?}"));
                     sleep(wait).await;
                 }

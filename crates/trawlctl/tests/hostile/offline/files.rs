@@ -215,7 +215,7 @@ async fn compressed_capture_still_matches_its_manifest() {
     let path = format!("{original}.gz");
     let (view, _) = json_of(&["capture", "view", "--manifest-key", PUBLIC_KEY, &path]).await;
     let stored = fs::read(&path).unwrap();
-    let stored_sha256 = trawl_text::hex(&Sha256::digest(&stored));
+    let stored_sha256 = hex::encode(Sha256::digest(&stored));
     assert_eq!(
         [&view["signature"], &view["sha256"]],
         ["signature verified", &sha256]

@@ -201,7 +201,7 @@ fn declared_charset_is_used() {
 fn binary_body_is_one_line_with_a_hash_only_if_it_is_whole() {
     use sha2::Digest;
     let image = b"\x89PNG\r\n\x1a\n\0\0\0\0";
-    let hash = trawl_text::hex(&sha2::Sha256::digest(image));
+    let hash = hex::encode(sha2::Sha256::digest(image));
     assert_eq!(
         served("text/html; charset=utf-8", 12, image),
         format!("binary: image/png, 12 bytes, SHA-256 {hash}")
@@ -213,7 +213,7 @@ proptest! {
     #[test]
     fn any_content_marks_whole_characters(content in prop::collection::vec(any::<u8>(), 1..3), line in "\\PC{0,9}", is_hex: bool) {
         let sent = [line.as_bytes(), &content, line.as_bytes()].concat();
-        let rule = format!(r#"content:"|{}|"; nocase;"#, trawl_text::hex(&content));
+        let rule = format!(r#"content:"|{}|"; nocase;"#, hex::encode(&content));
         let file = file(&exchange(&[(CLIENT, &sent)]), &alert(&rule, None, 0));
         let transcript = Transcript::find(&file, &Selection::default()).unwrap();
         let rows = rows_of(&transcript, &file, Format { is_hex, ..TEXT });

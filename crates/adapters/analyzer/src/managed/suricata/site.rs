@@ -24,7 +24,10 @@ pub fn apply(directory: &Path, rule_files: &[String], site: &SiteSettings) -> Re
         }
     }
     // Suricata refuses the default, which negates the home networks, when they hold all addresses.
-    if site.external_networks.is_empty() && networks(&site.home_networks)?.iter().any(|home| home.prefix == 0)
+    if site.external_networks.is_empty()
+        && networks(&site.home_networks)?
+            .iter()
+            .any(|home| home.prefix_len() == 0)
     {
         variables += "vars.address-groups.EXTERNAL_NET: \"any\"\n";
     }

@@ -48,7 +48,7 @@ impl Tokens {
 pub fn generate() -> Result<String, getrandom::Error> {
     let mut bytes = [0; RANDOM_BYTES];
     getrandom::fill(&mut bytes)?;
-    Ok(trawl_text::hex(&bytes))
+    Ok(hex::encode(bytes))
 }
 
 /// Whether the text has the form of a generated token.

@@ -339,7 +339,7 @@ async fn record_has_the_peer_the_generation_and_the_hash_of_the_spec() {
     );
     assert_eq!(
         admission.spec_sha256,
-        trawl_text::hex(&Sha256::digest(spec.to_string()))
+        hex::encode(Sha256::digest(spec.to_string()))
     );
     hooks.end().await;
 }

@@ -5,10 +5,11 @@ use std::io;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
+use trawl_util::{Flush, replace_file_with};
+
 use super::Writer;
 use crate::archive::{ResumeState, TapKey};
 use crate::envelope::{self, EnvelopeFile, Kind};
-use crate::file_system::create_private_file;
 use crate::pages::Pages;
 
 const EXTENSION: &str = "resume";
@@ -88,12 +89,8 @@ impl Writer {
         let (partial, mut buffer) = (path.with_added_extension("partial"), Pages::default());
         envelope::begin(&mut buffer);
         buffer.extend(bytes);
-        let file = EnvelopeFile::new(create_private_file(&partial)?, tap.0, settings.key());
-        let written = file
-            .write(Kind::Summary, 0, &mut buffer)
-            .and_then(|()| file.file.sync_data());
-        written
-            .and_then(|()| fs::rename(&partial, path))
-            .inspect_err(|_| drop(fs::remove_file(&partial)))
+        replace_file_with(&path, &partial, 0o600, Flush::Data, |file| {
+            EnvelopeFile::new(file.try_clone()?, tap.0, settings.key()).write(Kind::Summary, 0, &mut buffer)
+        })
     }
 }

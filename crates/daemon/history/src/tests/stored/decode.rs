@@ -3,7 +3,6 @@
 use std::path::Path;
 
 use serde::Serialize;
-use trawl_text::hex;
 
 use crate::archive::FlowPart;
 use crate::envelope::Kind;
@@ -67,7 +66,7 @@ fn packet_line(packet: Packet<'_>, marks_bulk: bool) -> String {
             packet.stamp_ns,
             packet.wire_length,
             packet.queue,
-            hex(packet.bytes),
+            hex::encode(packet.bytes),
         ),
     )
 }

@@ -9,6 +9,7 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
+use trawl_util::{Flush, replace_file_with};
 
 use super::HARMFUL_FEATURES;
 use super::hash_key::HashKey;
@@ -71,16 +72,11 @@ impl SettingsFile {
         let name = format!("{PREFIX}{}-{}.json", settings.index, clock::realtime_ns());
         let path = directory.join(name);
         let unfinished = path.with_extension("new");
-        let mut lock = File::create_new(&unfinished)?;
-        let written = lock
-            .try_lock()
-            .map_err(io::Error::from)
-            .and_then(|()| lock.write_all(&serde_json::to_vec(settings)?))
-            .and_then(|()| std::fs::rename(&unfinished, &path));
-        if let Err(e) = written {
-            let _ = std::fs::remove_file(&unfinished);
-            return Err(e);
-        }
+        let lock = replace_file_with(&path, &unfinished, 0o666, Flush::Nothing, |file| {
+            file.try_lock()?;
+            file.write_all(&serde_json::to_vec(settings)?)?;
+            file.try_clone()
+        })?;
         Ok(Self { path, lock })
     }
 

@@ -6,6 +6,7 @@ use std::os::fd::OwnedFd;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use backon::BlockingRetryable;
 use trawl_control::CaptureMode;
 use xsk_rs::config::BindFlags;
 
@@ -200,18 +201,11 @@ impl<'a> Opener<'a> {
     }
 }
 
-fn retry_while_busy<T>(deadline: Instant, mut attempt: impl FnMut() -> io::Result<T>) -> io::Result<T> {
-    loop {
-        match attempt() {
-            Err(e)
-                if matches!(e.raw_os_error(), Some(libc::EBUSY | libc::EAGAIN))
-                    && Instant::now() < deadline =>
-            {
-                std::thread::sleep(Duration::from_millis(20));
-            }
-            result => return result,
-        }
-    }
+fn retry_while_busy<T>(deadline: Instant, attempt: impl FnMut() -> io::Result<T>) -> io::Result<T> {
+    attempt
+        .retry(std::iter::repeat(Duration::from_millis(20)))
+        .when(|e| matches!(e.raw_os_error(), Some(libc::EBUSY | libc::EAGAIN)) && Instant::now() < deadline)
+        .call()
 }
 
 fn advice(error: &io::Error, multi_buffer: bool) -> &'static str {

@@ -120,7 +120,7 @@ pub async fn with_fault(
             between(
                 format!("ln -s /dev/full {partial}"),
                 shown,
-                &format!("rm {partial}"),
+                &format!("rm -f {partial}"),
             )
             .await?;
         }

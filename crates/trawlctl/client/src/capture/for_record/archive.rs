@@ -104,7 +104,7 @@ fn export(mut plan: Plan, found: Judgement, max_size: Option<&ByteSize>, size: O
         .filter(|size| size.least > u64::from(DEFAULT_FLOW_SIZE))
         .map(|size| {
             format!(
-                "the flow has at least {} bytes, and the archive keeps only the maxFlowSize of its policy",
+                "the flow has at least {}, and the archive keeps only the maxFlowSize of its policy",
                 bytes(size.least)
             )
         });

@@ -43,7 +43,7 @@ pub fn too_large(size: Option<FlowSize>, limit: &ByteSize) -> Option<String> {
     let least = size?.least;
     (least > limit.bytes()).then(|| {
         format!(
-            "the flow has at least {} bytes, and the capture ends at its size limit of {}",
+            "the flow has at least {}, and the capture ends at its size limit of {}",
             bytes(least),
             bytes(limit.bytes())
         )

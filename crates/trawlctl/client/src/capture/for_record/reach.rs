@@ -159,7 +159,7 @@ fn cut_off(report: &TargetStatus, size: Option<FlowSize>) -> Option<Verdict> {
         ),
     };
     let text = format!(
-        "its disk keeps only the first {} bytes of each flow, and {consequence} unless it is still in memory",
+        "its disk keeps only the first {} of each flow, and {consequence} unless it is still in memory",
         bytes(kept)
     );
     Some(Verdict { reach, text })

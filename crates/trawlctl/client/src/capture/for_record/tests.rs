@@ -127,8 +127,8 @@ fn names_a_flow_that_exceeds_the_size_limit() {
     };
     let small = ByteSize::parse("2Mi").unwrap();
     assert_eq!(caveats(3 << 20, None), "");
-    assert!(caveats(3 << 20, Some(&small)).contains("size limit of 2.0Mi"));
-    assert!(caveats(3 << 30, None).contains("at least 3.0Gi bytes"));
+    assert!(caveats(3 << 20, Some(&small)).contains("size limit of 2.0 MiB"));
+    assert!(caveats(3 << 30, None).contains("at least 3.0 GiB,"));
 }
 
 #[test]

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 
+use ipnet::IpNet;
 use k8s_openapi::api::networking::v1::{
     IPBlock, NetworkPolicy, NetworkPolicyPeer, NetworkPolicyPort, NetworkPolicySpec,
 };
@@ -96,17 +97,9 @@ fn has_port(ports: Option<&[NetworkPolicyPort]>, number: u16, name: Option<&str>
 }
 
 fn block_contains(block: &IPBlock, address: IpAddr) -> bool {
-    let contains = |cidr: &String| cidr_contains(cidr, address).unwrap_or(false);
-    contains(&block.cidr) && !block.except.iter().flatten().any(contains)
-}
-
-/// `None` for an invalid CIDR, or one of the other address family.
-fn cidr_contains(cidr: &str, address: IpAddr) -> Option<bool> {
-    let (network, prefix) = cidr.split_once('/')?;
-    let common_bits = match (network.parse().ok()?, address) {
-        (IpAddr::V4(a), IpAddr::V4(b)) => (a.to_bits() ^ b.to_bits()).leading_zeros(),
-        (IpAddr::V6(a), IpAddr::V6(b)) => (a.to_bits() ^ b.to_bits()).leading_zeros(),
-        _ => return None,
+    let contains = |cidr: &String| {
+        cidr.parse()
+            .is_ok_and(|network: IpNet| network.contains(&address))
     };
-    Some(common_bits >= prefix.parse().ok()?)
+    contains(&block.cidr) && !block.except.iter().flatten().any(contains)
 }
