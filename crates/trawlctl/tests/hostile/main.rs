@@ -166,7 +166,7 @@ async fn download_with(gateway: &str, ca: &std::path::Path, environment: &[(&str
         gateway,
     ]);
     command
-        .arg("--ca")
+        .arg("--gateway-ca")
         .arg(ca)
         .arg("-o")
         .arg(dir.path().join("x.pcapng"));
