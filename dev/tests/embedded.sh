@@ -11,6 +11,11 @@ done
 AGENT=sensor-2 K3S=/var/lib/rancher/k3s
 RULE='alert udp any any -> any 6666 (msg:"datagram to the test port"; dsize:>0; priority:1; sid:1000002; rev:1;)'
 
+# fails_with PATTERN COMMAND...
+fails_with() { local output; ! output=$("${@:2}" 2>&1) && [[ $output =~ $1 ]]; }
+# finds_nothing ARGUMENT...: of grep, whose status for a missing file is 2.
+finds_nothing() { local status=0; grep -q "$@" || status=$?; [ $status = 1 ]; }
+
 # boot SYSTEM up|down [NIX-OPTION...]: until the sensor detects.
 boot() {
   local system started
@@ -58,7 +63,7 @@ is_delivering() { [ -n "$(kube get networktap/mirror -o 'jsonpath={.status.targe
 
 has_address() { [ -n "$(in_container "$SENSOR" ip -4 -o address show dev enp1s0)" ]; }
 has_no_address() { ! has_address; }
-has_no_default_route() { [ -z "$(in_container "$SENSOR" ip route show default)" ] || die "the sensor has a default route"; }
+has_no_default_route() { [ -z "$(in_container "$SENSOR" ip route show default || echo unanswered)" ] || die "the sensor has a default route"; }
 is_valid_for() { in_container "$1" openssl x509 -in $K3S/agent/client-kubelet.crt -noout -checkend $(($2 * 86400)) >/dev/null; }
 is_short_lived() { in_container "$1" test -s $K3S/agent/client-kubelet.crt && ! is_valid_for "$1" 31; }
 k3s_invocation() { in_container "$1" systemctl show --property InvocationID --value k3s; }
@@ -72,7 +77,7 @@ test_first_boot() {
   sensor_configuration | configure_container "$SENSOR"
   first_boot "$SENSOR" "$(build_system embedded)" "$MIRROR"
   wait_for 600 "the tap and the policy" "$SENSOR" is_detecting 0
-  ! trawlctl connect "$SENSOR_ADDRESS" --fingerprint "SHA256:$(printf 'A%.0s' {1..43})" || die "a wrong fingerprint is accepted"
+  fails_with 'has the fingerprint' trawlctl connect "$SENSOR_ADDRESS" --fingerprint "SHA256:$(printf 'A%.0s' {1..43})" || die "a wrong fingerprint is accepted"
   [ ! -e "$S/laptop/.kube/config" ] || die "a wrong fingerprint has left a kubeconfig"
   connect_laptop
   wait_for 120 "the sensor to deliver to the search engine" "$SENSOR" is_delivering
@@ -85,7 +90,7 @@ test_first_boot() {
   check_pod_network
   [ "$(openssl x509 -in "$S/$SENSOR$K3S/agent/client-kubelet.crt" -noout -startdate)" = 'notBefore=Jan  1 00:00:00 1980 GMT' ] ||
     die "the certificates of k3s begin at a date that the clock has chosen"
-  [ -z "$(in_container "$SENSOR" systemctl --failed --no-legend)" ] || die "a unit has failed"
+  [ -z "$(in_container "$SENSOR" systemctl --failed --no-legend || echo unanswered)" ] || die "a unit has failed"
 }
 
 # The capture of the first boot has used up an hourly limit of 1. The history is small, and only in memory.
@@ -101,7 +106,7 @@ test_archive() {
   wait_for 120 "trawlctl alerts to list the alert as RateLimited" "$SENSOR" lists_limited_alert
   wait_for 120 "the archive to have this alert and the one from before the reboot" "$SENSOR" archive_has '.events == 2 and .encrypted'
   [ "$(last_capture)" = "$job" ] || die "the policy has captured the alert"
-  ! grep -rqaF "$MARK" "$S/$SENSOR/var/lib/trawl/archive" || die "the archive has the datagram in plain text"
+  finds_nothing -raF "$MARK" "$S/$SENSOR/var/lib/trawl/archive" || die "the archive has the datagram in plain text"
 
   head -c 8M /dev/urandom >"$S/bulk"
   wait_for 120 "bulk traffic to overwrite the history" "$SENSOR" overwrites_history "$(date +%s)"
@@ -179,7 +184,7 @@ test_renewal() {
   local before invocation
   before=$(containers) invocation=$(k3s_invocation "$SENSOR")
   in_container "$SENSOR" systemctl start trawl-renew-certificates
-  [ "$(k3s_invocation "$SENSOR")" = "$invocation" ] && [ -z "$(in_container "$SENSOR" systemctl list-jobs --no-legend k3s.service)" ] ||
+  [ "$(k3s_invocation "$SENSOR")" = "$invocation" ] && [ -z "$(in_container "$SENSOR" systemctl list-jobs --no-legend k3s.service || echo unanswered)" ] ||
     die "k3s is restarted although its certificates are new"
 
   # shellcheck disable=SC2016 # for the inner shell
@@ -238,7 +243,7 @@ test_rollback() {
   stop_process dhcp
   sensor_configuration | configure_container "$SENSOR"
   boot older up
-  ! grep -q 'name: portmirrors.trawl.cloud' "$S/$SENSOR$K3S/server/manifests/trawl.yaml" || die "the older manifests have the CRD"
+  finds_nothing 'name: portmirrors.trawl.cloud' "$S/$SENSOR$K3S/server/manifests/trawl.yaml" || die "the older manifests have the CRD"
   wait_for 120 "k3s to prune a role that the older manifests lack" "$SENSOR" is_absent role/trawl-viewer
   [ -z "$(kube get crd portmirrors.trawl.cloud -o 'jsonpath={.metadata.deletionTimestamp}' || echo gone)" ] || die "the rollback has deleted a CRD"
   [ "$(kube get portmirrors -o 'jsonpath={..uid}')" = "$uid" ] || die "the rollback has deleted a PortMirror"
@@ -256,7 +261,8 @@ test_restore() {
   rm -rf --one-file-system "${S:?}/$SENSOR/var"
   boot_container "$SENSOR" "$(build_system embedded)" up "$MIRROR"
   wait_for 600 "the new installation" "$SENSOR" kube get capturepolicy/alerts
-  ! head -c -20000 "$S/backup.tar" | in_container "$SENSOR" trawl-appliance restore - || die "a backup that is cut off was restored"
+  fails_with 'damaged or cut off|cannot unpack' in_container "$SENSOR" trawl-appliance restore - < <(head -c -20000 "$S/backup.tar") ||
+    die "a backup that is cut off was restored"
   in_container "$SENSOR" trawl-appliance restore - <"$S/backup.tar"
   wait_for 200 "the reboot" '' has_ended "$SENSOR"
   power_off "$SENSOR"
@@ -270,7 +276,7 @@ test_restore() {
 # The tap of a new installation is sized. Analyzers that do not fit are reported, and run with the fixed sizes.
 test_sizing() {
   status_has 'estimate, not measured: analyzes about' || die "the status has no estimate"
-  ! has_fixed_sizes || die "a new installation has the fixed sizes"
+  has_hardware_sizes || die "a new installation has the fixed sizes"
   shut_down
   sensor_configuration '.sizing.suricata.memory = "9999Gi"' | configure_container "$SENSOR"
   boot embedded up
@@ -387,6 +393,7 @@ test_isolation() {
   # Any change of a policy makes k3s write all rules.
   kube annotate networkpolicy --all test=isolation
   POLL_SECONDS=3 wait_for 330 "the rules to return" "$SENSOR" check_isolation
+  status_has '^ok' >/dev/null || die "the status has no line"
   ! status_has 'found no rules of NetworkPolicies' || die "the status still reports the missing rules"
 }
 
