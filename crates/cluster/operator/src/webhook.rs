@@ -178,7 +178,7 @@ pub async fn serve(
         tokio::spawn(Registration::remove(client.clone(), configuration));
         readiness.set(READY_PROOFS, Ok(()));
     } else {
-        let proofs = proofs.insert(Arc::new(Proofs::new(&client, &config.namespace, metrics)));
+        let proofs = proofs.insert(Arc::new(Proofs::new(metrics)));
         let new = Registration::new(&client, &configuration, proofs.clone(), readiness.clone());
         // Before the listener is ready, so that the API server sends a proof with its first call.
         tokio::select! {

@@ -11,6 +11,16 @@ pub const CONFIGURATION: &str = "trawl-cloud";
 pub const SERVICE: &str = "trawl-webhook";
 /// Seconds that the API server waits for an answer.
 pub const TIMEOUT_SECONDS: u32 = 10;
+/// Body of the response to a call without proof. The API server reports it as a failed call, which clients retry.
+pub const NO_PROOF: &str =
+    "no proof that this call came from the API server; try again, and see docs/operate/webhooks.md";
+
+/// Whether the API server's report of a failed call is about [`NO_PROOF`]. The API server passes on only the text of a
+/// refusal, so every operator must keep these words.
+#[must_use]
+pub fn lacks_proof(failed_call: &str) -> bool {
+    failed_call.contains("no proof")
+}
 
 /// What a webhook does.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]

@@ -5,8 +5,9 @@
 
 use jiff::Timestamp;
 
-/// Begins the peer and the message in the record of a call that may not have come from the API server.
-pub const UNPROVEN: &str = "unproven caller: ";
+/// Begins the peer and the message in the record of a call that may not have come from the API server. Only
+/// stored ledgers have such records, and a restore must not trust them.
+const UNPROVEN: &str = "unproven caller: ";
 /// Begins the failure of a job that cannot adopt its capture.
 pub const NOT_ADOPTED: &str = "this CaptureJob was restored";
 /// Precedes the change of a hold when that is not the first clause.

@@ -1,7 +1,5 @@
 //! The audit record of an admission decision.
 
-use std::fmt;
-
 use serde_json::Value;
 use sha2::{Digest, Sha256};
 use trawl_admission::review::AdmissionRequest;
@@ -10,25 +8,10 @@ use trawl_api::LegalHold;
 use trawl_api::names::GROUP;
 use trawl_api::validation::summary;
 use trawl_api::webhooks::Hooked;
-use trawl_artifact::audit_message::{self, SEPARATOR, UNPROVEN};
+use trawl_artifact::audit_message::{self, SEPARATOR};
 use trawl_audit::{Action, Actor, Admission, Decision, Entry, Resource};
 
 use super::{denial, silenced_rules};
-
-/// The caller of a webhook.
-#[derive(Default)]
-pub struct Peer {
-    pub name: String,
-    /// Whether the call may not have come from the API server.
-    pub is_unproven: bool,
-}
-
-impl fmt::Display for Peer {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let mark = if self.is_unproven { UNPROVEN } else { "" };
-        write!(f, "{mark}{}", self.name)
-    }
-}
 
 /// The entry for a verdict.
 pub fn entry(
@@ -38,7 +21,7 @@ pub fn entry(
     verdict: &Verdict,
     action: Action,
     forbidden: bool,
-    peer: &Peer,
+    peer: &str,
 ) -> Entry {
     let (decision, reason, message) = if verdict.problems.is_empty() {
         (
@@ -49,10 +32,6 @@ pub fn entry(
     } else {
         let reason = denial::reason(&verdict.problems, forbidden);
         (Decision::Denied, reason, summary(&verdict.problems))
-    };
-    let message = match peer.is_unproven {
-        true => trawl_api::clean(&format!("{UNPROVEN}{message}"), trawl_api::MAX_MESSAGE_BYTES),
-        false => message,
     };
     let known = request.object.as_ref().or(request.old.as_ref());
     let meta = |field: &str| {
@@ -85,7 +64,7 @@ pub fn entry(
         stable_key: format!("admission/{}", admission.uid),
         initiated_by: trawl_api::names::OPERATOR_FIELD_MANAGER.into(),
         admission: known.map(|object| Admission {
-            peer: peer.to_string(),
+            peer: peer.into(),
             generation: object["metadata"]["generation"].as_i64(),
             spec_sha256: sha256(object["spec"].clone()),
         }),

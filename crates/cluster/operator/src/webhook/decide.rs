@@ -62,7 +62,7 @@ impl Webhooks {
         hooked: &Hooked,
         purpose: Purpose,
         body: Bytes,
-        peer: &audit_entry::Peer,
+        peer: &str,
         memory: &mut Reservation,
     ) -> Result<Value, Malformed> {
         let mut admission = AdmissionRequest::read(&body)?;
@@ -93,7 +93,7 @@ impl Webhooks {
         hooked: &Hooked,
         purpose: Purpose,
         admission: &mut AdmissionRequest,
-        peer: &audit_entry::Peer,
+        peer: &str,
         start: Instant,
         memory: &mut Reservation,
     ) -> AdmissionResponse {
@@ -135,7 +135,7 @@ impl Webhooks {
         admission: &AdmissionRequest,
         request: &Request,
         verdict: trawl_admission::Verdict,
-        peer: &audit_entry::Peer,
+        peer: &str,
         start: Instant,
     ) -> AdmissionResponse {
         let forbidden = denial::is_forbidden(&self.rules, request, &verdict.problems);

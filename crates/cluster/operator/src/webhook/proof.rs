@@ -11,11 +11,9 @@ mod registration;
 mod sharing;
 mod table;
 mod tokens;
-mod upgrade;
 
 use std::time::Duration;
 
-use kube::Client;
 use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, interval_at, timeout};
@@ -26,33 +24,22 @@ pub use registration::{READY_PROOFS, Registration};
 pub use sharing::share;
 use table::ProofTable;
 use tokens::Tokens;
-use upgrade::EarlierReplicas;
 
 /// Route of the webhook with the secret path.
 pub const PROOF_ROUTE: &str = "/proof/{token}";
 /// Time in which both calls usually reach the same replica. After it, replicas exchange their proofs.
 const LOCAL_DELAY: Duration = Duration::from_millis(20);
-/// How long a call waits for its proof before the operator looks for replicas of an earlier release.
-const UPGRADE_TIMEOUT: Duration = Duration::from_secs(1);
+/// How long a call waits for its proof before the operator checks the webhook configuration.
+const CHECK_DELAY: Duration = Duration::from_secs(1);
 /// How long it waits after that. The API server times out after ten seconds.
 const PROOF_TIMEOUT: Duration = Duration::from_secs(7);
 /// How long a call with an unknown token waits for this replica to read the token that another replica has set.
 const TOKEN_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// What is known of the caller of a validating webhook.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Origin {
-    ApiServer,
-    /// There is no proof, but it may have gone to a replica of an earlier release.
-    UnprovenDuringUpgrade,
-    Unproven,
-}
-
 /// The proofs and tokens that this replica knows.
 pub struct Proofs {
     table: Mutex<ProofTable>,
     tokens: watch::Sender<Tokens>,
-    earlier_replicas: EarlierReplicas,
     metrics: WebhookMetrics,
     table_changed: Notify,
     proof_received: Notify,
@@ -62,11 +49,10 @@ pub struct Proofs {
 }
 
 impl Proofs {
-    pub fn new(client: &Client, namespace: &str, metrics: WebhookMetrics) -> Self {
+    pub fn new(metrics: WebhookMetrics) -> Self {
         Self {
             table: Mutex::default(),
             tokens: watch::Sender::default(),
-            earlier_replicas: EarlierReplicas::new(client, namespace),
             metrics,
             table_changed: Notify::new(),
             proof_received: Notify::new(),
@@ -97,23 +83,19 @@ impl Proofs {
         self.proof_received.notify_one();
     }
 
-    /// Waits for the proof of a call to a validating webhook, and uses it up.
-    pub async fn origin(&self, body: &[u8]) -> Origin {
+    /// Waits for the proof of a call to a validating webhook, and uses it up. Returns whether it came.
+    pub async fn prove(&self, body: &[u8]) -> bool {
         if let Some(request) = Fingerprint::of(body) {
-            for longest in [UPGRADE_TIMEOUT, PROOF_TIMEOUT] {
+            for longest in [CHECK_DELAY, PROOF_TIMEOUT] {
                 if timeout(longest, self.take(&request)).await.is_ok() {
-                    return Origin::ApiServer;
+                    return true;
                 }
                 // The webhook may have been removed while the watch of its configuration was failing.
                 self.check_requested.notify_one();
-                if self.earlier_replicas.exist().await {
-                    self.metrics.count_marked();
-                    return Origin::UnprovenDuringUpgrade;
-                }
             }
         }
         self.metrics.count_refused();
-        Origin::Unproven
+        false
     }
 
     async fn take(&self, request: &Fingerprint) {

@@ -13,18 +13,17 @@ use axum::response::{IntoResponse, Response};
 use axum::routing::post;
 use axum::{Extension, Json, Router};
 use serde_json::json;
-use trawl_api::webhooks::{HOOKED, Hooked, Purpose};
+use trawl_api::webhooks::{HOOKED, Hooked, NO_PROOF, Purpose};
 use trawl_serve::connections::{self, Source};
 use trawl_serve::shares::Shares;
 use trawl_serve::tls::{self, RustlsConfig, TlsInfo};
 
-use super::audit_entry::Peer;
 use super::budget::{
     BodyBudget, CALLS_BYTES, CONNECTIONS, DECIDING_BYTES, MAX_BODY_BYTES, MIN_PARSED_BYTES, MIN_RAW_BYTES,
     PROVING_BYTES, Rejection, Reservation, TOO_COMPLEX, hold_until_sent,
 };
 use super::decide::Webhooks;
-use super::proof::{Fingerprint, Origin, PROOF_ROUTE, Proofs};
+use super::proof::{Fingerprint, PROOF_ROUTE, Proofs};
 
 /// What a connection may buffer outside the budgets, and so the longest head of a request.
 const MAX_BUFFER_BYTES: usize = 16 << 10;
@@ -32,10 +31,6 @@ const MAX_BUFFER_BYTES: usize = 16 << 10;
 const WRITE_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long requests may continue after the operator was asked to stop.
 const STOP_TIMEOUT: Duration = Duration::from_secs(8);
-
-/// Body of the response to a call without proof. The API server reports it as a failed call, which clients retry.
-const NO_PROOF: &str =
-    "no proof that this call came from the API server; try again, and see docs/operate/webhooks.md";
 
 /// What the handlers share.
 struct State {
@@ -105,23 +100,16 @@ async fn handle(
     Source(source): Source,
     request: Request,
 ) -> Result<Response, Rejection> {
-    let mut peer = Peer {
-        name: peer(source, request.extensions()),
-        is_unproven: false,
-    };
+    let peer = peer(source, request.extensions());
     let (body, permit) = state.calls.read(source, request).await?;
-    if let Some(proofs) = proofs {
-        match proofs.origin(&body).await {
-            Origin::ApiServer => {}
-            Origin::UnprovenDuringUpgrade => peer.is_unproven = true,
-            Origin::Unproven => {
-                tracing::warn!(
-                    peer = peer.name,
-                    "refused a call without proof that it came from the API server"
-                );
-                return Err((StatusCode::FORBIDDEN, NO_PROOF));
-            }
-        }
+    if let Some(proofs) = proofs
+        && !proofs.prove(&body).await
+    {
+        tracing::warn!(
+            peer,
+            "refused a call without proof that it came from the API server"
+        );
+        return Err((StatusCode::FORBIDDEN, NO_PROOF));
     }
     let parsed_bytes = trawl_admission::memory::estimate(&body);
     if parsed_bytes > DECIDING_BYTES {
@@ -197,6 +185,6 @@ mod tests {
 
     #[test]
     fn doctor_recognizes_the_refusal_without_proof() {
-        assert!(trawl_api::legacy_text::lacks_proof(NO_PROOF));
+        assert!(trawl_api::webhooks::lacks_proof(NO_PROOF));
     }
 }

@@ -195,13 +195,7 @@ async fn answer(
         until_decided: None,
     };
     webhooks
-        .review(
-            hooked,
-            purpose,
-            body.to_vec().into(),
-            &super::audit_entry::Peer::default(),
-            &mut memory,
-        )
+        .review(hooked, purpose, body.to_vec().into(), "", &mut memory)
         .await
 }
 

@@ -39,8 +39,8 @@ async fn call_directly(hooks: &Hooks, path: &str) -> u16 {
 }
 
 #[track_caller]
-fn assert_counted(hooks: &Hooks, result: &str, count: u32) {
-    let line = format!("trawl_webhook_unproven_calls_total{{result=\"{result}\"}} {count}\n");
+fn assert_refused(hooks: &Hooks, count: u32) {
+    let line = format!("trawl_webhook_unproven_calls_total{{result=\"refused\"}} {count}\n");
     assert!(hooks.metrics.text().contains(&line), "{}", hooks.metrics.text());
 }
 
@@ -61,7 +61,7 @@ async fn direct_call_is_refused_and_leaves_no_record() {
     );
     assert_eq!(actors, ["alice"]);
     assert_eq!(statuses, (403, 403));
-    assert_counted(&hooks, "refused", 2);
+    assert_refused(&hooks, 2);
     hooks.end().await;
 }
 
@@ -164,37 +164,27 @@ async fn proof_counts_at_another_replica_also_while_the_token_changes() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn unproven_calls_are_marked_while_an_earlier_release_runs() {
+async fn direct_call_is_refused_while_an_operator_pod_lacks_the_label() {
     let hooks = Hooks::new().await;
     let pods: Api<Pod> = Api::namespaced(hooks.admin.clone(), &hooks.namespace);
-    for (name, label) in [("earlier", "other"), ("current", "trawl.cloud/webhook-proofs")] {
-        let labels = json!({"app.kubernetes.io/name": "trawl-operator", label: "true"});
-        let spec = json!({"serviceAccountName": "trawl-operator", "containers": [{"name": "c", "image": "i"}],
-            "schedulerName": "none"});
-        let pod = serde_json::from_value(json!({"metadata": {"name": name, "labels": labels}, "spec": spec}));
-        pods.create(&PostParams::default(), &pod.unwrap()).await.unwrap();
-    }
-    hooks.analyst().create(&tap("genuine")).await.unwrap();
-    assert_eq!(call_directly(&hooks, VALIDATE_TAP).await, 200);
-    let told = |name| {
-        let entry = hooks.records_of(name).pop().unwrap().entry;
-        (entry.message, entry.admission.unwrap().peer)
-    };
-    assert_eq!(
-        told("genuine"),
-        ("this NetworkTap may be created".into(), "127.0.0.1".into())
-    );
-    let (message, peer) = told("forged");
-    assert_eq!(message, "unproven caller: this NetworkTap may be deleted");
-    assert_eq!(peer, "unproven caller: 127.0.0.1");
-    assert_counted(&hooks, "marked", 1);
-
-    pods.delete("earlier", &DeleteParams::default()).await.unwrap();
-    wait::until_true("refusals", async || {
-        call_directly(&hooks, VALIDATE_TAP).await == 403
-    })
-    .await;
+    let pod = json!({"metadata": {"name": "unlabelled", "labels": {"app.kubernetes.io/name": "trawl-operator"}},
+        "spec": {"serviceAccountName": "trawl-operator", "containers": [{"name": "c", "image": "i"}], "schedulerName": "none"}});
+    pods.create(&PostParams::default(), &serde_json::from_value(pod).unwrap())
+        .await
+        .unwrap();
+    assert_eq!(call_directly(&hooks, VALIDATE_TAP).await, 403);
+    assert!(hooks.records_of("forged").is_empty());
+    assert_refused(&hooks, 1);
     hooks.end().await;
+}
+
+/// During a rolling upgrade, an operator of 0.4.0 accepts any caller while an operator pod lacks this label.
+#[test]
+fn manifests_label_the_operator_pods() {
+    let manifest = include_str!("../../../../../../deploy/base/operator.yaml");
+    let deployment: Value = serde_saphyr::from_str(manifest).unwrap();
+    let labels = &deployment["spec"]["template"]["metadata"]["labels"];
+    assert_eq!(labels["trawl.cloud/webhook-proofs"], "true");
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -106,7 +106,7 @@ impl CallFailure {
     fn of(reason: &str) -> Self {
         if reason.contains("x509") {
             Self::UntrustedCertificate
-        } else if trawl_api::legacy_text::lacks_proof(reason) {
+        } else if trawl_api::webhooks::lacks_proof(reason) {
             Self::NoProof
         } else {
             Self::Other
