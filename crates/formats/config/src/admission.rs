@@ -32,9 +32,8 @@ pub struct Retention {
     pub ceiling: String,
     /// Groups whose members may change the retention of a CaptureJob.
     pub administrators: Vec<String>,
-    /// Absent: true, unless the installation already had CaptureJobs when it was upgraded.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub delete_expired_jobs: Option<bool>,
+    /// Whether a CaptureJob is deleted 30 days after its retention has ended.
+    pub delete_expired_jobs: bool,
 }
 
 /// The admission webhooks.
@@ -90,7 +89,7 @@ impl Default for Retention {
         Self {
             ceiling: "30d".into(),
             administrators: vec!["trawl:retention-administrators".into()],
-            delete_expired_jobs: None,
+            delete_expired_jobs: true,
         }
     }
 }

@@ -237,11 +237,11 @@ pub(crate) const INSTALLATION: &[Field] = &[
                 r#"["trawl:retention-administrators"]"#,
                 "Groups that may change the retention of a capture; `[]` for none.",
             ),
-            optional(
+            with_default(
                 "deleteExpiredJobs",
                 ValueType::Bool,
                 "true",
-                "Whether a CaptureJob is deleted 30 days after its retention has ended. Without it, a new installation deletes them, and one that had CaptureJobs before an upgrade from 0.3.0 or earlier keeps them.",
+                "Whether a CaptureJob is deleted 30 days after its retention has ended.",
             ),
         ]),
         "",

@@ -575,7 +575,6 @@ content: {{layout: /var/lib/trawl/l, registrySecret: s, proxy: 'http://p:1', noP
 webhooks: {{clientCaPem: '-----BEGIN CERTIFICATE-----'}}
 pods: {{seLinuxType: spc_t}}
 notifications: {{installation: lab}}
-retention: {{deleteExpiredJobs: true}}
 sensor: {{stateDirectory: /var/lib/trawl/s}}"
         );
         let text = yaml().replace("secrets: {", "secrets: {webIdentityAudience: sts, ");

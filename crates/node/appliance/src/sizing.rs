@@ -40,8 +40,6 @@ pub struct Machine {
     pub memory_mib: u64,
     /// The sum of the highest speeds that the NICs of the starter tap support, if all report one.
     pub nic_mbps: Option<u64>,
-    /// Whether the installation began with a version that sizes analyzers.
-    pub is_new_installation: bool,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -145,7 +143,7 @@ pub fn decide(machine: Machine, settings: &Settings, file: &Configuration) -> Si
     let overrides = file.sizing.clone().unwrap_or_default();
     let mut sizing = Sizing {
         machine,
-        is_automatic: overrides.automatic.unwrap_or(machine.is_new_installation),
+        is_automatic: overrides.automatic.unwrap_or(settings.is_embedded()),
         captured_mib: captured_mib(machine, settings, file),
         // At most half of the machine, because the kubelet and the pods do not start without CPU of their own.
         reserved_millicores: (file.captured.reserved_millicores)

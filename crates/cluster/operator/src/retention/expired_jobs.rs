@@ -5,31 +5,24 @@ use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::time::Duration;
 
-use k8s_openapi::api::core::v1::ConfigMap;
 use kube::ResourceExt;
-use kube::api::{DeleteParams, ListParams, PostParams, Preconditions};
+use kube::api::{DeleteParams, Preconditions};
 
 use crate::cached_job::CachedJob;
 use crate::context::Context;
 use crate::error::{Error, Step};
-use crate::{config_map, job_list};
+use crate::job_list;
 
 const KEPT_FOR: Duration = Duration::from_secs(30 * 86_400);
-/// Remembers the default of `retention.deleteExpiredJobs`, which the first start decides.
-const CONFIG_MAP: &str = "trawl-defaults";
-const ENTRY: &str = "deleteExpiredJobs";
 /// So many names are held at a time.
 const MAX_DUE: usize = 10_000;
-const RETRY_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Deletes at the interval of the sweep until `stop` resolves.
 pub async fn run(ctx: Arc<Context>, stop: impl Future<Output = ()>) {
     let work = async {
-        let deletes_all = is_wanted(&ctx).await;
+        let deletes_all = ctx.config.retention.delete_expired_jobs;
         if !deletes_all {
-            tracing::info!(
-                "expired CaptureJobs are kept; set retention.deleteExpiredJobs to delete them after 30 days"
-            );
+            tracing::info!("expired CaptureJobs are kept, because retention.deleteExpiredJobs is false");
         }
         loop {
             if let Err(error) = delete_due(&ctx, deletes_all).await {
@@ -42,36 +35,6 @@ pub async fn run(ctx: Arc<Context>, stop: impl Future<Output = ()>) {
         () = work => {}
         () = stop => {}
     }
-}
-
-async fn is_wanted(ctx: &Context) -> bool {
-    if let Some(is_wanted) = ctx.config.retention.delete_expired_jobs {
-        return is_wanted;
-    }
-    loop {
-        match default_of_installation(ctx).await {
-            Ok(is_wanted) => return is_wanted,
-            Err(error) => tracing::warn!(%error, "cannot use the ConfigMap {CONFIG_MAP}; retrying"),
-        }
-        tokio::time::sleep(RETRY_INTERVAL).await;
-    }
-}
-
-/// True unless the installation had CaptureJobs at the first start, whose users may rely on finding them.
-async fn default_of_installation(ctx: &Context) -> Result<bool, Error> {
-    let maps = ctx.api::<ConfigMap>();
-    if let Some(map) = maps.get_opt(CONFIG_MAP).await.step("read the defaults")? {
-        return Ok(config_map::entry(&map, ENTRY) == "true");
-    }
-    let jobs = ctx.api::<CachedJob>().list(&ListParams::default().limit(1)).await;
-    let is_new = jobs.step("list the CaptureJobs")?.items.is_empty();
-    let mut map = ConfigMap::default();
-    map.metadata.name = Some(CONFIG_MAP.into());
-    map.data = Some([(ENTRY.into(), is_new.to_string())].into());
-    maps.create(&PostParams::default(), &map)
-        .await
-        .step("save the defaults")?;
-    Ok(is_new)
 }
 
 /// One after the other, because each deletion is written to the ledger. A refusal spares only its own CaptureJob.
@@ -121,17 +84,4 @@ async fn list_due(ctx: &Context, deletes_all: bool) -> Result<Vec<(String, Preco
     })
     .await?;
     Ok(due)
-}
-
-#[cfg(test)]
-mod stored {
-    use super::*;
-
-    #[test]
-    fn saved_default_keeps_its_name_and_entry() {
-        let released = trawl_fixtures::stored::document("0.4.0/trawl-defaults.json");
-        let map: ConfigMap = serde_json::from_value(released).unwrap();
-        assert_eq!(map.name_any(), CONFIG_MAP);
-        assert_eq!(config_map::entry(&map, ENTRY), "true");
-    }
 }

@@ -220,13 +220,9 @@ async fn wrong_clock_deletes_no_capture_until_it_is_released() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn expired_job_is_deleted_a_month_later_unless_the_installation_is_older() {
+async fn expired_job_is_deleted_a_month_later_unless_configured_otherwise() {
     const MONTH: i64 = 30 * 24 * HOUR;
     let (mut cluster, _) = completed("1h").await;
-    let maps = Api::<ConfigMap>::namespaced(cluster.client.clone(), &cluster.namespace);
-    let default =
-        async || Some(maps.get_opt("trawl-defaults").await.unwrap()?.data?["deleteExpiredJobs"].clone());
-    assert_eq!(wait::until_some("the default", default).await, "true");
     (cluster.timing.sweep_interval, cluster.timing.sweep_grace) =
         (Duration::from_millis(200), Duration::ZERO);
     cluster.clock.store(MONTH, Ordering::SeqCst);
@@ -235,18 +231,13 @@ async fn expired_job_is_deleted_a_month_later_unless_the_installation_is_older()
     cluster.wait_for_sweep().await;
 
     cluster.kill_operator().await;
-    let mut map = maps.get("trawl-defaults").await.unwrap();
-    maps.delete("trawl-defaults", &Default::default()).await.unwrap();
+    let default = std::mem::replace(&mut cluster.config.retention.delete_expired_jobs, false);
     cluster.clock.store(MONTH + 2 * HOUR, Ordering::SeqCst);
     cluster.start_operator();
-    assert_eq!(wait::until_some("the default", default).await, "false");
     cluster.wait_for_sweep().await;
     assert!(cluster.captures().get_opt("kept").await.unwrap().is_some());
 
-    (map.metadata.resource_version, map.metadata.uid) = (None, None);
-    maps.replace("trawl-defaults", &Default::default(), &map)
-        .await
-        .unwrap();
+    cluster.config.retention.delete_expired_jobs = default;
     cluster.restart_operator().await;
     let is_gone = async || {
         cluster
@@ -264,7 +255,7 @@ async fn expired_job_is_deleted_a_month_later_unless_the_installation_is_older()
 #[tokio::test(flavor = "multi_thread")]
 async fn temporary_job_is_deleted_even_where_expired_jobs_are_kept() {
     let (mut cluster, _) = completed("1h").await;
-    cluster.config.retention.delete_expired_jobs = Some(false);
+    cluster.config.retention.delete_expired_jobs = false;
     (cluster.timing.sweep_interval, cluster.timing.sweep_grace) =
         (Duration::from_millis(200), Duration::ZERO);
     cluster.clock.store(2 * HOUR, Ordering::SeqCst);

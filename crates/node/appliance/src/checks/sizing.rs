@@ -26,11 +26,7 @@ pub fn check(file: &Configuration, facts: &Facts) -> Option<Check> {
     }));
     let text = lines.join("\n");
     let (outcome, warning) = match &sizing.shortage {
-        Some(shortage) if sizing.is_automatic || file.sizing.is_some() => {
-            (Err(format!("{shortage}\n{text}")), None)
-        }
-        // An update must not change the exit code of a sensor that works.
-        Some(shortage) => (Ok(text), Some(shortage.clone())),
+        Some(shortage) => (Err(format!("{shortage}\n{text}")), None),
         None => (
             Ok(text),
             estimate.and_then(|mbps| overload(file, facts, mbps, slowest > estimate)),
@@ -131,7 +127,7 @@ mod tests {
     use crate::checks::tests::{attachment, healthy};
     use crate::sizing::Machine;
     use crate::sizing::machine::Nic;
-    use crate::sizing::tests::{machine, old_machine, sized, with_tap};
+    use crate::sizing::tests::{machine, sized, with_tap};
 
     fn line(machine: Machine, link_mbps: Option<u64>, fields: Value) -> Check {
         let file = with_tap(fields);
@@ -181,12 +177,9 @@ mod tests {
     #[test]
     fn small_machine_is_reported_and_rolls_no_update_back() {
         let before = baseline::of_checks(&[line(machine(8, 16), None, json!({}))]);
-        for (machine, level) in [
-            (machine(2, 3), Level::Problem),
-            (old_machine(2, 3), Level::Warning),
-        ] {
-            let check = line(machine, None, json!({}));
-            assert_eq!(check.level(), level);
+        for automatic in [true, false] {
+            let check = line(machine(2, 3), None, json!({"sizing": {"automatic": automatic}}));
+            assert_eq!(check.level(), Level::Problem);
             assert!(check.text().contains("too small for Suricata") && !check.text().contains("estimate"));
             assert!(baseline::regressions(vec![check], &before).is_empty());
         }

@@ -13,7 +13,7 @@ pub(crate) const ZEEK_PROCESS_MIB: u64 = 256;
 #[derive(Clone, Default, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 pub(crate) struct SizingOverrides {
-    /// Absent: on, unless an earlier version has made the installation.
+    /// Absent: on for an embedded control plane, off for a sensor that joins a cluster.
     pub automatic: Option<bool>,
     /// Takes the place of the link speed.
     pub peak_mbps: Option<u64>,

@@ -3,7 +3,7 @@
 use trawl_fixtures::stored;
 
 use super::*;
-use crate::sizing::tests::{old_machine, sized};
+use crate::sizing::tests::{machine, sized};
 
 const VERSIONS: [&str; 3] = ["b9d0b08", "801334b0", "d7bf8c57"];
 
@@ -186,7 +186,7 @@ fn rollback_notices_shares_that_the_older_version_would_refuse() {
 fn update_does_not_turn_on_the_archive() {
     let file = parse("801334b0/trawl-embedded.json", Mode::Embedded);
     let starter =
-        installation::describe(&file, &file.name, &sized(old_machine(4, 8), &file))["starter"].to_string();
+        installation::describe(&file, &file.name, &sized(machine(4, 8), &file))["starter"].to_string();
     assert!(starter.contains("CapturePolicy") && !starter.contains("archiveFlows"));
     assert!(!starter.contains("flowHistoryOnDisk"));
 }
@@ -212,9 +212,10 @@ fn rollback_notices_the_maximum_silence() {
 }
 
 #[test]
-fn update_keeps_the_analyzers_and_queues_of_a_large_machine() {
-    let file = parse("801334b0/trawl-embedded.json", Mode::Embedded);
-    let sizing = sized(old_machine(32, 64), &file);
+fn fixed_sizing_keeps_the_analyzers_and_queues_of_a_large_machine() {
+    let mut file = parse("801334b0/trawl-embedded.json", Mode::Embedded);
+    file.sizing.get_or_insert_default().automatic = Some(false);
+    let sizing = sized(machine(32, 64), &file);
     let tap = &installation::describe(&file, &file.name, &sizing)["starter"][0];
     for (name, memory) in [("suricata", "2Gi"), ("zeek", "1Gi")] {
         let resources =

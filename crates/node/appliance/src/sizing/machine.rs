@@ -1,18 +1,14 @@
-//! Measures the machine, and remembers whether its installation began with automatic sizing.
+//! Measures the machine.
 
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 use std::{fs, thread};
 
 use super::Machine;
-use crate::backup::{DATABASE_DIRECTORY, ROOT};
 use crate::configuration::site::StarterTap;
+use crate::files;
 use crate::settings::Settings;
-use crate::{files, state};
 
-/// Lies in a directory that every version backs up and restores as a whole. It therefore follows its installation, and
-/// earlier versions, which refuse a backup with an unknown part, accept it.
-const MARKER: &str = "rancher/etc/trawl-automatic-sizing";
 /// udev may still be loading the driver of a NIC.
 const NIC_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -37,20 +33,7 @@ pub fn measure(settings: &Settings, tap: Option<&StarterTap>) -> Machine {
         cpus: thread::available_parallelism().map_or(1, |cpus| cpus.get() as u64),
         memory_mib: (system.totalram * u64::from(system.mem_unit)) >> 20,
         nic_mbps: tap.and_then(|tap| tap.interfaces().map(nic_mbps).sum()),
-        is_new_installation: settings.is_embedded() && mark_if_new(Path::new(ROOT)),
     }
-}
-
-/// Returns whether the installation is marked as new. The marker is on the disk before k3s makes its database, so a power
-/// cut cannot make a new installation look old.
-pub fn mark_if_new(root: &Path) -> bool {
-    let marker = root.join(MARKER);
-    if matches!(root.join(DATABASE_DIRECTORY).try_exists(), Ok(false))
-        && let Err(error) = state::replace(&marker, b"")
-    {
-        eprintln!("{error:#}");
-    }
-    marker.exists()
 }
 
 /// `None` if there is no such NIC.
@@ -93,18 +76,5 @@ mod tests {
             Some(10_000)
         );
         assert_eq!(of("Not reported"), None);
-    }
-
-    #[test]
-    fn installation_is_new_only_if_marked_before_its_database() {
-        for is_new in [true, false] {
-            let root = tempfile::tempdir().unwrap();
-            if is_new {
-                // The second call is the boot after a power cut.
-                assert!(mark_if_new(root.path()) && mark_if_new(root.path()));
-            }
-            fs::create_dir_all(root.path().join(DATABASE_DIRECTORY)).unwrap();
-            assert_eq!(mark_if_new(root.path()), is_new);
-        }
     }
 }

@@ -11,14 +11,6 @@ pub fn machine(cpus: u64, gib: u64) -> Machine {
         cpus,
         memory_mib: gib * 973,
         nic_mbps: None,
-        is_new_installation: true,
-    }
-}
-
-pub fn old_machine(cpus: u64, gib: u64) -> Machine {
-    Machine {
-        is_new_installation: false,
-        ..machine(cpus, gib)
     }
 }
 
@@ -134,17 +126,23 @@ fn other_pods_stay_schedulable_on_every_machine_that_is_accepted() {
 }
 
 #[test]
-fn existing_installation_grows_only_when_it_opts_in() {
-    assert_eq!(cpus(old_machine(8, 16), json!({})), [1]);
-    assert_eq!(
-        cpus(old_machine(8, 16), json!({"sizing": {"automatic": true}})),
-        [6]
-    );
-    assert_eq!(
-        cpus(old_machine(8, 16), json!({"sizing": {"suricata": {"cpus": 3}}})),
-        [3]
-    );
-    assert_eq!(cpus(machine(8, 16), json!({"sizing": {"automatic": false}})), [1]);
+fn fixed_sizes_grow_only_where_the_file_states_them() {
+    let with = |sizing| cpus(machine(8, 16), json!({"sizing": sizing}));
+    assert_eq!(with(json!({})), [6]);
+    assert_eq!(with(json!({"automatic": false})), [1]);
+    assert_eq!(with(json!({"automatic": false, "suricata": {"cpus": 3}})), [3]);
+}
+
+#[test]
+fn sizing_is_automatic_by_default_only_with_an_embedded_control_plane() {
+    for (mode, is_automatic) in [(Mode::Embedded, true), (Mode::Join, false)] {
+        let settings = Settings {
+            mode: Some(mode),
+            ..settings()
+        };
+        let sizing = decide(machine(8, 16), &settings, &embedded(&json!({})));
+        assert_eq!(sizing.is_automatic, is_automatic);
+    }
 }
 
 #[test]

@@ -5,7 +5,6 @@ use std::os::unix::fs::MetadataExt;
 use trawl_fixtures::stored;
 
 use super::*;
-use crate::sizing::machine::mark_if_new;
 
 /// Each backup, and the number of its files.
 const BACKUPS: [(&str, usize); 1] = [("801334b0/backup.tar", 12)];
@@ -59,16 +58,3 @@ fn every_file_returns_with_its_content_mode_owner_and_time() {
     }
 }
 
-#[test]
-fn automatic_sizing_follows_the_restored_installation() {
-    let sensor = tempfile::tempdir().unwrap();
-    let root = sensor.path();
-    assert!(mark_if_new(root));
-    fs::create_dir_all(root.join(DATABASE_DIRECTORY)).unwrap();
-    let old = for_owner_of(root, &fs::read(stored::path(BACKUPS[0].0)).unwrap());
-    for (backup, is_new) in [(old, false), (backup_of(&sensor), true)] {
-        stage(root, &backup[..], true).unwrap();
-        assert!(boot(root));
-        assert_eq!(mark_if_new(root), is_new);
-    }
-}
