@@ -1113,7 +1113,7 @@ spec:
                             minimum: 0
                             type: integer
                           packetsCutEncrypted:
-                            description: "Packets that the analyzer's cutEncrypted has excluded since the sensor started. They do not count as lost. Absent: cutEncrypted is off, or trawl-captured on the node is too old for it."
+                            description: "Packets that the analyzer's cutEncrypted has excluded since the sensor started. They do not count as lost. Absent: cutEncrypted is off."
                             format: int64
                             minimum: 0
                             type: integer
@@ -1272,7 +1272,7 @@ spec:
                           maxLength: 256
                           type: string
                         problemCause:
-                          description: "Cause of the problem. Unreadable: stored flows may not be readable. HistoryMiss: the history lacked the packets of a recent event. NotStored: the flow of a recent event was not stored. AlertsSkipped: alerts arrived before the policies. Other: any other problem. Later versions may add causes. Absent: no problem, or a sensor of 0.3.0."
+                          description: "Cause of the problem. Unreadable: stored flows may not be readable. HistoryMiss: the history lacked the packets of a recent event. NotStored: the flow of a recent event was not stored. AlertsSkipped: alerts arrived before the policies. Other: any other problem. Later versions may add causes. Absent: no problem."
                           maxLength: 64
                           minLength: 1
                           type: string
@@ -1464,7 +1464,7 @@ spec:
                       type: object
                       x-kubernetes-map-type: atomic
                     problems:
-                      description: "The problems of this node at heartbeatTime, the gravest first; at most 16. Absent: the sensor is too old to list them."
+                      description: "The problems of this node at heartbeatTime, the gravest first; at most 16."
                       items:
                         description: A problem of one node.
                         properties:

@@ -19,7 +19,6 @@ use parking_lot::Mutex;
 use tokio::sync::{Semaphore, watch};
 use trawl_api::gateway::RefusalReason;
 use trawl_artifact::range::Selection;
-use trawl_search::request::NO_SUCH_PATH;
 use trawl_search_engine::Engine;
 use trawl_serve::connections::Source;
 
@@ -131,7 +130,7 @@ impl<B: Delivery> App<B> {
                     &request_id::next(),
                     Err(ApiError {
                         reason: Some(RefusalReason::UnknownPath),
-                        ..ApiError::new(ErrorCode::NotFound, NO_SUCH_PATH)
+                        ..ApiError::new(ErrorCode::NotFound, "path not found")
                     }),
                 )
             })

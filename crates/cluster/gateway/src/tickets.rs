@@ -244,7 +244,7 @@ fn check(ticket: DownloadTicket, access: Access<'_>, probe: Probe) -> Result<Ide
         .creation_timestamp()
         .is_none_or(|created| created.0 <= enforced_since)
     {
-        let message = trawl_ticket::EARLY_TICKET_MESSAGE;
+        let message = "the ticket was created before this gateway was ready for it; try again with a new one";
         return Err(ApiError {
             reason: Some(RefusalReason::EarlyTicket),
             retry_after: Some(NEW_TICKET_RETRY),

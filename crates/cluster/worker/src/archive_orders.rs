@@ -47,25 +47,17 @@ impl ArchiveOrders {
         evicted.is_some()
     }
 
-    /// Removes the orders up to the number `after` at once. The future waits for further ones. A sensor without a
-    /// number is too old for them, and gets none.
-    pub fn next(
-        &self,
-        recipient: Recipient,
-        after: Option<u64>,
-    ) -> impl Future<Output = Vec<NumberedOrder>> + use<> {
+    /// Removes the orders up to the number `after` at once. The future waits for further ones.
+    pub fn next(&self, recipient: Recipient, after: u64) -> impl Future<Output = Vec<NumberedOrder>> + use<> {
         let mut queues = self.0.lock();
         let queue = queues.entry(recipient).or_default();
         queue.send_modify(|queue| {
-            let last = queue.iter().position(|entry| Some(entry.number) == after);
+            let last = queue.iter().position(|entry| entry.number == after);
             queue.drain(..last.map_or(0, |last| last + 1));
         });
         let mut changes = queue.subscribe();
         async move {
-            let Ok(queue) = changes
-                .wait_for(|queue| after.is_some() && !queue.is_empty())
-                .await
-            else {
+            let Ok(queue) = changes.wait_for(|queue| !queue.is_empty()).await else {
                 return Vec::new();
             };
             let order = |entry: &Entry| (entry.number, Order::Archive(Box::new(entry.request.clone())));
@@ -109,16 +101,16 @@ mod tests {
     }
 
     #[test]
-    fn order_is_repeated_to_its_own_current_sensor_until_confirmed() {
+    fn order_is_repeated_to_its_own_sensor_until_confirmed() {
         let orders = ArchiveOrders::default();
         let poll = |node, after| orders.next(on(node), after).now_or_never();
-        let waiting = orders.next(on("a"), Some(0));
+        let waiting = orders.next(on("a"), 0);
         orders.expire(Duration::ZERO);
         orders.add(on("a"), request());
         let sent = waiting.now_or_never().unwrap();
-        assert_eq!((poll("a", None), poll("b", Some(0))), (None, None));
-        assert_eq!(poll("a", Some(u64::MAX)).unwrap(), sent, "after another leader");
-        assert_eq!(poll("a", Some(sent[0].0)), None);
+        assert_eq!(poll("b", 0), None);
+        assert_eq!(poll("a", u64::MAX).unwrap(), sent, "after another leader");
+        assert_eq!(poll("a", sent[0].0), None);
         assert_eq!(orders.expire(Duration::ZERO), []);
     }
 

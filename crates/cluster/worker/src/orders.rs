@@ -19,8 +19,7 @@ const SILENCE_KEPT_FOR: Duration = Duration::from_secs(3600);
 /// Takes the answer to an order.
 enum Reply {
     Join(oneshot::Sender<Option<Coverage>>),
-    /// `None` from a sensor that is too old for searches.
-    Search(oneshot::Sender<Option<Records>>),
+    Search(oneshot::Sender<Records>),
 }
 
 struct Entry {
@@ -46,16 +45,12 @@ impl Entry {
         }
     }
 
-    /// Passes on the answer that a poll of its sensor has, or that the sensor is too old to give one.
+    /// Passes on the answer to a join, if a poll of its sensor has one.
     fn answer(&mut self, poll: &Poll) {
-        let coverage = poll.joins.as_ref().map_or(Some(None), |answers| {
-            let own = answers.iter().find(|(number, _)| *number == self.number);
-            own.map(|(_, answer)| *answer)
-        });
-        match (self.reply.take(), coverage) {
-            (Some(Reply::Join(reply)), Some(coverage)) => drop(reply.send(coverage)),
-            (Some(Reply::Search(reply)), _) if !poll.searches_archive => drop(reply.send(None)),
-            (unanswered, _) => self.reply = unanswered,
+        if let Some((_, coverage)) = poll.joins.iter().find(|(number, _)| *number == self.number)
+            && let Some(Reply::Join(reply)) = self.reply.take_if(|reply| matches!(reply, Reply::Join(_)))
+        {
+            let _ = reply.send(*coverage);
         }
     }
 }
@@ -63,8 +58,8 @@ impl Entry {
 pub struct Orders {
     entries: watch::Sender<VecDeque<Entry>>,
     lifetime: Duration,
-    /// Tap UID and node of the sensors that are too old for joins, or have missed one since their last poll. A
-    /// sensor that has not polled yet is asked, because its backlog of alerts may reach a new leader first.
+    /// Tap UID and node of the sensors that have missed a join since their last poll. A sensor that has not polled
+    /// yet is asked, because its backlog of alerts may reach a new leader first.
     silent: Mutex<HashMap<(String, String), Instant>>,
 }
 
@@ -128,7 +123,7 @@ impl Orders {
         let order = Order::SearchArchive(Box::new(query.clone()));
         self.push(tap_uid, node, order, Some(Reply::Search(reply)));
         match tokio::time::timeout(self.lifetime, answer).await {
-            Ok(Ok(records)) => records.ok_or("its sensor is too old for searches"),
+            Ok(Ok(records)) => Ok(records),
             _ => Err("its sensor has not answered in time"),
         }
     }
@@ -141,7 +136,7 @@ impl Orders {
                 .find(|entry| entry.number == number && entry.is_for(sensor));
             let reply = own.and_then(|entry| entry.reply.take_if(|reply| matches!(reply, Reply::Search(_))));
             if let Some(Reply::Search(reply)) = reply {
-                let _ = reply.send(Some(records));
+                let _ = reply.send(records);
             }
             false
         });
@@ -150,10 +145,7 @@ impl Orders {
     /// Passes on the answers in a poll.
     pub fn add_poll(&self, sensor: &SensorIdentity, poll: &Poll) {
         let key = (sensor.tap.uid.as_str().to_owned(), sensor.node.clone());
-        match poll.joins {
-            Some(_) => drop(self.silent.lock().remove(&key)),
-            None => self.add_silent(key),
-        }
+        self.silent.lock().remove(&key);
         self.entries.send_if_modified(|entries| {
             let own = entries.iter_mut().filter(|entry| entry.is_for(sensor));
             own.for_each(|entry| entry.answer(poll));
@@ -176,7 +168,7 @@ impl Orders {
         });
     }
 
-    /// Waits for the orders that follow the last one of a poll, and that its sensor can read.
+    /// Waits for the orders that follow the last one of a poll.
     pub async fn next(&self, sensor: &SensorIdentity, poll: &Poll) -> Vec<NumberedOrder> {
         let after = poll.after;
         // A number that is not here is that of an expired order, or of another leader with another clock.
@@ -186,10 +178,7 @@ impl Orders {
             0
         };
         let after = after.max(number_at(Timestamp::now() - self.lifetime));
-        let is_readable = |order: &Order| poll.searches_archive || !matches!(order, Order::SearchArchive(_));
-        let is_new = |entry: &Entry| {
-            entry.number > after && entry.is_for(sensor) && entry.is_open() && is_readable(&entry.order)
-        };
+        let is_new = |entry: &Entry| entry.number > after && entry.is_for(sensor) && entry.is_open();
         let mut changes = self.entries.subscribe();
         let Ok(entries) = changes.wait_for(|entries| entries.iter().any(is_new)).await else {
             return Vec::new();

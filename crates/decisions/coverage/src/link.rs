@@ -180,7 +180,7 @@ impl LinkMonitor {
     }
 }
 
-pub(crate) fn silent() -> Problem {
+fn silent() -> Problem {
     Problem::new(Kind::Silent, "no packet arrives, although the link is up")
 }
 

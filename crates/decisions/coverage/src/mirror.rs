@@ -160,7 +160,7 @@ pub fn last_unicast_ns(status: &AttachmentStatus) -> Option<u64> {
         .map_or(status.last_packet_ns, |facts| facts.last_unicast_ns)
 }
 
-pub(crate) fn doubled() -> Problem {
+fn doubled() -> Problem {
     Problem::new(Kind::FramesDoubled, "frames arrive more than once")
 }
 

@@ -1,14 +1,14 @@
 //! The problems in the report of one node.
 //!
 //! A report lists the problems of its link and of pod names, whose facts only the node has. Other problems follow from
-//! its fields, which older sensors report too, so the list has only their starts.
+//! its fields, so the list has only their starts.
 
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use trawl_api::limits::MAX_PROBLEMS;
-use trawl_api::{AnalyzerName, AnalyzerState, AnalyzerStatus, Duplication, TargetProblem, TargetStatus};
+use trawl_api::{AnalyzerName, AnalyzerState, AnalyzerStatus, TargetProblem, TargetStatus};
 
-use crate::{Area, DEFAULT_MAX_SILENCE, Kind, Problem, Tracker, accept, link, mirror, sort, storage};
+use crate::{Area, Kind, Problem, Tracker, accept, sort, storage};
 
 /// The gravest problem of an analyzer.
 pub fn of_analyzer(analyzer: &AnalyzerStatus) -> Option<Problem> {
@@ -40,9 +40,6 @@ pub fn of_report(report: &TargetStatus) -> Vec<Problem> {
             .iter()
             .flat_map(|search| storage::of_search(search, report.heartbeat_time.0)),
     );
-    if report.problems.is_none() {
-        problems.extend(of_older_link(report));
-    }
     for entry in report.problems.iter().flatten() {
         let mut listed = Problem::new(
             Kind::from_wire(&entry.kind),
@@ -70,24 +67,6 @@ pub fn outage_of(report: &TargetStatus) -> Option<Problem> {
         .find(|problem| problem.kind.area() == Area::Link && problem.degrades())
 }
 
-/// For a sensor that lists no problems.
-fn of_older_link(report: &TargetStatus) -> impl Iterator<Item = Problem> {
-    let down = report.interfaces.iter().find_map(|one| one.problem.as_ref());
-    let last_packet = report.last_packet_time.as_ref().map(|time| time.0);
-    let is_overdue = |last: &Timestamp| {
-        report.heartbeat_time.0.duration_since(*last).as_secs_f64() > DEFAULT_MAX_SILENCE.as_secs_f64()
-    };
-    [
-        down.map(|problem| Problem::new(Kind::InterfaceDown, problem)),
-        last_packet
-            .filter(is_overdue)
-            .map(|last| link::silent().since(last)),
-        (report.duplication == Duplication::Suspected).then(mirror::doubled),
-    ]
-    .into_iter()
-    .flatten()
-}
-
 /// Fills the field `problems` of a new report. `own` has those that follow from no field, such as the result of the
 /// [`crate::LinkMonitor`]. `accepted` has the kinds that the tap accepts.
 pub fn list_problems(
@@ -96,7 +75,7 @@ pub fn list_problems(
     accepted: &[String],
     tracker: &mut Tracker,
 ) {
-    report.problems = Some(Vec::new());
+    report.problems = None;
     let own = own.into_iter().map(|problem| problem.on_node(&report.node_name));
     let mut all = Vec::from_iter(own.chain(of_report(report)));
     accept(&mut all, accepted);

@@ -69,9 +69,8 @@ fn observe(f: &PolicyFacts<'_>) -> (ConditionStatus, Reason, String) {
             || !f.sources.is_polling(uid, &target.node_name)
     };
     if let Some(TargetStatus { node_name, .. }) = targets.iter().find(is_silent) {
-        let message = format!(
-            "node {node_name} does not report its archive; its sensor may be starting, stopped or too old"
-        );
+        let message =
+            format!("node {node_name} does not report its archive; its sensor may be starting or stopped");
         return (Unknown, Reason::ArchiveUnknown, message);
     }
     if targets.is_empty() {

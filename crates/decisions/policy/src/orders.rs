@@ -88,16 +88,18 @@ pub struct Poll {
     /// Alerts that it lost since it started; 0 when the last loss is long ago.
     pub lost_alerts: u64,
     pub drills: Vec<DrillReport>,
-    /// The answers to [`Order::Join`], each with the number of its order. Absent from older sensors, which cannot read a
-    /// list that has such an order.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub joins: Option<Vec<(u64, Option<Coverage>)>>,
-    /// Number of the last [`Order::Archive`] that it got, or 0. Absent from older sensors, which cannot read that order.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub archive_after: Option<u64>,
-    /// False for older sensors, which cannot read [`Order::SearchArchive`].
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub searches_archive: bool,
+    /// The answers to [`Order::Join`], each with the number of its order.
+    pub joins: Vec<(u64, Option<Coverage>)>,
+    /// Number of the last [`Order::Archive`] that it got, or 0.
+    pub archive_after: u64,
+    /// Sent as `true`, and never read.
+    #[serde(skip_deserializing, serialize_with = "serialize_true")]
+    pub searches_archive: (),
+}
+
+/// During a rolling upgrade, a worker of 0.4.0 sends [`Order::SearchArchive`] only to sensors that state this.
+fn serialize_true<S: serde::Serializer>((): &(), serializer: S) -> Result<S::Ok, S::Error> {
+    serializer.serialize_bool(true)
 }
 
 /// An order and its number, which grows.
@@ -106,7 +108,7 @@ pub type NumberedOrder = (u64, Order);
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub enum Order {
     /// Place the reservation for this job.
-    // The wire protocol keeps the name that older releases use.
+    // The wire protocol keeps the name that 0.4.0 uses.
     #[serde(rename = "Hold")]
     Reserve(Box<CaptureJob>),
     /// Find a flow that the policy's filter would capture; for a policy on alerts, also log an alert about it.
@@ -184,6 +186,15 @@ mod tests {
             serde_json::from_str::<FlowSample>(&json.to_string()).unwrap(),
             sample
         );
+    }
+
+    /// A worker of 0.4.0 withholds joins, archive orders and searches from a sensor whose poll lacks their fields.
+    #[test]
+    fn every_poll_has_the_fields_that_released_workers_ask_for() {
+        let released = serde_json::json!({"after": 0, "lostAlerts": 0, "drills": [], "joins": [], "archiveAfter": 0,
+            "searchesArchive": true});
+        assert_eq!(serde_json::json!(Poll::default()), released);
+        assert_eq!(Poll::deserialize(&released).unwrap(), Poll::default());
     }
 }
 

@@ -36,7 +36,7 @@ pub struct FlowArchive {
     pub problem: Option<String>,
     /// Cause of the problem. Unreadable: stored flows may not be readable. HistoryMiss: the history lacked the packets of a
     /// recent event. NotStored: the flow of a recent event was not stored. AlertsSkipped: alerts arrived before the
-    /// policies. Other: any other problem. Later versions may add causes. Absent: no problem, or a sensor of 0.3.0.
+    /// policies. Other: any other problem. Later versions may add causes. Absent: no problem.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub problem_cause: Option<String>,
 }
@@ -45,9 +45,9 @@ impl FlowArchive {
     /// The cause of the problem, if there is one. A cause of a later version counts as the worst one.
     #[must_use]
     pub fn cause(&self) -> Option<FlowArchiveCause> {
-        let problem = self.problem.as_deref()?;
+        self.problem.as_ref()?;
         let Some(name) = &self.problem_cause else {
-            return Some(crate::legacy_text::archive_cause(problem));
+            return Some(FlowArchiveCause::Other);
         };
         let known = FlowArchiveCause::ALL.iter().find(|cause| cause.as_str() == name);
         Some(known.copied().unwrap_or(FlowArchiveCause::Unreadable))

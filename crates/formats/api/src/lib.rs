@@ -9,7 +9,6 @@ pub mod conditions;
 pub mod crds;
 pub mod drill;
 pub mod gateway;
-pub mod legacy_text;
 pub mod limits;
 pub mod names;
 pub mod quantities;

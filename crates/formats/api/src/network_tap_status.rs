@@ -113,8 +113,7 @@ pub struct TargetStatus {
     /// Health of each analyzer on this node.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub analyzers: Vec<AnalyzerStatus>,
-    /// The problems of this node at heartbeatTime, the gravest first; at most 16. Absent: the sensor is too
-    /// old to list them.
+    /// The problems of this node at heartbeatTime, the gravest first; at most 16.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub problems: Option<Vec<TargetProblem>>,
 }
@@ -342,7 +341,7 @@ pub struct AnalyzerStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub packets_cut_off: Option<i64>,
     /// Packets that the analyzer's cutEncrypted has excluded since the sensor started. They do not count as lost. Absent:
-    /// cutEncrypted is off, or trawl-captured on the node is too old for it.
+    /// cutEncrypted is off.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub packets_cut_encrypted: Option<i64>,
     /// Sessions, segments, flows and fragments that Suricata has not inspected since the sensor started, because a memory

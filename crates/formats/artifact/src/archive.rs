@@ -66,7 +66,7 @@ pub struct ArchivePart {
     pub cut_bytes: u64,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unfollowed: Option<Unfollowed>,
-    /// Absent from a daemon of 0.3.0.
+    /// Absent in manifests of 0.3.0.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub authentication: Option<Authentication>,
 }

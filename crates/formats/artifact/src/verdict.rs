@@ -1,7 +1,7 @@
 //! Whether the capture of an event holds the packets of that event, and the likely cause when it does not.
 //!
-//! The verdict is a comment of the capture file. The signed hash covers it there, it stays with a file that is copied
-//! without its manifest, and programs of 0.1.0, which refuse a manifest with unknown fields, still verify the capture.
+//! The verdict is a comment of the capture file. The signed hash covers it there, and it stays with a file that is copied
+//! without its manifest.
 
 mod caveats;
 mod judge;

@@ -34,8 +34,8 @@ pub struct TriggerPacket {
     pub details: FlowDetails,
 }
 
-/// The runner's environment variable with the [`FlowDetails`] as JSON. A runner of 0.1.0 ignores it, but would refuse
-/// a new field anywhere in its `--spec`.
+/// The runner's environment variable with the [`FlowDetails`] as JSON. A runner of 0.4.0 would refuse them in its
+/// `--spec`.
 pub const FLOW_DETAILS_VARIABLE: &str = "TRAWL_FLOW_DETAILS";
 
 /// What else is known of the flow of an event. Fields of later versions are ignored.
@@ -130,7 +130,7 @@ impl RecordingSpec {
     }
 }
 
-/// The sensor's environment variable with `sensor.searchSpoolMiB`. An older sensor would refuse it in its `--spec`.
+/// The sensor's environment variable with `sensor.searchSpoolMiB`. A sensor of 0.4.0 would refuse it in its `--spec`.
 pub const SEARCH_SPOOL_VARIABLE: &str = "TRAWL_SEARCH_SPOOL_MIB";
 
 /// `trawl-sensor run --spec`.
@@ -140,7 +140,6 @@ pub struct SensorSpec {
     pub tap: ObjectIdentity,
     pub source: SensorSource,
     pub interface: String,
-    /// Absent when empty. An older sensor refuses the field, and so never watches a part of a tap.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub additional_interfaces: Vec<String>,
     pub promiscuous: bool,
@@ -148,7 +147,6 @@ pub struct SensorSpec {
     pub max_silence_seconds: Option<u64>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub accepted_problems: Vec<String>,
-    /// An older sensor refuses the field, and so never records that traffic.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub never_record: Option<String>,
     /// The analyzers that the tap enables; the sensor reports on each of them.

@@ -40,8 +40,7 @@ pub struct S3Config {
     /// PEM bundle of the only trusted authorities; when absent, the public ones are trusted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ca_pem: Option<String>,
-    /// `http://host:port` of an HTTP proxy for the server and for STS. Left out when absent, because the runner of an
-    /// older release refuses unknown fields.
+    /// `http://host:port` of an HTTP proxy for the server and for STS.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub proxy: Option<String>,
 }

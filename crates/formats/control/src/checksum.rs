@@ -9,7 +9,7 @@ use sha2::{Digest, Sha256};
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum ChecksumAlgorithm {
-    /// What the first release always reports. Costs ten times as much as a CRC while the capture is written.
+    /// Costs ten times as much as a CRC while the capture is written.
     #[default]
     Sha256,
     /// CRC-32 of IEEE 802.3, as in gzip.

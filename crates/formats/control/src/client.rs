@@ -110,21 +110,7 @@ impl Client {
     ///
     /// # Errors
     /// See [`ClientError`].
-    pub async fn attach(&self, mut request: Attach) -> Result<Attachment, ClientError> {
-        if !request.additional_interfaces.is_empty()
-            || request.history_ms.is_some()
-            || request.history_from_memory
-            || request.max_silence_ms.is_some()
-            || request.flows_on_disk.is_some()
-            || request.linger_ms.is_some()
-            || request.never_record.is_some()
-        {
-            request = self
-                .status()
-                .await?
-                .adapt_attach(request)
-                .map_err(ClientError::Refused)?;
-        }
+    pub async fn attach(&self, request: Attach) -> Result<Attachment, ClientError> {
         let mut connection = self.send_request(RequestBody::Attach(request)).await?;
         match self.receive_reply(&mut connection).await? {
             Reply::Attached(status) => Ok(Attachment { connection, status }),

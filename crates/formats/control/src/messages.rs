@@ -74,24 +74,21 @@ pub enum RequestBody {
     /// long as the connection.
     Feed(Feed),
     /// The same into rings in shared memory. Two descriptors are sent with this message: the memory for the packets, and
-    /// that for the readers' cursors. Only for daemons with [`Feature::SharedFeed`].
+    /// that for the readers' cursors.
     SharedFeed(SharedFeed),
-    /// Start a capture whose file comes later. Idempotent. Only for daemons with [`Feature::Reservation`].
-    // The wire protocol keeps the name that older releases use.
+    /// Start a capture whose file comes later. Idempotent.
+    // The wire protocol keeps the name that 0.4.0 uses.
     #[serde(rename = "Hold")]
     Reserve(Reservation),
-    /// Return the addresses of some recent packets of a tap. Only for daemons with [`Feature::SampleAddresses`].
+    /// Return the addresses of some recent packets of a tap.
     SampleAddresses(TapIdentity),
-    /// Only for daemons with [`Feature::EventFlow`].
     Join(Join),
-    /// Only for daemons with [`Feature::Archive`], as the next two.
     ArchiveFlows(ArchiveFlows),
     /// The output file is sent with this message, and the replies are those of a capture.
     ExportFlow(ExportFlow),
     ListArchive(ListArchive),
-    /// Only for daemons with [`Feature::FlowsOnDisk`].
     DescribeContext(DescribeContext),
-    /// Holds for five minutes. Only for daemons with [`Feature::ShareDisk`].
+    /// Holds for five minutes.
     ShareDisk(ShareDisk),
 }
 
@@ -148,34 +145,29 @@ pub struct InterfaceSpec {
 pub struct Attach {
     pub tap: TapIdentity,
     pub source: Source,
-    /// Up to 7 more interfaces of the same kind, whose frames are merged with those of `source` in time order. Only for
-    /// daemons with [`Feature::AdditionalInterfaces`].
+    /// Up to 7 more interfaces of the same kind, whose frames are merged with those of `source` in time order.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub additional_interfaces: Vec<String>,
     /// Memory for packet history in bytes, 0 to 4 GiB; absent takes the daemon's default.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub history_bytes: Option<u64>,
-    /// How long packets stay in that memory at most, 1 s to 24 h; absent takes the daemon's default. Only for daemons with
-    /// [`Feature::HistorySizing`].
+    /// How long packets stay in that memory at most, 1 s to 24 h; absent takes the daemon's default.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub history_ms: Option<u64>,
     /// Whether the history is sized from the machine's memory when neither this request nor the daemon's options name a
-    /// size. Only for daemons with [`Feature::HistorySizing`].
+    /// size.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub history_from_memory: bool,
-    /// How long the link may be silent. The daemon only repeats it in its status, for the appliance's console. Only for
-    /// daemons with [`Feature::MaxSilence`].
+    /// How long the link may be silent. The daemon only repeats it in its status, for the appliance's console.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub max_silence_ms: Option<u64>,
-    /// Whether the flow history continues on disk. Absent leaves an open attachment as it is. Only for daemons with
-    /// [`Feature::FlowsOnDisk`].
+    /// Whether the flow history continues on disk. Absent leaves an open attachment as it is.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub flows_on_disk: Option<bool>,
-    /// Replaces [`ATTACH_LINGER_SECS`], up to an hour. Only for daemons with [`Feature::FlowsOnDisk`].
+    /// Replaces [`ATTACH_LINGER_SECS`], up to an hour.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub linger_ms: Option<u64>,
     /// BPF text for the frames that only feeds get. Empty excludes nothing, and absent leaves an open attachment as it is.
-    /// Only for daemons with [`Feature::NeverRecord`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub never_record: Option<String>,
 }
@@ -223,8 +215,7 @@ pub struct Capture {
     /// Whether the filter also matches packets inside tunnels and other encapsulations.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub filter_tunnels: bool,
-    /// Whether matching frames that arrived twice within 5 ms are written once. Only for daemons with
-    /// [`Feature::DropDuplicates`].
+    /// Whether matching frames that arrived twice within 5 ms are written once.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub drop_duplicates: bool,
     /// 1 ms to 1 h.
@@ -244,21 +235,18 @@ pub struct Capture {
     /// Comments for the pcapng section header, such as requester and reason. At most 16 of 1024 bytes.
     #[serde(default)]
     pub comments: Vec<String>,
-    /// The checksum that `Ended` reports. Ask for another than SHA-256 only when the daemon lists its [`Feature`].
+    /// The checksum that `Ended` reports.
     #[serde(default, skip_serializing_if = "ChecksumAlgorithm::is_default")]
     pub checksum: ChecksumAlgorithm,
-    /// Only for daemons with [`Feature::EventFlow`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub event: Option<Box<EventFlow>>,
-    /// A further UDP port on which the filters open tunnels. Only for daemons with [`Feature::EventFlow`].
+    /// A further UDP port on which the filters open tunnels.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tunnel_port: Option<u16>,
-    /// Whether the file may begin with packets from the flow history, which its omissions then state. Only for daemons with
-    /// [`Feature::FlowHistory`].
+    /// Whether the file may begin with packets from the flow history, which its omissions then state.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub flow_starts: bool,
-    /// Makes the capture wait for a free slot instead of being refused. 1 is served first. Only for daemons with
-    /// [`Feature::Priority`].
+    /// Makes the capture wait for a free slot instead of being refused. 1 is served first.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub priority: Option<u8>,
 }
@@ -287,7 +275,7 @@ pub enum Reply {
     /// Carries the descriptor by which the reader of the next ring is woken.
     Doorbell,
     Fed(FeedStatus),
-    // The wire protocol keeps the name that older releases use.
+    // The wire protocol keeps the name that 0.4.0 uses.
     #[serde(rename = "Held")]
     Reserved,
     /// Source and destination of each packet.
@@ -360,8 +348,7 @@ pub struct EffectiveFilter {
     pub later_fragments: bool,
     /// Whether packets with IPv6 extension headers match.
     pub ip6_extension_headers: bool,
-    /// Whether frames inside ERSPAN match. Absent from replies of older versions, which do not look there.
-    #[serde(default)]
+    /// Whether frames inside ERSPAN match.
     pub erspan: bool,
     /// Whether packets inside tunnels match.
     pub tunnels: bool,

@@ -11,8 +11,6 @@ const MIN_SNAPLEN: u32 = 64;
 const MAX_SNAPLEN: u32 = 262_144;
 /// Longest time before its trigger that a capture may begin, in milliseconds.
 pub const MAX_PRE_TRIGGER_MS: u64 = 24 * 3_600_000;
-/// The same for daemons without [`crate::Feature::LongPreTrigger`].
-pub const SHORT_PRE_TRIGGER_MS: u64 = 300_000;
 const MAX_COMMENTS: usize = 16;
 /// Largest history of one attachment, in bytes.
 pub const MAX_HISTORY_BYTES: u64 = 4 << 30;

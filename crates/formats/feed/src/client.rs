@@ -27,7 +27,7 @@ pub struct OpenFeed {
 }
 
 impl OpenFeed {
-    /// Allocates the rings and passes them to a daemon that has [`trawl_control::Feature::SharedFeed`].
+    /// Allocates the rings and passes them to the daemon.
     ///
     /// # Errors
     /// See [`FeedError`].

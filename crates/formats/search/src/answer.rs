@@ -18,7 +18,7 @@ use crate::filter::{Filter, selects};
 pub struct Coverage {
     /// The time of the oldest stored observation. Absent: the engine has none.
     pub stored_since: Option<Timestamp>,
-    /// The same for each tap. Older gateways do not state it.
+    /// The same for each tap.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub taps_stored_since: BTreeMap<String, Timestamp>,
     /// The times of the oldest alert or drop, and of the newest observation. Only the gateway knows them.
@@ -30,7 +30,7 @@ pub struct Coverage {
     pub gaps: Vec<Gap>,
     /// Matching rows that are no valid observations, and are left out.
     pub unreadable: u64,
-    /// The periods that concern the search, the oldest first. Older gateways and sensors report none.
+    /// The periods that concern the search, the oldest first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub blind_periods: Vec<BlindPeriod>,
     /// Whether the shortest periods are left out.
@@ -39,7 +39,7 @@ pub struct Coverage {
     /// Only in a search by pod.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub without_pod_names: Vec<Unnamed>,
-    /// Whether Suricata's `log` records were searched under their own types. Older gateways do not do that.
+    /// Whether Suricata's `log` records were searched under their own types.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub includes_eve_logs: bool,
     /// Present if the archives of sensors were searched for the times that the engine lacks.
@@ -351,8 +351,8 @@ pub struct HostSummary {
     pub names: Ranking<NameCount>,
     #[serde(default)]
     pub counted_since: CountedSince,
-    /// Its alerts of the whole period by rule, the most severe first. Older gateways do not state them.
-    pub rules: Option<Ranking<RuleCount>>,
+    /// Its alerts of the whole period by rule, the most severe first.
+    pub rules: Ranking<RuleCount>,
     /// Its alerts, the newest first.
     pub alerts: Ranking<Observation>,
     /// Its connections, the newest first.

@@ -11,10 +11,6 @@ use crate::filter::{Exclusions, Filter, Id, MAX_EXCLUDED_RULES, MAX_VALUES, Valu
 
 /// The segment of the path between the namespace and the [`Kind`].
 pub const PATH_SEGMENT: &str = "search";
-/// How a gateway answers a path that it does not know. Clients up to 0.3.0 recognize this text, so it must not change.
-pub const NO_SUCH_PATH: &str = "path not found";
-/// How a gateway refuses a parameter that it does not know. Clients up to 0.3.0 recognize this text too.
-pub const NO_SUCH_PARAMETER: &str = "not a parameter of";
 /// Records in an answer when the request names no limit.
 pub const DEFAULT_LIMIT: usize = 100;
 /// Most records in an answer.
@@ -133,7 +129,7 @@ impl Request {
         if let Some((name, _)) = parameters.0.first() {
             return Err(InvalidRequest {
                 is_unknown: true,
-                ..invalid(name, format_args!("{NO_SUCH_PARAMETER} {kind}"))
+                ..invalid(name, format_args!("not a parameter of {kind}"))
             });
         }
         match request.query().len() <= MAX_QUERY_BYTES {

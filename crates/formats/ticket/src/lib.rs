@@ -19,10 +19,6 @@ pub const MAX_UNUSED: usize = 100;
 pub const OVER_LIMIT_LABEL: &str = "gateway.trawl.cloud/over-limit";
 /// What the admission policy answers to a ticket that names another user.
 pub const WRONG_USER_MESSAGE: &str = "spec.user must be the user who creates the ticket";
-/// How a gateway refuses a ticket that is older than its first check of the admission policy. Clients
-/// up to 0.3.0 recognize the text, so it must not change.
-pub const EARLY_TICKET_MESSAGE: &str =
-    "the ticket was created before this gateway was ready for it; try again with a new one";
 /// Carries the bearer token in place of `Authorization` through the service proxy of the API server, which takes that
 /// header for itself and removes it.
 pub const AUTHORIZATION_HEADER: &str = "x-trawl-authorization";

@@ -18,8 +18,8 @@ use trawl_artifact::trigger_flow::TriggerFlow;
 use trawl_config::pods::ObjectIdentity;
 use trawl_control::validation::{MAX_LOGGED_FRAME_BYTES, validate_archive_event};
 use trawl_control::{
-    ArchiveEvent, ArchiveFlows, ArchiveRule, ArchiveTerms, Client, ClientError, ContextScope, ErrorCode,
-    Feature, FlowHints, FlowIdentity, MAX_MESSAGE_BYTES, TapIdentity,
+    ArchiveEvent, ArchiveFlows, ArchiveRule, ArchiveTerms, Client, ClientError, ContextScope, FlowHints,
+    FlowIdentity, MAX_MESSAGE_BYTES, TapIdentity,
 };
 use trawl_filter::Exclusion;
 
@@ -36,8 +36,8 @@ const FRAME_BUDGET_BYTES: usize = 4 << 20;
 const MATCH_BUDGET_BYTES: usize = 4 << 20;
 /// What is kept of a logged frame for which there is no room.
 pub const HEADER_BYTES: usize = 192;
-/// The daemon may be replaced by another version, so it is asked for its features again after this time.
-const FEATURE_INTERVAL: Duration = Duration::from_secs(1);
+/// The tap's `neverRecord` may change, so it is read again after this time.
+const EXCLUSION_INTERVAL: Duration = Duration::from_secs(1);
 /// Lets the events of one read of a log share a request.
 const BATCH_DELAY: Duration = Duration::from_millis(2);
 /// The interval at which receipts are collected, and a failed request is repeated.
@@ -141,9 +141,8 @@ impl ArchiveQueue {
             pending: BTreeMap::new(),
             unsent: BTreeMap::new(),
             finished: Vec::new(),
-            features: Vec::new(),
             exclusion: None,
-            features_due: Instant::now(),
+            exclusion_due: Instant::now(),
             matches: RecentMatches::default(),
             last_missing: None,
             delivery: delivery.clone(),
@@ -209,10 +208,9 @@ struct BatchSender {
     pending: BTreeMap<u64, (Instant, ArchiveRequest)>,
     /// By severity and serial, so that no event waits behind less severe ones that the daemon refuses.
     unsent: BTreeMap<(u8, u64), (ArchiveEvent, PayloadMemory)>,
-    features: Vec<Feature>,
-    /// The tap's `neverRecord`, which comes with the features.
+    /// The tap's `neverRecord`.
     exclusion: Option<Exclusion>,
-    features_due: Instant,
+    exclusion_due: Instant,
     matches: RecentMatches,
     last_missing: Option<Timestamp>,
     finished: Vec<(ArchiveRequest, ArchiveOutcome)>,
@@ -250,7 +248,7 @@ impl BatchSender {
             for request in std::iter::from_fn(|| inbox.try_recv().ok()).take(MAX_WAITING) {
                 self.accept(request);
             }
-            let problem = self.exchange().await.err().map(|error| describe(&error));
+            let problem = self.exchange().await.err().map(|error| error.to_string());
             self.give_up_excess();
             if !self.finished.is_empty() {
                 report(&self.finished);
@@ -266,7 +264,7 @@ impl BatchSender {
                 delivery.problem = problem.clone().filter(|_| !self.pending.is_empty());
             });
             if problem.is_some() {
-                self.features_due = Instant::now();
+                self.exclusion_due = Instant::now();
                 sleep(POLL_INTERVAL).await;
             }
         }
@@ -298,20 +296,8 @@ impl BatchSender {
             .unsent
             .range(..=(severity, u64::MAX))
             .map(|(_, (event, _))| event);
-        let mut events = Vec::from_iter(alike.take_while(fits).cloned());
+        let events = Vec::from_iter(alike.take_while(fits).cloned());
         let count = events.len();
-        if events.iter().any(|event| !event.hints.is_empty()) && !self.has(Feature::FlowHints).await? {
-            // That daemon still lists an event that it cannot find.
-            for event in &mut events {
-                event.hints = FlowHints::default();
-            }
-        }
-        if events.iter().any(|event| !event.context.is_empty()) && !self.has(Feature::FlowsOnDisk).await? {
-            // The status of the tap says that this daemon keeps no context.
-            for event in &mut events {
-                event.context = ContextScope::default();
-            }
-        }
         let sent = self.send(events).await;
         match sent {
             Ok(()) => (0..count).for_each(|_| drop(self.unsent.pop_first())),
@@ -322,13 +308,8 @@ impl BatchSender {
         sent
     }
 
-    async fn has(&mut self, feature: Feature) -> Result<bool, ClientError> {
-        self.refresh_status().await?;
-        Ok(self.features.contains(&feature))
-    }
-
-    async fn refresh_status(&mut self) -> Result<(), ClientError> {
-        if Instant::now() < self.features_due {
+    async fn refresh_exclusion(&mut self) -> Result<(), ClientError> {
+        if Instant::now() < self.exclusion_due {
             return Ok(());
         }
         let status = self.daemon.status().await?;
@@ -337,7 +318,7 @@ impl BatchSender {
         if text != self.exclusion.as_ref().map(Exclusion::text) {
             self.exclusion = text.and_then(|text| Exclusion::compile(text).ok()?);
         }
-        (self.features, self.features_due) = (status.features, Instant::now() + FEATURE_INTERVAL);
+        self.exclusion_due = Instant::now() + EXCLUSION_INTERVAL;
         Ok(())
     }
 
@@ -351,7 +332,7 @@ impl BatchSender {
         let receipts = self.daemon.archive(ArchiveFlows { tap, events }).await?;
         if !receipts.is_empty() {
             // Without an answer of the daemon, the last known filter decides.
-            self.refresh_status().await.ok();
+            self.refresh_exclusion().await.ok();
         }
         for receipt in receipts {
             let mut outcome = match receipt.outcome {
@@ -440,15 +421,3 @@ fn event(serial: u64, request: &mut ArchiveRequest, hints: FlowHints) -> Option<
     };
     validate_archive_event(&event).ok().map(|()| event)
 }
-
-fn describe(error: &ClientError) -> String {
-    match error {
-        ClientError::Refused(refusal) if refusal.code == ErrorCode::MalformedRequest => NO_ARCHIVE.into(),
-        _ => error.to_string(),
-    }
-}
-
-/// The problem of a daemon that lacks the feature.
-pub const NO_ARCHIVE: &str = "this version of trawl-captured has no archive; update and restart it";
-pub const NO_CONTEXT: &str =
-    "this version of trawl-captured keeps no flow history on disk and no contexts; update and restart it";

@@ -16,12 +16,11 @@ use trawl_artifact::alert_match::AlertMatch;
 use trawl_artifact::event_comment::StatedEvent;
 use trawl_control::codec::CodecError;
 use trawl_control::{
-    CancelHandle, CaptureNotes, Client, ClientError, ConnectionError, DaemonStatus, Ended, ErrorCode,
-    ExportFlow, Feature, InterfaceStatus, Replies, Reply, Started,
+    CancelHandle, CaptureNotes, Client, ClientError, ConnectionError, Ended, ErrorCode, ExportFlow, Replies,
+    Reply, Started,
 };
 use trawl_text::{MAX_MESSAGE_BYTES, clean};
 
-use crate::archive::{NO_ARCHIVE, NO_CONTEXT};
 use crate::run_record::RunRecord;
 use crate::{Failure, Progress, Recorder, SigtermTime, capture_file, request};
 
@@ -36,8 +35,6 @@ const FINISH_TIMEOUT: Duration = Duration::from_secs(75);
 pub(crate) struct CaptureRun {
     pub(crate) record: RunRecord,
     pub(crate) last_reply: LastReply,
-    /// The problem that one of several interfaces had at the start or at the end, if the daemon is too old to report outages.
-    pub(crate) interface_problem: Option<String>,
     /// What the archive has of the alert.
     pub(crate) matched: Option<AlertMatch>,
 }
@@ -101,15 +98,15 @@ async fn attempt(
     sigterm: &mut watch::Receiver<SigtermTime>,
 ) -> Result<CaptureRun, StartError> {
     let client = Client::new(&recorder.socket);
-    let status = client.status().await.or_else(|error| assumed_status(&error))?;
+    let captured_version = match client.status().await {
+        Ok(status) => status.daemon_version,
+        Err(error) => version_after(&error)?,
+    };
     // An earlier attempt may have written before it failed.
     file.set_len(0)
         .and_then(|()| file.seek(SeekFrom::Start(0)))
         .map_err(|e| StartError::Final(Failure::internal(format!("capture file: {}", e.kind()))))?;
-    let request = request::request_for(&status, job, request::now_ns());
-    if job.drop_duplicates && !request.drop_duplicates {
-        tracing::warn!(version = %status.daemon_version, "trawl-captured cannot drop duplicates, and keeps them; update it");
-    }
+    let request = request::request(job, request::now_ns());
     let asked_ms = request.pre_trigger_ms;
     let others_pre_trigger_ms = request
         .event
@@ -117,28 +114,15 @@ async fn attempt(
         .and_then(|event| event.others_pre_trigger_ms);
     let fingerprint =
         StatedEvent::of_file(&request.comments).and_then(|event| Some(event.fingerprint?.to_owned()));
-    let context = request::context(job);
     let requested = match job.archived_event() {
         None => client.capture(request, file).await,
-        Some(_) if context.is_some() && !status.features.contains(&Feature::FlowsOnDisk) => {
-            return Err(StartError::Final(Failure::new(
-                FailureReason::CaptureFailed,
-                NO_CONTEXT,
-            )));
-        }
-        Some(event) if status.features.contains(&Feature::Archive) => {
+        Some(event) => {
             let export = ExportFlow {
                 fingerprint: event.into(),
                 capture: request,
-                context,
+                context: request::context(job),
             };
             client.export_flow(export, file).await
-        }
-        Some(_) => {
-            return Err(StartError::Final(Failure::new(
-                FailureReason::CaptureFailed,
-                NO_ARCHIVE,
-            )));
         }
     };
     let (mut replies, cancel) = requested.map_err(|e| start_error(&e))?;
@@ -163,7 +147,7 @@ async fn attempt(
     };
     let mut record = RunRecord {
         started,
-        captured_version: status.daemon_version.clone(),
+        captured_version,
         lead_ms: before_ms.saturating_sub(job.pre_trigger_ms),
         others_pre_trigger_ms,
         notes,
@@ -178,51 +162,31 @@ async fn attempt(
         path,
     )
     .await;
-    let problem = |status: &DaemonStatus| interfaces(status, job).iter().find_map(|one| one.problem.clone());
-    let mut interface_problem = problem(&status);
-    if interface_problem.is_none() && !interfaces(&status, job).is_empty() {
-        interface_problem = client.status().await.ok().as_ref().and_then(problem);
-    }
-    let has_archive =
-        status.features.contains(&Feature::Archive) && matches!(last_reply, LastReply::Ended(_));
-    let matched = match fingerprint.filter(|_| has_archive) {
+    let has_ended = matches!(last_reply, LastReply::Ended(_));
+    let matched = match fingerprint.filter(|_| has_ended) {
         Some(fingerprint) => crate::alert_match::fetch_from_archive(&client, job, &fingerprint).await,
         None => None,
     };
     Ok(CaptureRun {
-        interface_problem,
         matched,
         record,
         last_reply,
     })
 }
 
-/// Takes a daemon whose reply is no usable status for the first release. A lost reply says nothing about the daemon, so
-/// the request is retried.
-fn assumed_status(error: &ClientError) -> Result<DaemonStatus, StartError> {
+/// The daemon's version after a failed status request. An unusable status must not cost the capture, but a lost reply is
+/// retried.
+fn version_after(error: &ClientError) -> Result<String, StartError> {
     match error {
         ClientError::Refused(_)
         | ClientError::Connection(ConnectionError::Codec(
             CodecError::Json { .. } | CodecError::TooLarge { .. },
         )) => {
-            tracing::warn!(%error, "cannot read the features of trawl-captured; capturing without them");
-            Ok(DaemonStatus {
-                daemon_version: "unknown".into(),
-                ..DaemonStatus::default()
-            })
+            tracing::warn!(%error, "cannot read the version of trawl-captured");
+            Ok("unknown".into())
         }
         _ => Err(StartError::Retryable(error.into(), Duration::MAX)),
     }
-}
-
-/// The interfaces of the capture's tap whose outages the daemon does not report. A tap with one interface lists none.
-fn interfaces<'a>(status: &'a DaemonStatus, job: &RecordingSpec) -> &'a [InterfaceStatus] {
-    let own = status
-        .attachments
-        .iter()
-        .find(|attachment| attachment.tap.uid == job.tap.uid);
-    own.filter(|_| !status.features.contains(&Feature::EventFlow))
-        .map_or(&[], |own| &own.interfaces)
 }
 
 /// Waits for the reply `Started`.
@@ -365,7 +329,7 @@ mod tests {
 
     #[test]
     fn status_request_that_times_out_is_retried() {
-        let result = assumed_status(&ClientError::TimedOut(Duration::from_secs(30)));
+        let result = version_after(&ClientError::TimedOut(Duration::from_secs(30)));
         assert!(matches!(result, Err(StartError::Retryable(_, Duration::MAX))));
     }
 }

@@ -167,7 +167,7 @@ async fn judge_event(
         return Ok(before);
     };
     let manifest = manifest::build(spec, &run.record, end, &before, &before.salvageable);
-    let (spec, interface_problem) = (spec.clone(), run.interface_problem.clone());
+    let spec = spec.clone();
     let mut joined = run.record.notes.joined.clone();
     joined.retain(|comment| !before.salvageable.comments.contains(comment));
     let matched = run
@@ -176,7 +176,7 @@ async fn judge_event(
         .filter(|_| AlertMatch::of_file(&before.salvageable.comments).is_none());
     let judge = move |file: &mut File| {
         join::name_in_file(file, &joined)?;
-        let verdict = trigger_packet::judge(file, &spec, event_ns, &manifest, interface_problem.as_deref())?;
+        let verdict = trigger_packet::judge(file, &spec, event_ns, &manifest)?;
         if let Some(matched) = &matched {
             crate::alert_match::add_to_file(
                 file,

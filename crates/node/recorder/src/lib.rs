@@ -121,7 +121,6 @@ impl Recording {
         let run = CaptureRun {
             record,
             last_reply: LastReply::Missing("salvaged after a crash".into()),
-            interface_problem: None,
             matched: None,
         };
         Self::of_run(spec, &run, path, Annotation::OnCopy, &|_| {}, None).await
@@ -146,7 +145,6 @@ impl Recording {
                 notes: ended.notes.clone(),
             },
             last_reply: LastReply::Ended(Box::new(ended)),
-            interface_problem: None,
             matched: None,
         };
         Self::of_run(spec, &run, path, Annotation::InPlace, &|_| {}, None).await

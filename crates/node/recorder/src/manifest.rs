@@ -112,19 +112,13 @@ fn expansion(reading: &EffectiveFilter) -> FilterExpansion {
         layer: out.layer.clone(),
         reason: out.reason.clone(),
     });
-    // ERSPAN has no field of its own, because programs of 0.1.0 refuse manifests with unknown fields.
-    let knows_erspan = reading.erspan || reading.left_out.iter().any(|out| out.layer == "erspan");
-    let erspan = (!knows_erspan).then(|| manifest::LeftOut {
-        layer: "erspan".into(),
-        reason: "this version of captured does not look inside it".into(),
-    });
     FilterExpansion {
         normalized: reading.normalized.clone(),
         vlan_tags: reading.vlan_tags,
         later_fragments: reading.later_fragments,
         ip6_extension_headers: reading.ip6_extension_headers,
         tunnels: reading.tunnels,
-        left_out: left_out.chain(erspan).collect(),
+        left_out: left_out.collect(),
     }
 }
 

@@ -3,8 +3,8 @@
 use trawl_artifact::verdict::Verdict;
 use trawl_artifact::{event_comment, trigger_packet};
 use trawl_config::pods::{ObjectIdentity, RecordingSpec};
-use trawl_control::validation::{self, MAX_COMMENT_BYTES, SHORT_PRE_TRIGGER_MS, TOP_PRIORITY};
-use trawl_control::{Capture, ChecksumAlgorithm, ClientError, DaemonStatus, EventFlow, Feature, TapIdentity};
+use trawl_control::validation::{self, MAX_COMMENT_BYTES, TOP_PRIORITY};
+use trawl_control::{Capture, ChecksumAlgorithm, ClientError, EventFlow, TapIdentity};
 use trawl_text::clean;
 
 use crate::Failure;
@@ -59,6 +59,13 @@ pub fn request(spec: &RecordingSpec, now_ns: u64) -> Capture {
             .map(|_| trigger_packet::NOT_FOUND.into()),
     );
     comments.extend(spec.event_ns().map(|_| Verdict::placeholder().to_comment()));
+    let event = event_flow(spec);
+    let is_late = spec
+        .trigger_packet
+        .as_ref()
+        .is_some_and(|packet| packet.details.is_late);
+    // Without the event's flow, the daemon would take the other flows from the start of that flow too.
+    let shortened_ms = others_pre_trigger_ms(spec).filter(|_| event.is_none() && !is_late);
     Capture {
         tap: tap_identity(&spec.tap),
         filter: spec.filter.clone(),
@@ -69,13 +76,13 @@ pub fn request(spec: &RecordingSpec, now_ns: u64) -> Capture {
         snaplen: spec.snaplen,
         // The clock that stamped the event may be ahead of this one.
         trigger_ns: spec.trigger_ns.map(|event| event.min(now_ns)),
-        pre_trigger_ms: spec.pre_trigger_ms + lead_ms(spec, now_ns),
+        pre_trigger_ms: shortened_ms.unwrap_or(spec.pre_trigger_ms + lead_ms(spec, now_ns)),
         comments: comments
             .iter()
             .map(|comment| clean(comment, MAX_COMMENT_BYTES))
             .collect(),
-        checksum: ChecksumAlgorithm::default(),
-        event: event_flow(spec).map(Box::new),
+        checksum: ChecksumAlgorithm::Crc32,
+        event: event.map(Box::new),
         tunnel_port: spec
             .trigger_packet
             .as_ref()
@@ -83,25 +90,6 @@ pub fn request(spec: &RecordingSpec, now_ns: u64) -> Capture {
         flow_starts: true,
         priority: Some(priority(spec)),
     }
-}
-
-/// The request for a daemon that may be older. The capture of an event is better short than refused or full.
-pub fn request_for(daemon: &DaemonStatus, spec: &RecordingSpec, now_ns: u64) -> Capture {
-    let mut request = daemon.adapt(request(spec, now_ns));
-    let is_late = spec
-        .trigger_packet
-        .as_ref()
-        .is_some_and(|packet| packet.details.is_late);
-    if request.event.is_none() && !is_late {
-        // It would take the other flows from the start of the event's flow too.
-        request.pre_trigger_ms = others_pre_trigger_ms(spec).unwrap_or(request.pre_trigger_ms);
-    }
-    if !daemon.features.contains(&Feature::LongPreTrigger) {
-        // A manual capture is refused if the job itself asks for more.
-        let required = spec.trigger_ns.map_or(spec.pre_trigger_ms, |_| 0);
-        request.pre_trigger_ms = request.pre_trigger_ms.min(required.max(SHORT_PRE_TRIGGER_MS));
-    }
-    request
 }
 
 fn others_pre_trigger_ms(spec: &RecordingSpec) -> Option<u64> {
@@ -196,10 +184,6 @@ mod tests {
         packet.details.tunnel_port = Some(10_800);
         spec.trigger_packet = Some(packet);
         assert_eq!(request(&spec, 1_000).tunnel_port, Some(10_800));
-        assert_eq!(
-            request_for(&DaemonStatus::default(), &spec, 1_000).tunnel_port,
-            None
-        );
     }
 
     #[test]

@@ -37,7 +37,6 @@ pub(crate) fn judge(
     spec: &RecordingSpec,
     event_ns: u64,
     manifest: &Manifest,
-    interface_problem: Option<&str>,
 ) -> io::Result<Verdict> {
     file.rewind()?;
     let wanted = spec.trigger_packet.as_ref();
@@ -101,15 +100,12 @@ pub(crate) fn judge(
                 || (has_filtered_flow && !is_reverse_excluded),
         },
     };
-    let verdict = search.judge_content(manifest);
+    let mut verdict = search.judge_content(manifest);
     let is_trigger = trigger != TriggerMatch::ByTime || verdict.finding.is_captured() != Some(false);
     let has_mark = mark.is_some();
     if let Some(Mark { end, comment }) = mark.filter(|_| is_trigger) {
         comment::move_to_packet(file, NOT_FOUND, end, &comment)?;
     }
-    let mut verdict = interface_problem
-        .into_iter()
-        .fold(verdict, Verdict::with_failed_interface);
     // A file from the archive claims to be the event's flow, and only addresses and ports tie these packets to it.
     if manifest.archive.is_some() && found.has_flow && found.wire_bytes == 0 && !has_mark {
         verdict = verdict.with_remark(ONLY_LATER);

@@ -53,7 +53,6 @@ async fn follow_link(mut interface: watch::Receiver<InterfaceState>, link: &watc
             attachment: state.attachment.clone(),
             packets: state.totals.packets,
             polled_at: state.polled_at,
-            features: state.features.clone(),
         });
     }
 }

@@ -6,7 +6,7 @@ use std::ops::Range;
 use std::time::Duration;
 
 use jiff::{SignedDuration, Timestamp};
-use trawl_control::{Client, ClientError, DescribeContext, Feature, ListArchive, ListedEvent, TapIdentity};
+use trawl_control::{Client, ClientError, DescribeContext, ListArchive, ListedEvent, TapIdentity};
 use trawl_events::observation::{Tap, Target};
 use trawl_policy::archive::{ArchiveOutcome, ArchivedEvent};
 use trawl_search::answer::{Archived, Coverage, Records};
@@ -48,8 +48,7 @@ impl<'a> ArchiveSearch<'a> {
     /// The newest events that match, and why others may be missing.
     pub async fn run(mut self) -> Records {
         let problem = match tokio::time::timeout(TIME_LIMIT, self.read_periods()).await {
-            Ok(Ok(true)) => self.unreadable_problem(),
-            Ok(Ok(false)) => Some("its capture daemon is too old for searches; update it".into()),
+            Ok(Ok(())) => self.unreadable_problem(),
             Ok(Err(error)) => Some(error.to_string()),
             Err(_) => Some(format!(
                 "it was searched only back to {:.0} within {} s; end the search at that time for older events",
@@ -69,12 +68,7 @@ impl<'a> ArchiveSearch<'a> {
         (self.unreadable > 0).then(|| "a part of it is damaged, or has another key".into())
     }
 
-    /// Returns false if the daemon cannot search.
-    async fn read_periods(&mut self) -> Result<bool, ClientError> {
-        let features = self.daemon.status().await?.features;
-        if !features.contains(&Feature::ArchiveSearch) {
-            return Ok(false);
-        }
+    async fn read_periods(&mut self) -> Result<(), ClientError> {
         for period in &self.query.periods {
             // The index finds an ID at once.
             let first = self
@@ -86,14 +80,14 @@ impl<'a> ArchiveSearch<'a> {
                 self.read(&window).await?;
                 self.searched_since = window.start;
                 if self.found.truncated {
-                    return Ok(true);
+                    return Ok(());
                 }
             }
         }
-        if self.query.describes_context && features.contains(&Feature::FlowsOnDisk) {
+        if self.query.describes_context {
             self.describe_context().await?;
         }
-        Ok(true)
+        Ok(())
     }
 
     async fn describe_context(&mut self) -> Result<(), ClientError> {

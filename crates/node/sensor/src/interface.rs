@@ -8,9 +8,9 @@ use tokio::sync::{oneshot, watch};
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 use trawl_api::{NetworkTap, TargetStatus};
-use trawl_control::{AttachmentStatus, Feature};
+use trawl_control::{ArchiveStatus, AttachmentStatus};
 use trawl_coverage::{Problem, of_report};
-use trawl_tap::{DaemonArchive, Tap, TapStatus};
+use trawl_tap::{Tap, TapStatus};
 
 use crate::analyzer::AnalyzerReport;
 use crate::context::{READY, Sensor};
@@ -32,22 +32,13 @@ pub struct InterfaceState {
     /// Whether `totals` continue those in the status, which must not decrease.
     pub is_resumed: bool,
     pub last_packet: Option<Timestamp>,
-    /// When captured has answered last, and what it could do then.
+    /// When captured has answered last.
     pub polled_at: Option<Instant>,
-    pub features: Vec<Feature>,
 }
 
 impl InterfaceState {
-    /// `None` until captured has answered.
-    pub fn has(&self, feature: Feature) -> Option<bool> {
-        self.polled_at.map(|_| self.features.contains(&feature))
-    }
-
-    pub fn archive(&self) -> DaemonArchive<'_> {
-        DaemonArchive {
-            is_supported: self.has(Feature::Archive),
-            status: self.attachment.as_ref().and_then(|own| own.archive.as_ref()),
-        }
+    pub fn archive(&self) -> Option<&ArchiveStatus> {
+        self.attachment.as_ref()?.archive.as_ref()
     }
 }
 
@@ -144,7 +135,7 @@ impl<'a> Interface<'a> {
 
     /// Adds an answer of captured to the state.
     fn record(&mut self, status: &TapStatus) -> Health {
-        (self.state.polled_at, self.state.features) = (Some(Instant::now()), status.features.clone());
+        self.state.polled_at = Some(Instant::now());
         let Some(own) = &status.attachment else {
             return Health::detached();
         };

@@ -73,9 +73,6 @@ async fn take_orders(
 ) {
     let mut worker = WorkerClient::new(&sensor.volumes.worker());
     let (mut poll, mut drills, mut last_error) = (Poll::default(), FuturesUnordered::new(), None);
-    poll.joins = Some(Vec::new());
-    poll.archive_after = Some(0);
-    poll.searches_archive = true;
     let retry = sensor.timing.worker_retry;
     loop {
         poll.lost_alerts = recent_losses(&states.alerts.borrow());
@@ -102,17 +99,17 @@ async fn take_orders(
             continue;
         };
         poll.drills.clear();
-        let joins = poll.joins.insert(Vec::new());
+        poll.joins.clear();
         for (number, order) in orders {
             match order {
-                Order::Archive(_) => poll.archive_after = Some(number),
+                Order::Archive(_) => poll.archive_after = number,
                 _ => poll.after = number,
             }
             match order {
                 Order::Archive(request) => states.archiver.add_request(*request),
                 Order::SearchArchive(query) => drop(searches.try_send((number, query))),
                 Order::Reserve(job) => reservations.add_job(job),
-                Order::Join(request) => joins.push((number, reservations.join(request).await)),
+                Order::Join(request) => poll.joins.push((number, reservations.join(request).await)),
                 Order::Drill { id, policy } => drills.push(async move {
                     let sample = drill::run(sensor, &id, &policy)
                         .await

@@ -172,14 +172,9 @@ impl Reporter {
                 ..PatchParams::default()
             };
             let patch = Patch::Merge(serde_json::json!({"data": {self.node.as_str(): text}}));
-            match api
-                .patch_metadata(&tap_notes_name(&self.spec.tap.uid), &params, &patch)
-                .await
-            {
-                // An older operator has no ConfigMap for notes.
-                Err(kube::Error::Api(status)) if matches!(status.code, 403 | 404) => {}
-                written => return written.map(drop),
-            }
+            api.patch_metadata(&tap_notes_name(&self.spec.tap.uid), &params, &patch)
+                .await?;
+            return Ok(());
         }
         let name = tap_objects_name(&self.spec.tap.uid);
         let body = serde_json::json!({

@@ -18,7 +18,7 @@ use trawl_events::event::Event;
 use trawl_lifecycle::capture::{manual_request_ns, recording};
 use trawl_policy::orders::{Coverage, JoinRequest};
 use trawl_policy::{Engine, Outcome, Policy};
-use trawl_recorder::request::{now_ns, request_for};
+use trawl_recorder::request::{now_ns, request};
 
 use crate::context::Sensor;
 
@@ -111,17 +111,11 @@ impl Reservations {
 async fn place(sensor: &Sensor, job: &CaptureJob, defaults: CaptureDefaults) {
     let mut spec = recording(job, sensor.spec.tap.clone(), defaults);
     spec.asked_ns = manual_request_ns(job, Timestamp::now());
-    let reserve = async {
-        let capture = request_for(&sensor.captured.status().await?, &spec, now_ns());
-        sensor
-            .captured
-            .reserve(Reservation {
-                capture,
-                lifetime_ms: MAX_RESERVATION_MS,
-            })
-            .await
+    let reservation = Reservation {
+        capture: request(&spec, now_ns()),
+        lifetime_ms: MAX_RESERVATION_MS,
     };
-    if let Err(error) = reserve.await {
+    if let Err(error) = sensor.captured.reserve(reservation).await {
         tracing::warn!(job = job.name_any(), %error, "cannot place a reservation");
     }
 }

@@ -8,12 +8,10 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use reqwest::StatusCode;
 use trawl_api::counter;
 use trawl_api::{SearchDelivery, TargetStatus};
-use trawl_control::{Client, Feature, ShareDisk};
+use trawl_control::{Client, ShareDisk};
 use trawl_search::delivery::{CHECK_PATH, Check, Checked, INSERT_PATH, Inserted, Receipt, Span};
 use trawl_search_engine::outbox::{Destination, Outbox, OutboxState, Undelivered};
 use trawl_worker_client::{Refused, WorkerClient};
-
-use crate::states::States;
 
 /// Longer than a batch waits while delivery works.
 const TOLERANCE: SignedDuration = SignedDuration::from_secs(5);
@@ -21,7 +19,7 @@ const TOLERANCE: SignedDuration = SignedDuration::from_secs(5);
 const SHARE_INTERVAL: Duration = Duration::from_secs(20);
 
 /// Tells the capture daemon what the engine needs of its disk, which they may share. Never returns.
-pub(crate) async fn share_disk(daemon: &Client, outbox: &Outbox, states: &States) {
+pub(crate) async fn share_disk(daemon: &Client, outbox: &Outbox) {
     let mut last = None;
     loop {
         tokio::time::sleep(SHARE_INTERVAL).await;
@@ -31,8 +29,7 @@ pub(crate) async fn share_disk(daemon: &Client, outbox: &Outbox, states: &States
             .usage
             .map_or(last, |usage| usage.disk)
             .filter(|_| outbox.may_have_engine());
-        let is_supported = states.interface.borrow().has(Feature::ShareDisk) == Some(true);
-        if let Some(disk) = last.filter(|_| is_supported) {
+        if let Some(disk) = last {
             let request = ShareDisk {
                 disk_bytes: disk.total_bytes,
                 keep_free_bytes: disk.keep_free_bytes,
@@ -68,7 +65,6 @@ impl Destination for ThroughWorker {
 
 fn undelivered(error: anyhow::Error) -> Undelivered {
     match error.downcast_ref::<Refused>() {
-        // Also the answer of a worker from before there was a search.
         Some(refused) if refused.status == StatusCode::NOT_FOUND => Undelivered::NoEngine,
         Some(refused) if refused.status == StatusCode::BAD_GATEWAY => {
             Undelivered::Engine(refused.text.clone())

@@ -72,7 +72,7 @@ impl Sensor {
             ),
             place_reservations,
             orders::run(&self, &reservations, &states),
-            search::share_disk(&self.captured, &outbox, &states),
+            search::share_disk(&self.captured, &outbox),
         );
         let destinations = Destinations::new(
             alerts.clone(),

@@ -15,9 +15,8 @@ use anyhow::{Context as _, bail, ensure};
 use jiff::Timestamp;
 use rustix::process::{Gid, Uid, geteuid};
 use rustix::thread::{set_thread_groups, set_thread_res_gid, set_thread_res_uid};
-use trawl_control::{ArchiveLossCause, ArchiveStatus, Client, Feature};
+use trawl_control::{ArchiveLossCause, ArchiveStatus, Client};
 use trawl_coverage::storage::{describe_loss, reported_loss};
-use trawl_recorder::archive::NO_ARCHIVE;
 use trawl_serve::signals::ShutdownSignals;
 
 use crate::directory::{ArchiveSource, STATE};
@@ -111,8 +110,7 @@ async fn is_own_daemon_running(socket: &Path) -> bool {
 
 async fn export_from(source: ArchiveSource, args: &ExportArgs) -> anyhow::Result<ExitCode> {
     let daemon = Client::new(&source.socket);
-    let status = daemon.status().await.context("the archive is unavailable")?;
-    ensure!(status.features.contains(&Feature::Archive), NO_ARCHIVE);
+    daemon.status().await.context("the archive is unavailable")?;
     let (taps, mut listing, mut counts) = (Vec::from_iter(source.taps().cloned()), Listing::default(), None);
     for tap in &taps {
         listing

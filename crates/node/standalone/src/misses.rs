@@ -17,7 +17,7 @@ use trawl_clock::ClockFile;
 use trawl_control::ArchiveStatus;
 use trawl_coverage::{Problem, storage};
 use trawl_recorder::archive::ArchiveDelivery;
-use trawl_tap::{ArchiveState, DaemonArchive};
+use trawl_tap::ArchiveState;
 
 use crate::directory::STATE;
 
@@ -134,7 +134,7 @@ impl MissRecord {
         }
     }
 
-    /// Judges the archive with these misses. `status` is `None` for a daemon without an archive.
+    /// Judges the archive with these misses.
     fn judge(&self, status: Option<&ArchiveStatus>, now: Timestamp) -> FlowArchive {
         let mut delivery = self.delivery();
         clamp_to_now([&mut delivery.last_missing, &mut delivery.last_not_stored], now);
@@ -142,8 +142,7 @@ impl MissRecord {
             delivery,
             ..ArchiveState::default()
         };
-        let is_supported = Some(status.is_some());
-        state.judge(DaemonArchive { is_supported, status }, now)
+        state.judge(status, now)
     }
 
     /// Saves each change until it is dropped.

@@ -21,7 +21,7 @@ use trawl_policy::orders::ArchiveSettings;
 use trawl_policy::{Engine, Policy};
 use trawl_recorder::archive::{ArchiveDelivery, ArchiveQueue, HEADER_BYTES};
 
-pub use status::{ArchiveState, DaemonArchive, PolicyState};
+pub use status::{ArchiveState, PolicyState};
 
 /// Alerts that may wait until the policies are known.
 const MAX_BACKLOG: usize = 4096;

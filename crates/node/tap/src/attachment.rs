@@ -7,9 +7,8 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 use tokio::time::{sleep, timeout};
-use trawl_control::{Attach, Attachment, AttachmentStatus, Client, ClientError, Feature};
+use trawl_control::{Attach, Attachment, AttachmentStatus, Client, ClientError};
 use trawl_coverage::{DEFAULT_MAX_SILENCE, LinkMonitor, Problem};
-use trawl_recorder::archive::NO_CONTEXT;
 
 /// A restarted daemon is not available at once.
 const RESTART_DELAY: Duration = Duration::from_millis(200);
@@ -20,7 +19,6 @@ pub const DETACHED: &str = "trawl-captured has detached the interface; attaching
 #[derive(Clone, Debug)]
 pub struct TapStatus {
     pub daemon_started_ns: u64,
-    pub features: Vec<Feature>,
     /// `None` when the daemon does not have the tap. The next poll attaches it.
     pub attachment: Option<AttachmentStatus>,
 }
@@ -107,20 +105,12 @@ impl Tap {
         self.attach().await?;
         let daemon = self.status_client.status().await?;
         let mut attachments = daemon.attachments.into_iter();
-        let mut attachment = attachments.find(|other| other.tap.uid == self.request.tap.uid);
-        match &mut attachment {
-            None => self.connection = None,
-            Some(own)
-                if self.request.flows_on_disk == Some(true)
-                    && !daemon.features.contains(&Feature::FlowsOnDisk) =>
-            {
-                own.flows_on_disk.get_or_insert_default().problem = Some(NO_CONTEXT.into());
-            }
-            Some(_) => {}
+        let attachment = attachments.find(|other| other.tap.uid == self.request.tap.uid);
+        if attachment.is_none() {
+            self.connection = None;
         }
         Ok(TapStatus {
             daemon_started_ns: daemon.started_at_ns,
-            features: daemon.features,
             attachment,
         })
     }

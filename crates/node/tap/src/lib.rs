@@ -12,5 +12,5 @@
 mod archive;
 mod attachment;
 
-pub use archive::{ArchiveState, Archiver, DaemonArchive, PolicyState};
+pub use archive::{ArchiveState, Archiver, PolicyState};
 pub use attachment::{DETACHED, Tap, TapStatus};

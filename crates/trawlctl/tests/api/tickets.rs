@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::Arc;
 
-use axum::{Json, Router};
+use axum::Router;
 use axum_server::tls_rustls::RustlsConfig;
 use http::{HeaderMap, Method, StatusCode, Uri};
 use k8s_openapi::api::admissionregistration::v1::ValidatingAdmissionPolicyBinding;
@@ -290,42 +290,6 @@ async fn ui_downloads_without_a_token_or_a_url() -> anyhow::Result<()> {
     assert_eq!(recorded(&site), [("carol".into(), Decision::Allowed)]);
     site.end().await;
     Ok(())
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn installation_without_tickets_is_named_as_the_cause() {
-    let site = Site::new(Run::Library).await;
-    // The API server of the tests has the definition. Without it, an administrator gets 404 and others get 403.
-    for code in [StatusCode::NOT_FOUND, StatusCode::FORBIDDEN] {
-        let failure = |code: StatusCode| {
-            (
-                code,
-                Json(json!({"status": "Failure", "code": code.as_u16(), "message": "no"})),
-            )
-        };
-        let answer = async move |uri: Uri| match uri.path().rsplit('/').next() {
-            Some("selfsubjectreviews") => (
-                StatusCode::CREATED,
-                Json(json!({"metadata": {}, "status": {"userInfo": {"username": "ana"}}})),
-            ),
-            Some("downloadtickets") => failure(code),
-            _ => failure(StatusCode::NOT_FOUND),
-        };
-        let server = serve_tls(&site, |_| Router::new().fallback(answer)).await;
-        let path = users::kubeconfig(site.dir.path(), "old", json!({"token": "x"}));
-        let mut kubeconfig: Value =
-            serde_json::from_slice(&std::fs::read(&path).expect("file")).expect("JSON");
-        kubeconfig["clusters"][0]["cluster"] =
-            json!({"server": server, "certificate-authority": site.certificates.ca});
-        std::fs::write(&path, kubeconfig.to_string()).expect("kubeconfig");
-        let (sent, done) = tokens_sent(&site, &path, &[]).await;
-        assert!(sent.is_empty() && done.code == 1, "{done:?}");
-        assert!(
-            done.err.contains("older than trawlctl") && done.err.contains("--token-exec"),
-            "{done:?}"
-        );
-    }
-    site.end().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -6,7 +6,7 @@ use tokio::sync::watch;
 use trawl_api::Mute;
 use trawl_config::pods::SensorSpec;
 use trawl_config::volumes::Volumes;
-use trawl_control::{AttachmentStatus, Feature, TapIdentity};
+use trawl_control::{AttachmentStatus, TapIdentity};
 
 use super::timing::Timing;
 use crate::timed_message::TimedMessage;
@@ -32,14 +32,6 @@ pub struct Link {
     /// The total over all attachments.
     pub packets: u64,
     pub polled_at: Option<Instant>,
-    pub features: Vec<Feature>,
-}
-
-impl Link {
-    /// `None` until the daemon has answered.
-    pub fn has(&self, feature: Feature) -> Option<bool> {
-        self.polled_at.map(|_| self.features.contains(&feature))
-    }
 }
 
 /// What became of the alerts since the sensor started.

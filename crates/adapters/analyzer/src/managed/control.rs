@@ -12,7 +12,6 @@ use trawl_api::counter;
 use trawl_api::{AnalyzerStatus, FeedKind, clean, sanitize};
 use trawl_config::pods::Analyzer;
 use trawl_content::{Applied, CURRENT};
-use trawl_control::Feature;
 use trawl_supervisor::{ProcessState, ProcessStatus};
 
 use super::content::ContentState;
@@ -138,7 +137,7 @@ impl<'a> Control<'a> {
         let status = self.program.supervisor.status().await;
         let (mut content, feed) = (self.content.borrow().clone(), feeder.state.borrow().clone());
         let tap = self.context.link.borrow();
-        let choice = FeedChoice::new(&self.program.spec, &content, tap.has(Feature::SharedFeed));
+        let choice = FeedChoice::new(&self.program.spec, &content, tap.polled_at.is_some());
         // Until the feeder has seen a new choice, its state is that of the other kind.
         let feed = if *feeder.kind.borrow() == choice.usable() {
             feed
@@ -183,10 +182,6 @@ impl<'a> Control<'a> {
             choice,
             feed,
             unread_rings: feeder.unread_rings(),
-            lacks_selection: !feed::selection(&self.program.spec).is_everything()
-                && tap.has(Feature::SharedFeed) == Some(false),
-            lacks_cut_encrypted: self.program.spec.cut_encrypted
-                && tap.has(Feature::CutEncrypted) == Some(false),
             no_home_traffic: *self.no_home_traffic.borrow(),
             polled_at: tap.polled_at,
             feed_status: feeds
@@ -375,7 +370,7 @@ async fn watch_home_networks(
         tokio::time::sleep(home_networks::INTERVAL).await;
         let packets = {
             let link = context.link.borrow();
-            (link.has(Feature::SampleAddresses) == Some(true)).then_some(link.packets)
+            link.polled_at.map(|_| link.packets)
         };
         if let Some(packets) = packets {
             samples.take(&context.captured, &context.tap, packets).await;

@@ -9,7 +9,7 @@ use trawl_api::FeedKind;
 use trawl_config::pods::{Analyzer, AnalyzerSpec};
 use trawl_config::volumes::FEED_SOCKET;
 use trawl_control::client::FeedGuard;
-use trawl_control::{Feature, Feed, FeedSelection};
+use trawl_control::{Feed, FeedSelection};
 use trawl_feed::{Cuts, Geometry, OpenFeed, Relay};
 
 use super::context::{Context, Link};
@@ -92,8 +92,8 @@ impl<'a> Feeder<'a> {
     async fn keep_open(&self, kind: Option<FeedKind>, tap: &mut watch::Receiver<Link>) {
         loop {
             let attached = tap.wait_for(|tap| tap.attachment.as_ref().is_some_and(|own| !own.closed));
-            let features = attached.await.map(|tap| tap.features.clone()).unwrap_or_default();
-            let problem = match self.request(kind, &features).await {
+            drop(attached.await);
+            let problem = match self.request(kind).await {
                 Ok(mut feed) => {
                     self.set_state(FeedState::Open(Timestamp::now()));
                     feed.closed().await.to_string()
@@ -114,11 +114,11 @@ impl<'a> Feeder<'a> {
         self.state.send_replace(state);
     }
 
-    async fn request(&self, kind: Option<FeedKind>, features: &[Feature]) -> anyhow::Result<FeedGuard> {
+    async fn request(&self, kind: Option<FeedKind>) -> anyhow::Result<FeedGuard> {
         let request = Feed {
             tap: self.context.tap.clone(),
             interface: name(&self.spec),
-            selection: selection(&self.spec).supported_by(features),
+            selection: selection(&self.spec),
         };
         let daemon = &self.context.captured;
         if kind == Some(FeedKind::Veth) {

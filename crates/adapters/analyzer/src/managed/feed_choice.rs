@@ -27,14 +27,12 @@ pub struct ReportedFeed<'a> {
 }
 
 impl FeedChoice {
-    /// `daemon_has_rings` is `None` until the daemon has answered.
-    pub fn new(spec: &AnalyzerSpec, content: &ContentState, daemon_has_rings: Option<bool>) -> Self {
+    pub fn new(spec: &AnalyzerSpec, content: &ContentState, has_daemon_answered: bool) -> Self {
         let setting = spec.settings.feed;
-        let obstacle = match (setting, &content.ring_obstacle, daemon_has_rings) {
-            (FeedSetting::Veth, ..) => format!("analyzers.{}.feed in trawl.yaml is set to veth", spec.name),
-            (_, Some(obstacle), _) => obstacle.clone(),
-            (.., Some(false)) => "trawl-captured on this node is too old for shared memory".into(),
-            (.., Some(true)) if content.current.is_some() => return Self::SharedMemory,
+        let obstacle = match (setting, &content.ring_obstacle) {
+            (FeedSetting::Veth, _) => format!("analyzers.{}.feed in trawl.yaml is set to veth", spec.name),
+            (_, Some(obstacle)) => obstacle.clone(),
+            _ if has_daemon_answered && content.current.is_some() => return Self::SharedMemory,
             _ => return Self::Undecided,
         };
         match (setting, spec.has_net_raw) {
@@ -78,18 +76,12 @@ mod tests {
     fn veth_is_chosen_only_for_a_reason_and_where_it_is_allowed() {
         use FeedSetting::{Auto, SharedMemory, Veth};
         for (setting, has_net_raw, obstacle, daemon, expected) in [
-            (Auto, false, None, None, "Undecided"),
-            (Auto, true, None, Some(true), "SharedMemory"),
-            (Auto, false, Some("static"), None, "NeedsPrivileges(\"static"),
-            (Auto, true, None, Some(false), "Veth(\"trawl-captured"),
-            (Veth, true, None, Some(true), "Veth(\"analyzers.zeek.feed"),
-            (
-                SharedMemory,
-                true,
-                Some("static"),
-                Some(true),
-                "Impossible(\"static",
-            ),
+            (Auto, false, None, false, "Undecided"),
+            (Auto, true, None, true, "SharedMemory"),
+            (Auto, false, Some("static"), false, "NeedsPrivileges(\"static"),
+            (Auto, true, Some("static"), true, "Veth(\"static"),
+            (Veth, true, None, true, "Veth(\"analyzers.zeek.feed"),
+            (SharedMemory, true, Some("static"), true, "Impossible(\"static"),
         ] {
             let mut spec = AnalyzerSpec::new(Analyzer::Zeek, AnalyzerSettings::new(Analyzer::Zeek));
             (spec.settings.feed, spec.has_net_raw) = (setting, has_net_raw);

@@ -38,10 +38,6 @@ pub struct Facts {
     pub feed: FeedState,
     /// Rings that no thread has opened.
     pub unread_rings: u32,
-    /// Whether the daemon is too old for the filter or the cut-off of the tap.
-    pub lacks_selection: bool,
-    /// Whether the tap cuts encrypted bulk, and the daemon is too old for that.
-    pub lacks_cut_encrypted: bool,
     pub no_home_traffic: bool,
     /// When the daemon reported `feed_status` and `tap_packets`.
     pub polled_at: Option<Instant>,

@@ -77,7 +77,7 @@ impl Search<'_> {
             outbound: outbound.ranking,
             inbound: inbound.ranking,
             names: names.ranking,
-            rules: Some(rules),
+            rules,
             packets: self.packets(&own_alerts, &alerts.items).await?,
             alerts,
             connections,
@@ -136,7 +136,6 @@ impl Search<'_> {
         };
         let query = format!("{matching}{} {pipes}", logsql::period(since, None));
         let mut ranking = self.top(&query, limit, read).await?;
-        // Older clients know no other sign of an incomplete list.
         ranking.truncated |= since.is_some();
         Ok(Counted { ranking, since })
     }

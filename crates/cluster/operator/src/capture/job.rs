@@ -157,7 +157,6 @@ impl JobBuilder<'_> {
         mounts.push(pod::mount("signing", SIGNING_DIR, true));
         if self.names_pods {
             mounts.push(pod::mount(&pod::worker_access().name, WORKER_DIR, true));
-            // An older runner would refuse an argument.
             env.get_or_insert_default().push(EnvVar {
                 name: "TRAWL_WORKER_DIR".into(),
                 value: Some(WORKER_DIR.into()),

@@ -55,10 +55,7 @@ async fn only_the_gateway_searches_and_each_sensor_answers_for_itself() -> Resul
     let own: Observation = serde_json::from_str(&sensor.alert(1))?;
     let foreign: Observation = serde_json::from_str(&other.alert(2))?;
     let answer = async {
-        let poll = Poll {
-            searches_archive: true,
-            ..Poll::default()
-        };
+        let poll = Poll::default();
         let (order, wanted) = wait::until_some("the order", async || {
             worker.poll(&sensor, &poll).await.ok()?.pop()
         })
@@ -87,19 +84,6 @@ async fn only_the_gateway_searches_and_each_sensor_answers_for_itself() -> Resul
     assert_eq!(
         (records.observations, records.coverage.archives.unwrap().problems),
         (vec![own], vec![])
-    );
-
-    let old_sensor = async {
-        loop {
-            assert_eq!(worker.poll(&sensor, &Poll::default()).await.unwrap(), []);
-        }
-    };
-    let records = tokio::select! { records = found() => records, never = old_sensor => never };
-    assert!(
-        records.coverage.archives.unwrap().problems[0]
-            .message
-            .as_str()
-            .contains("too old")
     );
     site.end().await
 }

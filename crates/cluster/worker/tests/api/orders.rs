@@ -164,10 +164,7 @@ async fn alert_is_a_duplicate_only_if_its_sensor_confirms_it() -> Result<()> {
         )
         .await?;
     worker.push(&sensor, &sensor.alert(1)).await?;
-    let mut poll = Poll {
-        joins: Some(Vec::new()),
-        ..Poll::default()
-    };
+    let mut poll = Poll::default();
     poll.after = worker.poll(&sensor, &poll).await?[0].0;
     for (is_full, outcome) in [(false, "Duplicate"), (true, "Cooldown")] {
         let answer = async {
@@ -176,7 +173,7 @@ async fn alert_is_a_duplicate_only_if_its_sensor_confirms_it() -> Result<()> {
                 let first =
                     wait::until_some("an order", async || worker.poll(&sensor, &poll).await.ok()?.pop());
                 let (number, _) = first.await;
-                (poll.after, poll.joins) = (number, Some(vec![(number, None)]));
+                (poll.after, poll.joins) = (number, vec![(number, None)]);
             }
             let order =
                 wait::until_some("an order", async || worker.poll(&sensor, &poll).await.ok()?.pop()).await;
@@ -189,7 +186,7 @@ async fn alert_is_a_duplicate_only_if_its_sensor_confirms_it() -> Result<()> {
                 until,
                 is_final: is_full,
             };
-            (poll.after, poll.joins) = (number, Some(vec![(number, Some(coverage))]));
+            (poll.after, poll.joins) = (number, vec![(number, Some(coverage))]);
             worker.poll(&sensor, &poll).await
         };
         // A repeat of the first alert need not wait, because its cooldown decides.

@@ -13,7 +13,7 @@ use anyhow::{Context, anyhow};
 use rustix::process::Signal;
 use tokio::process::Child;
 use tokio::time::{Instant, sleep, timeout};
-use trawl_control::{Feature, Feed, FeedGuard, FeedSelection};
+use trawl_control::{Feed, FeedGuard, FeedSelection};
 use trawl_dataplane::clock;
 use trawl_feed::{Cuts, DEFAULT_RING_BYTES, Geometry, OpenFeed, Relay};
 use trawl_serve::signals::ShutdownSignals;
@@ -153,18 +153,6 @@ struct Feeder<'a> {
 }
 
 impl Feeder<'_> {
-    /// Warns if the daemon cannot, because a program that gets too many packets is better than one that gets none.
-    async fn can_cut_encrypted(&self) -> anyhow::Result<bool> {
-        let features = self.tap.client().status().await?.features;
-        let is_supported = features.contains(&Feature::CutEncrypted);
-        if !is_supported {
-            warning!(
-                "the running trawl-captured is too old for --cut-encrypted, so the program gets encrypted bulk; update and restart the daemon"
-            );
-        }
-        Ok(is_supported)
-    }
-
     async fn open(&mut self) -> anyhow::Result<FeedGuard> {
         let request = Feed {
             tap: self.tap.attach().await?,
@@ -172,7 +160,7 @@ impl Feeder<'_> {
             selection: FeedSelection {
                 filter: self.args.filter.clone(),
                 cut_off_bytes: self.args.cut_off,
-                cut_encrypted: self.args.cut_encrypted && self.can_cut_encrypted().await?,
+                cut_encrypted: self.args.cut_encrypted,
             },
         };
         let geometry = Geometry::new(self.args.threads, DEFAULT_RING_BYTES).context("--threads")?;

@@ -183,7 +183,7 @@ fn request(args: &RecordArgs, tap: TapIdentity) -> Capture {
         trigger_ns: None,
         pre_trigger_ms: milliseconds(args.pre),
         comments: vec![],
-        checksum: ChecksumAlgorithm::default(),
+        checksum: ChecksumAlgorithm::Crc32,
         event: None,
         tunnel_port: None,
         flow_starts: false,

@@ -281,7 +281,6 @@ fn write_archive(text: &mut String, archive: &ArchiveStatus, now_ns: u64) {
     }
 }
 
-/// Older daemons report none of it.
 fn write_memory(text: &mut String, history: &HistoryStatus) {
     let parts = [
         ("history", history.used_bytes),

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 use trawl_control::{
-    ATTACH_LINGER_SECS, Attach, AttachmentStatus, DaemonStatus, ErrorCode, ErrorReply, Feature, TapIdentity,
+    ATTACH_LINGER_SECS, Attach, AttachmentStatus, DaemonStatus, ErrorCode, ErrorReply, TapIdentity,
 };
 use trawl_dataplane::ring::RingOptions;
 use trawl_dataplane::{ArchiveTarget, PastReader, clock};
@@ -193,27 +193,7 @@ impl Registry {
             daemon_version: env!("CARGO_PKG_VERSION").into(),
             started_at_ns: self.started_at_ns,
             attachments,
-            features: vec![
-                Feature::Crc32,
-                Feature::DropDuplicates,
-                Feature::Reservation,
-                Feature::LongPreTrigger,
-                Feature::SharedFeed,
-                Feature::SampleAddresses,
-                Feature::AdditionalInterfaces,
-                Feature::HistorySizing,
-                Feature::EventFlow,
-                Feature::Priority,
-                Feature::FlowHistory,
-                Feature::CutEncrypted,
-                Feature::Archive,
-                Feature::MaxSilence,
-                Feature::FlowHints,
-                Feature::FlowsOnDisk,
-                Feature::NeverRecord,
-                Feature::ArchiveSearch,
-                Feature::ShareDisk,
-            ],
+            features: (),
         }
     }
 

@@ -17,9 +17,7 @@ pub(super) fn why_not_the_flow(artifact: &VerifiedArtifact) -> Option<&'static s
         artifact.archive,
         artifact.packet_count.saturating_sub(of_context),
     ) {
-        (Outcome::Succeeded, None, _) => {
-            Some("the file is not from the archive; upgrade the image of the runner")
-        }
+        (Outcome::Succeeded, None, _) => Some("the file is not from the archive"),
         (Outcome::Succeeded, _, 0) => Some("the archive has no packet of this flow that matches the filter"),
         _ => None,
     }
@@ -32,8 +30,7 @@ pub(super) fn why_not_as_requested(
 ) -> Option<&'static str> {
     let lacks_context =
         spec.has_context() && artifact.context.is_none() && artifact.outcome == Outcome::Succeeded;
-    let no_context =
-        "the file has no context; the event names no host, or the image of the runner must be upgraded";
+    let no_context = "the file has no context; the event names no host";
     why_not_the_flow(artifact)
         .filter(|_| spec.is_from_archive())
         .or(lacks_context.then_some(no_context))

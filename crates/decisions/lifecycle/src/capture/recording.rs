@@ -184,7 +184,7 @@ mod tests {
         assert_eq!(
             json!(packet),
             json!({"filter": packet.filter}),
-            "a runner of 0.1.0 accepts it"
+            "a runner of 0.4.0 accepts it"
         );
         let packet: FlowDetails = serde_json::from_value(json!(packet.details)).unwrap();
         assert_eq!(

@@ -340,10 +340,6 @@ fn policy_shows_what_its_archive_misses_and_loses() {
         (loss(7, Timestamp::UNIX_EPOCH), "Armed True FlowsArchived"),
         (json!({"events": null}), "Armed Unknown ArchiveUnknown"),
         (
-            json!({"problem": crate::archive::HISTORY_MISS}),
-            "Armed False FlowsMissed",
-        ),
-        (
             json!({"problem": "reworded", "problemCause": "HistoryMiss"}),
             "Armed False FlowsMissed",
         ),

@@ -137,12 +137,6 @@ fn names_each_invalid_s3_field() {
 }
 
 #[test]
-fn absent_proxy_is_not_written_for_older_runners() {
-    let written = serde_json::to_value(s3()).unwrap();
-    assert_eq!(written.get("proxy"), None);
-}
-
-#[test]
 fn does_not_repeat_a_credential_in_the_endpoint() {
     let endpoint = "https://key:hush-hush@s3.example".into();
     let backend = StoreBackend::S3(S3Config { endpoint, ..s3() });

@@ -30,10 +30,8 @@ pub struct ArchiveEvent {
     pub terms: ArchiveTerms,
     /// Any text. The daemon stores it, and returns it in lists. In a JSON object, `match.transaction` is payload.
     pub description: String,
-    /// Only for daemons with [`Feature::FlowHints`](super::Feature::FlowHints).
     #[serde(default, skip_serializing_if = "FlowHints::is_empty")]
     pub hints: FlowHints,
-    /// Only for daemons with [`Feature::FlowsOnDisk`](super::Feature::FlowsOnDisk).
     #[serde(default, skip_serializing_if = "ContextScope::is_empty")]
     pub context: ContextScope,
 }
@@ -169,7 +167,6 @@ pub struct ExportFlow {
     pub fingerprint: String,
     /// Its times are ignored, and its tap need not be attached.
     pub capture: Capture,
-    /// Only for daemons with [`Feature::FlowsOnDisk`](super::Feature::FlowsOnDisk).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub context: Option<ContextRequest>,
 }
@@ -182,7 +179,7 @@ pub struct ListArchive {
     /// Absent: all events.
     pub fingerprint: Option<String>,
     pub since_ns: u64,
-    /// The first time that is too late. Only for daemons with [`Feature::ArchiveSearch`](super::Feature::ArchiveSearch).
+    /// The first time that is too late.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub until_ns: Option<u64>,
     /// [`ArchivePage::next`] of the previous answer, or 0.
@@ -210,8 +207,7 @@ pub struct ListedEvent {
     pub description: String,
     /// False when its outcome was [`ArchiveOutcome::Missing`].
     pub has_packets: bool,
-    /// For how long it was stored. 0 from a daemon without [`Feature::ArchiveSearch`](super::Feature::ArchiveSearch).
-    #[serde(default)]
+    /// For how long it was stored.
     pub retention_seconds: u64,
 }
 
@@ -221,13 +217,12 @@ pub struct ListedEvent {
 pub struct ArchivePart {
     /// The archive knows the flow until this time.
     pub until_ns: u64,
-    /// Whether the file has the close of its connection. 0.3.0 also stated this after a timeout.
+    /// Whether the file has the close of its connection.
     pub has_ended: bool,
     /// At least so many bytes on the wire were left out for a size limit.
     pub cut_bytes: u64,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unfollowed: Option<Unfollowed>,
-    /// Absent from a daemon of 0.3.0.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub authentication: Option<Authentication>,
 }
@@ -278,7 +273,7 @@ pub struct ArchiveStatus {
     pub losses: Vec<ArchiveLoss>,
     /// What keeps it from storing flows, from reaching its size, or from reading or deleting them.
     pub problem: Option<String>,
-    /// Present with a problem, except from a daemon of 0.3.0.
+    /// Present with a problem.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub problem_cause: Option<ArchiveCause>,
 }

@@ -26,7 +26,7 @@ pub struct DiskHistoryStatus {
     pub lost: u64,
     /// Frames that were not stored because their flow had passed the cut-off.
     pub cut_off: u64,
-    /// The bytes that are stored of each flow. Absent: all, or the daemon is too old to report it.
+    /// The bytes that are stored of each flow. Absent: all.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cut_off_bytes: Option<u64>,
     /// Frames that were not stored because they were encrypted bulk. Absent if the ring does not cut it.

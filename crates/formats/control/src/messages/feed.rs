@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{Feature, TapIdentity};
+use super::TapIdentity;
 
 /// A copy of a tap's traffic for one analyzer.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -12,7 +12,6 @@ pub struct Feed {
     pub tap: TapIdentity,
     /// Name of the feed in the status, 1 to 15 bytes. A veth feed makes an interface of this name, which must be free.
     pub interface: String,
-    /// Only for daemons with [`Feature::SharedFeed`].
     #[serde(default, skip_serializing_if = "FeedSelection::is_everything")]
     pub selection: FeedSelection,
 }
@@ -27,8 +26,7 @@ pub struct FeedSelection {
     /// Bytes of payload after which only the end of a TCP or UDP flow is delivered, 1 KiB to 1 GiB.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cut_off_bytes: Option<u64>,
-    /// Whether TLS, QUIC and SSH are cut soon after their handshake. Only for daemons with
-    /// [`Feature::CutEncrypted`].
+    /// Whether TLS, QUIC and SSH are cut soon after their handshake.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub cut_encrypted: bool,
 }
@@ -38,18 +36,6 @@ impl FeedSelection {
     #[must_use]
     pub fn is_everything(&self) -> bool {
         *self == Self::default()
-    }
-
-    /// The selection without the parts that a daemon with these features would refuse.
-    #[must_use]
-    pub fn supported_by(self, features: &[Feature]) -> Self {
-        if !features.contains(&Feature::SharedFeed) {
-            return Self::default();
-        }
-        Self {
-            cut_encrypted: self.cut_encrypted && features.contains(&Feature::CutEncrypted),
-            ..self
-        }
     }
 }
 

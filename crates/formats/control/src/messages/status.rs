@@ -1,12 +1,10 @@
 //! The status of the daemon and of its attachments.
 
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Serialize, Serializer};
 
 use super::{
-    ArchiveStatus, Attach, Capture, CaptureMode, DiskHistoryStatus, ErrorCode, ErrorReply, FeedStatus,
-    FlowsOnDiskStatus, Source, TapIdentity,
+    ArchiveStatus, CaptureMode, DiskHistoryStatus, FeedStatus, FlowsOnDiskStatus, Source, TapIdentity,
 };
-use crate::checksum::ChecksumAlgorithm;
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -15,131 +13,35 @@ pub struct DaemonStatus {
     /// Nanoseconds since the epoch. A change means that all counters restarted.
     pub started_at_ns: u64,
     pub attachments: Vec<AttachmentStatus>,
-    /// Absent in the first release.
-    #[serde(default)]
-    pub features: Vec<Feature>,
+    /// Sent as a constant list, and never read.
+    #[serde(skip_deserializing, serialize_with = "serialize_features")]
+    pub features: (),
 }
 
-/// Something that not every daemon of this protocol version can do. Clients send the request fields of a feature only to
-/// daemons that list it, because daemons refuse unknown fields.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub enum Feature {
-    /// `checksum` in captures: [`ChecksumAlgorithm::Crc32`].
-    Crc32,
-    /// `dropDuplicates` in captures.
-    DropDuplicates,
-    /// The request `Reserve`.
-    // The wire protocol keeps the name that older releases use.
-    #[serde(rename = "hold")]
-    Reservation,
-    /// `preTriggerMs` beyond 5 minutes.
-    LongPreTrigger,
-    /// The request `SharedFeed`, and `selection` in feeds.
-    SharedFeed,
-    /// The request `SampleAddresses`.
-    SampleAddresses,
-    /// `additionalInterfaces` in `Attach`.
-    AdditionalInterfaces,
-    /// `historyMs` and `historyFromMemory` in `Attach`.
-    HistorySizing,
-    /// `event` in captures, and the request `Join`.
-    EventFlow,
-    /// `priority` in captures.
-    Priority,
-    /// `flowStarts` in captures.
-    FlowHistory,
-    /// `cutEncrypted` in the `selection` of feeds.
-    CutEncrypted,
-    /// The requests `ArchiveFlows`, `ExportFlow` and `ListArchive`.
-    Archive,
-    /// `maxSilenceMs` in `Attach`.
-    MaxSilence,
-    /// `hints` in the events of `ArchiveFlows`.
-    FlowHints,
-    /// `flowsOnDisk` and `lingerMs` in `Attach`, `context` in `ExportFlow` and in the events of `ArchiveFlows`, and the
-    /// request `DescribeContext`.
-    FlowsOnDisk,
-    /// `neverRecord` in `Attach`.
-    NeverRecord,
-    /// `untilNs` in `ListArchive`, and `retentionSeconds` in its events.
-    ArchiveSearch,
-    /// The request `ShareDisk`.
-    ShareDisk,
-    /// A feature of a later version.
-    #[serde(other)]
-    Unknown,
-}
-
-impl DaemonStatus {
-    /// The request without what this daemon cannot do, and with the checksum that costs it least.
-    #[must_use]
-    pub fn adapt(&self, request: Capture) -> Capture {
-        let checksum = if self.features.contains(&Feature::Crc32) {
-            ChecksumAlgorithm::Crc32
-        } else {
-            ChecksumAlgorithm::Sha256
-        };
-        Capture {
-            drop_duplicates: request.drop_duplicates && self.features.contains(&Feature::DropDuplicates),
-            event: request
-                .event
-                .filter(|_| self.features.contains(&Feature::EventFlow)),
-            tunnel_port: request
-                .tunnel_port
-                .filter(|_| self.features.contains(&Feature::EventFlow)),
-            flow_starts: request.flow_starts && self.features.contains(&Feature::FlowHistory),
-            priority: request
-                .priority
-                .filter(|_| self.features.contains(&Feature::Priority)),
-            checksum,
-            ..request
-        }
-    }
-
-    /// The request without the wish for a history that is sized from memory, if this daemon does not know it.
-    ///
-    /// # Errors
-    /// The request needs something else that this daemon cannot do.
-    pub fn adapt_attach(&self, mut request: Attach) -> Result<Attach, ErrorReply> {
-        let refuse = |field, what| {
-            let message = format!(
-                "its version {} cannot {what}; update and restart it",
-                self.daemon_version
-            );
-            Err(ErrorReply::for_field(
-                ErrorCode::UnsupportedVersion,
-                field,
-                message,
-            ))
-        };
-        if !request.additional_interfaces.is_empty()
-            && !self.features.contains(&Feature::AdditionalInterfaces)
-        {
-            return refuse("additionalInterfaces", "merge several interfaces");
-        }
-        if !self.features.contains(&Feature::HistorySizing) {
-            if request.history_ms.is_some() {
-                return refuse("historyMs", "keep the history by time");
-            }
-            request.history_from_memory = false;
-        }
-        if !self.features.contains(&Feature::MaxSilence) {
-            request.max_silence_ms = None;
-        }
-        if !self.features.contains(&Feature::FlowsOnDisk) {
-            (request.flows_on_disk, request.linger_ms) = (None, None);
-        }
-        if !self.features.contains(&Feature::NeverRecord)
-            && request
-                .never_record
-                .take()
-                .is_some_and(|text| !text.trim().is_empty())
-        {
-            return refuse("neverRecord", "keep traffic out of its recordings");
-        }
-        Ok(request)
-    }
+/// During a rolling upgrade, a client of 0.4.0 uses only what this list names. Without it, its sensor falls back to veth
+/// feeds, reports no archive, and refuses `neverRecord`.
+fn serialize_features<S: Serializer>((): &(), serializer: S) -> Result<S::Ok, S::Error> {
+    serializer.collect_seq([
+        "crc32",
+        "dropDuplicates",
+        "hold",
+        "longPreTrigger",
+        "sharedFeed",
+        "sampleAddresses",
+        "additionalInterfaces",
+        "historySizing",
+        "eventFlow",
+        "priority",
+        "flowHistory",
+        "cutEncrypted",
+        "archive",
+        "maxSilence",
+        "flowHints",
+        "flowsOnDisk",
+        "neverRecord",
+        "archiveSearch",
+        "shareDisk",
+    ])
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -168,7 +70,7 @@ pub struct AttachmentStatus {
     pub active_captures: u32,
     /// Why frames cannot arrive now (interface deleted, socket error), on one interface or on all; `None` when they can.
     pub problem: Option<String>,
-    /// Whether captured has closed the interface until the problem is over. Absent when false, and in the first release.
+    /// Whether captured has closed the interface until the problem is over. Absent when false.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub closed: bool,
     /// One entry per receive queue.
@@ -183,13 +85,12 @@ pub struct AttachmentStatus {
     /// Absent unless the flow history is to continue on disk, or still has files there.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub flows_on_disk: Option<FlowsOnDiskStatus>,
-    /// Absent without [`Feature::Archive`]. Its `problem` matters only to a tap that archives flows.
+    /// Its `problem` matters only to a tap that archives flows.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub archive: Option<ArchiveStatus>,
     /// What was found in samples of the traffic; absent before the first one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub traffic: Option<TrafficSample>,
-    /// Absent in older daemons.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub mirror: Option<MirrorStatus>,
     /// Settings of the NIC; empty until they were checked.
@@ -198,8 +99,7 @@ pub struct AttachmentStatus {
     /// The feeds of analyzers.
     #[serde(default)]
     pub feeds: Vec<FeedStatus>,
-    /// Absent without [`Feature::Reservation`].
-    // The wire protocol keeps the name that older releases use.
+    // The wire protocol keeps the name that 0.4.0 uses.
     #[serde(rename = "holds", default, skip_serializing_if = "Option::is_none")]
     pub reservations: Option<ReservationStatus>,
     /// Each interface of a tap that has several; empty with one. The other fields are about all of them together.
@@ -453,7 +353,7 @@ pub struct Counters {
     pub shunted: Option<u64>,
     /// Lost in the NIC or driver, for any cause that it counts. Not measured unless it counts a full ring.
     pub dropped_nic: Option<u64>,
-    /// The parts of `dropped_nic` whose cause is known. Older daemons measure none of them.
+    /// The parts of `dropped_nic` whose cause is known.
     #[serde(default)]
     pub nic_losses: NicLossKinds,
 }

@@ -40,17 +40,8 @@ fn balance_text_names_every_loss_and_what_was_not_measured() {
     );
 }
 
-/// A request of the first release of the runner.
-const OLD_REQUEST: &str = r#"{"version":1,"body":{"type":"Capture","value":{
-    "tap":{"namespace":"trawl-system","name":"north","uid":"6f1c"},"filter":"udp port 53","durationMs":300,
-    "maxSizeBytes":1048576,"snaplen":0,"preTriggerMs":0,"comments":["trawl node node-1"]}}}"#;
-/// Replies of the first release of captured.
-const OLD_STATUS: &str = r#"{"type":"Status","value":{"daemonVersion":"0.1.0","startedAtNs":1800000000000000000,
-    "attachments":[]}}"#;
-const OLD_ENDED: &str = r#"{"type":"Ended","value":{"stopReason":"Duration","startedAtNs":1,"endedAtNs":2,"packets":1,
-    "bytes":2,"sha256":"9f86","firstPacketNs":null,"lastPacketNs":null,"truncatedPackets":0,"balance":{"seen":0,
-    "matched":0,"filtered":0,"written":0,"lostWriter":0,"lostHistory":0,"lostRing":null,"lostNic":null},
-    "clockSource":"kernel-realtime","message":null}}"#;
+const CAPTURE: &str = r#"{"tap":{"namespace":"trawl-system","name":"north","uid":"6f1c"},"filter":"udp port 53",
+    "durationMs":300,"maxSizeBytes":1048576,"snaplen":0,"preTriggerMs":0,"comments":["trawl node node-1"]}"#;
 
 fn json(text: &str) -> serde_json::Value {
     serde_json::from_str(text).unwrap()
@@ -58,7 +49,7 @@ fn json(text: &str) -> serde_json::Value {
 
 #[test]
 fn reservations_keep_their_released_names_on_the_wire() {
-    let capture = &json(OLD_REQUEST)["body"]["value"];
+    let capture = json(CAPTURE);
     let sent = serde_json::json!({"type": "Hold", "value": {"capture": capture, "lifetimeMs": 1000}});
     let request: RequestBody = serde_json::from_value(sent).unwrap();
     assert!(matches!(request, RequestBody::Reserve(_)), "{request:?}");
@@ -70,50 +61,16 @@ fn reservations_keep_their_released_names_on_the_wire() {
 }
 
 #[test]
-fn request_without_checksum_field_gets_the_reply_of_the_first_release() {
-    let request: Request = serde_json::from_str(OLD_REQUEST).unwrap();
-    let RequestBody::Capture(capture) = request.body else {
-        panic!("{request:?}")
-    };
-    assert_eq!(capture.checksum, ChecksumAlgorithm::Sha256);
-    let Reply::Ended(ended) = serde_json::from_str(OLD_ENDED).unwrap() else {
-        panic!("not the end")
-    };
-    assert_eq!(ended.checksum, Checksum::Sha256("9f86".into()));
-    assert_eq!(
-        serde_json::to_value(Reply::Ended(ended)).unwrap(),
-        json(OLD_ENDED)
+fn status_lists_every_feature_that_released_clients_ask_for() {
+    let released = concat!(
+        r#"{"daemonVersion":"","startedAtNs":0,"attachments":[],"features":["crc32","dropDuplicates","hold","#,
+        r#""longPreTrigger","sharedFeed","sampleAddresses","additionalInterfaces","historySizing","eventFlow","#,
+        r#""priority","flowHistory","cutEncrypted","archive","maxSilence","flowHints","flowsOnDisk","neverRecord","#,
+        r#""archiveSearch","shareDisk"]}"#
     );
-}
-
-#[test]
-fn daemon_without_features_is_sent_the_request_of_the_first_release() {
-    let Reply::Status(status) = serde_json::from_str(OLD_STATUS).unwrap() else {
-        panic!("not a status")
-    };
-    let mut request: Request = serde_json::from_str(OLD_REQUEST).unwrap();
-    if let RequestBody::Capture(capture) = &mut request.body {
-        capture.drop_duplicates = true;
-        *capture = status.adapt(capture.clone());
-    }
-    assert_eq!(serde_json::to_value(request).unwrap(), json(OLD_REQUEST));
-}
-
-#[test]
-fn daemon_with_later_features_is_understood() {
-    let status = r#"{"daemonVersion":"2","startedAtNs":1,"attachments":[],"features":["laterFeature","crc32","dropDuplicates"]}"#;
-    let status: DaemonStatus = serde_json::from_str(status).unwrap();
-    assert_eq!(
-        status.features,
-        [Feature::Unknown, Feature::Crc32, Feature::DropDuplicates]
-    );
-    let request: Request = serde_json::from_str(OLD_REQUEST).unwrap();
-    let RequestBody::Capture(mut capture) = request.body else {
-        panic!("not a capture")
-    };
-    capture.drop_duplicates = true;
-    let capture = status.adapt(capture);
-    assert!(capture.drop_duplicates && capture.checksum == ChecksumAlgorithm::Crc32);
+    let status = DaemonStatus::default();
+    assert_eq!(serde_json::to_string(&status).unwrap(), released);
+    assert_eq!(serde_json::from_str::<DaemonStatus>(released).unwrap(), status);
 }
 
 fn attach() -> Attach {
@@ -121,34 +78,6 @@ fn attach() -> Attach {
     let source =
         serde_json::json!({"type": "MirrorInterface", "value": {"interface": "a", "promiscuous": true}});
     serde_json::from_value(serde_json::json!({"tap": tap, "source": source})).unwrap()
-}
-
-#[test]
-fn older_daemon_is_never_asked_for_a_part_of_a_tap() {
-    let older = DaemonStatus::default();
-    let both = Attach {
-        additional_interfaces: vec!["b".into()],
-        ..attach()
-    };
-    let refusal = older.adapt_attach(both).unwrap_err();
-    assert!(
-        refusal.message.contains("cannot merge several interfaces"),
-        "{refusal:?}"
-    );
-    assert!(
-        older
-            .adapt_attach(Attach {
-                history_ms: Some(5000),
-                ..attach()
-            })
-            .is_err()
-    );
-    let adapted = older.adapt_attach(Attach {
-        history_from_memory: true,
-        ..attach()
-    });
-    let sent = serde_json::to_value(adapted.unwrap()).unwrap();
-    assert_eq!(sent.as_object().unwrap().len(), 2, "{sent}");
 }
 
 #[test]
@@ -176,24 +105,6 @@ fn reach_is_unknown_while_memory_or_disk_have_room() {
     };
     assert_eq!([reach(false, None), reach(true, None)], [None, Some(3)]);
     assert_eq!([reach(true, Some(10)), reach(true, Some(95))], [None, Some(8)]);
-}
-
-#[test]
-fn older_daemon_gets_only_the_selection_that_it_knows() {
-    let sent = |features: &[Feature]| {
-        let wanted = FeedSelection {
-            filter: None,
-            cut_off_bytes: Some(4096),
-            cut_encrypted: true,
-        };
-        serde_json::to_string(&wanted.supported_by(features)).unwrap()
-    };
-    assert_eq!(sent(&[]), "{}");
-    assert_eq!(sent(&[Feature::SharedFeed]), r#"{"cutOffBytes":4096}"#);
-    assert_eq!(
-        sent(&[Feature::SharedFeed, Feature::CutEncrypted]),
-        r#"{"cutOffBytes":4096,"cutEncrypted":true}"#
-    );
 }
 
 #[test]

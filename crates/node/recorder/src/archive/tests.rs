@@ -1,5 +1,5 @@
 use trawl_control::server::{Listener, REQUEST_DEADLINE, receive_request};
-use trawl_control::{DaemonStatus, ErrorReply, MissCause, Receipt, Reply, RequestBody};
+use trawl_control::{DaemonStatus, ErrorCode, ErrorReply, MissCause, Receipt, Reply, RequestBody};
 use trawl_fixtures::wait::TIMEOUT;
 
 use super::*;
@@ -95,11 +95,8 @@ fn hints() -> FlowHints {
     }
 }
 
-/// Queues all requests at once. Returns what a daemon with these features gets, whose history has none of them.
-async fn deliver(
-    features: Vec<Feature>,
-    requests: Vec<ArchiveRequest>,
-) -> (Vec<ArchiveEvent>, ArchiveDelivery) {
+/// Queues all requests at once. Returns what a daemon gets whose history has none of them.
+async fn deliver(requests: Vec<ArchiveRequest>) -> (Vec<ArchiveEvent>, ArchiveDelivery) {
     let directory = tempfile::tempdir().unwrap();
     let socket = directory.path().join("socket");
     let (listener, mut events) = (Listener::bind(&socket, None).unwrap(), Vec::new());
@@ -120,10 +117,7 @@ async fn deliver(
                         .map(|event| receipt(event.serial, Some(MissCause::NotRecorded)));
                     Reply::Receipts(receipts.collect())
                 }
-                _ => Reply::Status(DaemonStatus {
-                    features: features.clone(),
-                    ..DaemonStatus::default()
-                }),
+                _ => Reply::Status(DaemonStatus::default()),
             };
             connection.send(&reply).await.unwrap();
         }
@@ -160,7 +154,7 @@ async fn logged_frames_are_cut_to_snaplen_message_and_memory() {
     let mut requests = vec![request(); 500];
     (requests[0].snaplen, requests[0].flow) = (96, None);
     requests[1].description = "\"".repeat(8192);
-    let (events, delivery) = deliver(vec![Feature::FlowHints], requests).await;
+    let (events, delivery) = deliver(requests).await;
     for (number, bytes) in [(0, 96), (1, MAX_LOGGED_FRAME_BYTES), (499, HEADER_BYTES)] {
         assert_eq!(events[number].hints.logged_frame, hints().logged_frame[..bytes]);
         assert_eq!(events[number].hints.logged_length, 60_000);
@@ -170,12 +164,6 @@ async fn logged_frames_are_cut_to_snaplen_message_and_memory() {
         delivery.last_missing.is_some(),
         "a stored copy hides no miss of the history"
     );
-}
-
-#[tokio::test]
-async fn older_daemon_gets_no_hints() {
-    let (events, _) = deliver(vec![Feature::Archive], vec![request()]).await;
-    assert!(events[0].hints.is_empty());
 }
 
 #[test]
@@ -234,7 +222,7 @@ async fn severe_event_overtakes_the_others_and_is_given_up_last() {
         description: String::new(),
         ..request()
     };
-    let (events, _) = deliver(vec![], vec![minor.clone(), minor.clone(), request()]).await;
+    let (events, _) = deliver(vec![minor.clone(), minor.clone(), request()]).await;
     assert_eq!(
         Vec::from_iter(events.iter().map(|event| event.terms.rule.severity)),
         [1, 3, 3]

@@ -19,12 +19,9 @@ pub(super) struct RecentMatches(VecDeque<(Timestamp, bool)>);
 impl RecentMatches {
     /// Notes a receipt, and returns whether the history is too short or the events are of another link.
     pub fn shows_fault(&mut self, request: &ArchiveRequest, receipt: Receipt) -> bool {
-        let has_ports = request.flow.is_some_and(|flow| flow.ports.is_some());
         let is_unmatched = match (receipt.miss, receipt.outcome) {
             (Some(MissCause::NotRecorded), _) => return request.flow.is_some(),
-            // A daemon of 0.3.0 states no cause.
-            (None, ArchiveOutcome::Missing) if has_ports => return true,
-            (Some(MissCause::NoMatchingPacket), _) | (None, ArchiveOutcome::Missing) => true,
+            (Some(MissCause::NoMatchingPacket), _) => true,
             (None, ArchiveOutcome::NotStored) => return false,
             (None, _) => false,
         };

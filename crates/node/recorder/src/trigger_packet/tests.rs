@@ -121,14 +121,7 @@ impl Case {
             let omission = json!({"cause": cause, "from": manifest.covered_from, "until": manifest.ended_at});
             manifest.omissions.push(serde_json::from_value(omission).unwrap());
         }
-        judge(
-            &file,
-            &self.spec,
-            FIRST_PACKET_NS + self.event_ns,
-            &manifest,
-            None,
-        )
-        .unwrap();
+        judge(&file, &self.spec, FIRST_PACKET_NS + self.event_ns, &manifest).unwrap();
 
         let measured = measure(&mut file).unwrap().measured;
         assert_eq!(measured.size_bytes, bytes.len() as u64);

@@ -7,9 +7,9 @@ use std::sync::LazyLock;
 
 use tokio::net::UnixListener;
 use trawl_control::{
-    Capture, CaptureMode, Checksum, ChecksumAlgorithm, Connection, DaemonStatus, EffectiveFilter, Ended,
-    ErrorCode, ErrorReply, Feature, LeftOut, LossBalance, Progress, Reply, Request, RequestBody, Started,
-    StopReason,
+    ArchivePage, Capture, CaptureMode, Checksum, ChecksumAlgorithm, Connection, DaemonStatus,
+    EffectiveFilter, Ended, ErrorCode, ErrorReply, LeftOut, LossBalance, Progress, Reply, Request,
+    RequestBody, Started, StopReason,
 };
 use trawl_fixtures::encapsulations::Conversation;
 
@@ -18,8 +18,6 @@ use trawl_fixtures::encapsulations::Conversation;
 pub enum Scenario {
     /// `packets` packets and a correct end.
     Succeeds { packets: u64 },
-    /// As `Succeeds`, by the first release of captured.
-    FirstRelease { packets: u64 },
     /// `packets` packets and half of another, then the connection closes.
     Dies { packets: u64 },
     /// The connection closes before a byte was written.
@@ -42,7 +40,7 @@ pub enum Scenario {
     RestartedOnce,
     /// The connection of the first status request closes without a reply.
     DropsStatusOnce,
-    /// Refuses status requests, and captures as the first release does.
+    /// Refuses status requests.
     RefusesStatus,
     /// As `RefusesStatus`, but answers with a message that the client cannot parse.
     UnreadableStatus,
@@ -73,10 +71,7 @@ pub fn serve(socket: &Path, scenario: Scenario) {
                         daemon_version: "fake-1".into(),
                         started_at_ns: 1,
                         attachments: vec![],
-                        features: match scenario {
-                            Scenario::FirstRelease { .. } => vec![],
-                            _ => vec![Feature::Crc32, Feature::DropDuplicates],
-                        },
+                        features: (),
                     };
                     connection.send(&Reply::Status(status)).await.unwrap();
                 }
@@ -85,7 +80,11 @@ pub fn serve(socket: &Path, scenario: Scenario) {
                     let file = File::from(connection.take_fds().remove(0).take());
                     play(&scenario, captures, capture, file, connection).await;
                 }
-                _ => panic!("the runner only asks for status and captures"),
+                RequestBody::ListArchive(_) => {
+                    let page = Reply::ArchivePage(ArchivePage::default());
+                    connection.send(&page).await.unwrap();
+                }
+                other => panic!("the runner does not ask for {other:?}"),
             }
         }
     });
@@ -111,14 +110,10 @@ async fn play(
         file.write_all(b"left behind").unwrap();
         return;
     }
-    // The first release refuses requests with a field that it does not know.
-    let wanted = match scenario {
-        Scenario::FirstRelease { .. } | Scenario::RefusesStatus | Scenario::UnreadableStatus => {
-            (ChecksumAlgorithm::Sha256, false)
-        }
-        _ => (ChecksumAlgorithm::Crc32, true),
-    };
-    assert_eq!((request.checksum, request.drop_duplicates), wanted);
+    assert_eq!(
+        (request.checksum, request.drop_duplicates),
+        (ChecksumAlgorithm::Crc32, true)
+    );
     assert!(
         request.comments.iter().any(|c| c.contains("job-uid")),
         "{:?}",
@@ -146,7 +141,7 @@ async fn play(
             vlan_tags: 2,
             later_fragments: true,
             ip6_extension_headers: false,
-            erspan: false,
+            erspan: true,
             tunnels: request.filter_tunnels,
             left_out: vec![LeftOut {
                 layer: "ip6ExtensionHeaders".into(),
@@ -159,7 +154,6 @@ async fn play(
     }
     let packets = match scenario {
         Scenario::Succeeds { packets }
-        | Scenario::FirstRelease { packets }
         | Scenario::Dies { packets }
         | Scenario::Breaks { packets, .. }
         | Scenario::Paced { packets, .. } => *packets,

@@ -29,7 +29,7 @@ async fn publish_policy(cluster: &TestCluster) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn reports_an_old_daemon_and_the_archive_without_a_link() {
+async fn reports_the_archive_without_a_link() {
     let (cluster, script) = (TestCluster::new().await, script(1, 10, None));
     let captured = Captured::start(&cluster.socket(), script.clone());
     let timing = Timing {
@@ -46,8 +46,7 @@ async fn reports_an_old_daemon_and_the_archive_without_a_link() {
 
     publish_policy(&cluster).await;
     let archive = async || cluster.target().await?.archive;
-    let problem = wait::until_some("the archive", archive).await.problem.unwrap();
-    assert!(problem.contains("has no archive"), "{problem}");
+    assert_eq!(wait::until_some("the archive", archive).await.events, None);
 
     script.lock().unwrap().problem = Some("mirror0 is down".into());
     wait::until_some("the note", async || cluster.note().await?.problem).await;

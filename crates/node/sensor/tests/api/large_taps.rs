@@ -77,6 +77,11 @@ async fn large_tap() -> TestCluster {
         .patch_status("mirror", &Default::default(), &patch)
         .await
         .unwrap();
+    let notes = json!({"metadata": {"name": tap_notes_name(&cluster.spec.tap.uid)}});
+    Api::<ConfigMap>::namespaced(cluster.client.clone(), &cluster.namespace)
+        .create(&Default::default(), &serde_json::from_value(notes).unwrap())
+        .await
+        .unwrap();
     cluster
 }
 
@@ -94,8 +99,6 @@ async fn writes_neither_the_tap_nor_its_watched_config_map() {
     let cluster = large_tap().await;
     let config_maps = Api::<ConfigMap>::namespaced(cluster.client.clone(), &cluster.namespace);
     let name = tap_notes_name(&cluster.spec.tap.uid);
-    let notes = serde_json::from_value(json!({"metadata": {"name": name}})).unwrap();
-    config_maps.create(&Default::default(), &notes).await.unwrap();
     let worker = Worker::start(&cluster).await;
     let captured = Captured::start(&cluster.socket(), script(1, 10, None));
     let (_, stop, task) = start_sensor(&cluster, "pod-1", timers(Duration::MAX));
@@ -122,12 +125,11 @@ async fn writes_neither_the_tap_nor_its_watched_config_map() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn reports_without_a_worker_and_without_a_config_map_for_notes() {
+async fn reports_without_a_worker() {
     let cluster = large_tap().await;
     let captured = Captured::start(&cluster.socket(), script(1, 10, None));
     let (_, stop, task) = start_sensor(&cluster, "pod-1", timers(Duration::from_millis(200)));
     wait::until_some("the report", async || cluster.target().await).await;
-    wait::until_some("the note", async || cluster.note().await).await;
     stop.cancel();
     task.await.expect("the sensor ends");
     captured.kill().await;

@@ -16,7 +16,7 @@ use trawl_config::pods::{
 use trawl_control::server::{Listener, receive_request};
 use trawl_control::{
     ArchiveEvent, ArchiveOutcome, ArchiveStatus, AttachmentStatus, CaptureMode, Counters, DaemonStatus,
-    ErrorCode, ErrorReply, Feature, InterfaceSpec, Receipt, Reply, RequestBody, Source, TapIdentity,
+    ErrorCode, ErrorReply, InterfaceSpec, Receipt, Reply, RequestBody, Source, TapIdentity,
 };
 use trawl_testbed::gateway::{TestNamespace, new_namespace};
 
@@ -33,7 +33,6 @@ pub struct Script {
     pub active_captures: u32,
     /// Requests for the status.
     pub polls: u32,
-    /// Absent in a daemon without an archive.
     pub archive: Option<ArchiveStatus>,
     pub archived: Vec<ArchiveEvent>,
     /// The tap that was attached last.
@@ -95,7 +94,7 @@ fn answer(script: &mut Script, body: RequestBody) -> Reply {
                 daemon_version: "test".into(),
                 started_at_ns: script.started_ns,
                 attachments: Vec::from_iter(script.tap.clone().map(|tap| attachment(script, tap))),
-                features: Vec::from_iter(script.archive.as_ref().map(|_| Feature::Archive)),
+                features: (),
             })
         }
         RequestBody::ArchiveFlows(request) => {
@@ -112,12 +111,12 @@ fn answer(script: &mut Script, body: RequestBody) -> Reply {
             field: None,
             message: "no analyzer runs".into(),
         }),
+        RequestBody::SampleAddresses(_) => Reply::Addresses(Vec::new()),
+        RequestBody::ShareDisk(_) => Reply::DiskShared,
         RequestBody::Capture(_)
         | RequestBody::ExportFlow(_)
         | RequestBody::ListArchive(_)
         | RequestBody::DescribeContext(_)
-        | RequestBody::ShareDisk(_)
-        | RequestBody::SampleAddresses(_)
         | RequestBody::Join(_)
         | RequestBody::Reserve(_) => {
             unreachable!("no analyzer runs")

@@ -175,7 +175,6 @@ impl Pod {
                 attachment: status.attachments.pop(),
                 packets: 0,
                 polled_at: Some(Instant::now()),
-                features: status.features,
             });
             sleep(Duration::from_secs(1)).await;
         }

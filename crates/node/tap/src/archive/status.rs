@@ -3,13 +3,13 @@
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use trawl_api::counter;
-use trawl_api::{FlowArchive, FlowArchiveCause, legacy_text};
+use trawl_api::{FlowArchive, FlowArchiveCause};
 use trawl_control::{ArchiveCause, ArchiveStatus};
 use trawl_coverage::storage::reported_loss;
 use trawl_policy::archive::HISTORY_MISS;
 use trawl_policy::orders::ArchiveSettings;
 use trawl_policy::sources::SHOWN_FOR;
-use trawl_recorder::archive::{ArchiveDelivery, NO_ARCHIVE};
+use trawl_recorder::archive::ArchiveDelivery;
 
 const SECOND_NS: u64 = 1_000_000_000;
 
@@ -23,15 +23,6 @@ pub struct PolicyState {
     /// Alerts that could not wait until the policies were known.
     pub skipped: u64,
     pub last_skip: Option<Timestamp>,
-}
-
-/// The daemon's side of the archive.
-#[derive(Clone, Copy, Debug, Default)]
-pub struct DaemonArchive<'a> {
-    /// Whether this version of the daemon has an archive. `None` until it has answered.
-    pub is_supported: Option<bool>,
-    /// `None` also while the tap is not attached.
-    pub status: Option<&'a ArchiveStatus>,
 }
 
 /// The sensor's side of the archive.
@@ -54,17 +45,17 @@ impl ArchiveState {
     }
 
     /// The field `archive` of a sensor's report, or `None` where nothing is archived or wanted. An archive that
-    /// `was_reported` stays until the daemon says that it is empty.
+    /// `was_reported` stays until the daemon says that it is empty. `daemon` is `None` while the tap is not attached.
     pub fn status(
         &self,
-        daemon: DaemonArchive<'_>,
+        daemon: Option<&ArchiveStatus>,
         was_reported: bool,
         now: Timestamp,
     ) -> Option<FlowArchive> {
-        let open = daemon.status.filter(|status| status.is_open);
+        let open = daemon.filter(|status| status.is_open);
         let has_flows = match open {
             Some(status) => status.events > 0 || !status.losses.is_empty(),
-            None => was_reported && daemon.is_supported != Some(false),
+            None => was_reported,
         };
         let is_wanted =
             self.policies.settings.is_some() || (!self.policies.is_known && self.policies.skipped > 0);
@@ -76,12 +67,9 @@ impl ArchiveState {
     }
 
     /// What the archive has, and its worst problem.
-    pub fn judge(&self, daemon: DaemonArchive<'_>, now: Timestamp) -> FlowArchive {
-        let open = daemon.status.filter(|status| status.is_open);
-        let problem = daemon
-            .status
-            .and_then(daemon_problem)
-            .or_else(|| self.own_problem(daemon.is_supported, now));
+    pub fn judge(&self, daemon: Option<&ArchiveStatus>, now: Timestamp) -> FlowArchive {
+        let open = daemon.filter(|status| status.is_open);
+        let problem = daemon.and_then(daemon_problem).or_else(|| self.own_problem(now));
         let (cause, problem) = problem.unzip();
         let losses = open.into_iter().flat_map(|status| &status.losses);
         FlowArchive {
@@ -90,9 +78,7 @@ impl ArchiveState {
             events: open.map(|status| counter(status.events)),
             oldest_event_time: open.and_then(|status| time(status.oldest_ns? / SECOND_NS)),
             expected_reach_seconds: open.and_then(|status| status.expected_reach_seconds.map(counter)),
-            encrypted: daemon
-                .status
-                .and_then(|status| status.is_encrypted.then_some(true)),
+            encrypted: daemon.and_then(|status| status.is_encrypted.then_some(true)),
             missed_events: counter(self.delivery.missed() + self.policies.skipped),
             losses: losses
                 .map(reported_loss)
@@ -104,16 +90,14 @@ impl ArchiveState {
     }
 
     /// The texts have no counts or times of events, so that a storm does not change the report.
-    fn own_problem(&self, is_supported: Option<bool>, now: Timestamp) -> Option<(FlowArchiveCause, String)> {
+    fn own_problem(&self, now: Timestamp) -> Option<(FlowArchiveCause, String)> {
         use FlowArchiveCause::{AlertsSkipped, HistoryMiss, NotStored, Other};
         let is_recent = |at: Timestamp| now.duration_since(at).unsigned_abs() < SHOWN_FOR;
         let omitted = self
             .policies
             .settings
             .map_or(0, |settings| settings.omitted_policies);
-        Some(if is_supported == Some(false) {
-            (Other, NO_ARCHIVE.into())
-        } else if let Some(problem) = &self.delivery.problem {
+        Some(if let Some(problem) = &self.delivery.problem {
             (Other, problem.clone())
         } else if self.policies.is_unreadable {
             (
@@ -156,8 +140,7 @@ fn daemon_problem(status: &ArchiveStatus) -> Option<(FlowArchiveCause, String)> 
     let problem = status.problem.clone()?;
     let cause = match status.problem_cause {
         Some(ArchiveCause::Unreadable) => FlowArchiveCause::Unreadable,
-        Some(ArchiveCause::Other) => FlowArchiveCause::Other,
-        None => legacy_text::archive_cause(&problem),
+        Some(ArchiveCause::Other) | None => FlowArchiveCause::Other,
     };
     Some((cause, problem))
 }

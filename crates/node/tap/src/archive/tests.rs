@@ -58,9 +58,7 @@ fn alerts_before_the_first_policies_are_archived_or_counted() {
         }
         archiver.set_policies(&policies, settings);
         assert_eq!(archiver.state().delivery.pending, pending);
-        let status = archiver
-            .state()
-            .status(DaemonArchive::default(), false, Timestamp::now());
+        let status = archiver.state().status(None, false, Timestamp::now());
         assert_eq!(
             status.map(|status| (status.missed_events, status.problem.is_some())),
             settings.map(|_| (3, true))
@@ -77,11 +75,7 @@ fn miss_is_a_problem_for_fifteen_minutes() {
         state.delivery.last_not_stored = not_stored;
         let after = |minutes| {
             state
-                .status(
-                    DaemonArchive::default(),
-                    false,
-                    now + Duration::from_mins(minutes),
-                )
+                .status(None, false, now + Duration::from_mins(minutes))
                 .unwrap()
         };
         assert!(after(14).problem.unwrap().contains(words));
@@ -94,7 +88,7 @@ fn restart_does_not_hide_a_reported_miss() {
     let now = Timestamp::now();
     let report = |state: &ArchiveState, minutes| {
         let at = now + Duration::from_mins(minutes);
-        state.status(DaemonArchive::default(), false, at).unwrap()
+        state.status(None, false, at).unwrap()
     };
     let mut fresh = ArchiveState::default();
     fresh.policies.settings = SETTINGS;
@@ -111,31 +105,14 @@ fn restart_does_not_hide_a_reported_miss() {
 }
 
 #[test]
-fn restart_resumes_a_miss_by_its_cause_or_by_released_words() {
+fn restart_resumes_a_miss_by_its_cause() {
     use FlowArchiveCause::{AlertsSkipped, HistoryMiss, NotStored};
     let now = Timestamp::now();
-    for (cause, released) in [
-        (
-            HistoryMiss,
-            "the history did not have the packets of a recent event; check the delay of the event source, or raise --history",
-        ),
-        (
-            NotStored,
-            "the flow of a recent event was not stored; check the disk and the log of trawl-captured",
-        ),
-        (
-            AlertsSkipped,
-            "alerts were not archived while the sensor waited for its policies from the API server",
-        ),
-    ] {
-        for previous in [
-            json!({"missedEvents": 1, "problem": released}),
-            json!({"missedEvents": 1, "problem": "reworded", "problemCause": cause.as_str()}),
-        ] {
-            let mut state = ArchiveState::default();
-            state.resume(&serde_json::from_value(previous).unwrap(), now);
-            assert_eq!(state.judge(DaemonArchive::default(), now).cause(), Some(cause));
-        }
+    for cause in [HistoryMiss, NotStored, AlertsSkipped] {
+        let previous = json!({"missedEvents": 1, "problem": "reworded", "problemCause": cause.as_str()});
+        let mut state = ArchiveState::default();
+        state.resume(&serde_json::from_value(previous).unwrap(), now);
+        assert_eq!(state.judge(None, now).cause(), Some(cause));
     }
 }
 
@@ -146,19 +123,16 @@ fn cause_of_the_daemon_survives_a_reworded_or_cut_message() {
     for (problem, problem_cause, expected) in [
         ("reworded", Some(ArchiveCause::Unreadable), Unreadable),
         ("/srv/changsha is nearly full", Some(ArchiveCause::Other), Other),
-        (&long, None, Unreadable),
+        (&long, Some(ArchiveCause::Unreadable), Unreadable),
+        ("2 files cannot be read", None, Other),
     ] {
         let status = ArchiveStatus {
             problem: Some(problem.into()),
             problem_cause,
             ..ArchiveStatus::default()
         };
-        let daemon = DaemonArchive {
-            is_supported: Some(true),
-            status: Some(&status),
-        };
         let report = ArchiveState::default()
-            .status(daemon, true, Timestamp::now())
+            .status(Some(&status), true, Timestamp::now())
             .unwrap();
         assert_eq!(report.cause(), Some(expected), "{problem}");
         assert!(report.problem.unwrap().len() <= 256);

@@ -19,7 +19,7 @@ fn status(attachment: Option<AttachmentStatus>) -> Reply {
         daemon_version: "test".into(),
         started_at_ns: 1,
         attachments: Vec::from_iter(attachment),
-        features: Vec::new(),
+        features: (),
     })
 }
 

@@ -60,10 +60,7 @@ async fn busy_host_is_counted_in_parts_that_add_up() {
             ),
             (count, is_cut, is_cut)
         );
-        assert_eq!(
-            (host.counted_since.outbound, host.rules.unwrap().items.len()),
-            (None, 1)
-        );
+        assert_eq!((host.counted_since.outbound, host.rules.items.len()), (None, 1));
     }
 
     restart(&mut engine, "-memory.allowedBytes=16MiB");
@@ -92,7 +89,7 @@ async fn rule_with_more_alerts_than_ids_is_still_counted() {
     let host = search(&engine.client)
         .host(SERVER.parse().unwrap(), None, None)
         .await;
-    assert_eq!(host.unwrap().rules.unwrap().items[0].count, 101_001);
+    assert_eq!(host.unwrap().rules.items[0].count, 101_001);
 }
 
 #[tokio::test]

@@ -42,7 +42,7 @@ async fn severe_rule_shows_behind_6000_newer_alerts() {
     }
     let all = [(7, 2), (2_019_401, 6000), (8, 1)];
     let host = search(client).host(CLIENT.parse().unwrap(), None, None).await;
-    assert_eq!(counts(&host.unwrap().rules.unwrap().items), all);
+    assert_eq!(counts(&host.unwrap().rules.items), all);
     let ever = search(client).alerts(&filter("since=1970-01-01T00:00:00Z")).await;
     assert_eq!(counts(&ever.unwrap().rules), all);
 

@@ -59,10 +59,7 @@ pub async fn create(cluster_args: &ClusterArgs, mut args: CreateArgs) -> Result<
         None => creation.await,
     };
     let job = job.map_err(|error| api_failure("no capture was created", namespace, &error))?;
-    output::warn(match &plan {
-        Some(plan) => plan.warnings(&job),
-        None => Vec::from_iter(for_record::tunnels_warning(&wanted, &job)),
-    });
+    output::warn(plan.iter().flat_map(|plan| plan.warnings(&job)));
     let name = job.name_any();
     match format {
         None => output::line(&format!("{}/{name} created", CaptureJob::PREFIX))?,

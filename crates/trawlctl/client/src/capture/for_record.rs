@@ -263,7 +263,7 @@ impl Plan {
     /// What the job that the API server has created will miss although the plan has it.
     pub fn warnings(&self, created: &CaptureJob) -> Vec<String> {
         if self.job.spec.is_from_archive() {
-            return Vec::from_iter(archive::pruned_warning(&self.job, created));
+            return Vec::new();
         }
         let back = created.spec.effective_pre_trigger();
         let begins = created
@@ -275,20 +275,8 @@ impl Plan {
                  is behind; create it again"
             )
         });
-        late.into_iter()
-            .chain(tunnels_warning(&self.job, created))
-            .chain(event::pruned_warning(&self.job.spec, &created.spec))
-            .collect()
+        Vec::from_iter(late)
     }
-}
-
-/// An API server drops a field that its CRD lacks, and reports no error.
-pub fn tunnels_warning(wanted: &CaptureJob, created: &CaptureJob) -> Option<String> {
-    (wanted.spec.filter_tunnels == Some(true) && created.spec.filter_tunnels.is_none()).then(|| {
-        "the CRD of this installation is older than trawlctl and has dropped spec.filterTunnels, so the capture may miss \
-         packets inside tunnels"
-            .into()
-    })
 }
 
 /// The record and Zeek's records of its connection.

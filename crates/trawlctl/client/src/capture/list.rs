@@ -21,8 +21,7 @@ pub async fn list(cluster_args: &ClusterArgs, args: &CaptureListArgs) -> Result<
     let Connected { client, namespace } = connect(cluster_args).await?;
     let fields = args.field_selector();
     let found = match args.list.output {
-        None | Some(Format::Name) => summaries(&client, &namespace, &fields).await,
-        Some(Format::Wide) => wide_summaries(&client, &namespace, &fields).await,
+        None | Some(Format::Name | Format::Wide) => summaries(&client, &namespace, &fields).await,
         _ => selected(&client, &namespace, &fields).await,
     };
     print_list(found, &args.list, &namespace)
@@ -34,20 +33,6 @@ pub fn list_warning(status: &CaptureJobStatus) -> Option<&Condition> {
     status
         .content_warning()
         .or(mirror.filter(|mirror| mirror.reason == Reason::MirrorOversubscribed.as_str()))
-}
-
-/// Reads whole jobs only if the CRD is of an older release, which lacks the columns of `-o wide`.
-async fn wide_summaries(client: &Client, namespace: &str, fields: &str) -> kube::Result<Vec<CaptureJob>> {
-    let table = table(client, namespace, fields).await?;
-    if table
-        .column_definitions
-        .iter()
-        .any(|column| column.name == "SHA256")
-    {
-        table.summaries()
-    } else {
-        selected(client, namespace, fields).await
-    }
 }
 
 /// A `Table` of `meta.k8s.io/v1`.
@@ -150,36 +135,8 @@ fn condition(type_: ConditionType, reason: &str) -> Value {
 
 #[cfg(test)]
 mod tests {
-    use std::sync::Arc;
-    use std::sync::atomic::{AtomicUsize, Ordering};
-
-    use kube::client::Body;
-
     use super::*;
     use crate::resource::Printable;
-
-    /// The requests for a wide list from a server whose table has these columns.
-    async fn wide_requests(columns: &[&str]) -> usize {
-        let columns = Vec::from_iter(columns.iter().map(|name| json!({"name": name})));
-        let body = json!({"columnDefinitions": columns, "metadata": {}, "items": []}).to_string();
-        let requests = Arc::new(AtomicUsize::new(0));
-        let counted = requests.clone();
-        let server = tower::service_fn(move |_: http::Request<Body>| {
-            counted.fetch_add(1, Ordering::SeqCst);
-            let response = http::Response::new(Body::from(body.clone().into_bytes()));
-            std::future::ready(Ok::<_, std::convert::Infallible>(response))
-        });
-        wide_summaries(&Client::new(server, "ns"), "ns", "")
-            .await
-            .unwrap();
-        requests.load(Ordering::SeqCst)
-    }
-
-    #[tokio::test]
-    async fn wide_list_reads_whole_jobs_only_with_an_older_crd() {
-        assert_eq!(wide_requests(&["Name", "SHA256"]).await, 1);
-        assert_eq!(wide_requests(&["Name"]).await, 2);
-    }
 
     #[test]
     fn list_warns_when_the_switch_lost_frames() {

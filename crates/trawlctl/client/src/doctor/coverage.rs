@@ -92,7 +92,8 @@ mod tests {
 
     #[test]
     fn warnings_of_many_taps_do_not_hide_a_blind_one() {
-        let mut taps = vec![tap(json!({"duplication": "Suspected"})); 20];
+        let doubled = json!({"kind": "FramesDoubled", "since": ago(60)});
+        let mut taps = vec![tap(json!({"problems": [doubled]})); 20];
         taps.push(tap(json!({"heartbeatTime": ago(91)})));
         let check = &check_taps(&taps, None, ago(0))[0];
         assert_eq!(check.outcome, Outcome::Fail);

@@ -56,7 +56,7 @@ impl Credentials<'_> {
                 return Ok(token);
             }
         }
-        Err(ticket::explain(&client, &cluster.namespace, &self.purpose, &error).await)
+        Err(ticket::explain(&cluster.namespace, &self.purpose, &error))
     }
 
     async fn refuse_cluster_token(&self, token: &Token) -> Result<(), Failure> {

@@ -69,7 +69,7 @@ impl<'a> Gateway<'a> {
                         has_annex,
                     });
                 }
-                // A gateway of an earlier release answers with a link again.
+                // A gateway that answers with a link again would make this loop endless.
                 Err(error) if self.link_has_failed.swap(true, Ordering::Relaxed) => return Err(error),
                 Err(error) => {
                     let failure = error.failure();

@@ -5,7 +5,6 @@ use std::time::Duration;
 use reqwest::{Response, StatusCode, Url, header};
 use serde::Deserialize;
 use trawl_api::gateway::{REASON_HEADER, RefusalReason};
-use trawl_api::legacy_text;
 use trawl_text::{clean, is_sha256};
 
 use super::https::describe_error;
@@ -110,7 +109,7 @@ fn redirect_target(location: &str) -> Result<Url, Failure> {
     if url.scheme() != "https" || !url.username().is_empty() || url.password().is_some() {
         return Err(
             Failure::new("the gateway redirected to a store without https, which is not followed")
-                .hint("ask the administrator to upgrade the gateway, or to give the store an https endpoint"),
+                .hint("ask the administrator to give the store an https endpoint"),
         );
     }
     Ok(url)
@@ -164,7 +163,10 @@ impl Refusal {
             .get(REQUEST_ID)
             .and_then(|v| v.to_str().ok())
             .map(|id| clean(id, 64));
-        let stated_reason = response.headers().get(REASON_HEADER).cloned();
+        let reason = response
+            .headers()
+            .get(REASON_HEADER)
+            .and_then(|name| RefusalReason::from_wire(name.to_str().ok()?));
         let body = error_body(response).await.map_err(|error| {
             TransferError::retryable(format!(
                 "the response of the gateway was interrupted: {}",
@@ -172,10 +174,6 @@ impl Refusal {
             ))
         })?;
         let body: ErrorBody = serde_json::from_slice(&body).unwrap_or_default();
-        let reason = match stated_reason {
-            Some(name) => name.to_str().ok().and_then(RefusalReason::from_wire),
-            None => legacy_text::refusal_reason(&body.message),
-        };
         Ok(Self {
             status,
             reason,
@@ -214,7 +212,7 @@ impl Refusal {
 fn advice(status: StatusCode) -> &'static str {
     match status {
         StatusCode::UNAUTHORIZED => {
-            "try again; a gateway that is older than trawlctl takes no tickets, only a fresh token for its audience: \
+            "try again; a token must be fresh, and for the audience of the gateway: \
              kubectl -n trawl-system create token SERVICEACCOUNT --audience trawl-artifact-gateway"
         }
         StatusCode::FORBIDDEN => {

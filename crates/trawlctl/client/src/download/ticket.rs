@@ -3,12 +3,11 @@
 use k8s_openapi::api::authentication::v1::{SelfSubjectReview, UserInfo};
 use kube::api::PostParams;
 use kube::core::Status;
-use kube::{Api, Client, Resource};
+use kube::{Api, Client};
 use trawl_ticket::{DownloadTicket, WRONG_USER_MESSAGE};
 
 use super::response::TransferError;
 use super::token::{ADVICE, Token};
-use crate::Failure;
 use crate::connect::api_failure;
 use crate::search::PERMISSION_HINT;
 
@@ -37,8 +36,6 @@ pub enum Rejection {
     TooMany,
     /// The user has a ticket that a running gateway would have deleted.
     NotDeleted,
-    /// The CRD of an older release drops `search`, and then misses the name of a capture.
-    CaptureJobMissing,
 }
 
 impl Rejection {
@@ -52,7 +49,6 @@ impl Rejection {
             403 if mentions("metadata of a ticket") => Some(Self::TooLarge),
             403 if mentions("too many unused tickets") => Some(Self::TooMany),
             403 if mentions("your expired tickets") => Some(Self::NotDeleted),
-            422 if mentions("spec.captureJob") => Some(Self::CaptureJobMissing),
             _ => None,
         }
     }
@@ -85,12 +81,7 @@ pub async fn create(client: &Client, namespace: &str, purpose: &Purpose) -> Resu
 }
 
 /// Explains why [`create`] failed, and decides whether to try again.
-pub async fn explain(
-    client: &Client,
-    namespace: &str,
-    purpose: &Purpose,
-    error: &kube::Error,
-) -> TransferError {
+pub fn explain(namespace: &str, purpose: &Purpose, error: &kube::Error) -> TransferError {
     let what = match purpose {
         Purpose::Download(_) => "cannot get a download ticket",
         Purpose::Search => "cannot get a ticket for the search",
@@ -116,27 +107,9 @@ pub async fn explain(
             "they are deleted within two minutes; stop any program that creates tickets in your name and does not use them",
         )),
         (_, Some(Rejection::NotDeleted)) => retry(failure.hint("check that the gateway runs: trawlctl doctor")),
-        (_, Some(Rejection::CaptureJobMissing)) if matches!(purpose, Purpose::Search) => {
-            Failure::new("this installation of Trawl is older than trawlctl and has no tickets for searches")
-                .hint("ask the administrator to upgrade it, with its CRDs")
-                .into()
-        }
-        // RBAC denies a request before the API server looks for its resource.
-        (403 | 404, _) if is_undefined(client).await => {
-            Failure::new("this installation of Trawl is older than trawlctl and has no download tickets")
-                .hint(format!("ask the administrator to upgrade it; until then give a token, {ADVICE}"))
-                .into()
-        }
         (403, _) => failure.hint(ROLE_HINT).into(),
         _ => failure.into(),
     }
-}
-
-async fn is_undefined(client: &Client) -> bool {
-    let served = client
-        .list_api_group_resources(&DownloadTicket::api_version(&()))
-        .await;
-    matches!(served, Err(kube::Error::Api(status)) if status.code == 404)
 }
 
 #[cfg(test)]
@@ -169,9 +142,7 @@ mod tests {
     }
 
     #[test]
-    fn older_definition_is_recognized_and_rbac_is_not() {
-        let invalid = r#"DownloadTicket.trawl.cloud "a" is invalid: spec.captureJob: Required value"#;
-        assert_eq!(rejection(422, invalid), Some(Rejection::CaptureJobMissing));
+    fn refusal_by_rbac_is_no_rejection_of_the_policy() {
         assert_eq!(
             rejection(403, r#"User "a" cannot create resource "downloadtickets""#),
             None

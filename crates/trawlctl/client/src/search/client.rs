@@ -177,7 +177,7 @@ pub fn unknown_id(id: Id) -> Failure {
 enum Cause {
     /// The ticket is older than the gateway's first check of the admission policy.
     EarlyTicket,
-    /// The gateway is of a release without searches.
+    /// The gateway does not know this kind of search.
     NoSuchPath,
     NoSuchRecord,
     Other,
@@ -312,8 +312,6 @@ impl Updates {
 #[cfg(test)]
 mod tests {
     use serde_json::json;
-    use trawl_search::request::{NO_SUCH_PARAMETER, NO_SUCH_PATH};
-    use trawl_ticket::EARLY_TICKET_MESSAGE;
 
     use super::*;
 
@@ -323,24 +321,29 @@ mod tests {
         response.body(reqwest::Body::wrap_stream(chunks)).unwrap().into()
     }
 
+    async fn refusal(status: u16, code: &str, reason: Option<&str>) -> Refusal {
+        let body = json!({"code": code, "message": "why\u{202e}\u{1b}[2J"});
+        let mut response = response(status, vec![body.to_string().into()]);
+        if let Some(reason) = reason {
+            response
+                .headers_mut()
+                .insert("x-trawl-reason", reason.parse().unwrap());
+        }
+        Refusal::read(response).await.unwrap()
+    }
+
     #[tokio::test]
     async fn each_refusal_has_its_own_advice() {
-        for (status, message, advice, is_retried) in [
-            (
-                400,
-                "exclude_rule: not a parameter of follow",
-                "lacks that filter",
-                false,
-            ),
-            (403, "denied", "list on observations", false),
-            (404, NO_SUCH_PATH, "older than trawlctl", false),
-            (429, "too many", "wait a minute", true),
-            (501, "off", "no search engine", false),
-            (503, "down\u{202e}\u{1b}[2J", "nothing was searched", true),
-            (504, "slow", "shorter period", true),
+        for (status, reason, advice, is_retried) in [
+            (400, Some("UnknownParameter"), "lacks that filter", false),
+            (403, None, "list on observations", false),
+            (404, Some("UnknownPath"), "older than trawlctl", false),
+            (429, None, "wait a minute", true),
+            (501, None, "no search engine", false),
+            (503, None, "nothing was searched", true),
+            (504, None, "shorter period", true),
         ] {
-            let body = json!({"code": "Code", "message": message}).to_string();
-            let error = explain(Refusal::read(response(status, vec![body.into()])).await.unwrap());
+            let error = explain(refusal(status, "Code", reason).await);
             assert!(error.failure().advice().unwrap().contains(advice), "{error:?}");
             assert!(
                 error
@@ -384,37 +387,14 @@ mod tests {
 
     #[tokio::test]
     async fn refusals_with_the_same_code_are_told_apart() {
-        for (code, message, cause) in [
-            ("NotFound", NO_SUCH_PATH, Cause::NoSuchPath),
-            ("NotFound", "no observation has this id", Cause::NoSuchRecord),
-            ("Unauthorized", EARLY_TICKET_MESSAGE, Cause::EarlyTicket),
-            ("Unauthorized", "the ticket has expired", Cause::Other),
+        for (code, reason, cause) in [
+            ("NotFound", Some("UnknownPath"), Cause::NoSuchPath),
+            ("NotFound", None, Cause::NoSuchRecord),
+            ("Unauthorized", Some("EarlyTicket"), Cause::EarlyTicket),
+            ("Unauthorized", Some("OfALaterRelease"), Cause::Other),
+            ("Unauthorized", None, Cause::Other),
         ] {
-            let body = serde_json::json!({"code": code, "message": message});
-            let refusal = Refusal::read(response(400, vec![body.to_string().into()]))
-                .await
-                .unwrap();
-            assert_eq!(Cause::of(&refusal), cause, "{message}");
-        }
-    }
-
-    #[tokio::test]
-    async fn reason_of_a_refusal_does_not_depend_on_its_message() {
-        use RefusalReason::{EarlyTicket, UnknownParameter, UnknownPath};
-        for (header, message, reason) in [
-            (Some("EarlyTicket"), "other words", Some(EarlyTicket)),
-            (Some("UnknownPath"), "other words", Some(UnknownPath)),
-            (Some("UnknownParameter"), NO_SUCH_PATH, Some(UnknownParameter)),
-            (Some("OfALaterRelease"), NO_SUCH_PATH, None),
-            (None, NO_SUCH_PARAMETER, Some(UnknownParameter)),
-        ] {
-            let mut response = response(400, vec![json!({"message": message}).to_string().into()]);
-            if let Some(header) = header {
-                response
-                    .headers_mut()
-                    .insert("x-trawl-reason", header.parse().unwrap());
-            }
-            assert_eq!(Refusal::read(response).await.unwrap().reason, reason);
+            assert_eq!(Cause::of(&refusal(400, code, reason).await), cause, "{reason:?}");
         }
     }
 }

@@ -291,10 +291,7 @@ fn missing_analyzer(outcome: &SearchOutcome<'_>, taps: &[&NetworkTap]) -> Option
                     Some(log) if !is_retained(log) => {
                         Some(format!("{cause}, or has {log} in Suricata's extraLogs"))
                     }
-                    Some(_) if outcome.coverage.includes_eve_logs => None,
-                    Some(_) => Some(format!(
-                        "{cause}, and this older gateway finds Suricata's only under the type log"
-                    )),
+                    Some(_) => None,
                 }
             }
             _ => None,

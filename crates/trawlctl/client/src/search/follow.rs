@@ -104,8 +104,6 @@ async fn check_taps(
     let complete = Coverage {
         stored_since: Some(Timestamp::MIN),
         blind_periods: periods.ongoing(Timestamp::now()),
-        // The warnings about the stored records have already named an older gateway.
-        includes_eve_logs: true,
         ..Coverage::default()
     };
     let warnings = session.warnings(filter, &complete, false).await;

@@ -278,11 +278,6 @@ impl Monitor {
             warning
         } else if let Some(problem) = recent(f, &f.logs.last_malformed) {
             format!("a record was rejected in the last 10 minutes: {problem}")
-        } else if f.lacks_selection {
-            "it gets all packets: trawl-captured on this node is too old for filter, cutOff and cutEncrypted"
-                .into()
-        } else if f.lacks_cut_encrypted {
-            "it gets encrypted bulk: trawl-captured on this node is too old for cutEncrypted".into()
         } else {
             format!(
                 "it logged a warning in the last 10 minutes: {}",

@@ -33,8 +33,6 @@ impl Fixture {
             },
             choice: FeedChoice::Veth(String::new()),
             unread_rings: 0,
-            lacks_selection: false,
-            lacks_cut_encrypted: false,
             no_home_traffic: false,
             polled_at: None,
             feed: FeedState::Open(jiff::Timestamp::UNIX_EPOCH),

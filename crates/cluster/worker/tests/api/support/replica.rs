@@ -43,6 +43,7 @@ pub fn short_timers() -> Timing {
         order_lifetime: NEVER,
         drill_poll: short,
         // Most of these sensors never answer.
+        join_timeout: short,
         join_wait: Duration::ZERO,
         ..Timing::default()
     }

@@ -7,7 +7,7 @@ use std::time::Duration;
 use anyhow::{Context, bail, ensure};
 use rustix::process::{Pid, Signal, kill_process};
 use tokio::process::{Child, Command};
-use trawl_control::{Attach, Attachment, Client, DEFAULT_SOCKET, Feature, TapIdentity};
+use trawl_control::{Attach, Attachment, Client, DEFAULT_SOCKET, TapIdentity};
 
 use crate::attachment::interfaces::Interfaces;
 use crate::cli::feed::FeedArgs;
@@ -63,11 +63,6 @@ impl Tap {
 
     /// Attaches the interface, unless the daemon has it already.
     pub async fn attach(&mut self) -> anyhow::Result<TapIdentity> {
-        let features = self.client().status().await?.features;
-        ensure!(
-            features.contains(&Feature::SharedFeed),
-            "the running trawl-captured does not support feeds through shared memory; update and restart it"
-        );
         let found = self.daemon.attachment_of(&self.interfaces).await?;
         let mut readers = self.readers.take();
         // An earlier command may have shared it, and its attachment ends without a client.

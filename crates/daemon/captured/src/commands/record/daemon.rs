@@ -18,14 +18,7 @@ pub(super) async fn record(
     attachment: &AttachmentStatus,
 ) -> anyhow::Result<(RecordArgs, Outcome)> {
     let Prepared { args, file, .. } = prepared;
-    let status = client.status().await?;
-    let mut capture = status.adapt(request(&args, attachment.tap.clone()));
-    if args.drop_duplicates && !capture.drop_duplicates {
-        bail!(
-            "the daemon (version {}) cannot drop duplicates; update it, or leave out --drop-duplicates",
-            status.daemon_version
-        );
-    }
+    let mut capture = request(&args, attachment.tap.clone());
     let mut signals = Signals::new()?;
     print_attachment(&args, attachment);
     let trigger_ns = signals.wait_for_trigger(&args, Duration::ZERO).await?;

@@ -107,7 +107,11 @@ fn only_a_whole_ended_or_idle_flow_covers_its_window() {
             "TCP data",
         ),
         (|a| a.packet_count = 0, "Failed False CaptureFailed", "no packet"),
-        (|a| a.archive = None, "Failed False CaptureFailed", "upgrade"),
+        (
+            |a| a.archive = None,
+            "Failed False CaptureFailed",
+            "not from the archive",
+        ),
         (
             |a| a.outcome = Outcome::Failed,
             "Failed False CaptureFailed",

@@ -18,7 +18,10 @@ fn two_interfaces(problem: Option<&str>) -> Fixture {
         packets_observed: 3,
         problem: problem.map(Into::into),
     });
+    let down = problem
+        .map(|message| serde_json::json!({"kind": "InterfaceDown", "message": message, "since": at(0)}));
     fixture.status.targets[0].interfaces = reported.into();
+    fixture.status.targets[0].problems = down.map(|down| vec![serde_json::from_value(down).unwrap()]);
     fixture
 }
 
@@ -33,7 +36,7 @@ fn failed_interface_degrades_the_tap_and_leaves_it_able_to_capture() {
         PacketsObserved,
         "False",
         Reason::NoPacketsObserved,
-        "n1: InterfaceDown: link of mirror1 is down",
+        "n1: InterfaceDown since",
     );
     assert_condition(
         &d,

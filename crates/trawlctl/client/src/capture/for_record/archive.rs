@@ -2,8 +2,8 @@
 
 use jiff::Timestamp;
 use kube::ResourceExt;
+use trawl_api::ByteSize;
 use trawl_api::limits::DEFAULT_FLOW_SIZE;
-use trawl_api::{ByteSize, CaptureJob};
 use trawl_search::answer::Context;
 use trawl_view::table::bytes;
 
@@ -116,20 +116,6 @@ fn export(mut plan: Plan, found: Judgement, max_size: Option<&ByteSize>, size: O
     }
 }
 
-/// An API server drops a field that its CRD lacks, and reports no error.
-pub fn pruned_warning(wanted: &CaptureJob, created: &CaptureJob) -> Option<String> {
-    let dropped = if !created.spec.is_from_archive() {
-        "spec.fromArchive, so the capture will not have the archived flow; upgrade the CRDs, or use --source history"
-    } else if wanted.spec.has_context() && !created.spec.has_context() {
-        "spec.withContext, so the capture will have no other flows; upgrade the CRDs"
-    } else {
-        return None;
-    };
-    Some(format!(
-        "the CRD of this installation is older than trawlctl and has dropped {dropped}"
-    ))
-}
-
 #[cfg(test)]
 mod tests {
     use serde_json::json;
@@ -218,27 +204,5 @@ mod tests {
         );
         (event.observation.tap.name, taps[0].metadata.name) = ("".into(), Some("other".into()));
         assert_eq!(tap_of(&event, &taps, None).unwrap().name_any(), "north-south");
-    }
-
-    #[test]
-    fn warns_when_an_old_crd_drops_the_field() {
-        let plan = plan(
-            &stored_alert(DAYS, archived("Whole")),
-            &tap(archive(json!({}))),
-            ago(0),
-        )
-        .unwrap();
-        let mut created = plan.job.clone();
-        assert_eq!(plan.warnings(&created), [""; 0]);
-        let mut with_context = super::super::plan(
-            &stored_alert(DAYS, archived("Whole")),
-            &tap(archive(json!({}))),
-            ago(0),
-        )
-        .unwrap();
-        with_context.job.spec.with_context = Some(true);
-        assert!(with_context.warnings(&created)[0].contains("spec.withContext"));
-        created.spec.from_archive = None;
-        assert!(plan.warnings(&created)[0].contains("spec.fromArchive"));
     }
 }

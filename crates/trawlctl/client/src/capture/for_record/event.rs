@@ -26,14 +26,6 @@ pub fn name_in(spec: &mut CaptureJobSpec, record: &Observation) -> Result<(), St
     ))
 }
 
-/// An API server drops a field that its CRD lacks, and reports no error.
-pub fn pruned_warning(wanted: &CaptureJobSpec, created: &CaptureJobSpec) -> Option<String> {
-    (wanted.for_event.is_some() && created.for_event.is_none()).then(|| {
-        "the CRD of this installation is older than trawlctl and has dropped spec.forEvent, so the file will not name the event"
-            .into()
-    })
-}
-
 fn snapshot(record: &Observation) -> Option<TriggerSnapshot> {
     let peer = |namespace| Peer {
         namespace,

@@ -303,18 +303,14 @@ fn drop_takes_the_only_tap_on_its_node() {
 }
 
 #[test]
-fn warns_of_a_late_creation_and_of_a_dropped_field() {
+fn warns_of_a_late_creation() {
     let plan = planned(ended(100, 90), &[], json!({}));
     let mut created = plan.job.clone();
     created.metadata.creation_timestamp = Some(Time(ago(-2)));
     assert_eq!(plan.warnings(&created), [""; 0]);
     created.metadata.creation_timestamp = Some(Time(ago(-30)));
-    created.spec.filter_tunnels = None;
     let warnings = plan.warnings(&created);
-    assert!(
-        warnings[0].contains("after the flow") && warnings[1].contains("filterTunnels"),
-        "{warnings:?}"
-    );
+    assert!(warnings[0].contains("after the flow"), "{warnings:?}");
 }
 
 #[test]
@@ -364,13 +360,4 @@ fn job_names_alerts_and_drops_without_their_invalid_fields() {
         assert_eq!(plan.job.spec.for_event.is_some(), is_named);
         assert_eq!(plan.caveats.concat().contains("not name the event"), warns);
     }
-}
-
-#[test]
-fn older_crd_without_the_event_is_a_warning() {
-    let plan = planned(alert(1, ago(9)), &[], json!({}));
-    let mut created = plan.job.clone();
-    assert!(plan.warnings(&created).is_empty());
-    created.spec.for_event = None;
-    assert!(plan.warnings(&created)[0].contains("dropped spec.forEvent"));
 }

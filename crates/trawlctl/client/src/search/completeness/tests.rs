@@ -279,20 +279,15 @@ fn present_problem_is_named_once_and_only_where_it_matters() {
 }
 
 #[test]
-fn logs_of_suricata_replace_zeek_unless_the_gateway_is_older() {
-    let search = |type_, includes_eve_logs| {
+fn logs_of_suricata_replace_zeek() {
+    let search = |type_| {
         move |case: &mut Case| {
             case.taps.as_mut().unwrap()[0].spec.analyzers.suricata.extra_logs = Some(vec!["dns".into()]);
             case.filter.types = vec![type_];
-            case.coverage.includes_eve_logs = includes_eve_logs;
         }
     };
-    assert_eq!(warnings_after(search(ObservationType::Dns, true)), [""; 0]);
-    assert_warns("older gateway", search(ObservationType::Dns, false));
-    assert_warns(
-        "fileinfo in Suricata's extraLogs",
-        search(ObservationType::File, true),
-    );
+    assert_eq!(warnings_after(search(ObservationType::Dns)), [""; 0]);
+    assert_warns("fileinfo in Suricata's extraLogs", search(ObservationType::File));
 }
 
 #[test]

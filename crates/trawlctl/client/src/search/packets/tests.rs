@@ -38,11 +38,12 @@ fn status_of_the_archive_overrules_the_stored_outcome() {
         (json!({"oldestEventTime": ago(999)}), Lost),
         (json!({"oldestEventTime": null, "events": 0}), Lost),
         (json!({"oldestEventTime": null, "events": null}), Unknown),
-        (json!({"problem": "2 files in /a cannot be read"}), Unknown),
-        (json!({"problem": "the disk of /a is slow or hangs"}), Unknown),
         (json!({"problem": "/a is locked", "events": null}), Unknown),
-        (json!({"problem": "the disk is nearly full"}), Archived),
-        (json!({"problem": trawl_policy::archive::HISTORY_MISS}), Archived),
+        (json!({"problem": "2 files in /a cannot be read"}), Archived),
+        (
+            json!({"problem": "reworded", "problemCause": "HistoryMiss"}),
+            Archived,
+        ),
         (
             json!({"problem": "reworded", "problemCause": "Unreadable"}),
             Unknown,

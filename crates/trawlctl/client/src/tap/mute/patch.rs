@@ -24,11 +24,7 @@ pub async fn apply(
     for _ in 0..ATTEMPTS {
         let mutes = change.applied_to(&tap, Timestamp::now())?;
         let error = match replace_mutes(client, &tap, &mutes).await {
-            Ok(stored) if stored.mutes() == mutes => return Ok(stored),
-            Ok(_) => {
-                return Err(Failure::new("the API server did not store the mutes, so its NetworkTap CRD is too old")
-                    .hint("upgrade Trawl and its CRDs; until then, use thresholds or disabledRules, which do not expire"));
-            }
+            Ok(stored) => return Ok(stored),
             Err(error) => error,
         };
         let failure = api_failure("cannot change the mutes", namespace, &error);

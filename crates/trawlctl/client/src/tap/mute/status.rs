@@ -41,8 +41,7 @@ pub fn unconfirmed(tap: &NetworkTap, now: Timestamp) -> Option<String> {
     let all = matched.unwrap_or(0).max(targets.len()).max(1);
     (confirmed < all).then(|| {
         format!(
-            "{} of {all} sensors have not confirmed the current mutes; that can take a minute, and older \
-             sensors ignore mutes",
+            "{} of {all} sensors have not confirmed the current mutes; that can take a minute",
             all - confirmed
         )
     })

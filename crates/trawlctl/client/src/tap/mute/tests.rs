@@ -107,7 +107,7 @@ fn start_and_end_are_unconfirmed_until_the_sensor_reports_them() {
     let is_confirmed =
         |loaded, now| status::unconfirmed(&tap(vec![mute(7, 30)], ago(loaded)), ago(now)).is_none();
     assert!(is_confirmed(0, 0) && is_confirmed(-30, -30));
-    assert!(!is_confirmed(-30, 0), "an older sensor reports no mutes");
+    assert!(!is_confirmed(-30, 0), "the sensor reports no mutes");
     assert!(!is_confirmed(0, -30), "the sensor still has it");
     assert!(!is_confirmed(-30, -300), "the report is stale");
     let mut unmuted = tap(vec![mute(7, 30)], ago(0));
@@ -224,8 +224,3 @@ async fn retry_keeps_the_mute_of_another_user() {
     );
 }
 
-#[tokio::test]
-async fn crd_that_drops_the_mute_is_an_error() {
-    let failure = apply_with(&[Some(&[]), Some(&[])]).await.unwrap_err();
-    assert!(failure.to_string().contains("CRD is too old"), "{failure}");
-}

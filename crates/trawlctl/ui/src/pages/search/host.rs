@@ -40,10 +40,7 @@ pub fn content(host: &HostSummary, judge: &PacketJudge<'_>, form: &SearchForm) -
             a href=(own.link()) { "All records of this host" }
         }
         @if !host.alerts.items.is_empty() {
-            (section("Alerts by rule", match &host.rules {
-                Some(ranking) => rules::table(&ranking.items, ranking.truncated, &alerts),
-                None => html! { p { "This older gateway does not group the alerts of a host. " a href=(alerts.link()) { "Show them by rule" } } },
-            }))
+            (section("Alerts by rule", rules::table(&host.rules.items, host.rules.truncated, &alerts)))
         }
         div.columns {
             (peers("Outbound connections", &host.outbound, counted.outbound))

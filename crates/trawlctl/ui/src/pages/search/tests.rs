@@ -262,9 +262,8 @@ fn host_groups_its_alerts_and_says_what_was_not_counted() {
     let ranking = |items: &[Value]| json!({"items": items, "truncated": false});
     let mut host = json!({"address": "192.0.2.1", "since": ago(7200), "until": NOW, "coverage": coverage(),
         "outbound": ranking(&[]), "inbound": ranking(&[]), "names": ranking(&[]), "connections": ranking(&[]),
-        "alerts": ranking(&[alert(1, ago(9))])});
-    let of_older_gateway = page(&host);
-    assert!(of_older_gateway.contains("does not group"));
+        "rules": ranking(&[]), "alerts": ranking(&[alert(1, ago(9))])});
+    let quiet = page(&host);
 
     host["rules"] = ranking(&[json!({"count": 6000, "newest": alert(1, ago(9))})]);
     host["counted_since"] = json!({"inbound": ago(3600)});
@@ -273,9 +272,6 @@ fn host_groups_its_alerts_and_says_what_was_not_counted() {
         "too many records",
         "host?period=1h&amp;until=2027-01-15%2007%3A00%3A00",
     ] {
-        assert!(
-            page(&host).contains(part) && !of_older_gateway.contains(part),
-            "{part}"
-        );
+        assert!(page(&host).contains(part) && !quiet.contains(part), "{part}");
     }
 }

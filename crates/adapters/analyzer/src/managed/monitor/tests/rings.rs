@@ -104,13 +104,6 @@ fn encrypted_bulk_is_counted_apart_from_losses() {
 }
 
 #[test]
-fn daemon_that_cannot_cut_encrypted_bulk_is_reported() {
-    let mut f = on_rings();
-    f.facts.lacks_cut_encrypted = true;
-    f.run(1, read).expect(true, Running, "too old for cutEncrypted");
-}
-
-#[test]
 fn filter_in_the_content_that_discards_many_packets_degrades() {
     let mut f = on_rings();
     for (discarded, is_healthy, state, words) in
