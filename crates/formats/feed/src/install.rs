@@ -1,6 +1,6 @@
 //! Writes the preloaded library, and names the variables with which a program uses it.
 
-use std::fs::Permissions;
+use std::fs::{self, Permissions};
 use std::io::{self, Write};
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
@@ -24,7 +24,8 @@ pub fn install_library(directory: &Path) -> io::Result<PathBuf> {
     let path = directory.join(LIBRARY);
     let partial = path.with_extension("partial");
     replace_file_with(&path, &partial, 0o755, Flush::Nothing, |file| {
-        file.set_permissions(Permissions::from_mode(0o755))?;
+        // By path, because the seccomp profile of the capture daemon lacks `fchmod`.
+        fs::set_permissions(&partial, Permissions::from_mode(0o755))?;
         file.write_all(BYTES)
     })?;
     Ok(path)
@@ -45,4 +46,19 @@ fn with_library(library: &Path, name: &std::ffi::CStr, value: &Path) -> Vec<(Str
         ("LD_PRELOAD".into(), library.display().to_string()),
         (name.to_string_lossy().into(), value.display().to_string()),
     ]
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_user_can_load_the_installed_library() {
+        let directory = tempfile::tempdir().unwrap();
+        let leftover = directory.path().join(LIBRARY).with_extension("partial");
+        fs::write(&leftover, "cut off by a cra").unwrap();
+        let library = install_library(directory.path()).unwrap();
+        assert_eq!(library.metadata().unwrap().permissions().mode() & 0o777, 0o755);
+        assert!(fs::read(library).unwrap() == BYTES && !leftover.exists());
+    }
 }

@@ -1,7 +1,7 @@
 //! Round trips of progress records, and directories with wrong contents.
 
 use std::fs;
-use std::os::unix::fs::symlink;
+use std::os::unix::fs::{MetadataExt, symlink};
 use std::path::Path;
 
 use jiff::Timestamp;
@@ -93,6 +93,14 @@ fn reads_records_in_order_and_leaves_no_other_files() {
         .collect();
     files.sort();
     assert_eq!(files, RECORD_FILES);
+}
+
+#[test]
+fn only_the_owner_and_the_group_can_read_a_record() {
+    let directory = written(&[filter()]);
+    let mode = |name| directory.path().join(name).metadata().unwrap().mode();
+    fs::write(directory.path().join("with-umask"), "").unwrap();
+    assert_eq!(mode("01-filter.json") & 0o777, mode("with-umask") & 0o640);
 }
 
 #[test]

@@ -33,7 +33,7 @@ impl Fingerprint {
         }
         let digest = Sha256::new().chain_update(before).chain_update(after).finalize();
         Some(Self {
-            digest: hex::encode(&digest),
+            digest: hex::encode(digest),
             uid: String::from_utf8_lossy(uid).into_owned(),
         })
     }
