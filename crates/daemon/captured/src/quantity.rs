@@ -12,9 +12,11 @@ use trawl_text::parse_duration;
 /// Parses `52428800`, `50Mi`, `50M`, `1Gi`.
 pub(crate) fn parse_size(text: &str) -> Result<u64, String> {
     let advice = "not a size; write bytes, or a number with Ki, Mi, Gi, Ti, k, M, G or T, such as 50Mi";
-    text.parse()
-        .map(|ByteSize(bytes)| bytes)
-        .map_err(|_| advice.into())
+    match text.parse() {
+        // `bytesize` saturates where a size does not fit.
+        Ok(ByteSize(u64::MAX)) | Err(_) => Err(advice.into()),
+        Ok(ByteSize(bytes)) => Ok(bytes),
+    }
 }
 
 /// Parses a history size: as [`parse_size`], 0 to 4 GiB.
@@ -95,7 +97,7 @@ mod tests {
         assert_eq!(parse_size("7"), Ok(7));
         assert_eq!(parse_size("9007199254740993"), Ok((1 << 53) + 1));
         assert_eq!(parse_size("9007199254740993k"), Ok(9_007_199_254_740_993_000));
-        for bad in ["", "Mi", "5x", "1e6", "-5"] {
+        for bad in ["", "Mi", "5x", "1e6", "99999999999Gi", "-5"] {
             assert!(parse_size(bad).is_err(), "{bad}");
         }
     }
