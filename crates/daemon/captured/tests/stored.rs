@@ -202,6 +202,20 @@ async fn serve_archive(directory: &Path) -> (KillOnDrop, Client) {
     (daemon, client)
 }
 
+/// Returns the daemon's summary of the file.
+async fn export(client: &Client, request: Value, file: &Path) -> Value {
+    let export = client.export_flow(
+        serde_json::from_value(request).unwrap(),
+        File::create(file).unwrap(),
+    );
+    let (mut replies, _cancel) = export.await.unwrap();
+    loop {
+        if let Reply::Ended(ended) = replies.next().await.unwrap().unwrap() {
+            return json!(ended);
+        }
+    }
+}
+
 /// The second host of a context is only in the flow history on disk.
 #[tokio::test]
 async fn archived_flow_and_its_context_are_exported_as_by_their_writer() {
@@ -226,16 +240,7 @@ async fn archived_flow_and_its_context_are_exported_as_by_their_writer() {
             context.retain(|name, _| name != "untilNs" && name != "gaps");
         }
         let file = directory.path().join("today.pcapng");
-        let export = client.export_flow(
-            serde_json::from_value(request).unwrap(),
-            File::create(&file).unwrap(),
-        );
-        let (mut replies, _cancel) = export.await.unwrap();
-        let ended = loop {
-            if let Reply::Ended(ended) = replies.next().await.unwrap().unwrap() {
-                break json!(ended);
-            }
-        };
+        let ended = export(&client, request, &file).await;
         for field in ["stopReason", "balance", "notes"] {
             assert_whole(&ended[field], &released[field]);
         }
@@ -246,6 +251,37 @@ async fn archived_flow_and_its_context_are_exported_as_by_their_writer() {
                 .map(|(_, frame)| frame)
                 .filter(|frame| frame.starts_with(headers))
                 .eq((0..10).map(stored::frame))
+        );
+    }
+}
+
+#[tokio::test]
+async fn stored_context_and_flow_history_each_have_the_packets_of_a_handover() {
+    let objects = stored::documents(&stored::text("d096a22f/objects.jsonl"));
+    let (tap, trigger) = (&objects[0]["metadata"], &objects[3]["spec"]["trigger"]);
+    let alert_time: jiff::Timestamp = "2027-01-05T10:24:06.850717Z".parse().unwrap();
+    let request = json!({
+        "fingerprint": trigger["fingerprint"],
+        "context": {"hosts": ["192.0.2.11", "192.0.2.22"], "timeNs": alert_time.as_nanosecond() as u64},
+        "capture": {
+            "tap": {"namespace": tap["namespace"], "name": tap["name"], "uid": tap["uid"]},
+            "durationMs": 1000, "maxSizeBytes": 1 << 20, "snaplen": 0,
+        },
+    });
+    for other_source in ["flows", "aaf95e57f0390ddf-5-0-2592000-2678400"] {
+        let directory = tempfile::tempdir().unwrap();
+        stored::copy("d096a22f/archive", directory.path());
+        fs::remove_dir_all(directory.path().join(other_source)).unwrap();
+        let (_daemon, client) = serve_archive(directory.path()).await;
+        let file = directory.path().join("today.pcapng");
+        export(&client, request.clone(), &file).await;
+        // The sensor went on recording after the handover.
+        let (today, released) = (packets(&file), packets(&directory.path().join("export.pcapng")));
+        assert_eq!(released.len(), 98);
+        assert!(
+            today.starts_with(&released),
+            "without {other_source}: {} packets",
+            today.len()
         );
     }
 }

@@ -136,6 +136,52 @@ fn handover_verifies_and_has_every_part() {
     }
 }
 
+/// The key that signed the files of `d096a22f`.
+fn key_of_cluster() -> String {
+    stored::text("d096a22f/public-key").trim().into()
+}
+
+#[test]
+fn handover_of_a_cluster_verifies_with_its_context() {
+    let command = format!("capture verify handover.tar --manifest-key {}", key_of_cluster());
+    let report = &trawlctl(&stored::path("d096a22f"), &command)[0];
+    let signed = ["capture.pcapng.manifest.json", "capture.pcapng"];
+    assert_whole(
+        report,
+        &json!({"verified": true, "packetCount": 98, "signedParts": signed}),
+    );
+    assert_eq!(report["unsignedParts"].as_array().unwrap().len(), 7);
+    let warnings = report["warnings"].to_string();
+    assert!(
+        warnings.contains("the context lacks flows of 192.0.2.11 for 549.0 s"),
+        "{warnings}"
+    );
+}
+
+#[test]
+fn capture_of_a_policy_keeps_its_manifest_annex_and_verdict() {
+    let uid = "f28394d1-d182-4aea-b832-769118400751";
+    let path = |key: fn(&str, &str) -> String| stored::path("d096a22f/store").join(key(NAMESPACE, uid));
+    let command = verify_command().replace(PUBLIC_KEY, &key_of_cluster());
+    let report = &trawlctl(path(capture_key).parent().unwrap(), &command)[0];
+    assert_whole(report, &json!({"verified": true, "signatureChecked": true}));
+
+    let [capture, manifest_json, annex_json] =
+        [capture_key, manifest_key, annex_key].map(|key| fs::read(path(key)).unwrap());
+    let manifest = Manifest::from_json(&manifest_json).unwrap();
+    assert_eq!(manifest.to_json().unwrap(), manifest_json);
+    let annex = Annex::from_json(&annex_json, &manifest.sha256).unwrap();
+    assert_whole(&json!(annex), &serde_json::from_slice(&annex_json).unwrap());
+    let mut verifier = trawl_artifact::Verifier::new();
+    verifier.push(&capture);
+    let verdict = Verdict::of_file(
+        &verifier.measure().salvageable.comments,
+        manifest.packet_count,
+        None,
+    );
+    assert_eq!(verdict.unwrap().finding, Finding::TriggerPacketFound);
+}
+
 #[test]
 fn changed_manifests_do_not_verify() {
     for version in VERSIONS {

@@ -51,7 +51,7 @@ fn assert_spec_is_valid(object: &Value) {
 }
 
 fn check_objects<T: Serialize + DeserializeOwned + CustomResourceExt>(kind: Kind, count: usize) {
-    let texts = ["105d3af", "801334b0", "d7bf8c57", "0.4.0"]
+    let texts = ["105d3af", "801334b0", "d7bf8c57", "0.4.0", "d096a22f"]
         .map(|version| stored::text(&format!("{version}/objects.jsonl")));
     let mut objects = stored::documents(&texts.concat());
     objects.retain(|object| object["kind"] == kind.as_str());
@@ -82,10 +82,10 @@ fn check_objects<T: Serialize + DeserializeOwned + CustomResourceExt>(kind: Kind
 
 #[test]
 fn api_objects_keep_every_field_of_spec_and_status() {
-    check_objects::<NetworkTap>(Kind::NetworkTap, 14);
-    check_objects::<CapturePolicy>(Kind::CapturePolicy, 6);
-    check_objects::<CaptureJob>(Kind::CaptureJob, 12);
-    check_objects::<PortMirror>(Kind::PortMirror, 3);
+    check_objects::<NetworkTap>(Kind::NetworkTap, 15);
+    check_objects::<CapturePolicy>(Kind::CapturePolicy, 7);
+    check_objects::<CaptureJob>(Kind::CaptureJob, 14);
+    check_objects::<PortMirror>(Kind::PortMirror, 4);
 }
 
 #[test]

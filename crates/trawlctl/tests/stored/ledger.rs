@@ -55,7 +55,7 @@ async fn assert_continues(ledger: &dyn Ledger, last: &str) {
 
 #[tokio::test]
 async fn file_is_listed_verified_and_continued() {
-    for version in VERSIONS {
+    for (version, records) in [("105d3af", 19), ("b9d0b08", 19), ("d096a22f", 108)] {
         let text = stored::text(&format!("{version}/ledger.jsonl"));
         let directory = tempfile::tempdir().unwrap();
         let (directory, last) = (directory.path(), text.lines().last().unwrap());
@@ -65,11 +65,11 @@ async fn file_is_listed_verified_and_continued() {
         let verify = || trawlctl(directory, "audit verify --file ledger.jsonl").remove(0);
         assert_whole(
             &verify(),
-            &json!({"records": 19, "unfinishedBytes": 0, "last": sha256(last)}),
+            &json!({"records": records, "unfinishedBytes": 0, "last": sha256(last)}),
         );
 
         assert_continues(&LocalLedger::open(directory).unwrap().0, last).await;
-        assert_eq!(verify()["records"], 20);
+        assert_eq!(verify()["records"], records + 1);
         assert!(
             fs::read_to_string(directory.join("ledger.jsonl"))
                 .unwrap()
