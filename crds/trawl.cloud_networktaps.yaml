@@ -1464,7 +1464,7 @@ spec:
                       type: object
                       x-kubernetes-map-type: atomic
                     problems:
-                      description: "The problems of this node at heartbeatTime, the gravest first; at most 16."
+                      description: The problems of this node at heartbeatTime, the gravest first; at most 16.
                       items:
                         description: A problem of one node.
                         properties:
