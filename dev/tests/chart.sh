@@ -26,7 +26,11 @@ analyzers() { sed -n '/^analyzers:/,/^[b-z]\|^ap/p' "$WORK/trawl.yaml" | tr -d '
 generated_secrets() { jq -c '[.[] | select(.kind == "Secret") | .metadata.name | select(test("generated|issued"))]' "$WORK/objects.json"; }
 
 render
-equal "the chart renders the same each time, so it holds no secret of its own" "$(template | sha256sum)" "$(template | sha256sum)"
+equal "the chart renders the same each time, so it holds no secret of its own" "$(template)" "$(template)"
+for section in archive captured history network notifications openshift podNames search seLinux; do
+  printf '%s:\n  # a key that is commented out\n' $section >"$WORK/empty.yaml"
+  equal "an empty section '$section' changes nothing" "$(template -f "$WORK/empty.yaml")" "$(template)"
+done
 equal "the operator fills the certificate, and no replacement can reach its key" "$(generated_secrets)" '["trawl-gateway-issued-tls"]'
 check "the analyzers have images and rules" 'suricata:image:docker.io/jasonish.*suricataUpdate.*zeek:image:docker.io/zeek' analyzers
 # The chart's value or a transformer replaces the image of engine.yaml; dev/tests/publish.sh renders the latter.

@@ -1,5 +1,12 @@
 {{/* What the chart provides where the values give nothing. */}}
 
+{{/* Helm deletes a section whose keys are all commented out. Each template begins with this, so that such a section counts as empty. */}}
+{{- define "trawl.restoreEmptySections" }}
+{{- range list "analyzers" "archive" "captured" "history" "network" "notifications" "openshift" "podNames" "search" "seLinux" }}
+  {{- if kindIs "invalid" (index $.Values .) }}{{ $_ := set $.Values . dict }}{{ end }}
+{{- end }}
+{{- end }}
+
 {{- define "trawl.namespace" }}{{ .Values.namespace | default .Release.Namespace }}{{ end }}
 
 {{/* A path that the policy trawl-pods admits. Takes the name of a value, and the value. */}}

@@ -1,4 +1,5 @@
 {{- /* deploy/components/cilium, with the ports of this cluster. */}}
+{{- include "trawl.restoreEmptySections" . }}
 {{- if .Values.network.cilium }}
 {{- $ports := list }}
 {{- range include "trawl.network.apiPorts" . | splitList "," }}{{ $ports = append $ports (dict "protocol" "TCP" "port" .) }}{{ end }}

@@ -1,4 +1,5 @@
 {{- /* The Secret of the receivers, and deploy/components/notifications with their ports. */}}
+{{- include "trawl.restoreEmptySections" . }}
 {{- $metadata := dict "name" "trawl-notifications" "namespace" (include "trawl.namespace" .) "labels" (dict "app.kubernetes.io/part-of" "trawl") }}
 {{- $config := (include "trawl.config" . | fromYaml).notifications | default dict }}
 {{- $secrets := .Values.notifications.secrets | default dict }}

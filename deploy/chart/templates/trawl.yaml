@@ -1,4 +1,5 @@
 {{- /* Writes the values into the objects of manifests/. Definitions, signing key, ledger and observations are kept when the release is removed. */}}
+{{- include "trawl.restoreEmptySections" . }}
 {{- $v := .Values }}
 {{- include "trawl.checkUpgrade" . }}
 {{- include "trawl.search.check" . }}
