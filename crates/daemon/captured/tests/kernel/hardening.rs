@@ -40,7 +40,7 @@ fn under_strace(host: &TestHost, file: &str, arguments: &[&str]) -> std::process
     command
         .args(["-D", "-f", "-qq", "-c", "-U", "name", "-o"])
         .arg(host.path(file));
-    command.arg(PROGRAM).args(arguments);
+    command.arg(PROGRAM).args(arguments).current_dir(host.path("."));
     command
 }
 
@@ -50,7 +50,6 @@ async fn every_system_call_is_in_the_documented_list() {
     let socket = host.socket();
     let socket = socket.to_str().unwrap();
     let memory = Mount::tmpfs(host.path("memory"), "1m");
-    let history = format!("--disk-history-dir={}", host.path("history").display());
     let key = format!("--disk-history-key={}/key", memory.0.display());
     let serve = [
         "serve",
@@ -59,7 +58,8 @@ async fn every_system_call_is_in_the_documented_list() {
         "--socket-group=0",
         "--history=8Mi",
         "--disk-history=64Mi",
-        &history,
+        // A relative path needs more system calls than an absolute one.
+        "--disk-history-dir=history",
         &key,
     ];
     let mut daemon = host.start_daemon(under_strace(&host, "serve", &serve));
