@@ -217,7 +217,8 @@ mod tests {
             (valid.replace(&alert.id, "no id"), false),
         ] {
             let mut search = ArchiveSearch::new(&daemon, alert.tap.clone(), alert.target.clone(), &query);
-            let listed = serde_json::json!({"fingerprint": "", "timeNs": 0, "description": description, "hasPackets": true});
+            let listed = serde_json::json!({"fingerprint": "", "timeNs": 0, "description": description, "hasPackets": true,
+                "retentionSeconds": 0});
             search.add(&[serde_json::from_value(listed).unwrap()], Timestamp::now());
             assert_eq!(
                 (

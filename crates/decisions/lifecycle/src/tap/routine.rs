@@ -80,7 +80,7 @@ mod tests {
             json!({"nodeName": node, "interface": "eth0", "reporterInstance": "p/1", "podRef": {"name": "p"},
                 "heartbeatTime": "2026-01-01T00:00:00Z", "lastPacketTime": "2026-01-01T00:00:00Z", "packetsObserved": 1,
                 "duplication": "Unknown", "rejectedRecords": 0,
-                "interfaces": [{"name": "eth0", "packetsObserved": 1, "problem": null}],
+                "interfaces": [{"name": "eth0", "packetsObserved": 1}], "problems": [],
                 "analyzers": [{"name": "Zeek", "healthy": true, "packets": 1, "reason": null}]})
         };
         let old = json!({"metadata": {"uid": "u", "generation": 1}, "spec": {"type": "NodeInterface", "analyzers": {}},
@@ -103,7 +103,11 @@ mod tests {
             ("lastPacketTime", json!("2026-01-01T00:10:00Z"), false),
             ("packetsObserved", json!(0), false),
             ("podRef/name", json!("q"), false),
-            ("interfaces/0/problem", json!("down"), false),
+            (
+                "problems",
+                json!([{"kind": "InterfaceDown", "since": "2026-01-01T00:00:00Z"}]),
+                false,
+            ),
             ("analyzers/0/healthy", json!(false), false),
             ("analyzers/0/reason", json!("slow"), false),
         ] {
