@@ -118,7 +118,7 @@ impl Sources {
         } = self.unarchived.get(tap_uid)?;
         Some(format!(
             "drops that were not archived: {count}, last at {at:.0} on node {node}, where the sensor of the tap is \
-             absent, overloaded or too old"
+             absent or overloaded"
         ))
     }
 

@@ -113,7 +113,7 @@ fn evaluate(settings: &Settings, facts: &Facts, monitors: &mut LinkMonitors) -> 
     ];
     let check = |(name, outcome): (_, Option<Outcome>)| {
         outcome.map(|outcome| Check {
-            // These roll no update back: a receiver can be down, and older versions did not check the isolation.
+            // These roll no update back: a receiver can be down, and the isolation may have failed before the update.
             is_advisory: [NOTIFY, ISOLATION].contains(&name),
             warning: upkeep::clock_warning(facts).filter(|_| name == CLOCK),
             is_idle: name == TAPS && facts.attachments.as_ref().is_ok_and(Vec::is_empty),

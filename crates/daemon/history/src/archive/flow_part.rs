@@ -11,7 +11,7 @@ use trawl_control::{CaptureMode, FlowIdentity, Omission, OmissionCause};
 use super::Claim;
 use crate::{Packet, RecordHeader};
 
-/// The expiry that marks an entry with the claims on the part before it. 0.3.0 skips it as expired.
+/// The expiry that marks an entry with the claims on the part before it.
 const CLAIMS: u64 = 0;
 
 /// Frames, one behind the other.
@@ -116,7 +116,7 @@ impl FlowKey {
         self.0.ends_with(Self::CONNECTIONLESS)
     }
 
-    /// Marks the key of a part that has the frame of an alert's log. 0.3.0 takes it for another flow, and so never signs it.
+    /// Marks the key of a part that has the frame of an alert's log.
     #[must_use]
     pub fn logged(mut self) -> Self {
         self.0[Self::IDENTITY_BYTES..].copy_from_slice(b"\0log");
