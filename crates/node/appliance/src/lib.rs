@@ -147,8 +147,7 @@ pub enum Cli {
     /// For systemd: print the status on all consoles whenever it changes
     #[command(hide = true)]
     Console,
-    /// For systemd: record which checks pass now, because a new version must pass them too
-    #[command(hide = true)]
+    /// Record which checks pass now, because a new version must pass them too
     SaveBaseline,
     /// For systemd: reboot into a new version when the captures have ended and it is this sensor's turn
     #[command(hide = true)]
