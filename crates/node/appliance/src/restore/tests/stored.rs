@@ -57,4 +57,3 @@ fn every_file_returns_with_its_content_mode_owner_and_time() {
         assert_eq!((names.len(), restored), (files, names));
     }
 }
-

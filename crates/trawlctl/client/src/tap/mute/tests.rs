@@ -223,4 +223,3 @@ async fn retry_keeps_the_mute_of_another_user() {
             .is_ok()
     );
 }
-
