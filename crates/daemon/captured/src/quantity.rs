@@ -12,10 +12,11 @@ use trawl_text::parse_duration;
 /// Parses `52428800`, `50Mi`, `50M`, `1Gi`.
 pub(crate) fn parse_size(text: &str) -> Result<u64, String> {
     let advice = "not a size; write bytes, or a number with Ki, Mi, Gi, Ti, k, M, G or T, such as 50Mi";
+    // `bytesize` takes the time `10m` for megabytes, rounds `0.5` down to no byte, and saturates where a size does not fit.
+    let is_mistyped = text.ends_with('m') || text.contains('.') && text.parse::<f64>().is_ok();
     match text.parse() {
-        // `bytesize` saturates where a size does not fit.
-        Ok(ByteSize(u64::MAX)) | Err(_) => Err(advice.into()),
-        Ok(ByteSize(bytes)) => Ok(bytes),
+        Ok(ByteSize(bytes)) if !is_mistyped && bytes < u64::MAX => Ok(bytes),
+        _ => Err(advice.into()),
     }
 }
 
@@ -95,9 +96,10 @@ mod tests {
             assert_eq!(parse_size(&format!("50{binary}")), Ok(50 * 1024_u64.pow(power)));
         }
         assert_eq!(parse_size("7"), Ok(7));
+        assert_eq!(parse_size("1.5GiB"), Ok(3 << 29));
         assert_eq!(parse_size("9007199254740993"), Ok((1 << 53) + 1));
         assert_eq!(parse_size("9007199254740993k"), Ok(9_007_199_254_740_993_000));
-        for bad in ["", "Mi", "5x", "1e6", "99999999999Gi", "-5"] {
+        for bad in ["", "Mi", "5x", "1e6", "10m", "0.5", "99999999999Gi", "-5"] {
             assert!(parse_size(bad).is_err(), "{bad}");
         }
     }
