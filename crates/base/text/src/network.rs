@@ -8,7 +8,7 @@ use ipnet::IpNet;
 pub fn parse_cidr(text: &str) -> Option<IpNet> {
     // `IpNet::from_str` accepts `010.0.0.1/8`, which other programs read as octal.
     match text.split_once('/') {
-        Some((address, prefix)) if !prefix.starts_with('+') => {
+        Some((address, prefix)) if prefix.len() <= 3 && !prefix.starts_with('+') => {
             IpNet::new(address.parse().ok()?, prefix.parse().ok()?).ok()
         }
         _ => text.parse::<IpAddr>().ok().map(IpNet::from),
@@ -39,6 +39,7 @@ mod tests {
             "10.0.0.0/33",
             "10.0.0.0/",
             "10.0.0.0/+8",
+            "10.0.0.0/0008",
             "10.0.0/8",
             "010.0.0.1/8",
             "any",
