@@ -14,6 +14,8 @@ use crate::manifest::{Manifest, ManifestError, Signature, StoredText};
 /// Prefix of the signed message, so that no other signed document can pass for a manifest.
 pub const DOMAIN: &[u8] = b"trawl.capture-manifest/v1 signature\n";
 
+const PEM_LABEL: &str = "PRIVATE KEY";
+
 /// The private key. `Debug` hides it.
 pub struct SigningKey(Ed25519KeyPair);
 
@@ -26,7 +28,7 @@ impl std::fmt::Debug for SigningKey {
 /// Why a signature is invalid, or a manifest cannot be signed.
 #[derive(Debug, thiserror::Error)]
 pub enum SignatureError {
-    #[error("the signing key must be an Ed25519 private key, PKCS #8 in PEM")]
+    #[error("the signing key must be one Ed25519 private key, PKCS #8 in PEM")]
     PrivateKey,
     #[error("no random numbers from the operating system")]
     NoRandomness,
@@ -54,7 +56,7 @@ impl SigningKey {
         let random = ring::rand::SystemRandom::new();
         let der = Ed25519KeyPair::generate_pkcs8(&random).map_err(|_| SignatureError::NoRandomness)?;
         let config = EncodeConfig::new().set_line_ending(LineEnding::LF);
-        let text = pem::encode_config(&Pem::new("PRIVATE KEY", der.as_ref()), config);
+        let text = pem::encode_config(&Pem::new(PEM_LABEL, der.as_ref()), config);
         Ok((Self::from_pem(&text)?, text))
     }
 
@@ -64,8 +66,12 @@ impl SigningKey {
     /// [`SignatureError::PrivateKey`].
     pub fn from_pem(text: &str) -> Result<Self, SignatureError> {
         // The parser takes the lines before an empty one for headers.
-        let lines = Vec::from_iter(text.lines().filter(|line| !line.is_empty()));
-        let key = pem::parse(lines.join("\n")).map_err(|_| SignatureError::PrivateKey)?;
+        let lines = Vec::from_iter(text.lines().map(str::trim).filter(|line| !line.is_empty()));
+        let blocks = pem::parse_many(lines.join("\n")).map_err(|_| SignatureError::PrivateKey)?;
+        let key = match &blocks[..] {
+            [key] if key.tag() == PEM_LABEL => key,
+            _ => return Err(SignatureError::PrivateKey),
+        };
         Ed25519KeyPair::from_pkcs8_maybe_unchecked(key.contents())
             .map(Self)
             .map_err(|_| SignatureError::PrivateKey)
@@ -330,6 +336,7 @@ MC4CAQAwBQYDK2VwBCIEIP13aGx74e+Xcoz+MFFKrWpXr9vc7euBtMYCZMlVteh0
         for text in [
             PEM.replace('\n', "\r\n"),
             PEM.replace('\n', "\r\n\r\n"),
+            PEM.replace('\n', "\r\r\n\r\r\n"),
             PEM.replace('\n', "\n  "),
             PEM.replace('\n', " "),
             format!("\u{feff}{PEM}"),
@@ -339,6 +346,20 @@ MC4CAQAwBQYDK2VwBCIEIP13aGx74e+Xcoz+MFFKrWpXr9vc7euBtMYCZMlVteh0
                 SigningKey::from_pem(&text).unwrap().public_key(),
                 PUBLIC,
                 "{text:?}"
+            );
+        }
+    }
+
+    #[test]
+    fn refuses_two_keys_and_a_block_of_another_kind() {
+        let (_, second) = SigningKey::generate().unwrap();
+        for text in [
+            format!("{PEM}\n{second}"),
+            PEM.replace("PRIVATE KEY", "CERTIFICATE"),
+        ] {
+            assert!(
+                matches!(SigningKey::from_pem(&text), Err(SignatureError::PrivateKey)),
+                "{text}"
             );
         }
     }
