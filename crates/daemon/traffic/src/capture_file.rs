@@ -8,7 +8,9 @@ use std::io::{self, Chain, Cursor, Read};
 use std::time::Duration;
 
 use pcap_file::Endianness;
-use pcap_file::pcap::{PcapPacket, PcapReadError, PcapReader, PcapValidationError, PcapWriter};
+use pcap_file::pcap::{
+    PcapPacket, PcapReadError, PcapReader, PcapTsResolution, PcapValidationError, PcapWriter,
+};
 use pcap_file::pcapng::blocks::SECTION_HEADER_BLOCK;
 use pcap_file::pcapng::blocks::enhanced_packet::EnhancedPacketOption;
 use pcap_file::pcapng::blocks::opt_common::CommonOption;
@@ -149,15 +151,7 @@ impl<R: Read> PacketReader<R> {
         let bytes = &mut self.bytes;
         let packet = match &mut self.format {
             Format::Pcapng(reader) => next_of_pcapng(reader, bytes)?,
-            Format::Pcap(reader) => reader.next_packet().transpose()?.map(|packet| {
-                copy(
-                    0,
-                    Some(packet.timestamp()),
-                    packet.orig_len(),
-                    packet.data(),
-                    bytes,
-                )
-            }),
+            Format::Pcap(reader) => next_of_pcap(reader, bytes)?,
         };
         Ok(packet.map(|packet| Packet { bytes, ..packet }))
     }
@@ -186,6 +180,21 @@ fn next_of_pcapng(
         }));
     }
     Ok(None)
+}
+
+/// As [`next_of_pcapng`]. Records are read raw, because some programs write packets beyond their file's snaplen.
+fn next_of_pcap(
+    reader: &mut PcapReader<impl Read>,
+    bytes: &mut Vec<u8>,
+) -> Result<Option<Packet<'static>>, FileError> {
+    let tick = match reader.header().ts_resolution {
+        PcapTsResolution::MicroSecond => Duration::from_micros(1),
+        PcapTsResolution::NanoSecond => Duration::from_nanos(1),
+    };
+    Ok(reader.next_raw_packet().transpose()?.map(|record| {
+        let time = Duration::from_secs(record.ts_sec.into()) + tick * record.ts_frac;
+        copy(0, Some(time), record.orig_len, &record.data, bytes)
+    }))
 }
 
 /// Copies `data` to `bytes`, and returns the other fields as a packet.

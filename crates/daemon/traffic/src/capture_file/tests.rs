@@ -147,3 +147,11 @@ fn errors_name_the_cause() {
         assert!(error.contains(cause), "{error}");
     }
 }
+
+#[test]
+fn reads_a_pcap_packet_that_exceeds_the_snaplen() {
+    let samples = [(1, vec![7; 8])];
+    let mut file = pcap(&samples, Endianness::Little);
+    file[16..20].fill(0);
+    assert_eq!(read(&file).unwrap(), samples);
+}
