@@ -118,7 +118,7 @@ impl Spool {
         fs::create_dir_all(&self.directory)?;
         let partial = self.directory.join("partial");
         let (path, flush) = (self.path(self.next), Flush::FileAndDirectory);
-        replace_file_with(&path, &partial, 0o666, flush, |file| file.write_all(batch))?;
+        replace_file_with(&path, &partial, 0o600, flush, |file| file.write_all(batch))?;
         self.batches.insert(self.next, length);
         (self.used_bytes, self.next) = (used_bytes, self.next + 1);
         Ok(())

@@ -1,5 +1,7 @@
 //! Signing keys of an installation: one signs manifests, all of them are trusted.
 
+use std::path::PathBuf;
+
 use serde::{Deserialize, Serialize};
 use trawl_artifact::signature::TrustedKeys;
 
@@ -15,8 +17,20 @@ pub const PRIVATE_KEY_FILE: &str = "private-key.pem";
 pub const GENERATED_KEYS_FILE: &str = "public-keys";
 /// Annotation of the key's Secret with a copy of those keys. Until it is there, the chart puts it on the ConfigMap.
 pub const KEYS_ANNOTATION: &str = "trawl.cloud/public-keys";
+/// Where the sensors of root and the packaged service record their public keys, one file each, for `trawlctl` to trust.
+/// It is no output directory, so nothing arrives there with a copy of a capture.
+pub const MACHINE_KEYS_DIRECTORY: &str = "/var/lib/trawl-public-keys";
 /// Most public keys: the others are trusted while keys are rotated.
 const MAX_KEYS: usize = 4;
+
+/// Like [`MACHINE_KEYS_DIRECTORY`], for the sensors of one user. `None` for a user without a home directory.
+pub fn user_keys_directory() -> Option<PathBuf> {
+    let state = std::env::var_os("XDG_STATE_HOME").map(PathBuf::from);
+    let of_home = std::env::home_dir().map(|home| home.join(".local/state"));
+    // A relative path could lead into a directory of evidence.
+    let state = state.into_iter().chain(of_home).find(|path| path.is_absolute())?;
+    Some(state.join("trawl/public-keys"))
+}
 
 /// Keys for manifest signatures.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -2,6 +2,7 @@
 
 use std::fs::{self, File};
 use std::io::{self, Write};
+use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
 use super::Loss;
@@ -56,6 +57,7 @@ impl Journal {
         File::options()
             .create(true)
             .append(true)
+            .mode(0o600)
             .open(self.directory.join(OPEN))
     }
 
