@@ -13,7 +13,7 @@ attachment() { "$CAPTURED" status --socket "$WORK/socket" | jq -r ".attachments[
 send() { inside "$TRAFFIC" send -i far0 --size "$HISTORY_SIZE" --json "$@"; }
 cpu_of() { awk -v tick="$(getconf CLK_TCK)" '{ printf "%.0f", ($14 + $15) / tick }' "/proc/$1/stat"; }
 
-# start_captured MIB [--node]
+# start_captured MIB [--exclusive]
 start_captured() {
   rm -rf "$WORK/history"
   start "$CAPTURED" serve --socket "$WORK/socket" --socket-group 0 --history 256Mi --disk-history "$1Mi" --disk-history-dir "$WORK/history"
@@ -83,10 +83,10 @@ send_needle() { sleep "$1"; send --sender packet --qdisc --stream 1 --match 1/1 
 
 sustained() {
   local ring_mib=$((FREE_MIB * 3 / 4)) reach
-  start_captured $ring_mib
+  start_captured $ring_mib --exclusive
   [ -n "$HISTORY_RATE" ] || HISTORY_RATE=$(highest_rate)
   stop_children
-  start_captured $ring_mib
+  start_captured $ring_mib --exclusive
   record_at "$HISTORY_RATE" "$HISTORY_SECONDS" || say "packets were lost, or the generator fell below the rate"
   reach=$(attachment '.diskHistory.recorded | (.untilNs - .fromNs) / 1e9 | floor')
   echo "Mirror ($(attachment .mode)), $HISTORY_RATE packets/s of $HISTORY_SIZE bytes for $HISTORY_SECONDS s: $(jq .packets "$WORK/sent") sent," \
@@ -101,7 +101,7 @@ beside_peers() {
   rate=$(((ring_mib << 20) * 9 / 10 / (HISTORY_SIZE + 32) / HISTORY_SECONDS))
   [ "$rate" -le $((HISTORY_RATE / 4)) ] || rate=$((HISTORY_RATE / 4))
   mkdir "$WORK"/{tcpdump,dumpcap}
-  start_captured $ring_mib --node
+  start_captured $ring_mib
   start tcpdump -i near0 -Z root -B 262144 -C 268 -W $((ring_mib / 256 + 1)) -w "$WORK/tcpdump/ring"; tcpdump=$!
   start dumpcap -q -i near0 -B 256 -b filesize:268000 -b files:$((ring_mib / 256 + 1)) -w "$WORK/dumpcap/ring"; dumpcap=$!
   sleep 3
@@ -185,8 +185,8 @@ bench_find() {
   start "$CAPTURED" serve --socket "$WORK/socket2" --socket-group 0 --history 256Mi --disk-history "${SEARCH_RING_MIB}Mi" \
     --disk-history-dir "$WORK/encrypted" --disk-history-key "$KEY"
   start tcpdump -i near0 -Z root -B 262144 -C 268 -w "$WORK/tcpdump/ring"
-  start_captured $SEARCH_RING_MIB --node
-  start "$CAPTURED" attach --socket "$WORK/socket2" -i near0 --node
+  start_captured $SEARCH_RING_MIB
+  start "$CAPTURED" attach --socket "$WORK/socket2" -i near0
   sleep 3
   began=$(date +%s)
   send_needle $((SEARCH_SECONDS / 2)) &

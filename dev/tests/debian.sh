@@ -121,7 +121,7 @@ test_history() {
   succeeds "the manual's command records it" follow 'Begin in the past' 3
   equal "the recording holds an earlier packet" "$(payloads incident.pcapng -node)" before-node
 
-  machine_shell 'rm /etc/trawl/attach-eth0; echo OPTIONS=--disk-history=64Mi --backend=af-xdp >/etc/trawl/captured'
+  machine_shell 'echo OPTIONS=--exclusive >/etc/trawl/attach-eth0; echo OPTIONS=--disk-history=64Mi --backend=af-xdp >/etc/trawl/captured'
   on_machine systemctl restart trawl-captured trawl-attach@eth0
   await_journal trawl-attach@eth0 'eth0 is attached'
   check "the confined daemon loads its XDP program" xdp on_machine ip link show eth0

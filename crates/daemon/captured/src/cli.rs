@@ -29,9 +29,9 @@ const DEFAULT_HISTORY: &str = "64Mi";
 #[command(name = "trawl-captured", version, max_term_width = 100)]
 #[command(after_help = "\
 Start with:
-  trawl-captured check eth1                                 is this NIC set up for capture?
-  trawl-captured watch --interface eth0 --node              what arrives, and what is lost
-  trawl-captured record --interface eth0 --node -o a.pcapng ten seconds into a file
+  trawl-captured check eth1                          is this NIC set up for capture?
+  trawl-captured watch --interface eth0              what arrives, and what is lost
+  trawl-captured record --interface eth0 -o a.pcapng ten seconds into a file
 
 Exit codes: 0 done, 1 failed or something is wrong, 2 wrong usage; `check` and `selftest` add 3, see their help.")]
 pub struct Cli {
@@ -76,15 +76,11 @@ Exit codes: 0 stopped by a signal, 1 could not start, 2 wrong usage.")]
     /// Record an interface into a pcapng file, without Kubernetes.
     #[command(after_help = "\
 Examples:
-  trawl-captured record --interface eth0 --node --filter 'host 192.0.2.7 and tcp port 443' \\
+  trawl-captured record --interface eth0 --filter 'host 192.0.2.7 and tcp port 443' \\
     -o web.pcapng
-  trawl-captured record --interface mirror0 --duration 1m --max-size 1Gi -o all.pcapng
-  trawl-captured record --interface eth0 --node --pre 30s --wait --duration 10s -o crash.pcapng
+  trawl-captured record --interface mirror0 --exclusive --duration 1m --max-size 1Gi -o all.pcapng
+  trawl-captured record --interface eth0 --pre 30s --wait --duration 10s -o crash.pcapng
   trawl-captured record -i tap0 -i tap1 -o both-directions.pcapng
-
-Without --node, trawl-captured TAKES EVERY FRAME AWAY from this machine: right for a port that \
-only receives mirrored traffic, wrong for a port that the machine itself uses. If another program reads the interface, \
-such as an IDS, record names it and shares the interface as with --node, unless you pass --exclusive.
 
 --pre begins the file that long before the trigger. The trigger is now, or with --wait the moment at which you press \
 Enter or send SIGUSR1. When the daemon of this machine has the interface attached, the daemon records, and --pre \
@@ -106,13 +102,11 @@ SIGTERM; the daemon closes the interface 30 s later, so that a restart of this c
 `record --pre 1m` right after an incident captures the incident. Reports problems of the interface, and attaches it \
 again when the daemon restarts.
 
-Without --node, trawl-captured TAKES EVERY FRAME AWAY from this machine. If another program reads the interface, now or \
-later, attach shares it as with --node, unless you pass --exclusive. The systemd unit \
-trawl-attach@.service runs this command for an interface.
+The systemd unit trawl-attach@.service runs this command for an interface.
 
 Examples:
-  trawl-captured attach --interface mirror0 --history 1Gi
-  trawl-captured attach --interface eth0 --node
+  trawl-captured attach --interface mirror0 --exclusive --history 1Gi
+  trawl-captured attach --interface eth0
   trawl-captured attach -i tap0 -i tap1 --history-time 1m
 
 Exit codes: 0 ended by a signal, 1 the interface could not be attached, 2 wrong usage.")]
@@ -123,13 +117,13 @@ The program captures on the interface trawl0, which exists for it alone: a prelo
 memory. It needs no privileges, sees the time stamps of the capture files, and goes on when the daemon restarts. A slow \
 program causes no packet loss in captures. The last line accounts for the packets of the feed.
 
-An interface that the daemon of this machine has attached is used as it is. Any other is attached, and without --node trawl-captured \
-TAKES EVERY FRAME AWAY from this machine, unless another program reads the interface. When no daemon runs, this command starts one, and then needs root.
+An interface that the daemon of this machine has attached is used as it is. Any other is attached. \
+When no daemon runs, this command starts one, and then needs root.
 
 Examples:
   trawl-captured feed -i mirror0 -- tcpdump -ni trawl0 port 53
-  trawl-captured feed -i eth0 --node --user nobody -- tshark -i trawl0
-  trawl-captured feed -i mirror0 --threads 4 --cut-off 1Mi -- \\
+  trawl-captured feed -i eth0 --user nobody -- tshark -i trawl0
+  trawl-captured feed -i mirror0 --exclusive --threads 4 --cut-off 1Mi -- \\
     suricata --pcap=trawl0 --runmode workers --set pcap.0.interface=trawl0 --set pcap.0.threads=4
 
 Exit codes: the program's exit code, 1 it could not be started, 2 wrong usage.")]
@@ -152,13 +146,12 @@ Exit codes: 0 done, 1 failed or the history does not cover the window, 2 wrong u
     /// Show packet rates, losses and how far back the history reaches, live.
     #[command(after_help = "\
 Without --interface it shows every interface that the daemon of this machine has attached. An --interface that the daemon \
-has not attached is opened for this command (without --node it takes every frame away from the machine, unless \
-another program reads it). On a \
+has not attached is opened for this command. On a \
 terminal the screen is redrawn; otherwise it prints one line per second and interface, with --json one object.
 
 Examples:
   trawl-captured watch
-  trawl-captured watch --interface eth0 --node
+  trawl-captured watch --interface eth0
   trawl-captured watch --json --for 10s | jq .packetsPerSecond
 
 Columns: packets and bits per second; `ring` are packets lost because the ring was full, `nic` those lost in the NIC, \
@@ -241,6 +234,18 @@ pub(crate) struct SocketArgs {
     /// Where the daemon listens.
     #[arg(long, value_name = "PATH", default_value = DEFAULT_SOCKET)]
     pub socket: PathBuf,
+}
+
+/// Whether a command shares the interface that it opens.
+#[derive(Debug, Args)]
+pub(crate) struct SharingArgs {
+    /// Take every frame away from this machine and its other programs, with AF_XDP. That is fastest, and right for a port
+    /// that only receives mirrored traffic. Without it, the interface is shared, and its frames are copied (AF_PACKET).
+    #[arg(long, requires = "interface")]
+    pub exclusive: bool,
+    /// Share the interface, which is the default.
+    #[arg(long, hide = true, requires = "interface", conflicts_with = "exclusive")]
+    node: bool,
 }
 
 /// Options of the receive rings.
@@ -375,12 +380,8 @@ pub(crate) struct AttachArgs {
     /// Interface to attach. Repeat it for each port of a network TAP: their packets are merged in time order.
     #[arg(long, short, value_name = "IF", required = true)]
     pub interface: Vec<InterfaceName>,
-    /// The machine uses this interface itself: copy its frames (AF_PACKET) instead of taking them away.
-    #[arg(long)]
-    pub node: bool,
-    /// Take the frames away even if another program reads the interface, such as an IDS.
-    #[arg(long, conflicts_with = "node")]
-    pub exclusive: bool,
+    #[command(flatten)]
+    pub sharing: SharingArgs,
     /// Memory for packet history, 0 to 4Gi; without it, the daemon's `serve --history` applies.
     #[arg(long, value_name = "SIZE", value_parser = quantity::parse_history_size)]
     pub history: Option<u64>,
@@ -397,12 +398,8 @@ pub(crate) struct WatchArgs {
     /// Interface to watch; without it, all that the daemon has attached. Repeat it for each port of a network TAP.
     #[arg(long, short, value_name = "IF")]
     pub interface: Vec<InterfaceName>,
-    /// The machine uses this interface itself: copy its frames (AF_PACKET) instead of taking them away.
-    #[arg(long, requires = "interface", conflicts_with_all = ["backend", "busy_poll"])]
-    pub node: bool,
-    /// Take the frames away even if another program reads the interface, such as an IDS.
-    #[arg(long, requires = "interface", conflicts_with = "node")]
-    pub exclusive: bool,
+    #[command(flatten)]
+    pub sharing: SharingArgs,
     /// Print one JSON object per second and interface.
     #[arg(long)]
     pub json: bool,
@@ -423,12 +420,8 @@ pub(crate) struct RecordArgs {
     /// Interface to record. Repeat it for each port of a network TAP: their packets are merged in time order.
     #[arg(long, short, value_name = "IF", required = true)]
     pub interface: Vec<InterfaceName>,
-    /// The machine uses this interface itself: copy its frames (AF_PACKET) instead of taking them away.
-    #[arg(long, conflicts_with_all = ["backend", "busy_poll"])]
-    pub node: bool,
-    /// Take the frames away even if another program reads the interface, such as an IDS.
-    #[arg(long, conflicts_with = "node")]
-    pub exclusive: bool,
+    #[command(flatten)]
+    pub sharing: SharingArgs,
     /// Record only packets that match; without it, all.
     #[arg(long, short, value_name = "EXPR")]
     pub filter: Option<String>,

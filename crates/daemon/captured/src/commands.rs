@@ -10,7 +10,6 @@ mod gaps;
 pub(crate) mod generate;
 pub(crate) mod history;
 pub(crate) mod local_daemon;
-mod other_readers;
 mod own_interface;
 pub(crate) mod record;
 pub(crate) mod selftest;

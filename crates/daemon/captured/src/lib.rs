@@ -77,9 +77,8 @@ pub fn run(cli: Cli) -> anyhow::Result<ExitCode> {
         }
         Command::Watch(args) => {
             let daemon = LocalDaemon::new(&args.daemon.socket);
-            let named = watch::named_interfaces(&args)?;
             privileges::drop_unneeded()?;
-            on_runtime(watch::run(args, named, daemon))
+            on_runtime(watch::run(args, daemon))
         }
         Command::Attach(args) => on_runtime(attach::run(args)),
         Command::Feed(args) => {

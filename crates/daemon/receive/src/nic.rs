@@ -21,6 +21,7 @@ use crate::interface::{InterfaceName, MirrorInterface};
 
 pub use crate::sys::nic_losses::MAX_LOSS_LAG;
 pub use losses::{loss_lag, loss_verdict};
+pub use mirror_conflict::stacked_link_conflict;
 pub use repair::{Repairs, delay_interrupts, restore_leftovers};
 
 /// What an interface is used for.

@@ -17,4 +17,5 @@ pub mod nic_losses;
 pub(crate) mod packet_socket;
 pub mod sendmmsg;
 pub(crate) mod socket_option;
+pub(crate) mod stacked_links;
 pub mod traffic_control;

@@ -25,7 +25,7 @@ impl Analyzer {
             .args(args.interfaces.iter().map(|name| format!("--interface={name}")))
             .arg("--socket")
             .arg(socket);
-        command.args((!args.mirror).then_some("--node"));
+        command.args(args.mirror.then_some("--exclusive"));
         command.args(feed.cut_encrypted.then_some("--cut-encrypted"));
         for (flag, value) in [
             ("--threads", &feed.threads.map(|count| count.to_string())),

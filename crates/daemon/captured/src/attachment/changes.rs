@@ -1,6 +1,7 @@
 //! Decides what an attachment must do after its interface has changed. Compares only: [`super`] reads the interface once
 //! a second, for the daemon and for the commands that run without it.
 
+use trawl_dataplane::nic::stacked_link_conflict;
 use trawl_dataplane::sys::interface_state::InterfaceState;
 
 use crate::attachment::open::foreign_program;
@@ -44,6 +45,7 @@ impl OpenedInterface {
         }
         match self.foreign_program(now) {
             Some(id) if self.is_mirror => Action::Release(foreign_program(name, id)),
+            _ if self.is_mirror && now.has_stacked_link => Action::Release(stacked_link_conflict(name)),
             _ if self.uses_af_xdp => self.compare_af_xdp(now),
             _ => Action::Keep,
         }
@@ -89,6 +91,9 @@ impl OpenedInterface {
                 _ => Some(gone(&self.state.name)),
             };
         };
+        if self.is_mirror && named.has_stacked_link {
+            return Some(stacked_link_conflict(&self.state.name));
+        }
         let program = named.xdp_program.filter(|_| self.is_mirror);
         program.map(|id| foreign_program(&self.state.name, id))
     }
@@ -108,6 +113,7 @@ mod tests {
             name: "eth1".into(),
             up: true,
             mtu: 1500,
+            has_stacked_link: false,
             queues: Some(4),
             allocated_queues: 8,
             xdp_program,

@@ -73,7 +73,7 @@ mod tests {
 
     #[test]
     fn stated_sizes_win_and_otherwise_a_time_or_a_wish_asks_the_memory() {
-        let interfaces = Interfaces::of_options(&["a".parse().unwrap()], true).unwrap();
+        let interfaces = Interfaces::of_options(&["a".parse().unwrap()], false).unwrap();
         for (size, history_bytes, history_ms, history_from_memory, bytes) in [
             (Unstated(64), None, None, false, Some(64)),
             (Unstated(64), None, Some(5000), false, None),

@@ -38,16 +38,16 @@ impl Interfaces {
         })
     }
 
-    /// Those of a command line: node interfaces when the machine itself uses them (`is_node`), else mirror interfaces.
-    pub fn of_options(names: &[InterfaceName], is_node: bool) -> anyhow::Result<Self> {
+    /// Those of a command line: mirror interfaces with `--exclusive`, else node interfaces.
+    pub fn of_options(names: &[InterfaceName], is_exclusive: bool) -> anyhow::Result<Self> {
         let spec = InterfaceSpec {
             interface: names.first().map(ToString::to_string).unwrap_or_default(),
             promiscuous: true,
         };
-        let source = if is_node {
-            Source::NodeInterface(spec)
-        } else {
+        let source = if is_exclusive {
             Source::MirrorInterface(spec)
+        } else {
+            Source::NodeInterface(spec)
         };
         let interfaces = Self {
             source,

@@ -6,7 +6,7 @@ use clap::Args;
 use trawl_control::validation::check_cut_off;
 use trawl_dataplane::InterfaceName;
 
-use super::SocketArgs;
+use super::{SharingArgs, SocketArgs};
 use crate::cli::user::User;
 use crate::quantity;
 
@@ -15,12 +15,8 @@ pub(crate) struct FeedArgs {
     /// Interface whose packets the program gets. Repeat it for each port of a network TAP: their packets are merged in time order.
     #[arg(long, short, value_name = "IF", required = true)]
     pub interface: Vec<InterfaceName>,
-    /// The machine uses this interface itself: copy its frames (AF_PACKET) instead of taking them away.
-    #[arg(long)]
-    pub node: bool,
-    /// Take the frames away even if another program reads the interface, such as an IDS.
-    #[arg(long, conflicts_with = "node")]
-    pub exclusive: bool,
+    #[command(flatten)]
+    pub sharing: SharingArgs,
     /// How many threads or processes of the program open trawl0, 1 to 64. Each gets whole conversations.
     #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..=64))]
     pub threads: u32,

@@ -9,7 +9,6 @@ use trawl_serve::signals::ShutdownSignals;
 
 use crate::attachment::interfaces::{Interfaces, label};
 use crate::cli::AttachArgs;
-use crate::commands::other_readers::{OtherReaders, hides_frames};
 use crate::commands::record::print_notes;
 use crate::output::{message, warning};
 use crate::quantity::format_bytes;
@@ -19,29 +18,18 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 pub(crate) async fn run(args: AttachArgs) -> anyhow::Result<ExitCode> {
     let mut signals = ShutdownSignals::new()?;
     let client = Client::new(&args.daemon.socket);
-    let interfaces = Interfaces::of_options(&args.interface, args.node)?;
-    let mut readers = OtherReaders::new(&interfaces, args.exclusive);
-    let request = |interfaces: &Interfaces| Attach {
+    let interfaces = Interfaces::of_options(&args.interface, args.sharing.exclusive)?;
+    let request = Attach {
         history_bytes: args.history,
         history_ms: args.history_time.map(|time| time.as_millis() as u64),
-        ..request_for(interfaces)
+        ..request_for(&interfaces)
     };
-    let attach = async {
-        let all = client.status().await?.attachments;
-        let found = all.iter().find(|status| label(status) == interfaces.to_string());
-        // To replace it would cost its history.
-        let is_harmless =
-            found.is_some_and(|found| found.source == interfaces.source && !hides_frames(found));
-        let shared = if is_harmless { None } else { readers.share(found) };
-        let first = request(shared.as_ref().unwrap_or(&interfaces));
-        anyhow::Ok((client.attach(first.clone()).await?, first))
-    };
-    let (attachment, first) = tokio::select! {
-        attached = attach => attached?,
+    let attachment = tokio::select! {
+        attached = client.attach(request.clone()) => attached?,
         () = signals.recv() => return Ok(ExitCode::SUCCESS),
     };
     tokio::select! {
-        () = keep_attached(&client, first, attachment, readers) => {}
+        () = keep_attached(&client, &request, attachment) => {}
         () = signals.recv() => {
             let seconds = trawl_control::ATTACH_LINGER_SECS;
             message!("stopped; the daemon closes {interfaces} in {seconds} s unless another client uses it");
@@ -60,25 +48,17 @@ pub(crate) fn request_for(interfaces: &Interfaces) -> Attach {
     })
 }
 
-/// Attaches the interface again whenever the daemon has closed it, and when it must be shared.
-async fn keep_attached(
-    client: &Client,
-    mut request: Attach,
-    mut attachment: Attachment,
-    mut readers: OtherReaders,
-) {
+/// Attaches the interface again whenever the daemon has closed it.
+async fn keep_attached(client: &Client, request: &Attach, mut attachment: Attachment) {
     loop {
         let opened = attachment.status().clone();
         print_attached(&opened);
         tokio::select! {
             error = attachment.closed() => message!("{error}; attaching {} again", request.tap.name),
-            shared = report_changes(client, opened, &mut readers) => {
-                message!("the history of {shared} in memory begins anew");
-                (request.tap, request.source) = (request_for(&shared).tap, shared.source);
-            }
+            () = report_changes(client, opened) => {}
         }
         drop(attachment);
-        attachment = attach_again(client, &request).await;
+        attachment = attach_again(client, request).await;
     }
 }
 
@@ -102,13 +82,8 @@ fn print_attached(status: &AttachmentStatus) {
     print_notes(status);
 }
 
-/// Reports when the problem of the interface changes, and when the daemon has opened it anew. Ends when the interface
-/// must be shared, and that interrupts no capture or feed.
-async fn report_changes(
-    client: &Client,
-    mut last: AttachmentStatus,
-    readers: &mut OtherReaders,
-) -> Interfaces {
+/// Reports when the problem of the interface changes, and when the daemon has opened it anew.
+async fn report_changes(client: &Client, mut last: AttachmentStatus) {
     loop {
         sleep(POLL_INTERVAL).await;
         // A daemon that has ended is reported by the connection that holds the attachment.
@@ -118,9 +93,6 @@ async fn report_changes(
         let Some(now) = daemon.attachments.into_iter().find(|a| a.tap == last.tap) else {
             continue;
         };
-        if let Some(shared) = readers.share_later(&now) {
-            return shared;
-        }
         if now.rebinds() != last.rebinds() {
             print_attached(&now);
         } else if now.problem != last.problem {

@@ -11,12 +11,18 @@ use crate::output::message;
 
 /// Opens an interface for this command alone.
 pub(crate) async fn open(interfaces: Interfaces, args: &RingArgs) -> anyhow::Result<Arc<Attachment>> {
+    let is_exclusive = interfaces.is_mirror();
+    if !is_exclusive && (args.backend.is_some() || args.busy_poll.is_some()) {
+        message!(
+            "note: {interfaces} is shared, so --backend and --busy-poll have no effect; add --exclusive"
+        );
+    }
     let ring = args.history_limits().apply(args.ring_options(), 0);
     let opened = Attachment::open(command_tap(), interfaces, ring, Predecessor::default());
-    opened
-        .await
-        .map(Arc::new)
-        .map_err(|refused| anyhow!(refused.message))
+    opened.await.map(Arc::new).map_err(|refused| match is_exclusive {
+        true => anyhow!(refused.message).context("with --exclusive"),
+        false => anyhow!(refused.message),
+    })
 }
 
 /// Checks the attachment, and replaces it when its interface had to be reopened. Call it once a second.

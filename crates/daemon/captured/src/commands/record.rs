@@ -7,6 +7,7 @@ mod report;
 mod trigger;
 
 use std::fs::File;
+use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 use std::process::ExitCode;
 
@@ -21,7 +22,6 @@ use trigger::Signals;
 use crate::attachment::interfaces::Interfaces;
 use crate::cli::RecordArgs;
 use crate::commands::local_daemon::LocalDaemon;
-use crate::commands::other_readers::OtherReaders;
 use crate::output::{message, warning};
 use crate::{WrongUsage, filter, privileges};
 
@@ -29,7 +29,6 @@ use crate::{WrongUsage, filter, privileges};
 pub(crate) struct Prepared {
     args: RecordArgs,
     interfaces: Interfaces,
-    readers: OtherReaders,
     /// For writing only, which allows direct I/O.
     file: File,
     /// The same file, to hash it at the end.
@@ -61,7 +60,7 @@ fn missing_part(status: &AttachmentStatus) -> Option<String> {
 /// Checks the arguments, creates the file with all rights of the user, and then drops capabilities that recording does not
 /// need. Must run before the first thread, because threads inherit capabilities.
 pub(crate) fn prepare(args: RecordArgs) -> anyhow::Result<Prepared> {
-    let interfaces = Interfaces::of_options(&args.interface, args.node)?;
+    let interfaces = Interfaces::of_options(&args.interface, args.sharing.exclusive)?;
     check(&args)?;
     let compiled = filter::compile(args.filter.as_deref().unwrap_or_default(), args.tunnels)
         .context(WrongUsage("--filter"))?;
@@ -71,7 +70,11 @@ pub(crate) fn prepare(args: RecordArgs) -> anyhow::Result<Prepared> {
     for warning in &compiled.warnings {
         warning!("{warning}");
     }
-    let created = File::options().write(true).create_new(true).open(&args.output);
+    let created = File::options()
+        .write(true)
+        .create_new(true)
+        .mode(0o600)
+        .open(&args.output);
     let file = created.with_context(|| {
         format!(
             "cannot create {}; its directory must exist and be writable",
@@ -83,7 +86,6 @@ pub(crate) fn prepare(args: RecordArgs) -> anyhow::Result<Prepared> {
         .with_context(|| format!("cannot read {}; check the umask", args.output.display()))?;
     let daemon = (!args.alone).then(|| LocalDaemon::new(&args.daemon.socket));
     let prepared = Prepared {
-        readers: OtherReaders::new(&interfaces, args.exclusive),
         args,
         interfaces,
         file,

@@ -53,7 +53,7 @@ fn start(args: SelftestArgs) -> anyhow::Result<ExitCode> {
 async fn test(args: SelftestArgs, file: File, daemon: LocalDaemon) -> anyhow::Result<ExitCode> {
     let interrupted = catch_signals()?;
     let ports = ports::take(&args, &daemon).await?;
-    let receiver = Interfaces::of_options(std::slice::from_ref(&args.receive), false)?;
+    let receiver = Interfaces::of_options(std::slice::from_ref(&args.receive), true)?;
     let attachment = own_interface::open(receiver, &args.ring).await?;
     let runner = StepRunner {
         args: &args,

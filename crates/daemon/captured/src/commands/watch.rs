@@ -16,7 +16,6 @@ use crate::attachment::Attachment;
 use crate::attachment::interfaces::Interfaces;
 use crate::cli::WatchArgs;
 use crate::commands::local_daemon::LocalDaemon;
-use crate::commands::other_readers::OtherReaders;
 use crate::commands::own_interface;
 use crate::commands::view::{self, Rate, Row};
 use crate::output;
@@ -33,26 +32,9 @@ enum StatusSource {
     Standalone(Arc<Attachment>),
 }
 
-/// The interfaces of the command line, if it has any.
-type NamedInterfaces = Option<(Interfaces, OtherReaders)>;
-
-/// Must run before capabilities are dropped.
-pub(crate) fn named_interfaces(args: &WatchArgs) -> anyhow::Result<NamedInterfaces> {
-    if args.interface.is_empty() {
-        return Ok(None);
-    }
-    let interfaces = Interfaces::of_options(&args.interface, args.node)?;
-    let readers = OtherReaders::new(&interfaces, args.exclusive);
-    Ok(Some((interfaces, readers)))
-}
-
-pub(crate) async fn run(
-    args: WatchArgs,
-    named: NamedInterfaces,
-    daemon: LocalDaemon,
-) -> anyhow::Result<ExitCode> {
+pub(crate) async fn run(args: WatchArgs, daemon: LocalDaemon) -> anyhow::Result<ExitCode> {
     let mut signals = ShutdownSignals::new()?;
-    let mut source = StatusSource::open(&args, named, daemon).await?;
+    let mut source = StatusSource::open(&args, daemon).await?;
     let redraw = stdout().is_terminal() && !args.json;
     let (began, mut totals) = (Instant::now(), HashMap::new());
     let mut ticks = interval(INTERVAL);
@@ -86,12 +68,13 @@ pub(crate) async fn run(
 }
 
 impl StatusSource {
-    async fn open(args: &WatchArgs, named: NamedInterfaces, daemon: LocalDaemon) -> anyhow::Result<Self> {
+    async fn open(args: &WatchArgs, daemon: LocalDaemon) -> anyhow::Result<Self> {
         let client = daemon.client.clone().with_answer_timeout(Duration::from_secs(5));
-        let Some((interfaces, mut readers)) = named else {
+        if args.interface.is_empty() {
             client.status().await?;
             return Ok(Self::Daemon(client, None));
-        };
+        }
+        let interfaces = Interfaces::of_options(&args.interface, args.sharing.exclusive)?;
         if !args.alone
             && let Some(found) = daemon.attachment_or_advice(&interfaces).await?
         {
@@ -104,9 +87,9 @@ impl StatusSource {
             }
             return Ok(Self::Daemon(client, Some(found.tap)));
         }
-        let attachment = own_interface::open(readers.share(None).unwrap_or(interfaces), &args.ring).await?;
-        readers.warn_of_later(attachment.status());
-        Ok(Self::Standalone(attachment))
+        Ok(Self::Standalone(
+            own_interface::open(interfaces, &args.ring).await?,
+        ))
     }
 
     async fn read(&mut self, round: u64) -> anyhow::Result<Vec<AttachmentStatus>> {

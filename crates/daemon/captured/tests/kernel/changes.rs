@@ -338,7 +338,10 @@ async fn repeated_requests_leave_a_refused_interface_alone() {
 #[test]
 fn recording_ends_and_waiting_goes_on_when_queues_are_added() {
     let host = TestHost::with_spare_queues(2);
-    let recording = Recording::start(&host, &["--alone", "--wait", "--duration", "60s", "-o", "f"]);
+    let recording = Recording::start(
+        &host,
+        &["--exclusive", "--alone", "--wait", "--duration", "60s", "-o", "f"],
+    );
     recording.wait_for("waiting for the trigger");
     host.use_queues(4);
     recording.wait_for("reopened");

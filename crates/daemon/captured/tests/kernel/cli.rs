@@ -64,7 +64,7 @@ async fn recording_by_the_daemon_includes_its_history() {
 #[test]
 fn waiting_recording_includes_packets_before_the_trigger() {
     use std::io::Write;
-    for (arguments, key) in [(&["--node"][..], false), (&[], true)] {
+    for (arguments, key) in [(&[][..], false), (&["--exclusive"], true)] {
         let host = TestHost::new();
         let base = ["--pre", "30s", "--wait", "--duration", "3s", "-o", "f"];
         let mut recording = Recording::start(&host, &[arguments, &base].concat());

@@ -108,6 +108,7 @@ async fn every_system_call_is_in_the_documented_list() {
             "--alone",
             "-i",
             NEAR,
+            "--exclusive",
             "--pre",
             "100ms",
             "--duration",
@@ -124,7 +125,7 @@ async fn every_system_call_is_in_the_documented_list() {
             "500ms",
             "-o",
         ],
-        &["watch", "--interface", NEAR, "--for", "1500ms"],
+        &["watch", "--interface", NEAR, "--exclusive", "--for", "1500ms"],
         &["check", NEAR],
     ];
     for (i, arguments) in commands.into_iter().enumerate() {

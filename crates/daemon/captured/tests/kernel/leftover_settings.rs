@@ -131,7 +131,12 @@ async fn settings_that_were_changed_since_stay() {
 fn recordings_restore_what_a_killed_one_changed() {
     let host = host();
     let before = settings(&host);
-    let start = |file| Recording::start(&host, &["--busy-poll=50", "--duration=1s", "-o", file]);
+    let start = |file| {
+        Recording::start(
+            &host,
+            &["--exclusive", "--busy-poll=50", "--duration=1s", "-o", file],
+        )
+    };
     let first = start("f");
     first.wait_for("recording near0");
     first.signal(Signal::KILL);
@@ -156,6 +161,7 @@ fn records_when_the_former_settings_cannot_be_saved() {
     command.args([
         "record",
         "--alone",
+        "--exclusive",
         "-i",
         NEAR,
         "--duration=1s",

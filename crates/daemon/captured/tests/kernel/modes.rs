@@ -231,9 +231,12 @@ async fn busy_polling_accepts_interrupts_that_are_deferred_already() {
 #[test]
 fn second_recording_cannot_take_a_mirror_from_af_packet() {
     let host = TestHost::new();
-    let first = Recording::start(&host, &["--backend=af-packet", "--duration=60s", "-o", "f"]);
+    let first = Recording::start(
+        &host,
+        &["--exclusive", "--backend=af-packet", "--duration=60s", "-o", "f"],
+    );
     first.wait_for("recording");
-    let (code, printed) = Recording::start(&host, &["--duration=1s", "-o", "g"]).finish();
+    let (code, printed) = Recording::start(&host, &["--exclusive", "--duration=1s", "-o", "g"]).finish();
     assert_eq!(code, Some(1), "{printed}");
     assert!(printed.contains("another trawl-captured process"), "{printed}");
     first.signal(Signal::INT);

@@ -245,7 +245,7 @@ async fn one_interface_under_two_names_is_refused() {
 #[test]
 fn record_merges_the_interfaces_that_it_is_given() {
     let host = host();
-    let recording = Recording::start(&host, &["-i", SECOND, "--duration=3s", "-o", "f"]);
+    let recording = Recording::start(&host, &["--exclusive", "-i", SECOND, "--duration=3s", "-o", "f"]);
     recording.wait_for("recording near0+near1");
     send(&host, 0..8);
     let (code, printed) = recording.finish();

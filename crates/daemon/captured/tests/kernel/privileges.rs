@@ -66,6 +66,7 @@ fn record_as_user(host: &TestHost, capabilities: &[&str], file: &str) -> Recordi
     command.args([
         "record",
         "--alone",
+        "--exclusive",
         "--interface",
         NEAR,
         "--duration",

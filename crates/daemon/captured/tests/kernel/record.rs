@@ -7,7 +7,7 @@ use crate::support::*;
 #[test]
 fn records_the_same_packets_in_the_same_order_as_tcpdump() {
     // Redirection hides frames from other readers of the same end, so tcpdump then listens at the far one.
-    for (arguments, listen) in [(&["--node"][..], NEAR), (&[], FAR)] {
+    for (arguments, listen) in [(&[][..], NEAR), (&["--exclusive"], FAR)] {
         let host = TestHost::new();
         let tcpdump = host.tcpdump(listen, &host.path("tcpdump.pcap"));
         let child = Recording::start(
@@ -22,7 +22,7 @@ fn records_the_same_packets_in_the_same_order_as_tcpdump() {
             if i % 5 == 0 {
                 bytes = tagged(&bytes, (i % 4000) as u16 + 1);
             }
-            if !arguments.is_empty() && i % 11 == 0 {
+            if arguments.is_empty() && i % 11 == 0 {
                 near.send(&bytes).unwrap();
             } else {
                 far.send(&bytes).unwrap();
@@ -60,7 +60,7 @@ fn records_the_same_packets_in_the_same_order_as_tcpdump() {
 
 #[test]
 fn sigint_and_sighup_finish_the_file() {
-    for (arguments, signal) in [(&["--node"][..], Signal::INT), (&[], Signal::HUP)] {
+    for (arguments, signal) in [(&["--node"][..], Signal::INT), (&["--exclusive"], Signal::HUP)] {
         let host = TestHost::new();
         let child = Recording::start(&host, &[arguments, &["--duration", "1h", "-o", "f"]].concat());
         child.wait_for("recording near0");
@@ -79,7 +79,7 @@ fn sigint_and_sighup_finish_the_file() {
 
 #[test]
 fn deleted_interface_ends_the_recording_with_an_error() {
-    for arguments in [&["--node"][..], &[]] {
+    for arguments in [&[][..], &["--exclusive"]] {
         let host = TestHost::new();
         let child = Recording::start(&host, &[arguments, &["--duration", "1h", "-o", "f"]].concat());
         child.wait_for("recording near0");
@@ -148,13 +148,13 @@ fn wrong_arguments_are_explained_and_leave_no_file() {
 }
 
 #[test]
-fn record_refuses_interface_with_ip_address_without_node_flag() {
+fn record_takes_no_interface_with_an_ip_address() {
     let host = TestHost::new();
     host.ip(&["addr", "add", "10.99.0.1/24", "dev", NEAR]);
-    let (code, printed) = Recording::start(&host, &["-o", "f"]).finish();
+    let (code, printed) = Recording::start(&host, &["--exclusive", "-o", "f"]).finish();
     assert_eq!(code, Some(1));
     assert!(
-        printed.contains("has an IP address") && printed.contains("--node"),
+        printed.contains("has an IP address") && printed.contains("--exclusive"),
         "{printed}"
     );
     assert!(!host.path("f").exists());

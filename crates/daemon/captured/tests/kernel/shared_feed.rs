@@ -31,6 +31,7 @@ impl<'a> Fed<'a> {
             .args(["feed", "-i", NEAR, "--user=nobody", "--socket"])
             .arg(host.socket());
         command
+            .args((!options.contains(&"--node")).then_some("--exclusive"))
             .args(options)
             .arg("--")
             .args(program)

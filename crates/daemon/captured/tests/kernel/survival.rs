@@ -300,6 +300,7 @@ async fn closed_output_pipes_end_neither_recording_nor_daemon() {
     command.args([
         "record",
         "--alone",
+        "--exclusive",
         "-i",
         NEAR,
         "--pre",

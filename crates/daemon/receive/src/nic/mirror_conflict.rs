@@ -4,6 +4,7 @@ use super::probe::describe;
 use crate::interface::InterfaceName;
 use crate::sys::netlink::rtnetlink::{self, AddressOrigin, LinkFacts};
 use crate::sys::netlink::{Netlink, NetlinkError};
+use crate::sys::stacked_links;
 
 /// Kinds of upper links, which receive through a lower one. A veth also names its peer as lower link, but is none of
 /// them.
@@ -14,10 +15,22 @@ const UPPER_KINDS: [&str; 8] = [
 const MASTER_KINDS: [&str; 5] = ["bridge", "bond", "team", "openvswitch", "vrf"];
 
 pub(super) fn find(name: &InterfaceName) -> Option<String> {
-    match read(name) {
-        Ok(link_use) => conflict(&link_use?),
-        Err(e) => Some(format!("cannot check whether {name} is in use: {}", describe(&e))),
-    }
+    let unknown = |cause: String| Some(format!("cannot check whether {name} is in use: {cause}"));
+    let link_use = match read(name) {
+        Ok(link_use) => link_use?,
+        Err(e) => return unknown(describe(&e)),
+    };
+    conflict(&link_use).or_else(|| match stacked_links::any_is_up_on(link_use.link.index) {
+        Ok(is_used) => is_used.then(|| stacked_link_conflict(name.as_str())),
+        Err(e) => unknown(e.to_string()),
+    })
+}
+
+/// Why an interface with a stacked link that Trawl cannot name is no mirror interface.
+pub fn stacked_link_conflict(name: &str) -> String {
+    format!(
+        "a macvlan or similar interface is stacked on {name}, possibly in a container, and would receive nothing more; delete it, or tap {name} as a node interface instead"
+    )
 }
 
 /// How an interface is used.

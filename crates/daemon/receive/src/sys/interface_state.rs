@@ -5,6 +5,7 @@ use std::io;
 use super::ethtool::Ethtool;
 use super::netlink::rtnetlink::{self, LinkFacts};
 use super::netlink::{Netlink, NetlinkError};
+use super::stacked_links;
 use crate::interface::InterfaceName;
 
 /// An interface at one time.
@@ -26,6 +27,8 @@ pub struct InterfaceState {
     pub allocated_queues: u32,
     /// Id of the attached XDP program, of whatever process.
     pub xdp_program: Option<u32>,
+    /// Whether a macvlan or similar link receives through it, in whatever network namespace.
+    pub has_stacked_link: bool,
 }
 
 /// Reads the interface with this index. `None` when it is not in the network namespace of the calling thread.
@@ -59,6 +62,7 @@ fn read(link: Result<LinkFacts, NetlinkError>) -> io::Result<Option<InterfaceSta
         queues: receive_queues(&link.name),
         allocated_queues: link.rx_queues.unwrap_or(1),
         xdp_program: link.xdp_program,
+        has_stacked_link: stacked_links::any_is_up_on(link.index)?,
         name: link.name,
     }))
 }

@@ -209,6 +209,7 @@ fn suricata_of_the_user_gets_the_rules_for_its_cut() {
         "feed",
         "-i",
         NEAR,
+        "--exclusive",
         "--cut-off=64Ki",
         "--",
         "suricata",

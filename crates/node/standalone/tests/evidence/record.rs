@@ -26,7 +26,6 @@ fn record_shares_the_interface_with_suricata() {
         "x.pcapng",
     ]);
     sensor.spawn("record", record, "recording");
-    assert_eq!(sensor.count("sharing near0 with Suricata"), 1);
     sensor.replay("one-alert.pcap");
     let read = |sensor: &Sensor, name| {
         String::from_utf8_lossy(&std::fs::read(sensor.path(name)).unwrap()).into_owned()

@@ -27,7 +27,7 @@ pub async fn run(link: &MirrorLink, mode: Option<&str>, has_disk_history: bool) 
 
     link.connect().await?;
     let _attach = Command::new("trawl-captured")
-        .args(["attach", "-i", interface])
+        .args(["attach", "--exclusive", "-i", interface])
         .kill_on_drop(true)
         .spawn()?;
     attached().await?;

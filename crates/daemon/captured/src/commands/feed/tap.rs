@@ -13,7 +13,6 @@ use crate::attachment::interfaces::Interfaces;
 use crate::cli::feed::FeedArgs;
 use crate::commands::attach;
 use crate::commands::local_daemon::LocalDaemon;
-use crate::commands::other_readers::OtherReaders;
 use crate::commands::record::print_notes;
 use crate::privileges;
 
@@ -21,8 +20,6 @@ pub(super) struct Tap {
     daemon: LocalDaemon,
     interfaces: Interfaces,
     request: Attach,
-    /// Until the first attachment.
-    readers: Option<OtherReaders>,
     attachment: Option<Attachment>,
     /// Whether another client had attached the interface first.
     has_other_owner: bool,
@@ -32,7 +29,7 @@ pub(super) struct Tap {
 impl Tap {
     /// Starts a daemon with a socket in `directory` when none listens at the default socket.
     pub async fn new(args: &FeedArgs, mut daemon: LocalDaemon, directory: &Path) -> anyhow::Result<Self> {
-        let interfaces = Interfaces::of_options(&args.interface, args.node)?;
+        let interfaces = Interfaces::of_options(&args.interface, args.sharing.exclusive)?;
         let mut own_daemon = None;
         let is_default = args.daemon.socket == Path::new(DEFAULT_SOCKET);
         if is_default
@@ -49,7 +46,6 @@ impl Tap {
         Ok(Self {
             daemon,
             request: attach::request_for(&interfaces),
-            readers: Some(OtherReaders::new(&interfaces, args.exclusive)),
             interfaces,
             attachment: None,
             has_other_owner: false,
@@ -64,13 +60,9 @@ impl Tap {
     /// Attaches the interface, unless the daemon has it already.
     pub async fn attach(&mut self) -> anyhow::Result<TapIdentity> {
         let found = self.daemon.attachment_of(&self.interfaces).await?;
-        let mut readers = self.readers.take();
         // An earlier command may have shared it, and its attachment ends without a client.
         let shared = attach::request_for(&self.interfaces.shared());
-        if readers.as_mut().is_some_and(|readers| match &found {
-            Some(found) => found.tap == shared.tap,
-            None => readers.share(None).is_some(),
-        }) {
+        if self.attachment.is_none() && found.as_ref().is_some_and(|found| found.tap == shared.tap) {
             self.request = shared;
         }
         if let Some(other) = found.filter(|found| found.tap != self.request.tap) {
@@ -85,9 +77,6 @@ impl Tap {
         );
         let attachment = self.client().attach(self.request.clone()).await?;
         print_notes(attachment.status());
-        if let Some(readers) = readers {
-            readers.warn_of_later(attachment.status().clone());
-        }
         self.attachment = Some(attachment);
         Ok(self.request.tap.clone())
     }

@@ -101,15 +101,8 @@ fn print_attachment(args: &RecordArgs, attachment: &AttachmentStatus) {
     if let Some(note) = args.ring.ignored_note() {
         message!("{note}");
     }
-    let af_packet = matches!(attachment.source, Source::NodeInterface(_));
-    if args.node && !af_packet {
-        message!(
-            "note: the daemon takes every frame away from the machine, so --node would receive nothing beside it"
-        );
-    } else if !args.node && af_packet {
-        message!(
-            "note: the daemon listens beside the machine (AF_PACKET), as with --node; use --alone to open the interface anew"
-        );
+    if args.sharing.exclusive && matches!(attachment.source, Source::NodeInterface(_)) {
+        message!("note: ignoring --exclusive: the daemon shares the interface with the machine");
     }
     if let Some(problem) = &attachment.problem {
         message!("note: {problem}");

@@ -27,14 +27,12 @@ pub(super) async fn record(prepared: Prepared) -> anyhow::Result<(RecordArgs, Ou
     let Prepared {
         args,
         interfaces,
-        mut readers,
         file,
         compiled,
         ..
     } = prepared;
     let mut signals = Signals::new()?;
-    let mut attachment = open(readers.share(None).unwrap_or(interfaces), &args).await?;
-    readers.warn_of_later(attachment.status());
+    let mut attachment = own_interface::open(interfaces, &args.ring).await?;
     report::print_notes(&attachment.status());
     let trigger_ns = supervise_until(&mut attachment, signals.wait_for_trigger(&args, args.pre)).await?;
     if let Some(reason) = attachment.unavailable_reason() {
@@ -71,16 +69,6 @@ pub(super) async fn record(prepared: Prepared) -> anyhow::Result<(RecordArgs, Ou
         },
     };
     Ok((args, outcome))
-}
-
-async fn open(interfaces: Interfaces, args: &RecordArgs) -> anyhow::Result<Arc<Attachment>> {
-    let is_node = !interfaces.is_mirror();
-    let opened = own_interface::open(interfaces, &args.ring).await;
-    if is_node {
-        opened
-    } else {
-        opened.context("without --node")
-    }
 }
 
 /// Waits for the trigger. An interface that changes meanwhile is reopened, and its history begins anew.

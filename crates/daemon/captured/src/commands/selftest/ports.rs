@@ -40,7 +40,7 @@ pub(super) async fn take(args: &SelftestArgs, daemon: &LocalDaemon) -> anyhow::R
             bail!(reason);
         }
         let attached = daemon
-            .attachment_of(&Interfaces::of_options(std::slice::from_ref(name), false)?)
+            .attachment_of(&Interfaces::of_options(std::slice::from_ref(name), true)?)
             .await;
         let attached =
             attached.with_context(|| format!("cannot ask the daemon whether it captures on {name}"))?;

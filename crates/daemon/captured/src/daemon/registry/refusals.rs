@@ -93,7 +93,7 @@ mod tests {
 
     fn attempt(index: u32) -> Attempt {
         Attempt {
-            interfaces: Interfaces::of_options(&["eth1".parse().unwrap()], false).unwrap(),
+            interfaces: Interfaces::of_options(&["eth1".parse().unwrap()], true).unwrap(),
             ring: RingOptions::default(),
             states: vec![InterfaceState {
                 index,
