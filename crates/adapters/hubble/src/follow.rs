@@ -67,7 +67,7 @@ pub async fn follow(
                 delays = backoff(MIN_BACKOFF, MAX_BACKOFF);
             }
         }
-        let delay = delays.next().unwrap_or(MAX_BACKOFF);
+        let delay = delays.next_delay();
         tracing::warn!(%error, retry_seconds = delay.as_secs(), "no flows from Hubble Relay");
         follower.send(Update::Connection(Err(error.to_string()))).await;
         sleep(delay).await;

@@ -2,13 +2,36 @@
 
 use std::time::Duration;
 
-pub use backon::ExponentialBackoff as Backoff;
-use backon::{BackoffBuilder, ExponentialBuilder};
+use backon::{BackoffBuilder, ExponentialBackoff, ExponentialBuilder};
 
-/// Endless delays that double from `first` up to `max`.
+/// Endless delays.
+#[derive(Debug)]
+pub struct Backoff(ExponentialBackoff);
+
+/// Delays that double from `first` up to `max`.
 pub fn backoff(first: Duration, max: Duration) -> Backoff {
     let delays = ExponentialBuilder::new().with_min_delay(first.min(max));
-    delays.with_max_delay(max).without_max_times().build()
+    Backoff(delays.with_max_delay(max).without_max_times().build())
+}
+
+/// The delay after `last`.
+pub fn doubled(last: Duration, max: Duration) -> Duration {
+    last.saturating_mul(2).min(max)
+}
+
+impl Backoff {
+    /// The next delay, which always exists.
+    pub fn next_delay(&mut self) -> Duration {
+        self.0.next().unwrap_or(Duration::MAX)
+    }
+}
+
+impl Iterator for Backoff {
+    type Item = Duration;
+
+    fn next(&mut self) -> Option<Duration> {
+        self.0.next()
+    }
 }
 
 #[cfg(test)]

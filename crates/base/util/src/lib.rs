@@ -4,5 +4,5 @@
 mod backoff;
 mod file;
 
-pub use backoff::{Backoff, backoff};
+pub use backoff::{Backoff, backoff, doubled};
 pub use file::{Flush, replace_file, replace_file_with};

@@ -49,8 +49,7 @@ pub async fn run(term: Arc<Term>, mirror: Arc<PortMirror>, signals: Arc<Signals>
                 Some(timing.max_backoff)
             }
         };
-        let due =
-            Instant::now() + max_backoff.map_or(timing.resync, |max| delays.next().unwrap_or(max).min(max));
+        let due = Instant::now() + max_backoff.map_or(timing.resync, |max| delays.next_delay().min(max));
         if max_backoff.is_none() {
             delays = new_backoff();
         }

@@ -20,7 +20,7 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 use trawl_pods::sync::{Cursor, Update};
 use trawl_pods::{MAX_ASSIGNMENTS, PodTable};
-use trawl_util::backoff;
+use trawl_util::doubled;
 
 use addresses::Addresses;
 
@@ -73,7 +73,7 @@ impl PodWatch {
                 let earlier = state
                     .problem
                     .replace(format!("the worker cannot watch pods: {cause}"));
-                pause = earlier.and(backoff(pause, MAX_PAUSE).nth(1)).unwrap_or(MIN_PAUSE);
+                pause = earlier.map_or(MIN_PAUSE, |_| doubled(pause, MAX_PAUSE));
             });
             tracing::warn!(cause, "cannot watch pods; retrying in {} s", pause.as_secs());
             sleep(pause).await;

@@ -107,7 +107,7 @@ impl Reporter {
                     if !error.is_retryable() {
                         return std::future::pending().await;
                     }
-                    sleep(delays.next().unwrap_or(max)).await;
+                    sleep(delays.next_delay()).await;
                 }
             }
         }

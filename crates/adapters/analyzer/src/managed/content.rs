@@ -126,7 +126,7 @@ pub(super) async fn run(
             tracing::warn!(analyzer = %spec.name, problem, "cannot use the newest content");
         }
         let pause = if refresh.should_retry {
-            delays.next().unwrap_or(interval)
+            delays.next_delay()
         } else {
             delays = new_backoff();
             interval

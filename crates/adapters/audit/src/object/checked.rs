@@ -125,7 +125,7 @@ async fn check_until_passed(
             results.send_replace(Some(outcome));
         }
         if matches!(*results.borrow(), Some(Ok(_))) {
-            sleep(rechecks.next().unwrap_or(Duration::MAX)).await;
+            sleep(rechecks.next_delay()).await;
         } else {
             sleep(RETRY_DELAY).await;
         }

@@ -27,9 +27,7 @@ impl Backoff {
     /// Counts an attempt. The delay begins anew when the interface worked for longer than twice the last one.
     pub fn attempt(&mut self, now: Instant, worked: Duration) {
         let last = self.0.map(|last| last.delay).filter(|last| worked <= 2 * *last);
-        let delay = last
-            .and_then(|last| trawl_util::backoff(last, MAX_DELAY).nth(1))
-            .unwrap_or(MIN_DELAY);
+        let delay = last.map_or(MIN_DELAY, |last| trawl_util::doubled(last, MAX_DELAY));
         self.0 = Some(Attempt { at: now, delay });
     }
 }

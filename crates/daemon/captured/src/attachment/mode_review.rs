@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use trawl_control::Counters;
 use trawl_dataplane::ring::mirror::MIN_RATE;
-use trawl_util::backoff;
+use trawl_util::doubled;
 
 /// Checks in a row, a second apart, that must find new losses.
 const LOSING_CHECKS: u32 = 5;
@@ -48,10 +48,9 @@ impl ModeReview {
 
     /// Notes that the modes are compared now.
     pub fn begin(&mut self, now: Instant) {
-        let doubled = self
+        let pause = self
             .compared
-            .and_then(|last| backoff(last.pause, MAX_PAUSE).nth(1));
-        let pause = doubled.unwrap_or(FIRST_PAUSE);
+            .map_or(FIRST_PAUSE, |last| doubled(last.pause, MAX_PAUSE));
         self.compared = Some(Comparison { began: now, pause });
     }
 }
