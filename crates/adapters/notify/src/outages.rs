@@ -36,7 +36,7 @@ impl OutageKind {
             Self::NotStoring => {
                 matches!(
                     problem.kind,
-                    Kind::DiskFull | Kind::PolicyFailing | Kind::ArchiveFailing
+                    Kind::DiskFull | Kind::PolicyFailing | Kind::ArchiveFailing | Kind::ArchiveKeyMissing
                 ) && !is_blind(tap, node_of(problem))
             }
         }
@@ -323,7 +323,12 @@ mod tests {
 
     #[test]
     fn sensor_that_stores_nothing_is_announced_and_does_not_recover_while_it_is_blind() {
-        for kind in [Kind::DiskFull, Kind::PolicyFailing, Kind::ArchiveFailing] {
+        for kind in [
+            Kind::DiskFull,
+            Kind::PolicyFailing,
+            Kind::ArchiveFailing,
+            Kind::ArchiveKeyMissing,
+        ] {
             let failing = [kind];
             let steps = [
                 [&failing[..]; 3],

@@ -365,6 +365,7 @@ impl Archive {
                 .map(|reach| reach.as_secs()),
             capture_reserve: state.capture_reserve,
             is_encrypted: self.settings.key().is_some(),
+            cipher_cpu_ns: None,
             losses: state.saved.losses.of(tap),
             problem_cause: problem.is_some().then_some(cause),
             problem,

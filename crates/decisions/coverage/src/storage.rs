@@ -2,7 +2,7 @@
 
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
-use trawl_api::{FlowArchive, FlowArchiveLoss, FlowArchiveLossCause, SearchDelivery};
+use trawl_api::{FlowArchive, FlowArchiveCause, FlowArchiveLoss, FlowArchiveLossCause, SearchDelivery};
 use trawl_control::{ArchiveLoss, ArchiveLossCause};
 
 use crate::{Kind, Problem};
@@ -22,11 +22,15 @@ pub fn of_archive(archive: &FlowArchive) -> Vec<Problem> {
         .events
         .is_none()
         .then_some("the sensor does not report what the archive has");
+    let kind = match archive.cause() {
+        Some(FlowArchiveCause::KeyMissing) => Kind::ArchiveKeyMissing,
+        _ => Kind::ArchiveFailing,
+    };
     let failing = archive
         .problem
         .as_deref()
         .or(unknown)
-        .map(|message| Problem::new(Kind::ArchiveFailing, message));
+        .map(|message| Problem::new(kind, message));
     // Eviction is routine in a full archive. A disk that forces it is a problem of its own.
     let damaged = archive
         .losses

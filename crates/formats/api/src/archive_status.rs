@@ -34,9 +34,10 @@ pub struct FlowArchive {
     /// What keeps it from storing, reading or deleting flows, at most 256 characters. Absent: nothing.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub problem: Option<String>,
-    /// Cause of the problem. Unreadable: stored flows may not be readable. HistoryMiss: the history lacked the packets of a
-    /// recent event. NotStored: the flow of a recent event was not stored. AlertsSkipped: alerts arrived before the
-    /// policies. Other: any other problem. Later versions may add causes. Absent: no problem.
+    /// Cause of the problem. Unreadable: stored flows may not be readable. KeyMissing: the archive key is lost or has
+    /// changed. HistoryMiss: the history lacked the packets of a recent event. NotStored: the flow of a recent event was not
+    /// stored. AlertsSkipped: alerts arrived before the policies. Other: any other problem. Later versions may add causes.
+    /// Absent: no problem.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub problem_cause: Option<String>,
 }
@@ -59,6 +60,8 @@ impl FlowArchive {
 pub enum FlowArchiveCause {
     /// Files cannot be read, or their disk hangs.
     Unreadable,
+    /// The key cannot be read, or stored packets have another key.
+    KeyMissing,
     /// The archive works, but the history lacked the packets of a recent event.
     HistoryMiss,
     /// The flow of a recent event did not reach the disk.
@@ -69,7 +72,7 @@ pub enum FlowArchiveCause {
     Other,
 }
 
-trawl_text::wire_names!(FlowArchiveCause: Unreadable HistoryMiss NotStored AlertsSkipped Other);
+trawl_text::wire_names!(FlowArchiveCause: Unreadable KeyMissing HistoryMiss NotStored AlertsSkipped Other);
 
 /// Archived flows that are gone.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]

@@ -67,6 +67,10 @@ fn inject(kind: Kind, f: &mut Facts) {
                 json!({"bytes": 1, "limitBytes": 2, "lostPackets": 0, "problem": "full"});
         }
         Kind::ArchiveFailing => f.report["archive"]["problem"] = "the disk hangs".into(),
+        Kind::ArchiveKeyMissing => {
+            f.report["archive"]["problem"] = "3 files have another key".into();
+            f.report["archive"]["problemCause"] = "KeyMissing".into();
+        }
         Kind::FlowsLost => {
             f.report["archive"]["losses"] =
                 json!([{"cause": "Damaged", "from": f.now, "until": f.now, "events": 3}]);

@@ -269,6 +269,9 @@ pub struct ArchiveStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub capture_reserve: Option<CaptureReserve>,
     pub is_encrypted: bool,
+    /// The CPU time that the daemon has spent on encrypting and decrypting, for all stores and taps.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cipher_cpu_ns: Option<u64>,
     /// What has left the archive before its retention, the newest first. At most [`Self::MAX_LOSSES`].
     pub losses: Vec<ArchiveLoss>,
     /// What keeps it from storing flows, from reaching its size, or from reading or deleting them.
@@ -316,6 +319,8 @@ pub struct ShareDisk {
 pub enum ArchiveCause {
     /// It does not affect the flows that an open archive has stored.
     Other,
+    /// The key cannot be read, or files of the archive or of a history have another key.
+    KeyMissing,
     /// Files cannot be read, or their disk hangs. Also stands for a cause of a later version.
     #[serde(other)]
     Unreadable,

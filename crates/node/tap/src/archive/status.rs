@@ -59,7 +59,9 @@ impl ArchiveState {
         };
         let is_wanted =
             self.policies.settings.is_some() || (!self.policies.is_known && self.policies.skipped > 0);
-        (is_wanted || has_flows).then(|| {
+        // The histories have the same key, and files of another key count no events.
+        let lacks_key = daemon.is_some_and(|status| status.problem_cause == Some(ArchiveCause::KeyMissing));
+        (is_wanted || has_flows || lacks_key).then(|| {
             let mut archive = self.judge(daemon, now);
             archive.problem = archive.problem.map(|problem| trawl_api::clean(&problem, 256));
             archive
@@ -140,6 +142,7 @@ fn daemon_problem(status: &ArchiveStatus) -> Option<(FlowArchiveCause, String)> 
     let problem = status.problem.clone()?;
     let cause = match status.problem_cause {
         Some(ArchiveCause::Unreadable) => FlowArchiveCause::Unreadable,
+        Some(ArchiveCause::KeyMissing) => FlowArchiveCause::KeyMissing,
         Some(ArchiveCause::Other) | None => FlowArchiveCause::Other,
     };
     Some((cause, problem))

@@ -127,7 +127,12 @@ fn by_report(record: &Observation, archived: &Archived, report: &TargetStatus) -
 /// The problem, if it puts stored flows in doubt. Most problems concern only new flows.
 fn reading_problem(archive: &FlowArchive) -> Option<&str> {
     let problem = archive.problem.as_deref()?;
-    (archive.events.is_none() || archive.cause()? == FlowArchiveCause::Unreadable).then_some(problem)
+    (archive.events.is_none()
+        || matches!(
+            archive.cause()?,
+            FlowArchiveCause::Unreadable | FlowArchiveCause::KeyMissing
+        ))
+    .then_some(problem)
 }
 
 /// Whether the report must know of the event. Otherwise the stored outcome is the more recent statement.
