@@ -166,16 +166,16 @@ fn next_of_pcapng(
         return Ok(Some(match block {
             Block::EnhancedPacket(p) => Packet {
                 queue: queue(&p.options, state.endianness()),
-                ..copy(p.interface_id, Some(p.timestamp), p.original_len, &p.data, bytes)
+                ..split_off_bytes(p.interface_id, Some(p.timestamp), p.original_len, &p.data, bytes)
             },
-            Block::Packet(p) => copy(
+            Block::Packet(p) => split_off_bytes(
                 p.interface_id.into(),
                 Some(p.timestamp),
                 p.original_len,
                 &p.data,
                 bytes,
             ),
-            Block::SimplePacket(p) => copy(0, None, p.original_len, &p.data, bytes),
+            Block::SimplePacket(p) => split_off_bytes(0, None, p.original_len, &p.data, bytes),
             _ => continue,
         }));
     }
@@ -193,12 +193,12 @@ fn next_of_pcap(
     };
     Ok(reader.next_raw_packet().transpose()?.map(|record| {
         let time = Duration::from_secs(record.ts_sec.into()) + tick * record.ts_frac;
-        copy(0, Some(time), record.orig_len, &record.data, bytes)
+        split_off_bytes(0, Some(time), record.orig_len, &record.data, bytes)
     }))
 }
 
 /// Copies `data` to `bytes`, and returns the other fields as a packet.
-fn copy(
+fn split_off_bytes(
     interface: u32,
     time: Option<Duration>,
     wire_length: u32,
