@@ -142,7 +142,7 @@ impl Client {
         };
         Err(Rejection {
             cause: format!("HTTP {status}{hint}"),
-            is_final: matches!(status.as_u16(), 400 | 413 | 422),
+            is_refusal: matches!(status.as_u16(), 400 | 413 | 422),
             retry_after: Duration::from_secs(seconds.unwrap_or(0)).min(MAX_RETRY_AFTER),
         })
     }

@@ -36,7 +36,7 @@ pub fn webhook(message: &Message, installation: &str) -> Value {
 
 /// A code block in `text` is the one form that Slack and the chats that accept its format all show literally.
 pub fn slack(message: &Message, installation: &str) -> Value {
-    let text = text(message, installation).replace('&', "&amp;");
+    let text = text(message, installation);
     json!({"text": format!("```\n{text}\n```"), "unfurl_links": false, "unfurl_media": false})
 }
 
@@ -193,7 +193,7 @@ fn description(message: &Message, installation: &str) -> String {
     without_markup(&lines.join("\n"))
 }
 
-/// Replaces what begins a tag, a mention, a link or a code block by a similar character. Escaping would not do, because
+/// Replaces what begins a tag, a mention, a link, a code block or an escape by a similar character. Escaping would not do, because
 /// Alertmanager passes the text on to mail and chats, which each have escapes of their own.
 fn without_markup(text: &str) -> String {
     let replace = |character| match character {
@@ -201,6 +201,8 @@ fn without_markup(text: &str) -> String {
         '>' => '\u{203a}',
         '@' => '\u{ff20}',
         '`' => '\u{2cb}',
+        '&' => '\u{ff06}',
+        '\\' => '\u{ff3c}',
         other => other,
     };
     String::from_iter(text.chars().map(replace)).replace("](", "] (")
@@ -213,7 +215,7 @@ mod tests {
 
     #[test]
     fn markup_mentions_and_escapes_stay_text() {
-        let hostile = "<b> <!channel> @here ``` [a](b) \u{1b}[2J \u{202e} \nHosts: forged";
+        let hostile = "<b> <!channel> @here ``` [a](b) C&C C:\\net.exe \u{1b}[2J \u{202e} \nHosts: forged";
         let failure =
             json!({"reason": "CaptureFailed", "message": hostile, "failedPhase": "Capturing", "attempts": 1});
         let message = message(hostile, json!({"failure": failure}));
@@ -225,7 +227,18 @@ mod tests {
             &alert["description"],
         ] {
             let text = text.as_str().unwrap().trim_matches('`');
-            for markup in ["<", ">", "@", "`", "](", "\u{1b}", "\u{202e}", "\nHosts: forged"] {
+            for markup in [
+                "<",
+                ">",
+                "@",
+                "`",
+                "&",
+                "\\",
+                "](",
+                "\u{1b}",
+                "\u{202e}",
+                "\nHosts: forged",
+            ] {
                 assert!(text.contains("!channel") && !text.contains(markup), "{text}");
             }
         }

@@ -14,9 +14,10 @@ pub mod client;
 pub mod format;
 mod message;
 mod outages;
-pub mod report;
 #[cfg(feature = "send")]
-pub mod sender;
+pub mod refusals;
+pub mod report;
+mod sender;
 mod state;
 
 pub use alerts::{ALERTS_CONFIG_MAP, AlertDigest, DIGEST_FILE, RuleAlerts};

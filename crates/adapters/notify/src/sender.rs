@@ -79,27 +79,32 @@ impl<'a> Schedule<'a> {
     /// The request that is due: the ID of its message if that is queued, and its body.
     fn start(&mut self, client: &Client, state: &State, now: Timestamp) -> Option<(Option<String>, Value)> {
         self.ready_at.filter(|at| *at <= Instant::now())?;
-        let request = if let Some(message) = state.waiting(&self.receiver.name).next() {
-            (
-                Some(message.id.clone()),
-                client.body(self.receiver, message, self.is_behind, now),
-            )
-        } else {
-            self.is_behind = false;
-            let repeats = self.receiver.format == MessageFormat::Alertmanager
-                && self.receiver.topics.contains(&Topic::Blindness);
-            if !repeats || Instant::now() < self.repeat_at || state.firing().next().is_none() {
-                return None;
-            }
-            self.repeat_at = Instant::now() + REPEAT_INTERVAL;
-            let alerts = state
-                .firing()
-                .flat_map(|message| format::alerts(message, client.installation(), false, now));
-            (
-                None,
-                format::for_receiver(alerts.collect(), self.receiver, client.namespace.as_deref()),
-            )
-        };
+        let must_repeat = self.receiver.format == MessageFormat::Alertmanager
+            && self.receiver.topics.contains(&Topic::Blindness)
+            && self.repeat_at <= Instant::now()
+            && state.firing().next().is_some();
+        let next = state.next(&self.receiver.name);
+        self.is_behind &= next.is_some();
+        // A refused message may wait for a day, and must not hold up the repeats.
+        let request =
+            if let Some((message, _)) = next.filter(|(_, was_refused)| !(*was_refused && must_repeat)) {
+                (
+                    Some(message.id.clone()),
+                    client.body(self.receiver, message, self.is_behind, now),
+                )
+            } else {
+                if !must_repeat {
+                    return None;
+                }
+                self.repeat_at = Instant::now() + REPEAT_INTERVAL;
+                let alerts = state
+                    .firing()
+                    .flat_map(|message| format::alerts(message, client.installation(), false, now));
+                (
+                    None,
+                    format::for_receiver(alerts.collect(), self.receiver, client.namespace.as_deref()),
+                )
+            };
         self.ready_at = None;
         Some(request)
     }

@@ -10,6 +10,7 @@ use trawl_config::notifications::{NotificationReceiver, Notifications, Topic};
 use crate::AlertDigest;
 use crate::message::{Message, line};
 use crate::outages::{OutageKind, Outages, TapCoverage};
+use crate::refusals::Refusals;
 
 /// The ConfigMap in which the operator stores the state, under the key [`STATE_FILE`]. No role for people may read it.
 pub const QUEUE_CONFIG_MAP: &str = "trawl-notification-queue";
@@ -84,6 +85,9 @@ struct ReceiverState {
     last_drop: Option<Timestamp>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     skipped: Option<SkippedCaptures>,
+    /// After a restart, every message gets a new chance.
+    #[serde(skip)]
+    refusals: Refusals,
 }
 
 /// The captures that were handled while a receiver had too many messages waiting.
@@ -99,8 +103,8 @@ struct SkippedCaptures {
 pub struct Rejection {
     /// Contains nothing of the URL, the token or the body of the response.
     pub cause: String,
-    /// The receiver refuses this very message, which must not block the next ones.
-    pub is_final: bool,
+    /// The receiver blames the message, which must not block the next ones.
+    pub is_refusal: bool,
     pub retry_after: Duration,
 }
 
@@ -346,18 +350,30 @@ impl State {
         outages.chain(own.filter(|message| message.capture.is_some()))
     }
 
+    /// The message to send next, and whether the receiver has refused it before.
+    pub fn next(&self, name: &str) -> Option<(&Message, bool)> {
+        let waiting = Vec::from_iter(self.waiting(name));
+        self.receivers.get(name)?.refusals.choose(&waiting)
+    }
+
     /// Records an attempt to send the message `id`, or without one to repeat the firing alerts.
     pub fn record(&mut self, name: &str, id: Option<&str>, result: &Result<(), Rejection>, now: Timestamp) {
+        let waiting = BTreeSet::from_iter(self.waiting(name).map(|message| message.id.clone()));
         let receiver = self.receivers.entry(name.into()).or_default();
+        receiver.refusals.retain(|id| waiting.contains(id));
         match result {
-            Ok(()) => (receiver.last_delivery, receiver.failing_since) = (Some(now), None),
+            Ok(()) => {
+                (receiver.last_delivery, receiver.failing_since) = (Some(now), None);
+                receiver.refusals.note_acceptance();
+            }
             Err(rejection) => {
-                receiver.failing_since.get_or_insert(now);
                 receiver.last_error.clone_from(&rejection.cause);
-                match id {
-                    Some(id) if rejection.is_final => self.count_drops(name, id, 1, now),
-                    _ => return,
-                }
+                let refused = id.filter(|_| rejection.is_refusal);
+                let Some(id) = receiver.refusals.note_failure(refused) else {
+                    receiver.failing_since.get_or_insert(now);
+                    return;
+                };
+                self.count_drops(name, id, 1, now);
             }
         }
         self.queue.retain_mut(|queued| {

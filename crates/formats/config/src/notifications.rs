@@ -105,7 +105,7 @@ pub enum Topic {
 }
 
 fn default_topics() -> Vec<Topic> {
-    vec![Topic::Captures, Topic::Blindness]
+    vec![Topic::Alerts, Topic::Captures, Topic::Blindness]
 }
 
 fn is_label(name: &str, value: &str) -> bool {

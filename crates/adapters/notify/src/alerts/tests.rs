@@ -105,7 +105,7 @@ fn flood_of_rules_and_hosts_is_counted_whole_and_fits_a_config_map() {
 #[test]
 fn sender_takes_each_message_once_and_reports_a_silent_digest() {
     let receivers =
-        json!([{"name": "a", "format": "json", "topics": ["alerts"]}, {"name": "b", "format": "json"}]);
+        json!([{"name": "a", "format": "json", "topics": ["captures"]}, {"name": "b", "format": "json"}]);
     let config: Notifications = serde_json::from_value(json!({"receivers": receivers})).unwrap();
     let mut digest = AlertDigest::default();
     digest.add(&event(1, 7, 1, 1), at(-5));
@@ -117,7 +117,7 @@ fn sender_takes_each_message_once_and_reports_a_silent_digest() {
         state.add_alerts(&digest, &config, at(second));
         state = State::resume(Some(&serde_json::to_vec(&state).unwrap()), &config, at(second));
     }
-    assert_eq!(["a", "b"].map(|name| state.waiting(name).count()), [2, 0]);
+    assert_eq!(["a", "b"].map(|name| state.waiting(name).count()), [0, 2]);
     assert_eq!(state.problems(at(10)), [""; 0]);
     state.add_alerts(&digest, &config, at(500));
     state.finish_poll(at(500));

@@ -122,24 +122,65 @@ fn receiver_visibly_misses_what_its_source_no_longer_has_or_is_too_old() {
     assert!(check(&state, 180_000).is_ok());
 }
 
+/// Makes so many attempts for receiver `a`, which answers 400 unless it `accepts`. Returns the delivered messages.
+fn deliver(state: &mut State, attempts: usize, accepts: impl Fn(&Message) -> bool) -> Vec<Message> {
+    let refusal = Rejection {
+        is_refusal: true,
+        ..Rejection::default()
+    };
+    let attempt = |_| {
+        let message = state.next("a")?.0.clone();
+        let result = accepts(&message).then_some(()).ok_or(refusal.clone());
+        state.record("a", Some(&message.id), &result, at(9));
+        result.is_ok().then_some(message)
+    };
+    (0..attempts).filter_map(attempt).collect()
+}
+
 #[test]
-fn refused_message_does_not_block_the_next() {
+fn refused_messages_are_dropped_only_when_another_is_accepted() {
     let mut state = State::resume(None, &CONFIG, at(0));
     add(&mut state, 1);
     add(&mut state, 2);
-    for (is_final, waiting) in [(false, 2), (true, 1)] {
-        state.record(
-            "a",
-            Some("1"),
-            &Err(Rejection {
-                is_final,
-                ..Rejection::default()
-            }),
-            at(2),
-        );
-        assert_eq!(ids(&state, "a").len(), waiting);
+    assert_eq!(deliver(&mut state, 5, |message| message.id == "3"), []);
+    assert_eq!((ids(&state, "a").len(), state.take_drops()), (2, 0));
+    assert!(check(&state, 9).unwrap_err().contains("with 2 waiting"));
+    add(&mut state, 3);
+    assert_eq!(deliver(&mut state, 3, |message| message.id == "3").len(), 1);
+    assert_eq!((ids(&state, "a").len(), state.take_drops()), (0, 2));
+    assert!(check(&state, 9).unwrap_err().starts_with("a has missed 2 "));
+}
+
+#[test]
+fn repaired_receiver_gets_all_that_it_refused() {
+    for attempts in 1..8 {
+        let mut state = State::resume(None, &CONFIG, at(0));
+        (1..=3).for_each(|second| add(&mut state, second));
+        deliver(&mut state, attempts, |_| false);
+        assert_eq!(deliver(&mut state, 3, |_| true).len(), 3);
+        assert_eq!(state.take_drops(), 0);
     }
-    assert_eq!(state.take_drops(), 1);
+}
+
+#[test]
+fn end_of_an_outage_never_overtakes_its_refused_start() {
+    let kinds = [MessageKind::SensorNotStoring, MessageKind::SensorStoring];
+    let mut state = State::resume(None, &CONFIG, at(0));
+    for kind in kinds {
+        let message = Message {
+            id: format!("{kind:?}"),
+            kind,
+            blind_since: Some(at(0)),
+            ..Message::test(at(1))
+        };
+        state.enqueue(message, ["a".into()].into(), at(1));
+    }
+    deliver(&mut state, 1, |_| false);
+    let delivered = deliver(&mut state, 2, |_| true);
+    assert_eq!(
+        Vec::from_iter(delivered.iter().map(|message| message.kind)),
+        kinds
+    );
 }
 
 #[test]

@@ -48,7 +48,7 @@ const RECEIVER: &[Field] = &[
     with_default(
         "topics",
         ValueType::WordList(&["captures", "manualCaptures", "blindness", "alerts"]),
-        r#"["captures", "blindness"]"#,
+        r#"["alerts", "captures", "blindness"]"#,
         "What the receiver gets: severe `alerts`, `captures` of policies, `manualCaptures`, and `blindness` of sensors, which includes those that store nothing.",
     ),
     optional(
