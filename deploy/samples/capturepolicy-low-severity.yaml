@@ -1,4 +1,4 @@
-# Archives the flow of every alert of severity 2 to 4, and starts no capture.
+# Archives the flow of every alert of severity 2 or lower, and starts no capture.
 apiVersion: trawl.cloud/v1alpha1
 kind: CapturePolicy
 metadata:
@@ -8,9 +8,6 @@ spec:
   tapRef:
     name: north-south-mirror
   armed: true
-  archiveFlows: true
-  # Also stores the starts of flows that raised no alert.
-  flowHistoryOnDisk: true
   createJobs: false
   trigger:
     type: SuricataAlert

@@ -8,9 +8,6 @@ spec:
   tapRef:
     name: north-south-mirror
   armed: true
-  archiveFlows: true
-  # Also stores the starts of flows that raised no alert.
-  flowHistoryOnDisk: true
   trigger:
     type: SuricataAlert
     suricataAlert:

@@ -7,7 +7,7 @@ use trawl_events::details::{EVE_DNS_RESPONSES, ObservationType};
 use trawl_events::observation::{Endpoint, Flow};
 use trawl_events::pod::Pod;
 use trawl_events::text::Text;
-use trawl_events::values::Port;
+use trawl_events::values::{Port, Severity};
 use trawl_search::Filter;
 use trawl_search::delivery::{Check, Span};
 use trawl_search::filter::{MESSAGE_TYPES, Name, Network, Url, Word};
@@ -169,7 +169,7 @@ pub fn observations(filter: &Filter) -> String {
         sensors(filter),
         one_of("flow.community_id", &filter.community_ids),
         one_of("rule_id", &filter.rules),
-        one_of("severity", &filter.severities),
+        severities(&filter.severities),
         any([
             direction("source", "destination"),
             direction("destination", "source"),
@@ -198,6 +198,15 @@ pub fn observations(filter: &Filter) -> String {
         ])),
     ]
     .concat()
+}
+
+/// The lowest severity includes every priority below it.
+fn severities(wanted: &[u8]) -> String {
+    let listed = one_of("severity", wanted);
+    match wanted.contains(&Severity::LOWEST_LEVEL) {
+        true => any([listed, format!(" severity:>{}", Severity::LOWEST_LEVEL)]),
+        false => listed,
+    }
 }
 
 /// One of the pods is at either end.

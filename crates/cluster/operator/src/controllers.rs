@@ -63,7 +63,7 @@ where
         captures::run(
             ctx.clone(),
             controller,
-            taps,
+            taps.clone(),
             settled,
             readiness.clone(),
             stop.clone()
@@ -73,7 +73,7 @@ where
         retention::expired_jobs::run(ctx.clone(), stop.clone()),
         sweep::run(ctx.clone(), cache, stop.clone()),
         replay(ctx.clone(), stop.clone()),
-        policy::run(ctx.clone(), stop.clone()),
+        policy::run(ctx.clone(), taps, stop.clone()),
         taps::run(ctx, tap_writer, readiness, stop),
     );
 }

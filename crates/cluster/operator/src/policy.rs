@@ -8,10 +8,11 @@ use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::core::v1::ConfigMap;
 use kube::ResourceExt;
 use kube::api::{Patch, PatchParams};
+use kube::runtime::reflector::{ObjectRef, Store};
 use serde_json::json;
 use tokio::sync::Notify;
 use trawl_api::names::{OPERATOR_FIELD_MANAGER, TAP_UID_LABEL};
-use trawl_api::{CapturePolicy, Reason};
+use trawl_api::{CapturePolicy, NetworkTap, Reason};
 use trawl_config::pods::tap_objects_name;
 use trawl_kube::apply::apply_status_at;
 use trawl_kube::watch::{self, cache};
@@ -26,7 +27,7 @@ const INTERVAL: Duration = Duration::from_secs(10);
 const DEBOUNCE: Duration = Duration::from_millis(500);
 
 /// Runs until `stop`.
-pub async fn run(ctx: Arc<Context>, stop: impl Future<Output = ()>) {
+pub async fn run(ctx: Arc<Context>, taps: Store<NetworkTap>, stop: impl Future<Output = ()>) {
     let (policies, policy_changes) = cache(ctx.api::<CapturePolicy>(), watch::config());
     let (config_maps, config_map_changes) =
         cache(ctx.api::<ConfigMap>(), watch::config().labels(TAP_UID_LABEL));
@@ -44,7 +45,7 @@ pub async fn run(ctx: Arc<Context>, stop: impl Future<Output = ()>) {
             armed.sort_by(|a, b| a.metadata.name.cmp(&b.metadata.name));
             witness(&ctx, &armed).await;
             for config_map in config_maps.state() {
-                publish(&ctx, &config_map, &armed).await;
+                publish(&ctx, &config_map, &taps, &armed).await;
             }
             tokio::time::sleep(DEBOUNCE).await;
             let _ = tokio::time::timeout(INTERVAL, changed.notified()).await;
@@ -99,16 +100,32 @@ async fn witness(ctx: &Context, armed: &[Arc<CapturePolicy>]) {
 }
 
 /// Writes the policies on the alerts of a tap into its ConfigMap.
-async fn publish(ctx: &Context, config_map: &ConfigMap, armed: &[Arc<CapturePolicy>]) {
+async fn publish(
+    ctx: &Context,
+    config_map: &ConfigMap,
+    taps: &Store<NetworkTap>,
+    armed: &[Arc<CapturePolicy>],
+) {
     let owner = config_map.owner_references().first();
     let Some(tap) = owner.filter(|tap| config_map.name_any() == tap_objects_name(&tap.uid)) else {
+        return;
+    };
+    // The next round retries a tap that the cache does not have yet.
+    let Some(cached) =
+        taps.get(&ObjectRef::new(&tap.name).within(&config_map.namespace().unwrap_or_default()))
+    else {
         return;
     };
     let own = armed
         .iter()
         .map(Arc::as_ref)
         .filter(|policy| policy.spec.tap_ref.name == tap.name);
-    let wanted = ArmedPolicies::new(own.collect(), ctx.config.capture, ctx.config.retention.ceiling());
+    let wanted = ArmedPolicies::new(
+        own.collect(),
+        cached.spec.type_,
+        ctx.config.capture,
+        ctx.config.retention.ceiling(),
+    );
     let text = (wanted != ArmedPolicies::default()).then(|| json!(wanted).to_string());
     if config_map.data.as_ref().and_then(|data| data.get(POLICIES_KEY)) == text.as_ref() {
         return;

@@ -346,6 +346,7 @@ impl Archive {
             .reduce(|all, next| all + "; " + &next);
         ArchiveStatus {
             is_open: state.is_open,
+            is_off: matches!(self.settings.size, DiskSpace::Bytes(0) | DiskSpace::Percent(0)),
             bytes: state.bytes(),
             budget_bytes: state.budget_bytes,
             index_bytes: state.segments.values().map(|segment| segment.memory_bytes).sum(),

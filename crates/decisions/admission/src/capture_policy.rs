@@ -3,7 +3,7 @@
 use serde_json::Value;
 use trawl_api::limits::{DEFAULT_PRE_TRIGGER, DRILL_INTERVAL};
 use trawl_api::names::{DRILL_EVERY_ANNOTATION, DRILL_RESULT_ANNOTATION};
-use trawl_api::{CapturePolicySpec, GoDuration, HubbleDropTrigger, SuricataAlertTrigger};
+use trawl_api::{CapturePolicySpec, GoDuration, HubbleDropTrigger, StoreUse, SuricataAlertTrigger, TapType};
 use trawl_events::category::{known_category, nearly_known_category};
 use trawl_events::drop_reason::known_drop_reason;
 
@@ -115,12 +115,12 @@ pub fn drills(rules: &Rules, request: &Request, findings: &mut Findings) {
 /// Warns of settings that do not do to archived flows what they seem to.
 fn archive(spec: &CapturePolicySpec, findings: &mut Findings) {
     if spec.max_flow_size.is_some() && !spec.archives_flows() {
-        findings.warn("spec.maxFlowSize", "has no effect: set archiveFlows to true");
+        findings.warn("spec.maxFlowSize", "has no effect while archiveFlows is false");
     }
-    if spec.keeps_flows_on_disk() && spec.capture.snaplen != 0 {
+    if spec.flow_history_use(TapType::MirrorInterface) != StoreUse::Off && spec.capture.snaplen != 0 {
         findings.warn(
             "spec.capture.snaplen",
-            "does not apply to flowHistoryOnDisk, which stores whole packets",
+            "does not apply to flowHistoryOnDisk, which stores whole packets and is on by default for mirror interfaces",
         );
     }
     let template = spec.capture.filter_template.as_deref().unwrap_or_default();

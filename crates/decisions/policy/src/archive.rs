@@ -6,7 +6,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
-use trawl_api::{GoDuration, TriggerSnapshot};
+use trawl_api::{GoDuration, StoreUse, TapType, TriggerSnapshot};
 pub use trawl_artifact::archive::{ArchiveOutcome, ArchiveRequest};
 use trawl_artifact::trigger_flow::TriggerFlow;
 use trawl_events::details::Signature;
@@ -79,7 +79,8 @@ fn request(event: &Event, policy: &Policy) -> ArchiveRequest {
     // The tags of a flow in a tunnel may be inside it.
     let untunneled = alert.filter(|alert: &&Signature| alert.tunnel_port.is_none());
     let context = stored.trigger.suricata.as_ref();
-    let context = context.filter(|_| policy.spec.keeps_flows_on_disk());
+    // The sensors of a cluster get policies that state the field, so it is absent only on one machine.
+    let context = context.filter(|_| policy.spec.flow_history_use(TapType::MirrorInterface) != StoreUse::Off);
     ArchiveRequest {
         context_of_each_host: context.is_some_and(|alert| alert.severity == 1),
         context_between_hosts: context.is_some_and(|alert| alert.needs_other_flows == Some(true)),
@@ -89,7 +90,7 @@ fn request(event: &Event, policy: &Policy) -> ArchiveRequest {
         flow_start: alert.and_then(|alert| alert.flow_start),
         vlans: untunneled.into_iter().flat_map(job::vlan_ids).collect(),
         rule_id: alert.map_or(0, |alert| alert.rule_id),
-        severity: alert.map_or(DROP_SEVERITY, |alert| alert.severity.get()),
+        severity: alert.map_or(DROP_SEVERITY, |alert| alert.severity.level()),
         retention: policy.spec.effective_retention(),
         snaplen: policy.spec.capture.snaplen.unsigned_abs(),
         max_flow_bytes: policy.spec.effective_max_flow_bytes(),

@@ -5,7 +5,8 @@ use std::time::Duration;
 use trawl_api::conditions::ConditionStatus::{False, True, Unknown};
 use trawl_api::conditions::{ConditionStatus, ObservedCondition, find};
 use trawl_api::{
-    ConditionType, FlowArchiveCause, FlowArchiveLoss, FlowArchiveLossCause, Reason, TargetStatus, TriggerType,
+    ConditionType, FlowArchiveCause, FlowArchiveLoss, FlowArchiveLossCause, Reason, StoreUse, TargetStatus,
+    TriggerType,
 };
 use trawl_coverage::storage::describe_loss;
 
@@ -58,7 +59,11 @@ fn observe(f: &PolicyFacts<'_>) -> (ConditionStatus, Reason, String) {
                 .then(|| format!("the archive on node {node}: {problem}"))
         })
     };
-    if let Some(message) = problem(false) {
+    let off = archives()
+        .find(|(_, archive)| archive.limit_bytes == Some(0))
+        .map(|(node, _)| format!("the archive on node {node}: --archive-size is 0"));
+    let is_required = f.policy.spec.archive_use() == StoreUse::Required;
+    if let Some(message) = problem(false).or(off.clone().filter(|_| is_required)) {
         return (False, Reason::ArchiveFailing, message);
     }
     let is_silent = |target: &&TargetStatus| {
@@ -111,15 +116,14 @@ fn observe(f: &PolicyFacts<'_>) -> (ConditionStatus, Reason, String) {
     parts.extend(
         is_on_drops.then(|| "drops at egress or within a node pass no tap, and are not archived".into()),
     );
-    let reason = if losses
+    let is_damaged = losses
         .iter()
-        .all(|(_, loss)| loss.cause == FlowArchiveLossCause::Evicted)
-    {
-        Reason::FlowsArchived
-    } else {
-        Reason::FlowsLost
-    };
-    (True, reason, parts.join("; "))
+        .any(|(_, loss)| loss.cause != FlowArchiveLossCause::Evicted);
+    match off {
+        _ if is_damaged => (True, Reason::FlowsLost, parts.join("; ")),
+        Some(message) => (False, Reason::ArchiveOff, message),
+        None => (True, Reason::FlowsArchived, parts.join("; ")),
+    }
 }
 
 /// Whether the policy may have archived these flows, and would still keep them.

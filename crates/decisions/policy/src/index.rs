@@ -90,7 +90,7 @@ impl Index {
             EventKind::Alert { signature, .. } => [
                 source.by_rule.get(&signature.rule_id),
                 source.by_category.get(signature.category.as_str()),
-                source.by_severity.get(&signature.severity.get().into()),
+                source.by_severity.get(&signature.severity.level().into()),
             ],
             EventKind::Drop(packet) => [
                 packet

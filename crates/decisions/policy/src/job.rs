@@ -149,7 +149,7 @@ fn alert_snapshot(alert: &Signature) -> SuricataSnapshot {
     SuricataSnapshot {
         rule_id: alert.rule_id,
         revision: alert.revision,
-        severity: alert.severity.get().into(),
+        severity: alert.severity.level().into(),
         category: unless_empty(&alert.category),
         message: unless_empty(&alert.message),
         packet_digest: alert.packet_digest.as_ref().and_then(unless_empty),

@@ -4,12 +4,14 @@ use std::time::Duration;
 
 use k8s_openapi::jiff::Timestamp;
 use serde::{Deserialize, Serialize};
-use trawl_api::{CaptureJob, CapturePolicy, TriggerType};
+use trawl_api::{CaptureJob, CapturePolicy, StoreUse, TapType, TriggerType};
 use trawl_artifact::archive::ArchiveRequest;
 pub use trawl_artifact::join::{Coverage, JoinRequest};
 use trawl_config::installation::CaptureDefaults;
 use trawl_events::observation::Flow;
 use trawl_search::archives::ArchiveQuery;
+
+use crate::{Policy, ResolvedTap};
 
 /// Key of [`ArmedPolicies`] in the tap's ConfigMap. The other keys are names of nodes, which have no underscore.
 pub const POLICIES_KEY: &str = "_policies";
@@ -24,14 +26,21 @@ const MAX_POLICY_BYTES: usize = 512 << 10;
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct ArmedPolicies {
     pub defaults: CaptureDefaults,
-    /// Those for the alerts of this tap.
+    /// Those for the alerts of this tap. Each states `archiveFlows` and `flowHistoryOnDisk`.
     pub policies: Vec<CapturePolicy>,
     /// Present if a policy on alerts or drops archives flows of this tap.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub archive: Option<ArchiveSettings>,
-    /// Whether a policy on alerts or drops has `flowHistoryOnDisk`.
+    /// Whether a policy on alerts or drops keeps the flow history on disk.
     #[serde(default, rename = "flowsOnDisk", skip_serializing_if = "std::ops::Not::not")]
     pub flows_on_disk: bool,
+    /// Whether they do so only by default.
+    #[serde(
+        default,
+        rename = "flowsOnDiskOptional",
+        skip_serializing_if = "std::ops::Not::not"
+    )]
+    pub flows_on_disk_optional: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -47,11 +56,13 @@ impl ArmedPolicies {
     /// Takes the armed policies of one tap, in the order of their names.
     pub fn new(
         mut armed: Vec<&CapturePolicy>,
+        tap: TapType,
         defaults: CaptureDefaults,
         retention_ceiling: Duration,
     ) -> Self {
         let archives = armed.iter().any(|policy| policy.spec.archives_flows());
-        let flows_on_disk = armed.iter().any(|policy| policy.spec.keeps_flows_on_disk());
+        let uses = armed.iter().map(|policy| policy.spec.flow_history_use(tap));
+        let flow_history = uses.max().unwrap_or_default();
         armed.retain(|policy| policy.spec.trigger.type_ == TriggerType::SuricataAlert);
         // No order of the worker makes up for an archiving policy that is left out.
         armed.sort_by_key(|policy| !policy.spec.archives_flows());
@@ -59,7 +70,11 @@ impl ArmedPolicies {
         let policies = Vec::from_iter(
             armed
                 .iter()
-                .map(|policy| for_sensors(policy))
+                .map(|policy| {
+                    let mut bare = for_sensors(policy);
+                    bare.spec.flow_history_on_disk = Some(policy.spec.flow_history_use(tap) != StoreUse::Off);
+                    bare
+                })
                 .take_while(|policy| {
                     bytes += serde_json::json!(policy).to_string().len();
                     bytes <= MAX_POLICY_BYTES
@@ -74,8 +89,27 @@ impl ArmedPolicies {
             defaults,
             policies,
             archive: archives.then_some(settings),
-            flows_on_disk,
+            flows_on_disk: flow_history != StoreUse::Off,
+            flows_on_disk_optional: flow_history == StoreUse::Optional,
         }
+    }
+
+    pub fn flow_history_use(&self) -> StoreUse {
+        match (self.flows_on_disk, self.flows_on_disk_optional) {
+            (false, _) => StoreUse::Off,
+            (true, true) => StoreUse::Optional,
+            (true, false) => StoreUse::Required,
+        }
+    }
+
+    /// The valid policies. A list that 0.4.0 has written omits the stores that are off.
+    pub fn valid_policies(&self, tap: &ResolvedTap) -> Vec<Policy> {
+        let valid = self.policies.iter().cloned().filter_map(|mut policy| {
+            policy.spec.archive_flows.get_or_insert(false);
+            policy.spec.flow_history_on_disk.get_or_insert(false);
+            Policy::new(&policy, Ok(tap.clone())).ok()
+        });
+        valid.collect()
     }
 }
 
@@ -148,13 +182,14 @@ impl From<FlowSample> for (Flow, Timestamp) {
     }
 }
 
-/// A policy without what sensors do not need.
+/// A policy without what sensors do not need. It states `archiveFlows`, so that sensors of all versions agree.
 pub fn for_sensors(policy: &CapturePolicy) -> CapturePolicy {
     let mut bare = CapturePolicy::new(
         policy.metadata.name.as_deref().unwrap_or_default(),
         policy.spec.clone(),
     );
     bare.metadata.uid.clone_from(&policy.metadata.uid);
+    bare.spec.archive_flows = Some(policy.spec.archives_flows());
     bare
 }
 
@@ -204,7 +239,6 @@ mod stored {
     use trawl_fixtures::stored::{assert_whole, document};
 
     use super::*;
-    use crate::{Policy, ResolvedTap};
 
     #[test]
     fn policies_on_a_sensors_disk_stay_whole_and_valid() {
@@ -212,8 +246,13 @@ mod stored {
             let released = document(&format!("{version}/sensor/policies.json"));
             let armed = ArmedPolicies::deserialize(&released).unwrap();
             assert_whole(&json!(armed), &released);
-            for policy in &armed.policies {
-                assert!(Policy::new(policy, Ok(ResolvedTap::on_node("1", "sensor-1"))).is_ok());
+            let valid = armed.valid_policies(&ResolvedTap::on_node("1", "sensor-1"));
+            assert_eq!(valid.len(), armed.policies.len());
+            for (policy, stored) in valid.iter().zip(&armed.policies) {
+                assert_eq!(
+                    policy.spec.archives_flows(),
+                    stored.spec.archive_flows == Some(true)
+                );
             }
         }
     }

@@ -199,7 +199,7 @@ impl Policy {
                 lacks(
                     "severities",
                     &wanted.severities,
-                    &i32::from(signature.severity.get()),
+                    &i32::from(signature.severity.level()),
                 )
                 .or_else(|| lacks("ruleIDs", &wanted.rule_ids, &signature.rule_id))
                 .or_else(|| lacks("categories", &wanted.categories, signature.category.as_str()))

@@ -11,7 +11,7 @@ pub struct FlowArchive {
     /// Disk space that the archive takes for all taps of the node. Absent: not known.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bytes: Option<i64>,
-    /// The most disk space that it may take. Absent: not known.
+    /// The most disk space that it may take; 0 if the settings of the node turn it off. Absent: not known.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub limit_bytes: Option<i64>,
     /// Events of this tap whose flows it has. Absent: not known.

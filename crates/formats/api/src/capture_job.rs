@@ -261,7 +261,7 @@ pub struct SuricataSnapshot {
     /// Revision of the signature, 0 to 4294967295. Absent: not reported.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub revision: Option<u32>,
-    /// Severity, 1 (highest) to 4.
+    /// Severity, 1 (highest) to 4, which includes the priorities from 5 on.
     pub severity: i32,
     /// Classification of the signature, at most 128 characters. Absent: it has none.
     #[serde(default, skip_serializing_if = "Option::is_none")]

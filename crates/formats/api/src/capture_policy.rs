@@ -51,19 +51,20 @@ pub struct CapturePolicySpec {
     /// How often the policy may start captures.
     pub rate_limit: RateLimit,
     /// Whether the sensor archives the flow of every matching event while the policy is armed, whatever rateLimit decides.
-    /// The flows obey retention and capture.snaplen, but not capture.filterTemplate. Absent: false.
+    /// The flows obey retention and capture.snaplen, but not capture.filterTemplate. Absent: true.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub archive_flows: Option<bool>,
     /// How much of a flow is archived for one event, as a quantity of whole bytes, 64Ki to 16Mi. A larger flow keeps its
     /// start and the packets around the event. Absent: 4Mi.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub max_flow_size: Option<ByteSize>,
-    /// Whether matching events start CaptureJobs. With false, the policy only archives flows, and archiveFlows must be true.
-    /// Absent: true.
+    /// Whether matching events start CaptureJobs. With false, the policy only archives flows, and archiveFlows must not be
+    /// false. Absent: true.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub create_jobs: Option<bool>,
     /// Whether the sensor keeps the starts of all flows of the tap on disk while the policy is armed. This stores payload of
-    /// hosts that raised no alert. With archiveFlows, alerts of severity 1 also keep their context. Absent: false.
+    /// hosts that raised no alert. With archiveFlows, alerts of severity 1 also keep their context. Absent: true on a
+    /// MirrorInterface tap and on one machine, and false on a NodeInterface tap.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub flow_history_on_disk: Option<bool>,
 }
@@ -73,6 +74,18 @@ impl CapturePolicy {
     pub fn conditions(&self) -> &[Condition] {
         self.status.as_ref().map_or(&[], |status| &status.conditions)
     }
+}
+
+/// Whether a policy uses a store on the sensor's disk. Among the policies of a tap, the greatest value counts.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub enum StoreUse {
+    /// The policy does not use the store.
+    #[default]
+    Off,
+    /// The policy uses the store by default, so a node whose settings turn the store off has no problem.
+    Optional,
+    /// The policy asks for the store, or does nothing without it.
+    Required,
 }
 
 /// Kind of trigger.
@@ -105,8 +118,8 @@ pub struct Trigger {
 /// Alerts that start a capture. An alert must match every list that is set.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct SuricataAlertTrigger {
-    /// Severities that match, 1 (highest) to 4, each once. An alert must match this list and every other list that is
-    /// set.
+    /// Severities that match, 1 (highest) to 4, each once. 4 also matches the priorities from 5 on. An alert must match
+    /// this list and every other list that is set.
     pub severities: Vec<i32>,
     /// Signature ids that match, 0 to 4294967295, at most 256, each once. Absent or empty: every signature.
     #[serde(rename = "ruleIDs", default, skip_serializing_if = "Vec::is_empty")]

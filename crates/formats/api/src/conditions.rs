@@ -52,7 +52,7 @@ words! {
     HistorySufficient
     /// The recent captures of the policy contain the packets of their events. CapturePolicy.
     CapturesComplete
-    /// Every node of the tap archives the flows of matching events. CapturePolicy with `archiveFlows`.
+    /// Every node of the tap archives the flows of matching events. CapturePolicy, unless `archiveFlows` is false.
     FlowsArchived
     /// The node can capture. CaptureJob.
     TargetReady

@@ -160,7 +160,7 @@ pub struct FlowHistory {
     pub from: Time,
     /// Earliest time from which the flow history has the starts of the flows that are still open.
     pub open_flows_from: Time,
-    /// The part on disk. Absent: no armed policy of the tap has flowHistoryOnDisk.
+    /// The part on disk. Absent: the armed policies of the tap or the settings of the node turn it off.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub disk: Option<FlowHistoryDisk>,
 }

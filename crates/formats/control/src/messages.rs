@@ -164,6 +164,9 @@ pub struct Attach {
     /// Whether the flow history continues on disk. Absent leaves an open attachment as it is.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub flows_on_disk: Option<bool>,
+    /// With `flows_on_disk`: settings of the daemon that rule it out are no problem.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub flows_on_disk_optional: bool,
     /// Replaces [`ATTACH_LINGER_SECS`], up to an hour.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub linger_ms: Option<u64>,
@@ -185,6 +188,7 @@ impl Attach {
             history_from_memory: false,
             max_silence_ms: None,
             flows_on_disk: None,
+            flows_on_disk_optional: false,
             linger_ms: None,
             never_record: None,
         }

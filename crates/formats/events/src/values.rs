@@ -112,7 +112,7 @@ impl Port {
     }
 }
 
-/// Priority of the rule, 1 (highest) to 255. Policies select 1 to 4.
+/// Priority of the rule, 1 (highest) to 255.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(try_from = "i64")]
 pub struct Severity(#[schemars(range(min = 1, max = 255))] u8);
@@ -126,6 +126,15 @@ impl TryFrom<i64> for Severity {
 }
 
 impl Severity {
+    /// The last severity that policies, jobs and the archive know.
+    pub const LOWEST_LEVEL: u8 = 4;
+
+    /// The severity from 1 to 4. The lowest includes every priority below it.
+    #[must_use]
+    pub fn level(self) -> u8 {
+        self.0.min(Self::LOWEST_LEVEL)
+    }
+
     /// The number.
     #[must_use]
     pub fn get(self) -> u8 {

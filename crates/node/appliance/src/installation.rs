@@ -242,8 +242,8 @@ fn capture_policy(policy: &StarterPolicy) -> Value {
         ("archiveFlows", policy.archive_flows),
         ("flowHistoryOnDisk", policy.flow_history_on_disk),
     ] {
-        if is_on {
-            spec[field] = true.into();
+        if let Some(is_on) = is_on {
+            spec[field] = is_on.into();
         }
     }
     object("trawl.cloud/v1alpha1", "CapturePolicy", POLICY, "spec", spec)
@@ -252,7 +252,7 @@ fn capture_policy(policy: &StarterPolicy) -> Value {
 /// Archives the flows of the severities that start no capture.
 fn archive_policy(policy: &StarterPolicy) -> Option<Value> {
     let others = Vec::from_iter((1..=4).filter(|severity| !policy.severities.contains(severity)));
-    (policy.archive_flows && !others.is_empty()).then(|| {
+    (policy.archive_flows != Some(false) && !others.is_empty()).then(|| {
         let mut object = capture_policy(policy);
         object["metadata"]["name"] = ARCHIVE_POLICY.into();
         object["spec"]["createJobs"] = false.into();

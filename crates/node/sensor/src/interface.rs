@@ -7,7 +7,7 @@ use kube::Api;
 use tokio::sync::{oneshot, watch};
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
-use trawl_api::{NetworkTap, TargetStatus};
+use trawl_api::{NetworkTap, StoreUse, TargetStatus};
 use trawl_control::{ArchiveStatus, AttachmentStatus};
 use trawl_coverage::{Problem, of_report};
 use trawl_tap::{Tap, TapStatus};
@@ -49,7 +49,7 @@ pub struct Interface<'a> {
     /// The entry of this node in the status, once the API server has answered.
     previous: oneshot::Receiver<Option<TargetStatus>>,
     /// `None` until the policies are known, so that the daemon goes on as it was told by the pod before.
-    flows_on_disk: watch::Receiver<Option<bool>>,
+    flows_on_disk: watch::Receiver<Option<StoreUse>>,
     analyzers: Vec<watch::Receiver<AnalyzerReport>>,
     totals: RunningTotals,
     tap: Tap,
@@ -60,7 +60,7 @@ impl<'a> Interface<'a> {
         sensor: &'a Sensor,
         published: watch::Sender<InterfaceState>,
         previous: oneshot::Receiver<Option<TargetStatus>>,
-        flows_on_disk: watch::Receiver<Option<bool>>,
+        flows_on_disk: watch::Receiver<Option<StoreUse>>,
         analyzers: Vec<watch::Receiver<AnalyzerReport>>,
     ) -> Self {
         Self {
@@ -113,8 +113,8 @@ impl<'a> Interface<'a> {
     }
 
     async fn update(&mut self) {
-        if let Some(is_wanted) = *self.flows_on_disk.borrow() {
-            self.tap.set_flows_on_disk(is_wanted);
+        if let Some(wanted) = *self.flows_on_disk.borrow() {
+            self.tap.set_flows_on_disk(wanted);
         }
         let polled = self.tap.poll().await;
         let health = polled

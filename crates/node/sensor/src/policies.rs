@@ -8,9 +8,10 @@ use k8s_openapi::api::core::v1::ConfigMap;
 use kube::Api;
 use kube::runtime::watcher::Event;
 use tokio::sync::watch;
+use trawl_api::StoreUse;
 use trawl_config::pods::tap_objects_name;
+use trawl_policy::ResolvedTap;
 use trawl_policy::orders::{ArmedPolicies, POLICIES_KEY};
-use trawl_policy::{Policy, ResolvedTap};
 use trawl_tap::Archiver;
 use trawl_util::{Flush, replace_file};
 
@@ -23,7 +24,7 @@ pub async fn follow(
     file: Option<PathBuf>,
     reservations: &Reservations,
     archiver: &Archiver,
-    flows_on_disk: &watch::Sender<Option<bool>>,
+    flows_on_disk: &watch::Sender<Option<StoreUse>>,
 ) {
     let tap = &sensor.spec.tap;
     // Returns whether every policy was understood.
@@ -31,14 +32,8 @@ pub async fn follow(
         let Ok(armed) = serde_json::from_str::<ArmedPolicies>(text) else {
             return false;
         };
-        let resolved = ResolvedTap::on_node(&tap.uid, &sensor.node);
-        let valid = Vec::from_iter(
-            armed
-                .policies
-                .iter()
-                .filter_map(|policy| Policy::new(policy, Ok(resolved.clone())).ok()),
-        );
-        flows_on_disk.send_replace(Some(armed.flows_on_disk));
+        let valid = armed.valid_policies(&ResolvedTap::on_node(&tap.uid, &sensor.node));
+        flows_on_disk.send_replace(Some(armed.flow_history_use()));
         archiver.set_policies(&valid, armed.archive);
         reservations.set_policies(&valid, armed.defaults);
         valid.len() == armed.policies.len()

@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, anyhow, ensure};
 use jiff::Timestamp;
 use tokio::sync::watch;
+use trawl_api::StoreUse;
 use trawl_config::pods::ObjectIdentity;
 use trawl_control::{
     Attach, AttachmentStatus, CaptureReserve, Client, DEFAULT_SOCKET, InterfaceSpec, Source,
@@ -42,11 +43,17 @@ pub struct Captured {
     feed: Option<String>,
     /// Since when the archive is seen to open.
     opening_since: Option<Instant>,
+    requires_archive: bool,
     daemon: Option<OwnDaemon>,
 }
 
 impl Captured {
-    pub async fn attach(args: &Args, tap: &ObjectIdentity, flows_on_disk: bool) -> anyhow::Result<Self> {
+    pub async fn attach(
+        args: &Args,
+        tap: &ObjectIdentity,
+        archive: StoreUse,
+        flow_history: StoreUse,
+    ) -> anyhow::Result<Self> {
         let (first, additional) = args.interfaces.split_first().context("--interface is required")?;
         let (client, daemon) = find_or_start_daemon(args).await?;
         // The verdict of a capture must find the packets that the daemon has matched.
@@ -60,7 +67,8 @@ impl Captured {
             history_bytes: args.history,
             history_ms: args.history_time.map(|time| time.as_millis() as u64),
             history_from_memory: true,
-            flows_on_disk: Some(flows_on_disk),
+            flows_on_disk: Some(flow_history != StoreUse::Off),
+            flows_on_disk_optional: flow_history == StoreUse::Optional,
             never_record: Some(args.never_record.clone().unwrap_or_default()),
             ..Attach::new(
                 tap_identity(tap),
@@ -80,6 +88,7 @@ impl Captured {
             facts: watch::Sender::default(),
             feed: None,
             opening_since: None,
+            requires_archive: archive == StoreUse::Required,
             daemon,
         })
     }
@@ -132,6 +141,9 @@ impl Captured {
             self.opening_since = is_opening.then(|| self.opening_since.unwrap_or_else(Instant::now));
             let opening_for = self.opening_since.map_or(Duration::ZERO, |since| since.elapsed());
             problems.extend(misses.problems(own.archive.as_ref(), opening_for, now));
+        }
+        if self.requires_archive && own.archive.as_ref().is_some_and(|archive| archive.is_off) {
+            problems.push(Problem::new(Kind::ArchiveFailing, "--archive-size is 0"));
         }
         if matches!(own.source, Source::MirrorInterface(_)) && own.feeds.is_empty() && self.feed.is_none() {
             let message = "with --mirror, Suricata gets packets only from a feed; put its command after --";

@@ -30,7 +30,7 @@ pub mod views;
 use std::io::Write;
 
 use anyhow::Context as _;
-use trawl_api::CapturePolicySpec;
+use trawl_api::{CapturePolicySpec, StoreUse, TapType};
 use trawl_config::installation::CaptureDefaults;
 use trawl_config::pods::ObjectIdentity;
 use trawl_control::Client;
@@ -90,15 +90,14 @@ async fn watch(args: Args) -> anyhow::Result<()> {
         name: interface.clone(),
         uid: format!("standalone-{all_interfaces}"),
     };
-    let is_armed_with = |has: fn(&CapturePolicySpec) -> bool| {
-        engine
-            .policies()
-            .iter()
-            .any(|policy| policy.spec.armed && has(&policy.spec))
+    let greatest_use = |of: fn(&CapturePolicySpec) -> StoreUse| {
+        let armed = engine.policies().iter().filter(|policy| policy.spec.armed);
+        armed.map(|policy| of(&policy.spec)).max().unwrap_or_default()
     };
-    let archives_flows = is_armed_with(CapturePolicySpec::archives_flows);
-    let mut captured =
-        Captured::attach(&args, &tap, is_armed_with(CapturePolicySpec::keeps_flows_on_disk)).await?;
+    let archive = greatest_use(CapturePolicySpec::archive_use);
+    let archives_flows = archive != StoreUse::Off;
+    let flow_history = greatest_use(|spec| spec.flow_history_use(TapType::MirrorInterface));
+    let mut captured = Captured::attach(&args, &tap, archive, flow_history).await?;
     let source = ArchiveSource {
         earlier_taps: ArchiveSource::taps_before(&args.output, &tap),
         tap: tap.clone(),

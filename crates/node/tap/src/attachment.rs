@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 use tokio::time::{sleep, timeout};
+use trawl_api::StoreUse;
 use trawl_control::{Attach, Attachment, AttachmentStatus, Client, ClientError};
 use trawl_coverage::{DEFAULT_MAX_SILENCE, LinkMonitor, Problem};
 
@@ -71,8 +72,10 @@ impl Tap {
     }
 
     /// Takes effect with the next poll.
-    pub fn set_flows_on_disk(&mut self, is_wanted: bool) {
-        self.is_changed |= self.request.flows_on_disk.replace(is_wanted) != Some(is_wanted);
+    pub fn set_flows_on_disk(&mut self, wanted: StoreUse) {
+        let new = (Some(wanted != StoreUse::Off), wanted == StoreUse::Optional);
+        self.is_changed |= (self.request.flows_on_disk, self.request.flows_on_disk_optional) != new;
+        (self.request.flows_on_disk, self.request.flows_on_disk_optional) = new;
     }
 
     /// Continues the problems of the link that an earlier process has reported.

@@ -152,9 +152,13 @@ fn exclusion_change(old: Option<&Value>, new: &Value) -> String {
     }
 }
 
-/// Names the fields by which payload enters or leaves the archive of a sensor.
+/// Names the fields by which payload enters or leaves the archive of a sensor, and the stores that a policy turns off.
 fn archive_use(spec: &Value) -> String {
     let fields = ["fromArchive", "withContext", "archiveFlows", "flowHistoryOnDisk"];
     let set = fields.into_iter().filter(|field| spec[field] == true);
-    set.map(|field| [", with ", field].concat()).collect()
+    let stores = ["archiveFlows", "flowHistoryOnDisk"];
+    let off = stores.into_iter().filter(|field| spec[field] == false);
+    set.map(|field| [", with ", field].concat())
+        .chain(off.map(|field| [", without ", field].concat()))
+        .collect()
 }

@@ -12,14 +12,17 @@ use super::Attachment;
 #[derive(Debug, Default)]
 pub(super) struct FlowsOnDisk {
     is_wanted: bool,
+    /// Settings that rule it out are no problem.
+    is_optional: bool,
     is_writing: bool,
     /// It is also read while it is not written.
     pub ring: Option<Arc<DiskRing>>,
 }
 
 impl Attachment {
-    pub fn set_flows_on_disk(&self, is_wanted: bool) {
-        self.flows_on_disk.lock().is_wanted = is_wanted;
+    pub fn set_flows_on_disk(&self, is_wanted: bool, is_optional: bool) {
+        let mut flows = self.flows_on_disk.lock();
+        (flows.is_wanted, flows.is_optional) = (is_wanted, is_optional);
     }
 
     pub fn wants_flows_on_disk(&self) -> bool {
@@ -45,9 +48,22 @@ impl Attachment {
     }
 
     /// `unusable` says why the daemon has no directory for it.
-    pub fn flows_on_disk_status(&self, unusable: Option<String>) -> Option<FlowsOnDiskStatus> {
+    pub fn flows_on_disk_status(
+        &self,
+        unusable: Option<String>,
+        is_archive_off: bool,
+    ) -> Option<FlowsOnDiskStatus> {
+        let is_off = self
+            .engine
+            .history()
+            .is_some_and(|history| history.flows.is_none());
         let flows = self.flows_on_disk.lock();
-        let (ring, is_wanted, is_writing) = (flows.ring.clone(), flows.is_wanted, flows.is_writing);
+        let is_waived = flows.is_optional && (is_off || is_archive_off);
+        let (ring, is_wanted, is_writing) = (
+            flows.ring.clone(),
+            flows.is_wanted && !is_waived,
+            flows.is_writing,
+        );
         drop(flows);
         if !is_wanted {
             // Its payload stays until it expires.
@@ -63,10 +79,6 @@ impl Attachment {
             .filter(|_| is_writing)
             .map(|ring| ring.flows_status(clock::realtime_ns()))
             .unwrap_or_default();
-        let is_off = self
-            .engine
-            .history()
-            .is_some_and(|history| history.flows.is_none());
         let off = "the flow history on disk: it needs the flow history in memory; raise the history's size or --flow-history";
         status.problem = is_off.then(|| off.into()).or(unusable).or(status.problem);
         Some(status)

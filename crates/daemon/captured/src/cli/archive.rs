@@ -12,8 +12,7 @@ use crate::quantity;
 #[derive(Clone, Debug, Args)]
 #[command(next_help_heading = "Archive of alert flows")]
 pub(crate) struct ArchiveArgs {
-    /// Directory of the archive. Nothing is written until a policy with archiveFlows matches an event, or one with
-    /// flowHistoryOnDisk is armed.
+    /// Directory of the archive. Nothing is written until a policy is armed.
     #[arg(
         long,
         env = "TRAWL_ARCHIVE_DIR",
@@ -31,7 +30,7 @@ pub(crate) struct ArchiveArgs {
     /// Encrypt new flows with the 32 random bytes in this file. Keep it on another disk than the archive.
     #[arg(long, env = "TRAWL_ARCHIVE_KEY", value_name = "FILE")]
     pub archive_key: Option<PathBuf>,
-    /// Disk space for the flow history of each tap that has a policy with flowHistoryOnDisk: 64Mi or more, or a share of the
+    /// Disk space for the flow history of each tap whose policies keep it on disk: 64Mi or more, or a share of the
     /// file system. It has the directory and the key of the archive, and the age limit of --disk-history-age.
     #[arg(long, env = "TRAWL_FLOW_HISTORY_DISK", value_name = "SIZE", default_value = "20%", value_parser = parse_flow_size)]
     pub flow_history_disk: DiskSpace,
@@ -50,7 +49,7 @@ fn parse_size(text: &str) -> Result<DiskSpace, String> {
 fn parse_flow_size(text: &str) -> Result<DiskSpace, String> {
     match quantity::parse_disk_space(text)? {
         DiskSpace::Bytes(..Settings::MIN_BYTES) | DiskSpace::Percent(0) => {
-            Err("must be 64Mi or more; to store nothing, remove flowHistoryOnDisk from the policies".into())
+            Err("must be 64Mi or more; to store nothing, set flowHistoryOnDisk: false in the policies".into())
         }
         size => Ok(size),
     }

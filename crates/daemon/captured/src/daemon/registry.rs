@@ -89,7 +89,7 @@ impl Registry {
         if let Some(attachment) = self.join(&request, &interfaces, limits) {
             attachment.engine.set_exclusion(exclusion);
             self.share_exclusions();
-            self.supervise_stores(&attachment, request.flows_on_disk);
+            self.supervise_stores(&attachment, Some(&request));
             return Ok(attachment);
         }
         close(self.remove_conflicting(&request.tap, &interfaces)?).await;
@@ -110,7 +110,7 @@ impl Registry {
         .await;
         let opened = refusals.end(attempt, opened)?;
         let attachment = Arc::new(opened);
-        self.supervise_stores(&attachment, request.flows_on_disk);
+        self.supervise_stores(&attachment, Some(&request));
         let entry = Entry {
             attachment: Arc::clone(&attachment),
             limits,
@@ -175,8 +175,9 @@ impl Registry {
     pub fn status_of(&self, attachment: &Attachment) -> AttachmentStatus {
         let mut status = attachment.status();
         status.disk_history = status.disk_history.or_else(|| self.history.status_without_ring());
-        status.flows_on_disk = attachment.flows_on_disk_status(self.flows.problem());
-        status.archive = Some(self.archive.status((&attachment.tap).into()));
+        let archive = self.archive.status((&attachment.tap).into());
+        status.flows_on_disk = attachment.flows_on_disk_status(self.flows.problem(), archive.is_off);
+        status.archive = Some(archive);
         status
     }
 
@@ -227,9 +228,11 @@ impl Registry {
     }
 
     /// Keeps the flow history on disk going, and the flows and contexts that an earlier archiver has left open.
-    fn supervise_stores(&self, attachment: &Attachment, flows_on_disk: Option<bool>) {
-        if let Some(is_wanted) = flows_on_disk {
-            attachment.set_flows_on_disk(is_wanted);
+    fn supervise_stores(&self, attachment: &Attachment, request: Option<&Attach>) {
+        if let Some(request) = request
+            && let Some(is_wanted) = request.flows_on_disk
+        {
+            attachment.set_flows_on_disk(is_wanted, request.flows_on_disk_optional);
         }
         let directory = self.flows.directory(attachment.wants_flows_on_disk());
         let Some(_kept_open) = attachment.keep_open() else {

@@ -196,7 +196,7 @@ fn alert_of_another_interface_is_counted_and_starts_no_cooldown() {
 }
 
 #[test]
-fn priority_above_4_is_counted_as_not_matched() {
+fn priority_above_4_does_not_match_higher_severities() {
     let mut engine = engine_with(json!({}));
     for severity in [5, 255, 257] {
         let event = alert(0, json!({"alert": {"severity": severity}}));

@@ -1,11 +1,14 @@
 //! Which flows are archived, and what the sensors are told about it.
 
+use trawl_api::StoreUse;
+use trawl_api::TapType::{MirrorInterface, NodeInterface};
+
 use super::*;
 use crate::archive::{ArchiveRequest, ArchivedEvent, requests};
 use crate::orders::ArmedPolicies;
 
 fn archiving(name: &str, spec: Value) -> CapturePolicy {
-    object(ON_ALERTS, name, merged(json!({"archiveFlows": true}), spec))
+    object(ON_ALERTS, name, spec)
 }
 
 fn requested(engine: &mut Engine, event: &Event) -> Vec<ArchiveRequest> {
@@ -37,9 +40,8 @@ fn rate_limited_alert_is_archived_under_the_fingerprint_of_jobs() {
 }
 
 #[test]
-fn only_armed_matching_policies_with_the_field_archive() {
+fn disarmed_other_and_opted_out_policies_archive_nothing() {
     for spec in [
-        json!({"archiveFlows": null}),
         json!({"archiveFlows": false}),
         json!({"armed": false}),
         json!({"trigger": {"suricataAlert": {"severities": [3]}}}),
@@ -72,8 +74,7 @@ fn payload_never_gets_the_retention_of_a_header_policy() {
 
 #[test]
 fn drops_are_archived_from_the_threshold_on() {
-    let spec =
-        json!({"archiveFlows": true, "trigger": {"hubbleDrop": {"threshold": {"count": 2, "window": "1m"}}}});
+    let spec = json!({"trigger": {"hubbleDrop": {"threshold": {"count": 2, "window": "1m"}}}});
     let mut engine = engine(ON_DROPS, spec);
     let counts =
         [0, 1].map(|millis| requested(&mut engine, &drop_between(millis, "10.0.0.1", "10.0.0.2")).len());
@@ -107,8 +108,15 @@ fn sensors_get_archiving_policies_first_and_learn_of_omitted_ones() {
         archiving("a", json!({"archiveFlows": false})),
         archiving("z", json!({})),
     );
-    let on_drops = object(ON_DROPS, "d", json!({"archiveFlows": true}));
-    let publish = |armed| ArmedPolicies::new(armed, ArmedPolicies::default().defaults, Duration::ZERO);
+    let on_drops = object(ON_DROPS, "d", json!({}));
+    let publish = |armed| {
+        ArmedPolicies::new(
+            armed,
+            MirrorInterface,
+            ArmedPolicies::default().defaults,
+            Duration::ZERO,
+        )
+    };
     assert_eq!(publish(vec![&plain]).archive, None);
     assert!(publish(vec![&on_drops]).archive.is_some());
     let crowded = publish([vec![&plain; 2000], vec![&archives]].concat());
@@ -166,17 +174,59 @@ fn export_filter_keeps_the_frames_behind_a_forwarded_address() {
 }
 
 #[test]
-fn only_a_policy_with_the_flow_history_on_disk_keeps_contexts() {
-    for (on_disk, severity, expected) in [(None, 1, false), (Some(true), 1, true), (Some(true), 2, false)] {
+fn flow_history_and_contexts_are_the_default_on_mirror_interfaces() {
+    for (on_disk, tap, expected) in [
+        (None, MirrorInterface, StoreUse::Optional),
+        (Some(false), MirrorInterface, StoreUse::Off),
+        (None, NodeInterface, StoreUse::Off),
+        (Some(true), NodeInterface, StoreUse::Required),
+    ] {
         let spec =
             json!({"flowHistoryOnDisk": on_disk, "trigger": {"suricataAlert": {"severities": [1, 2]}}});
-        let policy = archiving("p", spec);
-        let armed = ArmedPolicies::new(vec![&policy], Default::default(), Duration::from_hours(1));
-        assert_eq!(armed.flows_on_disk, on_disk.is_some());
-        let event = alert(0, json!({"alert": {"severity": severity}}));
-        assert_eq!(
-            requested(&mut engine_of(&[policy]), &event)[0].context_of_each_host,
-            expected
+        let published = ArmedPolicies::new(
+            vec![&archiving("p", spec)],
+            tap,
+            Default::default(),
+            Duration::ZERO,
         );
+        let armed: ArmedPolicies = serde_json::from_value(json!(published)).unwrap();
+        assert_eq!(armed.flow_history_use(), expected);
+        let mut engine = Engine::default();
+        engine.set_policies(armed.valid_policies(&ResolvedTap::on_node(TAP, NODE)));
+        let contexts = [1, 2].map(|severity| {
+            let event = alert(severity, json!({"alert": {"severity": severity}}));
+            requested(&mut engine, &event)[0].context_of_each_host
+        });
+        assert_eq!(contexts, [expected != StoreUse::Off, false]);
+    }
+}
+
+/// A sensor of 0.4.0 takes an absent field for false.
+#[test]
+fn published_policies_state_both_stores() {
+    for (stated, expected) in [(None, true), (Some(false), false)] {
+        let policy = archiving("p", json!({"archiveFlows": stated, "flowHistoryOnDisk": stated}));
+        let armed = json!(ArmedPolicies::new(
+            vec![&policy],
+            MirrorInterface,
+            Default::default(),
+            Duration::ZERO
+        ));
+        let spec = &armed["policies"][0]["spec"];
+        assert_eq!([&spec["archiveFlows"], &spec["flowHistoryOnDisk"]], [expected; 2]);
+    }
+}
+
+#[test]
+fn lowest_severity_captures_and_archives_every_lower_priority() {
+    for priority in [5, 255] {
+        let mut engine = engine_of(&[archiving(
+            "p",
+            json!({"trigger": {"suricataAlert": {"severities": [4]}}}),
+        )]);
+        let event = alert(0, json!({"alert": {"severity": priority}}));
+        assert_eq!(requested(&mut engine, &event)[0].severity, 4);
+        assert_eq!(trigger_snapshot(&event).suricata.unwrap().severity, 4);
+        assert_eq!(jobs(&mut engine, &event, at(0)).len(), 1);
     }
 }

@@ -77,7 +77,6 @@ impl Scene {
     }
 
     fn set_archive(&mut self, changes: Value) {
-        self.policy.spec.archive_flows = Some(true);
         let archive = merged(json!({"events": 1, "missedEvents": 0}), changes);
         self.tap().status.as_mut().unwrap().targets[0].archive = serde_json::from_value(archive).unwrap();
     }
@@ -357,6 +356,23 @@ fn policy_shows_what_its_archive_misses_and_loses() {
     }
     jobs(&mut scene.engine, &alert(0, json!({})), at(0));
     scene.shows("Ready", "Degraded False ArchiveFailing");
+}
+
+#[test]
+fn archive_of_size_0_degrades_only_a_policy_that_needs_it() {
+    for (archive_flows, create_jobs, expected) in [
+        (None, None, "Armed False ArchiveOff"),
+        (Some(true), None, "Degraded False ArchiveFailing"),
+        (None, Some(false), "Degraded False ArchiveFailing"),
+    ] {
+        let mut scene = Scene::new(ON_ALERTS);
+        (scene.policy.spec.archive_flows, scene.policy.spec.create_jobs) = (archive_flows, create_jobs);
+        scene.set_archive(json!({"events": 0, "limitBytes": 0}));
+        scene.shows("FlowsArchived", expected);
+        let conditions = scene.status().conditions;
+        let problems = conditions.iter().filter_map(trawl_coverage::of_policy_condition);
+        assert_eq!(problems.count(), usize::from(expected.starts_with("Degraded")));
+    }
 }
 
 #[test]

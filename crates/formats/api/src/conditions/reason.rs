@@ -126,6 +126,9 @@ words! {
     /// A node cannot archive flows. The policy still starts its captures. Look: the message;
     /// `status.targets[].archive.problem` of the tap. Do: follow the steps for the alert `TrawlArchiveFailing`.
     ArchiveFailing
+    /// The archive has the size 0 on a node, and the policy does not set `archiveFlows`. Alerts that get no capture lose
+    /// their packets there. Look: the message names the node. Do: nothing, or give the archive a size.
+    ArchiveOff
     /// A node does not report its archive. Look: the message; the versions of the operator and the sensor.
     /// Do: wait a minute, then restore or upgrade the sensor of that node.
     ArchiveUnknown

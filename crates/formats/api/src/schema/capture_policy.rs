@@ -22,7 +22,7 @@ pub fn overlay(root: &mut SchemaNode<'_>) {
     shared::size(&mut spec.at("maxFlowSize"), ["64Ki", "16Mi"], messages::FLOW_SIZE);
     spec.rule(
         Rule::new(
-            "!has(self.createJobs) || self.createJobs || (has(self.archiveFlows) && self.archiveFlows)",
+            "!has(self.createJobs) || self.createJobs || !has(self.archiveFlows) || self.archiveFlows",
             messages::NEEDS_ARCHIVE,
         )
         .names(".createJobs"),

@@ -6,8 +6,8 @@ use super::FieldProblem;
 use super::checks::Problems;
 use crate::GoDuration;
 use crate::{
-    CaptureBounds, CapturePolicySpec, HubbleDropTrigger, SuricataAlertTrigger, Trigger, TriggerType, limits,
-    messages,
+    CaptureBounds, CapturePolicySpec, HubbleDropTrigger, StoreUse, SuricataAlertTrigger, TapType, Trigger,
+    TriggerType, limits, messages,
 };
 
 impl CapturePolicySpec {
@@ -55,12 +55,25 @@ impl CapturePolicySpec {
 
     /// Whether the flows of matching events are archived while the policy is armed.
     pub fn archives_flows(&self) -> bool {
-        self.archive_flows == Some(true)
+        self.archive_use() != StoreUse::Off
     }
 
-    /// Whether the flow history of the tap continues on disk while the policy is armed.
-    pub fn keeps_flows_on_disk(&self) -> bool {
-        self.flow_history_on_disk == Some(true)
+    /// How the armed policy uses the archive.
+    pub fn archive_use(&self) -> StoreUse {
+        match self.archive_flows {
+            Some(false) => StoreUse::Off,
+            None if self.creates_jobs() => StoreUse::Optional,
+            None | Some(true) => StoreUse::Required,
+        }
+    }
+
+    /// How the armed policy uses the flow history on disk. Every interface of one machine counts as a mirror interface.
+    pub fn flow_history_use(&self, tap: TapType) -> StoreUse {
+        match (self.flow_history_on_disk, tap) {
+            (Some(true), _) => StoreUse::Required,
+            (None, TapType::MirrorInterface) => StoreUse::Optional,
+            (None, TapType::NodeInterface) | (Some(false), _) => StoreUse::Off,
+        }
     }
 
     /// Whether matching events start CaptureJobs while the policy is armed.

@@ -254,6 +254,9 @@ pub enum Authentication {
 pub struct ArchiveStatus {
     /// Whether the files have been read. The numbers say nothing before that.
     pub is_open: bool,
+    /// Whether its size is 0, so that it stores no flows. The problem says so too.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_off: bool,
     /// The disk space of all taps, and its limit.
     pub bytes: u64,
     pub budget_bytes: u64,

@@ -63,7 +63,7 @@ impl Filter {
                 alert.is_some_and(|alert| alert.rule_id == *rule)
             })
             && any_of(&self.severities, |severity| {
-                alert.is_some_and(|alert| alert.severity.get() == *severity)
+                alert.is_some_and(|alert| [alert.severity.get(), alert.severity.level()].contains(severity))
             })
             && (has_direction(source, destination) || has_direction(destination, source))
             && any_of(&self.ports, has_port)

@@ -53,9 +53,8 @@ pub(crate) struct StarterPolicy {
     /// The shares have no default, because an update must not change the policy of an existing file.
     pub max_captures_per_rule: Option<u32>,
     pub max_captures_per_source: Option<u32>,
-    /// Both are off by default, because an update must not begin to store payload.
-    pub archive_flows: bool,
-    pub flow_history_on_disk: bool,
+    pub archive_flows: Option<bool>,
+    pub flow_history_on_disk: Option<bool>,
 }
 
 impl Default for StarterPolicy {
@@ -66,8 +65,8 @@ impl Default for StarterPolicy {
             max_captures_per_hour: 10,
             max_captures_per_rule: None,
             max_captures_per_source: None,
-            archive_flows: false,
-            flow_history_on_disk: false,
+            archive_flows: None,
+            flow_history_on_disk: None,
         }
     }
 }

@@ -3,7 +3,7 @@
 use k8s_openapi::api::core::v1::ConfigMap;
 use kube::api::{Api, Patch};
 use serde_json::json;
-use trawl_api::CapturePolicy;
+use trawl_api::{CapturePolicy, TapType};
 use trawl_config::analyzers::AnalyzerSettings;
 use trawl_config::pods::{Analyzer, AnalyzerSpec, tap_objects_name};
 use trawl_control::ArchiveStatus;
@@ -16,7 +16,12 @@ async fn publish_policy(cluster: &TestCluster) {
     let mut policy: CapturePolicy =
         serde_json::from_value(trawl_fixtures::cases::sample("capturepolicy-suricata")).unwrap();
     (policy.spec.tap_ref.name, policy.spec.create_jobs) = ("mirror".into(), Some(false));
-    let armed = ArmedPolicies::new(vec![&policy], Default::default(), Duration::from_hours(1));
+    let armed = ArmedPolicies::new(
+        vec![&policy],
+        TapType::MirrorInterface,
+        Default::default(),
+        Duration::from_hours(1),
+    );
     let patch = Patch::Merge(json!({"data": {POLICIES_KEY: json!(armed).to_string()}}));
     Api::<ConfigMap>::namespaced(cluster.client.clone(), &cluster.namespace)
         .patch(

@@ -71,12 +71,17 @@ impl ArchiveState {
     /// What the archive has, and its worst problem.
     pub fn judge(&self, daemon: Option<&ArchiveStatus>, now: Timestamp) -> FlowArchive {
         let open = daemon.filter(|status| status.is_open);
+        // The limit of 0 reports an archive that is off. Whether that is a problem depends on the policy.
+        let is_off = daemon.is_some_and(|status| status.is_off);
         let problem = daemon.and_then(daemon_problem).or_else(|| self.own_problem(now));
+        let problem = problem.filter(|(cause, _)| !is_off || *cause == FlowArchiveCause::Unreadable);
         let (cause, problem) = problem.unzip();
         let losses = open.into_iter().flat_map(|status| &status.losses);
         FlowArchive {
             bytes: open.map(|status| counter(status.bytes)),
-            limit_bytes: open.map(|status| counter(status.budget_bytes)),
+            limit_bytes: open
+                .map(|status| counter(status.budget_bytes))
+                .filter(|limit| is_off || *limit > 0),
             events: open.map(|status| counter(status.events)),
             oldest_event_time: open.and_then(|status| time(status.oldest_ns? / SECOND_NS)),
             expected_reach_seconds: open.and_then(|status| status.expected_reach_seconds.map(counter)),

@@ -114,7 +114,7 @@ pub struct QueryArgs {
     /// Node of the sensor
     #[arg(long, value_name = "NAME", value_delimiter = ',')]
     pub node: Vec<Word>,
-    /// Severity of the alert; 1 is the highest
+    /// Severity of the alert; 1 is the highest, and 4 includes all lower ones
     #[arg(long, value_name = "NUMBER", value_delimiter = ',', value_parser = value_parser!(u8).range(1..))]
     pub severity: Vec<u8>,
     /// Suricata rule ID (sid)

@@ -294,6 +294,8 @@ async fn arming_and_disarming_are_acts_of_their_own() {
     let hooks = Hooks::new().await;
     let mut object = named("capturepolicy-suricata", "watch");
     object["spec"]["armed"] = false.into();
+    object["spec"]["archiveFlows"] = true.into();
+    object["spec"]["flowHistoryOnDisk"] = false.into();
     let mut stored = hooks.analyst().create(&object).await.unwrap();
     for armed in [true, false] {
         stored["spec"]["armed"] = armed.into();
@@ -304,7 +306,7 @@ async fn arming_and_disarming_are_acts_of_their_own() {
     hooks.analyst().delete(&stored).await.unwrap();
     assert_eq!(
         hooks.records_of("watch")[1].entry.message,
-        "this CapturePolicy may be armed, with archiveFlows, with flowHistoryOnDisk"
+        "this CapturePolicy may be armed, with archiveFlows, without flowHistoryOnDisk"
     );
     let actions: Vec<_> = hooks.records_of("watch").iter().map(|r| r.entry.action).collect();
     assert_eq!(

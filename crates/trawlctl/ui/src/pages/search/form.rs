@@ -23,7 +23,7 @@ const SEVERITIES: [(&str, &str); 6] = [
     ("1,2", "1 and 2"),
     ("2", "2"),
     ("3", "3"),
-    ("4", "4"),
+    ("4", "4 and lower"),
 ];
 
 /// `taps` are offered, but other names are allowed: a deleted tap still has its records.
