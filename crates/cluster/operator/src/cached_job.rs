@@ -174,11 +174,16 @@ impl CachedJob {
             .filter(|wanted| self.status.retention_deadline == Some(Time(*wanted)))
     }
 
+    /// See [`trawl_api::CaptureJobStatus::has_stored_file`].
+    pub fn has_stored_file(&self) -> bool {
+        self.status.artifact.is_some() || self.status.retention_deadline.is_some()
+    }
+
     /// What to do at `now` about the retention of a settled CaptureJob.
     pub fn retention(&self, now: Timestamp, timing: &Timing) -> RetentionStep {
         let over = self.status.phase == Some(JobPhase::Expired)
             || self.status.enforced_reason == Some(Reason::Expired);
-        if self.status.artifact.is_none() || over {
+        if !self.has_stored_file() || over {
             return RetentionStep::Done;
         }
         let left = self.current_deadline().and_then(|deadline| {

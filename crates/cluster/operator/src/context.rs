@@ -43,6 +43,8 @@ pub struct Context {
     pub expiry_clock: Option<SavedClock>,
     /// Whether the captures of node taps ask the worker for pods.
     pub pod_names: bool,
+    /// The node of a directory store, to which taps and captures are limited.
+    pub store_node: Option<String>,
     heartbeats: Mutex<Heartbeats>,
 }
 
@@ -69,6 +71,7 @@ impl Context {
             now: Arc::new(Timestamp::now),
             expiry_clock: Some(SavedClock::default()),
             pod_names: false,
+            store_node: None,
             heartbeats: Mutex::default(),
         }
     }
@@ -80,6 +83,10 @@ impl Context {
 
     pub fn with_pod_names(self, pod_names: bool) -> Self {
         Self { pod_names, ..self }
+    }
+
+    pub fn with_store_node(self, store_node: Option<String>) -> Self {
+        Self { store_node, ..self }
     }
 
     /// Uses another clock.

@@ -77,7 +77,7 @@ pub struct Metrics {
     overdue_uids: Arc<Mutex<HashSet<String>>>,
     /// Seconds for which expiry can still be postponed.
     pub postponement: Gauge,
-    /// Stored objects without a capture that were deleted.
+    /// Captures whose objects were found after their retention, and deleted.
     pub swept: Counter,
     /// Stored captures without a CaptureJob that are not deleted.
     pub unclaimed: Gauge,
@@ -225,7 +225,7 @@ impl Metrics {
         );
         r.register(
             "sweep_deleted",
-            "Stored objects without a capture that were deleted",
+            "Captures whose objects were found after their retention, and deleted",
             self.swept.clone(),
         );
         r.register(

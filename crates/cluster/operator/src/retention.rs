@@ -11,7 +11,7 @@ use kube::runtime::controller::Action;
 use trawl_api::conditions::Reason;
 use trawl_api::{CaptureJob, CaptureJobStatus, LegalHold};
 use trawl_clock::ExpiryClock;
-use trawl_lifecycle::retention::{Decision, Deletion, RetentionFacts, decide};
+use trawl_lifecycle::retention::{Deletion, RetentionFacts, decide, keep_late_upload};
 
 use crate::artifact::delete;
 use crate::audit::record::{Act, CaptureRef};
@@ -49,7 +49,7 @@ pub async fn reconcile(
             ctx.metrics.overdue(&uid, false);
             return Ok(Action::await_change());
         };
-        let decision = decide_for(&ctx, &job, deletion.clone()).await?;
+        let decision = decide_for(&ctx, &job, deletion.clone(), decide).await?;
         ctx.metrics.overdue(&uid, decision.overdue);
         if let Some(left) = backoff.remaining(&uid).filter(|_| decision.delete) {
             return Ok(Action::requeue(left));
@@ -74,6 +74,20 @@ pub async fn reconcile(
     }
 }
 
+/// Has the retention of a failed CaptureJob cover the file that was found for it.
+pub(crate) async fn keep_late_file(ctx: &Context, cached: &CachedJob) -> Result<(), Error> {
+    if let Some(job) = read(ctx, cached).await?
+        && let Some(status) = decide_for(ctx, &job, Deletion::NotTried, keep_late_upload).await?
+    {
+        write_status(ctx, &job, &status).await?;
+        tracing::warn!(
+            capturejob = job.name_any(),
+            "a file arrived after its capture had failed, and is kept as unverified"
+        );
+    }
+    Ok(())
+}
+
 /// Reads the CaptureJob; `None` when it is deleted or replaced by another of the same name.
 async fn read(ctx: &Context, cached: &CachedJob) -> Result<Option<CaptureJob>, Error> {
     let found = ctx.api::<CaptureJob>().get_opt(&cached.name_any()).await;
@@ -89,7 +103,12 @@ async fn expiry_time(ctx: &Context) -> Result<(jiff::Timestamp, ExpiryClock), Er
     }
 }
 
-async fn decide_for(ctx: &Context, job: &CaptureJob, deletion: Deletion) -> Result<Decision, Error> {
+async fn decide_for<T>(
+    ctx: &Context,
+    job: &CaptureJob,
+    deletion: Deletion,
+    decide: fn(&RetentionFacts<'_>) -> T,
+) -> Result<T, Error> {
     let (now, clock) = expiry_time(ctx).await?;
     let status = job.status.clone().unwrap_or_default();
     let completed = status.completed_at.as_ref().map_or(now, |time| time.0);

@@ -242,7 +242,8 @@ impl RetentionStatus {
 
 /// Whether the store holds something of a CaptureJob, by its status.
 pub fn has_artifact(job: &Value) -> bool {
-    !job["status"]["artifact"].is_null() && job["status"]["phase"] != "Expired"
+    let status = &job["status"];
+    (!status["artifact"].is_null() || !status["retentionDeadline"].is_null()) && status["phase"] != "Expired"
 }
 
 /// Whether the retention differs, by value where both are readable.

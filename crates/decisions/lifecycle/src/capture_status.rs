@@ -17,6 +17,9 @@ const OPERATOR_CONDITIONS: [ConditionType; 8] = [
     ConditionType::WindowCovered,
 ];
 
+/// Message of `Downloadable` for a file that is kept without verification.
+pub(crate) const UNVERIFIED: &str = "the stored file is unverified; an administrator can get it with `trawlctl capture download --unverified`";
+
 /// `completedAt + retention`, or the end of a legal hold if that is later. The default retention is 30 days.
 pub(crate) fn retention_deadline(
     spec: &CaptureJobSpec,

@@ -10,5 +10,6 @@ pub mod claim;
 pub mod heartbeats;
 pub mod mirror;
 pub mod retention;
+mod store_node;
 pub mod tap;
 pub mod timing;

@@ -10,7 +10,8 @@ use trawl_api::conditions::{ConditionStatus, ConditionType, ObservedCondition, R
 use trawl_api::{CaptureJobSpec, CaptureJobStatus, JobPhase, LegalHold};
 
 use crate::capture_status::{
-    condition, is_deleted, is_expired, kept_until, operator_part, retention_deadline, set_condition,
+    UNVERIFIED, condition, is_deleted, is_expired, kept_until, operator_part, retention_deadline,
+    set_condition,
 };
 use crate::timing::Timing;
 
@@ -74,7 +75,7 @@ pub fn deadline(
 /// What to do about the artifact of a CaptureJob.
 pub fn decide(f: &RetentionFacts<'_>) -> Decision {
     let ended = matches!(f.status.phase, Some(JobPhase::Completed | JobPhase::Failed));
-    if f.deleting || !ended || f.status.artifact.is_none() || is_deleted(f.status) {
+    if f.deleting || !ended || !f.status.has_stored_file() || is_deleted(f.status) {
         return Decision::default();
     }
     // Once the status says Expired, a longer retention comes too late: the artifact may be deleted already.
@@ -99,10 +100,37 @@ pub fn decide(f: &RetentionFacts<'_>) -> Decision {
     }
 }
 
+/// The status that keeps a file which was found after its capture had failed without one. `None` for any other capture.
+pub fn keep_late_upload(f: &RetentionFacts<'_>) -> Option<CaptureJobStatus> {
+    if f.deleting || f.status.phase != Some(JobPhase::Failed) || f.status.has_stored_file() {
+        return None;
+    }
+    let deadline = retention_deadline(f.spec, f.status, f.legal_hold.as_ref())?;
+    let mut status = operator_part(f.status, f.generation);
+    let late = "the file arrived in the store after the capture had failed, and was not verified";
+    for (type_, reason, message) in [
+        (ConditionType::ArtifactVerified, Reason::ArtifactMissing, late),
+        (ConditionType::Downloadable, Reason::NotDownloadable, UNVERIFIED),
+    ] {
+        let observed = ObservedCondition::new(type_, ConditionStatus::False, reason, message);
+        set_condition(&mut status, f.status, &observed, f.generation, f.now);
+    }
+    let message = kept_until(deadline.0, f.legal_hold.as_ref());
+    set_enforced(
+        f,
+        &mut status,
+        ConditionStatus::True,
+        Reason::RetentionEnforced,
+        message,
+    );
+    status.retention_deadline = Some(deadline);
+    Some(status)
+}
+
 /// Whether the status says that the deletion waits after a clock jump or downtime.
 pub fn is_postponed(status: &CaptureJobStatus) -> bool {
     matches!(status.phase, Some(JobPhase::Completed | JobPhase::Failed))
-        && status.artifact.is_some()
+        && status.has_stored_file()
         && !is_expired(status)
         && condition(status, ConditionType::RetentionEnforced)
             .is_some_and(|c| c.reason == Reason::Pending.as_str())

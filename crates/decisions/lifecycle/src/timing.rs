@@ -36,7 +36,7 @@ pub struct Timing {
     pub clock_check: Duration,
     /// Interval between two sweeps for objects that belong to no capture.
     pub sweep_interval: Duration,
-    /// Age below which a sweep keeps such an object: its upload may still be running.
+    /// Time after the end of a capture in which a sweep ignores its objects: an upload may still be running.
     pub sweep_grace: Duration,
 }
 

@@ -67,7 +67,7 @@ pub struct CaptureJobStatus {
     /// When the capture ended. Absent: it has not ended. Written by the reporter.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub capture_ended_at: Option<Time>,
-    /// When the artifact was verified; retention counts from here. Absent: not verified.
+    /// When the artifact was verified, or the capture failed; retention counts from here. Absent: it has not ended.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub completed_at: Option<Time>,
     /// Packets in the artifact, as recounted by the operator. 0: none matched. Absent: not counted.
@@ -82,7 +82,7 @@ pub struct CaptureJobStatus {
     /// Where the verified artifact is. Absent: there is none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub artifact: Option<ArtifactReference>,
-    /// When the artifact will be deleted: completedAt plus retention, or the end of a legal hold if that is later. Absent: there is no artifact to delete.
+    /// When the stored file will be deleted, verified or not: completedAt plus retention, or the end of a legal hold if that is later. Absent: there is no file to delete.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub retention_deadline: Option<Time>,
     /// Why there is no complete artifact. Absent: the capture has not failed.
@@ -98,6 +98,16 @@ pub struct CaptureJobStatus {
 }
 
 impl CaptureJobStatus {
+    /// Whether a file was stored, verified or not. It may have expired since.
+    pub fn has_stored_file(&self) -> bool {
+        self.artifact.is_some() || self.has_unverified_file()
+    }
+
+    /// Whether the capture has failed and left a file that is not verified. Such a file has a deadline and no `artifact`.
+    pub fn has_unverified_file(&self) -> bool {
+        self.phase == Some(JobPhase::Failed) && self.artifact.is_none() && self.retention_deadline.is_some()
+    }
+
     /// The condition that says that the file lacks, or may lack, the packets of its event or a part of its window.
     pub fn content_warning(&self) -> Option<&Condition> {
         [ConditionType::EventCaptured, ConditionType::WindowCovered]

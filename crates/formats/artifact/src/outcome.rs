@@ -54,7 +54,7 @@ pub enum FailureReason {
     /// The runner ended, but the store has no artifact. Look: who can delete in the store.
     /// Do: if the runner reported an upload, treat it as a security incident.
     ArtifactMissing,
-    /// Two reads showed that the object does not match its manifest, or that no trusted key signed it. It was deleted.
+    /// Two reads showed that the object does not match its manifest, or that no trusted key signed it. It is kept.
     /// Look: who else can write to the bucket; `signing.publicKeys`. Do: treat it as a security incident, unless a key
     /// was just changed.
     ArtifactMismatch,

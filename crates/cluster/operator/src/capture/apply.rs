@@ -169,10 +169,6 @@ async fn apply_after(
             earlier.compared_with.clone_from(&capture.status.runner_result);
             return Ok(ControlFlow::Continue(()));
         }
-        Some(After::DeleteArtifact) => {
-            let why = "the stored capture is incomplete or differs from its manifest";
-            delete_or_fail(ctx, capture.about(), &capture.uid, Reason::ChecksumMismatch, why).await?;
-        }
         Some(After::DeleteObjects) => {
             delete_objects(ctx, capture).await?;
             verifications.forget(&capture.uid);

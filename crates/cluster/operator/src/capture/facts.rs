@@ -41,7 +41,7 @@ impl EarlierFacts {
 
 impl ObservedCapture {
     /// The facts for a decision now.
-    pub fn facts(&self, ctx: &Context, earlier: &EarlierFacts) -> CaptureFacts<'_> {
+    pub fn facts<'a>(&'a self, ctx: &'a Context, earlier: &EarlierFacts) -> CaptureFacts<'a> {
         let (meta, now) = (&self.job.metadata, (ctx.now)());
         CaptureFacts {
             generation: self.generation(),
@@ -57,6 +57,7 @@ impl ObservedCapture {
             job_name: &self.job_name,
             tap: self.tap(ctx),
             node: self.node(),
+            store_node: ctx.store_node.as_deref(),
             job: self.job_fact(ctx, now),
             newest_work: self.newest_work(),
             runner: runner(&self.pods),

@@ -63,6 +63,7 @@ pub(super) async fn apply_workload(
         owner,
         spec: &observed.tap.spec,
         source,
+        store_node: ctx.store_node.as_deref(),
     };
     let sensor = identity(&builder.metadata(), builder.sensor_rules());
     let notes = builder.notes();

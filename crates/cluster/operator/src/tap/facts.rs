@@ -19,7 +19,7 @@ use crate::pod::{SENSOR_KEY, waiting_reason_of};
 
 impl ObservedTap {
     /// The facts for a decision at `now`.
-    pub fn facts(&self, ctx: &Context, now: Timestamp) -> TapFacts<'_> {
+    pub fn facts<'a>(&'a self, ctx: &'a Context, now: Timestamp) -> TapFacts<'a> {
         let meta = &self.tap.metadata;
         let nodes = self
             .tap
@@ -38,6 +38,7 @@ impl ObservedTap {
             spec: &self.tap.spec,
             status: &self.status,
             nodes,
+            store_node: ctx.store_node.as_deref(),
             competing: self.competing(now),
             workload: self.workload.clone(),
             notes: self.notes(&pods),

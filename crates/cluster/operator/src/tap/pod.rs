@@ -402,6 +402,7 @@ mod tests {
                 owner: Default::default(),
                 spec: &tap.spec,
                 source: tap.spec.source().unwrap(),
+                store_node: None,
             };
             let Ok(Workload::Deployment(deployment)) = builder.workload() else {
                 panic!("a mirror tap has a Deployment")

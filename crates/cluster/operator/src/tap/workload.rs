@@ -39,6 +39,8 @@ pub struct WorkloadBuilder<'a> {
     pub owner: OwnerReference,
     pub spec: &'a NetworkTapSpec,
     pub source: &'a InterfaceSource,
+    /// The node of a directory store.
+    pub store_node: Option<&'a str>,
 }
 
 /// The controller of the sensor pods.
@@ -223,7 +225,7 @@ impl WorkloadBuilder<'_> {
         })
     }
 
-    /// The tap's own selector, and the label of sensor nodes.
+    /// The tap's own selector, the label of sensor nodes, and the node of a directory store.
     fn affinity(&self) -> Affinity {
         let selector = &self.source.node_selector;
         let requirement = |key: &str, operator: &str, values: Option<Vec<String>>| NodeSelectorRequirement {
@@ -240,7 +242,9 @@ impl WorkloadBuilder<'_> {
         }
         let term = NodeSelectorTerm {
             match_expressions: Some(wanted),
-            match_fields: None,
+            match_fields: self
+                .store_node
+                .map(|node| vec![requirement("metadata.name", "In", Some(vec![node.into()]))]),
         };
         Affinity {
             node_affinity: Some(NodeAffinity {

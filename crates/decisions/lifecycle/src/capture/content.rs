@@ -59,7 +59,8 @@ fn window_not_covered(reason: Reason, parts: &[String]) -> ObservedCondition {
 
 /// The condition of a capture for an event that has failed without a file.
 pub(super) fn of_failure(f: &CaptureFacts<'_>, failure: FailureReason) -> Option<ObservedCondition> {
-    let message = format!("no file was stored: the capture failed with {failure}; see status.failure");
+    let message =
+        format!("no verified file was stored: the capture failed with {failure}; see status.failure");
     ((f.spec.trigger.is_some() || f.spec.is_from_archive()) && !f.adopts)
         .then(|| event_captured(&Verdict::new(Finding::CaptureFailed, message)))
 }

@@ -58,7 +58,7 @@ fn transition_to_record(f: &CaptureFacts<'_>, decision: &Decision) -> Option<Tra
 
 /// Only a changed retention changes a CaptureJob that has ended: it moves the deadline.
 fn after_end(f: &CaptureFacts<'_>) -> Decision {
-    let deadline = if f.status.artifact.is_some() && !is_expired(f.status) {
+    let deadline = if f.status.has_stored_file() && !is_expired(f.status) {
         retention_deadline(f.spec, f.status, f.legal_hold.as_ref())
     } else {
         f.status.retention_deadline.clone()
@@ -111,10 +111,8 @@ fn unfinished(f: &CaptureFacts<'_>) -> Decision {
                 message,
             );
             status.fail(FailureReason::ArtifactMismatch, message);
-            Decision {
-                after: Some(After::DeleteArtifact),
-                ..Decision::end(status.build())
-            }
+            status.keep_unverified_file();
+            Decision::end(status.build())
         }
         ArtifactFact::Inconclusive(message) => wait_for_store(f, message),
         ArtifactFact::NotChecked | ArtifactFact::Absent | ArtifactFact::Incomplete(_) => by_job(f),
@@ -262,12 +260,12 @@ fn last_storage_failure(status: &CaptureJobStatus) -> Option<&str> {
     (verified.reason == Reason::StorageFailure.as_str()).then_some(&verified.message)
 }
 
-/// The capture is over and has no artifact; an incomplete one is deleted.
+/// The capture is over and has no artifact; an incomplete one is kept as unverified.
 fn without_artifact(f: &CaptureFacts<'_>, failure: Failure) -> Decision {
     let mut status = StatusBuilder::with_target(f);
-    let (found, after) = match &f.artifact {
-        ArtifactFact::Incomplete(found) => (found.as_str(), Some(After::DeleteArtifact)),
-        _ => ("the store contains no artifact of this capture", None),
+    let (found, is_stored) = match &f.artifact {
+        ArtifactFact::Incomplete(found) => (found.as_str(), true),
+        _ => ("the store contains no artifact of this capture", false),
     };
     status.set_condition(
         ConditionType::ArtifactVerified,
@@ -276,8 +274,8 @@ fn without_artifact(f: &CaptureFacts<'_>, failure: Failure) -> Decision {
         found,
     );
     status.fail(failure.reason, &failure.message);
-    Decision {
-        after,
-        ..Decision::end(status.build())
+    if is_stored {
+        status.keep_unverified_file();
     }
+    Decision::end(status.build())
 }

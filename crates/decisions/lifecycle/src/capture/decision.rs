@@ -52,8 +52,6 @@ pub enum Before {
 pub enum After {
     /// Reads the stored capture back. The next decision follows at once.
     VerifyArtifact,
-    /// Deletes a wrong or incomplete capture and its manifest.
-    DeleteArtifact,
     /// Deletes everything that is stored of a deleted CaptureJob. The next decision follows at once.
     DeleteObjects,
     RemoveFinalizer,

@@ -36,6 +36,8 @@ pub struct CaptureFacts<'a> {
     pub job_name: &'a str,
     pub tap: TapFact<'a>,
     pub node: NodeFact,
+    /// The node of a directory store.
+    pub store_node: Option<&'a str>,
     pub job: JobFact,
     /// Creation time of the newest among the Job and its pods.
     pub newest_work: Option<Timestamp>,

@@ -7,17 +7,25 @@ use super::decision::{Before, Decision};
 use super::facts::CaptureFacts;
 use super::readiness::{NotReady, readiness};
 use super::status::StatusBuilder;
+use crate::store_node;
 
 /// What to do about a CaptureJob for which no Job was ever created.
 pub(super) fn decide(f: &CaptureFacts<'_>) -> Decision {
     let Some(node) = f.spec.target_node.as_deref() else {
-        return target_unavailable(f, "no node could be resolved for this capture");
+        return refuse(
+            f,
+            Reason::TargetUnavailable,
+            "no node could be resolved for this capture",
+        );
     };
+    if let Some(store) = f.store_node.filter(|store| *store != node) {
+        return refuse(f, Reason::StoreOnOtherNode, &store_node::refusal(store, node));
+    }
     match readiness(f, node) {
         // It would capture other traffic than was asked for.
         Ok(_) if f.timed_out() => {
             let message = format!("timed out before its Job could be created: {}", obstacle(f));
-            target_unavailable(f, &message)
+            refuse(f, Reason::TargetUnavailable, &message)
         }
         Ok(tap) => {
             let mut status = StatusBuilder::new(f);
@@ -62,12 +70,12 @@ fn wait_for_target(f: &CaptureFacts<'_>, not_ready: &NotReady) -> Decision {
     Decision::wait(status.build(), pause.min(longest - waited))
 }
 
-fn target_unavailable(f: &CaptureFacts<'_>, message: &str) -> Decision {
+fn refuse(f: &CaptureFacts<'_>, reason: Reason, message: &str) -> Decision {
     let mut status = StatusBuilder::new(f);
     status.set_condition(
         ConditionType::TargetReady,
         ConditionStatus::False,
-        Reason::TargetUnavailable,
+        reason,
         message,
     );
     status.fail(FailureReason::TargetUnavailable, message);

@@ -23,7 +23,6 @@ pub(super) const CREATE_JOB: Actions = (
 );
 pub(super) const DELETE_JOB: Actions = (Some(Before::DeleteJob), None);
 pub(super) const VERIFY_ARTIFACT: Actions = (None, Some(After::VerifyArtifact));
-pub(super) const DELETE_ARTIFACT: Actions = (None, Some(After::DeleteArtifact));
 
 pub(super) fn actions(d: &Decision) -> Actions {
     (d.before, d.after)
@@ -346,7 +345,7 @@ fn partial_artifact_fails_with_the_runners_reason_and_stays_referenced() {
 }
 
 #[test]
-fn mismatching_artifact_is_deleted_after_the_status_is_written() {
+fn mismatching_artifact_fails_the_capture_and_is_kept() {
     let mut fixture = Fixture::running();
     fixture.artifact = ArtifactFact::Mismatch("sha256".into());
     let d = fixture.decide();
@@ -354,7 +353,8 @@ fn mismatching_artifact_is_deleted_after_the_status_is_written() {
         failure(&d),
         (FailureReason::ArtifactMismatch, FailedPhase::Capturing, 1)
     );
-    assert_eq!(actions(&d), DELETE_ARTIFACT);
+    assert_eq!(actions(&d), NOTHING);
+    assert!(d.status.as_ref().unwrap().has_unverified_file());
     assert_condition(
         &d,
         ConditionType::ArtifactVerified,
@@ -363,11 +363,7 @@ fn mismatching_artifact_is_deleted_after_the_status_is_written() {
     );
     fixture.status = d.status.unwrap();
     fixture.artifact = ArtifactFact::NotChecked;
-    assert_eq!(
-        fixture.decide(),
-        Decision::default(),
-        "the sweep deletes the rest"
-    );
+    assert_eq!(fixture.decide(), Decision::default());
 }
 
 #[test]
@@ -473,15 +469,30 @@ fn failure_reason_comes_from_reporter_then_exit_code_then_job() {
 }
 
 #[test]
-fn incomplete_artifact_fails_the_capture_and_is_deleted() {
+fn incomplete_artifact_fails_the_capture_and_is_kept() {
     let mut fixture = Fixture::running();
     fixture.job = failed_job("BackoffLimitExceeded");
     fixture.artifact = ArtifactFact::Incomplete("a capture without its manifest".into());
     let d = fixture.decide();
     assert_eq!(
         (failure(&d).0, actions(&d)),
-        (FailureReason::CaptureFailed, DELETE_ARTIFACT)
+        (FailureReason::CaptureFailed, NOTHING)
     );
+    assert!(d.status.unwrap().has_unverified_file());
+}
+
+#[test]
+fn capture_is_refused_away_from_the_directory_store() {
+    let mut fixture = Fixture::new();
+    fixture.store_node = Some("node");
+    assert_eq!(actions(&fixture.decide()), CREATE_JOB);
+    fixture.store_node = Some("first");
+    let d = fixture.decide();
+    assert_eq!(
+        (failure(&d).0, actions(&d)),
+        (FailureReason::TargetUnavailable, NOTHING)
+    );
+    assert_condition(&d, ConditionType::TargetReady, "False", Reason::StoreOnOtherNode);
 }
 
 #[test]

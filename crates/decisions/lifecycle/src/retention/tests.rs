@@ -388,3 +388,38 @@ fn legal_hold_never_shortens_a_retention() {
     fixture.hold_until(60);
     assert!(!decide_at(&fixture, HOUR - 1, Deletion::NotTried).delete);
 }
+
+#[test]
+fn unverified_file_expires_like_a_verified_one() {
+    for artifact in [
+        ArtifactFact::Mismatch("sha256".into()),
+        ArtifactFact::Incomplete("no manifest".into()),
+        ArtifactFact::Absent,
+    ] {
+        let mut fixture = Fixture::running();
+        (fixture.job, fixture.artifact) = (crate::capture::JobFact::Succeeded, artifact.clone());
+        fixture.status = fixture.decide().status.expect("it ends");
+        let late = keep_late_upload(&facts(&fixture, 1, Deletion::NotTried));
+        assert_eq!(late.is_some(), artifact == ArtifactFact::Absent);
+        fixture.status = late.unwrap_or(fixture.status);
+        assert_eq!(condition(&fixture.status, "Downloadable").message, UNVERIFIED);
+        assert!(!decide_at(&fixture, HOUR - 1, Deletion::NotTried).delete);
+        assert!(decide_at(&fixture, HOUR, Deletion::NotTried).delete);
+
+        fixture.legal_hold = Some(LegalHold {
+            by: "erin".into(),
+            reason: "case".into(),
+            until: at(2 * HOUR),
+        });
+        assert!(!decide_at(&fixture, HOUR, Deletion::NotTried).delete);
+        fixture.status = decide_at(&fixture, 2 * HOUR, Deletion::Deleted).status.unwrap();
+        assert_eq!(
+            condition_status(&fixture.status, "RetentionEnforced"),
+            pair("True", "Expired")
+        );
+        assert_eq!(
+            keep_late_upload(&facts(&fixture, 2 * HOUR, Deletion::NotTried)),
+            None
+        );
+    }
+}

@@ -6,6 +6,7 @@ use trawl_api::{InterfaceSource, TapType, TargetStatus};
 use trawl_coverage::{Area, Kind, Problem, of_report, outage_of};
 
 use super::facts::{ProblemKind, SensorNote, TapFacts, WorkloadFact};
+use crate::store_node;
 
 pub(super) fn accepted() -> ObservedCondition {
     ObservedCondition::new(
@@ -16,8 +17,24 @@ pub(super) fn accepted() -> ObservedCondition {
     )
 }
 
+/// Names the selected nodes that do not have the directory store.
+pub(super) fn away_from_store(f: &TapFacts<'_>) -> Option<ObservedCondition> {
+    let away = f.nodes.iter().filter(|n| n.sensor && !f.reaches_store(n));
+    let names = Vec::from_iter(away.map(|n| n.name.as_str()));
+    let store = f.store_node.filter(|_| !names.is_empty())?;
+    Some(ObservedCondition::new(
+        ConditionType::TargetsResolved,
+        ConditionStatus::False,
+        Reason::StoreOnOtherNode,
+        store_node::refusal(store, &names.join(", ")),
+    ))
+}
+
 /// Names the targets, and the selected nodes that cannot be one. For a tap on the nodes' own interfaces these are a gap.
 pub(super) fn targets_resolved(f: &TapFacts<'_>, targets: &[String]) -> ObservedCondition {
+    if let Some(refused) = away_from_store(f) {
+        return refused;
+    }
     let unlabelled: Vec<&str> = f
         .nodes
         .iter()
@@ -76,7 +93,7 @@ fn node_not_ready(f: &TapFacts<'_>) -> Option<(Reason, String)> {
     let lost: Vec<&str> = f
         .nodes
         .iter()
-        .filter(|n| n.sensor && !n.ready)
+        .filter(|n| n.sensor && f.reaches_store(n) && !n.ready)
         .map(|n| n.name.as_str())
         .collect();
     (!lost.is_empty()).then(|| {

@@ -89,6 +89,10 @@ pub fn departed_nodes(f: &TapFacts<'_>) -> Vec<String> {
     let stale = f.status.targets.iter().filter(|t| !f.is_fresh(t));
     stale
         .map(|t| t.node_name.clone())
-        .filter(|name| f.nodes.iter().all(|node| node.name != *name))
+        .filter(|name| {
+            f.nodes
+                .iter()
+                .all(|node| node.name != *name || !f.reaches_store(node))
+        })
         .collect()
 }

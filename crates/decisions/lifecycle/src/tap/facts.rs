@@ -21,6 +21,8 @@ pub struct TapFacts<'a> {
     pub status: &'a NetworkTapStatus,
     /// Nodes that the selector matches.
     pub nodes: Vec<NodeMatch>,
+    /// The node of a directory store.
+    pub store_node: Option<&'a str>,
     /// Other mirror taps that are not being deleted.
     pub competing: Vec<CompetingTap>,
     pub workload: WorkloadFact,
@@ -176,9 +178,14 @@ impl TapFacts<'_> {
         })
     }
 
+    /// Whether captures of this node reach the store.
+    pub(super) fn reaches_store(&self, node: &NodeMatch) -> bool {
+        self.store_node.is_none_or(|store| store == node.name)
+    }
+
     /// Names of the nodes that the tap is placed on, sorted.
     pub(super) fn targets(&self) -> Vec<String> {
-        let sensors = self.nodes.iter().filter(|n| n.sensor);
+        let sensors = self.nodes.iter().filter(|n| n.sensor && self.reaches_store(n));
         let mut names: Vec<String> = sensors.map(|n| n.name.clone()).collect();
         names.sort();
         names

@@ -4,7 +4,7 @@ use trawl_api::TapType;
 use trawl_api::conditions::{ConditionStatus, ConditionType, ObservedCondition, Reason};
 use trawl_api::validation::summary;
 
-use super::conditions::{accepted, targets_resolved};
+use super::conditions::{accepted, away_from_store, targets_resolved};
 use super::facts::{CompetingTap, TapDecision, TapFacts, WorkloadAction};
 use super::status::error;
 
@@ -34,6 +34,11 @@ fn not_accepted(reason: Reason, message: impl Into<String>) -> ObservedCondition
 }
 
 fn unresolved(f: &TapFacts<'_>, targets: &[String]) -> Option<ObservedCondition> {
+    // A tap on the nodes' own interfaces still runs on the node of the store.
+    let is_refused = targets.is_empty() || f.spec.type_ == TapType::MirrorInterface;
+    if let Some(refused) = away_from_store(f).filter(|_| is_refused) {
+        return Some(refused);
+    }
     let (reason, message) = if f.nodes.is_empty() {
         let message = "the node selector matches no node".to_owned();
         (Reason::NoEligibleTargets, message)

@@ -25,6 +25,7 @@ struct Fixture {
     namespace_ok: bool,
     deleting: bool,
     nodes: Vec<NodeMatch>,
+    store_node: Option<&'static str>,
     competing: Vec<CompetingTap>,
     workload: WorkloadFact,
     pods: std::collections::BTreeMap<String, PodFact>,
@@ -114,6 +115,7 @@ impl Fixture {
             namespace_ok: true,
             deleting: false,
             nodes: vec![node("n1")],
+            store_node: None,
             competing: vec![],
             workload: WorkloadFact::Exists { desired: 1, ready: 1 },
             pods: [("n1".to_owned(), pod("pod", true))].into(),
@@ -143,6 +145,7 @@ impl Fixture {
             spec: &self.spec,
             status: &self.status,
             nodes: self.nodes.clone(),
+            store_node: self.store_node,
             competing: self.competing.clone(),
             workload: self.workload.clone(),
             pods: self.pods.clone(),
@@ -589,4 +592,37 @@ fn tap_is_reconciled_when_its_oldest_report_becomes_stale() {
     let mut fixture = Fixture::new();
     fixture.status.targets = vec![target("n1", 80, true)];
     assert_eq!(fixture.decide().requeue, Some(std::time::Duration::from_secs(10)));
+}
+
+#[test]
+fn tap_runs_only_on_the_node_of_the_directory_store() {
+    let decide = |fixture, store| {
+        Fixture {
+            store_node: Some(store),
+            ..fixture
+        }
+        .decide()
+    };
+    assert_eq!(phase(&decide(Fixture::new(), "n1")), TapPhase::Active);
+    for (d, expected, words) in [
+        (
+            decide(Fixture::new(), "n2"),
+            (TapPhase::Error, WorkloadAction::Remove),
+            "on node n2, so the captures of n1 ",
+        ),
+        (
+            decide(Fixture::two_nodes(), "n1"),
+            (TapPhase::Degraded, WorkloadAction::Apply),
+            "on node n1, so the captures of n2 ",
+        ),
+    ] {
+        assert_eq!((phase(&d), d.workload), expected);
+        assert_condition(
+            &d,
+            ConditionType::TargetsResolved,
+            "False",
+            Reason::StoreOnOtherNode,
+            words,
+        );
+    }
 }

@@ -31,6 +31,9 @@ words! {
     /// The selector of a mirror tap matches more than one node. Look: `kubectl get nodes -l SELECTOR`.
     /// Do: select one node, for example by `kubernetes.io/hostname`.
     AmbiguousTargets
+    /// The store is a directory on another node, so taps and captures are refused on this one. Look: the message names
+    /// both nodes. Do: select the node of the store, or use an S3 store (docs/install/stores.md).
+    StoreOnOtherNode
     /// An older mirror tap uses this interface of the node. Look: `kubectl get networktaps -o wide`.
     /// Do: delete one of the two taps; the older one keeps the interface until then.
     InterfaceConflict
@@ -155,8 +158,8 @@ words! {
     /// The store has no artifact of this capture. Look: `status.failure`. Do: follow the steps for its [failure
     /// reason](#failure-reasons).
     ArtifactMissing
-    /// The stored file differs from the captured file. The operator deleted it, and recorded the deletion in the audit
-    /// ledger. Look: the log of the operator; who else can write to the bucket. Do: treat it as a security incident.
+    /// The stored file has failed its verification. It is kept until its retention ends, and only an administrator can
+    /// download it. Look: the message; who else can write to the bucket. Do: treat it as a security incident.
     ChecksumMismatch
     /// The store refused a request or is unavailable; the operator retries.
     /// Look: `/readyz` of the operator; the log of the store.

@@ -164,6 +164,7 @@ impl Site {
                 sensor: true,
                 ready: true,
             })),
+            store_node: None,
             competing: Vec::new(),
             workload: WorkloadFact::Exists { desired: 1, ready: 1 },
             pods: [(NODE.into(), pod)].into(),

@@ -105,7 +105,7 @@ fn is_kept_late(job: &CaptureJob, limit: Duration, now: Timestamp) -> bool {
     let deadline = status.retention_deadline.as_ref();
     ended
         && !gone
-        && status.artifact.is_some()
+        && status.has_stored_file()
         && deadline.is_some_and(|deadline| is_past(deadline.0, limit, now))
 }
 

@@ -14,7 +14,7 @@ use crate::capture::failure::failed_phase;
 use crate::capture::readiness::{NotReady, readiness};
 use crate::capture::trigger::{manual_shortfalls, shortfalls};
 use crate::capture::{archived, content};
-use crate::capture_status::{kept_until, retention_deadline};
+use crate::capture_status::{UNVERIFIED, kept_until, retention_deadline};
 
 /// The operator's part of the next status.
 pub(in crate::capture) struct StatusBuilder<'f, 'a> {
@@ -222,6 +222,17 @@ impl<'f, 'a> StatusBuilder<'f, 'a> {
             let message = kept_until(deadline.0, hold);
             self.set_retention_enforced(&message);
         }
+    }
+
+    /// Gives the unverified file of a failed capture the deadline of a verified one.
+    pub fn keep_unverified_file(&mut self) {
+        self.set_condition(
+            ConditionType::Downloadable,
+            ConditionStatus::False,
+            Reason::NotDownloadable,
+            UNVERIFIED,
+        );
+        self.set_retention_deadline();
     }
 
     fn set_retention_enforced(&mut self, message: &str) {
