@@ -2,7 +2,7 @@
 
 use std::fs::{self, File};
 use std::io::{self, BufWriter, ErrorKind, IsTerminal, Read, Write};
-use std::os::unix::fs::OpenOptionsExt;
+use std::os::unix::fs::{OpenOptionsExt, PermissionsExt};
 use std::path::Path;
 
 use anyhow::{Context, Result, ensure};
@@ -44,7 +44,10 @@ pub fn run(settings: &Settings, to: &Path) -> Result<()> {
         !is_stream || !io::stdout().is_terminal(),
         "a backup cannot be written to a terminal; run `ssh root@SENSOR trawl-appliance backup - >backup.tar`"
     );
-    let work = tempfile::tempdir_in("/var/tmp").context("cannot make a directory in /var/tmp")?;
+    let work = tempfile::Builder::new()
+        .permissions(fs::Permissions::from_mode(0o700))
+        .tempdir_in("/var/tmp")
+        .context("cannot make a directory in /var/tmp")?;
     let (live, copy) = (
         Path::new(ROOT).join(DATABASE_DIRECTORY).join(DATABASE),
         work.path().join(DATABASE),

@@ -3,7 +3,7 @@
 
 use std::fs::{self, File, FileTimes, Permissions};
 use std::io::{self, Read};
-use std::os::unix::fs::{PermissionsExt, fchown};
+use std::os::unix::fs::{OpenOptionsExt, PermissionsExt, fchown};
 use std::path::{Component, Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
@@ -148,7 +148,12 @@ fn unpack_entry(entry: &mut Entry<'_, impl Read>, target: &Path) -> Result<Optio
         ),
         EntryType::Regular => {
             target.parent().map_or(Ok(()), fs::create_dir_all)?;
-            let (mut file, mut bytes) = (File::create_new(target)?, Hashed::new(entry));
+            let mut file = File::options()
+                .write(true)
+                .create_new(true)
+                .mode(0o600)
+                .open(target)?;
+            let mut bytes = Hashed::new(entry);
             io::copy(&mut bytes, &mut file)?;
             (file, Some(bytes.finish()))
         }
