@@ -33,7 +33,7 @@ Examples:
   trawl-standalone -f policy.yaml -i enp5s0 -o captures --mirror -- suricata --pcap=trawl0 --runmode single
   trawl-standalone status -o captures
   trawl-standalone export -o captures --since 2h
-  trawlctl capture view captures/NAME.pcapng --manifest-key \"$(cat captures/public-key)\""
+  trawlctl capture verify captures/NAME.pcapng"
 )]
 pub struct Args {
     /// File with CapturePolicies of type SuricataAlert; their tapRef is ignored

@@ -265,7 +265,7 @@ impl Directory {
     }
 }
 
-fn key_file(output: &Path) -> PathBuf {
+pub fn key_file(output: &Path) -> PathBuf {
     output.join(STATE).join(trawl_config::signing::PRIVATE_KEY_FILE)
 }
 

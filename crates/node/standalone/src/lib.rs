@@ -18,6 +18,7 @@ mod open_files;
 mod other_interfaces;
 mod own_daemon;
 mod policies;
+mod public_key;
 mod status;
 #[cfg(test)]
 mod stored;
@@ -78,6 +79,12 @@ async fn watch(args: Args) -> anyhow::Result<()> {
         .with_context(|| format!("--policy {}", args.policy.display()))?;
     let directory =
         Directory::open(&args.output).with_context(|| format!("--output {}", args.output.display()))?;
+    if let Err(error) = public_key::record(&args.output) {
+        tracing::warn!(
+            error = format!("{error:#}"),
+            "cannot record the public key; trawlctl capture verify needs --manifest-key for these captures"
+        );
+    }
     let log = EveLog::open(
         &args.eve,
         !args.feed.program.is_empty(),
