@@ -63,7 +63,7 @@ async fn run(cli: Cli) -> Result<(), Failure> {
             CaptureCommand::Download(args) => download::run(cluster_args, *args).await,
             CaptureCommand::Handover(args) => trawl_ui::handover::run(cluster_args, *args).await,
             CaptureCommand::Verify(args) => verify::run(cluster_args, args).await,
-            CaptureCommand::View(args) => view::run(&args),
+            CaptureCommand::View(args) => view::run(cluster_args, &args).await,
             CaptureCommand::Follow(args) => follow::run(cluster_args, &args).await,
             CaptureCommand::Analyze(args) => analyze::analyze(cluster_args, &args).await,
             CaptureCommand::Report(args) => trawl_ui::report::run(cluster_args, *args).await,

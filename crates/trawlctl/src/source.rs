@@ -12,7 +12,8 @@ use trawl_client::cli::{ClusterArgs, GatewayArgs};
 use trawl_client::download::{CaptureRef, Download, Installation, PartFile, TokenSource};
 use trawl_client::progress::Progress;
 use trawl_client::search::describe::visible;
-use trawl_client::{Failure, trust, view};
+use trawl_client::trust::{self, Trust};
+use trawl_client::{Failure, view};
 
 pub struct Source {
     /// For messages.
@@ -37,7 +38,7 @@ impl Source {
         let is_file = path.is_file() || view::is_capture_name(path);
         match path.to_str().filter(|name| is_subdomain(name) && !is_file) {
             Some(name) => download(cluster_args, name, gateway, partial).await,
-            None => open_file(path, gateway),
+            None => open_file(path, gateway).await,
         }
     }
 
@@ -57,10 +58,9 @@ impl Source {
     }
 }
 
-fn open_file(path: &Path, gateway: &GatewayArgs) -> Result<Source, Failure> {
+async fn open_file(path: &Path, gateway: &GatewayArgs) -> Result<Source, Failure> {
     let keys = trust::parse_keys(&gateway.trust.manifest_key)?;
-    let manifest = view::find_manifest(path, None);
-    if keys.is_some() && manifest.is_none() {
+    if keys.is_some() && view::find_manifest(path, None).is_none() {
         return Err(
             Failure::usage("--manifest-key: there is no manifest beside the file")
                 .hint("put it there as FILE.manifest.json"),
@@ -80,8 +80,9 @@ fn open_file(path: &Path, gateway: &GatewayArgs) -> Result<Source, Failure> {
     let file = File::open(path).map_err(|error| unreadable(path.display(), error))?;
     trawl_client::handover::refuse_archive(&file, path)?;
     let mut source = Source::new(path.display().to_string(), file);
+    let manifest = view::load_manifest(path, None, &keys.map_or(Trust::Unchecked, Trust::Given)).await?;
     if manifest.is_some() {
-        let view = view::read(path, manifest, keys.as_ref(), &Progress::bytes("verifying"))?;
+        let view = view::read(path, manifest, &Progress::bytes("verifying"))?;
         let differs = |problem| format!("the file differs from its manifest: {problem}");
         source.problems = view.problems().iter().map(differs).collect();
         source.manifest = view.manifest().cloned();

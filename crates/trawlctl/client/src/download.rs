@@ -191,7 +191,7 @@ pub async fn save(
     publish(part, text, manifest_file)?;
     let signed = match download.signature {
         SignatureCheck::Verified => "hash and signature verified",
-        _ => "hash verified, signature not checked",
+        _ => "hash matches the manifest, signature not checked",
     };
     show(&format!(
         "{}: {} bytes ({}), sha256 {}, {signed}",
@@ -244,7 +244,7 @@ fn check_manifest(
 ) -> Result<Manifest, Failure> {
     let manifest = trust::parse_manifest(text, keys).map_err(|problem| {
         Failure::new(format!("the manifest is rejected: {problem}"))
-            .hint("no file was kept; tell the administrator, or see --manifest-key and --no-signature-check")
+            .hint("no file was kept; tell the administrator; if the signing key was replaced, give the earlier one with --manifest-key")
     })?;
     if (manifest.job.namespace.as_str(), manifest.job.name.as_str()) != (namespace, name) {
         return Err(Failure::new("the manifest belongs to another capture")

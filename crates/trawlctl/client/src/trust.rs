@@ -1,32 +1,123 @@
 //! Trusted public keys, and reading signed manifests.
 
+mod key_argument;
+mod sensor_keys;
+
 use std::fs::File;
 use std::io::Read;
 use std::path::Path;
+use std::time::Duration;
 
 use k8s_openapi::api::core::v1::ConfigMap;
 use kube::{Api, Client};
 use trawl_artifact::manifest::{MAX_MANIFEST_BYTES, Manifest};
-use trawl_artifact::signature::TrustedKeys;
+use trawl_artifact::signature::{SignatureError, TrustedKeys};
 use trawl_config::installation::CONFIG_MAP;
 use trawl_config::signing::GENERATED_KEYS_FILE;
 use trawl_view::SignatureCheck;
 
 use crate::Failure;
-use crate::cli::TrustArgs;
-use crate::connect::Cluster;
+use crate::cli::{ClusterArgs, TrustArgs};
+use crate::connect::{Cluster, api_failure};
+
+pub use key_argument::{KeyArgument, parse_keys};
 
 /// The entry of [`CONFIG_MAP`] that holds the configuration of the installation.
 pub const CONFIG_KEY: &str = "trawl.yaml";
 
-const ADVICE: &str = "give --manifest-key KEY (signing.publicKeys in the configuration, or the file public-key of trawl-standalone), \
-                      or --no-signature-check to skip the verification";
+const ADVICE: &str = "get the public key from the owner of the sensor, and give it with --manifest-key KEY; \
+                      a key that came with the file proves nothing";
+/// How long a command that only shows a file waits for the keys of the cluster.
+const OPTIONAL_KEYS_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// The trusted keys; `None` with `--no-signature-check`.
+/// Whose signature the manifest of a local file must have.
+pub enum Trust {
+    Unchecked,
+    Given(TrustedKeys),
+    /// The keys of this machine's sensors, and those of the kubeconfig's cluster.
+    Own {
+        cluster: ClusterArgs,
+        /// Whether a manifest that none of them has signed is rejected, or only counts as not checked.
+        is_required: bool,
+    },
+}
+
+impl Trust {
+    /// For commands whose success vouches for a file.
+    pub fn required(args: &TrustArgs, cluster: &ClusterArgs) -> Result<Self, Failure> {
+        Self::new(args, cluster, true)
+    }
+
+    /// For commands that show any file, and say whether it is verified.
+    pub fn optional(args: &TrustArgs, cluster: &ClusterArgs) -> Result<Self, Failure> {
+        Self::new(args, cluster, false)
+    }
+
+    fn new(args: &TrustArgs, cluster: &ClusterArgs, is_required: bool) -> Result<Self, Failure> {
+        Ok(match parse_keys(&args.manifest_key)? {
+            Some(keys) => Self::Given(keys),
+            None if args.no_signature_check => Self::Unchecked,
+            None => Self::Own {
+                cluster: cluster.clone(),
+                is_required,
+            },
+        })
+    }
+
+    /// Checks the signature of a manifest. The cluster is asked only if no sensor of this machine has signed it.
+    pub async fn check(&self, manifest: &Manifest) -> Result<SignatureCheck, Failure> {
+        let unchecked = signature_check(manifest, None);
+        let verified = |result: Result<(), SignatureError>| match result {
+            Ok(()) => Ok(SignatureCheck::Verified),
+            Err(error @ SignatureError::Unknown) => Err(Failure::new(error.to_string()).hint(ADVICE)),
+            Err(error) => Err(Failure::new(error.to_string()).hint(crate::view::GET_AGAIN)),
+        };
+        let (cluster, is_required) = match self {
+            Self::Unchecked => return Ok(unchecked),
+            Self::Given(keys) => return verified(keys.check(manifest)),
+            Self::Own { cluster, is_required } => (cluster, *is_required),
+        };
+        if manifest.signature.is_none() {
+            return match is_required {
+                true => verified(Err(SignatureError::Missing)),
+                false => Ok(unchecked),
+            };
+        }
+        let if_known = |keys: &TrustedKeys| {
+            Some(keys.check(manifest)).filter(|result| !matches!(result, Err(SignatureError::Unknown)))
+        };
+        if let Some(result) = sensor_keys::read().iter().find_map(if_known) {
+            return verified(result);
+        }
+        if !is_required {
+            let keys = tokio::time::timeout(OPTIONAL_KEYS_TIMEOUT, cluster_keys(cluster)).await;
+            let result = keys.ok().and_then(Result::ok).as_ref().and_then(if_known);
+            return result.map_or(Ok(unchecked), verified);
+        }
+        let keys = cluster_keys(cluster).await.map_err(|failure| {
+            let advice = failure.advice().filter(|_| failure.is_missing_role());
+            Failure::new(format!(
+                "no trusted key: no sensor of this machine has signed the manifest, and the keys of a cluster are \
+                 unavailable: {failure}"
+            ))
+            .hint(advice.unwrap_or(ADVICE))
+        })?;
+        verified(keys.check(manifest))
+    }
+}
+
+async fn cluster_keys(cluster_args: &ClusterArgs) -> Result<TrustedKeys, Failure> {
+    let cluster = Cluster::load(cluster_args)?;
+    installation_keys(&cluster.client().await?, &cluster.namespace).await
+}
+
+/// The keys that a download from this cluster trusts; `None` with `--no-signature-check`.
 pub async fn trusted_keys(
     args: &TrustArgs,
     cluster: Option<&Cluster>,
 ) -> Result<Option<TrustedKeys>, Failure> {
+    const ADVICE: &str =
+        "ask the administrator for the installation's public key, and give it with --manifest-key KEY";
     if args.no_signature_check {
         return Ok(None);
     }
@@ -38,57 +129,36 @@ pub async fn trusted_keys(
             .hint(ADVICE)
     })?;
     let keys = installation_keys(&cluster.client().await?, &cluster.namespace).await;
-    keys.map(Some).map_err(|problem| {
+    keys.map(Some).map_err(|failure| {
         Failure::new(format!(
-            "no public key to verify the signature of the manifest: {problem}"
+            "no public key to verify the signature of the manifest: {failure}"
         ))
-        .hint(ADVICE)
+        .hint(failure.advice().unwrap_or(ADVICE))
     })
 }
 
-/// The keys of `--manifest-key`; `None` without the flag.
-pub fn parse_keys(keys: &[String]) -> Result<Option<TrustedKeys>, Failure> {
-    if keys.is_empty() {
-        return Ok(None);
-    }
-    let keys = TrustedKeys::parse(keys).map_err(|error| {
-        let failure = Failure::usage(format!("--manifest-key: {error}"));
-        match keys.iter().find(|key| Path::new(key).is_file()) {
-            Some(file) => failure.hint(format!(
-                "it takes the key itself: --manifest-key \"$(cat {file})\""
+/// The keys in the configuration of the installation.
+pub async fn installation_keys(client: &Client, namespace: &str) -> Result<TrustedKeys, Failure> {
+    let maps: Api<ConfigMap> = Api::namespaced(client.clone(), namespace);
+    let map = maps.get_opt(CONFIG_MAP).await.map_err(|error| {
+        let failure = api_failure(&format!("the ConfigMap {CONFIG_MAP} cannot be read"), namespace, &error);
+        match error {
+            kube::Error::Api(status) if status.code == 403 => failure.missing_role().hint(format!(
+                "ask the administrator for the verb get on the ConfigMap {CONFIG_MAP} in namespace {namespace}, \
+                 which the role trawl-analyst has"
             )),
-            None => failure,
+            kube::Error::Api(status) if status.code >= 500 => failure.hint("the API server failed; try again"),
+            _ => failure,
         }
     })?;
-    Ok(Some(keys))
-}
-
-/// The keys in the configuration of the installation.
-pub async fn installation_keys(client: &Client, namespace: &str) -> Result<TrustedKeys, String> {
-    let maps: Api<ConfigMap> = Api::namespaced(client.clone(), namespace);
-    let map = match maps.get_opt(CONFIG_MAP).await {
-        Ok(Some(map)) => map,
-        Ok(None) => {
-            return Err(format!(
-                "there is no ConfigMap {CONFIG_MAP} in namespace {namespace}"
-            ));
-        }
-        Err(kube::Error::Api(status)) => {
-            return Err(format!(
-                "the ConfigMap {CONFIG_MAP} cannot be read: {}",
-                status.message
-            ));
-        }
-        Err(error) => {
-            return Err(format!(
-                "the ConfigMap {CONFIG_MAP} cannot be read: {}",
-                crate::connect::causes(&error)
-            ));
-        }
-    };
+    let map = map.ok_or_else(|| {
+        Failure::new(format!(
+            "there is no ConfigMap {CONFIG_MAP} in namespace {namespace}"
+        ))
+    })?;
     let data = map.data.unwrap_or_default();
     let entry = |name| data.get(name).map_or("", String::as_str);
-    configured_keys(entry(CONFIG_KEY), entry(GENERATED_KEYS_FILE))
+    configured_keys(entry(CONFIG_KEY), entry(GENERATED_KEYS_FILE)).map_err(Failure::new)
 }
 
 /// The public keys in a configuration, and the `generated` ones if it asks for those. The rest is ignored: it may be of

@@ -1,10 +1,9 @@
-//! `trawlctl capture verify`: compares a capture file with its manifest, or with the status of its job.
+//! `trawlctl capture verify`: succeeds if a trusted key signed the manifest of a capture, and the capture matches it.
 
-mod archive;
+mod evidence;
 
 use std::fs::File;
-use std::io::Read;
-use std::os::unix::fs::FileExt;
+use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 
 use serde_json::json;
@@ -13,157 +12,108 @@ use trawl_artifact::manifest::Manifest;
 use trawl_artifact::verdict::{COMMENT_PREFIX, Verdict};
 use trawl_artifact::verify::{compare, timestamp};
 use trawl_artifact::{Measured, Verifier};
-use trawl_decompress::Format;
 use trawl_text::clean;
 
 use crate::cli::{ClusterArgs, VerifyArgs};
-use crate::connect::{Cluster, Connected, connect};
+use crate::connect::{Connected, connect};
+use crate::download::manifest_path;
 use crate::progress::Progress;
-use crate::{Failure, output, resource, trust, view};
+use crate::trust::Trust;
+use crate::{Failure, output, resource};
+use evidence::Evidence;
 use trawl_view::table::{bytes, or_dash};
 use trawl_view::{LoadedManifest, SignatureCheck, View};
 
-/// What a file is compared with.
-enum Reference {
-    Nothing,
-    Manifest {
-        manifest: Box<Manifest>,
-        is_signature_checked: bool,
-    },
-    Status(Box<CaptureJob>),
-}
-
-/// Measures the file, compares, reports; fails when anything disagrees.
-pub async fn run(cluster_args: &ClusterArgs, mut args: VerifyArgs) -> Result<(), Failure> {
-    let file = File::open(&args.file).map_err(|error| unreadable(&args.file, &error))?;
-    if file_kind(&file, &args.file)? == FileKind::Handover {
-        return tokio::task::block_in_place(|| archive::run(&file, &args));
-    }
-    args.manifest = manifest_to_check(&args)?;
-    let reference = reference(cluster_args, &args).await?;
-    let path = args.file.clone();
-    let measured = tokio::task::spawn_blocking(move || measure(file, &path))
-        .await
-        .map_err(|error| Failure::new(format!("reading stopped: {error}")))??;
-    let problems = problems(&reference, &measured);
-    let compared_with = match &reference {
-        Reference::Nothing => "nothing".to_owned(),
-        Reference::Manifest {
-            is_signature_checked, ..
-        } => format!(
-            "{}, {}",
-            or_dash(args.manifest.as_ref().map(|path| path.display())),
-            if *is_signature_checked {
-                "signature verified"
-            } else {
-                "signature not checked"
-            }
-        ),
-        Reference::Status(_) => format!("status of {}", or_dash(args.job.clone())),
+/// Measures the file, compares, reports; fails when anything disagrees, or no trusted key has signed it.
+pub async fn run(cluster_args: &ClusterArgs, args: VerifyArgs) -> Result<(), Failure> {
+    let evidence = Evidence::open(&args)?;
+    let is_signed = check_signature(&evidence, &args, Trust::required(&args.trust, cluster_args)?).await;
+    let job = match &args.job {
+        Some(name) => {
+            let Connected { client, namespace } = connect(cluster_args).await?;
+            Some(resource::get::<CaptureJob>(&client, &namespace, name).await?)
+        }
+        None => None,
     };
+    let measured = tokio::task::block_in_place(|| measure(&evidence));
+    let measured = measured.map_err(|error| unreadable(&args.file, &error))?;
+    let mut problems = differences(evidence.manifest.as_ref(), job.as_ref(), &measured);
+    let advice = match &is_signed {
+        Err(failure) if problems.is_empty() => failure.advice(),
+        _ if evidence.manifest.is_some() || job.is_some() => Some(evidence.advice()),
+        _ => None,
+    };
+    problems.extend(is_signed.as_ref().err().map(ToString::to_string));
     let warnings = match problems.is_empty() {
-        true => content_warnings(&args.file, &reference, &measured),
+        true => content_warnings(&evidence, job.as_ref(), &measured),
         false => Vec::new(),
     };
-    match args.output {
-        Some(_) => output::json(&report(&args.file, &measured, &reference, &problems, &warnings))?,
-        None => output::line(&text(&args.file, &measured, &compared_with))?,
-    }
-    if problems.is_empty() {
-        print_warnings(&warnings);
-        if args.output.is_none() {
-            output::line(match reference {
-                Reference::Nothing => "valid: every block was read; give --manifest or --job to compare it",
-                _ => "verified: no differences",
-            })?;
-        }
-        return Ok(());
-    }
-    Err(Failure::new(format!(
-        "{} failed verification: {}",
-        args.file.display(),
-        problems.join("; ")
-    ))
-    .hint(match reference {
-        Reference::Nothing => "trawlctl capture view shows what can be read of it; it also reads pcap files",
-        _ => view::GET_AGAIN,
-    }))
-}
-
-#[derive(PartialEq, Eq)]
-enum FileKind {
-    Capture,
-    Handover,
-}
-
-/// Refuses a compressed file, because a signature covers the bytes of a file as they were.
-fn file_kind(file: &File, path: &Path) -> Result<FileKind, Failure> {
-    let mut magic = [0; 6];
-    let length = file.read_at(&mut magic, 0).unwrap_or(0);
-    if let Some(format) = Format::of(&magic[..length]) {
-        return Err(Failure::new(format!("{} is compressed", path.display()))
-            .hint(format!("run {} on it, and verify the result", format.command)));
-    }
-    // The first header of a tar file has 512 bytes.
-    let is_truncated_tar = path.extension().is_some_and(|end| end == "tar")
-        && file.metadata().is_ok_and(|found| found.len() < 512);
-    Ok(match is_truncated_tar || crate::handover::is_archive(file) {
-        true => FileKind::Handover,
-        false => FileKind::Capture,
-    })
-}
-
-/// A key asks for a signature to be checked, so it selects the manifest beside the file.
-fn manifest_to_check(args: &VerifyArgs) -> Result<Option<PathBuf>, Failure> {
-    if args.trust.manifest_key.is_empty() || args.job.is_some() {
-        return Ok(args.manifest.clone());
-    }
-    let found = view::find_manifest(&args.file, args.manifest.as_deref());
-    found
-        .map(Some)
-        .ok_or_else(|| view::no_manifest_for_key(&args.file))
-}
-
-async fn reference(cluster_args: &ClusterArgs, args: &VerifyArgs) -> Result<Reference, Failure> {
-    if let Some(path) = &args.manifest {
-        let cluster = Cluster::load(cluster_args).ok();
-        let keys = trust::trusted_keys(&args.trust, cluster.as_ref()).await?;
-        let bytes = trust::read_file(path).map_err(|error| {
-            Failure::usage(format!("--manifest: {}: {error}", path.display()))
-                .hint("it must be a manifest that trawlctl capture download wrote")
-        })?;
-        let manifest = trust::parse_manifest(&bytes, keys.as_ref()).map_err(|problem| {
-            Failure::new(format!("--manifest: {} is rejected: {problem}", path.display()))
-                .hint("check the key of --manifest-key, or download, export or copy the manifest again")
-        })?;
-        return Ok(Reference::Manifest {
-            manifest: Box::new(manifest),
-            is_signature_checked: keys.is_some(),
-        });
-    }
-    let Some(job) = &args.job else {
-        return Ok(Reference::Nothing);
+    let findings = Findings {
+        is_signed: is_signed == Ok(true),
+        measured,
+        problems,
+        warnings,
     };
-    let Connected { client, namespace } = connect(cluster_args).await?;
-    Ok(Reference::Status(Box::new(
-        resource::get(&client, &namespace, job).await?,
-    )))
+    match args.output {
+        Some(_) => output::json(&report(&args.file, &evidence, &findings))?,
+        None => output::line(&text(&args, &evidence, &findings))?,
+    }
+    if !findings.problems.is_empty() {
+        return Err(failed(&args.file, &findings.problems.join("; ")).hint(
+            advice.unwrap_or("trawlctl capture view shows what can be read of it; it also reads pcap files"),
+        ));
+    }
+    print_warnings(&findings.warnings);
+    match (args.output, findings.is_signed) {
+        (Some(_), _) => Ok(()),
+        (None, true) => {
+            output::line("verified: the capture matches its manifest, and a trusted key signed that")
+        }
+        (None, false) => {
+            output::line("valid: no signature was checked, so anyone could have written this file")
+        }
+    }
 }
 
-/// What a verified file lacks, or does not prove.
-fn content_warnings(path: &Path, reference: &Reference, measured: &Measured) -> Vec<String> {
+struct Findings {
+    measured: Measured,
+    /// Whether a trusted key signed the manifest, which the file may differ from.
+    is_signed: bool,
+    problems: Vec<String>,
+    warnings: Vec<String>,
+}
+
+/// Whether a trusted key signed the manifest. It is false only with `--no-signature-check`.
+async fn check_signature(evidence: &Evidence, args: &VerifyArgs, trust: Trust) -> Result<bool, Failure> {
+    match (&evidence.manifest, trust) {
+        (_, Trust::Unchecked) => Ok(false),
+        (Some(manifest), trust) => Ok(trust.check(manifest).await? == SignatureCheck::Verified),
+        (None, _) => Err(
+            Failure::new("it has no manifest, so nothing shows who wrote it").hint(format!(
+                "give --manifest FILE, or save the manifest as {}",
+                manifest_path(&args.file).display()
+            )),
+        ),
+    }
+}
+
+fn failed(path: &Path, problem: &str) -> Failure {
+    Failure::new(format!("{} failed verification: {problem}", path.display()))
+}
+
+/// What a file without differences lacks, or does not prove.
+fn content_warnings(evidence: &Evidence, job: Option<&CaptureJob>, measured: &Measured) -> Vec<String> {
     let file = &measured.salvageable;
-    match reference {
-        Reference::Nothing => Vec::from_iter(view::find_manifest(path, None).map(|manifest| {
-            format!(
-                "the file was not compared with {}, and its signature was not checked; give --manifest-key KEY",
-                manifest.display()
-            )
-        })),
-        Reference::Manifest { manifest, .. } => {
-            [warnings(&file.comments, manifest), claim_warnings(path, manifest)].concat()
+    match (&evidence.manifest, job) {
+        (Some(manifest), _) => {
+            let capture = evidence.capture().map(|(capture, _)| capture);
+            [
+                warnings(&file.comments, manifest),
+                claim_warnings(capture, manifest),
+            ]
+            .concat()
         }
-        Reference::Status(job) => {
+        (None, Some(job)) => {
             let stated = job.status.as_ref().and_then(|status| status.content_warning());
             let stated =
                 stated.map(|warning| clean(&format!("{}: {}", warning.reason, warning.message), 2048));
@@ -173,6 +123,7 @@ fn content_warnings(path: &Path, reference: &Reference, measured: &Measured) -> 
             };
             Vec::from_iter(stated.or_else(remarks))
         }
+        (None, None) => Vec::new(),
     }
 }
 
@@ -198,10 +149,10 @@ fn warnings_of_saved_file(path: &Path, manifest: &Manifest) -> Vec<String> {
         ]
         .concat(),
     };
-    [stated, claim_warnings(path, manifest)].concat()
+    [stated, claim_warnings(File::open(path), manifest)].concat()
 }
 
-fn header_comments(path: &Path) -> std::io::Result<Vec<String>> {
+fn header_comments(path: &Path) -> io::Result<Vec<String>> {
     // The longest section header.
     const HEADER_BYTES: u64 = 64 << 10;
     let (mut head, mut verifier) = (Vec::new(), Verifier::new());
@@ -211,7 +162,7 @@ fn header_comments(path: &Path) -> std::io::Result<Vec<String>> {
 }
 
 /// Reads a file from the archive again, to check the claims of its manifest against its frames.
-fn claim_warnings(path: &Path, manifest: &Manifest) -> Vec<String> {
+fn claim_warnings(capture: io::Result<impl Read>, manifest: &Manifest) -> Vec<String> {
     if manifest.archive.is_none() {
         return Vec::new();
     }
@@ -220,7 +171,7 @@ fn claim_warnings(path: &Path, manifest: &Manifest) -> Vec<String> {
         path: PathBuf::new(),
         signature: SignatureCheck::NotChecked,
     };
-    match File::open(path).map(|file| View::read(String::new(), file, Some(claim), |_| {})) {
+    match capture.map(|file| View::read(String::new(), file, Some(claim), |_| {})) {
         Ok(Ok(view)) if view.problems().is_empty() => view.claim_warnings(),
         _ => vec!["it was not checked whether the flow is whole, because the file cannot be read twice; run trawlctl capture view".into()],
     }
@@ -234,18 +185,14 @@ fn warnings(comments: &[String], manifest: &Manifest) -> Vec<String> {
     trawl_view::content_warnings(verdict.as_ref(), Some(manifest))
 }
 
-/// Reads a capture file to its end.
-fn measure(mut file: File, path: &Path) -> Result<Measured, Failure> {
-    let fail = |error: std::io::Error| unreadable(path, &error);
-    let meta = file.metadata().map_err(fail)?;
-    if meta.is_dir() {
-        return Err(Failure::usage(format!("{} is a directory", path.display())));
-    }
+/// Reads the capture to its end.
+fn measure(evidence: &Evidence) -> io::Result<Measured> {
+    let (mut file, size) = evidence.capture()?;
     let progress = Progress::bytes("verifying");
-    progress.start(0, Some(meta.len()).filter(|len| *len > 0));
+    progress.start(0, size.filter(|size| *size > 0));
     let (mut verifier, mut buffer, mut position) = (Verifier::new(), vec![0; 1 << 20], 0);
     loop {
-        let count = file.read(&mut buffer).map_err(fail)?;
+        let count = file.read(&mut buffer)?;
         if count == 0 {
             break;
         }
@@ -257,22 +204,23 @@ fn measure(mut file: File, path: &Path) -> Result<Measured, Failure> {
     Ok(verifier.measure())
 }
 
-fn unreadable(path: &Path, error: &std::io::Error) -> Failure {
+fn unreadable(path: &Path, error: &io::Error) -> Failure {
     Failure::usage(format!("cannot read {}: {error}", path.display()))
 }
 
-fn problems(reference: &Reference, measured: &Measured) -> Vec<String> {
-    match reference {
-        Reference::Nothing => match &measured.contents {
-            Ok(_) => Vec::new(),
-            Err(error) => vec![format!("the file is not valid pcapng: {error}")],
-        },
-        Reference::Manifest { manifest, .. } => match compare(manifest, measured.clone()) {
-            Ok(_) => Vec::new(),
-            Err(error) => error.mismatches.iter().map(ToString::to_string).collect(),
-        },
-        Reference::Status(job) => compare_with_status(job, measured),
+fn differences(manifest: Option<&Manifest>, job: Option<&CaptureJob>, measured: &Measured) -> Vec<String> {
+    let mismatch = manifest.and_then(|manifest| compare(manifest, measured.clone()).err());
+    let mut found = Vec::from_iter(
+        mismatch
+            .iter()
+            .flat_map(|error| &error.mismatches)
+            .map(ToString::to_string),
+    );
+    found.extend(job.into_iter().flat_map(|job| compare_with_status(job, measured)));
+    if let (true, Err(error)) = (found.is_empty(), &measured.contents) {
+        found.push(format!("the file is not valid pcapng: {error}"));
     }
+    found
 }
 
 /// The differences between a file and the status of its job.
@@ -315,8 +263,50 @@ pub fn compare_with_status(job: &CaptureJob, measured: &Measured) -> Vec<String>
     found
 }
 
-fn text(path: &Path, measured: &Measured, compared_with: &str) -> String {
+/// The names of the parts of a handover that a trusted key has signed, and those of the others.
+fn parts(evidence: &Evidence, findings: &Findings) -> Option<[Vec<&'static str>; 2]> {
+    let is_verified = findings.is_signed && findings.problems.is_empty();
+    let names = |is_signed| {
+        let parts = evidence.entries.iter().map(|entry| entry.part);
+        Vec::from_iter(
+            parts
+                .filter(|part| (is_verified && part.is_signed()) == is_signed)
+                .map(|part| part.as_str()),
+        )
+    };
+    (!evidence.entries.is_empty()).then(|| [true, false].map(names))
+}
+
+fn text(args: &VerifyArgs, evidence: &Evidence, findings: &Findings) -> String {
+    let (path, measured) = (&args.file, &findings.measured);
     let file = &measured.salvageable;
+    let manifest = evidence.manifest.as_ref().map(|_| {
+        let signature = match (findings.problems.is_empty(), findings.is_signed) {
+            (true, true) => ", signature verified",
+            (true, false) => ", signature not checked",
+            (false, _) => "",
+        };
+        format!("{}{signature}", evidence.manifest_name)
+    });
+    let references = Vec::from_iter(
+        manifest
+            .into_iter()
+            .chain(args.job.iter().map(|job| format!("status of {job}"))),
+    );
+    let compared_with = if references.is_empty() {
+        "nothing".into()
+    } else {
+        references.join("; ")
+    };
+    let parts = parts(evidence, findings)
+        .filter(|[signed, _]| !signed.is_empty())
+        .map(|[signed, others]| {
+            format!(
+                "\nsigned:        {}\nnot signed:    {}",
+                signed.join(", "),
+                others.join(", ")
+            )
+        });
     let stamp = |ns: Option<u64>| or_dash(ns.and_then(timestamp));
     let names: Vec<String> = file
         .interfaces
@@ -345,22 +335,22 @@ fn text(path: &Path, measured: &Measured, compared_with: &str) -> String {
         ),
         format!("first packet:  {}", stamp(file.first_packet_ns)),
         format!("last packet:   {}", stamp(file.last_packet_ns)),
-        format!("compared with: {compared_with}"),
+        format!("compared with: {compared_with}{}", parts.unwrap_or_default()),
     ]
     .join("\n")
 }
 
-fn report(
-    path: &Path,
-    measured: &Measured,
-    reference: &Reference,
-    problems: &[String],
-    warnings: &[String],
-) -> serde_json::Value {
+fn report(path: &Path, evidence: &Evidence, findings: &Findings) -> serde_json::Value {
+    let Findings {
+        measured,
+        is_signed,
+        problems,
+        warnings,
+    } = findings;
     let file = &measured.salvageable;
-    // Without a comparison the file is neither verified nor wrong.
-    let verified = (!matches!(reference, Reference::Nothing)).then_some(problems.is_empty());
-    json!({
+    // With --no-signature-check, a file without problems is neither verified nor wrong.
+    let verified = (*is_signed || !problems.is_empty()).then_some(problems.is_empty());
+    let mut report = json!({
         "file": path.display().to_string(),
         "sizeBytes": measured.size_bytes,
         "sha256": measured.sha256,
@@ -370,10 +360,14 @@ fn report(
         "lastPacket": file.last_packet_ns.and_then(timestamp).map(|time| time.to_string()),
         "wellFormed": measured.contents.is_ok(),
         "verified": verified,
-        "signatureChecked": matches!(reference, Reference::Manifest { is_signature_checked: true, .. }),
+        "signatureChecked": is_signed,
         "problems": problems,
         "warnings": warnings,
-    })
+    });
+    if let Some([signed, others]) = parts(evidence, findings) {
+        (report["signedParts"], report["unsignedParts"]) = (json!(signed), json!(others));
+    }
+    report
 }
 
 #[cfg(test)]
@@ -392,32 +386,14 @@ mod tests {
     }
 
     #[test]
-    fn key_without_a_manifest_is_never_ignored() {
-        let directory = tempfile::tempdir().unwrap();
-        let mut args = VerifyArgs {
-            file: directory.path().join("x.pcapng"),
-            manifest: None,
-            job: None,
-            trust: crate::cli::TrustArgs::default(),
-            output: None,
-        };
-        assert_eq!(manifest_to_check(&args).ok(), Some(None));
-        args.trust.manifest_key.push("key".into());
-        assert!(manifest_to_check(&args).is_err());
-        let beside = crate::download::manifest_path(&args.file);
-        std::fs::write(&beside, "").unwrap();
-        assert_eq!(manifest_to_check(&args).ok(), Some(Some(beside)));
-    }
-
-    #[test]
     fn warns_of_an_end_that_the_frames_do_not_prove() {
         let file =
             trawl_fixtures::stored::path("d7bf8c57/standalone/alert-e59a83f072d492eb5117378974746bbb.pcapng");
-        let json = std::fs::read(crate::download::manifest_path(&file)).unwrap();
+        let json = std::fs::read(manifest_path(&file)).unwrap();
         let mut manifest = Manifest::from_json(&json).unwrap();
-        assert_eq!(claim_warnings(&file, &manifest), [""; 0]);
+        assert_eq!(claim_warnings(File::open(&file), &manifest), [""; 0]);
         manifest.archive.as_mut().unwrap().flow_ended = true;
-        assert!(claim_warnings(&file, &manifest)[0].contains("says that the flow had ended"));
+        assert!(claim_warnings(File::open(&file), &manifest)[0].contains("says that the flow had ended"));
     }
 
     #[test]

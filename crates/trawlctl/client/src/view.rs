@@ -4,24 +4,25 @@ use std::fs::File;
 use std::io::{self, IsTerminal, Read};
 use std::path::{Path, PathBuf};
 
-use trawl_artifact::signature::TrustedKeys;
+use trawl_artifact::manifest::Manifest;
 use trawl_view::{Error, LoadedManifest, View};
 
-use crate::cli::ViewArgs;
+use crate::cli::{ClusterArgs, ViewArgs};
 use crate::download::{annex_path, manifest_path};
 use crate::progress::Progress;
-use crate::{Failure, output, trust};
+use crate::trust::{self, Trust};
+use crate::{Failure, output};
 
 const NO_MANIFEST: &str = "--manifest-key: there is no manifest whose signature could be checked";
 /// For a file that differs from its manifest.
 pub const GET_AGAIN: &str = "do not rely on this file; download, export or copy it again";
 
 /// Reads the file once and shows its content; fails if it differs from its manifest.
-pub fn run(args: &ViewArgs) -> Result<(), Failure> {
+pub async fn run(cluster_args: &ClusterArgs, args: &ViewArgs) -> Result<(), Failure> {
     args.tunnel_ports.configure();
-    let keys = trust::parse_keys(&args.manifest_key)?;
-    let manifest = find_manifest(&args.file, args.manifest.as_deref());
-    let view = read(&args.file, manifest, keys.as_ref(), &Progress::bytes("reading"))?;
+    let trust = Trust::optional(&args.trust, cluster_args)?;
+    let manifest = load_manifest(&args.file, args.manifest.as_deref(), &trust).await?;
+    let view = read(&args.file, manifest, &Progress::bytes("reading"))?;
     match args.output {
         Some(_) => output::json(&view.json(args.flows))?,
         None => output::line(&view.text(args.flows, !io::stdout().is_terminal()))?,
@@ -74,16 +75,7 @@ pub fn is_capture_name(file: &Path) -> bool {
 }
 
 /// Reads a capture file with its manifest, and the annex beside it.
-pub fn read(
-    file: &Path,
-    manifest: Option<PathBuf>,
-    keys: Option<&TrustedKeys>,
-    progress: &Progress,
-) -> Result<View, Failure> {
-    if manifest.is_none() && keys.is_some() {
-        return Err(no_manifest_for_key(file));
-    }
-    let manifest = manifest.map(|path| load_manifest(path, keys)).transpose()?;
+pub fn read(file: &Path, manifest: Option<LoadedManifest>, progress: &Progress) -> Result<View, Failure> {
     let mut view = read_capture(file, manifest, progress)?;
     if let Some(annex) = beside(file, annex_path) {
         add_annex(&mut view, &annex);
@@ -92,7 +84,7 @@ pub fn read(
 }
 
 /// Blames the capture file if that is missing or may not be read, because its manifest is then not found either.
-pub fn no_manifest_for_key(file: &Path) -> Failure {
+fn no_manifest_for_key(file: &Path) -> Failure {
     if file == Path::new("-") {
         return Failure::usage(NO_MANIFEST).hint("give --manifest FILE");
     }
@@ -105,17 +97,37 @@ pub fn no_manifest_for_key(file: &Path) -> Failure {
     }
 }
 
-fn load_manifest(path: PathBuf, keys: Option<&TrustedKeys>) -> Result<LoadedManifest, Failure> {
-    let bytes = trust::read_file(&path)
-        .map_err(|error| Failure::usage(format!("--manifest: {}: {error}", path.display())))?;
-    let manifest = trust::parse_manifest(&bytes, keys).map_err(|problem| {
-        Failure::new(format!("--manifest: {} is rejected: {problem}", path.display()))
-            .hint("check the key, or download, export or copy both files again")
+/// Reads the manifest of [`find_manifest`], and checks its signature. With `--manifest-key`, there must be one.
+pub async fn load_manifest(
+    file: &Path,
+    flag: Option<&Path>,
+    trust: &Trust,
+) -> Result<Option<LoadedManifest>, Failure> {
+    let Some(path) = find_manifest(file, flag) else {
+        return match trust {
+            Trust::Given(_) => Err(no_manifest_for_key(file)),
+            _ => Ok(None),
+        };
+    };
+    let manifest = read_manifest(&path)?;
+    let signature = trust.check(&manifest).await.map_err(|failure| {
+        Failure::new(format!("{} is rejected: {failure}", path.display()))
+            .hint(failure.advice().unwrap_or(GET_AGAIN))
     })?;
-    Ok(LoadedManifest {
-        signature: trust::signature_check(&manifest, keys),
+    Ok(Some(LoadedManifest {
         manifest,
         path,
+        signature,
+    }))
+}
+
+/// Does not check the signature.
+pub(crate) fn read_manifest(path: &Path) -> Result<Manifest, Failure> {
+    let bytes = trust::read_file(path)
+        .map_err(|error| Failure::usage(format!("cannot read the manifest {}: {error}", path.display())))?;
+    Manifest::from_json(&bytes).map_err(|error| {
+        Failure::new(format!("{} is rejected: {error}", path.display()))
+            .hint("download, export or copy both files again")
     })
 }
 

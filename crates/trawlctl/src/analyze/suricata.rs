@@ -6,6 +6,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
+use rustix::fs::Mode;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
 use super::messages::Messages;
@@ -80,6 +81,8 @@ impl Suricata {
         pcap: File,
         interrupts: &mut Interrupts,
     ) -> Result<Run, Failure> {
+        // Suricata inherits it, and writes payload into its log and into extracted files.
+        rustix::process::umask(Mode::RWXG | Mode::RWXO);
         let mut builder = tempfile::Builder::new();
         builder
             .prefix("trawlctl-analyze-")

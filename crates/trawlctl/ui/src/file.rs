@@ -6,16 +6,15 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use trawl_artifact::signature::TrustedKeys;
 use trawl_view::View;
 
 use super::cached::Cached;
 use super::download::FileState;
 use super::ledger::{self, Ledger, RecordFilter, Records};
-use trawl_client::cli::TrustArgs;
 use trawl_client::download::annex_path;
 use trawl_client::progress::Progress;
-use trawl_client::{Failure, trust, view};
+use trawl_client::trust::Trust;
+use trawl_client::{Failure, view};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
@@ -36,7 +35,7 @@ struct Content {
 struct Source {
     path: PathBuf,
     manifest: Option<PathBuf>,
-    keys: Option<TrustedKeys>,
+    trust: Trust,
     progress: Arc<Progress>,
 }
 
@@ -55,7 +54,7 @@ impl CaptureFile {
     pub fn open(
         path: PathBuf,
         manifest: Option<PathBuf>,
-        trust: &TrustArgs,
+        trust: Trust,
         ledger: Ledger,
     ) -> Result<Self, Failure> {
         let problem = match path.metadata() {
@@ -69,12 +68,11 @@ impl CaptureFile {
                     .hint("name a capture file, or leave it out to see the cluster"),
             );
         }
-        let keys = trust::parse_keys(&trust.manifest_key)?;
         Ok(Self {
             source: Arc::new(Source {
                 path,
                 manifest,
-                keys,
+                trust,
                 progress: Arc::new(Progress::hidden()),
             }),
             content: Cached::new(POLL_INTERVAL),
@@ -96,16 +94,14 @@ impl CaptureFile {
         let source = self.source.clone();
         let refresh = |previous: Option<Arc<Content>>| async move {
             let version = source.version();
-            previous
-                .filter(|previous| previous.version == version)
-                .map_or_else(
-                    || Content {
-                        version,
-                        file_state: tokio::task::block_in_place(|| source.read().into()),
-                        records: Arc::new(Cached::new(ledger::MAX_AGE)),
-                    },
-                    Arc::unwrap_or_clone,
-                )
+            match previous.filter(|previous| previous.version == version) {
+                Some(previous) => Arc::unwrap_or_clone(previous),
+                None => Content {
+                    version,
+                    file_state: source.read().await.into(),
+                    records: Arc::new(Cached::new(ledger::MAX_AGE)),
+                },
+            }
         };
         let reading = (FileState::Reading(self.source.progress.clone()), Records::Loading);
         let Some(content) = self.content.get(refresh).await else {
@@ -146,11 +142,11 @@ impl Source {
         })
     }
 
-    fn read(&self) -> Result<(View, File), Failure> {
+    async fn read(&self) -> Result<(View, File), Failure> {
         let file = File::open(&self.path)
             .map_err(|error| Failure::usage(format!("cannot read {}: {error}", self.path.display())))?;
-        let manifest = view::find_manifest(&self.path, self.manifest.as_deref());
-        let view = view::read(&self.path, manifest, self.keys.as_ref(), &self.progress);
+        let manifest = view::load_manifest(&self.path, self.manifest.as_deref(), &self.trust).await?;
+        let view = tokio::task::block_in_place(|| view::read(&self.path, manifest, &self.progress));
         Ok((view?, file))
     }
 }

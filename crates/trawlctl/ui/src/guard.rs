@@ -1,5 +1,6 @@
 //! Authenticates requests by the cookie of the session, and rejects those of other sites.
 
+use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use http::{HeaderMap, Uri, header};
@@ -18,15 +19,14 @@ pub struct Session {
     /// Where a link leads, below the base path.
     first_page: String,
     secret: String,
-    /// For the command line of a browser, which other users of this machine can read.
-    single_use_secret: String,
-    is_used: AtomicBool,
+    /// Whether the link of [`Self::browser_link`] is yet to be used.
+    awaits_browser: AtomicBool,
     cookie: String,
 }
 
 #[derive(Debug, PartialEq, Eq)]
 pub enum Access {
-    /// The request has the secret of a link, and gets the cookie.
+    /// The request comes from a link of this session, and gets the cookie.
     LogIn,
     Allow,
     Refuse(&'static str),
@@ -46,22 +46,20 @@ impl Session {
             base_path: format!("/{}/", &random()?[..16]),
             first_page: first_page.unwrap_or_default(),
             secret: random()?,
-            single_use_secret: random()?,
-            is_used: AtomicBool::new(false),
+            awaits_browser: AtomicBool::new(false),
             cookie: random()?,
         })
     }
 
     pub fn link(&self) -> String {
-        self.link_with(&self.secret)
+        format!("http://127.0.0.1:{}/?secret={}", self.port, self.secret)
     }
 
-    pub fn single_use_link(&self) -> String {
-        self.link_with(&self.single_use_secret)
-    }
-
-    fn link_with(&self, secret: &str) -> String {
-        format!("http://127.0.0.1:{}/?secret={secret}", self.port)
+    /// A link for the command line of a browser, which all users of this machine can read. It has no secret, and admits
+    /// one connection of this user.
+    pub fn browser_link(&self) -> String {
+        self.awaits_browser.store(true, Ordering::SeqCst);
+        format!("http://127.0.0.1:{}/", self.port)
     }
 
     /// Where a browser goes once it has the cookie.
@@ -82,7 +80,7 @@ impl Session {
         )
     }
 
-    pub fn check(&self, uri: &Uri, headers: &HeaderMap) -> Access {
+    pub fn check(&self, uri: &Uri, headers: &HeaderMap, peer: SocketAddr) -> Access {
         let values = |name| {
             Vec::from_iter(
                 headers
@@ -103,7 +101,13 @@ impl Session {
             return Access::Refuse("the request comes from another site");
         }
         if let Some(secret) = uri.query().and_then(|query| query.strip_prefix("secret=")) {
-            return self.log_in(secret);
+            return match is_equal(secret, &self.secret) {
+                true => Access::LogIn,
+                false => Access::Refuse("the secret of the link is wrong, or belongs to an earlier run"),
+            };
+        }
+        if uri.path() == "/" && self.admit_browser(peer) {
+            return Access::LogIn;
         }
         let cookies = values(header::COOKIE.as_str());
         let mut cookies = cookies
@@ -116,16 +120,10 @@ impl Session {
         }
     }
 
-    fn log_in(&self, secret: &str) -> Access {
-        if is_equal(secret, &self.secret) {
-            Access::LogIn
-        } else if !is_equal(secret, &self.single_use_secret) {
-            Access::Refuse("the secret of the link is wrong, or belongs to an earlier run")
-        } else if self.is_used.swap(true, Ordering::SeqCst) {
-            Access::Refuse("this link was used already; if not by you, restart trawlctl ui with --no-browser")
-        } else {
-            Access::LogIn
-        }
+    fn admit_browser(&self, peer: SocketAddr) -> bool {
+        self.awaits_browser.load(Ordering::SeqCst)
+            && crate::peer::is_own_user(peer, self.port)
+            && self.awaits_browser.swap(false, Ordering::SeqCst)
     }
 
     fn is_own_host(&self, host: &str) -> bool {
@@ -157,7 +155,7 @@ mod tests {
                 (header::COOKIE, HeaderValue::from_bytes(cookie.as_bytes()).expect("header")),
             ]);
             let uri = format!("{}?{query}", session.base_path()).parse().expect("URI");
-            prop_assert!(matches!(session.check(&uri, &headers), Access::Refuse(_)));
+            prop_assert!(matches!(session.check(&uri, &headers, ([127, 0, 0, 1], 1).into()), Access::Refuse(_)));
         }
     }
 }

@@ -57,7 +57,8 @@ pub async fn run(cluster_args: &ClusterArgs, args: HandoverArgs) -> Result<(), F
     part.publish()?;
     let path = args.output.display();
     output::line(&format!(
-        "{path}: written; its recipient checks it with: trawlctl capture verify {path}"
+        "{path}: written; its recipient checks it with: trawlctl capture verify {path} --manifest-key KEY\n\
+         send the recipient KEY, the content of its public-key.txt, in another way than the archive"
     ))
 }
 

@@ -2,7 +2,7 @@
 //!
 //! | Module | Duty |
 //! |---|---|
-//! | `guard`, `server` | who may ask, and the routes |
+//! | `guard`, `peer`, `server` | who may ask, and the routes |
 //! | `cluster`, `file` | the two things that can be shown |
 //! | `connection`, `watch` | the client, and one cache for each kind |
 //! | `rates`, `decisions`, `capture_row` | what the caches keep of taps, policies and captures |
@@ -29,6 +29,7 @@ mod html;
 mod ledger;
 mod mute_form;
 mod pages;
+mod peer;
 mod rates;
 mod record_captures;
 pub mod report;
@@ -40,7 +41,7 @@ pub mod status_pages;
 mod temporary_capture;
 mod watch;
 
-use std::net::Ipv4Addr;
+use std::net::{Ipv4Addr, SocketAddr};
 use std::process::Stdio;
 use std::sync::Arc;
 
@@ -48,6 +49,7 @@ use tokio::net::TcpListener;
 use tokio::signal::unix::{SignalKind, signal};
 
 use trawl_client::cli::{ClusterArgs, UiArgs};
+use trawl_client::trust::Trust;
 use trawl_client::{Failure, output};
 
 use guard::Session;
@@ -76,7 +78,7 @@ pub async fn run(cluster_args: &ClusterArgs, args: UiArgs) -> Result<(), Failure
         Some(path) => server::file_routes(file::CaptureFile::open(
             path,
             args.manifest,
-            &args.gateway.trust,
+            Trust::optional(&args.gateway.trust, cluster_args)?,
             ledger,
         )?),
         None => {
@@ -87,11 +89,12 @@ pub async fn run(cluster_args: &ClusterArgs, args: UiArgs) -> Result<(), Failure
     let (mut interrupt, mut terminate) = (listen(SignalKind::interrupt())?, listen(SignalKind::terminate())?);
     output::line(&session.link())?;
     eprintln!("This link opens Trawl with your permissions; do not share it. Ctrl-C stops the server.");
-    if !args.no_browser {
-        tokio::spawn(open_browser(session.single_use_link()));
+    if !args.no_browser && peer::is_supported() {
+        tokio::spawn(open_browser(session.browser_link()));
     }
+    let service = server::guarded(routes, session).into_make_service_with_connect_info::<SocketAddr>();
     tokio::select! {
-        result = axum::serve(listener, server::guarded(routes, session)) => {
+        result = axum::serve(listener, service) => {
             result.map_err(|error| Failure::new(format!("the server has stopped: {error}")))
         }
         _ = interrupt.recv() => Ok(()),

@@ -14,7 +14,8 @@ use trawl_client::cli::{ClusterArgs, ReportArgs};
 use trawl_client::connect::Cluster;
 use trawl_client::download::{refuse_existing, write_new};
 use trawl_client::progress::Progress;
-use trawl_client::{Failure, output, resource, trust, view};
+use trawl_client::trust::Trust;
+use trawl_client::{Failure, output, resource, view};
 
 /// Writes the report. A damaged file gets one that says so, and is a failure all the same.
 pub async fn run(cluster_args: &ClusterArgs, args: ReportArgs) -> Result<(), Failure> {
@@ -70,13 +71,12 @@ pub(super) async fn render(
 }
 
 async fn read_file(cluster_args: &ClusterArgs, args: &ReportArgs) -> Result<View, Failure> {
-    let (file, trust) = (Path::new(&args.capture), &args.gateway.trust);
-    let manifest = view::find_manifest(file, args.manifest.as_deref());
-    let keys = match manifest {
-        Some(_) => trust::trusted_keys(trust, Cluster::load(cluster_args).ok().as_ref()).await?,
-        None => trust::parse_keys(&trust.manifest_key)?,
-    };
-    view::read(file, manifest, keys.as_ref(), &Progress::bytes("reading"))
+    let (file, trust) = (
+        Path::new(&args.capture),
+        Trust::required(&args.gateway.trust, cluster_args)?,
+    );
+    let manifest = view::load_manifest(file, args.manifest.as_deref(), &trust).await?;
+    view::read(file, manifest, &Progress::bytes("reading"))
 }
 
 async fn download(cluster_args: &ClusterArgs, args: &ReportArgs) -> Result<(CaptureJob, View), Failure> {

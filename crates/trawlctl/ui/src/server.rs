@@ -14,12 +14,13 @@ pub use file_routes::file_routes;
 
 use std::convert::Infallible;
 use std::fs::File;
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
 use axum::Router;
 use axum::body::Body;
-use axum::extract::{Request, State};
+use axum::extract::{ConnectInfo, Request, State};
 use axum::middleware::{self, Next};
 use axum::response::sse::{Event, KeepAlive, Sse};
 use axum::response::{Html, IntoResponse, Redirect, Response};
@@ -69,8 +70,13 @@ pub fn guarded(routes: Router, session: Arc<Session>) -> Router {
         .layer(middleware::from_fn_with_state(session, guard))
 }
 
-async fn guard(State(session): State<Arc<Session>>, request: Request, next: Next) -> Response {
-    let mut response = match session.check(request.uri(), request.headers()) {
+async fn guard(
+    State(session): State<Arc<Session>>,
+    ConnectInfo(peer): ConnectInfo<SocketAddr>,
+    request: Request,
+    next: Next,
+) -> Response {
+    let mut response = match session.check(request.uri(), request.headers(), peer) {
         Access::Allow => next.run(request).await,
         Access::LogIn => (
             [(header::SET_COOKIE, session.set_cookie())],

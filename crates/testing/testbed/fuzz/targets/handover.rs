@@ -1,34 +1,25 @@
-//! Any bytes as the archive of a handover: only its known parts are saved, and only in the given directory.
+//! Any bytes as the archive of a handover: each part that is found is there once, and whole.
 #![no_main]
 
-use std::fs;
+use std::io::{self, Cursor};
 
-use trawl_client::handover::{Part, unpack};
+use trawl_client::handover::index;
 
 libfuzzer_sys::fuzz_target!(|bytes: &[u8]| {
     let mut archive = bytes.to_vec();
-    // With a valid checksum, changes of a header get past the tar reader.
+    // With a valid checksum, changes of a size or a time are accepted.
     for header in archive
         .chunks_exact_mut(512)
         .filter(|block| block[257..].starts_with(b"ustar"))
     {
         header[148..156].fill(b' ');
         let sum: u32 = header.iter().copied().map(u32::from).sum();
-        header[148..155].copy_from_slice(format!("{sum:06o}\0").as_bytes());
+        header[148..156].copy_from_slice(format!("{sum:07o}\0").as_bytes());
     }
-    let outside = tempfile::tempdir().unwrap();
-    let directory = outside.path().join("parts");
-    fs::create_dir(&directory).unwrap();
-    if unpack(&archive[..], &directory).is_ok() {
-        assert!(
-            [Part::Capture, Part::Manifest]
-                .iter()
-                .all(|part| directory.join(part.as_str()).is_file())
-        );
-    }
-    assert_eq!(fs::read_dir(outside.path()).unwrap().count(), 1);
-    for entry in fs::read_dir(&directory).unwrap().map(Result::unwrap) {
-        assert!(entry.file_type().unwrap().is_file());
-        assert!(Part::ALL.iter().any(|part| entry.file_name() == part.as_str()));
+    let entries = index(Cursor::new(&archive)).unwrap_or_default();
+    for entry in &entries {
+        let mut content = entry.open(Cursor::new(&archive)).unwrap();
+        assert_eq!(io::copy(&mut content, &mut io::sink()).unwrap(), entry.size);
+        assert_eq!(entries.iter().filter(|other| other.part == entry.part).count(), 1);
     }
 });

@@ -31,9 +31,7 @@ pub async fn adopt(cluster_args: &ClusterArgs, args: &AdoptArgs) -> Result<(), F
     let Connected { client, namespace } = connect(cluster_args).await?;
     let config = Installation::load(&args.config).map_err(|error| Failure::usage(causes(&error)))?;
     let keys = if config.signing.generate {
-        trust::installation_keys(&client, &namespace)
-            .await
-            .map_err(Failure::new)?
+        trust::installation_keys(&client, &namespace).await?
     } else {
         TrustedKeys::parse(&config.signing.public_keys).map_err(|error| Failure::usage(error.to_string()))?
     };

@@ -15,6 +15,7 @@ use super::{
     AnalyzeArgs, HandoverArgs, ListArgs, NameArgs, ObjectFormat, ReportArgs, ReportFormat, TunnelPortArgs,
     duration, size, time_ago,
 };
+use crate::trust::KeyArgument;
 
 pub use follow::{FlowSide, FollowArgs};
 
@@ -84,27 +85,30 @@ Examples:
     Download(Box<DownloadArgs>),
     /// Write one archive on an alert: its signed capture with the context, the rules, the records and a report
     Handover(Box<HandoverArgs>),
-    /// Check that a pcapng file or a handover archive is valid, and matches its signed manifest or its CaptureJob
-    #[command(after_help = "Examples:
-  # Is it a valid pcapng file?
+    /// Check that a trusted key signed a pcapng file, or the capture in a handover archive
+    #[command(after_help = "\
+Exits with 0 only if the file matches its manifest, and a trusted key signed that manifest. The
+keys of this machine's trawl-standalone and of your kubeconfig's cluster are trusted. A key in the
+archive or beside the file is not.
+
+Examples:
+  # A capture of your cluster or of this machine, beside x.pcapng.manifest.json
   trawlctl capture verify x.pcapng
 
-  # Does it match its manifest, and is the manifest signed by the installation?
-  trawlctl capture verify x.pcapng --manifest x.pcapng.manifest.json
-
-  # The same without a cluster
-  trawlctl capture verify x.pcapng --manifest x.pcapng.manifest.json --manifest-key KEY
-
-  # A handover archive, without a cluster; without --manifest-key, its own key is used
+  # Evidence from elsewhere, with the key that its sender gave you separately
   trawlctl capture verify trawl-5f0c9a7e.tar --manifest-key KEY
 
-  # Does it match the status in the cluster?
-  trawlctl capture verify x.pcapng --job manual-x7k2p")]
+  # Does it also match the status in the cluster?
+  trawlctl capture verify x.pcapng --job manual-x7k2p
+
+  # Is it a valid pcapng file, whoever wrote it?
+  trawlctl capture verify x.pcapng --no-signature-check")]
     Verify(VerifyArgs),
     /// Summarize a capture file: requester, trigger, time window, packet loss, timeline and largest flows
     #[command(after_help = "\
 Needs no cluster. The requester, trigger and packet loss come from the manifest, if there is one.
-The file is then also compared with the manifest, and the exit code is 1 if they differ.
+The file is then also compared with the manifest, and the exit code is 1 if they differ. The
+summary says whether a trusted key signed the manifest; trawlctl capture verify fails if none did.
 
 A flow is the traffic of one protocol between two endpoints, in both directions. Tunnelled packets
 count by their innermost IP header. Sizes are the lengths of the packets on the wire.
@@ -354,11 +358,10 @@ pub struct VerifyArgs {
     /// Uncompressed pcapng file, or an archive of trawlctl capture handover
     #[arg(value_hint = ValueHint::FilePath)]
     pub file: PathBuf,
-    /// Compare the file with this manifest, and verify the manifest's signature. Default with --manifest-key:
-    /// FILE.manifest.json
-    #[arg(long, value_name = "FILE", conflicts_with = "job", value_hint = ValueHint::FilePath)]
+    /// Manifest of the capture. Default: FILE.manifest.json
+    #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
     pub manifest: Option<PathBuf>,
-    /// Compare the file with the status of this CaptureJob
+    /// Also compare the file with the status of this CaptureJob
     #[arg(long, value_name = "NAME")]
     pub job: Option<String>,
     #[command(flatten)]
@@ -371,10 +374,10 @@ pub struct VerifyArgs {
 /// Which signatures of manifests are trusted.
 #[derive(Clone, Debug, Default, Args)]
 pub struct TrustArgs {
-    /// Trusted Ed25519 public key for the manifest's signature, in base64; may be repeated. Default: signing.publicKeys
-    /// in the ConfigMap trawl-config
-    #[arg(long, value_name = "KEY")]
-    pub manifest_key: Vec<String>,
+    /// Trust only this Ed25519 public key: in base64, or a file of such keys; may be repeated. Default: the keys of the
+    /// cluster (ConfigMap trawl-config), and for a local file also those of this machine's sensors
+    #[arg(long, value_name = "KEY", value_hint = ValueHint::FilePath)]
+    pub manifest_key: Vec<KeyArgument>,
     /// Do not verify the signature of the manifest
     #[arg(long, conflicts_with = "manifest_key")]
     pub no_signature_check: bool,
@@ -394,10 +397,8 @@ pub struct ViewArgs {
     /// Manifest of the capture. Default: FILE.manifest.json, if it exists
     #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
     pub manifest: Option<PathBuf>,
-    /// Trusted Ed25519 public key for the manifest's signature, in base64; may be repeated. Without it, the signature
-    /// is not verified
-    #[arg(long, value_name = "KEY")]
-    pub manifest_key: Vec<String>,
+    #[command(flatten)]
+    pub trust: TrustArgs,
     /// Number of flows to list, largest first
     #[arg(long, value_name = "NUMBER", default_value_t = 10)]
     pub flows: usize,

@@ -36,9 +36,9 @@ Examples:
   trawlctl ui --no-browser --port 8750
 
   # One file, without a cluster
-  trawlctl ui evidence.pcapng --manifest-key KEY")]
+  trawlctl ui evidence.pcapng")]
 pub struct UiArgs {
-    /// A pcapng or pcap file to show instead of the cluster; its signature is verified only with --manifest-key
+    /// A pcapng or pcap file to show instead of the cluster
     #[arg(id = "capture_file", value_name = "FILE", value_hint = ValueHint::FilePath)]
     pub file: Option<PathBuf>,
     /// Begin at the page of the alert or other record with this ID

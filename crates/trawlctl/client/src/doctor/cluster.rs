@@ -149,7 +149,7 @@ pub async fn check_configuration(context: &CheckContext) -> Vec<Check> {
         Ok(_) => Check::ok(CONFIGURATION, "names the keys that manifests are signed with"),
         Err(problem) => Check::warn(
             CONFIGURATION,
-            problem,
+            problem.to_string(),
             "without it, trawlctl capture download needs --manifest-key; the role trawl-analyst allows reading it",
         ),
     }]

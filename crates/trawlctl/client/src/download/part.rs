@@ -160,7 +160,7 @@ impl PartFile {
     pub fn publish(self) -> Result<(), Failure> {
         let fail = |error: io::Error| {
             Failure::new(format!("cannot finish {}: {error}", self.output.display()))
-                .hint(format!("the verified bytes are in {}", self.path.display()))
+                .hint(format!("the complete file is {}", self.path.display()))
         };
         self.file.sync_all().map_err(fail)?;
         let mut part = TempPath::try_from_path(&self.path).map_err(fail)?;

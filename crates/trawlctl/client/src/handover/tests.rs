@@ -1,4 +1,6 @@
-use std::io::Seek;
+use std::io::{Cursor, Seek};
+
+use tar::EntryType;
 
 use super::*;
 
@@ -19,18 +21,18 @@ fn written() -> Vec<u8> {
 }
 
 fn unpacked(archive: &[u8]) -> Result<Vec<Part>, String> {
-    unpack(archive, tempfile::tempdir().unwrap().path()).map_err(|error| error.to_string())
+    let entries = index(Cursor::new(archive)).map_err(|error| error.to_string())?;
+    Ok(entries.iter().map(|entry| entry.part).collect())
 }
 
 #[test]
-fn an_archive_that_lacks_a_byte_of_a_part_is_refused() {
+fn an_archive_that_lacks_a_byte_is_refused() {
     let archive = written();
     assert_eq!(
         unpacked(&archive).unwrap(),
         [Part::Readme, Part::Manifest, Part::Capture]
     );
-    let end = archive.iter().rposition(|byte| *byte == 7).unwrap();
-    for length in (0..=end).rev().step_by(97) {
+    for length in (0..archive.len()).rev().step_by(97) {
         assert!(unpacked(&archive[..length]).is_err(), "{length}");
     }
 }
@@ -47,13 +49,9 @@ fn an_entry_that_could_replace_a_part_is_refused() {
         (
             "trawl-abc00000/report.html",
             EntryType::Symlink,
-            "no file that Trawl writes",
+            "a header that Trawl does not write",
         ),
-        (
-            "trawl-abc00000/report.html",
-            EntryType::XHeader,
-            "packed the archive again",
-        ),
+        ("trawl-abc00000/report.html", EntryType::XHeader, "packed again"),
         ("../capture.pcapng", EntryType::Regular, "outside"),
         ("other/capture.pcapng", EntryType::Regular, "outside"),
         ("/\x1b[2J", EntryType::Regular, "\\u{1b}"),
@@ -63,20 +61,50 @@ fn an_entry_that_could_replace_a_part_is_refused() {
         header.set_entry_type(type_);
         header.set_size(0);
         header.set_cksum();
-        let error = unpacked(&[&written()[..], header.as_bytes()].concat()).unwrap_err();
+        let archive = written();
+        let (entries, end) = archive.split_at(archive.len() - 1024);
+        let error = unpacked(&[entries, header.as_bytes(), end].concat()).unwrap_err();
         assert!(error.contains(why), "{path}: {error}");
     }
 }
 
-proptest::proptest! {
-    #[test]
-    fn changed_bytes_cause_no_panic(changes in proptest::collection::vec((0..5000usize, 0..=255u8), 1..8)) {
+/// Each byte of a header is changed, with a correct checksum.
+#[test]
+fn tar_unpacks_exactly_the_parts_of_each_accepted_archive() {
+    let mut accepted = 0;
+    for (at, byte) in (0..512).flat_map(|at| [0, b' ', b'+', b'1', b'/', 0x80, 0xff].map(|byte| (at, byte))) {
         let mut archive = written();
-        for (at, byte) in changes {
-            archive[at] = byte;
+        if std::mem::replace(&mut archive[at], byte) == byte {
+            continue;
         }
-        if let Ok(parts) = unpacked(&archive) {
-            assert!(parts.contains(&Part::Capture));
+        let mut changed = Header::from_byte_slice(&archive[..512]).clone();
+        changed.set_cksum();
+        archive[..512].copy_from_slice(changed.as_bytes());
+        let Ok(entries) = index(Cursor::new(&archive)) else {
+            continue;
+        };
+        accepted += 1;
+        let directory = tempfile::tempdir().unwrap();
+        std::fs::write(directory.path().join("a.tar"), &archive).unwrap();
+        let mut tar = std::process::Command::new("tar");
+        let done = tar
+            .args(["-xvf", "a.tar"])
+            .current_dir(&directory)
+            .output()
+            .unwrap();
+        assert!(done.status.success(), "{at} {byte}: {done:?}");
+        let names = String::from_utf8(done.stdout).unwrap();
+        assert_eq!(names.lines().count(), entries.len(), "{at} {byte}");
+        for (name, entry) in names.lines().zip(entries) {
+            let mut content = Vec::new();
+            entry
+                .open(Cursor::new(&archive))
+                .unwrap()
+                .read_to_end(&mut content)
+                .unwrap();
+            assert_eq!(name, format!("trawl-abc00000/{}", entry.part));
+            assert_eq!(std::fs::read(directory.path().join(name)).unwrap(), content);
         }
     }
+    assert!(accepted > 0);
 }

@@ -1,0 +1,108 @@
+//! Opens what is verified: a capture file with the manifest beside it, or both inside a handover archive.
+
+use std::fs::File;
+use std::io::{self, Read, Seek};
+use std::os::unix::fs::FileExt;
+use std::path::Path;
+
+use trawl_artifact::manifest::{MAX_MANIFEST_BYTES, Manifest};
+use trawl_decompress::Format;
+use trawl_text::clean;
+
+use super::unreadable;
+use crate::cli::VerifyArgs;
+use crate::handover::{self, Entry, IndexError, Part};
+use crate::{Failure, view};
+
+const ASK_AGAIN: &str = "do not rely on this archive; ask its sender for it again";
+
+pub struct Evidence {
+    file: File,
+    /// Its signature is not checked yet.
+    pub manifest: Option<Manifest>,
+    /// For messages.
+    pub manifest_name: String,
+    /// Empty for a capture file.
+    pub entries: Vec<Entry>,
+}
+
+impl Evidence {
+    pub fn open(args: &VerifyArgs) -> Result<Self, Failure> {
+        let file = File::open(&args.file).map_err(|error| unreadable(&args.file, &error))?;
+        if is_handover(&file, &args.file)? {
+            return Self::of_handover(file, args);
+        }
+        let path = view::find_manifest(&args.file, args.manifest.as_deref());
+        Ok(Self {
+            file,
+            manifest: path.as_deref().map(view::read_manifest).transpose()?,
+            manifest_name: path.unwrap_or_default().display().to_string(),
+            entries: Vec::new(),
+        })
+    }
+
+    fn of_handover(file: File, args: &VerifyArgs) -> Result<Self, Failure> {
+        if args.manifest.is_some() || args.job.is_some() {
+            return Err(Failure::usage(
+                "--manifest and --job do not apply to an archive, which has its own manifest",
+            ));
+        }
+        let refused = |problem: String| super::failed(&args.file, &clean(&problem, 2048)).hint(ASK_AGAIN);
+        let entries = handover::index(&file).map_err(|error| match error {
+            IndexError::Read(error) => unreadable(&args.file, &error),
+            IndexError::Refused(problem) => refused(problem),
+        })?;
+        let find = |part| {
+            let entry = entries.iter().find(|entry| entry.part == part);
+            entry.ok_or_else(|| refused(format!("it has no {part}")))
+        };
+        find(Part::Capture)?;
+        let mut json = Vec::new();
+        find(Part::Manifest)?
+            .open(&file)
+            .and_then(|content| content.take(MAX_MANIFEST_BYTES + 1).read_to_end(&mut json))
+            .map_err(|error| unreadable(&args.file, &error))?;
+        Ok(Self {
+            file,
+            manifest: Some(Manifest::from_json(&json).map_err(|error| refused(error.to_string()))?),
+            manifest_name: "its manifest".into(),
+            entries,
+        })
+    }
+
+    fn capture_entry(&self) -> Option<&Entry> {
+        self.entries.iter().find(|entry| entry.part == Part::Capture)
+    }
+
+    /// The bytes of the capture, and their number if it is known. A pipe can be read only once.
+    pub fn capture(&self) -> io::Result<(io::Take<&File>, Option<u64>)> {
+        if let Some(entry) = self.capture_entry() {
+            return Ok((entry.open(&self.file)?, Some(entry.size)));
+        }
+        let found = self.file.metadata()?;
+        if found.is_file() {
+            (&self.file).rewind()?;
+        }
+        Ok((
+            (&self.file).take(u64::MAX),
+            found.is_file().then_some(found.len()),
+        ))
+    }
+
+    /// What to do if the capture differs from its manifest.
+    pub fn advice(&self) -> &'static str {
+        self.capture_entry().map_or(view::GET_AGAIN, |_| ASK_AGAIN)
+    }
+}
+
+/// Refuses a compressed file, because a signature covers the bytes of a file as they were.
+fn is_handover(file: &File, path: &Path) -> Result<bool, Failure> {
+    let mut magic = [0; 6];
+    let length = file.read_at(&mut magic, 0).unwrap_or(0);
+    if let Some(format) = Format::of(&magic[..length]) {
+        return Err(Failure::new(format!("{} is compressed", path.display()))
+            .hint(format!("run {} on it, and verify the result", format.command)));
+    }
+    // Even if it is too short or too damaged to look like one, because its recipient will give it to `tar`.
+    Ok(path.extension().is_some_and(|end| end == "tar") || handover::is_archive(file))
+}
