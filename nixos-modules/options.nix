@@ -133,7 +133,7 @@ in
           type = diskSpace;
           default = "10%";
           example = "100Gi";
-          description = "Maximum size of the [archive of alert flows](../investigate/archive.md) in `/var/lib/trawl/archive`, for all taps: 16Mi or more, or a percentage of the file system. It stays empty until a policy sets `archiveFlows`.";
+          description = "Maximum size of the [archive of alert flows](../investigate/archive.md) in `/var/lib/trawl/archive`, for all taps: 16Mi or more, or a percentage of the file system. It stays empty until a policy is armed.";
         };
         keepFree = mkOption {
           type = diskSpace;

@@ -51,7 +51,7 @@ sensor_configuration() {
   "name": "$SENSOR",
   "management": {"interface": "enp1s0", "address": "$SENSOR_ADDRESS/24", "gateway": "$LAPTOP"},
   "tap": {"interface": "$MIRROR", "homeNetworks": ["192.0.2.0/24"], "maxSilence": "24h"},
-  "policy": {"archiveFlows": true, "duration": "3s", "maxCapturesPerHour": 100},
+  "policy": {"duration": "3s", "maxCapturesPerHour": 100},
   "archive": {"keepFree": "1Gi"},
   "rules": {"source": "file"},
   "retention": "7d"

@@ -136,7 +136,7 @@ lists_limited_alert() {
 test_flow_history() {
   local harmless known
   shut_down
-  sensor_configuration '.policy.flowHistoryOnDisk = true | .history.size = "0"' | configure_container "$SENSOR"
+  sensor_configuration '.history.size = "0"' | configure_container "$SENSOR"
   boot embedded up
   wait_for 120 "the flow history on disk" "$SENSOR" status_has 'flow history on disk .* back to'
   harmless=$(openssl rand -hex 16)

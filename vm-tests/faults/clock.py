@@ -197,7 +197,6 @@ def main(image: str) -> None:
     configuration["management"]["ntp"] = [LAPTOP]
     # The capture under a wrong clock uses up the hourly limit, which must not last for years.
     configuration["policy"] = {
-        "archiveFlows": True,
         "duration": "5s",
         "maxCapturesPerHour": 1,
     }

@@ -48,11 +48,10 @@ impl Machine {
         fs::set_permissions(machine.path("config"), Permissions::from_mode(0o600)).unwrap();
         let (report, path) = (machine.report.clone(), machine.path("report.json"));
         let write = move || {
-            SensorReport {
-                time: Timestamp::now(),
-                ..report.lock().clone()
-            }
-            .write(&path)
+            let mut report = report.lock();
+            report.time = Timestamp::now();
+            report.alerts.advance(Timestamp::now());
+            report.write(&path)
         };
         write().unwrap();
         tokio::spawn(async move {
@@ -108,18 +107,26 @@ impl Machine {
 struct Webhook {
     address: SocketAddr,
     bodies: Arc<Mutex<Vec<Value>>>,
+    /// So many further requests get the status 400.
+    refusals: Arc<Mutex<u32>>,
 }
 
 impl Webhook {
     async fn start(certificate: Option<&rcgen::CertifiedKey<rcgen::KeyPair>>) -> Self {
         let _ = rustls::crypto::ring::default_provider().install_default();
         let bodies = Arc::<Mutex<Vec<Value>>>::default();
-        let accepted = bodies.clone();
+        let refusals = Arc::<Mutex<u32>>::default();
+        let (accepted, left) = (bodies.clone(), refusals.clone());
         let answer = move |uri: Uri, headers: HeaderMap, Json(body): Json<Value>| async move {
             let has_token = headers
                 .get("authorization")
                 .is_some_and(|value| value == "Bearer hunter2");
+            let is_refused = {
+                let mut left = left.lock();
+                left.checked_sub(1).inspect(|rest| *left = *rest).is_some()
+            };
             let status = match uri.path().split('/').nth(1) {
+                _ if is_refused => StatusCode::BAD_REQUEST,
                 Some("hangs") => std::future::pending().await,
                 Some("slow") => {
                     sleep(Duration::from_secs(3)).await;
@@ -148,6 +155,7 @@ impl Webhook {
         Self {
             address: handle.listening().await.unwrap(),
             bodies,
+            refusals,
         }
     }
 
@@ -303,6 +311,22 @@ async fn failing_receivers_block_no_other_and_reveal_no_secret() {
     }
 }
 
+/// Mattermost answers 400 while its hook is unknown.
+#[tokio::test(flavor = "multi_thread")]
+async fn messages_outlast_a_receiver_that_answers_400() {
+    let hook = Webhook::start(None).await;
+    *hook.refusals.lock() = 2;
+    let receiver = json!({"name": "a", "format": "json", "url": format!("http://{}", hook.address)});
+    let machine = Machine::new(json!([receiver]), json!({}));
+    let _sender = machine.start().await;
+    for name in ["first", "second"] {
+        machine.finish_capture(name, Timestamp::now());
+    }
+    let read = async || Vec::from_iter(hook.bodies.lock().iter().map(|body| body["id"].clone()));
+    wait::until("both captures", read, |ids| *ids == ["first", "second"]).await;
+    machine.until_status("a got its last message").await;
+}
+
 /// Has one capture. Its second poll outlasts the timeout of a request.
 #[derive(Default)]
 struct SlowSource {
@@ -319,7 +343,7 @@ impl SlowSource {
 
 impl Source for SlowSource {
     async fn alerts(&self) -> anyhow::Result<trawl_notify::AlertDigest> {
-        anyhow::bail!("no receiver wants them")
+        Ok(trawl_notify::AlertDigest::default())
     }
 
     async fn load(&self) -> anyhow::Result<Option<Vec<u8>>> {

@@ -412,7 +412,6 @@ mod tests {
                 &found["starter"][index]["spec"],
                 trawl_fixtures::cases::sample(name),
             );
-            assert_eq!(spec["archiveFlows"], true);
             for field in ["archiveFlows", "flowHistoryOnDisk", "createJobs", "trigger"] {
                 assert_eq!(spec[field], sample["spec"][field], "{name}: {field}");
             }
@@ -421,9 +420,18 @@ mod tests {
 
     #[test]
     fn policy_for_all_severities_needs_no_second_one() {
-        let policy = json!({"archiveFlows": true, "severities": [1, 2, 3, 4]});
+        let policy = json!({"severities": [1, 2, 3, 4]});
         let found = of(&json!({"tap": {"interface": "enp5s0"}, "policy": policy}));
-        assert_eq!(found["starter"][1]["spec"]["archiveFlows"], true);
+        assert_eq!(found["starter"][1]["kind"], "CapturePolicy");
+        assert_eq!(found["starter"][2], Value::Null);
+    }
+
+    #[test]
+    fn stores_that_the_file_turns_off_are_off_in_the_policy() {
+        let policy = json!({"archiveFlows": false, "flowHistoryOnDisk": false});
+        let found = of(&json!({"tap": {"interface": "enp5s0"}, "policy": policy}));
+        let spec = &found["starter"][1]["spec"];
+        assert_eq!([&spec["archiveFlows"], &spec["flowHistoryOnDisk"]], [false; 2]);
         assert_eq!(found["starter"][2], Value::Null);
     }
 

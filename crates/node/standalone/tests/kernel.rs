@@ -19,6 +19,8 @@ use trawl_traffic::test_support::{FAR, NEAR, NetworkNamespace};
 mod alerts;
 #[path = "kernel/archive.rs"]
 mod archive;
+#[path = "kernel/defaults.rs"]
+mod defaults;
 #[path = "kernel/logs.rs"]
 mod logs;
 #[path = "kernel/notifications.rs"]

@@ -183,11 +183,11 @@ fn rollback_notices_shares_that_the_older_version_would_refuse() {
 }
 
 #[test]
-fn update_does_not_turn_on_the_archive() {
+fn file_from_before_the_archive_gets_both_stores() {
     let file = parse("801334b0/trawl-embedded.json", Mode::Embedded);
     let starter =
         installation::describe(&file, &file.name, &sized(machine(4, 8), &file))["starter"].to_string();
-    assert!(starter.contains("CapturePolicy") && !starter.contains("archiveFlows"));
+    assert!(starter.contains("archive-other-alerts") && !starter.contains("archiveFlows"));
     assert!(!starter.contains("flowHistoryOnDisk"));
 }
 

@@ -67,7 +67,9 @@ impl ArchiveSource {
             .as_ref()
             .is_err_and(|error| error.kind() == ErrorKind::NotFound)
         {
-            bail!("it has no archive yet; set spec.archiveFlows in the policy, and restart trawl-standalone");
+            bail!(
+                "it has no archive yet; start trawl-standalone with a policy whose spec.archiveFlows is not false"
+            );
         }
         bytes
             .and_then(|bytes| Ok(serde_json::from_slice(&bytes)?))

@@ -146,7 +146,7 @@ pub fn not_found(taps: &[ObjectIdentity], args: &ExportArgs) -> String {
         .clone()
         .unwrap_or_else(|| format!("since {:.0}", args.since.unwrap_or_default()));
     format!(
-        "the archive of {} has no alert {selection}; it has only the alerts of policies with archiveFlows that it could store, until they expire or give way",
+        "the archive of {} has no alert {selection}; it has only the alerts of archiving policies that it could store, until they expire or give way",
         Vec::from_iter(taps.iter().map(|tap| tap.name.as_str())).join(" and ")
     )
 }

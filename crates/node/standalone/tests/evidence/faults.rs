@@ -112,7 +112,7 @@ fn impossible_flow_start_gives_a_bounded_window() {
 
 #[test]
 fn reached_share_of_the_limit_is_a_problem() {
-    let sensor = Sensor::new(&crate::sensor::SHIPPED_POLICY.replace("archiveFlows: true", "")).start();
+    let sensor = Sensor::new(crate::sensor::SHIPPED_POLICY).start();
     for (host, rule) in [1, 1, 1, 2, 2, 3, 3, 4].into_iter().enumerate() {
         let alert = json!({
             "timestamp": Timestamp::now(), "event_type": "alert", "proto": "UDP",

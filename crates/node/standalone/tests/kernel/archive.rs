@@ -10,7 +10,7 @@ use super::*;
 const ARCHIVED: &str = r#""archived":"Partial""#;
 
 impl Running {
-    fn terminate(mut self) {
+    pub(super) fn terminate(mut self) {
         kill_process(Pid::from_child(&self.0), Signal::TERM).unwrap();
         assert!(self.0.wait().unwrap().success());
     }
@@ -24,7 +24,7 @@ impl Machine {
         machine
     }
 
-    fn with_own_daemon(&self) -> Command {
+    pub(super) fn with_own_daemon(&self) -> Command {
         let mut command = self.namespace.command(PROGRAM);
         command.args([
             "-f",
@@ -40,13 +40,13 @@ impl Machine {
         command
     }
 
-    fn printed(&self) -> String {
+    pub(super) fn printed(&self) -> String {
         fs::read_to_string(self.path("log")).unwrap()
     }
 
     /// Fails unless the command has this exit code and prints these words. Returns all that it printed.
     #[track_caller]
-    fn export(&self, arguments: &str, code: i32, words: &str) -> String {
+    pub(super) fn export(&self, arguments: &str, code: i32, words: &str) -> String {
         let mut command = self.namespace.command(PROGRAM);
         command
             .args(["export", "-o", NEAR])

@@ -22,7 +22,7 @@ fn alert(port: usize) -> Event {
 }
 
 fn policy() -> Policy {
-    let policy = json!({"metadata": {"name": "p"}, "spec": {"tapRef": {"name": "tap"}, "armed": true, "archiveFlows": true,
+    let policy = json!({"metadata": {"name": "p"}, "spec": {"tapRef": {"name": "tap"}, "armed": true,
         "trigger": {"type": "SuricataAlert", "suricataAlert": {"severities": [1]}},
         "capture": {"duration": "1s", "maxSize": "1Mi"}, "rateLimit": {"maxCapturesPerHour": 1, "cooldown": "1m"}}});
     Policy::new(
@@ -137,6 +137,18 @@ fn cause_of_the_daemon_survives_a_reworded_or_cut_message() {
         assert_eq!(report.cause(), Some(expected), "{problem}");
         assert!(report.problem.unwrap().len() <= 256);
     }
+}
+
+#[test]
+fn archive_of_size_0_reports_that_limit_and_no_problem() {
+    let status = ArchiveStatus {
+        is_open: true,
+        is_off: true,
+        problem: Some("--archive-size is 0".into()),
+        ..ArchiveStatus::default()
+    };
+    let report = ArchiveState::default().judge(Some(&status), Timestamp::now());
+    assert_eq!((report.limit_bytes, report.problem), (Some(0), None));
 }
 
 #[test]

@@ -84,6 +84,9 @@ impl Setup {
             &[
                 &format!("--history={HISTORY_BYTES}"),
                 &format!("--flow-history={FLOW_HISTORY_BYTES}"),
+                "--archive-dir=archive",
+                "--archive-size=256Mi",
+                "--flow-history-disk=256Mi",
             ],
         )?;
         let supervisors = ANALYZERS.iter().map(|name| {

@@ -79,7 +79,7 @@ fn compare_with_documentation(cluster: &Cluster, program: &str, pid: u32) -> Res
         families.retain(|name, _| !name.starts_with("trawl_sensor_disk_history"));
         // Absent without an archiving policy.
         families.retain(|name, _| !name.starts_with("trawl_sensor_archive"));
-        // Absent without a policy that has flowHistoryOnDisk.
+        // Absent without a policy that keeps the flow history on disk.
         families.remove("trawl_sensor_flow_history_disk_healthy");
         // Without a sample, and so without labels: the tap has no filter and no cut-off, and a veth counts no causes.
         for name in ["trawl_sensor_analyzer_skipped_packets", "trawl_sensor_nic_losses"] {

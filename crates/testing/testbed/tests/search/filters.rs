@@ -84,6 +84,29 @@ fn between(id: u128, source: &str, destination: &str, port: u16) -> Value {
 }
 
 #[tokio::test]
+async fn lowest_severity_includes_every_lower_priority() {
+    let engine = TestEngine::start();
+    let alerts = [3_u8, 4, 5, 200].map(|priority| {
+        let mut record = alert(priority.into(), ago(60));
+        record["details"]["signature"]["severity"] = priority.into();
+        record
+    });
+    engine.add(alerts.clone()).await;
+    for (query, expected) in [
+        ("severity=4", &[4, 5, 200][..]),
+        ("severity=3&severity=5", &[3, 5]),
+    ] {
+        let filter = filter(query);
+        assert_eq!(found(&engine.client, &filter).await, expected, "{query}");
+        let records = alerts
+            .clone()
+            .map(|record| serde_json::from_value(record).unwrap());
+        let matching = records.iter().filter(|record| filter.matches_event(record));
+        assert_eq!(Vec::from_iter(matching.map(id)), expected, "{query}");
+    }
+}
+
+#[tokio::test]
 async fn each_field_selects_what_it_says() {
     let (engine, time) = (TestEngine::start(), ago(7200));
     let mut severe = alert(2, time + SignedDuration::from_nanos(1));

@@ -398,7 +398,7 @@ mod tests {
     #[test]
     fn findings_say_whose_flows_would_be_archived() {
         let mut policy = cases::sample("capturepolicy-suricata");
-        (policy["spec"]["archiveFlows"], policy["spec"]["createJobs"]) = (true.into(), false.into());
+        policy["spec"]["createJobs"] = false.into();
         let events = String::from_iter([1_u8, 4].map(|severity| {
             let mut alert = observations::alert(severity.into(), trawl_testbed::reports::ago(0));
             alert["details"]["signature"]["severity"] = severity.into();

@@ -82,13 +82,13 @@ async fn line_that_expands_beyond_the_memory_limit_is_skipped() {
 }
 
 #[tokio::test]
-async fn priority_5_is_not_matched() {
+async fn priority_5_matches_severity_4() {
     let done = dry_run("policy.yaml", &data("priority-5.json")).await;
     assert!(
-        done.out.contains("severity 5") && done.out.contains("not in severities"),
+        done.out.contains("severity 5") && done.out.contains("would be archived"),
         "{done:?}"
     );
-    assert_eq!((done.code, done.err.trim()), (0, "lines 1, NotMatched 1"));
+    assert_eq!((done.code, done.err.trim()), (0, "lines 1, Created 1"));
 }
 
 #[tokio::test]

@@ -67,10 +67,12 @@ impl Installation {
 
     /// Returns when it has attached the interface.
     pub fn start_standalone(&self, network: &BenchNetwork) -> Outcome<Program> {
-        let mut policies = POLICIES.join("---\n");
-        if !self.has_flows_on_disk {
-            policies = policies.replace("  flowHistoryOnDisk: true\n", "");
+        // The peer `before` may have other defaults.
+        let mut fields = String::from("spec:\n  archiveFlows: true\n");
+        if self.has_flows_on_disk {
+            fields += "  flowHistoryOnDisk: true\n";
         }
+        let policies = POLICIES.join("---\n").replace("spec:\n", &fields);
         fs::write(network.path("policy.yaml"), policies)?;
         let [_, log] =
             ["eve.json", LOG].map(|name| File::options().create(true).append(true).open(network.path(name)));

@@ -52,7 +52,7 @@ pub fn prefer(
             && overrides.source != Some(PacketSource::History))
     {
         return Err(Failure::new("this alert has no addresses, so its frame can only come from the archive of its own sensor")
-            .hint("a policy with archiveFlows must have matched it; otherwise use --tap NAME --from TIME --filter 'EXPRESSION'"));
+            .hint("a policy that archives flows must have matched it; otherwise use --tap NAME --from TIME --filter 'EXPRESSION'"));
     }
     if !may_export {
         return match overrides.source {
