@@ -73,6 +73,5 @@ show_capture() {
   job=$(kube wait "capturepolicy/$1" --for="$newest" --timeout=30s -o "$newest")
   as_analyst capture watch "$job"
   as_analyst capture download "$job" -o "$S/$1.pcapng"
-  as_analyst capture view "$S/$1.pcapng" --flows 4 \
-    --manifest-key "$(kube get configmap trawl-config -o 'jsonpath={.data.trawl\.yaml}' | sed -n 's/.*publicKeys: \[\(.*\)\]/\1/p')"
+  as_analyst capture view "$S/$1.pcapng" --flows 4
 }

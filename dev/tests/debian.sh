@@ -67,8 +67,8 @@ test_archive() {
   succeeds "the flows are exported after a restart" machine_shell "sudo trawl-standalone export -o $SERVICE_OUTPUT --since 1h"
   file=$(on_machine grep -rla --include '*.pcapng' alert-low "$SERVICE_OUTPUT") || true
   equal "one file holds that flow from its start" "$(payloads "$file" -low)" 'before-low alert-low'
-  succeeds "the key of the service has signed it" on_machine trawlctl capture verify "$file" \
-    --manifest "$file.manifest.json" --manifest-key "$(on_machine cat "$SERVICE_OUTPUT/public-key")"
+  succeeds "the key of the service has signed it" on_machine trawlctl capture verify "$file"
+  equal "every user can read that key" "$(on_machine stat -c '%U %a' /var/lib/trawl-public-keys)" 'trawl 755'
   empty "the export leaves nothing that the service does not own" on_machine find "$SERVICE_OUTPUT" -ignore_readdir_race ! -user trawl
 }
 

@@ -28,10 +28,8 @@ alert_becomes_capture() {
   result=$(journal_has "$2" '^auto-[^ ]+: (completed|partial|failed|warning)') name=${result%%:*}
   check "$1: the capture completes" ': completed' echo "$result"
   lacks "$1: there is no warning about it" ': warning' echo "$result"
-  view=$(manual_block 'Captures around alerts' 2 | sed -e "s|NAME|$name|" -e "s|captures/|$3/|g")
-  succeeds "$1: the manual's command shows it" machine_shell "$view"
-  succeeds "$1: its signature and its hash are right" on_machine trawlctl capture verify "$3/$name.pcapng" \
-    --manifest "$3/$name.pcapng.manifest.json" --manifest-key "$(on_machine cat "$3/public-key")"
+  verify=$(manual_block 'Captures around alerts' 2 | sed -e "s|NAME|$name|" -e "s|captures/|$3/|g")
+  check "$1: the manual's commands verify and show it" '^verified: ' machine_shell "$verify"
   equal "$1: it holds the packet before the alert, and the packet of the alert" "$(payloads "$3/$name.pcapng" "-$2")" "before-$2 alert-$2"
 }
 

@@ -80,7 +80,8 @@ test("six clicks lead from the message to each step, the hash and a verified arc
   const archive = await save(page, "Hand over as one archive");
 
   assert.equal((await jobs("look-" + id.slice(0, 8))).length, 1);
-  const verified = await run("env", "KUBECONFIG=/dev/null", process.env.TRAWLCTL, "capture", "verify", archive);
+  await assert.rejects(run("env", "KUBECONFIG=/dev/null", process.env.TRAWLCTL, "capture", "verify", archive), /no trusted key/);
+  const verified = await trawlctl("capture", "verify", archive);
   assert.match(verified, /^signed: +capture.pcapng.manifest.json, capture.pcapng$/m);
   const [directory] = (await run("tar", "-C", WORK, "-xvf", archive)).split("/");
   const packets = fs.readFileSync(`${WORK}/${directory}/capture.pcapng`);
