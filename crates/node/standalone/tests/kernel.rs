@@ -69,6 +69,7 @@ impl Machine {
         let running = Running(
             command
                 .current_dir(self.root.path())
+                .env("XDG_STATE_HOME", self.path("state"))
                 .stdout(log.try_clone().unwrap())
                 .stderr(log)
                 .spawn()
@@ -206,6 +207,35 @@ fn one_command_captures_through_rotation_and_enforces_retention() {
         [""; 0]
     );
     assert!(machine.path("eve.json.1").exists());
+}
+
+#[test]
+fn records_its_public_key_unless_another_user_has_the_private_one() {
+    let machine = Machine::new();
+    let mut command = machine.namespace.command(PROGRAM);
+    command
+        .args(["-f", "policy.yaml", "-i", NEAR, "--eve", "eve.json", "-o", NEAR])
+        .env("TMPDIR", machine.root.path());
+    drop(machine.start(&mut command));
+    let keys = machine.path("state/trawl/public-keys");
+    let recorded = fs::read_dir(&keys)
+        .unwrap()
+        .map(|file| fs::read(file.unwrap().path()).unwrap());
+    assert_eq!(
+        Vec::from_iter(recorded),
+        [fs::read(machine.path(NEAR).join("public-key")).unwrap()]
+    );
+
+    fs::remove_dir_all(&keys).unwrap();
+    std::os::unix::fs::chown(
+        machine.path(NEAR).join(".state/private-key.pem"),
+        Some(USER),
+        None,
+    )
+    .unwrap();
+    let _running = machine.start(&mut command);
+    machine.wait_printed("cannot record the public key");
+    assert!(!keys.exists());
 }
 
 #[test]

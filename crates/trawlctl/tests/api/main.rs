@@ -122,7 +122,7 @@ async fn a_download_is_a_private_verified_file() {
     verify
         .args(["-n", &site.namespace, "capture", "verify"])
         .arg(&output)
-        .args(["--job", "good"]);
+        .args(["--job", "good", "--manifest-key", PUBLIC_KEY]);
     verify.env("KUBECONFIG", kubeconfig_path());
     let verified = command::run(verify).await;
     assert_eq!(verified.code, 0, "{verified:?}");
@@ -133,7 +133,7 @@ async fn a_download_is_a_private_verified_file() {
     verify
         .args(["-n", &site.namespace, "capture", "verify"])
         .arg(&output)
-        .args(["--job", "good", "-o", "json"]);
+        .args(["--job", "good", "--manifest-key", PUBLIC_KEY, "-o", "json"]);
     verify.env("KUBECONFIG", kubeconfig_path());
     let damaged = command::run(verify).await;
     assert_eq!(damaged.code, 1, "{damaged:?}");

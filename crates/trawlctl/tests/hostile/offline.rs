@@ -6,13 +6,14 @@ mod follow;
 mod policy;
 mod policy_logs;
 mod ui;
+mod verify;
 mod view;
 
 use std::fs;
 use std::path::PathBuf;
 
 use serde_json::Value;
-use trawl_fixtures::capture::pcapng;
+use trawl_fixtures::capture::{PUBLIC_KEY, pcapng};
 use trawl_testbed::command::{Finished, run, run_with_input};
 
 use crate::trawlctl;
@@ -146,19 +147,21 @@ async fn checking_nothing_is_no_success() {
 }
 
 #[tokio::test]
-async fn verify_names_a_missing_file_before_its_missing_manifest() {
-    let done = call(&[
-        "capture",
-        "verify",
-        "/nonexistent.pcapng",
-        "--manifest-key",
-        "key.pem",
-    ])
-    .await;
-    assert!(
-        done.code == 2 && done.err.contains("cannot read /nonexistent.pcapng"),
-        "{done:?}"
-    );
+async fn verify_and_view_name_a_missing_file_before_its_missing_manifest() {
+    for command in ["verify", "view"] {
+        let done = call(&[
+            "capture",
+            command,
+            "/nonexistent.pcapng",
+            "--manifest-key",
+            PUBLIC_KEY,
+        ])
+        .await;
+        assert!(
+            done.code == 2 && done.err.contains("cannot read /nonexistent.pcapng"),
+            "{done:?}"
+        );
+    }
 }
 
 #[tokio::test]

@@ -130,10 +130,8 @@ fn handover_verifies_and_has_every_part() {
             "capture.pcapng.annex.json",
         ],
     });
-    for key in [String::new(), format!(" --manifest-key {PUBLIC_KEY}")] {
-        let command = format!("capture verify handover.tar{key}");
-        assert_whole(&trawlctl(&stored::path("0.4.0"), &command)[0], &expected);
-    }
+    let command = format!("capture verify handover.tar --manifest-key {PUBLIC_KEY}");
+    assert_whole(&trawlctl(&stored::path("0.4.0"), &command)[0], &expected);
 }
 
 /// The key that signed the files of `d096a22f`.

@@ -134,6 +134,7 @@ impl Sensor {
         ]);
         let log = self.path("log").metadata().unwrap();
         command.args(self.flags).env("NOTIFY_SOCKET", self.path("notify"));
+        command.env("XDG_STATE_HOME", self.path("state"));
         command.env("JOURNAL_STREAM", format!("{}:{}", log.dev(), log.ino()));
         self.spawn("standalone", command, "watching");
     }

@@ -484,35 +484,16 @@ async fn segments_that_lie_far_apart_do_not_blame_the_memory_cap() {
 }
 
 #[tokio::test]
-async fn manifest_beside_a_file_and_a_key_in_a_file_are_pointed_out() {
-    let bytes = capture(&conversation());
-    let desk = Desk::new(&bytes, RULE);
-    desk.write(
-        "x.pcapng.manifest.json",
-        signed_json(manifest("n", "a", "u", &bytes)),
-    );
-    desk.write("public-key", PUBLIC_KEY);
-    let verify = async |flags: &[&str]| {
-        let mut command = trawlctl();
-        command
-            .current_dir(desk.0.path())
-            .args(["capture", "verify", "x.pcapng"])
-            .args(flags);
-        run(command).await
-    };
+async fn files_of_suricata_are_private() {
+    let desk = Desk::new(&capture(&conversation()), RULE);
+    desk.write_suricata(r#"touch payload; stat -c %a . payload >"$TMPDIR/../modes"; exec suricata "$@""#);
+    let suricata = desk.path("suricata");
     expect(
-        &verify(&[]).await,
+        &desk.analyze(&["--suricata", suricata.to_str().unwrap()]).await,
         0,
-        &["was not compared with x.pcapng.manifest.json"],
+        &[FOUND],
     );
-    let mut view = trawlctl();
-    view.args(["capture", "view", "absent.pcapng", "--manifest-key", PUBLIC_KEY]);
-    expect(&run(view).await, 2, &["cannot read absent.pcapng"]);
-    expect(
-        &verify(&["--manifest-key", "public-key"]).await,
-        2,
-        &["$(cat public-key)"],
-    );
+    assert_eq!(fs::read_to_string(desk.path("modes")).unwrap(), "700\n600\n");
 }
 
 #[tokio::test]

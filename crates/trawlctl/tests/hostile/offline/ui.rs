@@ -1,6 +1,7 @@
 //! Attacks on the server of `trawlctl ui`, and files that are broken or contain HTML.
 
 use std::os::unix::fs::PermissionsExt;
+use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::time::Duration;
 
@@ -99,6 +100,7 @@ async fn refuses_other_hosts_other_sites_and_requests_without_the_secret() -> Re
     let rebound = &format!("Host: attacker.example:{port}");
     let attacks: &[(&str, &[&str])] = &[
         (page, &[host]),
+        ("/", &[host]),
         (page, &[host, "Accept: text/event-stream"]),
         (&format!("{page}report"), &[host]),
         (page, &[host, "Cookie: trawl-session="]),
@@ -159,7 +161,7 @@ async fn refuses_other_hosts_other_sites_and_requests_without_the_secret() -> Re
 }
 
 #[tokio::test]
-async fn browser_gets_a_link_that_works_once_and_ctrl_c_ends_the_server() -> Result<()> {
+async fn browser_link_has_no_secret_and_admits_its_user_once() -> Result<()> {
     let (directory, file) = write(&pcapng(10), |_| {})?;
     let browser = directory.path().join("browser");
     let script = format!(
@@ -179,6 +181,18 @@ async fn browser_gets_a_link_that_works_once_and_ctrl_c_ends_the_server() -> Res
     .await?;
     let mut live = ui.live("").await?;
     live.until(&["Signature not checked."], &["Verified."]).await?;
+    assert_eq!(link.trim(), format!("http://{}/", ui.link.authority()));
+    if rustix::process::geteuid().is_root() {
+        let mut other_user = trawl_testbed::command::isolated("bash");
+        let request =
+            r#"exec 3<>"/dev/tcp/${0/://}"; printf 'GET / HTTP/1.0\r\nHost: %s\r\n\r\n' "$0" >&3; cat <&3"#;
+        other_user
+            .args(["-c", request, ui.link.authority()])
+            .uid(65534)
+            .current_dir("/");
+        let done = run(other_user).await;
+        assert!(done.out.contains("403 Forbidden"), "{done:?}");
+    }
     for status in ["303", "403"] {
         let response = raw(&ui, link.trim(), &[&format!("Host: {}", ui.link.authority())]).await?;
         assert!(response.starts_with(&format!("HTTP/1.1 {status}")), "{response}");

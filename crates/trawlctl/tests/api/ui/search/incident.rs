@@ -261,9 +261,9 @@ async fn archive_is_verified_without_a_cluster_and_not_after_a_change() -> Resul
     };
     for (flags, is_valid, words) in [
         (&["--manifest-key", PUBLIC_KEY][..], true, "signature verified"),
-        (&[], true, "anyone could have signed it"),
+        (&[], false, "no trusted key"),
         (
-            &[],
+            &["--manifest-key", PUBLIC_KEY],
             true,
             "not signed:    README.txt, report.html, timeline.txt, records.jsonl, alerts.rules",
         ),
