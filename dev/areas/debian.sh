@@ -6,9 +6,10 @@ needs='root'
 packages='@base @build @debian'
 libraries='installation'
 inputs='bin:trawl-captured bin:trawl-notify bin:trawl-standalone bin:trawl-traffic bin:trawlctl @included @release deploy/debian
-  deploy/systemd dev/analyzers dev/tests/debian.sh docs/install/one-machine.md CHANGELOG.md'
+  deploy/systemd dev/analyzers dev/tests/archive-key.sh dev/tests/debian.sh docs/install/one-machine.md CHANGELOG.md'
 
 area_debian() {
   set_up "debian: programs" test_programs
+  run_step "debian: archive key" "$DEV_DIR/tests/archive-key.sh"
   run_step debian "$DEV_DIR/tests/debian.sh" ${SHORT:+--short}
 }
