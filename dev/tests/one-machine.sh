@@ -20,7 +20,7 @@ in_terminal() { on_machine systemd-run --quiet --collect --unit "$1" --same-dir 
 
 # alert_becomes_capture LAW UNIT DIRECTORY: of the trawl-standalone that runs as this unit.
 alert_becomes_capture() {
-  local result name view
+  local result name verify
   await_journal "$2" '^watching'
   send_datagram 192.0.2.1 5555 "before-$2"
   send_datagram 192.0.2.1 6666 "alert-$2"
