@@ -167,7 +167,7 @@ pub struct StatusArgs {
     group = clap::ArgGroup::new("alerts").required(true),
     after_help = "\
 Each alert gives alert-ID.pcapng with a signed manifest, which is deleted after the retention of
-its policy. A repeated export replaces a file only with one that has all of its packets.
+its policy. No file is ever replaced: a flow that has grown since gives alert-ID.2.pcapng, and so on.
 
 Examples:
   trawl-standalone export -o captures --since 3d --list

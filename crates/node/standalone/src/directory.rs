@@ -1,5 +1,6 @@
 //! The output directory: captures with their manifests, and in `.state` what a cluster would remember.
 
+mod export_numbers;
 mod exports;
 mod source;
 
@@ -23,6 +24,7 @@ use trawl_util::{Flush, replace_file};
 
 use crate::disk_budget::DiskBudget;
 use crate::{print, summary};
+pub use export_numbers::ExportNumbers;
 pub use exports::Exports;
 pub use source::ArchiveSource;
 

@@ -1,8 +1,8 @@
 //! `trawl-standalone export`: writes archived flows into the output directory as signed files.
 
+mod comparison;
 mod job;
 mod listing;
-mod replacement;
 mod writer;
 
 use std::fs;

@@ -2,7 +2,7 @@
 
 use std::fmt;
 use std::fs::File;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -10,6 +10,7 @@ use anyhow::{Context as _, ensure};
 use jiff::Timestamp;
 use tokio::sync::{Semaphore, watch};
 use tokio::task::JoinSet;
+use trawl_artifact::manifest::Manifest;
 use trawl_artifact::signature::SigningKey;
 use trawl_artifact::verdict::{Finding, Verdict};
 use trawl_clock::ClockFile;
@@ -18,10 +19,10 @@ use trawl_control::Client;
 use trawl_lifecycle::capture::recording;
 use trawl_recorder::Recorder;
 
+use super::comparison::{Comparison, Export, compare, has_all_packets};
 use super::job;
 use super::listing::ListedAlert;
-use super::replacement::{Comparison, Export, compare};
-use crate::directory::{ArchiveSource, Exports, STATE, read_key};
+use crate::directory::{ArchiveSource, ExportNumbers, Exports, STATE, name, read_key};
 use crate::disk_budget::DiskBudget;
 use crate::own_daemon::START_TIMEOUT;
 use crate::{ExportArgs, print, summary};
@@ -64,12 +65,14 @@ impl fmt::Display for ExportCounts {
 
 struct ExportedFile {
     is_new: bool,
+    path: PathBuf,
     has_warning: bool,
     lines: String,
 }
 
 pub struct ExportWriter {
     exports: Exports,
+    numbers: ExportNumbers,
     disk: DiskBudget,
     key: SigningKey,
     source: ArchiveSource,
@@ -102,6 +105,7 @@ impl ExportWriter {
             delete_expired(&exports, output, Timestamp::now()).context("cannot delete expired exports")?;
         }
         Ok(Arc::new(Self {
+            numbers: ExportNumbers::read(target).with_context(refusal)?,
             exports,
             disk: DiskBudget::new(target),
             key: read_key(output)?,
@@ -163,7 +167,17 @@ impl ExportWriter {
             }
             results.push((name, result));
         }
-        self.exports.commit_batch()?;
+        let renamed = self.exports.commit_batch()?;
+        for file in results
+            .iter_mut()
+            .filter_map(|(_, result)| result.as_mut().ok()?.as_mut())
+        {
+            if let Some(path) = renamed.get(&file.path) {
+                file.lines = file
+                    .lines
+                    .replace(&*file.path.to_string_lossy(), &path.to_string_lossy());
+            }
+        }
         Ok(results)
     }
 
@@ -202,39 +216,44 @@ impl ExportWriter {
             "the archive has no packet of its flow: {}",
             warning.unwrap_or_default()
         );
-        let (file, earlier) = (self.exports.file(&job), self.exports.earlier(&job));
-        let comparison = match &earlier {
-            Some(earlier) => compare(
-                Export {
-                    manifest: &new.manifest,
-                    file: File::open(&staged)?,
-                },
-                Export {
-                    manifest: earlier,
-                    file: File::open(&file)?,
-                },
-            )
-            .context("cannot compare it with the earlier file")?,
-            None => Comparison::Better,
+        let mut numbers = self.numbers.newest_first(&job);
+        let earlier = numbers.find_map(|number| self.exports.earlier(&job, number));
+        let (comparison, is_new) = match &earlier {
+            Some((file, manifest)) => compare_files((&staged, &new.manifest), (file, manifest))
+                .context("cannot compare it with the earlier file")?,
+            None => (Comparison::Better, true),
         };
+        let mut path = earlier.map(|(file, _)| file).unwrap_or_default();
         let lines = match comparison {
-            Comparison::Better => {
+            _ if is_new => {
                 self.key.sign(&mut new.manifest)?;
-                self.exports.add_to_batch(&job, &new.manifest)?;
-                summary::report(&job, &new, &file)
+                let file = self
+                    .exports
+                    .add_to_batch(&job, self.numbers.next(&job), &new.manifest)?;
+                let earlier = std::mem::replace(&mut path, file);
+                let mut lines = summary::report(&job, &new, &path);
+                if comparison == Comparison::Worse {
+                    lines += &format!(
+                        "\n{}: warning: the archive no longer has all of {}",
+                        name(&job),
+                        earlier.display()
+                    );
+                }
+                lines
             }
-            Comparison::Same => format!("kept, {}", summary::report(&job, &new, &file)),
+            Comparison::Better | Comparison::Same => format!("kept, {}", summary::report(&job, &new, &path)),
             Comparison::NotAuthenticated => format!(
                 "warning: kept, because the archive no longer authenticates it: {}",
-                file.display()
+                path.display()
             ),
             Comparison::Worse => format!(
                 "warning: kept, because the archive no longer has all of it: {}",
-                file.display()
+                path.display()
             ),
         };
         Ok(Some(ExportedFile {
-            is_new: comparison == Comparison::Better,
+            is_new,
+            path,
             has_warning: warning.is_some()
                 || new.manifest.flow_packets() == 0
                 || summary::archive_warnings(&new).next().is_some()
@@ -242,6 +261,22 @@ impl ExportWriter {
             lines,
         }))
     }
+}
+
+/// Also returns whether the new file adds something. A flow can have grown at its end while it has lost its start.
+fn compare_files<'a>(
+    new: (&Path, &'a Manifest),
+    earlier: (&Path, &'a Manifest),
+) -> anyhow::Result<(Comparison, bool)> {
+    let open =
+        |(path, manifest): (&Path, &'a Manifest)| File::open(path).map(|file| Export { manifest, file });
+    let comparison = compare(open(new)?, open(earlier)?)?;
+    let adds = match comparison {
+        Comparison::Better => true,
+        Comparison::Worse => !has_all_packets(open(earlier)?, open(new)?)?,
+        Comparison::Same | Comparison::NotAuthenticated => false,
+    };
+    Ok((comparison, adds))
 }
 
 /// Only the service saves the clock, and it may have been stopped for months.

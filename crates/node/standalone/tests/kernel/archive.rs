@@ -84,7 +84,7 @@ fn alert_just_before_shutdown_is_exported_without_a_daemon() {
 }
 
 #[test]
-fn repeated_export_replaces_only_a_shorter_or_damaged_file() {
+fn repeated_export_never_replaces_a_file() {
     let machine = Machine::archiving_only();
     let running = machine.start(&mut machine.with_own_daemon());
     let sender = machine.namespace.sender(FAR);
@@ -95,6 +95,14 @@ fn repeated_export_replaces_only_a_shorter_or_damaged_file() {
     machine.wait_printed("ArchiveOnly");
     machine.export("--since 1h", 0, "the flow had not ended");
     machine.export("--since 1h", 0, "0 written, 1 kept");
+    machine.export("--since 1h --to case", 0, "1 written");
+    let contents = || {
+        let entries = [NEAR, "case"].map(|name| fs::read_dir(machine.path(name)).unwrap());
+        let paths = entries.into_iter().flatten().map(|entry| entry.unwrap().path());
+        let exports = paths.filter(|path| path.to_string_lossy().contains(".pcapng"));
+        Vec::from_iter(exports.map(|path| (fs::read(&path).unwrap(), path)))
+    };
+    let first = contents();
     let state = machine.path(NEAR).join(".state");
     let in_state = |script| {
         machine
@@ -107,13 +115,24 @@ fn repeated_export_replaces_only_a_shorter_or_damaged_file() {
     blocking::until_true("the rest of the flow", || {
         machine.export("--since 1h", 0, "").contains("packets 10")
     });
-    fs::write(&machine.files("", ".pcapng")[0], "damaged").unwrap();
+    machine.export("--since 1h --to case", 0, ".2.pcapng");
+    machine.export("--since 1h --to case", 0, "0 written, 1 kept");
+    let printed = machine.export("--since 1h", 0, "0 written, 1 kept");
+    let edited = machine.files("", ".pcapng").into_iter();
+    let edited = edited.filter(|path| printed.contains(path.rsplit('/').next().unwrap()));
+    let [edited] = &Vec::from_iter(edited)[..] else {
+        panic!("{printed}")
+    };
+    fs::write(edited, "edited").unwrap();
     machine.export("--since 1h", 0, "1 written");
     running.terminate();
 
+    let before = contents();
+    assert!(first.iter().all(|file| before.contains(file)));
+    assert_eq!(fs::read(edited).unwrap(), b"edited");
     in_state("rm -r archive; mv shorter archive");
     machine.export("--since 1h", 4, "the archive no longer has all of it");
-    machine.check_only_capture();
+    assert_eq!(contents(), before);
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! Whether a repeated export replaces the earlier file. A flow grows while it is open, and loses parts when they give way.
+//! Whether a repeated export adds to the earlier file. A flow grows while it is open, and loses parts when they give way.
 //!
 //! A gap that only the new manifest states can be a loss since the earlier export, or one that the earlier manifest failed
 //! to state. Only the packets tell these apart.
@@ -97,7 +97,7 @@ fn proves_less(new: &Manifest, earlier: &Manifest) -> bool {
 }
 
 /// Both files are in the order of their stamps, but simultaneous packets may have changed places.
-fn has_all_packets<R: Read>(new: Export<'_, R>, earlier: Export<'_, R>) -> Result<bool, ReadError> {
+pub fn has_all_packets<R: Read>(new: Export<'_, R>, earlier: Export<'_, R>) -> Result<bool, ReadError> {
     let mut offered = PacketReader::open(BufReader::new(new.file))?;
     let mut wanted = PacketReader::open(BufReader::new(earlier.file))?;
     let (mut next, mut simultaneous) = (offered.next_packet()?, Vec::<Packet>::new());
