@@ -25,6 +25,7 @@ rules:
     resources: [observations]
     verbs: [list]
   # Admission asks for it when a CaptureJob is restored: such a job adopts a stored capture, with any requester.
+  # The gateway asks for it before it sends a file that has failed its verification.
   - apiGroups: [trawl.cloud]
     resources: [capturejobs/adopt]
     verbs: [create]

@@ -33,9 +33,13 @@ impl RequestContext<'_> {
         let part = self.target.part().as_str();
         let hash = artifact.sha256.as_ref();
         let hash = hash.map(|hash| format!(" (SHA-256 {hash})")).unwrap_or_default();
-        let partial = if artifact.is_partial { "partial " } else { "" };
-        let message = format!("{part} of the {partial}capture allowed{hash}");
-        self.entry(Decision::Allowed, "Downloadable", message, &artifact.job_uid)
+        let (kind, reason) = match (artifact.is_unverified, artifact.is_partial) {
+            (true, _) => ("unverified ", "Unverified"),
+            (false, true) => ("partial ", "Downloadable"),
+            (false, false) => ("", "Downloadable"),
+        };
+        let message = format!("{part} of the {kind}capture allowed{hash}");
+        self.entry(Decision::Allowed, reason, message, &artifact.job_uid)
     }
 
     /// The record of a caller without the permission.

@@ -132,7 +132,7 @@ pub(crate) fn check_identity(
 ) -> Result<(), ApiError> {
     let (mut limits, user, now) = (limits.lock(), &caller.username, Instant::now());
     let (taken, message) = match access {
-        Access::Download(_) => (
+        Access::Download(_) | Access::Unverified(_) => (
             limits.check_identity(user, now),
             "too many requests of this user: 30 a minute and 10 at once are allowed",
         ),
@@ -153,17 +153,20 @@ async fn grant<B: Backend>(
     request_id: &str,
     caller: &Identity,
 ) -> Result<Grant, ApiError> {
-    let access = backend.review_access(caller, Access::Download(target)).await;
-    let access = access.map_err(|cause| ApiError::unavailable("the API server", cause))?;
     let context = || RequestContext {
         request_id,
         caller,
         target,
         now: backend.now(),
     };
-    if let Err(error) = checks::access(&access, Access::Download(target)) {
-        record_denial(backend, context().denied(&error)).await;
-        return Err(error);
+    let unverified = target.wants_unverified().then_some(Access::Unverified(target));
+    for access in [Access::Download(target)].into_iter().chain(unverified) {
+        let review = backend.review_access(caller, access).await;
+        let review = review.map_err(|cause| ApiError::unavailable("the API server", cause))?;
+        if let Err(error) = checks::access(&review, access) {
+            record_denial(backend, context().denied(&error)).await;
+            return Err(error);
+        }
     }
 
     let job = backend
@@ -179,16 +182,18 @@ async fn grant<B: Backend>(
         .object_size(&artifact.key, artifact.version.as_deref())
         .await;
     let size = size.map_err(store_unavailable)?.ok_or_else(not_found)?;
-    let manifest = backend
-        .read_manifest(&manifest_key(target.namespace(), job.stored_uid()))
-        .await;
-    let manifest = manifest.map_err(store_unavailable)?.ok_or_else(not_found)?;
-    checks::manifest(
-        &job,
-        &manifest,
-        &trust.keys,
-        (target.part() == Part::Capture).then_some(size),
-    )?;
+    if !target.wants_unverified() {
+        let manifest = backend
+            .read_manifest(&manifest_key(target.namespace(), job.stored_uid()))
+            .await;
+        let manifest = manifest.map_err(store_unavailable)?.ok_or_else(not_found)?;
+        checks::manifest(
+            &job,
+            &manifest,
+            &trust.keys,
+            (target.part() == Part::Capture).then_some(size),
+        )?;
+    }
 
     record_grant(backend, context().allowed(&artifact)).await?;
     // After the store and the ledger, whose answers may have taken long.

@@ -161,6 +161,12 @@ fn attributes(access: Access<'_>) -> ResourceAttributes {
             name: Some(target.name().into()),
             ..in_group
         },
+        // Only administrators may restore captures, which also claims stored objects that no job has verified.
+        Access::Unverified(target) => ResourceAttributes {
+            subresource: Some("adopt".into()),
+            verb: Some("create".into()),
+            ..attributes(Access::Download(target))
+        },
         Access::Search { namespace } => ResourceAttributes {
             resource: Some(trawl_search::RESOURCE.into()),
             verb: Some(trawl_search::VERB.into()),

@@ -61,6 +61,9 @@ pub fn access(status: &SubjectAccessReviewStatus, access: Access<'_>) -> Result<
     }
     let message = match access {
         Access::Download(_) => "forbidden: needs the verb get on capturejobs/download in this namespace",
+        Access::Unverified(_) => {
+            "forbidden: an unverified file also needs the verb create on capturejobs/adopt, which the Role trawl-admin grants"
+        }
         Access::Search { .. } => "forbidden: needs the verb list on observations in this namespace",
     };
     Err(ApiError::new(ErrorCode::Forbidden, message))
@@ -73,13 +76,15 @@ pub struct Artifact {
     pub key: String,
     /// The verified version, if the store keeps versions. Absent for a manifest.
     pub version: Option<String>,
-    /// SHA-256 in lower-case hex. Absent for a manifest, whose hash is not in the status.
+    /// SHA-256 in lower-case hex. Absent for a manifest and an unverified file, whose hashes are not in the status.
     pub sha256: Option<String>,
     pub deadline: Timestamp,
     /// Whether the operator has measured the loss at the switch.
     pub has_annex: bool,
     /// Whether the capture has failed.
     pub is_partial: bool,
+    /// Whether nothing vouches for the bytes.
+    pub is_unverified: bool,
 }
 
 /// What this gateway serves: artifacts in one store, whose manifests are signed with one of some keys.
@@ -90,7 +95,8 @@ pub struct Trust {
     pub keys: TrustedKeys,
 }
 
-/// The artifact of a job, which must be verified, downloadable and not expired.
+/// The artifact of a job, which must not be expired, and must be verified and downloadable unless an unverified one is
+/// requested.
 pub fn artifact(
     job: &CaptureJob,
     profile: &str,
@@ -104,6 +110,16 @@ pub fn artifact(
         return Err(ApiError::new(
             ErrorCode::Expired,
             "the retention period of this capture has ended",
+        ));
+    }
+    if target.wants_unverified() {
+        let deadline = deadline.filter(|_| status.has_unverified_file());
+        let deadline = deadline.ok_or_else(|| not_downloadable("the capture has no unverified file"))?;
+        return Ok(unverified(job, target.part(), deadline));
+    }
+    if status.has_unverified_file() {
+        return Err(not_downloadable(
+            "the capture has Failed, and its stored file is unverified; an administrator can ask for that with --unverified, or ?unverified=true",
         ));
     }
     let is_partial = status.phase == Some(JobPhase::Failed) && status.artifact.is_some();
@@ -162,7 +178,27 @@ pub fn artifact(
         deadline,
         has_annex,
         is_partial,
+        is_unverified: false,
     })
+}
+
+/// An object under the job's own UID, as it is stored.
+fn unverified(job: &CaptureJob, part: Part, deadline: Timestamp) -> Artifact {
+    let key = match part {
+        Part::Capture => keys::capture_key,
+        Part::Manifest => keys::manifest_key,
+        Part::Annex => keys::annex_key,
+    };
+    Artifact {
+        job_uid: job.uid().unwrap_or_default(),
+        key: key(&job.namespace().unwrap_or_default(), job.stored_uid()),
+        version: None,
+        sha256: None,
+        deadline,
+        has_annex: false,
+        is_partial: false,
+        is_unverified: true,
+    }
 }
 
 /// Checks that the status of a job says what its signed manifest says, for a status can be forged. `capture_size` is

@@ -36,6 +36,7 @@ pub const SHA256: HeaderName = HeaderName::from_static("x-trawl-sha256");
 /// Spares clients a request, which counts against their rate limit, for an annex that does not exist.
 const ANNEX: HeaderName = HeaderName::from_static("x-trawl-annex");
 const PARTIAL: HeaderName = HeaderName::from_static("x-trawl-partial");
+const UNVERIFIED: HeaderName = HeaderName::from_static("x-trawl-unverified");
 
 /// Responses to `stream=true` that are sent at a time. Each holds up to about 1 MiB in the buffers of its two connections.
 pub const MAX_STREAMS: usize = 64;
@@ -284,6 +285,11 @@ async fn respond<B: Delivery>(
         Part::Manifest => ("application/json", "manifest.json"),
         Part::Annex => ("application/json", "annex.json"),
     };
+    let mark = if grant.artifact.is_unverified {
+        ".unverified"
+    } else {
+        ""
+    };
     out.insert(header::CONTENT_TYPE, HeaderValue::from_static(kind));
     out.insert(header::CONTENT_LENGTH, HeaderValue::from(range.end - range.start));
     out.insert(header::ACCEPT_RANGES, HeaderValue::from_static("bytes"));
@@ -293,7 +299,10 @@ async fn respond<B: Delivery>(
     );
     out.insert(
         header::CONTENT_DISPOSITION,
-        text(&format!("attachment; filename=\"{}.{suffix}\"", target.name()))?,
+        text(&format!(
+            "attachment; filename=\"{}{mark}.{suffix}\"",
+            target.name()
+        ))?,
     );
     if status == StatusCode::PARTIAL_CONTENT {
         out.insert(
@@ -330,6 +339,7 @@ fn with_artifact_headers(mut response: Response, grant: &Grant) -> Result<Respon
     for (name, is_set) in [
         (ANNEX, grant.artifact.has_annex),
         (PARTIAL, grant.artifact.is_partial),
+        (UNVERIFIED, grant.artifact.is_unverified),
     ] {
         if is_set {
             response

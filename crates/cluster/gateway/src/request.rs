@@ -31,7 +31,11 @@ impl Part {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Access<'a> {
     Download(&'a Target),
-    Search { namespace: &'a str },
+    /// What the download of an unverified file needs in addition.
+    Unverified(&'a Target),
+    Search {
+        namespace: &'a str,
+    },
 }
 
 /// Checks that `namespace` is the served one.
@@ -55,6 +59,7 @@ pub struct Target {
     name: String,
     part: Part,
     accepts_partial: bool,
+    wants_unverified: bool,
     wants_stream: bool,
 }
 
@@ -72,24 +77,31 @@ impl Target {
             name: name.into(),
             part,
             accepts_partial: false,
+            wants_unverified: false,
             wants_stream: false,
         })
     }
 
-    /// Reads the query. `partial=true` asks for what a failed capture has stored, and `stream=true` for the bytes in place
-    /// of a link to the store. Other parameters are ignored.
+    /// Reads the query. `partial=true` asks for the verified part of a failed capture, `unverified=true` for a file that has
+    /// failed its verification, and `stream=true` for the bytes in place of a link to the store. Other parameters are ignored.
     #[must_use]
     pub fn with_query(self, query: Option<&str>) -> Self {
         let has = |wanted| query.is_some_and(|query| query.split('&').any(|pair| pair == wanted));
         Self {
             accepts_partial: has("partial=true"),
-            wants_stream: has("stream=true"),
+            wants_unverified: has("unverified=true"),
+            // The store's response would not mark the file as unverified.
+            wants_stream: has("stream=true") || has("unverified=true"),
             ..self
         }
     }
 
     pub fn wants_stream(&self) -> bool {
         self.wants_stream
+    }
+
+    pub fn wants_unverified(&self) -> bool {
+        self.wants_unverified
     }
 
     pub fn accepts_partial(&self) -> bool {

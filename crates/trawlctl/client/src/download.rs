@@ -11,6 +11,7 @@ mod route;
 pub mod ticket;
 mod token;
 mod transfer;
+mod unverified;
 
 use std::path::{Path, PathBuf};
 
@@ -158,6 +159,16 @@ pub async fn run(cluster_args: &ClusterArgs, args: DownloadArgs) -> Result<(), F
         name: &args.name,
         partial: args.partial,
     };
+    if args.unverified {
+        return unverified::save(
+            &args.gateway.route,
+            cluster.as_ref(),
+            &capture,
+            &tokens,
+            &destination,
+        )
+        .await;
+    }
     save(
         &args.gateway,
         cluster.as_ref(),

@@ -18,6 +18,10 @@ pub struct Failure {
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Cause {
     MissingRole,
+    /// The gateway has answered 404.
+    NotFound,
+    /// Files were saved as requested, and nothing vouches for them.
+    Unverified,
     /// With the name of the input.
     InvalidInput(String),
 }
@@ -66,6 +70,25 @@ impl Failure {
         self.cause == Some(Cause::MissingRole)
     }
 
+    pub(crate) fn not_found(self) -> Self {
+        Self {
+            cause: Some(Cause::NotFound),
+            ..self
+        }
+    }
+
+    pub(crate) fn is_not_found(&self) -> bool {
+        self.cause == Some(Cause::NotFound)
+    }
+
+    /// The end of a command that has saved unverified files.
+    pub(crate) fn unverified(message: &str) -> Self {
+        Self {
+            cause: Some(Cause::Unverified),
+            ..Self::new(message)
+        }
+    }
+
     /// Adds what to do next.
     pub fn hint(self, hint: impl Into<String>) -> Self {
         Self {
@@ -81,11 +104,15 @@ impl Failure {
 
     /// Writes the failure to standard error and returns its exit code.
     pub fn report(&self) -> ExitCode {
-        eprintln!("error: {}", self.message);
+        let (level, code) = match self.cause {
+            Some(Cause::Unverified) => ("warning", 3),
+            _ => ("error", if self.usage { 2 } else { 1 }),
+        };
+        eprintln!("{level}: {}", self.message);
         if let Some(hint) = &self.hint {
             eprintln!("  {}", hint.replace('\n', "\n  "));
         }
-        ExitCode::from(if self.usage { 2 } else { 1 })
+        ExitCode::from(code)
     }
 }
 

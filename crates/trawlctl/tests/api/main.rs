@@ -8,6 +8,7 @@ mod objects;
 mod search;
 mod tickets;
 mod ui;
+mod unverified;
 
 use std::io::Read;
 use std::os::unix::fs::PermissionsExt;

@@ -26,6 +26,7 @@ struct FakeBackend {
     requests: Mutex<Vec<&'static str>>,
     token: Result<bool, ()>,
     access: Result<bool, ()>,
+    is_administrator: bool,
     phase: Result<Option<&'static str>, ()>,
     size: Result<Option<u64>, ()>,
     ledger: Result<(), ()>,
@@ -39,6 +40,7 @@ fn healthy() -> FakeBackend {
         requests: Mutex::default(),
         token: Ok(true),
         access: Ok(true),
+        is_administrator: false,
         phase: Ok(Some("Completed")),
         size: Ok(Some(1000)),
         ledger: Ok(()),
@@ -49,6 +51,8 @@ fn healthy() -> FakeBackend {
 }
 
 const DEADLINE: i64 = 400;
+/// In place of a phase: a Failed job that keeps an unverified file.
+const UNVERIFIED: &str = "unverified";
 
 impl FakeBackend {
     fn count(&self, what: &'static str) {
@@ -93,12 +97,15 @@ impl Backend for FakeBackend {
     async fn review_access(
         &self,
         caller: &Identity,
-        _: Access<'_>,
+        access: Access<'_>,
     ) -> Result<SubjectAccessReviewStatus, String> {
         self.count("access");
         assert_eq!(caller.username, "ana");
         Ok(SubjectAccessReviewStatus {
-            allowed: *or_outage(&self.access)?,
+            allowed: match access {
+                Access::Unverified(_) => self.is_administrator,
+                _ => *or_outage(&self.access)?,
+            },
             ..Default::default()
         })
     }
@@ -109,7 +116,7 @@ impl Backend for FakeBackend {
             return Ok(None);
         };
         let key = trawl_artifact::keys::capture_key(target.namespace(), "u-1");
-        let job = json!({
+        let mut job = json!({
             "apiVersion": "trawl.cloud/v1alpha1", "kind": "CaptureJob",
             "metadata": {"name": target.name(), "namespace": target.namespace(), "uid": "u-1", "generation": 1},
             "spec": {"tapRef": {"name": "t"}, "duration": "10s", "maxSize": "1Mi"},
@@ -121,13 +128,17 @@ impl Backend for FakeBackend {
                                 "observedGeneration": 1, "lastTransitionTime": "1970-01-01T00:00:00Z"}],
             },
         });
+        if *phase == UNVERIFIED {
+            job["status"] =
+                json!({"phase": "Failed", "retentionDeadline": job["status"]["retentionDeadline"]});
+        }
         Ok(Some(serde_json::from_value(job).expect("job")))
     }
 
     async fn object_size(&self, key: &str, version: Option<&str>) -> Result<Option<u64>, String> {
         self.count("head");
         assert_eq!(key, "captures/trawl-system/u-1/capture.pcapng");
-        assert_eq!(version, Some("v-1"));
+        assert_eq!(version, (self.phase != Ok(Some(UNVERIFIED))).then_some("v-1"));
         Ok(*or_outage(&self.size)?)
     }
 
@@ -400,5 +411,50 @@ async fn granted_and_denied_downloads_are_recorded() {
             ("r-1", "download/r-1")
         );
         assert_eq!(entry.initiated_by, "trawl-gateway");
+    }
+}
+
+#[tokio::test]
+async fn unverified_file_is_only_for_administrators_who_ask_for_it() {
+    use ErrorCode::{Expired, Forbidden, NotDownloadable};
+    let asks = "unverified=true";
+    for (phase, query, may_download, is_administrator, now, refusal) in [
+        (UNVERIFIED, asks, true, true, 0, None),
+        (UNVERIFIED, asks, true, false, 0, Some(Forbidden)),
+        (UNVERIFIED, asks, false, true, 0, Some(Forbidden)),
+        (UNVERIFIED, asks, true, true, DEADLINE, Some(Expired)),
+        (UNVERIFIED, "", true, true, 0, Some(NotDownloadable)),
+        (UNVERIFIED, "partial=true", true, true, 0, Some(NotDownloadable)),
+        ("Completed", asks, true, true, 0, Some(NotDownloadable)),
+        ("Failed", asks, true, true, 0, Some(NotDownloadable)),
+    ] {
+        let backend = FakeBackend {
+            phase: Ok(Some(phase)),
+            access: Ok(may_download),
+            is_administrator,
+            clock: now.into(),
+            ..healthy()
+        };
+        let (target, token) = (target().with_query(Some(query)), token(Some("Bearer t")));
+        let outcome = authorize(&backend, &rate_limits(), &trust(), &target, "r-1", SOURCE, token)
+            .await
+            .outcome;
+        assert_eq!(
+            outcome.as_ref().err().map(|error| error.code),
+            refusal,
+            "{phase} {query}"
+        );
+        assert!(
+            outcome
+                .iter()
+                .all(|grant| grant.artifact.is_unverified && grant.artifact.sha256.is_none())
+        );
+        let reasons = Vec::from_iter(backend.records.lock().iter().map(|entry| entry.reason.clone()));
+        let recorded: &[&str] = match refusal {
+            None => &["Unverified"],
+            Some(Forbidden) => &["Forbidden"],
+            Some(_) => &[],
+        };
+        assert_eq!(reasons, recorded);
     }
 }

@@ -1,6 +1,11 @@
-//! Nodes that fail during a capture.
+//! Nodes that fail during a capture, and nodes without the directory store.
 
 use std::sync::atomic::Ordering;
+
+use k8s_openapi::api::apps::v1::DaemonSet;
+use k8s_openapi::api::core::v1::Node;
+use trawl_config::pods::tap_objects_name;
+use trawl_operator::store_node::pin;
 
 use crate::support::prelude::*;
 
@@ -88,5 +93,80 @@ async fn failing_job_on_a_dead_node_does_not_wait_for_its_pod() {
     })
     .await;
     cluster.kubelet.revive();
+    cluster.end().await;
+}
+
+/// Registers another sensor node, and returns its name.
+async fn second_node(cluster: &TestCluster) -> String {
+    let name = format!("{}-2", cluster.node);
+    let labels = json!({"kubernetes.io/hostname": name, "trawl.cloud/sensor": "true"});
+    let node = serde_json::from_value(json!({"metadata": {"name": name, "labels": labels}})).unwrap();
+    let nodes = Api::<Node>::all(cluster.client.clone());
+    nodes.create(&PostParams::default(), &node).await.unwrap();
+    name
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn second_node_gets_no_tap_and_no_capture() {
+    let cluster = TestCluster::new().await;
+    let second = second_node(&cluster).await;
+    let both = json!({"key": "kubernetes.io/hostname", "operator": "In", "values": [cluster.node, second]});
+    let tap = json!({"apiVersion": "trawl.cloud/v1alpha1", "kind": "NetworkTap", "metadata": {"name": "nodes"},
+        "spec": {"mode": "Passive", "type": "NodeInterface",
+            "nodeInterface": {"interface": "eth0", "nodeSelector": {"matchExpressions": [both]}},
+            "analyzers": {"suricata": {"enabled": true, "resources": {
+                "requests": {"cpu": "500m", "memory": "512Mi"}, "limits": {"cpu": "1", "memory": "1Gi"}}}}}});
+    let tap = cluster
+        .taps()
+        .create(&PostParams::default(), &serde_json::from_value(tap).unwrap())
+        .await
+        .unwrap();
+    let is_refused = |c: &k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition| {
+        c.reason == "StoreOnOtherNode" && c.message.contains(&second)
+    };
+    cluster
+        .tap_until("nodes", "a refusal", |s| s.conditions.iter().any(is_refused))
+        .await;
+    let sets = Api::<DaemonSet>::namespaced(cluster.client.clone(), &cluster.namespace);
+    let name = tap_objects_name(&tap.uid().unwrap());
+    let scheduled = async || {
+        Some(
+            sets.get_opt(&name)
+                .await
+                .unwrap()?
+                .status?
+                .desired_number_scheduled,
+        )
+    };
+    wait::until("one sensor", scheduled, |count| *count == Some(1)).await;
+
+    let job = cluster
+        .make_capture_with("away", "nodes", json!({"targetNode": second}))
+        .await;
+    let status = cluster.until_phase("away", JobPhase::Failed).await;
+    assert!(status.conditions.iter().any(is_refused), "{status:?}");
+    assert!(cluster.jobs_of(&job.uid().unwrap()).await.is_empty());
+    Api::<Node>::all(cluster.client.clone())
+        .delete(&second, &DeleteParams::default())
+        .await
+        .unwrap();
+    cluster.end().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn store_moves_only_after_its_node_has_left() {
+    let cluster = TestCluster::new().await;
+    let second = second_node(&cluster).await;
+    let start_on = async |node| pin(&cluster.operator_client, &cluster.namespace, node).await;
+    start_on(&second).await.unwrap();
+    start_on(&second).await.unwrap();
+    let refusal = start_on(&cluster.node).await.unwrap_err().to_string();
+    assert!(refusal.contains(&format!("is on node {second}")), "{refusal}");
+    Api::<Node>::all(cluster.client.clone())
+        .delete(&second, &DeleteParams::default())
+        .await
+        .unwrap();
+    start_on(&cluster.node).await.unwrap();
+    assert!(start_on(&second).await.is_err());
     cluster.end().await;
 }

@@ -1,5 +1,7 @@
 //! Stored captures: verified, refused, or waited for while the store is unreachable.
 
+use std::sync::atomic::Ordering;
+
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
 use crate::support::prelude::*;
@@ -22,8 +24,12 @@ async fn capture_of_zero_packets_completes() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn mismatching_artifact_fails_the_capture_and_is_deleted() {
-    let cluster = TestCluster::new().await;
+async fn mismatching_artifact_is_kept_until_its_retention_ends() {
+    let mut cluster = TestCluster::new().await;
+    cluster.timing.clock_check = Duration::from_millis(500);
+    (cluster.timing.sweep_interval, cluster.timing.sweep_grace) =
+        (Duration::from_millis(200), Duration::ZERO);
+    cluster.restart_operator().await;
     cluster.live_tap("mirror").await;
     let job = cluster.make_capture("wrong", "mirror").await;
     cluster
@@ -39,10 +45,22 @@ async fn mismatching_artifact_fails_the_capture_and_is_deleted() {
     assert_eq!(status.failure.unwrap().reason, FailureReason::ArtifactMismatch);
     assert!(!is_true(&status.conditions, ConditionType::Downloadable, 1));
     let uid = job.uid().unwrap();
-    wait::until_some("the wrong objects to be gone", async || {
-        (cluster.objects(&uid).await == 0).then_some(())
-    })
-    .await;
+    cluster.wait_for_sweep().await;
+    assert_eq!(cluster.objects(&uid).await, 2);
+    cluster.clock.store(3601, Ordering::SeqCst);
+    let is_deleted = |c: &Condition| c.type_ == "RetentionEnforced" && c.reason == "Expired";
+    cluster
+        .until("wrong", "its deletion", |s| s.conditions.iter().any(is_deleted))
+        .await;
+    assert_eq!(cluster.objects(&uid).await, 0);
+    let (action, decision, _) = cluster.recorded(&uid).pop().unwrap();
+    assert_eq!(
+        (action, decision),
+        (
+            trawl_audit::Action::ArtifactExpire,
+            trawl_audit::Decision::Succeeded
+        )
+    );
     cluster.end().await;
 }
 
@@ -138,10 +156,9 @@ async fn unsigned_changed_or_foreign_manifest_is_refused() {
         assert_eq!(failure.reason, FailureReason::ArtifactMismatch, "{name}");
         assert!(failure.message.contains(expected), "{name}: {}", failure.message);
         let uid = job.uid().unwrap();
-        wait::until_some("the wrong objects to be gone", async || {
-            (cluster.objects(&uid).await == 0).then_some(())
-        })
-        .await;
+        assert_eq!(cluster.objects(&uid).await, 2, "{name}");
+        cluster.delete_capture(name).await;
+        assert_eq!(cluster.objects(&uid).await, 0, "{name}");
     });
     futures::future::join_all(judged).await;
     cluster.end().await;

@@ -33,6 +33,20 @@ impl Site {
         bind(&self.admin, &self.namespace, name, rules).await;
     }
 
+    /// Lets `name` restore captures, as an administrator may.
+    pub async fn may_adopt(&self, name: &str) {
+        let rules =
+            json!([{"apiGroups": ["trawl.cloud"], "resources": ["capturejobs/adopt"], "verbs": ["create"]}]);
+        bind_as(
+            &self.admin,
+            &self.namespace,
+            &format!("{name}-adopts"),
+            name,
+            rules,
+        )
+        .await;
+    }
+
     /// Lets `name` search observations.
     pub async fn may_search(&self, name: &str) {
         let rules = json!([{"apiGroups": ["trawl.cloud"], "resources": ["observations"], "verbs": ["list"]}]);

@@ -112,6 +112,11 @@ pub async fn check_ended(
             status.packet_count == i64::try_from(numbers.len()).ok(),
             "the status counts other packets".into(),
         );
+    } else if status.has_unverified_file() {
+        check(
+            !files_below(&folder(installation, &subject.uid)).is_empty(),
+            "the unverified file that the status names is gone".into(),
+        );
     } else if !left_in_store(installation, &subject.uid).await.is_empty() {
         check(
             false,

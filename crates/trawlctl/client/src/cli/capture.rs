@@ -318,6 +318,9 @@ pub struct DownloadArgs {
     /// Accept a Failed capture, and download the packets that were stored before it failed
     #[arg(long)]
     pub partial: bool,
+    /// As an administrator, download a file that has failed its verification. Nothing is checked, and the exit code is 3
+    #[arg(long, conflicts_with = "partial")]
+    pub unverified: bool,
     #[command(flatten)]
     pub gateway: GatewayArgs,
 }

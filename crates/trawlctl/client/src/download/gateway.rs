@@ -27,7 +27,8 @@ pub struct Artifact {
 pub struct Gateway<'a> {
     connection: Connection<'a>,
     name: String,
-    partial: bool,
+    /// The parameter that asks for the file of a Failed capture.
+    of_failed: Option<&'static str>,
     progress: &'a Progress,
     link_has_failed: AtomicBool,
 }
@@ -46,9 +47,17 @@ impl<'a> Gateway<'a> {
                 credentials,
             },
             name: capture.name.into(),
-            partial: capture.partial,
+            of_failed: capture.partial.then_some("partial=true"),
             progress,
             link_has_failed: AtomicBool::new(false),
+        }
+    }
+
+    /// Asks for files that have failed their verification.
+    pub fn unverified(self) -> Self {
+        Self {
+            of_failed: Some("unverified=true"),
+            ..self
         }
     }
 
@@ -99,15 +108,10 @@ impl<'a> Gateway<'a> {
             // Where the gateway is not exposed, the store seldom is.
             let stream =
                 matches!(route, Route::ApiServer { .. }) || self.link_has_failed.load(Ordering::Relaxed);
-            let query = match (self.partial, stream) {
-                (true, true) => Some("partial=true&stream=true"),
-                (true, false) => Some("partial=true"),
-                (false, true) => Some("stream=true"),
-                (false, false) => None,
-            };
+            let query = Vec::from_iter(self.of_failed.into_iter().chain(stream.then_some("stream=true")));
             Target {
                 path: ["capturejobs", &self.name, leaf].map(String::from).into(),
-                query: query.map(String::from),
+                query: (!query.is_empty()).then(|| query.join("&")),
                 headers: range(from),
             }
         };

@@ -200,6 +200,7 @@ impl Refusal {
         );
         let failure = Failure::new(visible(&message)).hint(advice);
         match *status {
+            StatusCode::NOT_FOUND => TransferError::Final(failure.not_found()),
             StatusCode::NOT_IMPLEMENTED => TransferError::Final(failure),
             StatusCode::TOO_MANY_REQUESTS => TransferError::Retryable { failure, wait: *wait },
             _ if status.is_server_error() => TransferError::Retryable { failure, wait: *wait },

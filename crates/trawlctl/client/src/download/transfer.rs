@@ -1,5 +1,6 @@
 //! Transfers with retries, and the check of hash and size.
 
+use std::path::Path;
 use std::time::Duration;
 
 use reqwest::{Response, StatusCode, header};
@@ -107,6 +108,29 @@ pub async fn capture(
         );
     }
     Ok(part)
+}
+
+/// Downloads the object `leaf` for the file `output`, and checks nothing.
+pub async fn unverified(
+    gateway: &Gateway<'_>,
+    leaf: &str,
+    output: &Path,
+    progress: &Progress,
+) -> Result<PartFile, Failure> {
+    let (mut part, mut retries) = (PartFile::open(output)?, Retries::new());
+    // Without a hash, the bytes of an earlier run cannot be told from those of another capture.
+    part.restart()?;
+    loop {
+        let before = part.len();
+        let attempt = async { receive(gateway.get(leaf, before).await?.response, &mut part, progress).await };
+        let Err(error) = attempt.await else {
+            return Ok(part);
+        };
+        if let Err(failure) = retries.wait(error, part.len() > before, progress).await {
+            part.discard();
+            return Err(failure);
+        }
+    }
 }
 
 /// Retries until the file has the size that the server announced.

@@ -49,20 +49,24 @@ impl TestCluster {
 
     /// Waits for a whole sweep that began at least a grace period from now.
     pub async fn wait_for_sweep(&self) {
-        // The sweep that deletes the first orphan has ended when the second is gone.
-        for _ in 0..2 {
-            let uid = unique::name("orphan");
-            let key = capture_key(&self.namespace, &uid);
-            self.store()
-                .put_if_absent(&key, Bytes::from_static(b"x"))
+        const ORPHANS: i64 = 20;
+        let keys =
+            Vec::from_iter((0..ORPHANS).map(|_| capture_key(&self.namespace, &unique::name("orphan"))));
+        let (store, unclaimed) = (self.store(), async || self.metrics.unclaimed.get());
+        for key in &keys {
+            store
+                .put_if_absent(key, Bytes::from_static(b"x"))
                 .await
                 .expect("an orphan is stored");
-            wait::until(
-                "the orphan is swept",
-                async || self.objects(&uid).await,
-                |left| *left == 0,
-            )
-            .await;
         }
+        wait::until("a sweep to count the orphans", unclaimed, |count| {
+            *count >= ORPHANS
+        })
+        .await;
+        for key in &keys {
+            store.delete(key).await.expect("an orphan is deleted");
+        }
+        // That sweep has ended when the next one has counted.
+        wait::until("another sweep", unclaimed, |count| *count < ORPHANS).await;
     }
 }

@@ -60,6 +60,7 @@ pub struct TestCluster {
 
 /// Everything that the context of an operator needs.
 pub struct Parts {
+    node: String,
     client: Client,
     config: Installation,
     timing: Timing,
@@ -82,6 +83,7 @@ impl Parts {
         )
         .with_clock(Arc::new(now))
         .with_metrics(self.metrics.clone());
+        ctx.store_node = Some(self.node.clone());
         ctx.expiry_clock.take_if(|_| !self.clock_jumps);
         ctx
     }
@@ -177,6 +179,7 @@ impl TestCluster {
     /// The same, for several contexts.
     pub fn parts(&self) -> Parts {
         Parts {
+            node: self.node.clone(),
             client: self.operator_client.clone(),
             config: self.config.clone(),
             timing: self.timing,
