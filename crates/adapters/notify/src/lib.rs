@@ -15,9 +15,9 @@ pub mod format;
 mod message;
 mod outages;
 #[cfg(feature = "send")]
-pub mod refusals;
+mod refusals;
 pub mod report;
-mod sender;
+pub mod sender;
 mod state;
 
 pub use alerts::{ALERTS_CONFIG_MAP, AlertDigest, DIGEST_FILE, RuleAlerts};
