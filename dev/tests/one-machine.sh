@@ -29,7 +29,7 @@ alert_becomes_capture() {
   check "$1: the capture completes" ': completed' echo "$result"
   lacks "$1: there is no warning about it" ': warning' echo "$result"
   verify=$(manual_block 'Captures around alerts' 2 | sed -e "s|NAME|$name|" -e "s|captures/|$3/|g")
-  check "$1: the manual's commands verify and show it" '^verified: ' machine_shell "$verify"
+  succeeds "$1: the manual's commands verify and show it" machine_shell "$verify"
   equal "$1: it holds the packet before the alert, and the packet of the alert" "$(payloads "$3/$name.pcapng" "-$2")" "before-$2 alert-$2"
 }
 

@@ -17,6 +17,7 @@ use trawl_text::clean;
 use crate::cli::{ClusterArgs, VerifyArgs};
 use crate::connect::{Connected, connect};
 use crate::download::manifest_path;
+use crate::handover::Part;
 use crate::progress::Progress;
 use crate::trust::Trust;
 use crate::{Failure, output, resource};
@@ -271,7 +272,7 @@ fn parts(evidence: &Evidence, findings: &Findings) -> Option<[Vec<&'static str>;
         Vec::from_iter(
             parts
                 .filter(|part| (is_verified && part.is_signed()) == is_signed)
-                .map(|part| part.as_str()),
+                .map(Part::as_str),
         )
     };
     (!evidence.entries.is_empty()).then(|| [true, false].map(names))
