@@ -91,6 +91,7 @@ spec:
         operations: [CREATE, UPDATE, DELETE]
       # Kubernetes would fill a Secret of another type than Opaque with the token of any ServiceAccount.
       - {apiGroups: [""], apiVersions: [v1], resources: [secrets], operations: [CREATE]}
+      - {apiGroups: [""], apiVersions: [v1], resources: [pods], operations: [UPDATE]}
   matchConditions:
     # Also the accounts that it makes, to which it can give its own rights.
     - name: operator-and-its-accounts
@@ -103,10 +104,19 @@ spec:
     - {name: ownEntry, expression: '{"trawl-config": "public-keys", "trawl-gateway": "issued-ca.crt"}'}
     - {name: before, expression: 'dyn(oldObject).?data.orValue({})'}
     - {name: after, expression: 'dyn(object).?data.orValue({})'}
+    - {name: annotationsBefore, expression: 'dyn(oldObject).metadata.?annotations.orValue({})'}
+    - {name: annotationsAfter, expression: 'dyn(object).metadata.?annotations.orValue({})'}
   validations:
     # An operator of 0.4.0 writes trawl-defaults, and runs under this policy during an upgrade.
     - expression: >-
-        request.kind.kind == "Secret" ? variables.target.type == "Opaque" : variables.name.matches("^trawl-(capture|tap)-")
+        request.kind.kind == "Pod" ? variables.name.startsWith("trawl-captured-") && dyn(object).spec == dyn(oldObject).spec
+          && dyn(object).metadata.?labels.orValue({}) == dyn(oldObject).metadata.?labels.orValue({})
+          && dyn(object).metadata.?finalizers.orValue([]) == dyn(oldObject).metadata.?finalizers.orValue([])
+          && dyn(object).metadata.?ownerReferences.orValue([]) == dyn(oldObject).metadata.?ownerReferences.orValue([])
+          && (variables.annotationsBefore.map(k, k) + variables.annotationsAfter.map(k, k)).all(k,
+            k == "trawl.cloud/archive-key-generated-at" || k in variables.annotationsBefore && k in variables.annotationsAfter
+              && variables.annotationsBefore[k] == variables.annotationsAfter[k])
+        : request.kind.kind == "Secret" ? variables.target.type == "Opaque" : variables.name.matches("^trawl-(capture|tap)-")
         || request.kind.kind == "ConfigMap" && variables.name in ["trawl-audit-replay", "trawl-clock", "trawl-defaults", "trawl-notification-queue", "trawl-notification-state", "trawl-severe-alerts", "trawl-webhook-proofs", "trawl-worker"]
         || request.kind.kind == "ConfigMap" && request.operation == "UPDATE" && variables.name in variables.ownEntry
           && (variables.before.map(k, k) + variables.after.map(k, k)).all(k, k == variables.ownEntry[variables.name]

@@ -62,6 +62,7 @@ spec:
           env:
             # The kubelet evicts pods when less than 15 % is free. The disk history stops at 20 %, and so leaves the archive room.
             - {name: TRAWL_ARCHIVE_KEEP_FREE, value: 17%}
+            - {name: TRAWL_ARCHIVE_KEY, value: /etc/trawl/archive/key}
           # Both probes ask over the socket, as every client does.
           livenessProbe:
             exec: {command: [/usr/bin/trawl-captured, status, --socket=/run/trawl/captured.sock]}
@@ -93,9 +94,13 @@ spec:
           volumeMounts:
             - {name: socket, mountPath: /run/trawl}
             - {name: archive, mountPath: /var/lib/trawl/archive}
+            - {name: archive-key, mountPath: /etc/trawl/archive, readOnly: true}
       volumes:
         - name: socket
           hostPath: {path: /run/trawl, type: DirectoryOrCreate}
         # Stays empty until a policy sets archiveFlows: docs/investigate/archive.md.
         - name: archive
           hostPath: {path: /var/lib/trawl/archive, type: DirectoryOrCreate}
+        # The operator generates it. Without the key, the daemon stores nothing on disk and says so, but still captures.
+        - name: archive-key
+          secret: {secretName: trawl-archive-key, defaultMode: 0400, optional: true}

@@ -54,6 +54,11 @@ rules:
   - apiGroups: [""]
     resources: [pods]
     verbs: [get, list, watch]
+  # For the one annotation that makes a kubelet hand a new archive key to its capture daemon at once. accounts-policy.yaml
+  # refuses every other change.
+  - apiGroups: [""]
+    resources: [pods]
+    verbs: [patch]
   - apiGroups: ["", events.k8s.io]
     resources: [events]
     verbs: [create, patch]
@@ -66,18 +71,17 @@ rules:
     resourceNames: [trawl-operator]
     verbs: [get, update]
   # The certificates of the webhooks, the audit sink, its callers and the worker, which it makes itself. Their Secrets are
-  # there already, empty. The last three exist only where it makes the gateway's certificate, the signing key or the password
-  # of the search engine.
+  # there already, empty. The last two exist only where it makes the gateway's certificate or the password of the search engine.
   - apiGroups: [""]
     resources: [secrets]
     resourceNames: [trawl-webhook-tls, trawl-audit-tls, trawl-audit-client-gateway, trawl-audit-client-mirror, trawl-worker-tls,
-      trawl-gateway-issued-tls, trawl-generated-key, trawl-search]
+      trawl-gateway-issued-tls, trawl-search]
     verbs: [get, list, watch, update]
-  # The Secret of the signing key is in no manifest, where a forced upgrade would empty it.
+  # The Secrets of the signing key and the archive key are in no manifest, where a forced upgrade would empty them.
   - apiGroups: [""]
     resources: [secrets]
-    resourceNames: [trawl-generated-key]
-    verbs: [create, patch]
+    resourceNames: [trawl-generated-key, trawl-archive-key]
+    verbs: [get, list, watch, create, update, patch]
   # Whether its own namespace is being deleted: stored captures are kept then.
   - apiGroups: [""]
     resources: [namespaces]

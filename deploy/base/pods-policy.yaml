@@ -2,7 +2,7 @@
 # that `restricted` asks for, and no more of the host than Trawl's own directories. There are two exceptions. captured,
 # known by its ServiceAccount, may use the node's network, run as root, and hold its four capabilities. The containers
 # `suricata` and `zeek` in the pod of a tap may run as root with NET_RAW for a veth feed, as long as they mount only their
-# own volumes and share no process namespace.
+# own volumes and share no process namespace. Only captured may use the Secret of the archive key.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
@@ -31,6 +31,8 @@ spec:
         : []
     - name: capabilities
       expression: 'variables.captured ? ["NET_RAW", "NET_ADMIN", "BPF", "IPC_LOCK"] : []'
+    - name: archiveKeys
+      expression: '["trawl-archive-key"]'
   validations:
     - expression: >-
         !object.spec.?hostPID.orValue(false) && !object.spec.?hostIPC.orValue(false)
@@ -58,6 +60,14 @@ spec:
         object.spec.?securityContext.seccompProfile.type.orValue("Unconfined") != "Unconfined"
           && variables.containers.all(c, c.?securityContext.seccompProfile.type.orValue("") != "Unconfined")
       message: "a seccomp profile is required: RuntimeDefault or Localhost"
+    - expression: >-
+        variables.captured || !object.spec.?volumes.orValue([]).exists(v,
+            v.?secret.?secretName.orValue("") in variables.archiveKeys
+            || v.?projected.?sources.orValue([]).exists(s, s.?secret.?name.orValue("") in variables.archiveKeys))
+          && !variables.containers.exists(c,
+            c.?env.orValue([]).exists(e, e.?valueFrom.?secretKeyRef.?name.orValue("") in variables.archiveKeys)
+            || c.?envFrom.orValue([]).exists(e, e.?secretRef.?name.orValue("") in variables.archiveKeys))
+      message: "only captured may use the Secret of the archive key"
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding

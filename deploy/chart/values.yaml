@@ -132,7 +132,7 @@ diskHistory:
   cutOff: ""
   # Keeps only the start and the end of each TLS, QUIC or SSH flow.
   cutEncrypted: false
-  # With a key that a reboot forgets.
+  # Uses a key that a reboot forgets, instead of the archive's key.
   encrypted: false
 
 # The archive of alert flows on each sensor node. It stays empty until a policy sets archiveFlows: docs/investigate/archive.md.
@@ -141,7 +141,7 @@ archive:
   size: ""
   # Empty: 17%, because the kubelet evicts pods when less than 15% is free.
   keepFree: ""
-  # A Secret whose entry `key` has the 32 bytes that encrypt new flows. The capture daemon reads it when it starts.
+  # Your own Secret, whose entry `key` has the 32 bytes that encrypt the archive and the histories on disk. Empty: a generated key.
   keySecret: ""
   # Empty: `archive` in dataDirectory, or /var/lib/trawl/archive with store.s3 and a dataDirectory in /var/mnt. Flows do not move.
   directory: ""

@@ -92,18 +92,23 @@ archive() {
     | (.volumeMounts[] | select(.mountPath == "/var/lib/trawl/archive").name) as $name
     | [($pod.volumes[] | select(.name == $name).hostPath.path), (.env[] | "\(.name | scan("(?<=ARCHIVE_).*"))=\(.value)")] | join(" ")'
 }
-RESERVE=KEEP_FREE=$(sed -n 's/.*TRAWL_ARCHIVE_KEEP_FREE, value: \(.*\)}/\1/p' "$DEV_DIR/../deploy/base/captured.yaml")
-equal "the archive needs no value, and has the same reserve as with kustomize" "$(archive)" "/var/lib/trawl/archive $RESERVE"
+archive_key() { pod DaemonSet captured '.volumes[].secret // empty | [.secretName, .defaultMode, .optional]'; }
+SETTINGS=$(sed -n 's/.*TRAWL_ARCHIVE_\(.*\), value: \(.*\)}/\1=\2/p' "$DEV_DIR/../deploy/base/captured.yaml" | xargs)
+equal "the archive needs no value, and has the same reserve and key as with kustomize" "$(archive)" "/var/lib/trawl/archive $SETTINGS"
+equal "only root can read the key, and the daemon starts without it" "$(archive_key)" '["trawl-archive-key",256,true]'
+empty "no upgrade can empty its Secret" object Secret trawl-archive-key .
 empty "the chart brings no policy that would turn it on" jq '.[] | select(.kind == "CapturePolicy")' "$WORK/objects.json"
 render --set-json 'patches={"DaemonSet/trawl-captured": {"spec": {"template": {"spec": {"containers": [{"name": "own"}, {"name": "captured"}]}}}}}'
-equal "a patch that replaces the containers keeps it" "$(archive)" "/var/lib/trawl/archive $RESERVE"
+equal "a patch that replaces the containers keeps it" "$(archive)" "/var/lib/trawl/archive $SETTINGS"
 render --set-json "${S3%,}" --set dataDirectory=/var/mnt/trawl
-equal "with S3 on Talos it needs no user volume" "$(archive)" "/var/lib/trawl/archive $RESERVE"
+equal "with S3 on Talos it needs no user volume" "$(archive)" "/var/lib/trawl/archive $SETTINGS"
 render --set archive.size=50Gi,archive.keepFree=0,archive.keySecret=own,archive.directory=/var/mnt/trawl-flows,diskHistory.size=1Gi
 equal "its values reach the capture daemon" "$(archive)" '/var/mnt/trawl-flows KEEP_FREE=0 KEY=/etc/trawl/archive/key SIZE=50Gi'
-equal "only root can read its key" "$(pod DaemonSet captured '.volumes[].secret // empty | [.secretName, .defaultMode]')" '["own",256]'
+equal "and so does a key of one's own" "$(archive_key)" '["own",256,true]'
+equal "which no other pod may use" "$(object ValidatingAdmissionPolicy trawl-pods '.spec.variables[] | select(.name == "archiveKeys").expression')" \
+  '["trawl-archive-key","own"]'
 for size in 15Mi 50GB 100%; do check "an archive of $size is refused" 'archive.size: .* must be' template --set archive.size=$size; done
-check "a misspelt value does not leave it unencrypted" 'archive.encrypted is no value' template --set archive.encrypted=true
+check "a misspelt value is not ignored" 'archive.encrypted is no value' template --set archive.encrypted=true
 check "its directory must pass the pod policy" 'archive.directory must begin with' template --set archive.directory=/srv/flows
 
 lacks "no role is bound to all users, even if an unknown value asks for it" system:authenticated template --set gateway.allowAllAuthenticated=true

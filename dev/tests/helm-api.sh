@@ -19,12 +19,13 @@ kube() { "$KUBECTL" -n trawl-system "$@"; }
 # release HELM COMMAND ARGUMENT...
 release() { "$1" "$2" trawl -n trawl-system "${@:3}"; }
 private_key_hash() { kube get secret trawl-generated-key -o 'jsonpath={.data.private-key\.pem}' | grep . | sha256sum; }
+archive_key_hash() { kube get secret trawl-archive-key -o 'jsonpath={.data.key}' | grep . | sha256sum; }
 public_keys() { kube get configmap trawl-config -o 'jsonpath={.data.public-keys}' | grep .; }
 public_keys_changed() { public_keys && [ "$(public_keys)" != "$PUBLIC_KEYS" ]; }
-remember_keys() { PRIVATE_KEY_HASH=$(private_key_hash) PUBLIC_KEYS=$(public_keys); }
+remember_keys() { ARCHIVE_KEY_HASH=$(archive_key_hash) PRIVATE_KEY_HASH=$(private_key_hash) PUBLIC_KEYS=$(public_keys); }
 empty_objects() { kube get secrets,configmaps -o json | jq -r '[.items[] | select(.data == null).metadata.name] | sort | join(" ")'; }
 # The first two are overwritten by programs that do not run here, and only webhook calls fill the third.
-is_filled() { [[ $(empty_objects) =~ ^'trawl-hubble-cursor trawl-mirror-counters'( trawl-webhook-proofs)?$ ]] && public_keys; }
+is_filled() { [[ $(empty_objects) =~ ^'trawl-hubble-cursor trawl-mirror-counters'( trawl-webhook-proofs)?$ ]] && public_keys && archive_key_hash; }
 
 # start_operator [JQ]: with this change to its kubeconfig.
 start_operator() {
@@ -58,6 +59,7 @@ keeps_keys() {
   succeeds "$@"
   run_operator_until "  the operator provides certificates and password" is_filled
   equal "  the signing key stays" "$(private_key_hash)" "$PRIVATE_KEY_HASH"
+  equal "  so does the archive key" "$(archive_key_hash)" "$ARCHIVE_KEY_HASH"
   equal "  and so do the public keys" "$(public_keys)" "$PUBLIC_KEYS"
 }
 

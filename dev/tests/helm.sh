@@ -49,6 +49,13 @@ default_image() { helm show values "$TRAWL_CHART" | sed -n -e "s|^ *$1: {image: 
 
 upgrade() { helm upgrade trawl "$TRAWL_CHART" -n $NAMESPACE --reset-then-reuse-values "$@" && wait_for_rollout; }
 public_keys() { as_printed 'The signing key'; }
+archive_key_hash() { kube get secret trawl-archive-key -o 'jsonpath={.data.key}' | grep . | sha256sum; }
+daemon_has_key() {
+  local uid
+  uid=$(kube get pods -l app.kubernetes.io/name=trawl-captured -o 'jsonpath={.items[0].metadata.uid}')
+  nsenter --mount --target "$(cut -d ' ' -f 1 "$STATE_DIR/pids/node-init")" \
+    test -s "/var/lib/kubelet/pods/$uid/volumes/kubernetes.io~secret/archive-key/key"
+}
 gateway_authority() { kube get configmap trawl-gateway -o 'jsonpath={.data.issued-ca\.crt}'; }
 first_job() { jq -r .job.name first.pcapng.manifest.json; }
 downloads_again() { rm -f again.pcapng*; trawlctl capture download "$(first_job)" -o again.pcapng && cmp first.pcapng again.pcapng; }
@@ -69,6 +76,10 @@ first_capture() {
 installation() {
   name_images >/dev/null
   succeeds "the Helm command installs Trawl" as_printed Install
+  succeeds "the operator generates the archive key" eventually 90 archive_key_hash
+  kube rollout status daemonset/trawl-captured --timeout=90s >/dev/null || true
+  # By itself, a kubelet refreshes a volume after a minute or more.
+  succeeds "and the capture daemon has it within seconds" patiently 5 daemon_has_key
   succeeds "the next commands download a capture" first_capture
   [ "$FAILED" = 0 ] || { kube get pods; trawlctl doctor; exit 1; }
   succeeds "it has the packets" "${TRAWLCTL%/*}/trawl-traffic" verify first.pcapng --stream 0 --expect 100
@@ -242,12 +253,13 @@ key_and_address() {
 is_served_at() { curl -gs --noproxy '*' -m 2 --cacert <(gateway_authority) "$1"; }
 
 reinstallation() {
-  local keys
-  keys=$(public_keys)
+  local keys archive_key
+  keys=$(public_keys) archive_key=$(archive_key_hash)
   helm uninstall trawl -n $NAMESPACE --wait >/dev/null
   succeeds "the Helm command installs Trawl again" as_printed Install
   wait_for_rollout >/dev/null
   equal "with the same keys" "$(public_keys)" "$keys"
+  equal "the same archive key" "$(archive_key_hash)" "$archive_key"
   succeeds "and the same ledger" ledger_has '"alice"'
 }
 

@@ -125,6 +125,7 @@ keys() {
   kube get secret trawl-generated-key -o 'jsonpath={.data.private-key\.pem}' | grep . | sha256sum &&
     kube get configmap trawl-config -o 'jsonpath={.data.public-keys}'
 }
+is_archive_encrypted() { kube get networktaps -o json | jq -e '.items[0].status.targets[0].archive.encrypted'; }
 is_open_to_all() { kube auth can-i get services/https:trawl-gateway:https --subresource=proxy --as=stranger || true; }
 
 # call_webhook POD ADDRESS LABEL: a call that does not come from the API server. Appends pod, label, status code and body to
@@ -214,7 +215,8 @@ rollout() {
 upgraded_installation() {
   equal "the gateway is not open to all users" "$(is_open_to_all)" no
   equal "the signing key is unchanged" "$(keys)" "$KEYS"
-  equal "and so are the tap and the policy" "$(specs)" "$SPECS"
+  succeeds "the archive has got a key" patiently 15 is_archive_encrypted
+  equal "the tap and the policy are unchanged" "$(specs)" "$SPECS"
   succeeds "the old capture is downloaded, with a valid signature" download held "$WORK/held.after"
   succeeds "it is unchanged" cmp "$WORK"/held.{pcapng,after}
   refuses "its hold prevents deletion" 'is held until' kube delete capturejob held --dry-run=server

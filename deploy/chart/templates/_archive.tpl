@@ -4,7 +4,21 @@
 {{- include "trawl.hostPath" (list "archive.directory" (.Values.archive.directory | default (print $data "/archive"))) }}
 {{- end }}
 
-{{/* Refuses values with which the capture daemon would not start, or would silently not encrypt. Takes `archive`. */}}
+{{/* The Secret with the key of the archive and the histories on disk. */}}
+{{- define "trawl.archive.keySecret" }}{{ .Values.archive.keySecret | default "trawl-archive-key" }}{{ end }}
+
+{{/* Makes the objects name that Secret, before the patches. Takes the root context and an object. */}}
+{{- define "trawl.archive.nameKey" }}
+{{- $name := include "trawl.archive.keySecret" (first .) }}{{ $object := last . }}
+{{- range dig "spec" "template" "spec" "volumes" list $object }}
+  {{- if eq .name "archive-key" }}{{ $_ := set .secret "secretName" $name }}{{ end }}
+{{- end }}
+{{- range dig "spec" "variables" list $object }}
+  {{- if eq .name "archiveKeys" }}{{ $_ := set . "expression" (append (fromJsonArray .expression) $name | uniq | toJson) }}{{ end }}
+{{- end }}
+{{- end }}
+
+{{/* Refuses values with which the capture daemon would not start, or that would be ignored. Takes `archive`. */}}
 {{- define "trawl.archive.check" }}
 {{- range keys (omit . "size" "keepFree" "keySecret" "directory") }}{{ fail (printf "archive.%s is no value of this chart" .) }}{{ end }}
 {{- $factors := dict "" 1 "M" 1000000 "G" 1000000000 "T" 1000000000000 "Mi" 1048576 "Gi" 1073741824 "Ti" 1099511627776 }}
@@ -39,15 +53,11 @@ Takes the root context and the pod's spec.
 {{- $hostPath := dict "path" (include "trawl.archive.directory" $root) "type" "DirectoryOrCreate" }}
 {{- include "trawl.archive.add" (list $pod "volumes" "name" (dict "name" "archive" "hostPath" $hostPath)) }}
 {{- include "trawl.archive.add" (list $captured "volumeMounts" "mountPath" (dict "name" "archive" "mountPath" "/var/lib/trawl/archive")) }}
-{{- $variables := dict "SIZE" (include "trawl.text" (get $archive "size"))
+{{- $variables := dict "KEY" "/etc/trawl/archive/key" "SIZE" (include "trawl.text" (get $archive "size"))
       "KEEP_FREE" (include "trawl.text" (get $archive "keepFree") | default "17%") }}
-{{- with $archive.keySecret }}
-  {{- /* Without its key, the daemon archives nothing and says so, but still captures. */}}
-  {{- $secret := dict "secretName" (toString .) "defaultMode" 0400 "optional" true }}
-  {{- include "trawl.archive.add" (list $pod "volumes" "name" (dict "name" "archive-key" "secret" $secret)) }}
-  {{- include "trawl.archive.add" (list $captured "volumeMounts" "name" (dict "name" "archive-key" "mountPath" "/etc/trawl/archive" "readOnly" true)) }}
-  {{- $_ := set $variables "KEY" "/etc/trawl/archive/key" }}
-{{- end }}
+{{- $secret := dict "secretName" (include "trawl.archive.keySecret" $root) "defaultMode" 0400 "optional" true }}
+{{- include "trawl.archive.add" (list $pod "volumes" "name" (dict "name" "archive-key" "secret" $secret)) }}
+{{- include "trawl.archive.add" (list $captured "volumeMounts" "mountPath" (dict "name" "archive-key" "mountPath" "/etc/trawl/archive" "readOnly" true)) }}
 {{- range $name, $value := $variables }}
   {{- if $value }}{{ include "trawl.archive.add" (list $captured "env" "name" (dict "name" (print "TRAWL_ARCHIVE_" $name) "value" $value)) }}{{ end }}
 {{- end }}

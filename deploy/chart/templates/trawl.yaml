@@ -28,6 +28,7 @@
     {{- if has $name (list "Secret/trawl-manifest-key" "PersistentVolumeClaim/trawl-audit" "PersistentVolumeClaim/trawl-search") }}
       {{- $_ := set $object.metadata "annotations" (dict "helm.sh/resource-policy" "keep") }}
     {{- end }}
+    {{- if has $name (list "DaemonSet/trawl-captured" "ValidatingAdmissionPolicy/trawl-pods") }}{{ include "trawl.archive.nameKey" (list $ $object) }}{{ end }}
     {{- if has $object.kind (list "Deployment" "DaemonSet") }}
       {{- $pullSecrets := list }}
       {{- range $v.images.pullSecrets }}{{ $pullSecrets = append $pullSecrets (dict "name" .) }}{{ end }}

@@ -18,6 +18,10 @@ use crate::store::{Problem, StoreBackend, StoreConfig};
 pub const API_VERSION: &str = "config.trawl.cloud/v1";
 /// The ConfigMap that holds the configuration file.
 pub const CONFIG_MAP: &str = "trawl-config";
+/// The Secret in which the operator generates the key of the archive and the histories on disk.
+pub const ARCHIVE_KEY_SECRET: &str = "trawl-archive-key";
+/// The entry of that Secret with the key's 32 bytes.
+pub const ARCHIVE_KEY_FILE: &str = "key";
 /// The entry of the ConfigMap `trawl-gateway` in which the operator publishes the CA that it has created for the gateway.
 pub const ISSUED_CA_FILE: &str = "issued-ca.crt";
 
