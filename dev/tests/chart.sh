@@ -68,7 +68,7 @@ equal "the gateway finds the captures" "$(pod Deployment gateway '.containers[0]
 
 render --set-json 'patches={"DaemonSet/trawl-captured": {"spec": {"template": {"spec": {"initContainers": [{"name": "own"}], "volumes": [{"name": "socket"}]}}}}}'
 equal "patches that replace lists keep the archive and the creation of directories" "$(pod DaemonSet captured '[.initContainers[].name, .volumes[].name]')" \
-  '["own","directories","socket","archive","data-directory"]'
+  '["own","directories","socket","archive","archive-key","data-directory"]'
 
 render --set-json 'diskHistory.size=100000000000' --set images.registry=registry.example/trawl/
 equal "a number keeps its digits" "$(pod DaemonSet captured '.containers[0].env[0].value')" 100000000000
