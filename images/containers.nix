@@ -15,7 +15,7 @@ oci
     cp -r --no-preserve=mode ${../deploy} deploy
     cp -r ${../crds} crds
     cat ${toString (map (images: "${images}/images.env") (builtins.attrValues oci))} >images.env
-    sed -i 's|image: .*|image: localhost/trawl/search|' deploy/components/search/engine.yaml
+    sed -i 's|image: victoriametrics/.*|image: localhost/trawl/search|' deploy/components/search/engine.yaml
     while IFS== read -r _ reference; do
       sed -i "s|image: ''${reference%@*}$|image: $reference|" deploy/base/*.yaml deploy/components/*/*.yaml
     done <images.env

@@ -157,33 +157,6 @@ let
     };
     # The end of a restore deletes the captures that are there, so none must be made before it.
     systemd.services.k3s.unitConfig.ConditionPathExists = "!/var/lib/trawl-restore.captures";
-    systemd.services.trawl-protect-observations = {
-      description = "Protection of stored observations from a clock jump";
-      wantedBy = [ "k3s.service" ];
-      after = [
-        "trawl-first-boot.service"
-        "trawl-wait-for-clock.service"
-      ];
-      before = [ "k3s.service" ];
-      # A k3s that keeps failing starts it every few seconds.
-      unitConfig.StartLimitIntervalSec = 0;
-      serviceConfig = {
-        Type = "oneshot";
-        ExecStart = "${config.services.trawl.package}/bin/trawl-appliance protect-observations";
-        TimeoutStartSec = 120;
-        UMask = "0077";
-      };
-    };
-    systemd.timers.trawl-protect-observations = {
-      description = "Check of stored observations every five minutes, and when the clock is set";
-      wantedBy = [ "timers.target" ];
-      timerConfig = {
-        OnActiveSec = "5min";
-        OnUnitActiveSec = "5min";
-        OnClockChange = true;
-        AccuracySec = "1s";
-      };
-    };
     # k3s only logs that the kernel refuses its rules. The console may not read them, so it asks whether this unit failed.
     systemd.services.trawl-check-network-policies = {
       description = "Check that k3s applies NetworkPolicies";

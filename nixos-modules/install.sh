@@ -52,8 +52,11 @@ if jq -e .search "$site" >/dev/null; then
   disk=$(($(stat --file-system --format '%b * %S' "$STATE_DIRECTORY") >> 20))
   # It stops storing while the status still calls the space enough, and later than the disk history stops growing.
   min_free=$((disk / 6 < 10240 ? disk / 6 : 10240))
-  # For `trawl-appliance protect-observations`.
-  echo $min_free >"$STATE_DIRECTORY/search-min-free"
+  # The engine's pod takes back the days that 0.4.0 has set aside after a clock jump.
+  if [ -d /var/lib/trawl/search-set-aside ]; then
+    chown 65532:65532 /var/lib/trawl/search-set-aside
+    mv --no-target-directory /var/lib/trawl/search{-,/}set-aside || true
+  fi
   jq --argjson disk $disk --argjson minFree $min_free '.search | {
       RETENTION: "\(.retentionDays)d",
       SIZE: "\([.sizeMiB // $disk / 10, $disk / 2] | min | floor)MiB",

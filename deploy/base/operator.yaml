@@ -69,7 +69,6 @@ spec:
             - {name: credentials, mountPath: /credentials, readOnly: true}
             - {name: ledger-credentials, mountPath: /ledger-credentials, readOnly: true}
             - {name: notification-secrets, mountPath: /notification-secrets, readOnly: true}
-            - {name: audit, mountPath: /var/lib/trawl/audit}
             - {name: api-access, mountPath: /var/run/secrets/kubernetes.io/serviceaccount, readOnly: true}
       volumes:
         - name: config
@@ -81,11 +80,6 @@ spec:
           secret: {secretName: trawl-ledger-operator, defaultMode: 0440, optional: true}
         - name: notification-secrets
           secret: {secretName: trawl-notifications, defaultMode: 0440, optional: true}
-        # Without audit.s3 the audit ledger is here and lives as long as this pod: when the pod is deleted or moved, its
-        # records are gone. It survives a restart of the container. components/audit-volume keeps it on a volume of
-        # its own.
-        - name: audit
-          emptyDir: {}
         - name: api-access
           projected:
             defaultMode: 0440

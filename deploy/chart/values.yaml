@@ -61,9 +61,10 @@ analyzers:
   suricata: {image: "docker.io/jasonish/suricata:8.0"}
   zeek: {image: "docker.io/zeek/zeek:8.0"}
 
-# What the NetworkPolicies allow: docs/install/network.md. An empty list gets a default that needs no addresses. Entries replace it:
+# What the NetworkPolicies allow: docs/install/network.md. An empty list gets a default from the cluster and the values. Entries replace it:
 # {cidr, port}, {namespaceSelector, podSelector, port}, {port} for any address, `default` to keep the default too, or `none`.
 network:
+  # Required with `helm template` and Argo CD, which see no cluster, such as [{port: 6443}].
   # With a cidr here, an empty store or content allows nothing, and an empty webhooks allows only these addresses.
   apiServer: []
   # Who may call port 9443 of the operator.
@@ -72,11 +73,11 @@ network:
   # Servers of rules, registries of overlays and their proxy. The entry `dns` adds the resolver.
   content: []
   dns: []
-  # What trawl-mirror may reach. The default is port 443; SSH needs an entry.
+  # What trawl-mirror may reach. Required with portMirror.secrets; `default` is port 443 of every address.
   switches: []
   # The engine of search.url. The default is the ports of its URLs, also with a cidr in apiServer.
   search: []
-  # The receivers of notifications. The default is the ports of their URLs, also with a cidr in apiServer.
+  # The receivers of notifications. The default is the ports of their URLs, also with a cidr in apiServer. Required for a URL in your own Secret.
   notifications: []
   # Allows Cilium's entity kube-apiserver, by a CiliumNetworkPolicy, in place of the default of apiServer.
   cilium: false

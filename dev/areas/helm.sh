@@ -10,6 +10,7 @@ inputs='@helm-tests dev/tests/chart*.sh'
 area_helm() {
   set_up "helm: cluster" start_empty_cluster helm directory --dns
   run_step "helm: defaults" "$DEV_DIR/tests/chart.sh" "$TRAWL_CHART" "${TRAWLCTL%/*}/trawl-operator"
+  run_step "helm: ledger" "$DEV_DIR/tests/chart-ledger.sh" "$TRAWL_CHART"
   run_step "helm: network values" "$DEV_DIR/tests/chart-network.sh" "$TRAWL_CHART"
   run_step "helm: search values" "$DEV_DIR/tests/chart-search.sh" "$TRAWL_CHART"
   run_step "helm: platform values" "$DEV_DIR/tests/chart-platform.sh" "$TRAWL_CHART"

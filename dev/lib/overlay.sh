@@ -27,8 +27,8 @@ write_store() {
       done
     done
   else
-    # On the node this is /var/lib/trawl/captures, which the overlay mounts.
-    install -d -o 65532 -g 65532 -m 0750 "$DATA_DIR/captures"
+    # On the node these are below /var/lib/trawl, where the overlay mounts them.
+    install -d -o 65532 -g 65532 -m 0750 "$DATA_DIR"/{audit,captures}
   fi
 }
 
@@ -155,7 +155,7 @@ write_disk_history() {
 write_search() {
   local component=$1/../../components/search
   install -d -o 65532 -g 65532 -m 0750 "$DATA_DIR/search"
-  sed -i "s|image: .*|image: ${SEARCH_IMAGE:?is not packed: run images/pack with --search}|" "$component/engine.yaml"
+  sed -i "s|image: victoriametrics/.*|image: ${SEARCH_IMAGE:?is not packed: run images/pack with --search}|" "$component/engine.yaml"
   sed -i 's/value: 20GiB/value: 256MiB/' "$component/node-directory/engine.yaml"
   sed -i "s|//trawl-search[^:]*|//$2|" "$component"/clients/{gateway,worker}.yaml
   sed -i 's|^components:|&\n  - ../../components/search\n  - ../../components/search/node-directory|' "$1/kustomization.yaml"

@@ -9,7 +9,7 @@ for lib in ../lib/common ../lib/prebuilt ../lib/chart-policies checks; do
 done
 case ${1:-} in -h | --help) sed -n '2,3s/^# \{0,1\}//p' "$0"; exit 0 ;; esac
 [ $# = 1 ] && [ -e "$1" ] || usage_error "name one chart"
-CHART=$1 KUBECTL=$("$DEV_DIR/tool" kubectl) WORK=$(mktemp -d)
+CHART=$1 PACKED=$1 KUBECTL=$("$DEV_DIR/tool" kubectl) WORK=$(mktemp -d)
 trap 'rm -rf "$WORK"' EXIT
 export KUBECONFIG=/dev/null
 need_helm
@@ -28,7 +28,10 @@ as_lines() {
 }
 
 # given VALUES [OPTION...]: renders them for the checks that follow.
-given() { RULES=$(render_policies "$@" | as_lines) || die "the chart does not render with: $1"; }
+given() {
+  POLICIES=$(render_policies "$@") || die "the chart does not render with: $1"
+  RULES=$(as_lines <<<"$POLICIES")
+}
 # allows LAW POLICY [RULE...]: the policy has these rules and no other.
 allows() {
   if [ $# = 2 ]; then
@@ -58,12 +61,39 @@ worker-client own/trawl-worker TCP:8443'
 
 defaults() {
   given '{}'
-  allows "without a cluster the API server has the usual ports" api-server 'anywhere TCP:443' 'anywhere TCP:6443'
+  allows "without a cluster no port is opened for the API server" api-server
+  check "and the policy names the value" 'network.apiServer' render_policies '{}'
+  lacks "unless that is set" 'network.apiServer' render_policies 'network: {apiServer: [{port: 6443}]}'
   allows "the webhooks accept any address" webhooks 'anywhere TCP:9443'
   allows "so does the gateway" gateway-clients 'anywhere TCP:8443'
   allows "a directory needs no store" store
   allows "programs reach any resolver" dns "${CLUSTER_DNS[@]}" "anywhere $DNS"
   allows "taps reach the internet and known resolvers only" content "${DEFAULT_CONTENT[@]}"
+}
+
+# given_cluster PORT [VALUES]: as on a cluster whose API server has this port. Only `lookup` is replaced.
+given_cluster() {
+  local CHART=$WORK/with-cluster/trawl
+  rm -rf "$CHART" && mkdir -p "${CHART%/*}"
+  if [ -d "$PACKED" ]; then cp -r "$PACKED" "$CHART"; else tar -xf "$PACKED" -C "${CHART%/*}"; fi
+  sed -i -e 's|lookup "discovery.k8s.io/v1" "EndpointSlice" "default" ""|.Values.slices|' \
+    -e 's|lookup "v1" "Service" "default" "kubernetes"|.Values.service|' "$CHART/templates/_network.tpl"
+  given "{service: {spec: {clusterIPs: [10.96.0.1]}}, slices: {items: [{metadata: {labels: {kubernetes.io/service-name: kubernetes}},
+    ports: [{port: $1}], endpoints: [{addresses: [192.0.2.10]}, {addresses: ['2001:db8::10']}]}]}, ${2:-}}"
+}
+
+api_server() {
+  given_cluster 6443
+  allows "the API server's own port is open" api-server 'anywhere TCP:6443' '10.96.0.1/32 TCP:443'
+  allows "and no other" api-server-port
+  given_cluster 443
+  allows "taps get port 443 only on its addresses" api-server {10.96.0.1/32,192.0.2.10/32,2001:db8::10/128}' TCP:443'
+  allows "the other programs outlast a change of them" api-server-port 'anywhere TCP:443'
+  lacks "but not taps" trawl-tap sed -n '/name: trawl-api-server-port/,/^---/p' <<<"$POLICIES"
+  for network in 'apiServer: [{cidr: 192.0.2.0/24, port: 443}]' 'cilium: true'; do
+    given_cluster 443 "network: {$network}"
+    allows "'$network' replaces that" api-server-port
+  done
 }
 
 notifications() {
@@ -73,8 +103,10 @@ notifications() {
   allows "the operator reaches its receivers" notifications '192.0.2.7/32 TCP:8443' 'anywhere TCP:9093' 'monitoring/* TCP:all'
   given "{$values, network: {notifications: [{cidr: 192.0.2.0/24, port: 443}]}}"
   allows "entries replace their ports" notifications '192.0.2.0/24 TCP:443'
-  given 'notifications: {receivers: [{name: a, format: slack, urlSecret: own}]}'
-  allows "a URL in the user's Secret gets HTTPS" notifications 'anywhere TCP:443'
+  values='notifications: {receivers: [{name: a, format: slack, urlSecret: own}]}'
+  check "a URL in the user's Secret opens nothing unasked" '^Error: .*set network.notifications' render_policies "$values"
+  given "{$values, network: {notifications: [default]}}"
+  allows "with default it gets HTTPS" notifications 'anywhere TCP:443'
   given '{}'
   allows "without receivers nothing is opened" notifications
 }
@@ -110,6 +142,8 @@ stores() {
 }
 
 content() {
+  given 'config: {analyzers: {suricata: {upstream: {directory: {path: /var/lib/trawl/rules}}}}}'
+  allows "without a download taps reach no server" content "${TAP_DNS[@]}"
   given 'config: {content: {proxy: "http://proxy.example:3128"}}'
   allows "a proxy takes the place of the internet" content "${TAP_DNS[@]}" 'anywhere TCP:3128'
   given 'config: {content: {proxy: "http://[fd00::7]:3128"}}'
@@ -142,6 +176,7 @@ network:
 }
 
 bad_values() {
+  check "switches open no port unasked" '^Error: .*needs network.switches' render_policies 'portMirror: {secrets: [switch]}'
   refused "a misspelt cidr opens nothing" 'network.store: .* key cdir' '{store: [{cdir: 192.0.2.1/32, port: 443}]}'
   refused "nor does an empty one" 'network.store: cidr "" must be a network' '{store: [{cidr: "", port: 443}]}'
   refused "nor an empty entry" 'network.content: an entry needs' '{content: [{}]}'
@@ -168,9 +203,9 @@ $(printf 'dns %s\n' "${CLUSTER_DNS[@]}")"
     printf '%s\n' 'signing: {publicKeys: [GWJBQlvMvzQPLXPRr3stT5n6GsF0lP6NKzUfHFJqQyo=]}' 'gateway: {url: "https://trawl.example"}' \
       'hubble: {enabled: true}' 'portMirror: {secrets: [switch]}' 'config: {content: {proxy: "http://proxy.example:3128"}}' "network: $1"
   }
-  given "$(site_values "{apiServer: $api}")"
+  given "$(site_values "{apiServer: $api, switches: [default]}")"
   equal "with addresses of the API server, empty lists allow nothing" "$RULES" "$(LC_ALL=C sort <<<"$expected")"
-  given "$(site_values "{apiServer: $api, store: [{cidr: 192.0.2.20/32}], content: [{cidr: 10.96.0.10/32, port: 53}]}")"
+  given "$(site_values "{apiServer: $api, switches: [default], store: [{cidr: 192.0.2.20/32}], content: [{cidr: 10.96.0.10/32, port: 53}]}")"
   equal "and other lists allow only their entries" "$RULES" \
     "$(printf '%s\n' "$expected" 'store 192.0.2.20/32 TCP:all' "content 10.96.0.10/32 $DNS" | LC_ALL=C sort)"
 }
@@ -182,15 +217,15 @@ kustomized() {
 }
 
 overlays() {
-  local overlay chart
+  local overlay chart port=(--set 'network.apiServer[0].port=6443')
   cp -r "$DEV_DIR/../deploy" "$WORK/"
   equal "a patch that an overlay omits allows nothing" "$(kustomized | as_lines)" \
     "$({ echo "$INSIDE"; printf 'dns %s\n' "${CLUSTER_DNS[@]}"; } | LC_ALL=C sort)"
   for overlay in directory s3; do
-    if [ $overlay = s3 ]; then given "$(with_store https://s3.example https://s3.example:9000)"; else given '{}'; fi
+    if [ $overlay = s3 ]; then given "$(with_store https://s3.example https://s3.example:9000)" "${port[@]}"; else given '{}' "${port[@]}"; fi
     chart=$(grep -v '^dns ' <<<"$RULES")
     RULES=$(kustomized "patches: [{path: overlays/$overlay/network.example.yaml}]" | as_lines)
-    equal "the example of $overlay is the chart's default" "$(grep -v '^dns ' <<<"$RULES")" "$chart"
+    equal "the example of $overlay is the chart's default for port 6443" "$(grep -v '^dns ' <<<"$RULES")" "$chart"
     allows "with any resolver" dns "anywhere $DNS" 'openshift-dns/* TCP:5353,UDP:5353'
   done
 }
@@ -207,6 +242,7 @@ cilium() {
 }
 
 defaults
+api_server
 notifications
 search
 stores

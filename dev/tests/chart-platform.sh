@@ -37,7 +37,7 @@ refused_by_constraints() {
     | select(length > 0) | "\($pod.serviceAccountName): \(.)"'
 }
 
-render --set 'portMirror.secrets={switch}'
+render --set 'network.switches={default},portMirror.secrets={switch}'
 empty "no SELinux type is set by default" selinux_types
 empty "nor is one configured" configured_type
 equal "nor are there constraints" "$(constraints)" '[]'
@@ -52,7 +52,7 @@ render --set seLinux.type=super_t --set openshift.enabled=true "${S3[@]}"
 equal "with S3, operator and gateway stay confined" "$(selinux_types) $(configured_type)" 'trawl-captured=super_t super_t'
 check "a whole label is refused as a type" 'seLinux.type: .* must be the name of a type' template --set seLinux.type=system_u:system_r:spc_t:s0
 
-render --set openshift.enabled=true --set diskHistory.size=1Gi --set audit.volume=true --set hubble.enabled=true --set 'portMirror.secrets={switch}'
+render --set openshift.enabled=true --set diskHistory.size=1Gi --set audit.volume=true --set hubble.enabled=true --set 'network.switches={default},portMirror.secrets={switch}'
 equal "OpenShift gets spc_t" "$(configured_type)" spc_t
 empty "its constraints allow what the workloads need" refused_by_constraints
 equal "only captured may use its own" "$(query '."RoleBinding/trawl-captured-constraints" | [.metadata.namespace, .subjects[][]]')" '["sensors","ServiceAccount","trawl-captured"]'

@@ -28,14 +28,14 @@ query() { jq -rcS "$@" "$WORK/objects"; }
 pod() { query ".\"Deployment/trawl-$1\".spec.template.spec | $2"; }
 kinds() { query '[.[] | select(.metadata.name | test("search")).kind] | sort | join(" ")'; }
 directories() { query '."DaemonSet/trawl-captured".spec.template.spec.initContainers[0].args'; }
-# summary: all that concerns search, with sizes in MiB, variables expanded and lists in one order.
+# summary: all that concerns search, without digests, with sizes in MiB, variables expanded and lists in one order.
 summary() {
   # shellcheck disable=SC2016 # a reference to a variable, as the kubelet expands it
   query 'def mine: map(select(.name | test("search"; "i")));
     [(.[] | select(.metadata.name | test("search")) | del(.metadata.annotations)),
       (."Deployment/trawl-gateway", ."Deployment/trawl-worker" | .spec.template.spec | .volumes, .containers[0].env, .containers[0].volumeMounts | mine)]
     | walk(if type == "array" then sort elif type != "string" then .
-      elif test("^[0-9]+GiB$") then "\(rtrimstr("GiB") | tonumber * 1024)MiB" else sub("[$][(]POD_NAMESPACE[)]"; "sensors") end)'
+      elif test("^[0-9]+GiB$") then "\(rtrimstr("GiB") | tonumber * 1024)MiB" else sub("[$][(]POD_NAMESPACE[)]"; "sensors") | sub("@sha256:.*"; "") end)'
 }
 refused() { check "$1" "$2" template "${@:3}"; }
 
@@ -74,6 +74,8 @@ equal "with S3 a directory is on the named node" "$(pod search '[.nodeSelector[]
 equal "and is created" "$(directories)" '["directories","/var/mnt/trawl/search"]'
 render --set-json 'patches={"Deployment/trawl-worker": {"spec": {"template": {"spec": {"volumes": [{"name": "own"}]}}}}}'
 equal "patches that replace lists keep the connection" "$(pod worker '[.volumes[].name]')" '["own","search","search-spool"]'
+render --set-json 'patches={"Deployment/trawl-search": {"spec": {"template": {"spec": {"containers": [{"name": "own"}]}}}}}'
+equal "and the expiry" "$(pod search '[.initContainers[].name]')" '["expiry"]'
 
 render "${OWN[@]}"
 equal "an engine of the user's needs only a policy" "$(kinds)" NetworkPolicy

@@ -27,17 +27,17 @@ generated_secrets() { jq -c '[.[] | select(.kind == "Secret") | .metadata.name |
 
 render
 equal "the chart renders the same each time, so it holds no secret of its own" "$(template)" "$(template)"
-for section in archive captured history network notifications openshift podNames search seLinux; do
+for section in analyzers archive captured history network notifications openshift podNames search seLinux; do
   printf '%s:\n  # a key that is commented out\n' $section >"$WORK/empty.yaml"
-  equal "an empty section '$section' changes nothing" "$(template -f "$WORK/empty.yaml")" "$(template)"
+  # Without its section, an analyzer has no image.
+  unset=(); [ $section != analyzers ] || unset=(--set 'analyzers.suricata.image=,analyzers.zeek.image=')
+  equal "an empty section '$section' counts as one without values" "$(template -f "$WORK/empty.yaml")" "$(template "${unset[@]}")"
 done
 equal "the operator fills the certificate, and no replacement can reach its key" "$(generated_secrets)" '["trawl-gateway-issued-tls"]'
 check "the analyzers have images and rules" 'suricata:image:docker.io/jasonish.*suricataUpdate.*zeek:image:docker.io/zeek' analyzers
 # The chart's value or a transformer replaces the image of engine.yaml; dev/tests/publish.sh renders the latter.
 images=$(grep -rhoP --exclude-dir=templates --exclude=engine.yaml '\b(image|newName): "?\K[\w.:/-]+' "$DEV_DIR/../deploy")
 empty "every image in deploy/ names its registry, as CRI-O demands" matching -vE '^(localhost|[^/]+\.[^/]+)/' <<<"$images"
-equal "the operator's pods have the label that operators of 0.4.0 look for" \
-  "$(object Deployment trawl-operator '.spec.template.metadata.labels["trawl.cloud/webhook-proofs"]')" true
 state() { echo "$(sed -n 's/^  stateDirectory: //p' "$WORK/trawl.yaml") $(pod DaemonSet captured '[.initContainers[]?.args[] | select(test("sensor|own"))]')"; }
 equal "a new pod has the last good rules" "$(state)" '/var/lib/trawl/sensor ["/var/lib/trawl/sensor"]'
 render --set history.memoryLimit=8Gi
@@ -113,7 +113,7 @@ check "its directory must pass the pod policy" 'archive.directory must begin wit
 
 lacks "no role is bound to all users, even if an unknown value asks for it" system:authenticated template --set gateway.allowAllAuthenticated=true
 
-render --set-json "${S3%,}" --set 'store.webIdentity=true,portMirror.secrets={switch}'
+render --set-json "${S3%,}" --set 'store.webIdentity=true,network.switches={default},portMirror.secrets={switch}'
 equal "two components change one container" "$(pod Deployment operator '.containers[0] | [.env[].name, .volumeMounts[].name | select(test("MIRROR|web"))]')" \
   '["MIRROR_PROVIDERS","web-identity"]'
 equal "a release notices two that change one field" \

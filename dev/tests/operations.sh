@@ -35,7 +35,7 @@ installation() {
   write_values >"$WORK/values.yaml"
   echo 'archive: {keepFree: 256Mi}' >>"$WORK/values.yaml"
   check "the chart has the optional components" 'resourceNames:.*- lab-switch.*TRAWL_DISK_HISTORY_KEY.*kind: PrometheusRule' sh -c "helm template '$WORK'/release/trawl-*.tgz -f '$WORK/values.yaml' \
-    --set monitoring.enabled=true,diskHistory.encrypted=true,hubble.enabled=true,store.webIdentity=true,portMirror.secrets={lab-switch} | tr -d '\n'"
+    --set monitoring.enabled=true,diskHistory.encrypted=true,hubble.enabled=true,store.webIdentity=true,network.switches={default},portMirror.secrets={lab-switch} | tr -d '\n'"
   check "the chart sizes the history" '=65532 *- --history=auto *- --history-time=30s.*memory: 2Gi.*memory: 576Mi' sh -c "helm template '$WORK'/release/trawl-*.tgz -f '$WORK/values.yaml' \
     --set history.time=30s,history.memoryLimit=2Gi | tr -d '\n'"
   refuses "the chart refuses a history beyond the memory limit" 'set history.memoryLimit to 2176Mi' \

@@ -19,14 +19,14 @@ trap 'rm -rf "$WORK"' EXIT
 KUBECONFIG=/dev/null "$2" patch --local -f "$DEV_DIR/../deploy/components/search/engine.yaml" --type merge -p '{}' -o json |
   jq 'select(.kind == "Deployment").spec.template.spec.containers[0]' >"$WORK/container.json"
 
-# start [VARIABLES [FLAG...]]: VARIABLES is a JSON object that replaces values of the container's environment.
+# start [VARIABLES]: VARIABLES is a JSON object that replaces values of the container's environment.
 start() {
   local arguments
   stop
   # shellcheck disable=SC2016 # references to variables, as the kubelet expands them
   mapfile -t arguments < <(jq -r --argjson changed "${1:-null}" '((.env | from_entries) + $changed) as $env
     | .args[] | gsub("[$][(](?<name>[A-Z_]+)[)]"; $env[.name])' "$WORK/container.json")
-  chroot --userspec 65532:65532 "$ROOT" /usr/bin/victoria-logs "${arguments[@]}" "${@:2}" >>"$WORK/log" 2>&1 &
+  chroot --userspec 65532:65532 "$ROOT" /usr/bin/victoria-logs "${arguments[@]}" >>"$WORK/log" 2>&1 &
   PID=$!
   eventually 60 request --fail "$URL/health" || die "the engine does not start: $(<"$WORK/log")"
 }
@@ -62,15 +62,18 @@ done
 
 insert '{"_msg": "private-stored"}'
 succeeds "with the password, a row is stored and found" eventually 30 finds private-stored
-insert '{"_msg": "private-too-old", "_time": "2001-01-01T00:00:00Z"}'
+insert '{"_msg": "private-too-old", "_time": "1901-01-01T00:00:00Z"}'
 insert '{"_msg": "private-malformed' >/dev/null
 check "a bad query is answered with its error" 'cannot parse' as_trawl -d 'query=private-term | (' "$URL/select/logsql/query"
 
 # This is how stored days look to an engine whose clock has fallen back to 1970.
-start null -futureRetention=100y
 insert "{\"_msg\": \"private-ahead\", \"_time\": \"$(date -u -d '70 years' +%FT%TZ)\"}"
 start
 succeeds "a start with the clock in the past deletes no day" test -n "$(find "$WORK/data/partitions" -maxdepth 1 -name "$(date -u -d '70 years' +%Y)*")"
+# And to one whose clock has jumped ahead.
+insert '{"_msg": "private-behind", "_time": "2001-01-01T00:00:00Z"}'
+start
+succeeds "nor does a start with the clock ahead" finds private-behind
 
 start '{"KEEP_FREE": "1000TiB"}'
 check "short of free space, it refuses new rows" 'read-only' insert '{"_msg": "private-refused"}'

@@ -1,8 +1,8 @@
 {{/*
 The rules of the NetworkPolicies: docs/install/network.md. Unless its comment says otherwise, a template prints items of a YAML list of rules.
 
-A default names ports and no addresses wherever it can, because addresses do not hold: Cilium's ipBlock matches no node and no
-pod, and tunnels change the source of the API server's calls.
+A default opens only the ports that the values or the cluster name. It names few addresses, because addresses do not hold: Cilium's
+ipBlock matches no node and no pod, and tunnels change the source of the API server's calls.
 */}}
 
 {{/* The rule for one entry of the values. Takes {name, entry, direction, port}; port is for an entry that has none. */}}
@@ -60,29 +60,43 @@ pod, and tunnels change the source of the API server's calls.
 {{- end }}
 {{- end }}
 
-{{/* The addresses of a Service, for plugins that judge a connection before it is translated. Takes {service, ports}. */}}
-{{- define "trawl.network.service" }}
-{{- range without (dig "spec" "clusterIPs" list .service) "None" }}
+{{/* One rule for each address. Takes {addresses, ports}. */}}
+{{- define "trawl.network.addresses" }}
+{{- range .addresses }}
 - {to: [{ipBlock: {cidr: "{{ . }}/{{ contains ":" . | ternary 128 32 }}"}}], ports: {{ toJson $.ports }}}
 {{- end }}
 {{- end }}
 
-{{/* The ports of the API server, joined by commas. `helm template` sees no cluster, and gets the usual ones. */}}
-{{- define "trawl.network.apiPorts" }}
-{{- $ports := list }}
-{{- range (lookup "discovery.k8s.io/v1" "EndpointSlice" "default" "").items }}
-  {{- if eq (dig "labels" "kubernetes.io/service-name" "" .metadata) "kubernetes" }}
-    {{- range .ports }}{{ $ports = append $ports .port }}{{ end }}
-  {{- end }}
-{{- end }}
-{{- $ports | uniq | default (list 443 6443) | join "," }}
+{{/* The addresses of a Service, for plugins that judge a connection before it is translated. Takes {service, ports}. */}}
+{{- define "trawl.network.service" }}
+{{- include "trawl.network.addresses" (dict "addresses" (without (dig "spec" "clusterIPs" list .service) "None") "ports" .ports) }}
 {{- end }}
 
-{{- define "trawl.network.apiServer" }}
-{{- range include "trawl.network.apiPorts" . | splitList "," }}
-- {ports: [{protocol: TCP, port: {{ . }}}]}
+{{/* The addresses of the API server by their port, as a JSON object. `helm template` sees no cluster, and gets none. */}}
+{{- define "trawl.network.apiEndpoints" }}
+{{- $found := dict }}
+{{- range $slice := (lookup "discovery.k8s.io/v1" "EndpointSlice" "default" "").items }}
+  {{- if eq (dig "labels" "kubernetes.io/service-name" "" .metadata) "kubernetes" }}
+    {{- range .ports }}
+      {{- $port := toString .port }}
+      {{- range $slice.endpoints }}{{ $_ := set $found $port (concat (get $found $port | default list) .addresses) }}{{ end }}
+    {{- end }}
+  {{- end }}
 {{- end }}
-{{- include "trawl.network.service" (dict "service" (lookup "v1" "Service" "default" "kubernetes") "ports" (list (dict "protocol" "TCP" "port" 443))) }}
+{{- toJson $found }}
+{{- end }}
+
+{{/* These rules apply to taps too, so port 443 is open only on the API server's own addresses. */}}
+{{- define "trawl.network.apiServer" }}
+{{- $https := list (dict "protocol" "TCP" "port" 443) }}
+{{- range $port, $addresses := include "trawl.network.apiEndpoints" . | fromJson }}
+  {{- if eq $port "443" }}
+    {{- include "trawl.network.addresses" (dict "addresses" $addresses "ports" $https) }}
+  {{- else }}
+- {ports: [{protocol: TCP, port: {{ $port }}}]}
+  {{- end }}
+{{- end }}
+{{- include "trawl.network.service" (dict "service" (lookup "v1" "Service" "default" "kubernetes") "ports" $https) }}
 {{- end }}
 
 {{/*
@@ -146,7 +160,7 @@ The rules for the server of a URL. Takes {url, scope}. A policy knows no host na
 {{- end }}
 {{- end }}
 
-{{/* The proxy for content. Without one, or for its exceptions, the internet and the servers that trawl.yaml names. */}}
+{{/* The proxy for content. Without one, or for its exceptions, the servers of the downloads in trawl.yaml. */}}
 {{- define "trawl.network.content" }}
 {{- $config := include "trawl.config" . | fromYaml }}
 {{- $content := $config.content | default dict }}
@@ -154,9 +168,10 @@ The rules for the server of a URL. Takes {url, scope}. A policy knows no host na
 {{ include "trawl.network.url" (dict "url" . "scope" "name") }}
 {{- end }}
 {{- if or (not $content.proxy) $content.noProxy }}
-  {{- $urls := list "https://rules.emergingthreats.net" }}
+  {{- $urls := list }}
   {{- range pick ($config.analyzers | default dict) "suricata" "zeek" }}
     {{- $upstream := get (. | default dict) "upstream" | default dict }}
+    {{- if hasKey $upstream "suricataUpdate" }}{{ $urls = append $urls "https://rules.emergingthreats.net" }}{{ end }}
     {{- $words := append ((get $upstream "suricataUpdate" | default dict).arguments | default list) (get $upstream "archive" | default dict).url }}
     {{- range $words }}{{ $urls = append $urls (regexFind "https?://[^/ ]+" (toString .)) }}{{ end }}
   {{- end }}
@@ -197,6 +212,9 @@ The rules for the server of a URL. Takes {url, scope}. A policy knows no host na
   {{- $lists = omit $lists "dns" }}
   {{- range $name, $entries := dict "webhooks" $addresses "store" list "content" list }}{{ $_ := set $lists $name $entries }}{{ end }}
 {{- end }}
+{{- if and .Values.portMirror.secrets (not $network.switches) }}
+  {{- fail "portMirror.secrets needs network.switches, such as [{cidr: 192.0.2.0/24}], or [default] for port 443 of every address" }}
+{{- end }}
 {{- if $network.cilium }}{{ $_ := set $lists "apiServer" list }}{{ end }}
 {{- range $name, $entries := pick $network "apiServer" "webhooks" "store" "content" "dns" "switches" }}
   {{- if $entries }}{{ $_ := set $lists $name $entries }}{{ end }}
@@ -229,6 +247,10 @@ The rules for the server of a URL. Takes {url, scope}. A policy knows no host na
   {{- if eq $name "content" }}{{ $_ := set $words "dns" $tapDns }}{{ end }}
   {{- $isIngress := eq $name "webhooks" }}
   {{- $rules := include "trawl.network.list" (dict "name" $name "entries" $entries "words" $words "direction" (ternary "from" "to" $isIngress) "port" (get $policy "port")) }}
-NetworkPolicy/{{ $policy.name }}: {spec: { {{- ternary "ingress" "egress" $isIngress }}: {{ fromYamlArray $rules | default list | uniq | toJson }}}}
+NetworkPolicy/{{ $policy.name }}:
+  spec: { {{- ternary "ingress" "egress" $isIngress }}: {{ fromYamlArray $rules | default list | uniq | toJson }}}
+  {{- if and (eq $name "apiServer") (not (or $network.cilium (fromYamlArray $rules))) }}
+  metadata: {annotations: {kubernetes.io/description: "Trawl cannot reach the API server until you set the value network.apiServer: docs/install/network.md"}}
+  {{- end }}
 {{- end }}
 {{- end }}

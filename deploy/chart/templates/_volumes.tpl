@@ -1,6 +1,6 @@
-{{/* The directory of the node that has the ledger; empty when the ledger is in a bucket or on a volume. */}}
+{{/* The directory of the node that has the ledger; empty with store.s3 or audit.volume. */}}
 {{- define "trawl.ledgerDirectory" }}
-{{- if not (or .Values.store.s3 .Values.audit.volume (dig "audit" "s3" "" .Values.config)) }}{{ include "trawl.dataDirectory" . }}/audit{{ end }}
+{{- if not (or .Values.store.s3 .Values.audit.volume) }}{{ include "trawl.dataDirectory" . }}/audit{{ end }}
 {{- end }}
 
 {{/* Changes the pod of a workload in place. Takes the root context, `Kind/name` of the workload, and the pod's spec. */}}
@@ -8,15 +8,11 @@
 {{- $root := index . 0 }}{{ $name := index . 1 }}{{ $pod := index . 2 }}
 {{- $config := include "trawl.config" $root | fromYaml }}
 {{- $data := include "trawl.dataDirectory" $root }}
-{{- $ledger := include "trawl.ledgerDirectory" $root }}
 {{- $container := first $pod.containers }}
 
 {{- range $pod.volumes }}
   {{- with .hostPath }}{{ $_ := set . "path" (regexReplaceAll "^/var/lib/trawl/" .path (print $data "/")) }}{{ end }}
   {{- if eq .name "archive" }}{{ $_ := set .hostPath "path" (include "trawl.archive.directory" $root) }}{{ end }}
-  {{- if and (eq $name "Deployment/trawl-operator") (eq .name "audit") $ledger }}
-    {{- $_ := set (unset . "emptyDir") "hostPath" (dict "path" $ledger "type" "Directory") }}
-  {{- end }}
   {{- /* With named entries, the gateway waits until the operator has filled them. */}}
   {{- if and (eq $name "Deployment/trawl-gateway") (eq .name "config") $config.signing.generate }}
     {{- $_ := set .configMap "items" (list (dict "key" "trawl.yaml" "path" "trawl.yaml") (dict "key" "public-keys" "path" "public-keys")) }}

@@ -2,7 +2,7 @@
 {{- include "trawl.restoreEmptySections" . }}
 {{- if .Values.network.cilium }}
 {{- $ports := list }}
-{{- range include "trawl.network.apiPorts" . | splitList "," }}{{ $ports = append $ports (dict "protocol" "TCP" "port" .) }}{{ end }}
+{{- range include "trawl.network.apiEndpoints" . | fromJson | keys | sortAlpha | default (list "443" "6443") }}{{ $ports = append $ports (dict "protocol" "TCP" "port" .) }}{{ end }}
 {{- $pods := (include "trawl.network.base" (list . "trawl-api-server") | fromYaml).podSelector }}
 {{- $policy := dict "apiVersion" "cilium.io/v2" "kind" "CiliumNetworkPolicy"
       "metadata" (dict "name" "trawl-api-server" "namespace" (.Values.namespace | default .Release.Namespace))

@@ -21,8 +21,12 @@
       {{- fail (printf "notifications: %s of %v must be a key of notifications.secrets, or of your Secret" $field $receiver.name) }}
     {{- end }}
   {{- end }}
-  {{- /* A Secret of the user's own is not read, so its URL is assumed to have port 443. */}}
-  {{- $url := or .proxy .url (get $secrets (.urlSecret | default "")) "https://unknown" | trim }}
+  {{- $url := or .proxy .url (get $secrets (.urlSecret | default "")) }}
+  {{- /* A Secret of the user's own is not read. With the entry `default`, its URL is assumed to have port 443. */}}
+  {{- if not (or $url $.Values.network.notifications) }}
+    {{- fail (printf "notifications: the URL of %v is in your Secret, so set network.notifications, such as [default] for port 443 of every address" .name) }}
+  {{- end }}
+  {{- $url = $url | default "https://unknown" | trim }}
   {{- $origin := regexReplaceAll "//.*@" (regexFind "^https?://[^/?#]+" $url) "//" | required (printf "notifications: the URL of %v must begin with http:// or https://" .name) }}
   {{- $default = print $default (include "trawl.network.url" (dict "url" $origin "scope" "name")) }}
 {{- end }}

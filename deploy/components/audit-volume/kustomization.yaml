@@ -1,4 +1,4 @@
-# Keeps the audit ledger on a volume that outlives the operator's pod. List this directory under `components:` in
+# Keeps the audit ledger on a PersistentVolume. List this directory under `components:` in
 # your overlay. A record takes less than a kilobyte.
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
@@ -13,7 +13,11 @@ patches:
       spec:
         template:
           spec:
+            containers:
+              - name: operator
+                volumeMounts:
+                  - {name: audit, mountPath: /var/lib/trawl/audit}
             volumes:
               - name: audit
-                emptyDir: null
+                hostPath: null
                 persistentVolumeClaim: {claimName: trawl-audit}

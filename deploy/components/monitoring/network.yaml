@@ -6,7 +6,7 @@ metadata:
 spec:
   podSelector:
     matchExpressions:
-      - {key: app.kubernetes.io/name, operator: In, values: [trawl-operator, trawl-gateway, trawl-tap, trawl-worker, trawl-mirror]}
+      - {key: app.kubernetes.io/name, operator: In, values: [trawl-operator, trawl-gateway, trawl-tap, trawl-worker, trawl-mirror, trawl-search]}
   policyTypes: [Ingress]
   ingress:
     - from:

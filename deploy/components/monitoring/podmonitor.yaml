@@ -7,6 +7,6 @@ spec:
   podTargetLabels: [app.kubernetes.io/name, trawl.cloud/tap-uid]
   selector:
     matchExpressions:
-      - {key: app.kubernetes.io/name, operator: In, values: [trawl-operator, trawl-gateway, trawl-tap, trawl-worker, trawl-mirror]}
+      - {key: app.kubernetes.io/name, operator: In, values: [trawl-operator, trawl-gateway, trawl-tap, trawl-worker, trawl-mirror, trawl-search]}
   podMetricsEndpoints:
     - {port: health, path: /metrics, interval: 15s}

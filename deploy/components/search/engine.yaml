@@ -55,6 +55,33 @@ spec:
         fsGroup: 65532
         fsGroupChangePolicy: OnRootMismatch
         seccompProfile: {type: RuntimeDefault}
+      initContainers:
+        # Deletes the days beyond RETENTION, and postpones that after a clock jump: docs/reference/clock.md.
+        - name: expiry
+          image: localhost/trawl/worker
+          imagePullPolicy: IfNotPresent
+          restartPolicy: Always
+          args: [--expire-observations=/data, "--search-url=http://127.0.0.1:9428"]
+          ports:
+            - {name: health, containerPort: 8081}
+          livenessProbe:
+            httpGet: {path: /healthz, port: health}
+            timeoutSeconds: 10
+            failureThreshold: 6
+          readinessProbe:
+            httpGet: {path: /readyz, port: health}
+            periodSeconds: 2
+            timeoutSeconds: 10
+          resources:
+            requests: {cpu: 1m, memory: 8Mi}
+            limits: {memory: 64Mi}
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities: {drop: [ALL]}
+          volumeMounts:
+            - {name: data, mountPath: /data}
+            - {name: search, mountPath: /search, readOnly: true}
       containers:
         - name: search
           # The transformer in image-name/ adds the registry.
@@ -70,9 +97,10 @@ spec:
             - {name: KEEP_FREE, value: 1GiB}
           args:
             - -storageDataPath=/data
-            - -retentionPeriod=$(RETENTION)
-            # At its start it deletes the days that are further ahead, which are all days if the clock is in the past.
-            # The worker drops rows from the future instead.
+            # The engine pushes no metrics. It only shows this label, from which `expiry` and the worker read the retention.
+            - -pushmetrics.extraLabel=trawl_retention="$(RETENTION)"
+            # The longest limits. By shorter ones, the engine would delete all days when its clock is wrong.
+            - -retentionPeriod=100y
             - -futureRetention=100y
             - -retention.maxDiskSpaceUsageBytes=$(SIZE)
             - -storage.minFreeDiskSpaceBytes=$(KEEP_FREE)

@@ -1,8 +1,8 @@
-# One sensor node that keeps its captures in a directory of its own, with no S3 server, and its audit ledger in a volume.
+# One sensor node that keeps its captures and its audit ledger in directories of its own, with no S3 server.
 # With one replica of each there is no PodDisruptionBudget: it could only keep the node from ever being drained. Everything that touches
-# the directory runs on that node. It must exist and belong to user and group 65532, as must sensor.stateDirectory:
+# the directories runs on that node. They must exist and belong to user and group 65532, as must sensor.stateDirectory:
 #
-#   install -d -o 65532 -g 65532 -m 0750 /var/lib/trawl/captures /var/lib/trawl/sensor
+#   install -d -o 65532 -g 65532 -m 0750 /var/lib/trawl/audit /var/lib/trawl/captures /var/lib/trawl/sensor
 #
 # Copy `deploy/` and `crds/` and put beside this file what overlays/s3/kustomization.yaml lists, except for the
 # credentials.
@@ -13,7 +13,7 @@ resources:
   - ../../base
 components:
   - ../../rbac
-  # - ../../components/audit-volume # when the cluster provides volumes; without it the ledger ends with the pod
+  # - ../../components/audit-volume # keeps the ledger on a PersistentVolume instead
 transformers:
   - ../../components/search/image-name # does nothing without that component
   - ../../components/cert-manager/names # does nothing without that component

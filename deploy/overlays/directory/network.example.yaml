@@ -1,8 +1,8 @@
-# What the programs may reach outside Trawl. Copy this file to network.yaml: it works unedited, because it names ports and
-# no addresses of your cluster. docs/install/network.md says how to narrow each rule. A policy that you leave out keeps the rules of
+# What the programs may reach outside Trawl. Copy this file to network.yaml: it works unedited if the API server has
+# the port 6443. docs/install/network.md says how to narrow each rule. A policy that you leave out keeps the rules of
 # base/network.yaml, which are none except for DNS.
 #
-# The API server. Add its port if this prints another:
+# The API server. Change the port if this prints another:
 #   kubectl get endpointslices -n default -l kubernetes.io/service-name=kubernetes
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
@@ -10,8 +10,10 @@ metadata:
   name: trawl-api-server
 spec:
   egress:
-    - ports: [{protocol: TCP, port: 443}]
     - ports: [{protocol: TCP, port: 6443}]
+    # The analyzers of taps get these rules too. For port 443, name the subnet of the endpoints and the Service default/kubernetes:
+    # - to: [{ipBlock: {cidr: 192.0.2.0/24}}, {ipBlock: {cidr: 10.96.0.1/32}}]
+    #   ports: [{protocol: TCP, port: 443}]
 ---
 # The API server calls the webhooks from the address of a tunnel or a pod in many clusters.
 apiVersion: networking.k8s.io/v1

@@ -12,15 +12,6 @@ components:
   - ../../rbac/port-mirror
 patches:
   - patch: |
-      apiVersion: apps/v1
-      kind: Deployment
-      metadata: {name: trawl-operator}
-      spec:
-        template:
-          spec:
-            volumes:
-              - {name: audit, emptyDir: null, hostPath: {path: /var/lib/trawl/audit, type: Directory}}
-  - patch: |
       apiVersion: v1
       kind: Service
       metadata: {name: trawl-gateway}

@@ -3,7 +3,7 @@
 # `kubectl apply --server-side -k` on crds/, on deploy/namespace/ and on this directory:
 #
 #   trawl.yaml                                     the configuration (start from trawl.example.yaml)
-#   network.yaml                                   the network policies (network.example.yaml suits most clusters)
+#   network.yaml                                   the network policies (start from network.example.yaml)
 #   credentials/{runner,operator,gateway,ledger}/access-key-id
 #   credentials/{runner,operator,gateway,ledger}/secret-access-key
 #   private-key.pem                                signs manifests; its public half is in trawl.yaml
