@@ -6,6 +6,13 @@ spec:
   template:
     spec:
       nodeSelector: {trawl.cloud/sensor: "true"}
+      # Operator and gateway must see the same directory, even if a second node gets the label.
+      affinity:
+        podAffinity:
+          requiredDuringSchedulingIgnoredDuringExecution:
+            - topologyKey: kubernetes.io/hostname
+              labelSelector:
+                matchExpressions: [{key: app.kubernetes.io/name, operator: In, values: [trawl-operator, trawl-gateway]}]
       tolerations:
         - {key: trawl.cloud/sensor, operator: Exists}
       containers:

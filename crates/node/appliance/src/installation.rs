@@ -122,11 +122,11 @@ fn secrets(store: &BucketStore) -> [Value; 3] {
     })
 }
 
-/// The overlay of a directory has put an empty volume in place of the Secret.
+/// The overlay of a directory has put an empty volume in place of the Secret, and keeps the programs on one node.
 fn credentials_patch(program: &str) -> Value {
     let secret = json!({"secretName": format!("trawl-store-{program}"), "defaultMode": 0o440});
     let volume = json!({"name": "credentials", "emptyDir": null, "secret": secret});
-    let spec = json!({"template": {"spec": {"volumes": [volume]}}});
+    let spec = json!({"template": {"spec": {"volumes": [volume], "affinity": null}}});
     json!({"patch": object("apps/v1", "Deployment", &format!("trawl-{program}"), "spec", spec).to_string()})
 }
 
