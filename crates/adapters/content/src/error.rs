@@ -16,10 +16,12 @@ pub enum ContentError {
     NotFound(String),
     #[error("{0} denied access; check the reference and content.registrySecret")]
     Denied(String),
-    #[error("cannot download it: {0}; check the server and the NetworkPolicy trawl-content")]
+    #[error(
+        "cannot download it: {0}; check the server, and allow it in network.content (NetworkPolicy trawl-content)"
+    )]
     Download(String),
     #[error(
-        "the proxy is unavailable or has refused the server: {0}; check content.proxy and the NetworkPolicy trawl-content"
+        "the proxy is unavailable or has refused the server: {0}; check content.proxy, and network.content (NetworkPolicy trawl-content)"
     )]
     Proxy(String),
     #[error("its SHA-256 is not the pinned one; it is corrupt or has changed")]

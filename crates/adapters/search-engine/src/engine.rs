@@ -2,6 +2,7 @@
 
 use std::error::Error as _;
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 use std::{fs, io};
@@ -12,6 +13,7 @@ use reqwest::{Certificate, Client, RequestBuilder, Response, StatusCode, Url};
 use trawl_search::row::Fields;
 
 use crate::args::{EngineArgs, Tenant};
+use crate::misdated_rows::OldDays;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 /// Bounds the memory of a query. Rows beyond it are cut off.
@@ -68,6 +70,7 @@ pub struct Engine {
     tenant: Tenant,
     credentials: PathBuf,
     pub(crate) last_receipt: AtomicU64,
+    pub(crate) old_days: Arc<OldDays>,
     /// Locked during a query that takes much memory. The engine limits each query, but not their sum.
     pub(crate) large_query: tokio::sync::Mutex<()>,
 }
@@ -90,6 +93,7 @@ impl Engine {
             tenant: args.search_tenant,
             credentials: args.search_credentials_dir.clone(),
             last_receipt: AtomicU64::new(0),
+            old_days: Arc::default(),
             large_query: tokio::sync::Mutex::new(()),
         })
     }

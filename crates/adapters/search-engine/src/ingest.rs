@@ -12,8 +12,8 @@ use trawl_search::delivery::{Check, Checked, Receipt};
 use trawl_search::row::{FORMAT, Fields};
 
 use crate::engine::{Engine, EngineError, send};
-use crate::future_rows;
 use crate::logsql::{self, WORKER};
+use crate::misdated_rows;
 use crate::outbox::{Destination, Undelivered};
 
 /// Shorter than the time that a sensor waits for the worker, so that the sensor learns the cause.
@@ -62,13 +62,16 @@ impl Sender {
 }
 
 impl Engine {
-    /// Inserts a batch without its rows from the future. The sender's check misses those, and counts them as lost.
+    /// Inserts a batch without its misdated rows. The sender's check misses those, and counts them as lost.
     ///
     /// # Errors
     /// The engine did not accept the batch.
     pub async fn forward(&self, sender: &Sender, gzip: Vec<u8>) -> Result<Receipt, EngineError> {
+        let old_days = self.old_days.clone();
         // A batch takes milliseconds, for which no alert should wait.
-        let kept = tokio::task::spawn_blocking(|| future_rows::remove(gzip, Timestamp::now())).await;
+        let kept =
+            tokio::task::spawn_blocking(move || misdated_rows::remove(gzip, Timestamp::now(), &old_days))
+                .await;
         let kept = kept.map_err(|error| EngineError::Unreachable(error.to_string()))?;
         self.insert(sender, kept).await
     }

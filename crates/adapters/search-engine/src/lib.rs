@@ -7,9 +7,10 @@
 
 mod args;
 mod engine;
-mod future_rows;
+pub mod expiry;
 mod ingest;
 mod logsql;
+mod misdated_rows;
 pub mod outbox;
 pub mod search;
 mod usage;

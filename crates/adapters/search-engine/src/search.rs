@@ -25,6 +25,7 @@ use trawl_search::row::{self, FORMAT, Fields};
 
 use crate::engine::{Engine, EngineError};
 use crate::logsql;
+use crate::misdated_rows::FAR_PAST;
 pub use follow::Follower;
 
 /// The time that the engine gets for each query.
@@ -143,15 +144,37 @@ impl<'a> Search<'a> {
         })
     }
 
+    /// The first day after the last long gap. A day that a wrong clock has dated long before the others must not make
+    /// the time between them look stored.
+    async fn start_after_gap(&self, stored: &str) -> Result<Option<Timestamp>, EngineError> {
+        let query = format!("{stored} | stats by (_time:1d) count() total | sort by (_time)");
+        let rows = self.rows(&query).await?;
+        let days = Vec::from_iter(rows.iter().filter_map(|row| value::<Timestamp>(row, "_time")));
+        let is_gap = |pair: &&[Timestamp]| pair[1] <= self.now && pair[1].duration_since(pair[0]) > FAR_PAST;
+        Ok(days.windows(2).rfind(is_gap).map(|pair| pair[1]))
+    }
+
     /// A coverage with only the times of the oldest and the newest observations.
     pub(crate) async fn stored_times(&self) -> Result<Coverage, EngineError> {
-        let query = format!(
-            "{{format={},observation_type!={}}} | stats by (tap.name, observation_type) min(_time) oldest, max(_time) newest",
+        let stored = format!(
+            "{{format={},observation_type!={}}}",
             logsql::quote(FORMAT),
             logsql::quote(row::BLIND)
         );
-        let rows = self.rows(&query).await?;
+        let query = |since| {
+            let period = logsql::period(since, None);
+            format!(
+                "{stored}{period} | stats by (tap.name, observation_type) min(_time) oldest, max(_time) newest"
+            )
+        };
+        let mut rows = self.rows(&query(None)).await?;
         let oldest = |row: &Fields| value::<Timestamp>(row, "oldest");
+        let is_old = |time| self.now.duration_since(time) > FAR_PAST;
+        if rows.iter().filter_map(oldest).any(is_old)
+            && let Some(start) = self.start_after_gap(&stored).await?
+        {
+            rows = self.rows(&query(Some(start))).await?;
+        }
         let is_event = |row: &&Fields| {
             EVENT_TYPES
                 .iter()

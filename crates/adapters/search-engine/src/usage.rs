@@ -1,4 +1,4 @@
-//! Reads from the engine's metrics how far it will reach, and how much it will still grow.
+//! Reads from the engine's metrics its retention, how far it will reach, and how much it will still grow.
 
 use std::time::Duration;
 
@@ -12,6 +12,10 @@ use crate::search::{Search, TIMEOUT};
 const MAX_METRICS_BYTES: usize = 1 << 20;
 const HOUR: u64 = 3600;
 const DAY: u64 = 24 * HOUR;
+/// The longest `-retentionPeriod`, which the bundled engine has.
+const NO_AGE_LIMIT: &str = "100y";
+/// The engine deletes days when it has used all of its size.
+const NEARLY_FULL: f64 = 0.95;
 /// The units of `-retentionPeriod`. A number without one means months.
 const TIME_UNITS: [(&str, u64); 6] = [
     ("", 31 * DAY),
@@ -27,34 +31,59 @@ impl Engine {
     /// The query failed. It is no error if only the metrics are unavailable, as behind a proxy.
     pub async fn usage(&self, now: Timestamp) -> Result<Usage, EngineError> {
         let stored_since = Search::new(self, now).stored_times().await?.stored_since;
-        let estimate = self.metrics().await.and_then(|metrics| estimate(&metrics, now));
+        let metrics = self.metrics().await.ok();
+        let estimate = metrics.and_then(|metrics| estimate(&metrics, stored_since, now));
         Ok(Usage {
             stored_since,
             ..estimate.unwrap_or_default()
         })
     }
 
-    async fn metrics(&self) -> Option<String> {
-        let response = send(self.post(&self.select_url, "metrics").ok()?, TIMEOUT)
-            .await
-            .ok()?;
+    pub(crate) async fn metrics(&self) -> Result<String, EngineError> {
+        let response = send(self.post(&self.select_url, "metrics")?, TIMEOUT).await?;
         let mut body = Vec::new();
-        read_body(response, &mut body, MAX_METRICS_BYTES).await.ok()?;
-        String::from_utf8(body)
-            .ok()
-            .filter(|text| text.len() <= MAX_METRICS_BYTES)
+        let read = read_body(response, &mut body, MAX_METRICS_BYTES).await;
+        let text = read.ok().and_then(|()| String::from_utf8(body).ok());
+        text.filter(|text| text.len() <= MAX_METRICS_BYTES)
+            .ok_or(EngineError::Malformed)
     }
 }
 
+/// `RETENTION` of `deploy/components/search/engine.yaml`, which the engine shows in a label. At least a day.
+pub(crate) fn bundled_retention(metrics: &str) -> Option<Duration> {
+    let (_, rest) = metrics.split_once("trawl_retention=")?;
+    let value = rest.trim_start_matches(['\\', '"']).split(['\\', '"']).next()?;
+    (seconds(value).filter(|seconds| *seconds >= DAY)).map(Duration::from_secs)
+}
+
+pub(crate) fn has_age_limit(metrics: &str) -> bool {
+    flag(metrics, "retentionPeriod").is_some_and(|period| period != NO_AGE_LIMIT)
+}
+
+pub(crate) fn is_nearly_full(metrics: &str) -> bool {
+    let sizes = sum(metrics, "vl_data_size_bytes").zip(size_limit(metrics));
+    sizes.is_some_and(|(used, limit)| used as f64 >= limit as f64 * NEARLY_FULL)
+}
+
+fn size_limit(metrics: &str) -> Option<u64> {
+    sum(metrics, "vl_max_disk_space_usage_bytes").filter(|size| *size > 0)
+}
+
 /// The rate is the average over what the engine has.
-fn estimate(metrics: &str, now: Timestamp) -> Option<Usage> {
+fn estimate(metrics: &str, stored_since: Option<Timestamp>, now: Timestamp) -> Option<Usage> {
     let used = sum(metrics, "vl_data_size_bytes")?;
     let ByteSize(keep_free_bytes) = flag(metrics, "storage.minFreeDiskSpaceBytes")?.parse().ok()?;
-    let retention = Duration::from_secs(seconds(flag(metrics, "retentionPeriod")?)?);
-    let size = sum(metrics, "vl_max_disk_space_usage_bytes").filter(|size| *size > 0);
-    let size = size.unwrap_or(u64::MAX);
-    let room = used.saturating_add(sum(metrics, "vl_free_disk_space_bytes")?.saturating_sub(keep_free_bytes));
     let oldest = sum(metrics, "vl_storage_log_min_timestamp_seconds").filter(|second| *second > 0)?;
+    // Only the bundled engine has days from the far past, and only another has further tenants.
+    let (retention, oldest) = match bundled_retention(metrics) {
+        Some(retention) => (retention, stored_since?.as_second().unsigned_abs()),
+        None => (
+            Duration::from_secs(seconds(flag(metrics, "retentionPeriod")?)?),
+            oldest,
+        ),
+    };
+    let size = size_limit(metrics).unwrap_or(u64::MAX);
+    let room = used.saturating_add(sum(metrics, "vl_free_disk_space_bytes")?.saturating_sub(keep_free_bytes));
     let window = Duration::from_secs(now.as_second().unsigned_abs().saturating_sub(oldest));
     let reach = trawl_disk::expected_reach(size.min(room), used, window, retention);
     let for_retention = used as f64 * retention.div_duration_f64(window);
@@ -111,6 +140,7 @@ mod tests {
         );
         let usage = estimate(
             &metrics,
+            None,
             Timestamp::from_second(1_800_000_000 + 2 * 86_400).unwrap(),
         )
         .unwrap();
@@ -125,7 +155,7 @@ mod tests {
         assert_eq!(days_and_growth(GIB / 2, 50 * GIB), (30, 7 * GIB));
         assert_eq!(days_and_growth(4 * GIB, 50 * GIB), (5, 6 * GIB));
         assert_eq!(days_and_growth(4 * GIB, 3 * GIB), (3, 6 * GIB));
-        assert_eq!(estimate("<html>", Timestamp::UNIX_EPOCH), None);
+        assert_eq!(estimate("<html>", None, Timestamp::UNIX_EPOCH), None);
     }
 
     proptest::proptest! {
@@ -137,7 +167,7 @@ mod tests {
                  vl_max_disk_space_usage_bytes {size}\nvl_storage_log_min_timestamp_seconds {oldest}\n\
                  flag{{name=\"retentionPeriod\", value=\"{days}d\"}} 1\nflag{{name=\"storage.minFreeDiskSpaceBytes\", value=\"{keep_free}\"}} 1\n"
             );
-            let reach = estimate(&metrics, Timestamp::now()).and_then(|usage| usage.expected_reach_seconds);
+            let reach = estimate(&metrics, None, Timestamp::now()).and_then(|usage| usage.expected_reach_seconds);
             assert!(reach <= Some(days * DAY));
         }
     }

@@ -1,5 +1,7 @@
 //! The event worker.
 
+mod expiry;
+
 use std::net::{Ipv4Addr, SocketAddr, SocketAddrV4};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -9,6 +11,7 @@ use axum::http::Uri;
 use clap::Parser;
 use futures::FutureExt;
 use trawl_hubble::RelayConfig;
+use trawl_search_engine::expiry::Expiry;
 use trawl_search_engine::{Engine, EngineArgs, outbox};
 use trawl_serve::health::{self, Readiness};
 use trawl_serve::logs::LogArgs;
@@ -50,12 +53,15 @@ struct Flags {
     hubble_cluster: Option<String>,
     #[command(flatten)]
     search: EngineArgs,
+    /// Only delete the expired days of the bundled search engine, whose data is in this directory
+    #[arg(long, hide = true, value_name = "DIR", requires = "search_url")]
+    expire_observations: Option<PathBuf>,
     /// Watch the pods of all namespaces, so that the records and captures of node taps name them
     #[arg(long, hide = true, env = "TRAWL_POD_NAMES")]
     pod_names: bool,
     /// Name of this replica in the leader election
     #[arg(long, hide = true, env = "POD_NAME")]
-    identity: String,
+    identity: Option<String>,
     /// Address to serve /healthz, /readyz and /metrics on, plain HTTP
     #[arg(long, hide = true, default_value = "0.0.0.0:8081")]
     health_listen: SocketAddr,
@@ -75,6 +81,11 @@ fn relay_url(text: &str) -> Result<Uri, &'static str> {
 async fn main() -> anyhow::Result<()> {
     let flags = Flags::parse();
     flags.logs.init();
+    if let Some((directory, engine)) = flags.expire_observations.zip(Engine::new(&flags.search)) {
+        let _ = rustls::crypto::ring::default_provider().install_default();
+        return expiry::serve(Expiry::new(engine, &directory), flags.health_listen).await;
+    }
+    let identity = flags.identity.context("--identity or POD_NAME is required")?;
     let mut tasks = Tasks::new()?;
     let client = trawl_kube::client::infer().await?;
     let namespace = client.default_namespace().to_owned();
@@ -105,7 +116,7 @@ async fn main() -> anyhow::Result<()> {
         tokio::spawn(pods.run(client.clone()));
     }
     let router = ingest::router(authenticator, worker.clone(), pods);
-    let election = leader::run(worker, client, flags.identity, tasks.shutdown());
+    let election = leader::run(worker, client, identity, tasks.shutdown());
     tasks.spawn("leader election", election.map(anyhow::Ok));
     health::start(flags.health_listen, Readiness::waiting_for(&[]), metrics).await?;
     let server = tls::server(listener, certificate, Duration::from_secs(8), tasks.shutdown());

@@ -115,7 +115,6 @@ fn evaluate(settings: &Settings, facts: &Facts, monitors: &mut LinkMonitors) -> 
         outcome.map(|outcome| Check {
             // These roll no update back: a receiver can be down, and the isolation may have failed before the update.
             is_advisory: [NOTIFY, ISOLATION].contains(&name),
-            warning: upkeep::clock_warning(facts).filter(|_| name == CLOCK),
             is_idle: name == TAPS && facts.attachments.as_ref().is_ok_and(Vec::is_empty),
             ..Check::new(name, outcome)
         })

@@ -23,7 +23,7 @@ use crate::settings::Settings;
 use crate::sizing::Sizing;
 use crate::sizing::machine::{self, Nic};
 use crate::token::Token;
-use crate::{applied, data_disk, disks, notes, observations};
+use crate::{applied, data_disk, disks, notes};
 
 /// The units that k3s requires in `nixos-modules/cluster.nix`.
 const K3S_DEPENDENCIES: [&str; 2] = ["trawl-first-boot", "trawl-create-cas"];
@@ -57,9 +57,6 @@ pub struct Facts {
     pub objects: Result<ObservedInstallation, String>,
     pub now: Timestamp,
     pub is_clock_synchronized: Result<bool, String>,
-    /// Days of observations that searches do not find after a clock jump.
-    pub days_set_aside: usize,
-    pub has_protection_failed: bool,
     pub are_network_policies_unapplied: bool,
     /// When the certificate of the kubelet begins and ends; `None` until k3s has made it.
     pub certificate_validity: Option<Range<Timestamp>>,
@@ -139,8 +136,6 @@ pub async fn gather(settings: &Settings) -> Facts {
         objects,
         now: Timestamp::now(),
         is_clock_synchronized: is_clock_synchronized(settings).map_err(|error| error.to_string()),
-        days_set_aside: observations::days_set_aside(),
-        has_protection_failed: settings.is_embedded() && has_failed("trawl-protect-observations"),
         are_network_policies_unapplied: settings.is_embedded() && has_failed("trawl-check-network-policies"),
         certificate_validity: credentials::validity(),
         host_fingerprint: credentials::host_fingerprint(),
@@ -174,7 +169,7 @@ pub async fn attachments() -> Result<Vec<AttachmentStatus>, String> {
 }
 
 /// The kernel knows that, whichever program sets the clock, and forgets it some hours after the last answer of a server.
-pub fn is_clock_synchronized(settings: &Settings) -> anyhow::Result<bool> {
+fn is_clock_synchronized(settings: &Settings) -> anyhow::Result<bool> {
     let answer = settings.run("timedatectl", ["show", "--value", "--property=NTPSynchronized"])?;
     Ok(answer.trim() == "yes")
 }

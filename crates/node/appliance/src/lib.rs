@@ -37,7 +37,6 @@ mod installation;
 mod new_version;
 mod notes;
 mod objects;
-mod observations;
 mod programs;
 mod reboot;
 mod reset;
@@ -61,7 +60,6 @@ use crate::checks::{Level, LinkMonitors};
 use crate::configuration::{Configuration, Mode};
 pub use crate::console::coverage_lines;
 use crate::install::Erase;
-pub use crate::observations::StoredDays;
 pub use crate::restore::unpack as unpack_backup;
 use crate::settings::Settings;
 
@@ -141,9 +139,6 @@ pub enum Cli {
     /// For systemd: install on the disk that trawl.json names, and turn the machine off
     #[command(hide = true)]
     AutoInstall,
-    /// For systemd: keep the search engine from deleting observations after a clock jump
-    #[command(hide = true)]
-    ProtectObservations,
     /// For systemd: print the status on all consoles whenever it changes
     #[command(hide = true)]
     Console,
@@ -201,7 +196,6 @@ impl Cli {
                 data_disk::prepare(&Settings::load()?)?;
                 restore::finish_captures();
             }
-            Self::ProtectObservations => observations::run(&Settings::load()?)?,
             Self::AutoInstall => install::as_configured(&Settings::load()?)?,
             Self::Configure => configure::run(&Settings::load()?)?,
             Self::Console => console::run(&Settings::load()?).await,

@@ -52,8 +52,6 @@ pub fn healthy() -> Facts {
         objects: Ok(workloads::tests::healthy()),
         now: jiff::Timestamp::UNIX_EPOCH,
         is_clock_synchronized: Ok(true),
-        days_set_aside: 0,
-        has_protection_failed: false,
         are_network_policies_unapplied: false,
         certificate_validity: None,
         host_fingerprint: Some("SHA256:a".into()),

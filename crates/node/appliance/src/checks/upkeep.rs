@@ -6,7 +6,6 @@ use jiff::{SignedDuration, Timestamp};
 
 use super::Outcome;
 use crate::facts::Facts;
-use crate::observations::SET_ASIDE;
 
 /// k3s renews a certificate in its last 120 days, so one with less than this left was missed several times.
 const MIN_VALIDITY: SignedDuration = SignedDuration::from_hours(60 * 24);
@@ -15,24 +14,13 @@ const MIN_VALIDITY: SignedDuration = SignedDuration::from_hours(60 * 24);
 pub fn clock(facts: &Facts) -> Outcome {
     let objects = facts.objects.as_ref().ok();
     let notice = objects.and_then(|objects| objects.expiry_clock.as_ref()?.notice());
-    let notes = [
-        notice.map(|notice| {
-            format!("; {notice}; to end that, see docs/operate/troubleshooting.md#a-wrong-clock")
-        }),
-        facts.has_protection_failed.then(|| {
-            "; a clock jump would delete observations, see journalctl -u trawl-protect-observations".into()
-        }),
-    ];
-    let notes = String::from_iter(notes.into_iter().flatten());
+    let note = notice.map_or(String::new(), |notice| {
+        format!("; {notice}; to end that, see docs/operate/troubleshooting.md#a-wrong-clock")
+    });
     match synchronization(facts) {
-        Ok(text) if !facts.has_protection_failed => Ok(text + &notes),
-        Ok(text) | Err(text) => Err(text + &notes),
+        Ok(text) => Ok(text + &note),
+        Err(text) => Err(text + &note),
     }
-}
-
-pub fn clock_warning(facts: &Facts) -> Option<String> {
-    let days = facts.days_set_aside;
-    (days > 0).then(|| format!("searches miss the observations in {SET_ASIDE} (days: {days})"))
 }
 
 fn synchronization(facts: &Facts) -> Outcome {
@@ -65,10 +53,9 @@ fn date(time: Timestamp) -> impl std::fmt::Display {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::checks::{CLOCK, Level, evaluate};
 
     #[test]
-    fn clock_tells_of_postponed_expiry_and_days_set_aside() {
+    fn clock_tells_of_postponed_expiry() {
         let mut facts = crate::checks::tests::healthy();
         assert_eq!(clock(&facts).unwrap(), "synchronized");
         let saved = facts
@@ -80,17 +67,7 @@ mod tests {
         for hours in [0, 5] {
             saved.advance((facts.now + SignedDuration::from_hours(hours)).into());
         }
-        facts.days_set_aside = 2;
-        let checks = evaluate(&crate::checks::tests::settings(), &facts, &mut Default::default());
-        let check = checks.iter().find(|check| check.name == CLOCK).unwrap();
-        assert_eq!((check.level(), check.works()), (Level::Warning, true));
-        let line = check.text();
-        assert!(
-            line.contains("postponed for up to 5 h") && line.contains("(days: 2)"),
-            "{line}"
-        );
-        facts.has_protection_failed = true;
-        assert!(clock(&facts).is_err());
+        assert!(clock(&facts).unwrap().contains("postponed for up to 5 h"));
     }
 
     #[test]

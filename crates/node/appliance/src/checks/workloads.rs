@@ -74,7 +74,9 @@ pub fn search(objects: &ObservedInstallation) -> Option<Outcome> {
     let has_engine = objects.manifest.contains(&format!("name: {SEARCH}\n"));
     has_engine.then(|| match is_available(objects, SEARCH) {
         true => Ok("the engine is available".into()),
-        false => Err(format!("the engine is not available yet; {SEE_PODS}")),
+        false => Err(format!(
+            "the engine is not available yet, or its expiry fails; {SEE_PODS}"
+        )),
     })
 }
 

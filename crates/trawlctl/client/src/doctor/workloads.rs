@@ -53,9 +53,10 @@ pub async fn check_all(context: &CheckContext) -> Vec<Check> {
 fn stopped_engine(status: &DeploymentStatus, namespace: &str) -> Option<Check> {
     (status.ready_replicas.unwrap_or(0) == 0).then(|| {
         let advice = format!(
-            "on a full node, taps and captures preempt it; see why: kubectl -n {namespace} describe pods -l app.kubernetes.io/name=trawl-search"
+            "see kubectl -n {namespace} logs deployment/trawl-search -c expiry; on a full node, taps and captures preempt the pod: kubectl -n {namespace} describe pods -l app.kubernetes.io/name=trawl-search"
         );
-        Check::warn("search engine", "no pod of trawl-search is ready, so searches fail", advice)
+        let found = "no pod of trawl-search is ready, so searches fail or expired observations are not deleted";
+        Check::warn("search engine", found, advice)
     })
 }
 

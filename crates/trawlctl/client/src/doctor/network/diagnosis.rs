@@ -16,6 +16,7 @@ const ADMISSION: &str = "admission";
 /// Time in which a new operator takes over the Lease of one that has died.
 const START_TIME: SignedDuration = SignedDuration::from_secs(30);
 const AS_ADMINISTRATOR: &str = "run this as an administrator to have it checked";
+const ALLOW_API_SERVER: &str = "add it to the Helm value network.apiServer, or to the NetworkPolicy trawl-api-server of your overlay: docs/install/network.md#the-api-server";
 const OPEN_WEBHOOKS: &str = "set the Helm value network.webhooks to [default], or remove `from` of the NetworkPolicy trawl-webhooks in your overlay: docs/install/network.md";
 
 /// What is known of the cluster's network. `None` stands for what the user may not read.
@@ -132,7 +133,7 @@ impl DryRun {
     }
 }
 
-/// Whether the operator reaches the API server. The other programs have the same NetworkPolicy for it.
+/// Whether the operator reaches the API server, and whether the policies let taps follow it.
 pub fn api_access(pods: &OperatorPods, is_lease_renewed: bool, network: &Network) -> Check {
     match pods.uptime {
         None => Check::skip(
@@ -140,7 +141,16 @@ pub fn api_access(pods: &OperatorPods, is_lease_renewed: bool, network: &Network
             "not checked: no operator runs",
             "see the check of the operator",
         ),
-        Some(_) if is_lease_renewed => Check::ok(API_ACCESS, "the operator reaches the API server"),
+        Some(_) if is_lease_renewed => match closed_to_taps(pods, network) {
+            Some(server) => Check::warn(
+                API_ACCESS,
+                format!(
+                    "the operator reaches the API server, but no NetworkPolicy allows taps its endpoint {server}"
+                ),
+                format!("run helm upgrade, which reads the endpoints again, or {ALLOW_API_SERVER}"),
+            ),
+            None => Check::ok(API_ACCESS, "the operator reaches the API server"),
+        },
         Some(uptime) if uptime < START_TIME => Check::skip(
             API_ACCESS,
             "not checked: the operator has just started",
@@ -156,6 +166,16 @@ pub fn api_access(pods: &OperatorPods, is_lease_renewed: bool, network: &Network
     }
 }
 
+/// On port 443, the chart allows taps only the endpoints that the API server had at the last upgrade.
+fn closed_to_taps(operator: &OperatorPods, network: &Network) -> Option<SocketAddr> {
+    let policies = network.policies.as_ref()?;
+    let tap = BTreeMap::from([("app.kubernetes.io/name".into(), "trawl-tap".into())]);
+    let allows =
+        |labels, server: SocketAddr| policies::egress(policies, labels, server).has_address(server.ip());
+    let mut servers = network.api_servers.iter().flatten().copied();
+    servers.find(|server| allows(&operator.labels, *server) && !allows(&tap, *server))
+}
+
 fn egress_cause(pods: &OperatorPods, network: &Network) -> Diagnosis {
     let (Some(policies), Some(servers)) = (&network.policies, &network.api_servers) else {
         let cause = "the cause was not checked, because the NetworkPolicies or the endpoints of default/kubernetes cannot be read";
@@ -169,7 +189,7 @@ fn egress_cause(pods: &OperatorPods, network: &Network) -> Diagnosis {
     if !blocked.is_empty() {
         return Diagnosis::new(
             format!("no NetworkPolicy allows its endpoint {}", blocked.join(", ")),
-            "correct or empty the Helm value network.apiServer, or the NetworkPolicy trawl-api-server of your overlay: docs/install/network.md",
+            ALLOW_API_SERVER,
         );
     }
     if network.has_cilium && servers.iter().any(|server| allowed(server) != Allowed::All) {

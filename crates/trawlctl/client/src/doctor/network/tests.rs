@@ -82,6 +82,29 @@ fn names_the_endpoint_that_no_policy_allows() {
 }
 
 #[test]
+fn names_an_endpoint_that_only_taps_may_not_reach() {
+    for (cidr, outcome, words) in [
+        ("192.0.2.10/32", Outcome::Ok, "reaches the API server"),
+        (
+            "192.0.2.11/32",
+            Outcome::Warn,
+            "allows taps its endpoint 192.0.2.10:6443",
+        ),
+    ] {
+        let mut network = network(json!([{}]), json!([]));
+        let of_taps = json!({"spec": {"podSelector": {"matchLabels": {"app.kubernetes.io/name": "trawl-tap"}},
+            "policyTypes": ["Egress"], "egress": [{"to": [{"ipBlock": {"cidr": cidr}}]}]}});
+        let policies = network.policies.as_mut().unwrap();
+        policies.push(serde_json::from_value(of_taps).unwrap());
+        assert_says(
+            &api_access(&operator(true, 60), true, &network),
+            outcome,
+            &[words],
+        );
+    }
+}
+
+#[test]
 fn blames_cilium_only_for_rules_with_addresses() {
     for (egress, words) in [
         (
