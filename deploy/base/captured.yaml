@@ -98,7 +98,7 @@ spec:
       volumes:
         - name: socket
           hostPath: {path: /run/trawl, type: DirectoryOrCreate}
-        # Stays empty until a policy sets archiveFlows: docs/investigate/archive.md.
+        # Stays empty until a policy is armed: docs/investigate/archive.md.
         - name: archive
           hostPath: {path: /var/lib/trawl/archive, type: DirectoryOrCreate}
         # The operator generates it. Without the key, the daemon stores nothing on disk and says so, but still captures.

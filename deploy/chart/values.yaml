@@ -89,7 +89,7 @@ notifications:
   # How long a sensor must be blind, or no longer blind, before a message is sent.
   blindSeconds: 60
   # Each {name, format, url or urlSecret}, and optionally topics, tokenSecret, caPem, proxy, labels and severityInName, such as
-  # {name: chat, format: slack, urlSecret: chat-url, topics: [alerts, captures, blindness]}.
+  # {name: chat, format: slack, urlSecret: chat-url}.
   receivers: []
   # The URLs and tokens that urlSecret and tokenSecret name.
   secrets: {} # trawl-notifications
@@ -136,7 +136,7 @@ diskHistory:
   # Uses a key that a reboot forgets, instead of the archive's key.
   encrypted: false
 
-# The archive of alert flows on each sensor node. It stays empty until a policy sets archiveFlows: docs/investigate/archive.md.
+# The archive of alert flows on each sensor node. It stays empty until a policy is armed: docs/investigate/archive.md.
 archive:
   # For all taps of the node, such as 50Gi or 25%. "0" stores nothing. Empty: 10% of the file system.
   size: ""
