@@ -14,9 +14,9 @@ pub mod client;
 pub mod format;
 mod message;
 mod outages;
-#[cfg(feature = "send")]
 mod refusals;
 pub mod report;
+#[cfg(feature = "send")]
 pub mod sender;
 mod state;
 
