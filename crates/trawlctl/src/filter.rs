@@ -16,7 +16,7 @@ use trawl_client::cli::FilterArgs;
 fn options(filter: FilterArgs) -> Options {
     Options {
         literal: filter.literal,
-        tunnels: filter.tunnels,
+        tunnels: !filter.no_tunnels && !filter.literal,
         tunnel_port: None,
     }
 }

@@ -85,10 +85,6 @@ pub fn rules(config: &Installation, providers: Vec<MirrorProvider>) -> Rules {
         retention_administrators: config.retention.administrators.clone(),
         retention_ceiling: config.retention.ceiling(),
         providers,
-        filter: trawl_filter::Options {
-            tunnels: config.capture.filter_tunnels,
-            ..trawl_filter::Options::default()
-        },
     }
 }
 

@@ -120,7 +120,7 @@ pub struct Engine {
     /// Running and recent captures of events, the oldest first.
     event_captures: Mutex<Vec<Arc<Window>>>,
     reservations: Arc<Reservations>,
-    exclusion: Mutex<Option<Exclusion>>,
+    exclusion: Mutex<Option<exclusion::AppliedExclusion>>,
     past: Arc<PastReader>,
     flow_writer: Mutex<Option<FlowWriterHandle>>,
     mirror: Arc<Mutex<MirrorFacts>>,

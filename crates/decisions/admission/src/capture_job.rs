@@ -66,7 +66,7 @@ fn creation(rules: &Rules, request: &Request, new: &CaptureJobSpec, findings: &m
     new.validate()
         .into_iter()
         .for_each(|problem| findings.add(problem));
-    filter(rules, new, findings);
+    filter(new, findings);
     capture_settings::retention(rules, new.effective_retention(), findings);
     capture_settings::tap(request.tap, findings);
     capture_settings::snaplen("spec.snaplen", new.snaplen, findings);
@@ -75,7 +75,7 @@ fn creation(rules: &Rules, request: &Request, new: &CaptureJobSpec, findings: &m
     }
 }
 
-fn filter(rules: &Rules, new: &CaptureJobSpec, findings: &mut Findings) {
+fn filter(new: &CaptureJobSpec, findings: &mut Findings) {
     let text = new.filter.as_deref().unwrap_or_default();
     if text.trim().is_empty() {
         if !new.is_from_archive() {
@@ -86,11 +86,7 @@ fn filter(rules: &Rules, new: &CaptureJobSpec, findings: &mut Findings) {
     if findings.has(FILTER) {
         return;
     }
-    let options = trawl_filter::Options {
-        tunnels: rules.filter.tunnels || new.filter_tunnels == Some(true),
-        ..rules.filter
-    };
-    match trawl_filter::compile_with(text, &options) {
+    match trawl_filter::compile_with(text, &trawl_filter::Options::default()) {
         Err(error) => findings.problem(FILTER, error.to_string()),
         Ok(compiled) => {
             for warning in compiled.warnings {

@@ -33,7 +33,7 @@ pub fn validate(rules: &Rules, request: &Request, object: &Value, findings: &mut
     new.validate()
         .into_iter()
         .for_each(|problem| findings.add(problem));
-    template::check(rules, &new, findings);
+    template::check(&new, findings);
     capture_settings::retention(rules, new.effective_retention(), findings);
     if new.armed && request.operation == Operation::Create {
         let effect = if new.creates_jobs() {

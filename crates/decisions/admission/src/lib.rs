@@ -53,8 +53,6 @@ pub struct Rules {
     pub retention_ceiling: Duration,
     /// Providers that a PortMirror may name.
     pub providers: Vec<MirrorProvider>,
-    /// How filters are compiled.
-    pub filter: trawl_filter::Options,
 }
 
 /// Operation of a request.

@@ -2,6 +2,7 @@
 
 use serde_json::Value;
 use trawl_api::NetworkTapSpec;
+use trawl_filter::{Ambiguity, Exclusion};
 use trawl_text::parse_cidr;
 
 use crate::findings::Findings;
@@ -24,9 +25,8 @@ pub fn validate(object: &Value, old: Option<&Value>, findings: &mut Findings) {
         .never_record
         .as_deref()
         .filter(|_| !findings.has(NEVER_RECORD))
-        && let Err(error) = trawl_filter::Exclusion::compile(text)
     {
-        findings.problem(NEVER_RECORD, error.to_string());
+        never_record(text, old, findings);
     }
     for (index, mute) in new.analyzers.suricata.mutes.iter().flatten().enumerate() {
         if let Some(text) = &mute.network
@@ -54,6 +54,18 @@ pub fn validate(object: &Value, old: Option<&Value>, findings: &mut Findings) {
             && let Err(error) = trawl_filter::compile(text)
         {
             findings.problem(field, error.to_string());
+        }
+    }
+}
+
+fn never_record(text: &str, old: Option<&Value>, findings: &mut Findings) {
+    if let Err(error) = Exclusion::compile(text) {
+        findings.problem(NEVER_RECORD, error.to_string());
+    } else if let Some(ambiguity) = Ambiguity::of(text) {
+        // The nodes widen a stored filter, and it must not block other changes.
+        match old.is_some_and(|old| old["spec"]["neverRecord"] == text) {
+            true => findings.warn(NEVER_RECORD, &ambiguity.to_string()),
+            false => findings.problem(NEVER_RECORD, ambiguity.to_string()),
         }
     }
 }

@@ -3,13 +3,13 @@
 use trawl_api::CapturePolicySpec;
 use trawl_policy::{Placeholder, SpecimenError, Template};
 
+use crate::capture_settings;
 use crate::findings::Findings;
-use crate::{Rules, capture_settings};
 
 const FIELD: &str = "spec.capture.filterTemplate";
 
 /// Parses the template, renders it for sample events, and adds problems and warnings.
-pub fn check(rules: &Rules, spec: &CapturePolicySpec, findings: &mut Findings) {
+pub fn check(spec: &CapturePolicySpec, findings: &mut Findings) {
     let text = spec.capture.filter_template.as_deref().unwrap_or_default();
     let template = match Template::parse(text, spec.trigger.type_) {
         Ok(template) => template,
@@ -25,7 +25,7 @@ pub fn check(rules: &Rules, spec: &CapturePolicySpec, findings: &mut Findings) {
     if findings.has(FIELD) {
         return;
     }
-    match trawl_policy::check(&template, &rules.filter) {
+    match trawl_policy::check(&template, &trawl_filter::Options::default()) {
         Err(error @ SpecimenError::Unknown(_)) => {
             findings.problem(FIELD, format!("{error}; try again, or make the template simpler"));
         }

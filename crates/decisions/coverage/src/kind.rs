@@ -83,6 +83,7 @@ kinds! {
     ContentIncomplete: Analyzer, Degraded, "some rules or scripts do not run", "correct the rules or scripts, or their download";
     AnalyzerWarning: Analyzer, Warning, "it runs, but needs attention", "follow the advice in the message, or check its settings and its log";
     HistoryFailing: History, Warning, "captures may not reach as far back", "check the disk of the history";
+    NeverRecordUnclear: History, Warning, "traffic that you want recorded may be left out", "correct neverRecord (--never-record); trawlctl tap describe or the log of trawl-standalone suggests a filter";
     ArchiveFailing: Archive, Warning, "new alerts may have no packets", "check the disk, and the log of trawl-captured for errors and restarts";
     ArchiveKeyMissing: Archive, Warning, "stored packets cannot be read, or new ones are not stored", "restore the archive key from its backup";
     FlowsLost: Archive, Warning, "some earlier alerts have no packets", "check the disk, because a file is damaged or was deleted";

@@ -17,6 +17,20 @@ pub fn of_history(problem: Option<&str>) -> Option<Problem> {
     problem.map(|problem| Problem::new(Kind::HistoryFailing, problem))
 }
 
+pub fn of_exclusion(problem: Option<&str>) -> Option<Problem> {
+    problem.map(|problem| Problem::new(Kind::NeverRecordUnclear, problem))
+}
+
+/// Describes the share of the tested packets that `neverRecord` has left out.
+pub fn excluded_share(tested: u64, excluded: u64, undecoded: u64) -> String {
+    let percent = 100.0 * excluded as f64 / tested.max(1) as f64;
+    let share = format!("{percent:.1}% of the packets ({excluded} of {tested})");
+    match undecoded {
+        0 => share,
+        _ => format!("{share}, {undecoded} of them because they could not be decoded"),
+    }
+}
+
 pub fn of_archive(archive: &FlowArchive) -> Vec<Problem> {
     let unknown = archive
         .events

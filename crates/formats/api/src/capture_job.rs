@@ -60,8 +60,8 @@ pub struct CaptureJobSpec {
     /// ASCII, at most 1024 bytes. Absent or empty: all packets. Immutable.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub filter: Option<String>,
-    /// Whether the filter also matches packets inside tunnels, as it always does when requestType is Policy. Absent or
-    /// false: capture.filterTunnels of the installation decides. Immutable.
+    /// Whether the filter also matches packets inside tunnels, as it always does when requestType is Policy. Absent:
+    /// capture.filterTunnels of the installation decides, which is true by default. Immutable.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub filter_tunnels: Option<bool>,
     /// Maximum duration of the capture, 1s to 1h in Go form, for example 90s or 5m. Immutable.

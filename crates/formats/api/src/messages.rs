@@ -25,6 +25,7 @@ pub const COMMUNITY_ID: &str =
     "must be a Community ID: a version number, a colon and base64 text, at most 64 characters";
 pub const PRINTABLE: &str =
     "must be printable ASCII on one line: no tabs, no line breaks, no other characters";
+pub const PRINTABLE_LINES: &str = "must be printable ASCII, with or without line breaks";
 pub const LOOP: &str = "must not be one of sources: a port that mirrors itself is a loop";
 pub const TEMPLATE: &str = "must use braces only for placeholders; these are {{source.ip}}, {{source.port}}, {{destination.ip}}, {{destination.port}}, {{protocol}}, and for alerts {{suricata.ruleID}}, {{suricata.severity}}";
 

@@ -61,7 +61,7 @@ pub struct NetworkTapSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub accepted_problems: Option<Vec<String>>,
     /// Packets that match this BPF filter, such as "net 10.9.0.0/24", enter no history, archive or capture, also when they are
-    /// inside a tunnel. The analyzers still get them. It erases nothing that was recorded before. A change restarts the pods
+    /// inside a tunnel. Packets that Trawl cannot decode are left out too. The analyzers still get them. It erases nothing that was recorded before. A change restarts the pods
     /// of the tap. Absent: all packets may be recorded.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub never_record: Option<String>,

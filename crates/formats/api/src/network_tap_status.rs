@@ -84,6 +84,9 @@ pub struct TargetStatus {
     /// Bytes of the packets observed. Absent: not measured.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bytes_observed: Option<i64>,
+    /// What neverRecord leaves out. Absent: the tap has no such filter, or that is not known.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub exclusion: Option<TargetExclusion>,
     /// Whether packets seem to arrive more than once, for example from a misconfigured mirror. Unknown: not enough
     /// traffic to decide. NotDetected: no duplicates found. Suspected: duplicates found.
     pub duplication: Duplication,
@@ -118,6 +121,21 @@ pub struct TargetStatus {
     pub problems: Option<Vec<TargetProblem>>,
 }
 
+/// The packets that neverRecord has left out on a node, since the filter was set or the interface was reopened.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct TargetExclusion {
+    /// Packets that the filter has tested.
+    pub tested_packets: i64,
+    /// The part of testedPackets that was not recorded.
+    pub excluded_packets: i64,
+    /// The part of excludedPackets that was left out because Trawl could not decode it.
+    pub undecoded_packets: i64,
+    /// Why the node applies a wider filter than neverRecord; at most 256 characters. Absent: it applies that filter.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub problem: Option<String>,
+}
+
 /// A problem of one node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
@@ -127,7 +145,7 @@ pub struct TargetProblem {
     /// The analyzer that has the problem, Suricata or Zeek. Absent: it is no problem of an analyzer.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub analyzer: Option<AnalyzerName>,
-    /// What was found, at most 256 characters. Absent: the field analyzers, diskHistory, flowHistory, archive or search
+    /// What was found, at most 256 characters. Absent: the field analyzers, exclusion, diskHistory, flowHistory, archive or search
     /// of this report says it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub message: Option<String>,

@@ -139,8 +139,8 @@ pub(crate) const INSTALLATION: &[Field] = &[
             with_default(
                 "filterTunnels",
                 ValueType::Bool,
-                "false",
-                "Whether the filters of manual captures also match packets inside tunnels. Captures for an event always do.",
+                "true",
+                "Whether the filter of a manual capture without `spec.filterTunnels` also matches packets inside tunnels. Captures for an event always do.",
             ),
             with_default(
                 "dropDuplicates",

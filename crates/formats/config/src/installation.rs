@@ -274,15 +274,22 @@ pub struct Gateway {
 }
 
 /// How captures are made.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase", deny_unknown_fields)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 pub struct CaptureDefaults {
-    /// Whether the filters of manual captures also match packets inside tunnels.
-    #[serde(default)]
+    /// Whether the filter of a manual capture also matches packets inside tunnels, unless the capture says.
     pub filter_tunnels: bool,
     /// Whether frames that arrive twice are stored once.
-    #[serde(default)]
     pub drop_duplicates: bool,
+}
+
+impl Default for CaptureDefaults {
+    fn default() -> Self {
+        Self {
+            filter_tunnels: true,
+            drop_duplicates: false,
+        }
+    }
 }
 
 /// Names of Secrets in the system namespace; keys as in [`crate::store`]. Ignored by the directory store.
@@ -351,15 +358,11 @@ signing: {{publicKeys: [GWJBQlvMvzQPLXPRr3stT5n6GsF0lP6NKzUfHFJqQyo=]}}
             config.worker_username(),
             "system:serviceaccount:trawl-system:trawl-worker"
         );
-        assert_eq!(
-            config.capture,
-            CaptureDefaults::default(),
-            "off unless it is asked for"
-        );
-        let config =
-            Installation::from_yaml(&(yaml() + "capture: {filterTunnels: true, dropDuplicates: true}\n"))
-                .unwrap();
+        assert!(config.capture.filter_tunnels && !config.capture.drop_duplicates);
+        let config = Installation::from_yaml(&(yaml() + "capture: {dropDuplicates: true}\n")).unwrap();
         assert!(config.capture.filter_tunnels && config.capture.drop_duplicates);
+        let config = Installation::from_yaml(&(yaml() + "capture: {filterTunnels: false}\n")).unwrap();
+        assert!(!config.capture.filter_tunnels);
     }
 
     #[test]

@@ -39,7 +39,7 @@ pub(crate) fn skipped_layers(tree: &Expression<'_>, tunnels: bool) -> (SkippedLa
 }
 
 /// The layers that a test needs unchanged, with the reason.
-fn tested_layers(test: &Test<'_>) -> Vec<(Layer, &'static str)> {
+pub(crate) fn tested_layers(test: &Test<'_>) -> Vec<(Layer, &'static str)> {
     use Layer::{Ip6ExtensionHeaders, Tunnels, VlanTags};
     match &test.kind {
         TestKind::Encapsulation(token, _) => match *token {
@@ -130,7 +130,7 @@ fn layers_under(field: HeaderField<'_>) -> Vec<(Layer, &'static str)> {
 }
 
 /// Finds what is legal but probably not meant.
-pub(crate) fn warnings(tree: &Expression<'_>, skipped: SkippedLayers) -> Vec<Warning> {
+pub(crate) fn warnings(tree: &Expression<'_>) -> Vec<Warning> {
     let mut order = EncapsulationOrder {
         encapsulations: Vec::new(),
         warnings: Vec::new(),
@@ -154,13 +154,6 @@ pub(crate) fn warnings(tree: &Expression<'_>, skipped: SkippedLayers) -> Vec<War
     }
     if has_only_mapped_address(tree) {
         order.warnings.push(Warning::MappedAddress);
-    }
-    let negated = tree
-        .tests()
-        .iter()
-        .any(|(_, polarity)| *polarity == Polarity::Negative);
-    if skipped.tunnels && negated {
-        order.warnings.push(Warning::NegatedInTunnels);
     }
     order.warnings
 }

@@ -6,6 +6,7 @@ use crate::expansion::{Compiled, Expansion, Layer, LeftOut, Options};
 use crate::index::{IndexKey, KeyCondition};
 use crate::interpreter::{Code, Instruction};
 use crate::lexer::{self, Token};
+use crate::negations::Negations;
 use crate::parser::{self, ParseError};
 use crate::program::{Program, SkippedLayers};
 use crate::syntax_tree::{Expression, Polarity};
@@ -31,9 +32,13 @@ pub fn compile_with(text: &str, options: &Options) -> Result<Compiled, FilterErr
     if lexer::tokenize(text)?.is_empty() {
         return Ok(Compiled::everything());
     }
-    let (text, options) = (text.to_owned(), *options);
+    compile_any_length(text.to_owned(), *options)
+}
+
+/// Also compiles a normalized text, which may be longer than the user's.
+pub(crate) fn compile_any_length(text: String, options: Options) -> Result<Compiled, FilterError> {
     deadline::run_with_timeout(COMPILE_DEADLINE, move || {
-        let tokens = lexer::tokenize(&text)?;
+        let tokens = lexer::tokenize_any_length(&text)?;
         ParsedFilter::of(&tokens, options)?.into_compiled(options.tunnel_port)
     })
 }
@@ -100,13 +105,11 @@ impl<'a> ParsedFilter<'a> {
             .filter(|_| apart && self.separates_later_fragments());
         let later = later.map(|tree| libpcap::compile_part(&tree.text_for_later_fragments()));
         let later = later.transpose()?.filter(|code| *code != self.main);
-        let warnings = self
-            .tree
-            .as_ref()
-            .map(|tree| analysis::warnings(tree, self.skipped));
+        let warnings = self.tree.as_ref().map(analysis::warnings);
         let mut program = program(self.main, later, self.skipped)?;
         program.key_condition = self.tree.as_ref().map(KeyCondition::of).unwrap_or_default();
-        if self.skipped.tunnels {
+        if let Some(tree) = self.tree.as_ref().filter(|_| self.skipped.tunnels) {
+            program.negations = Negations::of(tree, self.skipped)?.map(Box::new);
             program.carrier_hosts = analysis::wanted_hosts(&tests);
             program.tunnel_port = tunnel_port.filter(|port| !decode::is_tunnel_port(*port));
         }

@@ -15,6 +15,7 @@ mod problem;
 mod tests;
 mod tunnel;
 pub(crate) mod tzsp;
+mod undecoded;
 
 use header::{Header, Next};
 pub use mirror::mirrored_frame;
@@ -26,6 +27,7 @@ pub(crate) use ports::{is_tunnel_port, is_tzsp_port};
 pub use problem::{Problem, is_sliced, may_hide_addresses, problem, sliced_length};
 pub(crate) use tunnel::{IP4_IN_IP, IP6_IN_IP, may_carry_packet, resembles_tunnel, udp_tunnel};
 pub use tzsp::PORT as TZSP_PORT;
+pub(crate) use undecoded::has_undecoded_part;
 
 use crate::view::{ARP, IP4, IP6, Layers, Transport, UDP, be16, is_tag};
 
@@ -98,6 +100,14 @@ impl<'a> Iterator for Packets<'a> {
 
     #[inline]
     fn next(&mut self) -> Option<Packet<'a>> {
+        self.next_visiting(|_, _, _| {})
+    }
+}
+
+impl<'a> Packets<'a> {
+    /// The next packet. `visit` gets each header before it, with its offset and what follows it.
+    #[inline(always)]
+    fn next_visiting(&mut self, mut visit: impl FnMut(Header, usize, Next)) -> Option<Packet<'a>> {
         let (mut next, mut at) = self.pending.take()?;
         if self.depth == MAX_DEPTH {
             self.problem = Some(Problem::TooDeep);
@@ -125,6 +135,7 @@ impl<'a> Iterator for Packets<'a> {
                 self.problem = Some(Problem::Truncated);
                 break;
             };
+            visit(header, at, step.next);
             match header {
                 Header::Ethernet => (self.link, own_link) = (Some(at), own_link.or(Some(at))),
                 Header::Vlan => {}
@@ -149,9 +160,7 @@ impl<'a> Iterator for Packets<'a> {
         self.pending = tunnel::of(&packet, self.tunnel_port).map(|(header, at)| (Next::Header(header), at));
         Some(packet)
     }
-}
 
-impl Packets<'_> {
     /// Starts over if the mirrored frame of the outermost packet begins at this offset, and returns whether it does.
     /// Filters judge that frame as if it had arrived by itself, so its carrier does not count.
     #[cold]
@@ -175,6 +184,24 @@ pub fn vlans(frame: &[u8]) -> impl Iterator<Item = u16> {
         .0
         .iter()
         .map_while(|tag| is_tag(be16(tag, 0)?).then_some(be16(tag, 2)? & 0xfff))
+}
+
+/// Whether a frame has a VLAN tag in any layer, with this id if there is one. The carrier of a mirrored frame does not count,
+/// but a tag that the switch has moved into its ERSPAN header does.
+pub(crate) fn has_tag(frame: &[u8], wanted: Option<u16>) -> bool {
+    let start = mirror::locate(frame).map_or(0, |(_, place)| place.start);
+    let (mut packets, mut is_found) = (Packets::of(frame), false);
+    let mut visit = |header, at, _| {
+        let id = || be16(frame, at).map(|field| field & 0xfff);
+        let id = match header {
+            Header::Vlan if at >= start => id(),
+            Header::Erspan2 | Header::Erspan3 => id().filter(|id| *id != 0),
+            _ => None,
+        };
+        is_found |= id.is_some() && (wanted.is_none() || id == wanted);
+    };
+    while packets.next_visiting(&mut visit).is_some() {}
+    is_found
 }
 
 /// The id 0 only carries a priority, and names no VLAN.

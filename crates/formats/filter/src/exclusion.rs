@@ -1,13 +1,18 @@
 //! Tells which frames must never be recorded. Unlike a [`Selection`](crate::Selection), it leaves a frame out when in doubt.
 
+mod ambiguity;
 mod fragments;
+mod rule;
 #[cfg(test)]
 mod tests;
 
-use crate::decode::{Packet, Packets, Problem, problem};
+use crate::decode::{Packet, Packets, Problem, has_undecoded_part, problem};
+use crate::libpcap::ALWAYS;
 use crate::view::{FrameStart, IP4, TCP};
-use crate::{Filter, FilterError, Fragment, Layer, Options, Warning, compile_with};
+use crate::{FilterError, Fragment, Warning};
+pub use ambiguity::Ambiguity;
 use fragments::FirstFragments;
+use rule::Rule;
 
 const ICMP: u8 = 1;
 const AH: u8 = 51;
@@ -27,64 +32,113 @@ pub enum ExclusionError {
     MissesTunnels(String),
 }
 
+/// Why a frame is left out.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Cause {
+    /// The filter matches it, or it is a fragment that may belong to such a packet.
+    Filter,
+    /// It may carry a packet that the filter cannot see.
+    Undecoded,
+}
+
 /// A filter, and what it remembers of the earlier frames of one queue.
 #[derive(Clone, Debug)]
 pub struct Exclusion {
     text: String,
-    filter: Filter,
-    /// A filter with `vlan` sees the tags, so its other tests must also be tried without them.
-    tests_vlan: bool,
+    rule: Rule,
+    /// A filter that reads tags by their offset must also be tried without them.
+    reads_tags: bool,
+    ambiguity: Option<&'static str>,
     first_fragments: FirstFragments,
     bare_frame: Vec<u8>,
 }
 
 impl Exclusion {
-    /// `None` for an empty text, which excludes nothing. Blocks.
+    /// Compiles the text as it is written. `None` for an empty text, which excludes nothing. Blocks.
+    ///
+    /// A text that a user has just given must also have no [`Ambiguity`].
     ///
     /// # Errors
     /// The text is no filter, or one that would let through traffic that it seems to name.
     pub fn compile(text: &str) -> Result<Option<Self>, ExclusionError> {
-        let options = Options {
-            tunnels: true,
-            ..Options::default()
-        };
-        let compiled = compile_with(text, &options)?;
-        let mut left_out = compiled.expansion.left_out.into_iter();
-        if let Some(tunnels) = left_out.find(|out| out.layer == Layer::Tunnels) {
-            return Err(ExclusionError::MissesTunnels(tunnels.reason));
+        let text = Self::on_one_line(text);
+        if text.bytes().all(|byte| byte == b' ') {
+            return Ok(None);
         }
-        let is_negated = compiled.warnings.contains(&Warning::NegatedInTunnels);
-        let mut warnings = compiled.warnings.into_iter();
-        if let Some(warning) = warnings.find(|warning| *warning != Warning::NegatedInTunnels) {
-            return Err(ExclusionError::MissesTraffic(warning));
-        }
-        Ok((compiled.filter != Filter::Everything).then(|| Self {
+        let rule = Rule::compile(&text)?;
+        Ok(Some(Self {
             text: text.trim().into(),
-            tests_vlan: !is_negated && compiled.normalized.contains("vlan"),
-            filter: compiled.filter,
+            reads_tags: rule.reads_tags(),
+            rule,
+            ambiguity: None,
             first_fragments: FirstFragments::default(),
             bare_frame: Vec::new(),
         }))
     }
 
+    /// As [`Self::compile`], but a text with an [`Ambiguity`] is replaced by one that excludes every reading of it.
+    ///
+    /// # Errors
+    /// As for [`Self::compile`].
+    pub fn compile_widened(text: &str) -> Result<Option<Self>, ExclusionError> {
+        let written = Self::compile(text)?;
+        let Some(ambiguity) = Ambiguity::of(text) else {
+            return Ok(written);
+        };
+        let widened = Self::compile(&ambiguity.widened).or_else(|_| Self::compile(ALWAYS))?;
+        Ok(widened.map(|widened| Self {
+            ambiguity: Some(ambiguity.cause),
+            ..widened
+        }))
+    }
+
+    /// Replaces the line breaks and tabs of a block of YAML with spaces.
+    #[must_use]
+    pub fn on_one_line(text: &str) -> String {
+        text.replace(['\t', '\n', '\r'], " ")
+    }
+
+    /// The filter that is applied.
     #[must_use]
     pub fn text(&self) -> &str {
         &self.text
     }
 
+    /// Why the filter was widened, without any of its text.
+    #[must_use]
+    pub fn problem(&self) -> Option<String> {
+        let effect = match self.text == ALWAYS {
+            true => "records nothing",
+            false => "leaves out every reading of it",
+        };
+        Some(format!("neverRecord {}, so the tap {effect}", self.ambiguity?))
+    }
+
     /// Whether the next frame must not be recorded.
     #[inline]
     pub fn excludes(&mut self, frame: &[u8], wire_length: u32) -> bool {
-        let matches = self.filter.matches(frame, wire_length);
+        self.judge(frame, wire_length).is_some()
+    }
+
+    /// Why the next frame must not be recorded; `None` if it may be.
+    #[inline]
+    pub fn judge(&mut self, frame: &[u8], wire_length: u32) -> Option<Cause> {
+        let matches = self.rule.matches(frame, frame, wire_length);
         let is_plain = FrameStart::of(frame).is_some_and(|start| {
             start.is_tcp()
                 && !(start.payload == IP4 && start.is_fragment())
-                && !(self.tests_vlan && start.tags > 0)
+                && !(self.reads_tags && start.tags > 0)
         });
         if is_plain {
-            return matches;
+            return matches.then_some(Cause::Filter);
         }
-        self.excludes_decoded(frame, wire_length, matches)
+        let is_undecoded = !matches && has_undecoded_part(frame);
+        let is_excluded = self.excludes_decoded(frame, wire_length, matches || is_undecoded);
+        is_excluded.then_some(if is_undecoded {
+            Cause::Undecoded
+        } else {
+            Cause::Filter
+        })
     }
 
     fn excludes_decoded(&mut self, frame: &[u8], wire_length: u32, mut is_excluded: bool) -> bool {
@@ -92,7 +146,7 @@ impl Exclusion {
         for (depth, packet) in Packets::of(frame).enumerate() {
             let authenticated = without_authentication(&packet);
             let hidden = [
-                self.tests_vlan.then(|| packet.network()),
+                self.reads_tags.then(|| packet.network()),
                 quoted_packet(&packet),
                 authenticated.as_deref(),
             ];
@@ -126,7 +180,7 @@ impl Exclusion {
         self.bare_frame.extend(link.iter().take(MAC_ADDRESSES));
         self.bare_frame.extend(packet.ethertype().to_be_bytes());
         self.bare_frame.extend(network);
-        self.filter.matches(&self.bare_frame, wire_length)
+        self.rule.matches(&self.bare_frame, packet.frame, wire_length)
     }
 }
 

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use crate::Filter;
 
 /// Options of a compilation.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Options {
     /// Compile exactly as libpcap does, without expansion.
     pub literal: bool,
@@ -16,6 +16,16 @@ pub struct Options {
     pub tunnels: bool,
     /// With `tunnels`: one more UDP port, on which a tunnel is recognised by its header.
     pub tunnel_port: Option<u16>,
+}
+
+impl Default for Options {
+    fn default() -> Self {
+        Self {
+            literal: false,
+            tunnels: true,
+            tunnel_port: None,
+        }
+    }
 }
 
 /// What was added to a filter, and what was left out and why; goes into the manifest of a capture.
@@ -165,12 +175,6 @@ pub enum Warning {
          peer in this form, write the IPv4 address"
     )]
     MappedAddress,
-    /// `not` together with tunnels.
-    #[error(
-        "the filter says not, and tunnels are looked into: the outer and the inner packet are each asked, so a frame \
-         whose outer packet is excluded is kept when its inner packet is not"
-    )]
-    NegatedInTunnels,
 }
 
 /// A filter that is ready to run.

@@ -186,6 +186,10 @@ pub fn tokenize(text: &str) -> Result<Vec<Token<'_>>, FilterError> {
     if text.len() > MAX_FILTER_BYTES {
         return Err(FilterError::TooLong { length: text.len() });
     }
+    tokenize_any_length(text)
+}
+
+pub(crate) fn tokenize_any_length(text: &str) -> Result<Vec<Token<'_>>, FilterError> {
     if let Some(at) = text.bytes().position(|b| !(b' '..=b'~').contains(&b)) {
         return Err(FilterError::NotPrintable { position: at + 1 });
     }

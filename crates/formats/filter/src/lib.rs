@@ -5,7 +5,8 @@
 //! its optimizer makes is used only if it is equivalent. The parser reads the same text into a syntax tree, from which the
 //! analysis finds the headers that the filter tests itself, the positions of errors, and warnings. A [`Program`]
 //! interprets the checked code without `unsafe`, on frames without their VLAN tags, IPv6 extension headers, ERSPAN and TZSP, and on
-//! request on every packet that [`decode`] finds in them. Errors name a position and what to do, and never repeat the text.
+//! every packet that [`decode`] finds in them. Errors name a position and what to do, and never repeat the text.
+//! Only an [`Ambiguity`] has a filter in its message.
 #![forbid(unsafe_code)]
 
 mod analysis;
@@ -26,6 +27,7 @@ mod index;
 mod interpreter;
 pub mod lexer;
 mod libpcap;
+mod negations;
 mod parser;
 mod program;
 mod selection;
@@ -42,7 +44,7 @@ pub use compile::{COMPILE_DEADLINE, compile, compile_with};
 pub use conversation::{Conversation, ConversationHash, Datagram, Fragment, Segment, Tcp};
 pub use decode::mirrored_frame;
 pub use error::FilterError;
-pub use exclusion::{Exclusion, ExclusionError};
+pub use exclusion::{Ambiguity, Cause, Exclusion, ExclusionError};
 pub use expansion::{Compiled, Expansion, Layer, LeftOut, Options, Warning};
 pub use filter_set::{CachedVerdicts, FilterSet, Matches};
 pub use flow::{Endpoint, Flow, Role, names_transport, protocol_name};

@@ -49,6 +49,7 @@ pub(crate) fn generate(text: &str, optimize: bool) -> Result<Vec<Instruction>, F
 
 /// Matches no packet, which libpcap does not notice and therefore compiles.
 pub(crate) const NEVER: &str = "len > 4294967295";
+pub(crate) const ALWAYS: &str = "len >= 0";
 
 /// Compiles a part of a filter. A part that no packet can match is no error, as it would be in [`compile`].
 pub(crate) fn compile_part(text: &str) -> Result<Vec<Instruction>, FilterError> {

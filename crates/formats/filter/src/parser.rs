@@ -24,16 +24,45 @@ pub(crate) struct ParseError {
 
 /// Parses at least one token.
 pub(crate) fn parse<'a>(tokens: &[Token<'a>]) -> Result<Expression<'a>, ParseError> {
-    let mut parser = Parser {
-        tokens,
-        at: 0,
-        depth: 0,
+    Ok(Parser::new(tokens, false).whole()?.0)
+}
+
+/// Parses as people read: values in a list belong together, and `and` binds tighter than `or`. `None` unless the tokens mix
+/// the two without brackets.
+pub(crate) fn parse_mixed<'a>(tokens: &[Token<'a>]) -> Option<Expression<'a>> {
+    let (node, is_mixed) = Parser::new(tokens, true).whole().ok()?;
+    is_mixed.then_some(node)
+}
+
+/// An operand after the first, and the operator before it.
+struct Link<'a> {
+    is_and: bool,
+    is_value: bool,
+    node: Expression<'a>,
+}
+
+/// Joins each operand to the one before it if `binds`, and returns the links that are left.
+fn join<'a>(
+    mut first: Expression<'a>,
+    links: Vec<Link<'a>>,
+    binds: fn(&Link<'a>) -> bool,
+) -> (Expression<'a>, Vec<Link<'a>>) {
+    let both = |left, link: Link<'a>| match link.is_and {
+        true => Expression::And(Box::new(left), Box::new(link.node)),
+        false => Expression::Or(Box::new(left), Box::new(link.node)),
     };
-    let node = parser.expression(None)?.node;
-    match parser.peek(0) {
-        None => Ok(node),
-        Some(token) => Err(parser.unexpected(token)),
+    let mut rest: Vec<Link<'a>> = Vec::new();
+    for link in links {
+        if !binds(&link) {
+            rest.push(link);
+        } else if let Some(last) = rest.pop() {
+            let node = both(last.node, link);
+            rest.push(Link { node, ..last });
+        } else {
+            first = both(first, link);
+        }
     }
+    (first, rest)
 }
 
 /// A parsed operand, and the qualifiers that the values after it inherit.
@@ -48,9 +77,30 @@ struct Parser<'w, 'a> {
     tokens: &'w [Token<'a>],
     at: usize,
     depth: usize,
+    has_precedence: bool,
+    /// Whether `and` and `or` were found side by side.
+    is_mixed: bool,
 }
 
-impl<'a> Parser<'_, 'a> {
+impl<'w, 'a> Parser<'w, 'a> {
+    fn new(tokens: &'w [Token<'a>], has_precedence: bool) -> Self {
+        Self {
+            tokens,
+            at: 0,
+            depth: 0,
+            has_precedence,
+            is_mixed: false,
+        }
+    }
+
+    fn whole(mut self) -> Result<(Expression<'a>, bool), ParseError> {
+        let node = self.expression(None)?.node;
+        match self.peek(0) {
+            None => Ok((node, self.is_mixed)),
+            Some(token) => Err(self.unexpected(token)),
+        }
+    }
+
     fn peek(&self, ahead: usize) -> Option<Token<'a>> {
         self.tokens.get(self.at + ahead).copied()
     }
@@ -105,8 +155,9 @@ impl<'a> Parser<'_, 'a> {
 
     fn expression(&mut self, qualifiers: Option<Qualifiers<'a>>) -> Result<Operand<'a>, ParseError> {
         let mut left = self.operand(qualifiers)?;
+        let mut links = Vec::new();
         while let Some(token) = self.peek(0) {
-            let both = match token.text {
+            let is_and = match token.text {
                 "and" | "&&" => true,
                 "or" | "||" => false,
                 _ => break,
@@ -120,17 +171,19 @@ impl<'a> Parser<'_, 'a> {
             if left.is_value && !right.is_value {
                 return Err(error);
             }
-            let sides = (Box::new(left.node), Box::new(right.node));
-            left = Operand {
-                node: if both {
-                    Expression::And(sides.0, sides.1)
-                } else {
-                    Expression::Or(sides.0, sides.1)
-                },
-                qualifiers: right.qualifiers,
-                is_value: left.is_value,
-            };
+            left.qualifiers = right.qualifiers;
+            links.push(Link {
+                is_and,
+                is_value: right.is_value,
+                node: right.node,
+            });
         }
+        self.is_mixed |= links.iter().any(|link| link.is_and != links[0].is_and);
+        if self.has_precedence {
+            (left.node, links) = join(left.node, links, |link| link.is_value && !link.is_and);
+            (left.node, links) = join(left.node, links, |link| link.is_and);
+        }
+        left.node = join(left.node, links, |_| true).0;
         Ok(left)
     }
 

@@ -7,6 +7,7 @@ use crate::disassembly;
 use crate::fast_path::{FastPath, MIN_FRAME_BYTES, Usage};
 use crate::index::KeyCondition;
 use crate::interpreter::Code;
+use crate::negations::Negations;
 use crate::view::{ARP, FrameStart, FrameView, IP4, IP6, Layers, VLAN, be16};
 
 /// Headers that are cut out of a frame before code runs on it, whether a mirrored frame takes its place, and
@@ -35,6 +36,7 @@ pub struct Program {
     /// The carrier of a mirrored frame is judged too when it has one of these addresses, so that an alert on it gets its
     /// packet. If every carrier were judged, `udp` or `not host` would keep the whole mirror.
     pub(crate) carrier_hosts: Vec<IpAddr>,
+    pub(crate) negations: Option<Box<Negations>>,
 }
 
 /// Code for the interpreter, and its fast form where there is one.
@@ -67,6 +69,7 @@ impl Program {
             key_condition: KeyCondition::Always,
             tunnel_port: None,
             carrier_hosts: Vec::new(),
+            negations: None,
         }
     }
 
@@ -126,10 +129,20 @@ impl Program {
     /// Whether a frame is kept, when it is not seen as a carrier.
     #[inline(never)]
     pub(crate) fn matches_itself(&self, frame: &[u8], wire_length: u32) -> bool {
-        match FrameStart::of(frame) {
+        let matches = match FrameStart::of(frame) {
             Some(start) => self.judge(frame, &start, wire_length),
             None => self.matches_slowly(frame, wire_length),
-        }
+        };
+        let refuses = |negations: &Negations| {
+            self.may_carry_packet(frame) && negations.refuses(frame, wire_length, self.tunnel_port)
+        };
+        matches && !self.negations.as_deref().is_some_and(refuses)
+    }
+
+    #[inline(always)]
+    fn may_carry_packet(&self, frame: &[u8]) -> bool {
+        FrameStart::of(frame)
+            .is_none_or(|start| decode::may_carry_packet(frame, &start, self.tunnel_port.as_slice()))
     }
 
     #[inline(always)]
@@ -169,8 +182,7 @@ impl Program {
 
     #[inline(never)]
     fn matches_inside(&self, frame: &[u8], wire_length: u32) -> bool {
-        FrameStart::of(frame)
-            .is_none_or(|start| decode::may_carry_packet(frame, &start, self.tunnel_port.as_slice()))
+        self.may_carry_packet(frame)
             && Packets::of(frame)
                 .with_tunnel_port(self.tunnel_port)
                 .any(|packet| self.accepts_inner(&packet, wire_length))
@@ -194,7 +206,7 @@ impl Program {
     }
 
     /// Whether a packet is accepted as if it followed the Ethernet header at `link` directly.
-    fn accepts_bare(&self, packet: &Packet<'_>, link: usize, wire_length: u32) -> bool {
+    pub(crate) fn accepts_bare(&self, packet: &Packet<'_>, link: usize, wire_length: u32) -> bool {
         let frame = &packet.frame[link..];
         let layers = Layers::from_payload(frame, packet.ethertype(), packet.layers.payload - link, 0);
         let routine = self.routine_for(&layers);

@@ -92,6 +92,22 @@ impl<'a> Expression<'a> {
         self.write(Polarity::Positive, &|test, _| test.text())
     }
 
+    /// The text with another one in the place of each test.
+    pub(crate) fn text_with(&self, test: impl Fn(&Test<'a>, Polarity) -> String) -> String {
+        self.write(Polarity::Positive, &test)
+    }
+
+    /// The opposite, with `not` only before single tests.
+    pub(crate) fn complement(&self) -> Self {
+        let of = |node: &Self| Box::new(node.complement());
+        match self {
+            Self::And(a, b) => Self::Or(of(a), of(b)),
+            Self::Or(a, b) => Self::And(of(a), of(b)),
+            Self::Not(inner) => (**inner).clone(),
+            Self::Test(_) => Self::Not(Box::new(self.clone())),
+        }
+    }
+
     /// The text that is compiled for later fragments.
     pub(crate) fn text_for_later_fragments(&self) -> String {
         self.write(Polarity::Positive, &Test::text_for_later_fragments)
@@ -166,6 +182,11 @@ impl Test<'_> {
             TestKind::Length(token, number) => format!("{token} {number}"),
             TestKind::Relation(tokens, _) => join_for_display(tokens),
         }
+    }
+
+    /// Whether it tests a host or a network.
+    pub(crate) fn is_of_address(&self) -> bool {
+        matches!(&self.kind, TestKind::Value(qualifiers, _) if matches!(qualifiers.kind, None | Some("host" | "net")))
     }
 
     /// The transports whose ports are tested.

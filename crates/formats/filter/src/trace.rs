@@ -29,7 +29,7 @@ pub struct Trace {
     pub matched: bool,
     /// The headers of the frame, for example `vlan 100, IPv4 10.0.0.50 > 192.168.1.100, TCP 443 > 49832`.
     pub headers: String,
-    /// Every test, in the order of the text. When only the packet inside a tunnel matches, on that one. Empty for a
+    /// Every test, in the order of the text. When a packet inside a tunnel decides, on that one. Empty for a
     /// text that only libpcap understands.
     pub tests: Vec<TracedTest>,
 }
@@ -71,11 +71,14 @@ fn trace_itself(
         .with_tunnel_port(options.tunnel_port)
         .filter(|_| options.tunnels && !options.literal);
     let inner: Vec<_> = inner.filter(is_hidden).collect();
+    let matched = (filter.program()).is_none_or(|program| program.matches_itself(frame, wire_length));
     let inside = match (filter, &outer) {
-        (Filter::Program(program), Some(layers)) if !program.accepts_outer(frame, layers, wire_length) => {
+        (Filter::Program(program), Some(layers))
+            if program.accepts_outer(frame, layers, wire_length) != matched =>
+        {
             inner
                 .iter()
-                .find(|inner| program.accepts_inner(inner, wire_length))
+                .find(|inner| program.accepts_inner(inner, wire_length) == matched)
         }
         _ => None,
     };
@@ -92,10 +95,7 @@ fn trace_itself(
         (None, None) => program.matches_itself(frame, wire_length),
     };
     Ok(Trace {
-        matched: match filter {
-            Filter::Everything => true,
-            Filter::Program(program) => program.matches_itself(frame, wire_length),
-        },
+        matched,
         headers: describe(frame, outer, &inner),
         tests: programs
             .into_iter()

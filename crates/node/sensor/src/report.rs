@@ -95,6 +95,15 @@ impl Reporter {
             packets_observed: counter(totals.packets),
             kernel_drops: totals.drops.map(counter),
             bytes_observed: totals.bytes.map(counter),
+            exclusion: attachment
+                .as_ref()
+                .and_then(|own| own.exclusion.as_ref())
+                .map(|own| trawl_api::TargetExclusion {
+                    tested_packets: counter(own.tested_packets),
+                    excluded_packets: counter(own.excluded_packets),
+                    undecoded_packets: counter(own.undecoded_packets),
+                    problem: own.problem.as_ref().map(|problem| trawl_api::clean(problem, 256)),
+                }),
             duplication: trawl_coverage::mirror::duplication(
                 attachment.as_ref().and_then(|own| own.traffic.as_ref()),
             ),

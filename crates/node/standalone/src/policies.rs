@@ -87,7 +87,6 @@ fn rules(object: &Value) -> Rules {
         retention_administrators: Vec::new(),
         retention_ceiling: trawl_api::limits::RETENTION.max,
         providers: Vec::new(),
-        filter: trawl_filter::Options::default(),
     }
 }
 

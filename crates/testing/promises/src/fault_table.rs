@@ -66,6 +66,9 @@ fn inject(kind: Kind, f: &mut Facts) {
             f.report["diskHistory"] =
                 json!({"bytes": 1, "limitBytes": 2, "lostPackets": 0, "problem": "full"});
         }
+        Kind::NeverRecordUnclear => {
+            f.report["exclusion"] = json!({"testedPackets": 1, "excludedPackets": 1, "undecodedPackets": 0, "problem": "no brackets"});
+        }
         Kind::ArchiveFailing => f.report["archive"]["problem"] = "the disk hangs".into(),
         Kind::ArchiveKeyMissing => {
             f.report["archive"]["problem"] = "3 files have another key".into();

@@ -214,8 +214,11 @@ pub struct FilterArgs {
     /// Interpret the filter exactly as tcpdump does, without Trawl's additions
     #[arg(long, conflicts_with = "tunnels")]
     pub literal: bool,
-    /// Also match packets inside tunnels and other encapsulations, as event-triggered captures do
+    /// Test only the outermost packet of a tunnel or another encapsulation, not the packets inside
     #[arg(long)]
+    pub no_tunnels: bool,
+    /// The default
+    #[arg(long, hide = true, conflicts_with = "no_tunnels")]
     pub tunnels: bool,
 }
 

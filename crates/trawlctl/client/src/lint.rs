@@ -96,7 +96,6 @@ pub fn rules(cluster_args: &ClusterArgs, retention_ceiling: Duration) -> Rules {
         retention_administrators: Vec::new(),
         retention_ceiling,
         providers: MirrorProvider::ALL.into(),
-        filter: trawl_filter::Options::default(),
     }
 }
 

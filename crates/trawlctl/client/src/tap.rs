@@ -79,7 +79,10 @@ impl Printable for NetworkTap {
                 "Accepted problems",
                 self.spec.accepted_problems.as_ref().map(|kinds| kinds.join(", ")),
             )
-            .optional("Never record", self.spec.never_record.as_ref())
+            .optional(
+                "Never record",
+                self.spec.never_record.as_deref().map(never_record),
+            )
             .optional("Phase", status.phase)
             .field(
                 "Targets",
@@ -134,6 +137,7 @@ fn report(description: &mut Description, target: &TargetStatus, now: Timestamp) 
         .field("Packets", target.packets_observed)
         .field("Kernel drops", not_measured(target.kernel_drops))
         .field("Bytes", not_measured(target.bytes_observed))
+        .optional("Not recorded", target.exclusion.as_ref().map(excluded_share))
         .field("Duplication", target.duplication)
         .field(
             "History",
@@ -169,6 +173,21 @@ fn report(description: &mut Description, target: &TargetStatus, now: Timestamp) 
         description.section(&format!("{} on {node}", analyzer.name));
         analyzer_report(description, analyzer, is_stale(target, now));
     }
+}
+
+/// The filter, and what is wrong with a stored one.
+fn never_record(text: &str) -> String {
+    let line = trawl_filter::Exclusion::on_one_line(text);
+    let ambiguity = trawl_filter::Ambiguity::of(text).map(|ambiguity| format!(" ({ambiguity})"));
+    format!("{}{}", line.trim(), ambiguity.unwrap_or_default())
+}
+
+fn excluded_share(exclusion: &trawl_api::TargetExclusion) -> String {
+    trawl_coverage::storage::excluded_share(
+        exclusion.tested_packets.unsigned_abs(),
+        exclusion.excluded_packets.unsigned_abs(),
+        exclusion.undecoded_packets.unsigned_abs(),
+    )
 }
 
 /// The interface of a report; if it has several, each with its packets and its problem.

@@ -9,7 +9,7 @@ use trawl_pcapng::Packet;
 use trawl_client::Failure;
 
 pub struct NearMisses {
-    /// The same filter with `--tunnels`, unless that was given or cannot be.
+    /// The same filter without `--no-tunnels`, if that was given.
     with_tunnels: Option<Filter>,
     in_tunnels: u64,
     undecoded: BTreeMap<Problem, u64>,
@@ -44,12 +44,8 @@ impl NearMisses {
     }
 
     pub fn warnings(&self) -> impl Iterator<Item = String> {
-        let in_tunnels = (self.in_tunnels > 0).then(|| {
-            format!(
-                "{} more packets match with --tunnels, as they do in a capture for an event",
-                self.in_tunnels
-            )
-        });
+        let in_tunnels = (self.in_tunnels > 0)
+            .then(|| format!("{} more packets match without --no-tunnels", self.in_tunnels));
         let undecoded = self.undecoded.iter();
         in_tunnels.into_iter().chain(
             undecoded.map(|(problem, packets)| format!("{packets} packets that do not match have {problem}")),

@@ -144,7 +144,8 @@ impl WorkloadBuilder<'_> {
             never_record: self
                 .spec
                 .never_record
-                .clone()
+                .as_deref()
+                .map(trawl_filter::Exclusion::on_one_line)
                 .filter(|text| !text.trim().is_empty()),
             tap: ObjectIdentity {
                 namespace: self.config.namespace.clone(),

@@ -4,12 +4,13 @@ use serde_json::Value;
 use sha2::{Digest, Sha256};
 use trawl_admission::review::AdmissionRequest;
 use trawl_admission::{Kind, Operation, Request, Verdict, legal_hold_text};
-use trawl_api::LegalHold;
 use trawl_api::names::GROUP;
 use trawl_api::validation::summary;
 use trawl_api::webhooks::Hooked;
+use trawl_api::{FieldProblem, LegalHold};
 use trawl_artifact::audit_message::{self, SEPARATOR};
 use trawl_audit::{Action, Actor, Admission, Decision, Entry, Resource};
+use trawl_filter::Ambiguity;
 
 use super::{denial, silenced_rules};
 
@@ -31,7 +32,12 @@ pub fn entry(
         )
     } else {
         let reason = denial::reason(&verdict.problems, forbidden);
-        (Decision::Denied, reason, summary(&verdict.problems))
+        // The ledger has no filter text.
+        let problems = verdict.problems.iter().map(|problem| FieldProblem {
+            field: problem.field.clone(),
+            message: Ambiguity::without_suggestion(&problem.message).into(),
+        });
+        (Decision::Denied, reason, summary(&Vec::from_iter(problems)))
     };
     let known = request.object.as_ref().or(request.old.as_ref());
     let meta = |field: &str| {

@@ -15,6 +15,7 @@ impl Attachment {
         AttachmentStatus {
             max_silence_ms: None,
             never_record: self.engine.exclusion().map(|own| own.text().into()),
+            exclusion: self.engine.exclusion_status(),
             tap: self.tap.clone(),
             source: self.interfaces.source.clone(),
             ifindex: interfaces[0].ifindex,

@@ -347,6 +347,7 @@ mod tests {
         AttachmentStatus {
             max_silence_ms: None,
             never_record: None,
+            exclusion: None,
             tap: TapIdentity {
                 namespace: "trawl-system".into(),
                 name: "north".into(),

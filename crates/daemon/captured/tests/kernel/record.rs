@@ -159,3 +159,31 @@ fn record_takes_no_interface_with_an_ip_address() {
     );
     assert!(!host.path("f").exists());
 }
+
+#[test]
+fn filter_finds_a_host_in_a_tunnel_and_behind_a_made_up_mirror() {
+    use trawl_fixtures::encapsulations::{Conversation, Encapsulation};
+    let frames = [Encapsulation::Vxlan, Encapsulation::Tzsp]
+        .map(|tunnel| Conversation::IP4.frames(&[tunnel]).remove(0));
+    for (arguments, expected) in [
+        (&["-f", "host 192.0.2.1"][..], &frames[..]),
+        (&["-f", "host 203.0.113.1", "--tunnels"], &frames),
+        (&["-f", "host 203.0.113.1"], &frames),
+        (&["-f", "host 192.0.2.1", "--no-tunnels"], &frames[1..]),
+    ] {
+        let host = TestHost::new();
+        let child = Recording::start(
+            &host,
+            &[arguments, &["--duration", "1s", "-o", "ours.pcapng"]].concat(),
+        );
+        child.wait_for("recording near0");
+        let far = host.sender(FAR);
+        frames.iter().for_each(|frame| far.send(frame).unwrap());
+        let (code, printed) = child.finish();
+        assert_eq!(code, Some(0), "{printed}");
+        let recorded = packets_of(&host.path("ours.pcapng"))
+            .into_iter()
+            .map(|packet| packet.bytes);
+        assert_eq!(Vec::from_iter(recorded), expected, "{arguments:?}");
+    }
+}

@@ -14,7 +14,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::sync::mpsc::{Receiver, Sender, SyncSender, TryRecvError};
 
-use trawl_filter::{Exclusion, Filter};
+use trawl_filter::Filter;
 
 use self::excluded::ExcludedDelivery;
 use super::capture_set::CaptureSet;
@@ -81,7 +81,7 @@ pub(crate) enum Command {
     Archive(Box<ArchiveSink>),
     ArchiveOrder(ToSink),
     /// Sets which frames only the feeds get.
-    Exclude(Option<Box<Exclusion>>),
+    Exclude(Option<ExclusionTest>),
     /// The writer or sender of the capture or feed with this id waits for earlier frames than it has.
     ReportProgress(u64),
     /// A window or feed has changed: checks all of them at once.
@@ -433,9 +433,7 @@ impl ReceiveLoop {
             }
             Command::Archive(sink) => self.archive.insert(sink).open(&self.history, self.samples.copy()),
             Command::ArchiveOrder(order) => self.pass_to_archive(order),
-            Command::Exclude(exclusion) => self.history.exclude(exclusion.map(|mut own| -> ExclusionTest {
-                Box::new(move |frame| own.excludes(frame.bytes, frame.wire_length))
-            })),
+            Command::Exclude(test) => self.history.exclude(test),
             #[cfg(test)]
             Command::ReadClock(ns) => self.check_clock_step(ns),
             Command::Pause(resumed) => resumed.recv().unwrap_or_default(),

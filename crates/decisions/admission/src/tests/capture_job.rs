@@ -302,11 +302,6 @@ fn what_is_legal_but_surprising_is_said() {
         (json!({"snaplen": 127}), "spec.snaplen", "128"),
         (json!({"preTrigger": "1ms"}), "spec.preTrigger", "history"),
         (
-            json!({"filter": "not host 10.0.0.1", "filterTunnels": true}),
-            "spec.filter",
-            "says not",
-        ),
-        (
             json!({"filter": "(vlan and host 10.0.0.1) or host 10.0.0.1"}),
             "spec.filter",
             "untagged",

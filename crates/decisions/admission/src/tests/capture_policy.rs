@@ -232,18 +232,6 @@ fn what_is_legal_but_surprising_about_a_template_is_said() {
         let verdict = must_admit(&rules(), &template(text));
         must_warn(&verdict, TEMPLATE, words);
     }
-    let tunnels = Rules {
-        filter: trawl_filter::Options {
-            tunnels: true,
-            ..Default::default()
-        },
-        ..rules()
-    };
-    must_warn(
-        &must_admit(&tunnels, &template("not host {{source.ip}}")),
-        TEMPLATE,
-        "says not",
-    );
     let without = create(policy(json!({"capture": {"filterTemplate": null}})));
     must_warn(&must_admit(&rules(), &without), TEMPLATE, "every packet");
 }

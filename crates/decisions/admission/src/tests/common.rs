@@ -21,7 +21,6 @@ pub fn rules() -> Rules {
             MirrorProvider::MikroTikRouterOS7,
             MirrorProvider::MikroTikRouterOS7SSH,
         ],
-        filter: trawl_filter::Options::default(),
     }
 }
 

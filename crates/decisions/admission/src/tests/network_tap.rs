@@ -104,7 +104,7 @@ fn documented_rules_are_enforced() {
         ),
         (json!({"neverRecord": "net and"}), "spec.neverRecord"),
         (
-            json!({"neverRecord": "vlan 20 or net 10.9.0.0/24"}),
+            json!({"neverRecord": "mpls or net 10.9.0.0/24"}),
             "spec.neverRecord",
         ),
         (
@@ -190,4 +190,21 @@ fn a_mute_ends_at_a_time_that_the_api_server_accepts() {
         let problems = schema::problems(Kind::NetworkTap, &tap["spec"]);
         assert_eq!(problems.is_empty(), is_valid, "{until}");
     }
+}
+
+#[test]
+fn ambiguous_never_record_is_refused_unless_it_is_stored() {
+    const FIELD: &str = "spec.neverRecord";
+    let tap = |filter: &str| with(stored(MIRROR), json!({"spec": {"neverRecord": filter}}));
+    let (ambiguous, block) = (tap("src net 10.9.0.0/24"), tap("vlan 30\nor vlan 40\n"));
+    must_admit(&rules(), &create(block.clone()));
+    for request in [create(ambiguous.clone()), update(block, ambiguous.clone())] {
+        must_refuse(&rules(), &request, FIELD, "write `net 10.9.0.0/24`");
+    }
+    let changed = with(ambiguous.clone(), json!({"spec": {"maxSilence": "7m"}}));
+    must_warn(
+        &must_admit(&rules(), &update(ambiguous, changed)),
+        FIELD,
+        "two directions",
+    );
 }

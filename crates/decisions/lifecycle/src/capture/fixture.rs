@@ -204,6 +204,7 @@ impl Fixture {
             packets_observed: 0,
             kernel_drops: None,
             bytes_observed: None,
+            exclusion: None,
             duplication: Duplication::Unknown,
             history_from: None,
             history_reach_milliseconds: None,

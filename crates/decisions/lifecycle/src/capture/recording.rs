@@ -26,7 +26,7 @@ pub fn recording(job: &CaptureJob, tap: ObjectIdentity, defaults: CaptureDefault
         node: spec.target_node.clone().unwrap_or_default(),
         filter: spec.filter.clone(),
         // Suricata names the flow inside a tunnel, and Hubble names pods, whose packets an overlay network carries in one.
-        filter_tunnels: defaults.filter_tunnels || event.is_some() || spec.filter_tunnels == Some(true),
+        filter_tunnels: event.is_some() || spec.filter_tunnels.unwrap_or(defaults.filter_tunnels),
         drop_duplicates: defaults.drop_duplicates,
         duration_ms: spec.duration.as_millis(),
         max_size_bytes: spec.max_size.bytes(),
@@ -152,7 +152,7 @@ mod tests {
     }
 
     #[test]
-    fn looks_inside_tunnels_for_events_and_on_request() {
+    fn looks_inside_tunnels_unless_a_manual_capture_declines() {
         let with = |mut fixture: Fixture, tunnels| {
             fixture.spec.filter_tunnels = tunnels;
             fixture
@@ -160,7 +160,7 @@ mod tests {
         for (fixture, expected) in [
             (Fixture::policy(), true),
             (with(Fixture::policy(), Some(false)), true),
-            (Fixture::new(), false),
+            (Fixture::new(), true),
             (with(Fixture::new(), Some(false)), false),
             (with(Fixture::new(), Some(true)), true),
         ] {

@@ -66,6 +66,7 @@ fn target(node: &str, age: i64, healthy: bool) -> TargetStatus {
         packets_observed: 3,
         kernel_drops: None,
         bytes_observed: None,
+        exclusion: None,
         duplication: Duplication::Unknown,
         history_from: None,
         history_reach_milliseconds: None,

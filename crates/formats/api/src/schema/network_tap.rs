@@ -21,7 +21,7 @@ pub fn overlay(root: &mut SchemaNode<'_>) {
     accepted.items(0, limits::MAX_ACCEPTED_PROBLEMS).is_set();
     let kind = format!("^({})$", limits::ACCEPTABLE_PROBLEMS.replace(' ', "|"));
     accepted.at("[]").form(64, &kind, messages::acceptable_problem());
-    shared::filter(&mut spec, ".neverRecord");
+    shared::multiline_filter(&mut spec, ".neverRecord");
     shared::branch(&mut spec, "type", "MirrorInterface", ".mirrorInterface");
     shared::branch(&mut spec, "type", "NodeInterface", ".nodeInterface");
     spec.at("analyzers").rule(Rule::new(
@@ -225,6 +225,7 @@ fn status(status: &mut SchemaNode<'_>) {
         .is_map("name");
     shared::reported_interface(&mut target.at("interfaces.[].name"));
     target.at("interfaces.[].problem").length(0, 256);
+    target.at("exclusion.problem").length(0, 256);
     shared::reported_name(&mut target.at("podRef.name"));
     target.at("podRef").set("x-kubernetes-map-type", "atomic");
     target.at("reporterInstance").length(1, 253);
@@ -232,6 +233,9 @@ fn status(status: &mut SchemaNode<'_>) {
         "packetsObserved",
         "kernelDrops",
         "bytesObserved",
+        "exclusion.testedPackets",
+        "exclusion.excludedPackets",
+        "exclusion.undecodedPackets",
         "rejectedRecords",
         "interfaces.[].packetsObserved",
         "historyReachMilliseconds",

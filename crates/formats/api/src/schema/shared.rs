@@ -137,6 +137,15 @@ pub fn time(node: &mut SchemaNode<'_>) {
 /// A filter or a filter template: printable ASCII, which cannot hide anything from a reader. The rules stand on the
 /// parent, because a refusal by the field's own rule or pattern would repeat the text.
 pub fn filter(parent: &mut SchemaNode<'_>, field: &'static str) {
+    filter_of(parent, field, r"\x20-\x7e", messages::PRINTABLE);
+}
+
+/// A filter that may also have line breaks and tabs.
+pub fn multiline_filter(parent: &mut SchemaNode<'_>, field: &'static str) {
+    filter_of(parent, field, r"\t\n\r\x20-\x7e", messages::PRINTABLE_LINES);
+}
+
+fn filter_of(parent: &mut SchemaNode<'_>, field: &'static str, characters: &str, refusal: &str) {
     let name = field.trim_start_matches('.');
     let max = limits::MAX_FILTER;
     parent.at(name).set("maxLength", max);
@@ -146,8 +155,8 @@ pub fn filter(parent: &mut SchemaNode<'_>, field: &'static str) {
             messages::filter_size(),
         ),
         (
-            format!(r"self.{name}.matches(r'^[\x20-\x7e]*$')"),
-            messages::PRINTABLE.to_owned(),
+            format!("self.{name}.matches(r'^[{characters}]*$')"),
+            refusal.to_owned(),
         ),
     ] {
         parent.rule(Rule::new(format!("!has(self.{name}) || {holds}"), message).names(field));

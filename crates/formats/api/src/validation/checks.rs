@@ -105,13 +105,25 @@ impl Problems {
     /// A filter or a template; neither is ever repeated.
     pub fn filter(&mut self, field: &str, text: Option<&str>) {
         let text = text.unwrap_or_default();
+        self.filter_size(field, text);
+        self.require(is_printable(text), field, messages::PRINTABLE);
+    }
+
+    /// A filter that may also have line breaks and tabs.
+    pub fn multiline_filter(&mut self, field: &str, text: Option<&str>) {
+        let text = text.unwrap_or_default();
+        self.filter_size(field, text);
+        let holds = text.split(['\t', '\n', '\r']).all(is_printable);
+        self.require(holds, field, messages::PRINTABLE_LINES);
+    }
+
+    fn filter_size(&mut self, field: &str, text: &str) {
         let size = text.len();
         self.require(
             size <= limits::MAX_FILTER,
             field,
             format!("has {size} bytes, but {}", messages::filter_size()),
         );
-        self.require(is_printable(text), field, messages::PRINTABLE);
     }
 
     pub fn sha256_form(&mut self, field: &str, text: &str) {

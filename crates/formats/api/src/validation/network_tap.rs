@@ -47,7 +47,7 @@ impl NetworkTapSpec {
             is_acceptable,
             &messages::acceptable_problem(),
         );
-        problems.filter("spec.neverRecord", self.never_record.as_deref());
+        problems.multiline_filter("spec.neverRecord", self.never_record.as_deref());
         let (suricata, zeek) = (&self.analyzers.suricata, &self.analyzers.zeek);
         problems.require(
             suricata.enabled || zeek.enabled,

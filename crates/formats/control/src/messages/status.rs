@@ -66,6 +66,9 @@ pub struct AttachmentStatus {
     /// The filter for the frames that only feeds get. `counters` include them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub never_record: Option<String>,
+    /// What that filter has left out.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub exclusion: Option<ExclusionStatus>,
     pub counters: Counters,
     pub active_captures: u32,
     /// Why frames cannot arrive now (interface deleted, socket error), on one interface or on all; `None` when they can.
@@ -105,6 +108,19 @@ pub struct AttachmentStatus {
     /// Each interface of a tap that has several; empty with one. The other fields are about all of them together.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub interfaces: Vec<InterfaceStatus>,
+}
+
+/// The effect of `neverRecord`. The counters restart when the filter changes, or the interface is reopened.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct ExclusionStatus {
+    pub tested_packets: u64,
+    pub excluded_packets: u64,
+    /// The part of `excluded_packets` that could not be decoded.
+    pub undecoded_packets: u64,
+    /// Why the daemon applies a wider filter than it was given.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub problem: Option<String>,
 }
 
 /// One of several interfaces of an attachment.

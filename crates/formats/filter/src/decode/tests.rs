@@ -3,6 +3,7 @@
 mod bad_headers;
 mod erspan;
 mod mirrors;
+mod negations;
 mod ports;
 mod tunnels;
 mod variants;

@@ -1,4 +1,6 @@
-use trawl_fixtures::encapsulations::{cases, fragments, tagged};
+mod ambiguities;
+
+use trawl_fixtures::encapsulations::{Conversation, Encapsulation, cases, fragments, tagged};
 
 use super::*;
 use crate::test_support::Shape;
@@ -142,7 +144,8 @@ fn test_of_a_vlan_does_not_hide_other_vlans_from_the_rest_of_the_filter() {
 #[test]
 fn refuses_a_filter_that_would_miss_what_it_names() {
     for text in [
-        "vlan 20 or port 445",
+        "mpls or port 445",
+        "vlan 4096 or vlan 1",
         "geneve and port 445",
         "host ::ffff:192.0.2.1",
         "port",
@@ -198,4 +201,160 @@ fn ports_behind_an_authentication_header_of_ip4_count() {
     let frames = [ip4(AH, 0, &[&[17, 4][..], &[0; 22], &datagram].concat())];
     assert_eq!(verdicts("udp port 445", &frames), [true]);
     assert_eq!(verdicts("udp port 53", &frames), [false]);
+}
+
+fn causes(text: &str, frames: &[Vec<u8>]) -> Vec<Option<Cause>> {
+    let mut exclusion = compile(text).unwrap().unwrap();
+    Vec::from_iter(
+        frames
+            .iter()
+            .map(|frame| exclusion.judge(frame, frame.len() as u32)),
+    )
+}
+
+fn ethernet(header: &[u8], rest: &[u8]) -> Vec<u8> {
+    [&[2; 12][..], header, rest].concat()
+}
+
+fn datagram(ports: [u16; 2], payload: &[u8]) -> Vec<u8> {
+    let header = [ports[0], ports[1], 8 + payload.len() as u16, 0].map(u16::to_be_bytes);
+    ip4(17, 0, &[header.as_flattened(), payload].concat())
+}
+
+#[test]
+fn leaves_out_what_it_cannot_decode() {
+    let (frame, packet) = (udp(445).frame(), udp(445).packet());
+    let group_tag = ethernet(&[0x89, 0x09, 1, 1, 0, 1, 0, 7], &frame[12..]);
+    let in_vxlan = |frame: &[u8]| datagram([50_000, 4789], &[&[8, 0, 0, 0, 0, 0, 1, 0], frame].concat());
+    let too_deep = (0..20).fold(frame.clone(), |inner, _| ip4(4, 0, &inner[14..]));
+    let [first, later] = fragments(&datagram([5247, 50_000], &frame));
+    for (name, frames) in [
+        (
+            "security group tag",
+            vec![tagged(&group_tag, 5), in_vxlan(&group_tag), group_tag],
+        ),
+        (
+            "MACsec",
+            vec![ethernet(&[0x88, 0xe5, 0, 0, 0, 0, 0, 1], &frame[12..])],
+        ),
+        ("LLC", vec![ethernet(&[0, 99, 6, 6, 3], &packet)]),
+        (
+            "ISL",
+            vec![ethernet(
+                &[1, 0, 0xaa, 0xaa, 3, 0, 0, 0x0c, 0, 20, 0, 0, 0, 0],
+                &frame,
+            )],
+        ),
+        (
+            "MPLS",
+            vec![ethernet(&[0x88, 0x47, 0, 0, 1, 64, 0x10, 0, 0, 0], &packet)],
+        ),
+        (
+            "WCCP",
+            vec![ip4(
+                47,
+                0,
+                &[&[0, 0, 0x88, 0x3e, 0, 0, 0, 0][..], &packet].concat(),
+            )],
+        ),
+        ("EtherIP", vec![ip4(97, 0, &[&[0x30, 0][..], &frame].concat())]),
+        ("L2TP", vec![datagram([1701, 1701], &frame)]),
+        ("CAPWAP", vec![first, later]),
+        (
+            "TZSP with 802.11",
+            vec![datagram(
+                [50_000, 37008],
+                &[&[1, 0, 0, 18, 1][..], &frame].concat(),
+            )],
+        ),
+        ("cut", [8, 30, 39].map(|length| in_vxlan(&frame[..length])).into()),
+        ("too deep", vec![too_deep]),
+    ] {
+        assert_eq!(causes("port 9", &frames)[0], Some(Cause::Undecoded), "{name}");
+        assert!(!verdicts("port 9", &frames).contains(&false), "{name}");
+    }
+}
+
+#[test]
+fn records_protocols_that_carry_no_other_packet() {
+    let frames = [
+        ethernet(&[8, 6], &[0; 46]),
+        ethernet(&[0x88, 0xcc], &[0; 46]),
+        tagged(&ethernet(&[0x88, 9], &[0; 46]), 5),
+        ethernet(&[0, 38, 0x42, 0x42, 3], &[0; 43]),
+        ethernet(&[0, 46, 0xaa, 0xaa, 3, 0, 0, 0x0c, 0x20, 0], &[0; 38]),
+        ethernet(&[0x88, 0x64, 0x11, 0, 0, 1, 0, 10, 0xc0, 0x21], &[0; 38]),
+        ip4(50, 0, &[7; 100]),
+        datagram([5247, 53], &[7; 100]),
+        // A packet broker has sliced it behind its headers.
+        udp(53).frame()[..64].to_vec(),
+    ];
+    assert_eq!(causes("port 9", &frames), [None; 9]);
+}
+
+#[test]
+fn vlan_is_a_test_like_any_other() {
+    let frame = |ids: &[u16], port| {
+        ids.iter()
+            .fold(udp(port).frame(), |frame, id| tagged(&frame, *id))
+    };
+    let frames = [
+        frame(&[30], 80),
+        frame(&[40], 445),
+        frame(&[40, 7], 80),
+        frame(&[50], 445),
+        frame(&[], 445),
+    ];
+    for (text, expected) in [
+        ("vlan 30 or vlan 40", [true, true, true, false, false]),
+        ("vlan 30 or port 445", [true, true, false, true, true]),
+        (
+            "port 445 and (vlan 30 or vlan 40)",
+            [false, true, false, false, false],
+        ),
+        ("port 445 and vlan", [false, true, false, true, false]),
+        (
+            "(ip or ip6) and not (vlan 30 or vlan 40)",
+            [false, false, false, true, true],
+        ),
+        (
+            "vlan and ether[14:2] & 0xfff = 30",
+            [true, false, false, false, false],
+        ),
+    ] {
+        assert_eq!(verdicts(text, &frames), expected, "{text}");
+    }
+}
+
+#[test]
+fn vlan_counts_inside_tunnels_but_not_around_a_remote_mirror() {
+    use Encapsulation::{Erspan, Tzsp, Vlan, Vxlan};
+    let nestings = [
+        [Vxlan, Vlan],
+        [Vlan, Vxlan],
+        [Tzsp, Vlan],
+        [Vlan, Tzsp],
+        [Vlan, Erspan],
+    ];
+    let frames = nestings.map(|nesting| Conversation::IP4.frames(&nesting).remove(0));
+    assert_eq!(
+        verdicts("vlan 7 or vlan 100", &frames),
+        [true, true, true, false, false]
+    );
+}
+
+#[test]
+fn one_packet_that_a_negation_matches_excludes_its_frame() {
+    let frames = Conversation::IP4.frames(&[Encapsulation::Vxlan]);
+    for text in ["ip and not port 4789", "ip and not port 7000"] {
+        assert_eq!(verdicts(text, &frames), [true; 8], "{text}");
+    }
+}
+
+#[test]
+fn line_breaks_and_tabs_count_as_spaces() {
+    let exclusion = compile("port 445\r\n\tor port 53\n").unwrap().unwrap();
+    assert_eq!(exclusion.text(), "port 445   or port 53");
+    assert!(compile("\n").unwrap().is_none());
+    assert!(Ambiguity::of("src\nport 53\n").is_some());
 }

@@ -498,7 +498,6 @@ pub(super) fn parse_mib(text: &str) -> Option<u64> {
 
 fn is_filter_text(text: &str) -> bool {
     (1..=trawl_api::limits::MAX_FILTER).contains(&text.len())
-        && text.bytes().all(|byte| matches!(byte, b' '..=b'~'))
         && matches!(trawl_filter::Exclusion::compile(text), Ok(Some(_)))
 }
 

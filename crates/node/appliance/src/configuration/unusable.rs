@@ -67,6 +67,9 @@ pub(super) fn problems(file: &Configuration) -> Vec<String> {
         "sizing.zeek",
         "needs tap.zeek; set that to true, or leave this out",
     );
+    let never_record = file.tap.as_ref().and_then(|tap| tap.never_record.as_deref());
+    let ambiguity = never_record.and_then(trawl_filter::Ambiguity::of);
+    found.extend(ambiguity.map(|ambiguity| format!("tap.neverRecord: {ambiguity}")));
     found
 }
 

@@ -127,6 +127,7 @@ fn answer(script: &mut Script, body: RequestBody) -> Reply {
 fn attachment(script: &Script, tap: TapIdentity) -> AttachmentStatus {
     AttachmentStatus {
         never_record: None,
+        exclusion: None,
         max_silence_ms: None,
         tap,
         source: Source::MirrorInterface(InterfaceSpec {

@@ -373,6 +373,7 @@ fn alert_on_traffic_that_is_never_recorded_is_explained_and_raises_no_alarm() {
         .output();
     let status = String::from_utf8(status.unwrap().stdout).unwrap();
     assert!(status.contains("flow history on disk: back to"), "{status}");
+    assert!(status.contains("not recorded: 50.0% of the packets"), "{status}");
     assert!(
         !status.contains("CapturesIncomplete") && !status.contains("ArchiveFailing"),
         "{status}"
@@ -391,6 +392,43 @@ fn alert_on_traffic_that_is_never_recorded_is_explained_and_raises_no_alarm() {
         4,
         "packets 10, with 10 packets of other flows",
     );
+}
+
+#[test]
+fn ambiguous_never_record_is_refused_unless_an_older_release_ran_with_it() {
+    let machine = Machine::new();
+    let command = |filter| {
+        let mut command = machine.with_own_daemon();
+        command
+            .current_dir(machine.path(""))
+            .args(["--never-record", filter]);
+        command
+    };
+    let assert_refused = |filter| {
+        let output = command(filter).output().unwrap();
+        let printed = String::from_utf8_lossy(&output.stderr);
+        assert!(
+            !output.status.success() && printed.contains("write `port 1`"),
+            "{printed}"
+        );
+    };
+    assert_refused("src port 1");
+    machine.start(&mut command("vlan 30\nor vlan 40\n")).terminate();
+    assert_refused("src port 1");
+
+    fs::remove_file(machine.path(NEAR).join(".state/never-record")).unwrap();
+    for _restart in 0..2 {
+        let running = machine.start(&mut command("src port 1"));
+        trawl_fixtures::wait::blocking::until_true("the status has the problem", || {
+            let status = Command::new(PROGRAM)
+                .args(["status", "-o"])
+                .arg(machine.path(NEAR))
+                .output();
+            String::from_utf8_lossy(&status.unwrap().stdout).contains("NeverRecordUnclear")
+        });
+        running.terminate();
+    }
+    assert_refused("dst port 1");
 }
 
 #[test]

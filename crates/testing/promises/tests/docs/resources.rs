@@ -22,7 +22,6 @@ pub fn check_resource(object: &Value) -> Result<()> {
         retention_administrators: vec![],
         retention_ceiling: Duration::from_hours(30 * 24),
         providers: MirrorProvider::ALL.into(),
-        filter: trawl_filter::Options::default(),
     };
     let report = lint::document(&rules, object);
     if let Some(problem) = report.problems.first() {

@@ -21,7 +21,6 @@ fuzz_target!(|body: &[u8]| {
         retention_administrators: vec!["trawl:retention-administrators".into()],
         retention_ceiling: Duration::from_secs(14 * 24 * 3600),
         providers: vec![MirrorProvider::MikroTikRouterOS7],
-        filter: trawl_filter::Options::default(),
     };
     for kind in Kind::ALL {
         let request = Request {

@@ -209,10 +209,11 @@ fn adopting_job(manifest: &Manifest, requester: &str, retention: &str) -> serde_
         0 => format!("{}s", millis / 1000),
         _ => format!("{millis}ms"),
     };
-    let expansion = manifest.expansion.as_ref();
-    let tunnels = expansion
-        .is_some_and(|expansion| expansion.tunnels)
-        .then_some(true);
+    let opened_tunnels = manifest
+        .expansion
+        .as_ref()
+        .is_some_and(|expansion| expansion.tunnels);
+    let tunnels = manifest.filter.as_ref().map(|_| opened_tunnels);
     serde_json::from_value(json!({
         "apiVersion": "trawl.cloud/v1alpha1", "kind": "CaptureJob",
         "metadata": {

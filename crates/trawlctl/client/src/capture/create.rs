@@ -20,7 +20,7 @@ use crate::{Failure, output, resource, search, trust, warnings};
 /// Creates a capture, follows it with `--wait`, and also downloads it with `--download`.
 pub async fn create(cluster_args: &ClusterArgs, mut args: CreateArgs) -> Result<(), Failure> {
     if let Some(text) = &args.filter {
-        check_filter(text, args.tunnels || args.pod.is_some())?;
+        check_filter(text)?;
     }
     if args.gateway.route.token_stdin
         && args
@@ -143,12 +143,8 @@ impl PlannedDownload {
 }
 
 /// Compiles the filter before the request, so that errors are explained without a round trip.
-fn check_filter(text: &str, tunnels: bool) -> Result<(), Failure> {
-    let options = trawl_filter::Options {
-        tunnels,
-        ..Default::default()
-    };
-    let compiled = trawl_filter::compile_with(text, &options);
+fn check_filter(text: &str) -> Result<(), Failure> {
+    let compiled = trawl_filter::compile_with(text, &trawl_filter::Options::default());
     let compiled = compiled.map_err(|error| {
         Failure::usage(format!("--filter: {error}"))
             .hint("try it without a cluster: trawlctl filter explain 'EXPRESSION'")
@@ -252,7 +248,7 @@ async fn job_on_tap(args: &CreateArgs, client: &Client, namespace: &str) -> Resu
         tap_ref: LocalRef::new(tap),
         target_node: Some(node),
         filter: args.filter.clone(),
-        filter_tunnels: args.tunnels.then_some(true),
+        filter_tunnels: (args.tunnels || args.no_tunnels).then_some(args.tunnels),
         duration: args.duration.clone(),
         snaplen: 0,
         max_size: max_size.clone(),

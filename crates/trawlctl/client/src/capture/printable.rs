@@ -112,9 +112,13 @@ impl Parts for CaptureJob {
         if let (Some(time), Some(_)) = (&spec.other_flows_pre_trigger, &spec.trigger) {
             description.field("Other flows", format!("from {time} before the event"));
         }
-        if spec.filter_tunnels == Some(true) {
-            description.field("Tunnels", "the filter also looks inside them");
-        }
+        match spec.filter_tunnels {
+            Some(true) => description.field("Tunnels", "the filter also looks inside them"),
+            Some(false) if spec.trigger.is_none() => {
+                description.field("Tunnels", "the filter tests only their outer packets")
+            }
+            _ => description,
+        };
         if let Some(id) = self.annotations().get(OBSERVATION_ANNOTATION) {
             description.field("For record", id);
         }

@@ -262,9 +262,12 @@ pub struct CreateArgs {
     /// Capture filter in tcpdump syntax (BPF), with numeric addresses and ports. Default: all packets
     #[arg(long, value_name = "EXPRESSION")]
     pub filter: Option<String>,
-    /// Also match packets inside tunnels, as event-triggered captures do
+    /// Match packets inside tunnels even if the installation has turned that off
     #[arg(long)]
     pub tunnels: bool,
+    /// Test only the outermost packet of a tunnel or another encapsulation, not the packets inside
+    #[arg(long, conflicts_with_all = ["tunnels", "record", "pod"])]
+    pub no_tunnels: bool,
     /// Maximum duration of the capture, 1s to 1h
     #[arg(long, value_name = "TIME", default_value = "30s", value_parser = duration)]
     #[arg(default_value_if("record", ArgPredicate::IsPresent, "1s"))]

@@ -118,10 +118,12 @@ async fn filter_test_names_what_may_hide_a_match() {
     frames[0].truncate(60);
     let directory = TempDir::new().unwrap();
     let path = save(&directory, "vxlan.pcap", &pcap(&frames));
-    let (test, messages) = json_of(&["filter", "test", "--limit=0", HOSTS, &path]).await;
+    let (test, _) = json_of(&["filter", "test", "--limit=0", HOSTS, &path]).await;
+    assert_eq!(test["matched"], 7);
+    let (test, messages) = json_of(&["filter", "test", "--limit=0", "--no-tunnels", HOSTS, &path]).await;
     assert_eq!(test["matched"], 0);
     for words in [
-        "7 more packets match with --tunnels",
+        "7 more packets match without --no-tunnels",
         "1 packets that do not match have a header",
     ] {
         assert!(messages.contains(words), "{messages}");

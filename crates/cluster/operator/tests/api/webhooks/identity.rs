@@ -257,6 +257,14 @@ async fn ledger_names_each_change_of_what_a_tap_never_records() {
             "; removes neverRecord"
         ]
     );
+    stored["spec"]["neverRecord"] = "src port 445\n".into();
+    let refusal = format!("{:?}", hooks.admin().replace(&stored).await.unwrap_err());
+    assert!(refusal.contains("write `port 445`"), "{refusal}");
+    let message = hooks.records_of("private").pop().unwrap().entry.message;
+    assert!(
+        message.contains("two directions") && !message.contains("445"),
+        "{message}"
+    );
     hooks.end().await;
 }
 
