@@ -29,7 +29,7 @@ use crate::controllers::{READY_CAPTURES, READY_TAPS};
 use crate::leader_election::run_when_leading;
 use crate::metrics as operator;
 use crate::webhook::{self, Certificates};
-use crate::{search_password, signing_key};
+use crate::{archive_key, search_password, signing_key};
 
 const READY_STORE: &str = "artifact store";
 /// Time for work under way after SIGTERM. What does not end by then is done again by the next operator.
@@ -231,6 +231,11 @@ async fn serve(
         "trawl-operator starts"
     );
     let mut tasks = Tasks::new()?.with_shutdown_delay(Duration::from_secs(cli.shutdown_delay));
+    tokio::spawn(archive_key::maintain(
+        client.clone(),
+        config.namespace.clone(),
+        readiness.clone(),
+    ));
     if config.signing.generate {
         let mut signals = ShutdownSignals::new()?;
         tokio::select! {

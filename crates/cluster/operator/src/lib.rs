@@ -4,6 +4,7 @@
 //! the replicas runs the controllers, the retention and the sweep; all replicas serve the webhooks and the audit sink.
 #![forbid(unsafe_code)]
 
+pub mod archive_key;
 pub mod artifact;
 pub mod audit;
 pub mod cached_job;

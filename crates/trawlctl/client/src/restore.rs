@@ -5,6 +5,7 @@
 //! first, and creates the job with the hold in one request, or not at all.
 
 mod apply;
+mod archive_key;
 mod captures;
 mod history;
 mod keys;
@@ -18,6 +19,7 @@ use jiff::Timestamp;
 
 use crate::backup::file::Backup;
 use crate::backup::object::{Kind, Object, ObjectId};
+use crate::backup::select::archive_key_secret;
 use crate::backup::snapshot::{Snapshot, config_map_id};
 use crate::cli::{ClusterArgs, RestoreArgs};
 use crate::connect::connect;
@@ -45,7 +47,16 @@ pub async fn run(cluster_args: &ClusterArgs, args: &RestoreArgs) -> Result<(), F
         );
     }
     let mut saved = newest_objects(&backups);
-    let keys = keys::plan(&saved, &live)?;
+    let mut keys = keys::plan(&saved, &live)?;
+    let key_secret = archive_key_secret();
+    if let Some(secret) = live.objects.get(&key_secret)
+        && let Some(saved) = saved.remove(&key_secret)
+    {
+        match archive_key::plan(saved, secret, &live, args.keep_existing) {
+            Ok(change) => keys.changes.extend(change),
+            Err(warning) => keys.warnings.push(warning),
+        }
+    }
     let config = sources::config(args, &live)?;
     let history = sources::history(args, &config).await?;
     let stored = sources::stored(args, config, &keys.trusted).await?;

@@ -1,4 +1,4 @@
-//! The Secrets that hold certificates and keys. The manifests create them empty, except the Secret of the signing key.
+//! The Secrets that hold certificates and keys. The manifests create them empty, except those of the signing key and the archive key.
 
 use std::collections::BTreeMap;
 

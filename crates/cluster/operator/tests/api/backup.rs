@@ -15,7 +15,7 @@ use trawl_client::cli::{BackupArgs, ClusterArgs, RestoreArgs};
 use trawl_client::connect::{Connected, connect};
 use trawl_client::{Failure, backup, restore};
 use trawl_fixtures::capture::{PRIVATE_KEY, PUBLIC_KEY};
-use trawl_operator::signing_key;
+use trawl_operator::{archive_key, signing_key};
 
 use crate::support::hooks::{Hooks, named};
 use crate::support::prelude::*;
@@ -547,5 +547,49 @@ async fn new_installation_gets_the_key_before_it_adopts() {
         (site.get(Kind::Secret, KEY).await, restarted(&site).await),
         (rotated, annotations)
     );
+    site.end().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn saved_archive_key_replaces_that_of_a_new_installation() {
+    const SECRET: &str = "trawl-archive-key";
+    let mut site = Site::new().await;
+    let generate = async |site: &Site| {
+        let (client, namespace) = (
+            site.cluster.operator_client.clone(),
+            site.cluster.namespace.clone(),
+        );
+        let operator = tokio::spawn(archive_key::maintain(client, namespace, Default::default()));
+        let key = async || site.get(Kind::Secret, SECRET).await["data"]["key"].clone();
+        let key = wait::until("the key", key, Value::is_string).await;
+        operator.abort();
+        key
+    };
+    let old = generate(&site).await;
+    site.backup("backup").await.unwrap();
+    site.lose(&[(Kind::Secret, SECRET)]).await;
+    let new = generate(&site).await;
+    let labels = json!({"app.kubernetes.io/name": "trawl-captured"});
+    let pod = json!({"nodeSelector": {"no": "node"}, "containers": [{"name": "captured", "image": "localhost/captured"}],
+        "volumes": [{"name": "archive-key", "secret": {"secretName": SECRET}}]});
+    let spec = json!({"selector": {"matchLabels": labels}, "template": {"metadata": {"labels": labels}, "spec": pod}});
+    site.create(Kind::DaemonSet, "trawl-captured", json!({"spec": spec}))
+        .await;
+
+    for _ in 0..2 {
+        site.restore(site.sources(&["backup"])).await.unwrap();
+        let data = site.get(Kind::Secret, SECRET).await["data"].take();
+        assert_eq!(data["key"], old);
+        assert_eq!(Vec::from_iter(data.as_object().unwrap().values()), [&old, &new]);
+    }
+    let daemons = site.get(Kind::DaemonSet, "trawl-captured").await;
+    assert!(daemons["spec"]["template"]["metadata"]["annotations"].is_object());
+
+    site.patch(Kind::Secret, SECRET, json!({"data": null})).await;
+    assert_fails(
+        site.backup("incomplete").await,
+        "Secret/trawl-archive-key not found",
+    );
+    site.restart_operator().await;
     site.end().await;
 }

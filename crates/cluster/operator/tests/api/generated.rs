@@ -1,11 +1,11 @@
-//! The signing key, the gateway's certificate and the search engine's password that the operator makes for an installation
-//! without its own.
+//! The signing key, the archive key, the gateway's certificate and the search engine's password that the operator makes for
+//! an installation without its own.
 
-use k8s_openapi::api::core::v1::{ConfigMap, Secret};
+use k8s_openapi::api::core::v1::{ConfigMap, Pod, Secret};
 use kube::api::{DeleteParams, Patch, PatchParams};
 use trawl_artifact::signature::SigningKey;
 use trawl_operator::certificates::gateway;
-use trawl_operator::{search_password, signing_key};
+use trawl_operator::{archive_key, search_password, signing_key};
 use trawl_serve::health::Readiness;
 
 use crate::support::prelude::*;
@@ -199,5 +199,69 @@ async fn search_engine_gets_one_password_when_its_secret_asks() {
     patch(&site.secrets, SECRET, json!({"data": {"password": ""}})).await;
     assert_ne!(wait::until_some("a new password", password).await, first);
     replicas.iter().for_each(tokio::task::JoinHandle::abort);
+    site.cluster.end().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn archive_key_is_generated_once_and_its_loss_is_reported() {
+    const SECRET: &str = "trawl-archive-key";
+    let site = Site::new("unused", "unused").await;
+    let (client, namespace) = (&site.cluster.operator_client, &site.cluster.namespace);
+    let start = || {
+        tokio::spawn(archive_key::maintain(
+            client.clone(),
+            namespace.clone(),
+            site.readiness.clone(),
+        ))
+    };
+    let key = async || {
+        Some(
+            site.secrets
+                .get_opt(SECRET)
+                .await
+                .unwrap()?
+                .data?
+                .remove("key")?
+                .0,
+        )
+    };
+    let reports = async |words: &str| site.readiness.problems().concat().contains(words);
+    let pods = Api::<Pod>::namespaced(site.cluster.client.clone(), namespace);
+    let daemon = json!({"metadata": {"name": "trawl-captured-1", "labels": {"app.kubernetes.io/name": "trawl-captured"}},
+        "spec": {"containers": [{"name": "captured", "image": "localhost/captured"}]}});
+    let daemon = serde_json::from_value(daemon).unwrap();
+    let create = async || pods.create(&PostParams::default(), &daemon).await.is_ok();
+    wait::until_true("the default ServiceAccount to admit a pod", create).await;
+
+    let replicas = [start(), start()];
+    let first = wait::until_some("a key", key).await;
+    assert_eq!(first.len(), 32);
+    let is_annotated = async || {
+        !pods
+            .get("trawl-captured-1")
+            .await
+            .unwrap()
+            .annotations()
+            .is_empty()
+    };
+    wait::until_true("the volume of the daemon to be refreshed", is_annotated).await;
+    wait::until_true("both replicas", async || site.readiness.problems().is_empty()).await;
+    replicas.iter().for_each(tokio::task::JoinHandle::abort);
+    assert_eq!(key().await.unwrap(), first);
+
+    patch(&site.secrets, SECRET, json!({"stringData": {"key": "half"}})).await;
+    let restarted = start();
+    wait::until_true("the damage to be reported", async || reports("has 4 bytes").await).await;
+    assert_eq!(key().await.unwrap(), b"half");
+    site.secrets
+        .delete(SECRET, &DeleteParams::default())
+        .await
+        .unwrap();
+    wait::until_true("the loss to be reported", async || {
+        reports("has lost its key").await
+    })
+    .await;
+    assert_eq!(key().await, None);
+    restarted.abort();
     site.cluster.end().await;
 }

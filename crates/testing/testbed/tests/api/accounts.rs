@@ -278,5 +278,45 @@ async fn each_account_writes_only_what_it_owns() -> Result<()> {
         );
     }
     ensure!(!may(&reporter, &["create", "configmap", "trawl-config"])?);
+    operator_changes_one_annotation_of_a_capture_daemon()
+}
+
+fn operator_changes_one_annotation_of_a_capture_daemon() -> Result<()> {
+    apply("{apiVersion: v1, kind: ServiceAccount, metadata: {name: pods}}")?;
+    for name in ["trawl-captured-1", "trawl-gateway-1"] {
+        let spec =
+            json!({"serviceAccountName": "pods", "containers": [{"name": "c", "image": "localhost/own"}]});
+        apply(
+            &json!({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": name}, "spec": spec}).to_string(),
+        )?;
+    }
+    let refresh = json!({"metadata": {"annotations": {"trawl.cloud/archive-key-generated-at": "now"}}});
+    for (pod, patch, allowed) in [
+        ("trawl-captured-1", refresh.clone(), true),
+        ("trawl-gateway-1", refresh, false),
+        (
+            "trawl-captured-1",
+            json!({"metadata": {"annotations": {"other": "x"}}}),
+            false,
+        ),
+        (
+            "trawl-captured-1",
+            json!({"metadata": {"labels": {"other": "x"}}}),
+            false,
+        ),
+        (
+            "trawl-captured-1",
+            json!({"metadata": {"finalizers": ["trawl.cloud/x"]}}),
+            false,
+        ),
+        (
+            "trawl-captured-1",
+            json!({"spec": {"containers": [{"name": "c", "image": "localhost/other"}]}}),
+            false,
+        ),
+    ] {
+        let request = ["patch", "pod", pod, &format!("--patch={patch}")];
+        ensure!(may("operator", &request)? == allowed, "{pod}: {patch}");
+    }
     Ok(())
 }

@@ -9,13 +9,15 @@ use serde_json::{Value, json};
 use trawl_api::TriggerType::{HubbleDrop, SuricataAlert};
 use trawl_api::conditions::find;
 use trawl_api::{CaptureJob, ConditionType, TapPhase};
+use trawl_fixtures::encapsulations::Conversation;
 use trawl_testbed::capture_files::numbers;
-use trawl_testbed::cluster::Cluster;
+use trawl_testbed::cluster::{Cluster, var};
 use trawl_testbed::command::{KUBECTL, shell};
 use trawl_testbed::node;
 use trawl_testbed::objects::{self, NAMESPACE, wait_until};
 use trawl_testbed::policy::{TestPolicy, trigger_packet};
 use trawl_testbed::tap::{TRUE_WITHIN, TestTap};
+use trawl_testbed::traffic::Sender;
 
 use crate::disk_history::displace_memory;
 use crate::search::{trawlctl, wait_found};
@@ -158,4 +160,88 @@ async fn rate_limited_alert_outlives_history_daemon_policy_and_link() -> Result<
     ))
     .await
     .map(drop)
+}
+
+/// The files below these paths that contain the text.
+async fn files_with(text: &str, paths: &[String]) -> Result<String> {
+    for path in paths {
+        ensure!(Path::new(path).exists(), "{path} does not exist");
+    }
+    // Files also go away during the search, for which grep exits with 2.
+    shell(&format!("grep -rlsaF {text} {} || [ $? -le 2 ]", paths.join(" "))).await
+}
+
+#[tokio::test]
+async fn password_without_an_alert_is_only_in_a_requested_capture() -> Result<()> {
+    let cluster = Cluster::from_env().await?;
+    let tap = TestTap::start(&cluster, "planted").await?;
+    let policy = TestPolicy::sample(&tap, SuricataAlert, |spec| {
+        (spec["tapRef"]["name"], spec["createJobs"]) = ("planted".into(), false.into());
+    })
+    .await?;
+    policy.wait_condition("FlowsArchived", "").await?;
+    let password = format!("password-{}", tap.uid);
+    let login = [
+        (false, "220 ready\r\n"),
+        (true, "USER alice\r\n"),
+        (false, "331 password\r\n"),
+        (true, &format!("PASS {password}\r\n")),
+        (false, "230 welcome\r\n"),
+        (true, "RETR report\r\n"),
+        (false, "550 not found\r\n"),
+    ];
+    let ftp = Conversation {
+        client: "10.9.0.1:41000".parse()?,
+        server: "10.9.0.2:21".parse()?,
+    };
+    for frame in ftp.exchange(&login, &[]) {
+        Sender::open(&tap.peer())?.send(&frame)?;
+    }
+    // The engine compresses its files, so it is asked.
+    let observed = wait_found(&cluster, "search --tap planted --port 21", 1).await?;
+    ensure!(!json!(observed).to_string().contains(&password), "{observed:?}");
+    policy.trigger(4104, 1).await?;
+    tap.wait_metric("archive_events", 1.0..).await?;
+
+    // A daemon that stops writes its flow history, and the next one has only the disk.
+    shell(&format!(
+        "{KUBECTL} delete pods -l app.kubernetes.io/name=trawl-captured"
+    ))
+    .await?;
+    let status = format!(
+        "{KUBECTL} exec daemonset/trawl-captured -c captured -- /usr/bin/trawl-captured status || true"
+    );
+    let is_attached = |status: &String| status.contains(&tap.uid);
+    wait_until(
+        "the next daemon has the tap",
+        TRUE_WITHIN,
+        async || shell(&status).await,
+        is_attached,
+    )
+    .await?;
+    let state = var("STATE_DIR")?;
+    let mut places =
+        Vec::from(["data", "run", "node/kubelet", "node/log-pods"].map(|name| format!("{state}/{name}")));
+    places.push(tap.volume("")?.display().to_string());
+    let found = files_with(&password, &places).await?;
+    ensure!(found.is_empty(), "the password is in clear text in {found}");
+
+    let directory = tempfile::tempdir()?;
+    let file = directory.path().join("context").display().to_string();
+    let alert = wait_found(&cluster, "alerts --tap planted --port 4104", 1)
+        .await?
+        .remove(0);
+    let id = alert["id"].as_str().context("id")?;
+    trawlctl(
+        &cluster,
+        &format!("capture create planted --for {id} --with-context --download {file}"),
+    )
+    .await?;
+    ensure!(
+        files_with(&password, std::slice::from_ref(&file)).await? == file,
+        "the capture lacks the password"
+    );
+    shell(&format!("{KUBECTL} delete capturejob planted --wait=false"))
+        .await
+        .map(drop)
 }

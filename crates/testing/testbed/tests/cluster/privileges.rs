@@ -316,6 +316,26 @@ async fn privileged_pod_is_refused_with_the_reason() -> Result<()> {
             json!({"type": "Unconfined"}),
             "seccomp",
         ),
+        (
+            "/spec/volumes".to_owned(),
+            json!([{"name": "key", "secret": {"secretName": "trawl-archive-key"}}]),
+            "archive key",
+        ),
+        (
+            "/spec/volumes".to_owned(),
+            json!([{"name": "key", "projected": {"sources": [{"secret": {"name": "trawl-archive-key"}}]}}]),
+            "archive key",
+        ),
+        (
+            "/spec/containers/0/env".to_owned(),
+            json!([{"name": "KEY", "valueFrom": {"secretKeyRef": {"name": "trawl-archive-key", "key": "key"}}}]),
+            "archive key",
+        ),
+        (
+            "/spec/containers/0/envFrom".to_owned(),
+            json!([{"secretRef": {"name": "trawl-archive-key"}}]),
+            "archive key",
+        ),
         // captured's exceptions are captured's, and they are four.
         (
             "/spec/initContainers".to_owned(),

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use serde_json::Value;
 use trawl_api::names::GROUP;
+use trawl_config::installation::{ARCHIVE_KEY_FILE, ARCHIVE_KEY_SECRET};
 use trawl_config::signing::DEFAULT_SECRET;
 
 use super::object::{Kind, Object, ObjectId, elements};
@@ -38,6 +39,14 @@ pub fn select(snapshot: &Snapshot, config: &Value) -> Selection {
     );
     optional.extend(rbac_objects(snapshot));
 
+    // The operator would generate another key, so a Secret without one is as good as missing.
+    let key_secret = archive_key_secret();
+    let has_key = snapshot.objects.get(&key_secret).and_then(archive_key).is_some();
+    let lacks_key = !has_key && optional.contains(&key_secret);
+    if has_key {
+        required.insert(key_secret.clone());
+    }
+
     let selected = snapshot
         .objects
         .iter()
@@ -49,6 +58,7 @@ pub fn select(snapshot: &Snapshot, config: &Value) -> Selection {
             || object.kind == Kind::CaptureJob
     };
     let missing = required.iter().filter(|id| !snapshot.objects.contains_key(id));
+    let missing = missing.chain(lacks_key.then_some(&key_secret));
     Selection {
         items: selected
             .map(|(_, object)| object)
@@ -62,6 +72,16 @@ pub fn select(snapshot: &Snapshot, config: &Value) -> Selection {
 /// The Secret with the private signing key.
 pub fn signing_secret(config: &Value) -> ObjectId {
     secret(config["signing"]["secret"].as_str().unwrap_or(DEFAULT_SECRET))
+}
+
+/// The Secret in which the operator generates the archive key.
+pub fn archive_key_secret() -> ObjectId {
+    secret(ARCHIVE_KEY_SECRET)
+}
+
+/// The key in that Secret, in base64.
+pub fn archive_key(secret: &Object) -> Option<&str> {
+    secret.fields["data"][ARCHIVE_KEY_FILE].as_str()
 }
 
 fn secret(name: &str) -> ObjectId {
