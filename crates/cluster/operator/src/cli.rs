@@ -10,6 +10,7 @@ use anyhow::Context as _;
 use clap::{Parser, Subcommand};
 use trawl_api::MirrorProvider;
 use trawl_config::installation::Installation;
+use trawl_config::store::StoreBackend;
 use trawl_kube::lease::Candidate;
 use trawl_lifecycle::timing::Timing;
 use trawl_serve::health::{self, Readiness};
@@ -29,7 +30,7 @@ use crate::controllers::{READY_CAPTURES, READY_TAPS};
 use crate::leader_election::run_when_leading;
 use crate::metrics as operator;
 use crate::webhook::{self, Certificates};
-use crate::{archive_key, search_password, signing_key};
+use crate::{archive_key, search_password, signing_key, store_node};
 
 const READY_STORE: &str = "artifact store";
 /// Time for work under way after SIGTERM. What does not end by then is done again by the next operator.
@@ -77,6 +78,9 @@ pub struct Cli {
     /// Have the captures of node taps name their pods. The component pod-names sets it.
     #[arg(long, hide = true, env = "TRAWL_POD_NAMES")]
     pod_names: bool,
+    /// Node of this pod, to which a directory store is pinned. The overlay directory sets it.
+    #[arg(long, hide = true, env = "TRAWL_STORE_NODE")]
+    store_node: Option<String>,
     /// Name of this replica among those that want to lead; without it the host's, which is the pod's.
     #[arg(long, hide = true)]
     identity: Option<String>,
@@ -236,6 +240,16 @@ async fn serve(
         config.namespace.clone(),
         readiness.clone(),
     ));
+    let store_node = cli
+        .store_node
+        .filter(|_| matches!(config.store.backend, StoreBackend::Directory(_)));
+    if let Some(node) = &store_node {
+        let mut signals = ShutdownSignals::new()?;
+        tokio::select! {
+            pinned = store_node::pin(&client, &config.namespace, node) => pinned?,
+            () = signals.recv() => return Ok(()),
+        }
+    }
     if config.signing.generate {
         let mut signals = ShutdownSignals::new()?;
         tokio::select! {
@@ -279,6 +293,7 @@ async fn serve(
             Context::new(client, config, store, ledger.ledger.clone(), Timing::default())
                 .with_metrics(measured.clone())
                 .with_pod_names(cli.pod_names)
+                .with_store_node(store_node.clone())
                 .with_replay(&ledger)
                 .with_fence(fence)
         }

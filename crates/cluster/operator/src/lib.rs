@@ -27,6 +27,7 @@ mod policy;
 pub mod retention;
 pub mod search_password;
 pub mod signing_key;
+pub mod store_node;
 pub mod sweep;
 pub mod tap;
 mod uninstall;

@@ -47,7 +47,7 @@ impl TestCluster {
         self.wait_for_rounds(kind, self.rounds(kind) + 2).await;
     }
 
-    /// Waits for a whole sweep that began at least a grace period from now.
+    /// Waits for a whole sweep that begins after this call.
     pub async fn wait_for_sweep(&self) {
         const ORPHANS: i64 = 20;
         let keys =
