@@ -243,6 +243,7 @@ async fn each_account_writes_only_what_it_owns() -> Result<()> {
         ("create configmap trawl-tap-1", true),
         ("create configmap trawl-audit-replay", true),
         ("create configmap trawl-clock", true),
+        ("create configmap trawl-store-node", true),
         ("create configmap trawl-defaults", true),
         ("create configmap trawl-notification-queue", true),
         ("create configmap trawl-notification-state", true),
