@@ -424,6 +424,11 @@ fn unusable_values_are_refused_but_do_not_lock_the_owner_out() {
         );
         assert_eq!(joining(&fields).name, "sensor-1");
     }
+    let tap = |filter: &str| embedded_file(&json!({"tap": {"interface": "enp5s0", "neverRecord": filter}}));
+    assert!(Configuration::check(&tap("vlan 30\nor vlan 40\n"), Some(Mode::Embedded)).is_ok());
+    let found = Configuration::check(&tap("src port 445"), Some(Mode::Embedded)).err();
+    assert!(found.unwrap()[0].ends_with("write `port 445`"));
+    assert!(Configuration::parse(&tap("src port 445"), Some(Mode::Embedded)).is_ok());
     for disk in [
         "/dev/sdp",
         "/dev/nvme0n1",
