@@ -3,7 +3,7 @@ about="packets on real links in network namespaces"
 tiers='core:10 default:30'
 budget=320 whole_budget=900
 needs='root'
-packages='@base @build @kernel suricata'
+packages='@base @build @kernel logrotate suricata'
 libraries='nextest'
 
 area_kernel() { run_step kernel nextest_of "all()${SHORT:+ - ($KERNEL_LOAD)}" --profile kernel --test kernel; }

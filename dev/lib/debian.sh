@@ -40,7 +40,8 @@ fill_trawl() {
   add_plain_help "$1" trawl-standalone 'capture the packets around the alerts of Suricata'
   add_plain_help "$1" trawl-notify 'send notifications of captures and of a blind sensor'
   install -D -m 0644 -t "$1/lib/systemd/system" deploy/systemd/*.service
-  install -D -m 0755 -t "$1/usr/libexec/trawl" deploy/systemd/archive-key
+  install -D -m 0755 -t "$1/usr/libexec/trawl" deploy/systemd/{archive-key,suricata-rotation}
+  install -D -m 0644 deploy/systemd/logrotate.conf "$1/lib/systemd/system/logrotate.service.d/trawl.conf"
   install -D -m 0644 deploy/systemd/trawl.sysusers "$1/usr/lib/sysusers.d/trawl.conf"
   cat deploy/samples/capturepolicy-suricata.yaml - deploy/samples/capturepolicy-low-severity.yaml <<<--- |
     install -D -m 0644 /dev/stdin "$1/usr/share/trawl/policy.yaml"

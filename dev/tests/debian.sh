@@ -105,6 +105,17 @@ test_notifications() {
   refuses "but not the captures and keys" '^ls: .*Permission denied' on_machine setpriv --reuid trawl-notify --regid trawl --clear-groups ls "$SERVICE_OUTPUT"
 }
 
+test_rotation() {
+  local before
+  before=$(on_machine stat -c %i /var/log/suricata/eve.json)
+  succeeds "logrotate accepts Trawl's rule beside Suricata's" on_machine logrotate --debug /etc/logrotate.conf
+  succeeds "it rotates the log" machine_shell 'logrotate --force /etc/logrotate.d/0-trawl-suricata /etc/logrotate.d/suricata'
+  equal "by renaming it" "$(on_machine stat -c %i /var/log/suricata/eve.json.1)" "$before"
+  on_machine sed -i 's/rotate 14/rotate 30/' /etc/logrotate.d/suricata
+  on_machine systemctl start logrotate || true
+  check "an edit of Suricata's rule applies" 'rotate 30' on_machine cat /etc/logrotate.d/0-trawl-suricata
+}
+
 test_log_of_a_group() {
   machine_shell 'groupadd --force --system suricata; chgrp -R suricata /var/log/suricata; chmod -R o= /var/log/suricata'
   on_machine systemctl restart "$SERVICE"
@@ -156,6 +167,7 @@ test_removal() {
   succeeds "the package is removed" on_machine dpkg --remove trawl
   succeeds "archived flows outlive upgrade and removal" on_machine grep -rqa --exclude-dir=flows alert-low $ARCHIVE
   empty "its services have stopped" running_units
+  empty "its rule for logrotate is gone" on_machine find /etc/logrotate.d -name '*trawl*'
   lacks "the interfaces are released" 'xdp|promiscuity [1-9]' on_machine ip -details link
   check "the policy stays" 'preTrigger: 5s' on_machine cat /etc/trawl/policy.yaml
   succeeds "the package is installed again" machine_shell 'dpkg --install trawl_*.deb'
@@ -179,6 +191,7 @@ test_status
 test_notifications
 kept=$(evidence)
 check "the service has a private key" '/\.state/' echo "$kept"
+test_rotation
 test_log_of_a_group
 test_history
 test_upgrade

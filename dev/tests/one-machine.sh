@@ -6,6 +6,8 @@ SERVICE=trawl-standalone@enp5s0 SERVICE_OUTPUT=/var/lib/trawl/enp5s0
 # start_suricata: Debian's service and configuration, with the two edits that the manual asks for.
 start_suricata() {
   on_machine install -D /dev/stdin /var/lib/suricata/rules/suricata.rules <"$DEV_DIR/analyzers/local.rules"
+  # As suricata-update creates it.
+  on_machine chmod 0750 /var/lib/suricata/rules
   # The packaged policy selects only severity 1.
   on_machine sed -i 's/priority:2/priority:1/' /var/lib/suricata/rules/suricata.rules
   on_machine sed -i -e 's/interface: eth0/interface: enp5s0/' -e 's/# packet: yes/packet: yes/' /etc/suricata/suricata.yaml
@@ -64,6 +66,7 @@ test_feed() {
   on_machine rm -r captures
   in_terminal feed "$(manual_block 'On a mirror interface')"
   await_journal feed '[Ee]ngine started'
+  empty "that Suricata is not root" machine_shell 'pgrep -u root Suricata || true'
   alert_becomes_capture "with Suricata on a feed" feed captures
   on_machine systemctl stop feed
 }
