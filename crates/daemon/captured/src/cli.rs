@@ -123,7 +123,7 @@ When no daemon runs, this command starts one, and then needs root.
 
 Examples:
   trawl-captured feed -i mirror0 -- tcpdump -ni trawl0 port 53
-  trawl-captured feed -i eth0 --user nobody -- tshark -i trawl0
+  trawl-captured feed -i eth0 -- tshark -i trawl0
   trawl-captured feed -i mirror0 --exclusive --threads 4 --cut-off 1Mi -- \\
     suricata --pcap=trawl0 --runmode workers --set pcap.0.interface=trawl0 --set pcap.0.threads=4
 
