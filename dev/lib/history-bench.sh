@@ -130,8 +130,9 @@ prepare_link() {
     binaries=$(target_directory)/release
   fi
   CAPTURED=$binaries/trawl-captured TRAFFIC=$binaries/trawl-traffic
-  WORK=$(mktemp -d -p "$HISTORY_PARENT") NAMESPACE=trawl-bench-$$ KEY=/dev/shm/trawl-bench-$$.key CHILDREN=()
-  trap 'stop_children; ip netns del $NAMESPACE; rm -rf "$WORK" "$KEY"' EXIT
+  WORK=$(mktemp -d -p "$HISTORY_PARENT") NAMESPACE=trawl-bench-$$ CHILDREN=()
+  export XDG_STATE_HOME=$WORK/state
+  trap 'stop_children; ip netns del $NAMESPACE; rm -rf "$WORK"' EXIT
   trap 'exit 130' INT TERM
   FREE_MIB=$(df --output=avail -m "$WORK" | tail -n 1)
   ip netns add "$NAMESPACE"
@@ -169,10 +170,9 @@ search_in_turns() {
   rm -f "$WORK"/*.runs
   for ((round = 0; round < SEARCH_ROUNDS; round++)); do
     time_cold "$CAPTURED" "${export[@]}" --dir "$WORK/history" >>"$WORK/Trawl.runs"
-    time_cold "$CAPTURED" "${export[@]}" --dir "$WORK/encrypted" --key "$KEY" >>"$WORK/Trawl, encrypted.runs"
     time_cold tcpdump -Z root -V "$WORK/tcpdump.files" -w "$WORK/found.pcap" "$2" >>"$WORK/tcpdump.runs"
   done
-  for ring in Trawl 'Trawl, encrypted' tcpdump; do print_row "$1" "$ring" "$WORK/$ring.runs"; done
+  for ring in Trawl tcpdump; do print_row "$1" "$ring" "$WORK/$ring.runs"; done
 }
 
 # bench_find BINARIES OPTION...
@@ -182,11 +182,8 @@ bench_find() {
   read_history_options find "$@"
   prepare_link "$binaries"
   mkdir "$WORK/tcpdump"
-  start "$CAPTURED" serve --socket "$WORK/socket2" --socket-group 0 --history 256Mi --disk-history "${SEARCH_RING_MIB}Mi" \
-    --disk-history-dir "$WORK/encrypted" --disk-history-key "$KEY"
   start tcpdump -i near0 -Z root -B 262144 -C 268 -w "$WORK/tcpdump/ring"
   start_captured $SEARCH_RING_MIB
-  start "$CAPTURED" attach --socket "$WORK/socket2" -i near0
   sleep 3
   began=$(date +%s)
   send_needle $((SEARCH_SECONDS / 2)) &

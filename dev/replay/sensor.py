@@ -90,6 +90,8 @@ def start(
 def start_trawl(binaries: str) -> list[subprocess.Popen[bytes]]:
     unit = (ROOT / "deploy/systemd/trawl-captured.service").read_text()
     os.environ.update(re.findall(r"^Environment=(\w+)=(.*)", unit, re.MULTILINE))
+    del os.environ["TRAWL_ARCHIVE_KEY"]
+    os.environ["XDG_STATE_HOME"] = str(Path.cwd() / "state")
     # The directory's own path can be too long for a socket.
     address = "--socket=/proc/1/cwd/captured.sock"
     serve = [f"{binaries}/trawl-captured", "serve", "--socket-group=0", address]

@@ -13,6 +13,7 @@ need_root
 PROGRAMS=${TRAWL_PROGRAMS:-$(target_directory)/debug}
 UNITS=(trawl-captured "$SERVICE" trawl-attach@eth0)
 ARCHIVE=/var/lib/trawl/archive
+CREDENTIAL=/etc/credstore.encrypted/trawl.archive-key KEY=/run/trawl-key/archive.key
 S=$(mktemp -d -p /var/tmp)
 trap remove_machine EXIT
 
@@ -20,6 +21,7 @@ release() { DPKG_DEB_COMPRESSOR_LEVEL=0 "$DEV_DIR/release" --debian --binaries "
 running_units() { on_machine systemctl list-units --plain --no-legend --state=active,activating 'trawl*.service'; }
 # captures_with TEXT: leaves out the service's state, whose temporary files may vanish while grep runs.
 captures_with() { machine_shell "grep -rlaF --exclude-dir=.state ${1@Q} $SERVICE_OUTPUT || [ \$? = 1 ]"; }
+is_archived() { on_machine trawl-standalone export -o "$SERVICE_OUTPUT" --since 1h --list | grep :7777; }
 evidence() { on_machine find "$SERVICE_OUTPUT" -type f \( -name '*.pcapng*' -o -name '*key*' \) -exec sha256sum {} + | sort; }
 
 test_files() {
@@ -59,7 +61,8 @@ test_archive() {
     <<<'alert udp any any -> any 7777 (msg:"low severity"; content:"alert"; priority:3; sid:1000077;)'
   succeeds "Suricata loads a rule of low severity" on_machine suricatasc -c reload-rules
   on_machine ip netns exec far bash -c 'exec >/dev/udp/192.0.2.1/7777; echo before-low; echo alert-low'
-  succeeds "the confined daemon archives its flow" eventually 30 on_machine grep -rqa --exclude-dir=flows alert-low $ARCHIVE
+  succeeds "the confined daemon archives its flow" eventually 30 is_archived
+  empty "no file has its payload in clear text" machine_shell "grep -rlsaF before-low $ARCHIVE /var/lib/trawl/history /tmp /var/tmp || true"
   equal "only the user trawl can read the archive" "$(on_machine stat -c '%U %a' $ARCHIVE)" 'trawl 700'
   empty "the alert has started no capture" captures_with alert-low
   on_machine systemctl restart trawl-captured
@@ -75,6 +78,20 @@ test_archive() {
 status_has() { [[ $(on_machine systemctl show --value -p StatusText "$SERVICE") =~ $1 ]]; }
 exit_code_of_status() { on_machine trawl-standalone status >/dev/null && echo 0 || echo $?; }
 warnings() { on_machine journalctl -o cat -p warning -u "$SERVICE"; }
+
+lacks_key() { [[ $(on_machine trawl-standalone status) =~ ArchiveKeyMissing ]]; }
+
+# The container has no TPM; archive-key.sh covers that.
+test_key() {
+  equal "only the user trawl can read the archive key" "$(on_machine stat -c '%U %a %s' $KEY)" 'trawl 400 32'
+  succeeds "the manual's command backs it up" follow 'The archive key'
+  machine_shell "echo damaged >$CREDENTIAL; rm $KEY"
+  succeeds "the daemon starts with a credential that cannot be decrypted" on_machine systemctl restart trawl-captured
+  succeeds "the status names the key" eventually 60 lacks_key
+  check "the daemon captures" enp5s0 on_machine trawl-captured status
+  succeeds "the manual's commands restore the key" follow 'The archive key' 2
+  succeeds "the archive opens without a restart" eventually 30 is_archived
+}
 
 # The disk of the host may give a warning.
 test_status() {
@@ -165,14 +182,15 @@ test_upgrade() {
 
 test_removal() {
   succeeds "the package is removed" on_machine dpkg --remove trawl
-  succeeds "archived flows outlive upgrade and removal" on_machine grep -rqa --exclude-dir=flows alert-low $ARCHIVE
   empty "its services have stopped" running_units
   empty "its rule for logrotate is gone" on_machine find /etc/logrotate.d -name '*trawl*'
   lacks "the interfaces are released" 'xdp|promiscuity [1-9]' on_machine ip -details link
   check "the policy stays" 'preTrigger: 5s' on_machine cat /etc/trawl/policy.yaml
   succeeds "the package is installed again" machine_shell 'dpkg --install trawl_*.deb'
   succeeds "the enabled service runs again" await_journal "$SERVICE" '^watching'
+  succeeds "archived flows outlive upgrade and removal" eventually 30 is_archived
   succeeds "the package is purged" on_machine dpkg --purge trawl
+  succeeds "the archive key stays" machine_shell "systemd-creds decrypt $CREDENTIAL - | cmp - archive.key"
   succeeds "the policy is gone" on_machine test ! -e /etc/trawl/policy.yaml
   empty "no service stays enabled" on_machine find /etc/systemd/system -name 'trawl*'
 }
@@ -187,6 +205,7 @@ test_feed
 start_suricata
 test_service
 test_archive
+test_key
 test_status
 test_notifications
 kept=$(evidence)

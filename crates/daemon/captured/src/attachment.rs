@@ -223,7 +223,7 @@ impl Attachment {
         links.flat_map(move |link| link.omissions(window, self.links.len() == 1))
     }
 
-    fn rings_on_disk(&self) -> impl Iterator<Item = Arc<DiskRing>> {
+    pub fn rings_on_disk(&self) -> impl Iterator<Item = Arc<DiskRing>> {
         let flow_ring = self.flows_on_disk.lock().ring.clone();
         self.disk_history.clone().into_iter().chain(flow_ring)
     }

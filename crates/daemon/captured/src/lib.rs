@@ -6,12 +6,14 @@
 //! | `daemon` | `serve`: the socket, and the requests of other processes |
 //! | `commands` | all other commands |
 //! | `attachment` | opens interfaces, changes and restores their settings, and supervises them |
+//! | `archive_key` | finds the key of the archive and of the histories on disk |
 //! | `privileges` | drops capabilities |
 //! | `cli` | the command line |
 //!
 //! `daemon` and `commands` both use `attachment`, and neither uses the other.
 #![forbid(unsafe_code)]
 
+mod archive_key;
 mod attachment;
 mod cli;
 mod commands;
@@ -67,9 +69,10 @@ pub fn run(cli: Cli) -> anyhow::Result<ExitCode> {
     match cli.command {
         Command::Serve(args) => {
             let bound = serve::prepare(&args)?;
-            let history = disk_history::DiskHistory::open(&args.disk)?;
-            let flows = Arc::new(FlowDisk::new(&args.archive, &args.disk));
-            on_runtime(serve::run(args, bound, history, flows))
+            let key = archive_key::watch(args.archive.archive_key.as_deref())?;
+            let history = disk_history::DiskHistory::open(&args.disk, &key)?;
+            let flows = Arc::new(FlowDisk::new(&args.archive, &args.disk, &key));
+            on_runtime(serve::run(args, bound, history, flows, key))
         }
         Command::Record(args) => {
             let prepared = record::prepare(args)?;

@@ -14,8 +14,8 @@ use trawl_fixtures::process::KillOnDrop;
 use trawl_fixtures::stored::{self, assert_whole};
 use trawl_fixtures::wait;
 use trawl_history::{
-    Directory, EncryptionKey, Reader, RingAndNic, RingOwner, Run, RunLimits, Settings, Snapshot, StoredRing,
-    Writer,
+    ArchiveKey, Directory, EncryptionKey, Reader, RingAndNic, RingOwner, Run, RunLimits, Settings, Snapshot,
+    StoredRing, Writer,
 };
 
 /// Each ring, and the number of its frames.
@@ -69,7 +69,9 @@ impl History {
     /// Reads as `history export` does, which would end the window at the time of this machine's clock.
     fn read(&self, filter: &str) -> Vec<(Duration, Vec<u8>)> {
         let ring = StoredRing::list(self.directory.path()).unwrap().remove(0);
-        let snapshot = ring.snapshot(self.key(), &Snapshot::default()).unwrap();
+        let snapshot = ring
+            .snapshot(self.key().as_slice(), &Snapshot::default())
+            .unwrap();
         let from_ns = snapshot.covered_from_ns(0..u64::MAX).unwrap();
         let (mut reader, mut packets) = (
             Reader::new(trawl_filter::compile(filter).unwrap(), from_ns),
@@ -99,8 +101,10 @@ impl History {
             max_cpu_percent: 100,
             cut_off_bytes: None,
             cut_encrypted: false,
-            key: self.key(),
+            key: ArchiveKey::new(self.directory.path().join("test.key"), true),
+            volatile_key: None,
         };
+        settings.key.reload();
         let last = self.segments.as_array().unwrap().last().unwrap();
         let stamp_ns = last["untilNs"].as_u64().unwrap() + SECOND_NS;
         let directory = Directory::open(self.directory.path(), settings).unwrap();
@@ -194,6 +198,7 @@ async fn serve_archive(directory: &Path) -> (KillOnDrop, Client) {
     command.args("serve --log-level error --archive-dir . --disk-history-age 10000h --socket".split(' '));
     command.arg(client.socket()).current_dir(directory);
     command.arg(format!("--socket-group={}", rustix::process::getegid().as_raw()));
+    command.env("XDG_STATE_HOME", directory);
     if directory.join("test.key").exists() {
         command.arg("--archive-key=test.key");
     }
@@ -238,6 +243,10 @@ async fn archived_flow_and_its_context_are_exported_as_by_their_writer() {
             request["context"] = json!({"hosts": context["hosts"], "timeNs": event["timeNs"]});
             // These end at the time of the export.
             context.retain(|name, _| name != "untilNs" && name != "gaps");
+        }
+        // Every archive has a key, which does not vouch for flows without encryption.
+        if released["notes"]["archive"]["authentication"] == "NoKey" {
+            released["notes"]["archive"]["authentication"] = "NotAuthenticated".into();
         }
         let file = directory.path().join("today.pcapng");
         let ended = export(&client, request, &file).await;

@@ -34,7 +34,7 @@ use trawl_control::{
 use trawl_disk::{Demand, Plan, WriteRate};
 
 use crate::segment::SegmentName;
-use crate::{DiskSpace, EncryptionKey, FileSystem};
+use crate::{ArchiveKey, DiskSpace, FileSystem};
 use backlog::Backlog;
 pub use backlog::Deposit;
 pub use claims::Claim;
@@ -66,22 +66,21 @@ pub struct ArchiveSettings {
     pub keep_free: Option<DiskSpace>,
     /// What the history on disk leaves free, if there is one.
     pub history_keep_free: Option<DiskSpace>,
-    /// With an error, nothing is written.
-    pub key: Result<Option<EncryptionKey>, String>,
+    pub key: ArchiveKey,
 }
 
 impl ArchiveSettings {
     pub const MIN_BYTES: u64 = trawl_disk::MIN_ARCHIVE_BYTES;
 
-    /// Without a key, and alone on its disk.
+    /// Alone on its disk.
     #[must_use]
-    pub fn new(directory: PathBuf, size: DiskSpace) -> Self {
+    pub fn new(directory: PathBuf, size: DiskSpace, key: ArchiveKey) -> Self {
         Self {
             directory,
             size,
             keep_free: None,
             history_keep_free: None,
-            key: Ok(None),
+            key,
         }
     }
 
@@ -98,10 +97,6 @@ impl ArchiveSettings {
             history_keep_free_bytes: self.history_keep_free.map_or(0, |own| own.bytes(disk.bytes)),
             ..Demand::default()
         }
-    }
-
-    fn key(&self) -> Option<&EncryptionKey> {
-        self.key.as_ref().ok()?.as_ref()
     }
 }
 
@@ -276,12 +271,6 @@ impl Archive {
         self.state.lock().plan
     }
 
-    /// Whether a key vouches for what it stores.
-    #[must_use]
-    pub fn has_key(&self) -> bool {
-        self.settings.key().is_some()
-    }
-
     /// The bytes that wait for the disk.
     #[must_use]
     pub fn backlog_bytes(&self) -> usize {
@@ -331,19 +320,33 @@ impl Archive {
             .context_dropped_at
             .filter(|at| at.elapsed() < OVERFLOW_SHOWN_FOR);
         let dropped = dropped.map(|_| "too many alerts wait for their context, so some contexts were not stored; mute the noisiest rule".into());
-        let unreadable = own().filter(|segment| !segment.is_readable).count();
+        let key_ids = own().filter_map(|segment| segment.file.name.key_id);
+        let key = self.settings.key.problem(&self.settings.directory, key_ids);
+        let unreadable = own()
+            .filter(|segment| !segment.is_readable && !segment.file.lacks_key())
+            .count();
         let unreadable = (unreadable > 0).then(|| {
-            format!("{unreadable} files in {directory} cannot be read; check --archive-key and the disk, and restart trawl-captured")
+            format!(
+                "{unreadable} files in {directory} cannot be read; check the disk, and restart trawl-captured"
+            )
         });
-        let cause = if stalled.is_some() || unreadable.is_some() {
+        let cause = if key.is_some() {
+            ArchiveCause::KeyMissing
+        } else if stalled.is_some() || unreadable.is_some() {
             ArchiveCause::Unreadable
         } else {
             ArchiveCause::Other
         };
-        let problem = [stalled.or(overflowed), unreadable, state.problem.clone(), dropped]
-            .into_iter()
-            .flatten()
-            .reduce(|all, next| all + "; " + &next);
+        let problem = [
+            key,
+            stalled.or(overflowed),
+            unreadable,
+            state.problem.clone(),
+            dropped,
+        ]
+        .into_iter()
+        .flatten()
+        .reduce(|all, next| all + "; " + &next);
         ArchiveStatus {
             is_open: state.is_open,
             is_off: matches!(self.settings.size, DiskSpace::Bytes(0) | DiskSpace::Percent(0)),
@@ -365,7 +368,7 @@ impl Archive {
                 })
                 .map(|reach| reach.as_secs()),
             capture_reserve: state.capture_reserve,
-            is_encrypted: self.settings.key().is_some(),
+            is_encrypted: true,
             cipher_cpu_ns: None,
             losses: state.saved.losses.of(tap),
             problem_cause: problem.is_some().then_some(cause),

@@ -233,19 +233,22 @@ impl StoredRing {
         Ok(outages::within(outages::read(&self.directory)?, window))
     }
 
-    /// Whether its newest segment is encrypted.
+    /// How many of its segments have none of these keys.
     #[must_use]
-    pub fn is_encrypted(&self) -> bool {
+    pub fn segments_without_key(&self, keys: &[EncryptionKey]) -> usize {
         let names = SegmentName::list(&self.directory).unwrap_or_default();
-        names.last().is_some_and(|newest| newest.key_id.is_some())
+        names
+            .iter()
+            .filter(|name| name.key_id.is_some() && name.key_among(keys).is_none())
+            .count()
     }
 
-    /// Reads the segments that have this key, except those that `known` has sealed. Leaves out those that cannot be
-    /// read. Changes no file.
+    /// Reads the segments, except those that `known` has sealed. Leaves out those that cannot be read with these keys.
+    /// Changes no file.
     ///
     /// # Errors
-    /// The directory cannot be read, the ring has another format version, or its newest segment has another key.
-    pub fn snapshot(&self, key: Option<EncryptionKey>, known: &Snapshot) -> io::Result<Snapshot> {
+    /// The directory cannot be read, or the ring has another format version.
+    pub fn snapshot(&self, keys: &[EncryptionKey], known: &Snapshot) -> io::Result<Snapshot> {
         if check_version(&self.directory, FLOW_STARTS_VERSION)? == FLOW_STARTS_VERSION {
             return Err(io::Error::other(
                 "the ring has format version 3, so it is a flow history, which only captures and the contexts of alerts read",
@@ -257,26 +260,19 @@ impl StoredRing {
                 .ok()
                 .map(|place| &known.segments[place])
                 .filter(|segment| segment.is_sealed);
-            let read = || {
-                Segment::load(&self.directory, name, key.as_ref())
-                    .ok()
-                    .map(Arc::new)
-            };
+            let read = || Segment::load(&self.directory, name, keys).ok().map(Arc::new);
             sealed
                 .cloned()
                 .or_else(read)
                 .filter(|segment| !segment.is_empty())
         };
-        let key_id = key.as_ref().map(EncryptionKey::id);
         let names = SegmentName::list(&self.directory)?;
-        if names.last().is_some_and(|newest| newest.key_id != key_id) {
-            return Err(io::Error::other("it was written with another key"));
-        }
         let segments = names
-            .into_iter()
-            .filter(|name| name.key_id == key_id)
+            .iter()
+            .copied()
+            .filter(|name| !name.is_planted_among(&names))
             .filter_map(load)
             .collect();
-        Ok(Snapshot { segments, key })
+        Ok(Snapshot { segments })
     }
 }

@@ -1,14 +1,19 @@
-//! The key of the history. It is kept in a file in memory, so that it outlives captured but not a reboot.
+//! Keys, their files, and the CPU time that encryption takes.
 
-use std::fs;
+use std::fs::{self, File};
 use std::io;
 use std::path::Path;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
 
 use aes_gcm::{Aes256Gcm, KeyInit};
+use rustix::time::{ClockId, clock_gettime};
 use sha2::{Digest, Sha256};
 use trawl_util::{Flush, replace_file};
 
 use crate::file_system::FileSystem;
+
+static CIPHER_NS: AtomicU64 = AtomicU64::new(0);
 
 /// The secret from which the key of each segment is derived.
 #[derive(Clone)]
@@ -20,28 +25,46 @@ impl std::fmt::Debug for EncryptionKey {
     }
 }
 
+impl From<[u8; 32]> for EncryptionKey {
+    fn from(bytes: [u8; 32]) -> Self {
+        Self(bytes)
+    }
+}
+
 impl EncryptionKey {
     /// # Errors
     /// The file cannot be read, or is no key.
     pub fn read(path: &Path) -> io::Result<Self> {
-        let bytes = fs::read(path)?.try_into();
-        bytes
-            .map(Self)
-            .map_err(|_| io::Error::other("a key has 32 bytes; delete the file to get a new one"))
+        let wrong_size = |bytes| io::Error::other(format!("it has {bytes} bytes, not 32"));
+        // The size comes first, because reading a device or a pipe may never end.
+        match path.metadata()?.len() {
+            32 => fs::read(path)?
+                .try_into()
+                .map(Self)
+                .map_err(|bytes| wrong_size(bytes.len() as u64)),
+            bytes => Err(wrong_size(bytes)),
+        }
     }
 
-    /// Reads the key, or creates it.
+    /// Reads or creates a key that outlives the daemon, but not a reboot.
     ///
     /// # Errors
     /// The file is on a disk, or cannot be read or created.
-    pub fn read_or_create(path: &Path) -> io::Result<Self> {
+    pub fn volatile(path: &Path) -> io::Result<Self> {
         if !FileSystem::of(std::path::absolute(path)?.parent().unwrap_or(path))?.is_in_memory {
             return Err(io::Error::other(
                 "it is not on a tmpfs, so a reboot would not forget it; choose a file below /run",
             ));
         }
-        if !path.try_exists()? {
-            replace_file(path, &Self::generate()?.0, 0o600, Flush::Nothing)?;
+        Self::read_or_create(path)
+    }
+
+    pub(crate) fn read_or_create(path: &Path) -> io::Result<Self> {
+        // Two daemons may share the file, and the second must not replace the key of the first.
+        let directory = File::open(std::path::absolute(path)?.parent().unwrap_or(path))?;
+        directory.lock()?;
+        if !path.try_exists()? && !path.is_symlink() {
+            replace_file(path, &Self::generate()?.0, 0o600, Flush::FileAndDirectory)?;
         }
         Self::read(path)
     }
@@ -68,6 +91,20 @@ impl EncryptionKey {
             .finalize()
             .into()
     }
+}
+
+/// The CPU time that this process has spent on encrypting and decrypting, including the copies that it needs.
+#[must_use]
+pub fn cipher_cpu_time() -> Duration {
+    Duration::from_nanos(CIPHER_NS.load(Ordering::Relaxed))
+}
+
+/// Adds the work to [`cipher_cpu_time`].
+pub(crate) fn timed<T>(work: impl FnOnce() -> T) -> T {
+    let now = || Duration::try_from(clock_gettime(ClockId::ThreadCPUTime)).unwrap_or_default();
+    let (began, result) = (now(), work());
+    CIPHER_NS.fetch_add(now().saturating_sub(began).as_nanos() as u64, Ordering::Relaxed);
+    result
 }
 
 pub(crate) fn random<const N: usize>() -> io::Result<[u8; N]> {

@@ -1,4 +1,5 @@
-//! Everything in a file of the history is in an envelope that begins at a page, and is checked or encrypted.
+//! Everything in a file of the history is in an envelope that begins at a page, and is encrypted. Releases up to
+//! 0.4.0 also wrote envelopes with only a checksum.
 //!
 //! The check includes the salt of the file and the offset. So nothing that a recycled file had before is valid, and
 //! neither is a packet that looks like an envelope.
@@ -14,7 +15,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::block::Extension;
-use crate::encryption::{EncryptionKey, random};
+use crate::encryption::{EncryptionKey, random, timed};
 use crate::gather::Gather;
 use crate::pages::{PAGE, Pages, write_slices_at};
 
@@ -52,7 +53,7 @@ pub(crate) struct Decoded<T> {
     pub end: u64,
 }
 
-/// A file of envelopes.
+/// A file of envelopes. Without a key, it can only be read.
 pub(crate) struct EnvelopeFile {
     pub file: File,
     salt: u64,
@@ -90,35 +91,28 @@ impl EnvelopeFile {
 
     /// Fills in the header of a buffer, and encrypts it in place.
     pub fn protect(&self, kind: Kind, offset: u64, buffer: &mut Pages) -> io::Result<()> {
+        let cipher = self
+            .cipher
+            .as_ref()
+            .ok_or_else(|| io::Error::other("it has no key"))?;
         let (header, payload) = buffer.split_at_mut(HEADER);
-        let associated_data = self.begin_header(header, kind, offset, payload.len());
-        if let Some(cipher) = &self.cipher {
-            // Random, because recovery writes to offsets that a torn write may have used.
-            let nonce = random::<12>()?;
-            let tag = cipher.encrypt_inout_detached(&nonce.into(), &associated_data, payload.into());
-            header[8..20].copy_from_slice(&nonce);
-            header[20..].copy_from_slice(&tag.map_err(|_| io::Error::other("too large to encrypt"))?);
-        } else {
-            header[20..24].copy_from_slice(&checksum(&associated_data, payload));
-        }
+        header[..4].copy_from_slice(&kind.magic());
+        header[4..8].copy_from_slice(&(payload.len() as u32).to_le_bytes());
+        // Random, because recovery writes to offsets that a torn write may have used.
+        let (nonce, associated_data) = (random::<12>()?, self.associated_data(header, offset));
+        let tag = timed(|| cipher.encrypt_inout_detached(&nonce.into(), &associated_data, payload.into()));
+        header[8..20].copy_from_slice(&nonce);
+        header[20..].copy_from_slice(&tag.map_err(|_| io::Error::other("too large to encrypt"))?);
         buffer.pad();
         Ok(())
     }
 
-    /// Writes the kind and the length into a header, and returns the associated data.
-    fn begin_header(&self, header: &mut [u8], kind: Kind, offset: u64, length: usize) -> Vec<u8> {
-        header.fill(0);
-        header[..4].copy_from_slice(&kind.magic());
-        header[4..8].copy_from_slice(&(length as u32).to_le_bytes());
-        self.associated_data(header, offset)
-    }
-
-    /// Writes the header and the packets of a block with one request. Packets that must be encrypted are copied into the buffer.
+    /// Writes the header and the packets of a block with one request. The packets are copied once, and encrypted in `buffer`.
     pub fn write_block(
         &self,
         offset: u64,
         mut header: Pages,
-        mut packets: Gather<'_>,
+        packets: Gather<'_>,
         buffer: &mut Pages,
     ) -> io::Result<()> {
         self.protect(Kind::Header, offset, &mut header)?;
@@ -126,18 +120,15 @@ impl EnvelopeFile {
         begin(buffer);
         if packets.bytes == 0 {
             buffer.resize(0);
-        } else if self.cipher.is_some() {
-            packets.parts.drain(..).for_each(|part| buffer.extend(&part));
-            self.protect(Kind::Packets, packets_at, buffer)?;
         } else {
-            let mut hasher = crc32fast::Hasher::new();
-            hasher.update(&self.begin_header(buffer, Kind::Packets, packets_at, packets.bytes));
-            packets.hash(&mut hasher);
-            buffer[20..24].copy_from_slice(&hasher.finalize().to_le_bytes());
+            timed(|| packets.parts.into_iter().for_each(|part| buffer.extend(&part)));
+            self.protect(Kind::Packets, packets_at, buffer)?;
         }
-        let mut slices = packets.slices(buffer);
-        slices.insert(0, IoSlice::new(&header));
-        write_slices_at(&self.file, &mut slices, offset)
+        write_slices_at(
+            &self.file,
+            &mut [IoSlice::new(&header), IoSlice::new(buffer)],
+            offset,
+        )
     }
 
     /// Protects and writes a buffer.
@@ -179,8 +170,7 @@ impl EnvelopeFile {
         let is_valid = match &self.cipher {
             Some(cipher) => {
                 let (nonce, tag) = (field::<12>(header, 8).into(), field::<16>(header, 20).into());
-                cipher
-                    .decrypt_inout_detached(&nonce, &associated_data, payload.into(), &tag)
+                timed(|| cipher.decrypt_inout_detached(&nonce, &associated_data, payload.into(), &tag))
                     .is_ok()
             }
             None => field(header, 20) == checksum(&associated_data, payload),

@@ -140,7 +140,7 @@ impl DiskRing {
             budget_bytes: status.budget_bytes,
             expected_reach_seconds: status.expected_reach_seconds,
             from_ns: oldest_ns.filter(|_| status.is_recording),
-            is_encrypted: self.settings.key.is_some(),
+            is_encrypted: true,
             problem: problem.map(|problem| format!("the flow history on disk: {problem}")),
         }
     }

@@ -8,6 +8,7 @@
 #![forbid(unsafe_code)]
 
 pub mod archive;
+mod archive_key;
 mod block;
 mod bloom;
 mod directory;
@@ -32,9 +33,10 @@ mod spool;
 mod tests;
 mod writer;
 
+pub use archive_key::ArchiveKey;
 pub use block::Packet;
 pub use directory::{Directory, RingOwner, StoredRing};
-pub use encryption::EncryptionKey;
+pub use encryption::{EncryptionKey, cipher_cpu_time};
 pub use file_system::{DiskSpace, FileSystem};
 pub use flow_ring::Shortfall;
 pub use huge_pages::HugePages;

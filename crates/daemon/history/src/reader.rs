@@ -11,7 +11,6 @@ use std::sync::Arc;
 use trawl_filter::{Filter, Selection};
 
 use crate::block::{Contents, IndexEntry, Packet, packets};
-use crate::encryption::EncryptionKey;
 use crate::envelope::{EnvelopeFile, Kind};
 use crate::pages::Pages;
 use crate::snapshot::{Piece, Snapshot};
@@ -24,7 +23,6 @@ pub struct Reader {
     selection: Selection,
     /// Lets it skip more blocks than its filter does.
     pub interest: Option<Interest>,
-    key: Option<EncryptionKey>,
     pieces: VecDeque<Piece>,
     planned_until_ns: u64,
     current: Option<OpenPiece>,
@@ -70,7 +68,6 @@ impl Reader {
         Self {
             selection: filter.into(),
             interest: None,
-            key: None,
             pieces: VecDeque::new(),
             planned_until_ns: from_ns,
             current: None,
@@ -82,7 +79,6 @@ impl Reader {
 
     /// Extends the window up to a time, with the segments of this snapshot.
     pub fn extend(&mut self, snapshot: &Snapshot, until_ns: u64) {
-        self.key.clone_from(&snapshot.key);
         let pieces = snapshot.pieces(self.planned_until_ns..until_ns);
         self.planned_until_ns = pieces
             .last()
@@ -125,7 +121,7 @@ impl Reader {
         if !segment.summary.has_gaps && self.skip(&segment.summary.contents, period) {
             return;
         }
-        let Ok(file) = segment.open(false, self.key.as_ref()) else {
+        let Ok(file) = segment.open(false) else {
             return;
         };
         // Keeps the writer from recycling the file. It deletes it instead, which leaves it readable here.

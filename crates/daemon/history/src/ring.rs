@@ -10,13 +10,13 @@ use parking_lot::{Condvar, Mutex, MutexGuard};
 use trawl_clock::ClockFile;
 use trawl_control::DiskHistoryStatus;
 
-use crate::SECOND_NS;
 use crate::directory::{FLOW_STARTS_VERSION, FORMAT_VERSION, RingOwner, check_version};
 use crate::encryption::EncryptionKey;
 use crate::flow_ring::{DailyWrites, Shortfall};
 use crate::outages::Outages;
 use crate::segment::{Segment, SegmentName};
 use crate::snapshot::Snapshot;
+use crate::{ArchiveKey, SECOND_NS};
 
 /// A writer writes a block every second. After this long without one it is not recording.
 const STALL_NS: u64 = 10 * SECOND_NS;
@@ -39,7 +39,9 @@ pub struct Settings {
     pub cut_off_bytes: Option<u64>,
     /// Whether TLS, QUIC and SSH are cut soon after their handshake.
     pub cut_encrypted: bool,
-    pub key: Option<EncryptionKey>,
+    pub key: ArchiveKey,
+    /// A key that a reboot forgets, so files of an unknown key are no problem. A ring of all frames is written with it.
+    pub volatile_key: Option<EncryptionKey>,
     /// Present for a ring that continues the flow history.
     pub flow_starts: Option<FlowStartLimits>,
 }
@@ -66,6 +68,19 @@ impl Settings {
     #[must_use]
     pub fn stores_everything(&self) -> bool {
         self.cut_off_bytes.is_none() && !self.cut_encrypted && self.flow_starts.is_none()
+    }
+
+    pub(crate) fn key_for_writing(&self) -> io::Result<EncryptionKey> {
+        let volatile = self.volatile_key.clone().filter(|_| self.flow_starts.is_none());
+        volatile.map_or_else(|| self.key.for_writing(), Ok)
+    }
+
+    fn keys(&self) -> Vec<EncryptionKey> {
+        self.key
+            .current()
+            .into_iter()
+            .chain(self.volatile_key.clone())
+            .collect()
     }
 
     /// The ring gives up one segment at a time, so there are at least sixteen.
@@ -168,14 +183,13 @@ impl DiskRing {
     /// The segments as they are now.
     #[must_use]
     pub fn snapshot(&self) -> Snapshot {
-        self.snapshot_of(&self.state.lock())
+        Self::snapshot_of(&self.state.lock())
     }
 
-    fn snapshot_of(&self, state: &State) -> Snapshot {
+    fn snapshot_of(state: &State) -> Snapshot {
         let segments = state.segments.iter().filter(|segment| !segment.is_empty());
         Snapshot {
             segments: segments.cloned().collect(),
-            key: self.settings.key.clone(),
         }
     }
 
@@ -254,7 +268,7 @@ impl DiskRing {
     #[must_use]
     pub fn status(&self, now_ns: u64) -> DiskHistoryStatus {
         let state = self.state.lock();
-        let snapshot = self.snapshot_of(&state);
+        let snapshot = Self::snapshot_of(&state);
         let is_fresh = snapshot
             .until_ns()
             .is_some_and(|until| now_ns.abs_diff(until) < STALL_NS);
@@ -288,10 +302,20 @@ impl DiskRing {
         }
     }
 
+    /// Why the key cannot be read, or how many segments have another one.
+    #[must_use]
+    pub fn key_problem(&self) -> Option<String> {
+        let state = self.state.lock();
+        let key_ids = state.segments.iter().filter_map(|segment| segment.name.key_id);
+        let problem = self.settings.key.problem(&self.directory, key_ids);
+        problem.filter(|_| self.settings.volatile_key.is_none())
+    }
+
     /// By the rate at which its segments were written. A ring that has evicted has all the room that it gets.
     fn expected_reach(&self, state: &State) -> Option<Duration> {
         let written = state.segments.iter().map(|segment| segment.summary.end).sum();
-        let periods = state.segments.iter().map(|segment| segment.period());
+        let readable = state.segments.iter().filter(|segment| !segment.is_empty());
+        let periods = readable.map(|segment| segment.period());
         let window = Duration::from_nanos(
             periods
                 .map(|period| period.end.saturating_sub(period.start))
@@ -305,40 +329,73 @@ impl DiskRing {
         trawl_disk::expected_reach(limit_bytes, written, window, self.settings.max_age)
     }
 
-    /// Reads the files of an earlier process, once, and seals the segment that it was writing. Deletes segments that
-    /// are empty or have another key.
+    /// Reads the files of an earlier process, once, and seals the segment that it was writing.
     pub(crate) fn recover(&self, _files: &MutexGuard<'_, ()>) -> io::Result<()> {
         if self.state.lock().is_recovered {
             return Ok(());
         }
         self.create_directory()?;
         self.load_outages();
-        let key = self.settings.key.as_ref();
-        let (names, mut segments) = (SegmentName::list(&self.directory)?, VecDeque::new());
-        for name in &names {
-            let unreadable = Segment::empty(&self.directory, *name, self.settings.segment_bytes());
-            let has_key = name.key_id == key.map(EncryptionKey::id);
-            match has_key.then(|| Segment::load(&self.directory, *name, key)) {
-                Some(Ok(segment)) if !segment.is_empty() => {
-                    segments.push_back(Arc::new(self.sealed(segment)));
-                }
-                // The error may have passed at the next start. The file takes its room, and expires like the others.
-                Some(Err(error)) => {
-                    tracing::warn!(file = %unreadable.path.display(), %error, "cannot read a segment");
-                    segments.push_back(Arc::new(unreadable.dated_by_file()));
-                }
-                Some(Ok(_)) => drop(fs::remove_file(unreadable.path)),
-                None => {
-                    tracing::warn!(file = %unreadable.path.display(), "deleting a segment that has another key, or none");
-                    let _ = fs::remove_file(unreadable.path);
-                }
-            }
-        }
+        let (names, keys) = (SegmentName::list(&self.directory)?, self.settings.keys());
+        let load = |name: &SegmentName| match name.is_planted_among(&names) {
+            true => Some(Segment::unreadable(&self.directory, *name, &keys)),
+            false => self.load(*name, &keys),
+        };
+        let segments = names.iter().filter_map(load).map(Arc::new).collect();
         let mut state = self.state.lock();
         state.next_sequence = names.last().map_or(0, |newest| newest.sequence + 1);
         (state.segments, state.is_recovered) = (segments, true);
         self.changed.notify_all();
         Ok(())
+    }
+
+    /// Reads and seals a segment, or deletes it if it is empty.
+    fn load(&self, name: SegmentName, keys: &[EncryptionKey]) -> Option<Segment> {
+        match Segment::load(&self.directory, name, keys) {
+            Ok(segment) if segment.is_empty() => {
+                let _ = fs::remove_file(segment.path);
+                None
+            }
+            Ok(segment) => Some(sealed(segment)),
+            // The error may have passed at the next start.
+            Err(error) => {
+                let segment = Segment::unreadable(&self.directory, name, keys);
+                if !segment.lacks_key() {
+                    tracing::warn!(file = %segment.path.display(), %error, "cannot read a segment");
+                }
+                Some(segment)
+            }
+        }
+    }
+
+    /// Reads the segments whose key has returned, and forgets those without a key whose files were deleted.
+    fn retry_without_key(&self) {
+        let state = self.state.lock();
+        let waiting = Vec::from_iter(
+            state
+                .segments
+                .iter()
+                .filter(|segment| segment.lacks_key())
+                .cloned(),
+        );
+        drop(state);
+        let keys = self.settings.keys();
+        for old in waiting {
+            let loaded = match old.path.try_exists() {
+                Ok(false) => None,
+                _ if old.name.key_among(&keys).is_some() => self.load(old.name, &keys),
+                _ => continue,
+            };
+            let segments = &mut self.state.lock().segments;
+            match (
+                segments.iter().position(|segment| segment.name == old.name),
+                loaded,
+            ) {
+                (Some(place), Some(loaded)) => segments[place] = Arc::new(loaded),
+                (Some(place), None) => drop(segments.remove(place)),
+                (None, _) => {}
+            }
+        }
     }
 
     /// Fails for a ring of an unknown format version, and so keeps recovery, expiry and writers from its files.
@@ -366,18 +423,9 @@ impl DiskRing {
             .retain(|segment| deleted.iter().all(|gone| gone.name != segment.name));
     }
 
-    /// A segment that cannot be sealed keeps its index in memory.
-    fn sealed(&self, segment: Segment) -> Segment {
-        if segment.is_sealed {
-            return segment;
-        }
-        let file = segment.open(true, self.settings.key.as_ref());
-        file.and_then(|file| segment.seal(&file))
-            .map_or(segment, Segment::without_index)
-    }
-
     /// Deletes the segments that are too old, except the newest `kept` ones.
     pub(crate) fn expire(&self, _files: &MutexGuard<'_, ()>, now_ns: u64, kept: usize) {
+        self.retry_without_key();
         let limit_ns = now_ns.saturating_sub(self.settings.max_age.as_nanos() as u64);
         let time = |ns| UNIX_EPOCH + Duration::from_nanos(ns);
         let clock = self.clock.lock().advance(time(now_ns)).clone();
@@ -402,4 +450,14 @@ impl DiskRing {
         }
         self.evict_for_reserve(kept);
     }
+}
+
+/// A segment that cannot be sealed, as one without encryption, keeps its index in memory.
+fn sealed(segment: Segment) -> Segment {
+    if segment.is_sealed {
+        return segment;
+    }
+    let file = segment.open(true);
+    file.and_then(|file| segment.seal(&file))
+        .map_or(segment, Segment::without_index)
 }

@@ -1,7 +1,7 @@
 //! A run: consecutive frames of one queue on their way to the disk.
 //!
-//! The receive thread does the work for each frame and each byte, while they are in its cache: it hashes the keys of the
-//! index and computes the checksums. The writer only divides runs among blocks and submits them.
+//! The receive thread hashes the keys of the index, while each frame is in its cache. The writer divides runs among blocks,
+//! and encrypts them.
 
 use std::ops::Range;
 use std::sync::{Arc, Weak};
@@ -13,9 +13,6 @@ use crate::bloom::{self, Bloom};
 use crate::gather::Part;
 use crate::pages::{PAGE, Pages};
 use crate::record::RecordHeader;
-
-/// The writer computes the checksum of a piece again when two blocks share it.
-const COPIED_PIECE_BYTES: usize = 32 << 10;
 
 /// Memory with records that does not change while it is referred to.
 pub type SharedBytes = Arc<dyn AsRef<[u8]> + Send + Sync>;
@@ -58,7 +55,6 @@ struct Piece {
     /// `None` for [`Run::copied`]. The reference is weak, so that a slow disk takes no memory from the history.
     shared: Option<Weak<dyn AsRef<[u8]> + Send + Sync>>,
     range: Range<usize>,
-    checksum: u32,
 }
 
 /// Frames are added one by one, and the bytes of their records in pieces of any length.
@@ -78,14 +74,13 @@ impl Run {
     /// It must be passed on before it has twice as many frames.
     pub const FULL_FRAMES: usize = 1 << 14;
 
-    /// Empties it. `offset` counts the bytes of the queue's earlier runs, so that copied bytes continue their pages.
-    pub fn begin(&mut self, offset: u64) {
+    pub fn clear(&mut self) {
         self.frames.clear();
         self.flows.clear();
         self.keys.clear();
         self.pieces.clear();
-        (self.counts, self.piece_start) = (Counts::default(), offset as usize % PAGE);
-        self.copied.resize(self.piece_start);
+        (self.counts, self.piece_start) = (Counts::default(), 0);
+        self.copied.resize(0);
     }
 
     /// Adds a frame, but not the bytes of its record. It is not indexed again if the frame `keys_age` frames before it,
@@ -167,9 +162,6 @@ impl Run {
     #[inline]
     pub fn copy(&mut self, bytes: &[u8]) {
         self.copied.extend(bytes);
-        if self.copied.len() - self.piece_start >= COPIED_PIECE_BYTES {
-            self.end_piece();
-        }
     }
 
     /// Refers to the next bytes of the records. Their frames are lost if the memory is dropped before it is written, or is
@@ -178,7 +170,6 @@ impl Run {
         self.end_piece();
         self.pieces.push(Piece {
             shared: Some(memory.map_or(Weak::<[u8; 0]>::new(), Arc::downgrade)),
-            checksum: memory.map_or(0, |memory| crc32fast::hash(&(**memory).as_ref()[range.clone()])),
             range,
         });
     }
@@ -187,12 +178,7 @@ impl Run {
     pub fn end_piece(&mut self) {
         let range = std::mem::replace(&mut self.piece_start, self.copied.len())..self.copied.len();
         if !range.is_empty() {
-            let checksum = crc32fast::hash(&self.copied[range.clone()]);
-            self.pieces.push(Piece {
-                shared: None,
-                range,
-                checksum,
-            });
+            self.pieces.push(Piece { shared: None, range });
         }
     }
 
@@ -277,10 +263,9 @@ impl Run {
             let range = place(wanted.start)..place(wanted.end);
             offset += piece.range.len();
             if !range.is_empty() {
-                let checksum = (range == piece.range).then_some(piece.checksum);
                 parts.push(match &piece.shared {
-                    Some(memory) => Part::shared(memory.upgrade()?, range, checksum),
-                    None => Part::borrowed(&self.copied[range], checksum),
+                    Some(memory) => Part::Shared(memory.upgrade()?, range),
+                    None => Part::Borrowed(&self.copied[range]),
                 });
             }
         }

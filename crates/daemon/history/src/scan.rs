@@ -138,7 +138,7 @@ impl Snapshot {
         scan: &mut Scan,
     ) {
         let is_kept = || segment.path.exists();
-        let Ok(file) = segment.open(false, self.key.as_ref()) else {
+        let Ok(file) = segment.open(false) else {
             scan.has_met_damage |= is_kept();
             return;
         };

@@ -15,7 +15,7 @@ use crate::block::{Contents, IndexEntry, optional_sum};
 use crate::bloom::Bloom;
 use crate::encryption::EncryptionKey;
 use crate::envelope::{self, EnvelopeFile, Kind};
-use crate::pages::{PAGE, open_direct};
+use crate::pages::{PAGE, Pages, open_direct};
 pub(crate) use name::SegmentName;
 
 /// Room at the end of the file: enough for the largest Bloom filter and all losses.
@@ -30,6 +30,8 @@ pub(crate) type Index = Vec<Arc<IndexEntry>>;
 pub struct Segment {
     pub(crate) name: SegmentName,
     pub(crate) path: PathBuf,
+    /// `None` if it is not encrypted, or its key is not known.
+    key: Option<EncryptionKey>,
     /// Size of the file.
     pub bytes: u64,
     pub(crate) summary: Summary,
@@ -50,8 +52,10 @@ pub(crate) struct Summary {
 }
 
 impl Segment {
-    pub(crate) fn empty(directory: &Path, name: SegmentName, bytes: u64) -> Self {
+    /// Takes the one of the keys that its name states.
+    pub(crate) fn empty(directory: &Path, name: SegmentName, bytes: u64, keys: &[EncryptionKey]) -> Self {
         Self {
+            key: name.key_among(keys).cloned(),
             path: directory.join(name.to_string()),
             name,
             bytes,
@@ -60,6 +64,18 @@ impl Segment {
             index: Some(Vec::new()),
             index_memory_bytes: 0,
         }
+    }
+
+    /// Stands for a file that cannot be read, so that it takes its room and expires like the others.
+    pub(crate) fn unreadable(directory: &Path, name: SegmentName, keys: &[EncryptionKey]) -> Self {
+        let mut segment = Self::empty(directory, name, 0, keys).dated_by_file();
+        segment.bytes = segment.path.metadata().map_or(0, |found| found.len());
+        segment
+    }
+
+    /// Whether it is encrypted with a key that is not known.
+    pub(crate) fn lacks_key(&self) -> bool {
+        self.name.key_id.is_some() && self.key.is_none()
     }
 
     /// For a file that cannot be read: its packets are not newer than its last change.
@@ -75,9 +91,9 @@ impl Segment {
     }
 
     /// Reads the summary, or else the headers of all blocks.
-    pub(crate) fn load(directory: &Path, name: SegmentName, key: Option<&EncryptionKey>) -> io::Result<Self> {
-        let mut segment = Self::empty(directory, name, 0);
-        let file = segment.open(false, key)?;
+    pub(crate) fn load(directory: &Path, name: SegmentName, keys: &[EncryptionKey]) -> io::Result<Self> {
+        let mut segment = Self::empty(directory, name, 0, keys);
+        let file = segment.open(false)?;
         segment.bytes = file.file.metadata()?.len();
         let summary_at = segment.bytes.saturating_sub(SUMMARY_BYTES) / PAGE as u64 * PAGE as u64;
         if let Ok(Some(mut summary)) = file.decode(Kind::Summary, summary_at) {
@@ -92,9 +108,32 @@ impl Segment {
         Ok(segment)
     }
 
-    pub(crate) fn open(&self, to_write: bool, key: Option<&EncryptionKey>) -> io::Result<EnvelopeFile> {
+    pub(crate) fn open(&self, to_write: bool) -> io::Result<EnvelopeFile> {
+        if self.lacks_key() {
+            return Err(io::Error::other("it has another key"));
+        }
         let file = open_direct(File::options().read(true).write(to_write), &self.path)?;
-        Ok(EnvelopeFile::new(file, self.name.salt, key))
+        Ok(EnvelopeFile::new(file, self.name.salt, self.key.as_ref()))
+    }
+
+    /// Decrypts the packets of each block in a file, for tests and measurements. Skips damaged blocks.
+    ///
+    /// # Errors
+    /// The file is no segment, cannot be read, or has none of the keys.
+    pub fn read_blocks(path: &Path, keys: &[EncryptionKey]) -> io::Result<Vec<Vec<u8>>> {
+        let name = path
+            .file_name()
+            .and_then(|name| SegmentName::parse(name.to_str()?));
+        let (directory, name) = path.parent().zip(name).ok_or(io::ErrorKind::InvalidFilename)?;
+        let segment = Self::load(directory, name, keys)?;
+        let (file, mut buffer, mut blocks) = (segment.open(false)?, Pages::default(), Vec::new());
+        for entry in segment.read_index(&file)? {
+            blocks.extend(
+                file.read(Kind::Packets, entry.offset, entry.header.length, &mut buffer)?
+                    .map(Vec::from),
+            );
+        }
+        Ok(blocks)
     }
 
     /// Adds the next block. `keys` are its keys, if possible before they were folded.

@@ -6,7 +6,6 @@ use std::sync::Arc;
 use trawl_control::Period;
 
 use crate::LOSS_DELAY_NS;
-use crate::encryption::EncryptionKey;
 use crate::segment::Segment;
 
 /// Does not keep the segments from being recycled.
@@ -14,7 +13,6 @@ use crate::segment::Segment;
 pub struct Snapshot {
     /// Oldest first, and none of them empty.
     pub(crate) segments: Vec<Arc<Segment>>,
-    pub(crate) key: Option<EncryptionKey>,
 }
 
 /// The part of a window that is read from one segment.
@@ -28,6 +26,20 @@ impl Snapshot {
     /// Oldest first.
     pub fn segments(&self) -> impl Iterator<Item = &Segment> {
         self.segments.iter().map(Arc::as_ref)
+    }
+
+    /// Whether a segment without encryption overlaps the period.
+    #[must_use]
+    pub fn has_unauthenticated(&self, period: &Range<u64>) -> bool {
+        let mut plain = self.segments().filter(|segment| segment.name.key_id.is_none());
+        plain.any(|segment| segment.period().start < period.end && segment.period().end > period.start)
+    }
+
+    /// Leaves out the segments without encryption, which anyone with access to the disk can have written.
+    #[must_use]
+    pub fn authenticated(mut self) -> Self {
+        self.segments.retain(|segment| segment.name.key_id.is_some());
+        self
     }
 
     /// The end of the block that was written last.

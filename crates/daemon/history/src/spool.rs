@@ -7,13 +7,13 @@ use std::path::PathBuf;
 
 use rustix::fs::OFlags;
 
-use crate::encryption::random;
+use crate::encryption::EncryptionKey;
 use crate::envelope::{self, EnvelopeFile, Kind};
 use crate::file_system::FileSystem;
 use crate::pages::Pages;
 use crate::ring::DiskRing;
 
-/// Encrypted like the segments, and gone when it is dropped.
+/// Encrypted with a key of its own, and gone when it is dropped.
 pub struct Spool {
     file: EnvelopeFile,
     directory: PathBuf,
@@ -40,7 +40,7 @@ impl Spool {
             .custom_flags(OFlags::TMPFILE.bits().cast_signed())
             .open(&ring.directory)?;
         Ok(Self {
-            file: EnvelopeFile::new(file, u64::from_le_bytes(random()?), ring.settings.key.as_ref()),
+            file: EnvelopeFile::new(file, 0, Some(&EncryptionKey::generate()?)),
             directory: ring.directory.clone(),
             keep_free_bytes: ring.keep_free_bytes(),
             end: 0,

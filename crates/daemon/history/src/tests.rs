@@ -1,6 +1,6 @@
 //! Laws of a ring, on real files and with stamps that the tests choose.
 
-mod encryption;
+pub(crate) mod encryption;
 mod envelopes;
 mod faults;
 mod index;
@@ -34,7 +34,8 @@ fn settings() -> Settings {
         cut_off_bytes: None,
         cut_encrypted: false,
         flow_starts: None,
-        key: None,
+        key: [1; 32].into(),
+        volatile_key: None,
     }
 }
 
@@ -337,39 +338,6 @@ fn packets_beyond_the_cut_off_are_counted() {
         (9500, Some(4500))
     );
     assert_eq!(ring.status(0).cut_off_bytes, Some(4500));
-}
-
-#[test]
-fn encrypted_ring_is_unreadable_and_deleted_without_its_key() {
-    use std::os::unix::fs::PermissionsExt;
-    let mut host = Host::new();
-    let with_new_key = || Settings {
-        key: Some(EncryptionKey::generate().unwrap()),
-        ..settings()
-    };
-    let has_text = |ring: &DiskRing| {
-        std::fs::read(&files(ring)[0])
-            .unwrap()
-            .windows(6)
-            .any(|part| part == b"secret")
-    };
-    let plain = host.start(settings());
-    record(&plain, 0..100);
-    assert!(has_text(&plain));
-    let mode = |path: &PathBuf| path.metadata().unwrap().permissions().mode() & 0o777;
-    assert_eq!((mode(&plain.directory), mode(&files(&plain)[0])), (0o700, 0o600));
-
-    let first = with_new_key();
-    let ring = host.start(first.clone());
-    assert_eq!(
-        files(&ring),
-        [] as [PathBuf; 0],
-        "what is not encrypted is deleted"
-    );
-    record(&ring, 0..100);
-    assert!(!has_text(&ring));
-    assert!(read(&host.start(first), "", ALL).0.into_iter().eq(0..100));
-    assert!(files(&host.start(with_new_key())).is_empty());
 }
 
 #[test]

@@ -16,6 +16,8 @@ pub const START_TIMEOUT: Duration = Duration::from_secs(10);
 pub const ARCHIVE: &str = "archive";
 const DIRECTORY_VARIABLE: &str = "TRAWL_ARCHIVE_DIR";
 const KEY_VARIABLE: &str = "TRAWL_ARCHIVE_KEY";
+/// Moves the default key.
+const STATE_HOME_VARIABLE: &str = "XDG_STATE_HOME";
 const HISTORY_KEY_VARIABLE: &str = "TRAWL_DISK_HISTORY_KEY";
 const HISTORY_AGE_VARIABLE: &str = "TRAWL_DISK_HISTORY_AGE";
 
@@ -24,6 +26,8 @@ const HISTORY_AGE_VARIABLE: &str = "TRAWL_DISK_HISTORY_AGE";
 pub struct ArchivePaths {
     directory: Option<PathBuf>,
     key: Option<PathBuf>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    state_home: Option<PathBuf>,
     history_key: Option<PathBuf>,
     history_age: Option<String>,
 }
@@ -41,6 +45,9 @@ impl OwnDaemon {
         let archive = ArchivePaths {
             directory: path_in(DIRECTORY_VARIABLE).or(archive.directory),
             key: path_in(KEY_VARIABLE).or(archive.key),
+            state_home: archive
+                .state_home
+                .or_else(|| std::env::var_os(STATE_HOME_VARIABLE).map(PathBuf::from)),
             history_key: path_in(HISTORY_KEY_VARIABLE).or(archive.history_key),
             history_age: std::env::var(HISTORY_AGE_VARIABLE).ok().or(archive.history_age),
         };
@@ -64,6 +71,7 @@ impl OwnDaemon {
                     .unwrap_or_else(|| Path::new(".").join(ARCHIVE)),
             )
             .envs(archive.key.iter().map(|key| (KEY_VARIABLE, key)))
+            .envs(archive.state_home.iter().map(|path| (STATE_HOME_VARIABLE, path)))
             .envs(archive.history_key.iter().map(|key| (HISTORY_KEY_VARIABLE, key)))
             .envs(archive.history_age.iter().map(|age| (HISTORY_AGE_VARIABLE, age)))
             .stdin(Stdio::null())

@@ -27,7 +27,8 @@ pub(crate) struct ArchiveArgs {
     /// part of the archive may pass the default [default: 10%, at most 10Gi].
     #[arg(long, env = "TRAWL_ARCHIVE_KEEP_FREE", value_name = "SIZE", value_parser = quantity::parse_disk_space)]
     pub archive_keep_free: Option<DiskSpace>,
-    /// Encrypt new flows with the 32 random bytes in this file. Keep it on another disk than the archive.
+    /// The file with the 32 random bytes that encrypt the archive and the histories on disk. Without it, the daemon takes the
+    /// systemd credential trawl.archive-key, or creates trawl/archive.key in /etc (as root) or in ~/.local/state.
     #[arg(long, env = "TRAWL_ARCHIVE_KEY", value_name = "FILE")]
     pub archive_key: Option<PathBuf>,
     /// Disk space for the flow history of each tap whose policies keep it on disk: 64Mi or more, or a share of the

@@ -39,7 +39,7 @@ pub(crate) struct DiskArgs {
     /// Keep only the handshake, the first few kilobytes and the end of each TLS, QUIC or SSH flow.
     #[arg(long = "disk-history-cut-encrypted", env = "TRAWL_DISK_HISTORY_CUT_ENCRYPTED")]
     pub cut_encrypted: bool,
-    /// Encrypt the rings with the key in this file, which is created and must be on a tmpfs, such as
+    /// Encrypt the rings with the key in this file instead of the archive key. It is created, and must be on a tmpfs, such as
     /// /run/trawl/history.key. After a reboot the history is empty.
     #[arg(
         long = "disk-history-key",
@@ -111,9 +111,9 @@ pub(crate) struct RingChoice {
     /// Directory of the history, as given to `serve --disk-history-dir`.
     #[arg(long, value_name = "DIR", default_value = DEFAULT_DIRECTORY)]
     pub dir: PathBuf,
-    /// Key file, as given to `serve --disk-history-key`; read only for rings that are encrypted.
-    #[arg(long, value_name = "FILE", default_value = "/run/trawl/history.key")]
-    pub key: PathBuf,
+    /// Key file, as given to `serve --archive-key` or `--disk-history-key`. The default keys need no flag.
+    #[arg(long, value_name = "FILE")]
+    pub key: Option<PathBuf>,
 }
 
 #[derive(Debug, Args)]

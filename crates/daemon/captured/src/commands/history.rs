@@ -8,9 +8,10 @@ mod query;
 use std::io::ErrorKind;
 use std::process::ExitCode;
 
-use anyhow::{Context, anyhow, bail};
+use anyhow::{Context, bail};
 use trawl_history::{EncryptionKey, RingOwner, Snapshot, StoredRing};
 
+use crate::archive_key;
 use crate::attachment::interfaces::SEPARATOR;
 use crate::cli::history::{HistoryCommand, RingChoice};
 
@@ -71,14 +72,33 @@ fn choices(rings: &[StoredRing]) -> String {
 
 /// Reads the segments of a ring, except those that are known already.
 fn snapshot(ring: &StoredRing, choice: &RingChoice, known: &Snapshot) -> anyhow::Result<Snapshot> {
-    let (interface, path) = (&ring.owner.interface, choice.key.display());
-    let key = ring
-        .is_encrypted()
-        .then(|| EncryptionKey::read(&choice.key))
-        .transpose();
-    let key = key.map_err(|e| {
-        anyhow!("the history of {interface} is encrypted, and its key {path} cannot be read: {e}; pass the key file with --key. A reboot deletes the key, and the history is then unreadable")
-    })?;
-    ring.snapshot(key, known)
-        .with_context(|| format!("cannot read the history of {interface}"))
+    let interface = &ring.owner.interface;
+    let files = choice
+        .key
+        .clone()
+        .map_or_else(archive_key::known_files, |named| vec![named]);
+    let keys = Vec::from_iter(files.iter().filter_map(|file| EncryptionKey::read(file).ok()));
+    let snapshot = ring
+        .snapshot(&keys, known)
+        .with_context(|| format!("cannot read the history of {interface}"))?;
+    let locked = ring.segments_without_key(&keys);
+    if locked > 0 && snapshot.segments().next().is_none() {
+        let unreadable = choice.key.as_ref().and_then(|file| {
+            Some(format!(
+                "{} cannot be read: {}",
+                file.display(),
+                EncryptionKey::read(file).err()?
+            ))
+        });
+        bail!(
+            "the history of {interface} is encrypted, and {}; pass its key file with --key. A reboot deletes the key of --disk-history-key",
+            unreadable.as_deref().unwrap_or("was written with another key")
+        );
+    }
+    if locked > 0 && known.segments().next().is_none() {
+        eprintln!(
+            "warning: {locked} files of the history of {interface} have another key, and are left out; read them with --key"
+        );
+    }
+    Ok(snapshot)
 }

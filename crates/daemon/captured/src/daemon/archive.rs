@@ -1,8 +1,6 @@
 //! Serves the archive of alert flows: takes events, lists them, and exports their flows.
 
 use std::fs::File;
-use std::io;
-use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -15,7 +13,7 @@ use trawl_control::{
 };
 use trawl_dataplane::{clock, export_flow, read_context};
 use trawl_history::archive::{Archive, ArchiveSettings, LookupError};
-use trawl_history::{DiskSpace, EncryptionKey};
+use trawl_history::{ArchiveKey, DiskSpace};
 
 use crate::attachment::open;
 use crate::cli::archive::ArchiveArgs;
@@ -37,36 +35,13 @@ static DESCRIBERS: Semaphore = Semaphore::const_new(1);
 /// Less than a gateway waits for a description.
 const DESCRIBER_WAIT: Duration = Duration::from_secs(2);
 
-/// Starts the archive. A wrong directory or key is a problem in its status, so that it does not end live captures.
-pub(crate) fn start(args: &ArchiveArgs, history: &DiskArgs) -> io::Result<Arc<Archive>> {
-    let key = args.archive_key.as_deref().map(read_key).transpose();
-    Archive::start(ArchiveSettings {
-        key: key.inspect_err(|problem| tracing::error!(problem, "the archive stores no flows")),
-        ..settings(args, history)
-    })
-}
-
-/// Without the key.
-pub(super) fn settings(args: &ArchiveArgs, history: &DiskArgs) -> ArchiveSettings {
+pub(super) fn settings(args: &ArchiveArgs, history: &DiskArgs, key: ArchiveKey) -> ArchiveSettings {
     let has_history = history.size.is_some_and(|size| size != DiskSpace::Bytes(0));
     ArchiveSettings {
         keep_free: args.archive_keep_free,
         history_keep_free: has_history.then_some(history.keep_free),
-        ..ArchiveSettings::new(args.archive_dir.clone(), args.archive_size)
+        ..ArchiveSettings::new(args.archive_dir.clone(), args.archive_size, key)
     }
-}
-
-pub(super) fn read_key(path: &Path) -> Result<EncryptionKey, String> {
-    let key = path.metadata().and_then(|found| match found.len() {
-        32 => EncryptionKey::read(path),
-        bytes => Err(io::Error::other(format!("it has {bytes} bytes, not 32"))),
-    });
-    key.map_err(|error| {
-        format!(
-            "its key {}: {error}; repair that, and restart trawl-captured",
-            path.display()
-        )
-    })
 }
 
 /// Takes all events of a request or none, and returns the tap's new receipts.

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use anyhow::bail;
 use trawl_control::DiskHistoryStatus;
 use trawl_dataplane::clock;
-use trawl_history::{Directory, DiskSpace, EncryptionKey, FileSystem, Settings};
+use trawl_history::{ArchiveKey, Directory, DiskSpace, EncryptionKey, FileSystem, Settings};
 
 use crate::WrongUsage;
 use crate::cli::history::DiskArgs;
@@ -28,7 +28,7 @@ pub(crate) enum DiskHistory {
 
 impl DiskHistory {
     /// Fails only for wrong options.
-    pub fn open(args: &DiskArgs) -> anyhow::Result<Self> {
+    pub fn open(args: &DiskArgs, key: &ArchiveKey) -> anyhow::Result<Self> {
         let Some(size) = args.size.filter(|size| *size != DiskSpace::Bytes(0)) else {
             return Ok(Self::Off);
         };
@@ -38,8 +38,8 @@ impl DiskHistory {
         ) {
             bail!(WrongUsage("--disk-history must be 64Mi or more"));
         }
-        let ((done, opened), own) = (mpsc::channel(), args.clone());
-        std::thread::Builder::new().spawn(move || done.send(open_directory(&own, size)).is_ok())?;
+        let ((done, opened), own, key) = (mpsc::channel(), args.clone(), key.clone());
+        std::thread::Builder::new().spawn(move || done.send(open_directory(&own, size, key)).is_ok())?;
         let opened = opened
             .recv_timeout(OPEN_TIMEOUT)
             .unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()));
@@ -96,7 +96,7 @@ pub(super) async fn finish(directory: Option<Arc<Directory>>) {
     let _ = tokio::task::spawn_blocking(wait).await;
 }
 
-fn open_directory(args: &DiskArgs, size: DiskSpace) -> io::Result<Directory> {
+fn open_directory(args: &DiskArgs, size: DiskSpace, key: ArchiveKey) -> io::Result<Directory> {
     Directory::create(&args.directory)?;
     let file_system = FileSystem::of(&args.directory)?;
     // As on an appliance whose state partition is missing.
@@ -105,8 +105,8 @@ fn open_directory(args: &DiskArgs, size: DiskSpace) -> io::Result<Directory> {
             "it is in memory, where the size cannot be a percentage; mount a disk there, or give a size",
         ));
     }
-    let key = args.key.as_ref().map(|path| {
-        EncryptionKey::read_or_create(path)
+    let volatile_key = args.key.as_ref().map(|path| {
+        EncryptionKey::volatile(path)
             .map_err(|e| io::Error::other(format!("its key {}: {e}", path.display())))
     });
     let settings = Settings {
@@ -117,11 +117,12 @@ fn open_directory(args: &DiskArgs, size: DiskSpace) -> io::Result<Directory> {
         max_cpu_percent: args.max_cpu_percent,
         cut_off_bytes: args.cut_off,
         cut_encrypted: args.cut_encrypted,
-        key: key.transpose()?,
+        key,
+        volatile_key: volatile_key.transpose()?,
         flow_starts: None,
     };
     tracing::info!(
-        directory = %args.directory.display(), bytes = settings.bytes, encrypted = settings.key.is_some(),
+        directory = %args.directory.display(), bytes = settings.bytes,
         "keeping the history of each tap on disk"
     );
     Directory::open(&args.directory, settings)

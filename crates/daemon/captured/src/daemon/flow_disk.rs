@@ -6,11 +6,11 @@ use std::sync::{Arc, mpsc};
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
-use trawl_history::{Directory, DiskSpace, EncryptionKey, FileSystem, FlowStartLimits, Settings};
+use trawl_history::{ArchiveKey, Directory, DiskSpace, EncryptionKey, FileSystem, FlowStartLimits, Settings};
 
 use crate::cli::archive::ArchiveArgs;
 use crate::cli::history::DiskArgs;
-use crate::daemon::archive::{read_key, settings};
+use crate::daemon::archive::settings;
 use crate::daemon::disk_history::OPEN_TIMEOUT;
 
 const RETRY_INTERVAL: Duration = Duration::from_secs(10);
@@ -26,15 +26,16 @@ enum State {
 pub(crate) struct FlowDisk {
     archive: ArchiveArgs,
     history: DiskArgs,
+    key: ArchiveKey,
     state: Mutex<State>,
 }
 
 impl FlowDisk {
     /// Opens a directory that exists, so that its packets are read and expire whether or not a tap still writes there. Blocks.
-    pub fn new(archive: &ArchiveArgs, history: &DiskArgs) -> Self {
+    pub fn new(archive: &ArchiveArgs, history: &DiskArgs, key: &ArchiveKey) -> Self {
         let (done, result) = mpsc::channel();
-        let own = (archive.clone(), history.clone());
-        let open_existing = move || path(&own.0).exists() && done.send(open(&own.0, &own.1)).is_ok();
+        let own = (archive.clone(), history.clone(), key.clone());
+        let open_existing = move || path(&own.0).exists() && done.send(open(&own.0, &own.1, own.2)).is_ok();
         let _ = std::thread::Builder::new().spawn(open_existing);
         let began = Instant::now();
         let state = match result.recv_timeout(OPEN_TIMEOUT) {
@@ -45,6 +46,7 @@ impl FlowDisk {
         Self {
             archive: archive.clone(),
             history: history.clone(),
+            key: key.clone(),
             state: Mutex::new(state),
         }
     }
@@ -84,8 +86,8 @@ impl FlowDisk {
 
     fn begin(&self, before: Option<String>) -> State {
         let (done, result) = mpsc::channel();
-        let own = (self.archive.clone(), self.history.clone());
-        match std::thread::Builder::new().spawn(move || done.send(open(&own.0, &own.1)).is_ok()) {
+        let own = (self.archive.clone(), self.history.clone(), self.key.clone());
+        match std::thread::Builder::new().spawn(move || done.send(open(&own.0, &own.1, own.2)).is_ok()) {
             Ok(_) => State::Opening(result, Instant::now(), before),
             Err(error) => State::after(Err(error), &self.archive),
         }
@@ -112,22 +114,13 @@ fn problem(args: &ArchiveArgs, error: &io::Error) -> String {
     )
 }
 
-fn open(args: &ArchiveArgs, history: &DiskArgs) -> io::Result<Directory> {
+fn open(args: &ArchiveArgs, history: &DiskArgs, key: ArchiveKey) -> io::Result<Directory> {
     let is_zero = |size| matches!(size, DiskSpace::Bytes(0) | DiskSpace::Percent(0));
     if is_zero(args.archive_size) {
         return Err(io::Error::other(
             "--archive-size is 0, so this sensor stores no flows",
         ));
     }
-    // A key for either store must not leave all flows in the clear beside it.
-    let key = match (&args.archive_key, &history.key) {
-        (Some(path), _) => Some(read_key(path).map_err(io::Error::other)?),
-        (None, Some(path)) => Some(
-            EncryptionKey::read_or_create(path)
-                .map_err(|error| io::Error::other(format!("its key {}: {error}", path.display())))?,
-        ),
-        (None, None) => None,
-    };
     Directory::create(&args.archive_dir)?;
     let disk = FileSystem::of(&args.archive_dir)?;
     if disk.is_in_memory && matches!(args.flow_history_disk, DiskSpace::Percent(_)) {
@@ -137,7 +130,7 @@ fn open(args: &ArchiveArgs, history: &DiskArgs) -> io::Result<Directory> {
     }
     let plan = trawl_disk::plan(
         disk.space(),
-        settings(args, history).demand(disk),
+        settings(args, history, key.clone()).demand(disk),
         trawl_disk::ArchiveUsage::default(),
     );
     let settings = Settings {
@@ -149,6 +142,11 @@ fn open(args: &ArchiveArgs, history: &DiskArgs) -> io::Result<Directory> {
         cut_off_bytes: None,
         cut_encrypted: false,
         key,
+        // Release 0.4.0 wrote this ring with that key if the archive had none.
+        volatile_key: history
+            .key
+            .as_deref()
+            .and_then(|path| EncryptionKey::volatile(path).ok()),
         flow_starts: Some(FlowStartLimits {
             daily_bytes: args.flow_history_daily_writes.bytes(disk.bytes),
         }),

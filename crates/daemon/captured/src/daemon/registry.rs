@@ -9,7 +9,8 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 use trawl_control::{
-    ATTACH_LINGER_SECS, Attach, AttachmentStatus, DaemonStatus, ErrorCode, ErrorReply, TapIdentity,
+    ATTACH_LINGER_SECS, ArchiveCause, Attach, AttachmentStatus, DaemonStatus, ErrorCode, ErrorReply,
+    TapIdentity,
 };
 use trawl_dataplane::ring::RingOptions;
 use trawl_dataplane::{ArchiveTarget, PastReader, clock};
@@ -175,7 +176,20 @@ impl Registry {
     pub fn status_of(&self, attachment: &Attachment) -> AttachmentStatus {
         let mut status = attachment.status();
         status.disk_history = status.disk_history.or_else(|| self.history.status_without_ring());
-        let archive = self.archive.status((&attachment.tap).into());
+        let mut archive = self.archive.status((&attachment.tap).into());
+        archive.cipher_cpu_ns = Some(trawl_history::cipher_cpu_time().as_nanos() as u64);
+        // The histories have the key of the archive, whose status names that problem.
+        if archive.problem_cause != Some(ArchiveCause::KeyMissing)
+            && let Some(problem) = attachment.rings_on_disk().find_map(|ring| ring.key_problem())
+        {
+            archive.problem = Some(
+                archive
+                    .problem
+                    .iter()
+                    .fold(problem, |all, next| all + "; " + next),
+            );
+            archive.problem_cause = Some(ArchiveCause::KeyMissing);
+        }
         status.flows_on_disk = attachment.flows_on_disk_status(self.flows.problem(), archive.is_off);
         status.archive = Some(archive);
         status

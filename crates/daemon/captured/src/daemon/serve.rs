@@ -9,6 +9,8 @@ use tokio::sync::Semaphore;
 use trawl_control::server::{BoundSocket, Listener};
 use trawl_control::{Connection, ErrorCode, ErrorReply, Reply};
 use trawl_dataplane::{feed, nic};
+use trawl_history::ArchiveKey;
+use trawl_history::archive::Archive;
 use trawl_serve::signals::ShutdownSignals;
 
 use crate::attachment::settings_directory;
@@ -52,6 +54,7 @@ pub(crate) async fn run(
     bound: BoundSocket,
     history: DiskHistory,
     flows: Arc<FlowDisk>,
+    key: ArchiveKey,
 ) -> anyhow::Result<ExitCode> {
     let listener = bound.listen().context("cannot serve the socket")?;
     restore_leftover_settings().await;
@@ -65,7 +68,8 @@ pub(crate) async fn run(
         args.ring.history_limits(),
         history.clone(),
         Arc::clone(&flows),
-        archive::start(&args.archive, &args.disk).context("cannot start the archive")?,
+        Archive::start(archive::settings(&args.archive, &args.disk, key))
+            .context("cannot start the archive")?,
         exclusions,
         args.pod_names,
     ));

@@ -281,6 +281,46 @@ async fn damage_is_named_and_flows_of_a_deleted_tap_expire() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn key_that_appears_later_is_used_without_a_restart() {
+    let host = TestHost::new();
+    let (key, history) = (host.path("key"), host.path("history"));
+    let arguments = [
+        &format!("--archive-key={}", key.display()),
+        "--disk-history=64Mi",
+        &format!("--disk-history-dir={}", history.display()),
+    ];
+    let sensor = Sensor::start(&host, &host.path("archive"), &arguments).await;
+    let lacks_key =
+        |status: &ArchiveStatus| status.problem_cause == Some(trawl_control::ArchiveCause::KeyMissing);
+    sensor.wait_for("the missing key", lacks_key).await;
+    assert_eq!(
+        sensor.archive(sensor.incident(80)).await,
+        ArchiveOutcome::NotStored
+    );
+    assert!(segments(host.dir.path()).is_empty() && !key.exists());
+
+    std::fs::write(key, [7; 32]).unwrap();
+    sensor.wait_for("the key", |status| !lacks_key(status)).await;
+    assert_eq!(sensor.archive(sensor.incident(81)).await, ArchiveOutcome::Whole);
+    blocking::until_true("the history on disk", || !segments(&history).is_empty());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn systemd_credential_replaces_the_default_key() {
+    let host = TestHost::new();
+    std::fs::write(host.path("trawl.archive-key"), [7; 32]).unwrap();
+    let mut command = host.daemon_command(&["--disk-history=64Mi", "--disk-history-dir=history"]);
+    command
+        .current_dir(host.dir.path())
+        .env("CREDENTIALS_DIRECTORY", host.dir.path());
+    let _daemon = host.start_daemon(command);
+    let _attachment = attach(&host.client(), mirror(NEAR)).await;
+    blocking::until_true("a segment", || !segments(host.dir.path()).is_empty());
+    trawl_history::Segment::read_blocks(&segments(host.dir.path())[0], &[[7; 32].into()]).unwrap();
+    assert!(!host.path("trawl/archive.key").exists());
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn wrong_settings_and_events_name_their_cause() {
     let host = TestHost::new();
     for (argument, words) in [

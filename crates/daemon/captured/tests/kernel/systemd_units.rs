@@ -39,6 +39,7 @@ fn by_unit(host: &TestHost, unit: &str) -> Command {
     program.args(arguments.map(|argument| argument.replace("%i", NEAR)));
     let environment = unit_values(unit, "Environment");
     program.envs(environment.iter().map(|pair| pair.split_once('=').unwrap()));
+    program.env("TRAWL_ARCHIVE_KEY", host.path("archive.key"));
     program.arg("--socket").arg(host.socket());
     program
 }

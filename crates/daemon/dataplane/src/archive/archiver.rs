@@ -140,11 +140,7 @@ impl Archiver {
                 reached_ns: 0,
             },
             followers: Followers::new(config.queues),
-            disk: DiskQueries::new(
-                Arc::clone(&config.past),
-                config.target.archive.has_key(),
-                config.is_stepped,
-            ),
+            disk: DiskQueries::new(Arc::clone(&config.past), config.is_stepped),
             contexts: Contexts::new(Arc::clone(&config.past), config.is_stepped),
             resume_file: ResumeFile::default(),
             unresolved: Vec::new(),

@@ -22,6 +22,7 @@ use trawl_history::archive::{Deposit, FlowKey};
 use super::follower::TapState;
 use crate::overload::ShuntPeriods;
 use crate::past::PastReader;
+use crate::past::starts::Trust;
 use crate::past::worker::Worker;
 use collector::Excerpt;
 use plan::SubjectPlan;
@@ -147,7 +148,8 @@ impl Contexts {
             if !keys.is_empty() {
                 let past = Arc::clone(&self.past);
                 self.worker.start(move || {
-                    let (excerpts, bytes) = collector::read(&past, requests, Instant::now() + PASS_TIME);
+                    let (excerpts, bytes) =
+                        collector::read(&past, requests, Instant::now() + PASS_TIME, Trust::Authenticated);
                     let read = keys
                         .into_iter()
                         .zip(excerpts)

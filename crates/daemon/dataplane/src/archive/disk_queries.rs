@@ -28,7 +28,6 @@ type Answers = (Vec<(FollowerId, FoundFlow)>, u64);
 
 pub(super) struct DiskQueries {
     past: Arc<PastReader>,
-    needs_key: bool,
     worker: Worker<Answers>,
     /// Since when each waits, and its query until a pass has taken it.
     waiting: BTreeMap<FollowerId, (Instant, Option<FlowQuery>)>,
@@ -39,10 +38,9 @@ pub(super) struct DiskQueries {
 }
 
 impl DiskQueries {
-    pub fn new(past: Arc<PastReader>, needs_key: bool, is_stepped: bool) -> Self {
+    pub fn new(past: Arc<PastReader>, is_stepped: bool) -> Self {
         Self {
             past,
-            needs_key,
             worker: Worker::new(is_stepped),
             waiting: BTreeMap::new(),
             began_at: None,
@@ -55,7 +53,7 @@ impl DiskQueries {
     /// Finishes the pasts that are due, and has the disk read for those that need it. Waits at most `max_wait` for that.
     pub fn advance(&mut self, followers: &mut Followers, reached_ns: u64, now: Now, max_wait: Duration) {
         self.take_answers(followers, now.at, max_wait);
-        let [flow_ring, history_ring] = self.past.rings(self.needs_key);
+        let [flow_ring, history_ring] = self.past.rings();
         let hangs = self.worker.is_busy() && self.began_at.is_some_and(|at| now.at - at > MAX_WAIT);
         let has_disk = flow_ring.or(history_ring).is_some() && !hangs;
         let wanted =
@@ -92,7 +90,7 @@ impl DiskQueries {
     }
 
     fn start_pass(&mut self, reached_ns: u64, now: Instant) {
-        let rings = self.past.rings(self.needs_key);
+        let rings = self.past.rings();
         let [starts_ns, frames_ns] = rings.map(|ring| {
             ring.and_then(trawl_history::DiskRing::written_until_ns)
                 .unwrap_or(u64::MAX)
@@ -115,7 +113,6 @@ impl DiskQueries {
         let limits = PassLimits {
             deadline: Instant::now() + PASS_TIME,
             looks_further: self.disk_pace.allows(now),
-            needs_key: self.needs_key,
         };
         let past = Arc::clone(&self.past);
         self.began_at = Some(now);

@@ -116,10 +116,10 @@ impl BufferPool {
         self.batches.pop().unwrap_or_default()
     }
 
-    /// Returns an empty run for the history on disk; see [`Run::begin`].
-    pub fn run(&mut self, offset: u64) -> Run {
+    /// Returns an empty run for the history on disk.
+    pub fn run(&mut self) -> Run {
         let mut run = self.runs.pop().unwrap_or_default();
-        run.begin(offset);
+        run.clear();
         run
     }
 

@@ -172,7 +172,7 @@ impl FlowWriter<'_> {
     fn reuse_run(&mut self) -> Run {
         let mut written = self.latest_runs.extract_if(.., |run| Rc::strong_count(run) == 1);
         let mut run = written.next().and_then(Rc::into_inner).unwrap_or_default();
-        run.begin(0);
+        run.clear();
         run
     }
 

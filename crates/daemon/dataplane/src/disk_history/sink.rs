@@ -28,8 +28,6 @@ pub(crate) struct DiskSink {
     run: Run,
     /// Where the history has the records that were added to the run without their bytes.
     records: Range<u64>,
-    /// The bytes of all runs so far, if they are copied.
-    copied_bytes: u64,
     /// The number of the first frame of each run that the writer has not returned, and their memory.
     pending: VecDeque<u64>,
     pending_memory: usize,
@@ -54,9 +52,8 @@ impl DiskSink {
             id,
             at,
             reached_ns: from_ns,
-            run: pool.run(0),
+            run: pool.run(),
             records: 0..0,
-            copied_bytes: 0,
             pending: VecDeque::new(),
             pending_memory: 0,
             out,
@@ -163,12 +160,9 @@ impl DiskSink {
         }
         history.share_rest(&mut self.records, &mut self.run);
         self.run.end_piece();
-        if self.lookups.may_cut() {
-            self.copied_bytes += self.run.bytes() as u64;
-        }
         self.pending.push_back(self.first_of_run());
         self.pending_memory += self.run.memory();
-        let full = std::mem::replace(&mut self.run, pool.run(self.copied_bytes));
+        let full = std::mem::replace(&mut self.run, pool.run());
         self.send(FromQueue::Run(pool.lend(self.id, full)), pool);
     }
 

@@ -14,6 +14,7 @@ use crate::capture::{CaptureSpec, RunningCapture};
 use crate::clock;
 use crate::disk_history::flow_writer::{self, FlowWriterHandle};
 use crate::past::PastReader;
+use crate::past::starts::Trust;
 use crate::past::worker::Worker;
 
 /// How long a capture reads the disk, and how long it waits for one that hangs. Its newer packets wait in memory meanwhile.
@@ -99,7 +100,7 @@ impl Engine {
         let read = move |deadline: Option<Instant>| {
             let past = window_ref.event.as_ref().map(|event| &event.past);
             let mut collector = Collector::new(&spec, past, period.clone(), window_ref.flow_starts_room);
-            let offered = reader.read_starts(&period, &mut collector, deadline);
+            let offered = reader.read_starts(&period, &mut collector, deadline, Trust::All);
             if let Some(deadline) = deadline {
                 let unrecorded = Periods::from_iter(offered.without_history().within(&period));
                 reader.read_archived(&unrecorded, deadline, |packet| collector.add_archived(packet));

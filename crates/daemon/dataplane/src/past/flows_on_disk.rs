@@ -104,18 +104,12 @@ pub(crate) struct PassLimits {
     pub deadline: Instant,
     /// Whether flows without a beginning are looked for in the whole ring.
     pub looks_further: bool,
-    /// Whether only rings with a key are read, because their frames will pass for authenticated.
-    pub needs_key: bool,
 }
 
 impl PastReader {
     /// The ring of the flow history, and that of all frames.
-    pub(crate) fn rings(&self, needs_key: bool) -> [Option<&DiskRing>; 2] {
-        [&self.flow_ring, &self.history_ring].map(|ring| {
-            ring.get()
-                .map(AsRef::as_ref)
-                .filter(|ring| !needs_key || ring.settings().key.is_some())
-        })
+    pub(crate) fn rings(&self) -> [Option<&DiskRing>; 2] {
+        [&self.flow_ring, &self.history_ring].map(|ring| ring.get().map(AsRef::as_ref))
     }
 
     /// Also returns the bytes that were read to look further. Blocks.
@@ -142,7 +136,7 @@ impl PastReader {
         found: &mut [FoundFlow],
     ) -> u64 {
         let (opened_ns, mut read_bytes) = (self.memory.opened_ns(), 0);
-        for ring in self.rings(limits.needs_key).into_iter().flatten() {
+        for ring in self.rings().into_iter().flatten() {
             let has_only_starts = ring.settings().flow_starts.is_some();
             let periods = Vec::from_iter(wanted.iter().filter_map(|(place, period)| {
                 let query = &queries[*place];
@@ -166,9 +160,12 @@ impl PastReader {
                     .iter()
                     .map(|(place, period)| (&queries[*place], period.clone())),
             );
-            let scan = ring
-                .recovered_snapshot()
-                .scan(from_ns..until_ns, &mut collector, limits.deadline);
+            // The archive encrypts these frames, which then pass for authenticated.
+            let scan = ring.recovered_snapshot().authenticated().scan(
+                from_ns..until_ns,
+                &mut collector,
+                limits.deadline,
+            );
             if scan.has_met_damage {
                 ring.note_damage();
             }

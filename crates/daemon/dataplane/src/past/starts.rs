@@ -40,7 +40,21 @@ impl StartsRead {
     }
 }
 
+/// Which segments of the flow history on disk are read.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Trust {
+    All,
+    /// For frames that the archive will encrypt, and that will then pass for authenticated.
+    Authenticated,
+}
+
 impl PastReader {
+    /// Whether the flow history on disk has a part of this period without encryption.
+    pub(crate) fn has_unauthenticated_starts(&self, period: &Range<u64>) -> bool {
+        let ring = self.flow_ring.get();
+        ring.is_some_and(|ring| ring.recovered_snapshot().has_unauthenticated(period))
+    }
+
     /// Reads the disk until the deadline, and not at all without one. The frames of each store come in the order of their
     /// queue. Blocks.
     pub(crate) fn read_starts(
@@ -48,10 +62,14 @@ impl PastReader {
         period: &Range<u64>,
         selector: &mut impl Selector,
         deadline: Option<Instant>,
+        trust: Trust,
     ) -> StartsRead {
         let period = whole_second(period.start).start..period.end;
         let ring = self.flow_ring.get().filter(|_| deadline.is_some());
-        let disk = ring.map(|ring| ring.recovered_snapshot()).unwrap_or_default();
+        let mut disk = ring.map(|ring| ring.recovered_snapshot()).unwrap_or_default();
+        if trust == Trust::Authenticated {
+            disk = disk.authenticated();
+        }
         let memory = self.memory.snapshot(period.start, period.end, FLUSH_TIMEOUT);
         let until_ns = memory.sure_from_ns.min(period.end);
         let unstored = disk.losses(&period).filter(|loss| loss.stage == Stage::Disk);

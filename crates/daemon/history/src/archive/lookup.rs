@@ -42,7 +42,7 @@ pub struct StoredFlow {
 pub struct StoredContext {
     /// In no order. They may overlap.
     pub parts: Vec<FlowPart>,
-    /// False if the archive has a key, and a part was stored without it.
+    /// False if a part was stored without encryption.
     pub is_authenticated: bool,
 }
 
@@ -101,7 +101,7 @@ impl Search<'_> {
         if !segment.may_have(&is_wanted) {
             return Vec::new();
         }
-        let file = segment.open(false, self.archive.settings.key());
+        let file = segment.file.open(false);
         let index = file
             .and_then(|file| segment.file.read_index(&file))
             .unwrap_or_default();
@@ -137,7 +137,7 @@ impl Search<'_> {
     }
 
     fn read(&mut self, Candidate { segment, entry }: &Candidate) -> Vec<FlowPart> {
-        let file = segment.open(false, self.archive.settings.key()).ok();
+        let file = segment.file.open(false).ok();
         file.and_then(|file| read_block(&file, entry, self.now))
             .unwrap_or_else(|| {
                 self.note_damage(segment, &entry.header.contents);
@@ -243,10 +243,9 @@ impl Archive {
             event,
             parts,
             is_cut,
-            authentication: match self.settings.key {
-                Ok(None) => Authentication::NoKey,
-                Ok(Some(_)) if is_authenticated => Authentication::Authenticated,
-                _ => Authentication::NotAuthenticated,
+            authentication: match is_authenticated {
+                true => Authentication::Authenticated,
+                false => Authentication::NotAuthenticated,
             },
         })
     }
@@ -281,7 +280,7 @@ impl Archive {
                 break;
             }
             for part in search.read(block).into_iter().filter(|part| part.flow == key) {
-                is_authenticated &= !self.has_key() || block.is_authenticated();
+                is_authenticated &= block.is_authenticated();
                 bytes += part.bytes();
                 parts.push(part);
             }
@@ -318,7 +317,7 @@ impl Archive {
         segments.sort_by_key(|segment| Reverse(segment.file.period().end));
         let in_time = segments.iter().take_while(|_| Instant::now() < deadline);
         let mut blocks = Vec::from_iter(in_time.flat_map(|segment| search.candidates(segment, may_have)));
-        blocks.retain(|block| !self.has_key() || block.is_authenticated());
+        blocks.retain(Candidate::is_authenticated);
         blocks.sort_by_key(|block| {
             let contents = &block.entry.header.contents;
             (distance_ns(contents), Reverse(contents.until_ns))

@@ -95,7 +95,7 @@ impl Block {
 
 fn gather(payload: &[u8]) -> Gather<'_> {
     Gather {
-        parts: vec![Part::borrowed(payload, None)],
+        parts: vec![Part::Borrowed(payload)],
         bytes: payload.len(),
     }
 }
@@ -150,10 +150,10 @@ impl FlowSegment {
     }
 
     /// Creates an empty file.
-    pub fn create(archive: &Path, group: Group, name: SegmentName) -> io::Result<Self> {
+    pub fn create(archive: &Path, group: Group, name: SegmentName, key: EncryptionKey) -> io::Result<Self> {
         let directory = archive.join(group.to_string());
         Directory::create(&directory)?;
-        let file = Segment::empty(&directory, name, 0);
+        let file = Segment::empty(&directory, name, 0, &[key]);
         create_private_file(&file.path)?;
         File::open(directory)?.sync_all()?;
         File::open(archive)?.sync_all()?;
@@ -165,35 +165,27 @@ impl FlowSegment {
         archive: &Path,
         group: Group,
         name: SegmentName,
-        key: Option<&EncryptionKey>,
+        keys: &[EncryptionKey],
     ) -> (Self, Vec<EventRange>) {
-        let (directory, key) = (archive.join(group.to_string()), name.key_id.and(key));
-        let read = || Self::check(group, Segment::load(&directory, name, key).ok()?, key).ok();
-        (name.key_id == key.map(EncryptionKey::id))
-            .then(read)
-            .flatten()
-            .unwrap_or_else(|| {
-                let mut file = Segment::empty(&directory, name, 0).dated_by_file();
-                file.bytes = file.path.metadata().map_or(0, |found| found.len());
-                (
-                    Self {
-                        is_readable: false,
-                        ..Self::new(group, file, None)
-                    },
-                    Vec::new(),
-                )
-            })
+        let directory = archive.join(group.to_string());
+        let read = Segment::load(&directory, name, keys).and_then(|segment| Self::check(group, segment));
+        read.unwrap_or_else(|_| {
+            let unreadable = Self::new(group, Segment::unreadable(&directory, name, keys), None);
+            (
+                Self {
+                    is_readable: false,
+                    ..unreadable
+                },
+                Vec::new(),
+            )
+        })
     }
 
-    fn check(
-        group: Group,
-        segment: Segment,
-        key: Option<&EncryptionKey>,
-    ) -> io::Result<(Self, Vec<EventRange>)> {
+    fn check(group: Group, segment: Segment) -> io::Result<(Self, Vec<EventRange>)> {
         let Some(index) = &segment.index else {
             return Ok((Self::new(group, segment, None), Vec::new()));
         };
-        let (file, mut keys, mut damage) = (segment.open(false, key)?, Vec::new(), Vec::new());
+        let (file, mut keys, mut damage) = (segment.open(false)?, Vec::new(), Vec::new());
         let between = |one: u64, other: u64| EventRange {
             period: one.min(other)..one.max(other),
             count: 0,
@@ -216,13 +208,9 @@ impl FlowSegment {
         {
             damage.push(between(until_ns, changed_ns));
         }
-        let open_keys = (damage.is_empty() && segment.bytes == end).then_some(keys);
+        let takes_more = damage.is_empty() && segment.bytes == end && segment.name.key_id.is_some();
+        let open_keys = takes_more.then_some(keys);
         Ok((Self::new(group, segment, open_keys), damage))
-    }
-
-    /// A segment from before the archive had a key stays readable.
-    pub fn open(&self, to_write: bool, key: Option<&EncryptionKey>) -> io::Result<EnvelopeFile> {
-        self.file.open(to_write, self.file.name.key_id.and(key))
     }
 
     /// Whether reading this block proves that a holder of the key wrote it for this tap. Blocks of 0.3.0 name no tap.
@@ -265,9 +253,9 @@ impl FlowSegment {
     }
 
     /// Writes index and summary. If that fails, it keeps its index in memory.
-    pub fn sealed(&self, key: Option<&EncryptionKey>) -> Self {
+    pub fn sealed(&self) -> Self {
         let keys = Bloom::of(self.open_keys.as_deref().unwrap_or_default());
-        let sealed = self.open(true, key).and_then(|file| {
+        let sealed = self.file.open(true).and_then(|file| {
             self.file
                 .seal_with(&file, keys)
                 .inspect_err(|_| drop(file.file.set_len(self.file.bytes)))
@@ -298,12 +286,11 @@ impl FlowSegment {
     /// Reads the wanted blocks one by one, and skips what is damaged. Each part has the second at which it expires.
     pub fn blocks(
         &self,
-        key: Option<&EncryptionKey>,
         is_wanted: impl Fn(&Contents) -> bool,
     ) -> impl Iterator<Item = (BlockHeader, Vec<(u64, FlowPart)>)> {
         let file = self
             .may_have(&is_wanted)
-            .then(|| self.open(false, key).ok())
+            .then(|| self.file.open(false).ok())
             .flatten();
         let index = file
             .as_ref()

@@ -16,6 +16,7 @@ use trawl_control::{
 use super::writer::Writer;
 use super::*;
 use crate::Packet;
+use crate::tests::encryption::{has_secret, remove_encryption};
 
 const HOUR: Duration = Duration::from_secs(3600);
 const DAY: Duration = Duration::from_secs(86_400);
@@ -105,7 +106,7 @@ impl Node {
             size: DiskSpace::Bytes(ArchiveSettings::MIN_BYTES),
             keep_free: Some(DiskSpace::Bytes(0)),
             history_keep_free: None,
-            key: Ok(None),
+            key: [1; 32].into(),
         };
         let archive = Archive::new(settings.clone());
         Self {
@@ -155,6 +156,23 @@ impl Node {
             ..deposit(rule, 0, 0)
         }]);
         self.pass(Duration::ZERO);
+    }
+
+    /// Stores a part in a segment of its own, as release 0.4.0 did without a key.
+    fn store_without_key(&mut self, part: FlowPart) {
+        let (earlier, own_key) = (self.segments(), self.settings.key.clone());
+        // A segment of another key takes no more blocks.
+        self.settings.key = [2; 32].into();
+        self.restart();
+        self.store_parts(SEVERE, vec![part]);
+        let file = self
+            .segments()
+            .into_iter()
+            .find(|file| !earlier.contains(file))
+            .unwrap();
+        remove_encryption(&file, [2; 32]);
+        self.settings.key = own_key;
+        self.restart();
     }
 
     fn find(&self, number: u64) -> Result<Vec<FlowPart>, LookupError> {
@@ -477,13 +495,20 @@ fn downtime_counts_after_the_clock_was_set_back_for_good() {
 
 #[test]
 fn clock_step_is_saved_while_nothing_can_be_stored() {
-    for (size, key) in [(0, Ok(None)), (ArchiveSettings::MIN_BYTES, Err("no key".into()))] {
+    for (size, key) in [
+        (0, [1; 32].into()),
+        (
+            ArchiveSettings::MIN_BYTES,
+            ArchiveKey::new("missing".into(), false),
+        ),
+    ] {
         let mut node = Node::new();
         node.store(SEVERE, 1..2, 60);
         (node.settings.size, node.settings.key) = (DiskSpace::Bytes(size), key);
         node.restart();
         node.wall += 400 * DAY;
         node.pass(Duration::from_secs(1));
+        node.settings.key = [1; 32].into();
         node.restart();
         node.pass(DAY);
         assert!(node.has(1));
@@ -570,33 +595,40 @@ fn damaged_state_file_costs_no_flow_and_a_later_version_is_left_alone() {
 }
 
 #[test]
-fn wrong_key_hides_flows_and_deletes_none() {
+fn lost_key_hides_flows_and_deletes_none_until_it_returns() {
     let mut node = Node::new();
+    node.archive.set_resume_state(key(), b"secret".into());
     node.store(SEVERE, 1..2, 60);
-    let right = Ok(Some(EncryptionKey::generate().unwrap()));
-    node.settings.key = right.clone();
+    let files = trawl_fixtures::stored::files(node.root.path());
+    assert!(!files.iter().any(|file| has_secret(&node.root.path().join(file))));
+    let path = node.root.path().join("key");
+    node.settings.key = ArchiveKey::new(path.clone(), false);
+    node.settings.key.reload();
     node.restart();
-    node.store(SEVERE, 2..3, 60);
-    let is_plain = |file| fs::read(file).unwrap().windows(6).any(|bytes| bytes == b"secret");
-    assert_eq!(
-        Vec::from_iter(node.segments().iter().map(is_plain)),
-        [true, false]
-    );
-    for wrong in [
-        Ok(None),
-        Ok(Some(EncryptionKey::generate().unwrap())),
-        Err("no key".into()),
+    assert_eq!(node.store(SEVERE, 2..3, 60), ArchiveOutcome::NotStored);
+    assert_eq!(node.status().problem_cause, Some(ArchiveCause::KeyMissing));
+    assert!(node.problem().starts_with("cannot read the archive key") && !path.exists());
+
+    for (bytes, found, cause) in [
+        (
+            [2; 32],
+            Err(LookupError::Unreadable),
+            Some(ArchiveCause::KeyMissing),
+        ),
+        ([1; 32], Ok(vec![part(1, 60)]), None),
     ] {
-        node.settings.key = wrong;
-        node.restart();
-        assert_eq!(node.find(2), Err(LookupError::Unreadable));
-        assert!(node.problem().contains("cannot be read"));
-        assert_eq!(node.status().problem_cause, Some(ArchiveCause::Unreadable));
+        fs::write(&path, bytes).unwrap();
+        node.settings.key.reload();
+        node.pass(HOUR);
+        assert_eq!((node.find(1), node.status().problem_cause), (found, cause));
     }
-    assert_eq!(node.store(SEVERE, 3..4, 60), ArchiveOutcome::NotStored);
-    node.settings.key = right;
-    node.restart();
-    assert!(node.has(1) && node.has(2));
+    assert_eq!(*node.archive.resume_state(key()).unwrap(), *b"secret");
+
+    // The daemon still has the key, but the next one will not.
+    fs::remove_file(path).unwrap();
+    node.settings.key.reload();
+    assert_eq!(node.store(SEVERE, 3..4, 60), ArchiveOutcome::Whole);
+    assert_eq!(node.status().problem_cause, Some(ArchiveCause::KeyMissing));
 }
 
 #[test]

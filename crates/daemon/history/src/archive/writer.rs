@@ -19,7 +19,7 @@ use super::segment::{Block, FlowSegment};
 use super::state_file::SavedState;
 use super::{Archive, Deposit};
 use crate::FileSystem;
-use crate::encryption::{EncryptionKey, random};
+use crate::encryption::random;
 use crate::envelope::EnvelopeFile;
 use crate::pages::Pages;
 use crate::segment::{SUMMARY_BYTES, SegmentName};
@@ -45,6 +45,8 @@ pub(super) struct Writer {
     /// The locked directory, once it exists.
     lock: Option<File>,
     next_sequence: u64,
+    /// The ID of the key with which the files were read.
+    key_id: Option<u64>,
     /// An archive that was never used stays empty.
     is_used: bool,
     /// The room that it has had. To use it again is no growth.
@@ -72,6 +74,7 @@ impl Writer {
             archive,
             lock: None,
             next_sequence: 0,
+            key_id: None,
             measure_disk: Box::new(FileSystem::of),
             is_used: false,
             held_bytes: 0,
@@ -147,6 +150,7 @@ impl Writer {
     ) -> io::Result<(WriteOutcome, Option<String>)> {
         self.open(!deposits.is_empty(), wall)?;
         if self.lock.is_some() {
+            self.retry_without_key()?;
             self.is_used = self.next_sequence > 0
                 || !deposits.is_empty()
                 || self.archive.settings.directory.join(trawl_clock::FILE).exists();
@@ -156,13 +160,8 @@ impl Writer {
             };
         }
         let expired = self.expire();
-        let space = self.measure_space().and_then(|space| {
-            let key = self.archive.settings.key.as_ref();
-            key.map(|_| space)
-                .map_err(|problem| io::Error::other(problem.clone()))
-        });
         // The next start would take an unsaved step of the clock for downtime.
-        let space = space.inspect_err(|_| drop(self.save()))?;
+        let space = self.measure_space().inspect_err(|_| drop(self.save()))?;
         let faded = space.max_daily_ceded_bytes() as f64 * passed.as_secs_f64() / 86_400.0;
         self.ceded_bytes = self.ceded_bytes.saturating_sub(faded as u64);
         let (written, now) = (self.write(deposits, &space), self.now());
@@ -216,6 +215,8 @@ impl Writer {
         let Some(first) = deposits.first() else {
             return Ok(());
         };
+        // Nothing is evicted for flows that cannot be written.
+        self.archive.settings.key.for_writing()?;
         let expires_at = self
             .archive
             .state
@@ -257,16 +258,17 @@ impl Writer {
         max_bytes: u64,
     ) -> io::Result<(Arc<FlowSegment>, EnvelopeFile)> {
         let settings = &self.archive.settings;
-        let (key, key_id) = (settings.key(), settings.key().map(EncryptionKey::id));
+        let key = settings.key.for_writing()?;
+        let key_id = Some(key.id());
         let is_own = |segment: &&Arc<FlowSegment>| segment.is_open() && segment.group == group;
         let open = self.archive.state.lock().segments.values().rfind(is_own).cloned();
         if let Some(open) = open {
             if !directory::has_its_length(&open) {
                 self.publish(open.closed());
             } else if open.file.name.key_id == key_id && open.has_room(block, max_bytes) {
-                return open.open(true, key).map(|file| (open, file));
+                return open.file.open(true).map(|file| (open, file));
             } else {
-                self.publish(open.sealed(key));
+                self.publish(open.sealed());
             }
         }
         let name = SegmentName {
@@ -276,7 +278,7 @@ impl Writer {
         };
         self.next_sequence += 1;
         self.archive.state.lock().rate.add(SUMMARY_BYTES);
-        let new = self.publish(FlowSegment::create(&settings.directory, group, name)?);
-        new.open(true, key).map(|file| (new, file))
+        let new = self.publish(FlowSegment::create(&settings.directory, group, name, key)?);
+        new.file.open(true).map(|file| (new, file))
     }
 }

@@ -1,9 +1,11 @@
-//! The name of a segment's file: `SEQUENCE-SALT.segment`, or `SEQUENCE-SALT-KEY.segment` when it is encrypted.
+//! The name of a segment's file: `SEQUENCE-SALT-KEY.segment`, or `SEQUENCE-SALT.segment` when it is not encrypted.
 //!
 //! The salt is in the name so that one rename makes a recycled file empty.
 
 use std::path::Path;
 use std::{fmt, fs, io};
+
+use crate::EncryptionKey;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct SegmentName {
@@ -26,7 +28,19 @@ impl SegmentName {
         Ok(names)
     }
 
-    fn parse(text: &str) -> Option<Self> {
+    pub fn key_among(self, keys: &[EncryptionKey]) -> Option<&EncryptionKey> {
+        keys.iter().find(|key| Some(key.id()) == self.key_id)
+    }
+
+    /// Whether it lacks encryption although an earlier segment of its ring has it. No daemon writes that.
+    pub fn is_planted_among(self, ring: &[Self]) -> bool {
+        self.key_id.is_none()
+            && ring
+                .iter()
+                .any(|other| other.key_id.is_some() && other.sequence <= self.sequence)
+    }
+
+    pub fn parse(text: &str) -> Option<Self> {
         let mut parts = text.strip_suffix(".segment")?.split('-');
         let hex = |part| u64::from_str_radix(part, 16).ok();
         let name = Self {

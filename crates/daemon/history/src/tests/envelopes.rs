@@ -1,4 +1,4 @@
-//! What an envelope protects, with and without a key.
+//! What an envelope protects.
 
 use std::fs::File;
 use std::os::unix::fs::FileExt;
@@ -43,26 +43,34 @@ fn change_of_any_encrypted_byte_is_refused() {
 #[test]
 fn envelope_is_bound_to_key_file_offset_and_kind() {
     let [own, other] = [(); 2].map(|()| EncryptionKey::generate().unwrap());
-    for key in [None, Some(&own)] {
-        let mut bytes = protected(&file(SALT, key), b"amount=1000");
-        let opens = |salt, key, kind, offset| {
-            file(salt, key)
-                .unprotect(kind, offset, &mut bytes.clone())
-                .is_some()
-        };
-        assert!(opens(SALT, key, Kind::Packets, 0));
-        assert!(!opens(SALT, Some(&other), Kind::Packets, 0));
-        assert!(!opens(SALT + 1, key, Kind::Packets, 0));
-        assert!(!opens(SALT, key, Kind::Packets, PAGE as u64));
-        assert!(!opens(SALT, key, Kind::Index, 0));
-        bytes[..4].copy_from_slice(&Kind::Index.magic());
-        assert_eq!(file(SALT, key).unprotect(Kind::Index, 0, &mut bytes), None);
-    }
+    let key = Some(&own);
+    let mut bytes = protected(&file(SALT, key), b"amount=1000");
+    let opens = |salt, key, kind, offset| {
+        file(salt, key)
+            .unprotect(kind, offset, &mut bytes.clone())
+            .is_some()
+    };
+    assert!(opens(SALT, key, Kind::Packets, 0));
+    assert!(!opens(SALT, Some(&other), Kind::Packets, 0));
+    assert!(!opens(SALT, None, Kind::Packets, 0));
+    assert!(!opens(SALT + 1, key, Kind::Packets, 0));
+    assert!(!opens(SALT, key, Kind::Packets, PAGE as u64));
+    assert!(!opens(SALT, key, Kind::Index, 0));
+    bytes[..4].copy_from_slice(&Kind::Index.magic());
+    assert_eq!(file(SALT, key).unprotect(Kind::Index, 0, &mut bytes), None);
+}
+
+#[test]
+fn nothing_is_written_without_a_key() {
+    let (file, mut buffer) = (file(SALT, None), Pages::default());
+    envelope::begin(&mut buffer);
+    assert!(file.write(Kind::Packets, 0, &mut buffer).is_err());
+    assert_eq!(file.file.metadata().unwrap().len(), 0);
 }
 
 #[test]
 fn further_pages_are_read_only_for_a_longer_envelope() {
-    let (file, mut buffer) = (file(SALT, None), Pages::default());
+    let (file, mut buffer) = (file(SALT, Some(&[1; 32].into())), Pages::default());
     for (bytes, kind, is_found, pages) in [
         (PAGE - 1, Kind::Packets, true, 1),
         (PAGE, Kind::Packets, true, 1),
@@ -81,7 +89,7 @@ fn further_pages_are_read_only_for_a_longer_envelope() {
 
 #[test]
 fn stated_length_is_believed_up_to_64_mib() {
-    let file = file(SALT, None);
+    let file = file(SALT, Some(&[1; 32].into()));
     protected(&file, b"short");
     for (bytes, is_read) in [(64 << 20, true), ((64 << 20) + 1, false)] {
         let length = (bytes - HEADER) as u32;

@@ -81,39 +81,37 @@ fn crash_loop_does_not_displace_the_history() {
 
 #[test]
 fn any_damage_is_counted_or_a_gap() {
-    for key in [None, Some(EncryptionKey::generate().unwrap())] {
-        let settings = Settings { key, ..settings() };
-        let mut host = Host::new();
-        let ring = host.start(settings.clone());
-        drop(write(&ring, 0..11_000));
-        let originals: Vec<_> = files(&ring)
-            .into_iter()
-            .map(|path| (fs::read(&path).unwrap(), path))
-            .collect();
-        // Heads, indexes and summaries are rare among random offsets.
-        let envelopes = originals.iter().enumerate().flat_map(|(file, (bytes, _))| {
-            let pages = bytes
-                .chunks(4096)
-                .enumerate()
-                .filter(|(_, page)| page.starts_with(b"Tr"));
-            pages.map(move |(page, _)| (file, page as u64 * 4096))
-        });
-        let places = proptest::sample::select(envelopes.collect::<Vec<_>>());
-        let damages = proptest::collection::vec((places, 0u64..80, any::<bool>()), 1..5);
-        let host = std::cell::RefCell::new(host);
-        proptest!(ProptestConfig::with_cases(40), |(damages in damages)| {
-            originals.iter().for_each(|(bytes, path)| fs::write(path, bytes).unwrap());
-            for ((file, offset), within, truncates) in damages {
-                let file = File::options().write(true).open(&originals[file].1).unwrap();
-                if truncates && within < 20 {
-                    file.set_len(offset + within).unwrap();
-                } else {
-                    file.write_all_at(&[0xa5; 3], offset + within).unwrap();
-                }
+    let settings = settings();
+    let mut host = Host::new();
+    let ring = host.start(settings.clone());
+    drop(write(&ring, 0..11_000));
+    let originals: Vec<_> = files(&ring)
+        .into_iter()
+        .map(|path| (fs::read(&path).unwrap(), path))
+        .collect();
+    // Heads, indexes and summaries are rare among random offsets.
+    let envelopes = originals.iter().enumerate().flat_map(|(file, (bytes, _))| {
+        let pages = bytes
+            .chunks(4096)
+            .enumerate()
+            .filter(|(_, page)| page.starts_with(b"Tr"));
+        pages.map(move |(page, _)| (file, page as u64 * 4096))
+    });
+    let places = proptest::sample::select(envelopes.collect::<Vec<_>>());
+    let damages = proptest::collection::vec((places, 0u64..80, any::<bool>()), 1..5);
+    let host = std::cell::RefCell::new(host);
+    proptest!(ProptestConfig::with_cases(40), |(damages in damages)| {
+        originals.iter().for_each(|(bytes, path)| fs::write(path, bytes).unwrap());
+        for ((file, offset), within, truncates) in damages {
+            let file = File::options().write(true).open(&originals[file].1).unwrap();
+            if truncates && within < 20 {
+                file.set_len(offset + within).unwrap();
+            } else {
+                file.write_all_at(&[0xa5; 3], offset + within).unwrap();
             }
-            assert_accounted_for(&host.borrow_mut().start(settings.clone()), 0..11_000);
-        });
-    }
+        }
+        assert_accounted_for(&host.borrow_mut().start(settings.clone()), 0..11_000);
+    });
 }
 
 #[test]

@@ -45,11 +45,10 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(24))]
     #[test]
     fn queues_are_read_in_order_however_their_runs_arrive(
-        pattern in prop::collection::vec(0usize..3, 1..9), turns in prop::collection::vec((0usize..3, 1usize..400), 40), is_encrypted: bool,
+        pattern in prop::collection::vec(0usize..3, 1..9), turns in prop::collection::vec((0usize..3, 1usize..400), 40),
     ) {
         let mut host = Host::new();
-        let key = is_encrypted.then(|| EncryptionKey::generate().unwrap());
-        let ring = host.start(Settings { key, ..settings() });
+        let ring = host.start(settings());
         let (mut writer, mut memories, pattern) = (writer_of(&ring, 3), Vec::new(), &pattern);
         let mut queues = [0, 1, 2].map(|queue| (0..5000).filter(move |number| pattern[*number as usize % pattern.len()] == queue).peekable());
         for (queue, count) in turns.into_iter().chain([(0, 5000), (1, 5000), (2, 5000)]) {

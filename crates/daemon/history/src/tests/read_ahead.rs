@@ -14,28 +14,26 @@ fn record_quiet(ring: &DiskRing) {
 
 #[test]
 fn damage_in_a_batch_loses_only_the_damaged_blocks() {
-    for key in [None, Some(EncryptionKey::generate().unwrap())] {
-        let mut host = Host::new();
-        let ring = host.start(Settings { key, ..settings() });
-        record_quiet(&ring);
-        let snapshot = ring.snapshot();
-        let mut reader = Reader::new(trawl_filter::Filter::Everything, START_NS);
-        reader.extend(&snapshot, stamp(200_000));
-        let mut seconds = Vec::new();
-        let mut note = |packet: &Packet<'_>| {
-            seconds.push((packet.stamp_ns - START_NS) / SECOND_NS);
-            ControlFlow::Continue(())
-        };
-        // The first step reads the index. Each block is a page of header and a page of packets.
-        reader.step(&mut note);
-        let file = File::options().write(true).open(&files(&ring)[0]).unwrap();
-        file.write_all_at(b"damage", 21 * 4096 + 100).unwrap();
-        file.set_len(180 * 4096).unwrap();
-        while reader.step(&mut note) {}
-        assert!(seconds.into_iter().eq((0..10).chain(11..90)));
-        let totals = reader.progress().clone().totals(&snapshot, stamp(200_000));
-        assert_eq!(totals.part.lost, 11);
-    }
+    let mut host = Host::new();
+    let ring = host.start(settings());
+    record_quiet(&ring);
+    let snapshot = ring.snapshot();
+    let mut reader = Reader::new(trawl_filter::Filter::Everything, START_NS);
+    reader.extend(&snapshot, stamp(200_000));
+    let mut seconds = Vec::new();
+    let mut note = |packet: &Packet<'_>| {
+        seconds.push((packet.stamp_ns - START_NS) / SECOND_NS);
+        ControlFlow::Continue(())
+    };
+    // The first step reads the index. Each block is a page of header and a page of packets.
+    reader.step(&mut note);
+    let file = File::options().write(true).open(&files(&ring)[0]).unwrap();
+    file.write_all_at(b"damage", 21 * 4096 + 100).unwrap();
+    file.set_len(180 * 4096).unwrap();
+    while reader.step(&mut note) {}
+    assert!(seconds.into_iter().eq((0..10).chain(11..90)));
+    let totals = reader.progress().clone().totals(&snapshot, stamp(200_000));
+    assert_eq!(totals.part.lost, 11);
 }
 
 #[test]

@@ -15,7 +15,7 @@ use trawl_fixtures::stored::{self, assert_whole};
 use trawl_fixtures::wait;
 
 use crate::archive::{Archive, ArchiveSettings, Deposit, FlowKey, FlowPart, StoredEvent};
-use crate::{DiskSpace, EncryptionKey, Packet};
+use crate::{ArchiveKey, DiskSpace, Packet};
 
 const VARIANTS: &str = "d7bf8c57/archive-variants";
 const ARCHIVES: [&str; 3] = ["d7bf8c57/archive", "d7bf8c57/archive-encrypted", VARIANTS];
@@ -49,8 +49,9 @@ fn open_copy(fixture: &str, directory: &Path) -> Arc<Archive> {
         size: DiskSpace::Bytes(ArchiveSettings::MIN_BYTES),
         keep_free: Some(DiskSpace::Bytes(0)),
         history_keep_free: None,
-        key: Ok(EncryptionKey::read(&directory.join("test.key")).ok()),
+        key: ArchiveKey::new(directory.join("test.key"), true),
     };
+    settings.key.reload();
     Archive::start(settings).unwrap()
 }
 
@@ -87,7 +88,13 @@ fn archives_list_every_event_and_loss() {
         let page = open_copy(fixture, directory.path()).list(&request).unwrap();
         let mut released = stored::document(&format!("{fixture}/list.json"));
         // These describe the process and its disk.
-        for field in ["budgetBytes", "captureReserve", "indexBytes", "problem"] {
+        for field in [
+            "budgetBytes",
+            "captureReserve",
+            "indexBytes",
+            "isEncrypted",
+            "problem",
+        ] {
             released["status"].as_object_mut().unwrap().remove(field);
         }
         assert_whole(&json!(page), &released);

@@ -47,7 +47,7 @@ fn ring_of_an_unknown_version_is_reported_and_left_unchanged() {
         assert!(contents(&path) == before, "the ring was changed");
 
         let stored = StoredRing::list(host.path.path()).unwrap().remove(0);
-        let read = stored.snapshot(None, &Snapshot::default()).unwrap_err();
+        let read = stored.snapshot(&[], &Snapshot::default()).unwrap_err();
         for problem in [read.to_string(), ring.status(stamp(300)).problem.unwrap()] {
             assert!(problem.contains("has format version 3"), "{problem}");
         }

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use rustix::fs::{FallocateFlags, fallocate};
 use rustix::io::Errno;
 
-use crate::encryption::{EncryptionKey, random};
+use crate::encryption::random;
 use crate::envelope::EnvelopeFile;
 use crate::file_system::FileSystem;
 use crate::pages::open_direct;
@@ -17,14 +17,15 @@ use crate::segment::{Segment, SegmentName};
 /// Adds an empty segment to the ring, with all of its disk space, and returns its file.
 pub(super) fn allocate(ring: &DiskRing) -> io::Result<EnvelopeFile> {
     let (settings, bytes) = (&ring.settings, ring.settings.segment_bytes());
+    let key = settings.key_for_writing()?;
     // The directory may have been deleted while the daemon runs.
     ring.create_directory()?;
     let name = SegmentName {
         sequence: ring.state.lock().next_sequence,
         salt: u64::from_le_bytes(random()?),
-        key_id: settings.key.as_ref().map(EncryptionKey::id),
+        key_id: Some(key.id()),
     };
-    let segment = Segment::empty(&ring.directory, name, bytes);
+    let segment = Segment::empty(&ring.directory, name, bytes, std::slice::from_ref(&key));
     let mut evicted = make_room(ring)?;
     let recycled = evicted.pop_if(|oldest| recycle(oldest, &segment));
     for old in evicted {
@@ -35,7 +36,7 @@ pub(super) fn allocate(ring: &DiskRing) -> io::Result<EnvelopeFile> {
     let mut state = ring.state.lock();
     state.next_sequence += 1;
     state.segments.push_back(Arc::new(segment));
-    Ok(EnvelopeFile::new(file, name.salt, settings.key.as_ref()))
+    Ok(EnvelopeFile::new(file, name.salt, Some(&key)))
 }
 
 /// Takes the oldest segments out of the ring until another one fits into its size and into the disk.

@@ -126,7 +126,9 @@ impl<'a> Appender<'a> {
         };
         let (period, summary) = (segment.period(), &segment.summary);
         let max_span_ns = self.ring.settings.max_age.as_nanos() as u64 / SEGMENTS_PER_AGE;
+        let key = self.ring.settings.key_for_writing();
         period.end == block.from_ns
+            && key.is_ok_and(|key| segment.name.key_id == Some(key.id()))
             && period.end - period.start < max_span_ns
             && summary.blocks < MAX_BLOCKS
             && summary.end + bytes + open.index_bytes + SUMMARY_BYTES <= segment.bytes

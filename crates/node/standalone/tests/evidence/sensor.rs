@@ -114,6 +114,7 @@ impl Sensor {
         let mut daemon = self.namespace.command(program.to_str().unwrap());
         daemon.args(["serve", "--socket"]).arg(self.path("captured.sock"));
         daemon.env("TRAWL_ARCHIVE_DIR", self.path("archive"));
+        daemon.env("XDG_STATE_HOME", self.path("state"));
         self.spawn("daemon", daemon, "captured.sock");
     }
 

@@ -49,6 +49,7 @@ impl Machine {
     pub(super) fn export(&self, arguments: &str, code: i32, words: &str) -> String {
         let mut command = self.namespace.command(PROGRAM);
         command
+            .env("XDG_STATE_HOME", self.path("state"))
             .args(["export", "-o", NEAR])
             .args(arguments.split_whitespace());
         let output = command.current_dir(self.root.path()).output().unwrap();
@@ -68,7 +69,10 @@ fn alert_just_before_shutdown_is_exported_without_a_daemon() {
     // As under sudo in a private home directory.
     chown(machine.root.path(), Some(USER), Some(USER)).unwrap();
     fs::set_permissions(machine.root.path(), PermissionsExt::from_mode(0o700)).unwrap();
-    let running = machine.start(&mut machine.with_own_daemon());
+    // Root's key is outside that directory.
+    let key = tempfile::NamedTempFile::new().unwrap();
+    fs::write(&key, [1; 32]).unwrap();
+    let running = machine.start(machine.with_own_daemon().env("TRAWL_ARCHIVE_KEY", key.path()));
     machine.raise_alert(1);
     running.terminate();
     let listed = machine.export("--since 1h --list", 0, "udp 10.9.0.1:1 -> 10.9.0.2:53  rule 1");
@@ -226,16 +230,15 @@ fn export_says_why_it_found_nothing() {
 
 #[test]
 fn export_warns_of_a_flow_from_before_the_key() {
-    let machine = Machine::archiving_only();
-    let running = machine.start(&mut machine.with_own_daemon());
-    machine.raise_alert(1);
-    running.terminate();
-    fs::write(machine.path("key"), [1; 32]).unwrap();
-    machine
-        .start(machine.with_own_daemon().env("TRAWL_ARCHIVE_KEY", "key"))
-        .terminate();
-    machine.export("--since 1h", 4, "warning: the flow is not authenticated");
-    machine.check_only_capture();
+    let machine = Machine::new();
+    trawl_fixtures::stored::copy("0.4.0/standalone", &machine.path(NEAR));
+    let id = "fc15c8050bf20d7304b8dbb2988c19f4";
+    machine.export(
+        &format!("--for {id}"),
+        4,
+        "warning: the flow is not authenticated",
+    );
+    assert_eq!(machine.files("", &format!("{id}.pcapng")).len(), 1);
 }
 
 #[test]
@@ -351,9 +354,6 @@ fn alert_on_traffic_that_is_never_recorded_is_explained_and_raises_no_alarm() {
     const FILTER: &str = "udp port 1";
     let machine = Machine::new();
     let mut command = machine.with_own_daemon();
-    // An export that does not know this key would delete the flow history.
-    let in_memory = tempfile::tempdir_in("/dev/shm").unwrap();
-    command.env("TRAWL_DISK_HISTORY_KEY", in_memory.path().join("key"));
     let running = machine.start(command.args(["--never-record", FILTER]));
     machine.raise_alert(1);
     machine.wait_printed(r#""archived":"NeverRecorded""#);

@@ -5,7 +5,7 @@ use super::*;
 const EXAMPLE: &str = include_str!("../../../../../deploy/samples/capturepolicy-categories.yaml");
 
 impl Machine {
-    fn with_policy(policy: &str) -> Self {
+    pub(super) fn with_policy(policy: &str) -> Self {
         let machine = Self::new();
         fs::write(machine.path("policy.yaml"), policy).unwrap();
         machine
@@ -22,7 +22,7 @@ impl Machine {
         }
     }
 
-    fn log_alert_on(&self, host: u8, priority: u8) {
+    pub(super) fn log_alert_on(&self, host: u8, priority: u8) {
         let line = json!({
             "timestamp": Timestamp::now(), "event_type": "alert", "proto": "UDP",
             "src_ip": format!("10.9.0.{host}"), "src_port": 1, "dest_ip": "10.9.0.2", "dest_port": 53,
@@ -32,7 +32,7 @@ impl Machine {
         log.write_all(format!("{line}\n").as_bytes()).unwrap();
     }
 
-    fn status_text(&self) -> String {
+    pub(super) fn status_text(&self) -> String {
         let mut command = Command::new(PROGRAM);
         command.args(["status", "-o"]).arg(self.path(NEAR));
         String::from_utf8(command.output().unwrap().stdout).unwrap()

@@ -105,6 +105,7 @@ impl BenchNetwork {
             RECEIVING_CORE
         };
         command.args(["-c", &format!("{RECEIVING_CORE}-{last}")]);
+        command.env("XDG_STATE_HOME", self.path(""));
         command
     }
 

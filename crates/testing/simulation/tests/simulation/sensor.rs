@@ -148,7 +148,8 @@ fn flow_ring(path: &Path) -> Arc<DiskRing> {
         max_cpu_percent: 100,
         cut_off_bytes: None,
         cut_encrypted: false,
-        key: None,
+        key: [1; 32].into(),
+        volatile_key: None,
         flow_starts: Some(FlowStartLimits { daily_bytes: 1 << 40 }),
     };
     let [interface, namespace, name] = ["test0", "test", "test"].map(String::from);
@@ -172,7 +173,7 @@ impl Sensor {
             size: DiskSpace::Bytes(1 << 30),
             keep_free: Some(DiskSpace::Bytes(0)),
             history_keep_free: None,
-            key: Ok(None),
+            key: [1; 32].into(),
         };
         let archive = Archive::start(settings).unwrap();
         archive.flush(Duration::from_secs(600));

@@ -65,7 +65,7 @@ fn archive_on(others_bytes: &Arc<AtomicU64>) -> impl FnOnce(&Path) -> SteppedArc
             }
         };
         SteppedArchive::new(
-            ArchiveSettings::new(directory.into(), DiskSpace::Percent(10)),
+            ArchiveSettings::new(directory.into(), DiskSpace::Percent(10), [1; 32].into()),
             disk,
         )
     }

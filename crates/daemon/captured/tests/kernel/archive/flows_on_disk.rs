@@ -3,6 +3,7 @@
 use std::fs;
 
 use trawl_control::{Attach, ContextRequest, DescribeContext, FlowsOnDiskStatus};
+use trawl_history::{EncryptionKey, Segment};
 
 use super::*;
 
@@ -49,15 +50,18 @@ async fn recording<'a>(host: &'a TestHost, arguments: &[&str]) -> Sensor<'a> {
         .await
 }
 
-pub(super) fn has_on_disk(directory: &Path, marker: &[u8]) -> bool {
+pub(super) fn has_on_disk(host: &TestHost, directory: &Path, marker: &[u8]) -> bool {
+    let key = EncryptionKey::read(&host.path("trawl/archive.key")).unwrap();
+    let has_marker = |bytes: &Vec<u8>| bytes.windows(marker.len()).any(|found| found == marker);
     let mut grep = std::process::Command::new("grep");
-    let status = grep
+    let in_clear_text = grep
         .args(["-rqaF", str::from_utf8(marker).unwrap()])
-        .arg(directory)
-        .status();
-    let code = status.unwrap().code();
-    assert!(matches!(code, Some(0 | 1)), "grep has failed");
-    code == Some(0)
+        .arg(directory);
+    assert_eq!(in_clear_text.status().unwrap().code(), Some(1));
+    let mut blocks = segments(directory)
+        .into_iter()
+        .map(|file| Segment::read_blocks(&file, std::slice::from_ref(&key)).unwrap());
+    blocks.any(|blocks| blocks.iter().any(has_marker))
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -135,12 +139,15 @@ async fn context_is_read_from_disk_without_the_tap_and_damage_there_is_reported(
 
     let ring = fs::read_dir(host.path("archive/flows")).unwrap().next().unwrap();
     for file in fs::read_dir(ring.unwrap().path()).unwrap() {
-        let (path, addresses) = (file.unwrap().path(), &frame(0, 53, 100)[26..38]);
+        let path = file.unwrap().path();
         let mut bytes = fs::read(&path).unwrap();
-        if let Some(at) = bytes.windows(12).position(|found| found == addresses) {
-            bytes[at] ^= 1;
-            fs::write(path, bytes).unwrap();
+        for packets in bytes
+            .chunks_mut(trawl_history::PAGE)
+            .filter(|page| page.starts_with(b"TrP1"))
+        {
+            packets[40] ^= 1;
         }
+        fs::write(path, bytes).unwrap();
     }
     let sensor = recording(&host, &[]).await;
     assert!(context_packets().await < 10);
@@ -253,7 +260,7 @@ async fn disk_that_fails_is_reported_and_captures_go_on_from_memory() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn payload_is_written_only_while_a_client_asks_for_it_and_never_beside_a_key() {
+async fn payload_is_written_only_while_a_client_asks_for_it() {
     let host = TestHost::new();
     let directory = host.path("archive");
     let send = async |sensor: &Sensor<'_>, marker: &str| {
@@ -280,22 +287,9 @@ async fn payload_is_written_only_while_a_client_asks_for_it_and_never_beside_a_k
     send(&sensor, "after it was turned off").await;
     sensor.stop().await;
     assert!(
-        has_on_disk(&directory, b"while it is on") && !has_on_disk(&directory, b"after it was turned off")
+        has_on_disk(&host, &directory, b"while it is on")
+            && !has_on_disk(&host, &directory, b"after it was turned off")
     );
-
-    fs::write(host.path("key"), [7; 32]).unwrap();
-    let sensor = recording(
-        &host,
-        &[
-            "--flow-history-disk=64Mi",
-            &format!("--archive-key={}", host.path("key").display()),
-        ],
-    )
-    .await;
-    assert!(sensor.ask_for_disk(None).await.unwrap().is_encrypted);
-    send(&sensor, "with a key").await;
-    sensor.stop().await;
-    assert!(!has_on_disk(&directory, b"with a key"));
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -91,9 +91,9 @@ async fn excluded_frames_reach_the_analyzer_in_order_and_no_file() {
     wait_for_frames(&client, (sent.len() + 10 + secret.len()) as u64).await;
     sensor.stop().await;
     for store in ["history", "archive/flows"] {
-        assert!(has_on_disk(&host.path(store), PUBLIC), "{store}");
+        assert!(has_on_disk(&host, &host.path(store), PUBLIC), "{store}");
     }
-    assert!(!has_on_disk(host.dir.path(), SECRET));
+    assert!(!has_on_disk(&host, host.dir.path(), SECRET));
 }
 
 #[tokio::test(flavor = "multi_thread")]

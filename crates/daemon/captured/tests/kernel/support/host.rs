@@ -116,7 +116,13 @@ impl TestHost {
 
     /// A command in the namespace that is killed when the test ends, even by a panic.
     pub fn command(&self, program: &str) -> Command {
-        killed_with_test(self.namespace.command(program))
+        self.for_test(self.namespace.command(program))
+    }
+
+    /// Also keeps the default archive key out of the machine's directories.
+    fn for_test(&self, mut command: Command) -> Command {
+        command.env("XDG_STATE_HOME", self.dir.path());
+        killed_with_test(command)
     }
 
     pub fn path(&self, name: &str) -> PathBuf {
@@ -151,7 +157,7 @@ impl TestHost {
             .arg(self.socket())
             .args(["--socket-group", "0"])
             .args(arguments);
-        killed_with_test(command)
+        self.for_test(command)
     }
 
     /// Starts a daemon and waits until it listens.

@@ -23,6 +23,7 @@ use crate::host_filter::HostFilter;
 use crate::past::PastReader;
 use crate::past::namer::FlowNamer;
 use crate::past::starts::StartsRead;
+use crate::past::starts::Trust;
 
 /// A host with more clients on one port is a server.
 const MAX_CLIENTS: usize = 4;
@@ -327,13 +328,14 @@ pub(super) fn read(
     past: &PastReader,
     requests: Vec<Request>,
     deadline: Instant,
+    trust: Trust,
 ) -> (Vec<Option<Excerpt>>, u64) {
     let (mut from_ns, mut until_ns) = (u64::MAX, 0);
     for Request { period, .. } in &requests {
         (from_ns, until_ns) = (from_ns.min(period.start), until_ns.max(period.end));
     }
     let mut collector = Collector::new(requests);
-    let offered = past.read_starts(&(from_ns..until_ns), &mut collector, Some(deadline));
+    let offered = past.read_starts(&(from_ns..until_ns), &mut collector, Some(deadline), trust);
     (
         collector
             .all

@@ -18,7 +18,8 @@ fn new_ring(path: &std::path::Path, max_rate: Option<u64>) -> (Directory, Arc<tr
         max_cpu_percent: 100,
         cut_off_bytes: None,
         cut_encrypted: false,
-        key: None,
+        key: [1; 32].into(),
+        volatile_key: None,
     };
     let directory = Directory::open(path, settings).unwrap();
     let ring = directory.ring(RingOwner {

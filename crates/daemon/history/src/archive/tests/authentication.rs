@@ -1,25 +1,10 @@
 //! What a writer without the key can do to a flow.
 
-use trawl_control::Authentication::{self, Authenticated, NoKey, NotAuthenticated};
+use trawl_control::Authentication::{self, Authenticated, NotAuthenticated};
 
 use super::*;
 
 impl Node {
-    fn encrypted() -> Self {
-        let mut node = Self::new();
-        node.settings.key = Ok(Some(EncryptionKey::generate().unwrap()));
-        node.restart();
-        node
-    }
-
-    fn store_without_key(&mut self, part: FlowPart) {
-        let key = std::mem::replace(&mut self.settings.key, Ok(None));
-        self.restart();
-        self.store_parts(SEVERE, vec![part]);
-        self.settings.key = key;
-        self.restart();
-    }
-
     fn authentication(&self, fingerprint: &str) -> Authentication {
         self.archive.flow_of(key(), fingerprint).unwrap().authentication
     }
@@ -27,7 +12,7 @@ impl Node {
 
 #[test]
 fn flow_from_before_the_key_opens_and_is_not_authenticated() {
-    let mut node = Node::encrypted();
+    let mut node = Node::new();
     node.store_without_key(part(1, 60));
     node.store(SEVERE, 2..3, 60);
     for time in [Duration::ZERO, 2 * DAY] {
@@ -36,11 +21,6 @@ fn flow_from_before_the_key_opens_and_is_not_authenticated() {
         assert_eq!(node.find(1).unwrap(), [part(1, 60)]);
         assert_eq!(node.authentication("1"), NotAuthenticated);
         assert_eq!(node.authentication("2"), Authenticated);
-    }
-    for (key, expected) in [(Ok(None), NoKey), (Err("unreadable".into()), NotAuthenticated)] {
-        node.settings.key = key;
-        node.restart();
-        assert_eq!(node.authentication("1"), expected);
     }
 }
 
@@ -60,7 +40,7 @@ fn one_plain_part_or_event_beside_encrypted_ones_is_noticed() {
             "1",
         ),
     ] {
-        let mut node = Node::encrypted();
+        let mut node = Node::new();
         node.store(SEVERE, 1..2, 60);
         node.store_without_key(added);
         node.store_parts(SEVERE, vec![FlowPart { flow, ..part(3, 60) }]);
@@ -70,14 +50,14 @@ fn one_plain_part_or_event_beside_encrypted_ones_is_noticed() {
 
 #[test]
 fn plain_replacement_is_noticed_under_any_name() {
-    let mut node = Node::encrypted();
+    let mut node = Node::new();
     node.store(SEVERE, 1..2, 60);
     fs::remove_file(&node.segments()[0]).unwrap();
     node.store_without_key(part(1, 66));
     assert_eq!(node.authentication("1"), NotAuthenticated);
 
     let plain = node.segments()[0].display().to_string();
-    let with_key = format!("-{:016x}.segment", node.settings.key().unwrap().id());
+    let with_key = format!("-{:016x}.segment", node.settings.key.current().unwrap().id());
     fs::rename(&plain, plain.replace(".segment", &with_key)).unwrap();
     node.restart();
     assert!(!node.has(1));
@@ -85,7 +65,7 @@ fn plain_replacement_is_noticed_under_any_name() {
 
 #[test]
 fn segment_that_is_moved_to_another_tap_is_not_authenticated() {
-    let mut node = Node::encrypted();
+    let mut node = Node::new();
     node.store(SEVERE, 1..2, 60);
     let own = node.archive.state.lock().segments.values().next().unwrap().group;
     let other = group::Group {

@@ -114,39 +114,35 @@ fn loud_severe_rule_leaves_each_quiet_rule_its_flow() {
 
 #[test]
 fn flow_that_a_quiet_rule_claims_outlasts_the_noise_that_it_is_stored_with() {
-    for has_key in [false, true] {
-        let mut node = Node::new();
-        node.settings.key = Ok(has_key.then(|| EncryptionKey::generate().unwrap()));
-        node.restart();
-        node.store_parts(
-            SEVERE,
-            vec![
-                claimed(1, 50_000, &[SEVERE, MINOR]),
-                part(2, 50_000),
-                part(3, 50_000),
-            ],
-        );
-        node.store(SEVERE, 10..30, 100_000);
-        let later = FlowPart {
-            flow: part(2, 0).flow,
-            claimed_from_ns: Some(2),
-            ..claimed(50, 60, &[SEVERE, MINOR])
-        };
-        node.store_parts(SEVERE, vec![later]);
-        node.restart();
-        node.store(SEVERE, 100..400, 100_000);
-        node.restart();
-        assert_eq!(node.find(1).unwrap()[0].records, part(1, 50_000).records);
-        assert_eq!(node.find(50).unwrap().len(), 2);
-        assert!(!node.has(3) && !node.has(100));
-        let status = node.status();
-        assert_eq!(
-            (status.losses.len(), status.losses[0].events + status.events),
-            (1, 324)
-        );
-        node.pass(30 * DAY + HOUR);
-        assert!(!node.has(1));
-    }
+    let mut node = Node::new();
+    node.store_parts(
+        SEVERE,
+        vec![
+            claimed(1, 50_000, &[SEVERE, MINOR]),
+            part(2, 50_000),
+            part(3, 50_000),
+        ],
+    );
+    node.store(SEVERE, 10..30, 100_000);
+    let later = FlowPart {
+        flow: part(2, 0).flow,
+        claimed_from_ns: Some(2),
+        ..claimed(50, 60, &[SEVERE, MINOR])
+    };
+    node.store_parts(SEVERE, vec![later]);
+    node.restart();
+    node.store(SEVERE, 100..400, 100_000);
+    node.restart();
+    assert_eq!(node.find(1).unwrap()[0].records, part(1, 50_000).records);
+    assert_eq!(node.find(50).unwrap().len(), 2);
+    assert!(!node.has(3) && !node.has(100));
+    let status = node.status();
+    assert_eq!(
+        (status.losses.len(), status.losses[0].events + status.events),
+        (1, 324)
+    );
+    node.pass(30 * DAY + HOUR);
+    assert!(!node.has(1));
 }
 
 #[test]
@@ -162,9 +158,7 @@ fn noisy_claimant_inherits_only_its_share_and_its_loss_is_listed() {
 #[test]
 fn block_from_before_the_key_is_not_signed_by_a_move() {
     let mut node = Node::new();
-    node.store_parts(SEVERE, vec![claimed(1, 50_000, &[SEVERE, MINOR])]);
-    node.settings.key = Ok(Some(EncryptionKey::generate().unwrap()));
-    node.restart();
+    node.store_without_key(claimed(1, 50_000, &[SEVERE, MINOR]));
     node.store(SEVERE, 100..300, 100_000);
     assert!(!node.has(1) && node.status().losses.iter().any(|loss| loss.rule == Some(MINOR)));
 }

@@ -78,7 +78,6 @@ impl Writer {
             tracing::warn!(directory = %path.display(), "archive.json is missing or damaged; flows may expire late, and earlier losses are not listed");
             self.archive.state.lock().saved.clock = RetentionClock::new(newest, wall);
         }
-        self.load_resume_states()?;
         for group in groups {
             let names = SegmentName::list(&path.join(group.to_string())).unwrap_or_else(|error| {
                 tracing::error!(%group, %error, "cannot read a directory of the archive; its flows will not expire");
@@ -91,12 +90,31 @@ impl Writer {
                 self.next_sequence = self.next_sequence.max(name.sequence + 1);
             }
         }
-        Ok(())
+        self.load_resume_states()
+    }
+
+    /// Reads the files of a key that has appeared or returned.
+    pub(super) fn retry_without_key(&mut self) -> io::Result<()> {
+        let key_id = self.archive.settings.key.current().map(|key| key.id());
+        if std::mem::replace(&mut self.key_id, key_id) == key_id {
+            return Ok(());
+        }
+        for segment in
+            self.segments_where(|segment| segment.file.lacks_key() && segment.file.name.key_id == key_id)
+        {
+            self.load(segment.group, segment.file.name);
+        }
+        self.load_resume_states()
     }
 
     fn load(&self, group: Group, name: SegmentName) -> Arc<FlowSegment> {
         let settings = &self.archive.settings;
-        let (segment, damage) = FlowSegment::load(&settings.directory, group, name, settings.key());
+        let (segment, damage) = FlowSegment::load(
+            &settings.directory,
+            group,
+            name,
+            settings.key.current().as_slice(),
+        );
         for events in damage {
             self.archive
                 .state
@@ -168,7 +186,7 @@ impl Writer {
                 return;
             }
             self.release_room(0);
-            self.publish(segment.sealed(self.archive.settings.key()));
+            self.publish(segment.sealed());
         }
     }
 

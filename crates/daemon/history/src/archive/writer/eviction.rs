@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeMap, HashMap};
 use std::io;
-use std::sync::Arc;
 
 use trawl_control::{ArchiveLossCause, ArchiveRule};
 
@@ -116,15 +115,15 @@ impl Writer {
         may_write: bool,
         space: &Space,
     ) -> io::Result<(Moving, Lost)> {
-        let (archive, owner) = (Arc::clone(&self.archive), segment.group.rule);
+        let owner = segment.group.rule;
         let late = self.late_claims(segment);
         let may_be_claimed =
             |contents: &Contents| contents.cut_off > 0 || late.keys().any(|key| contents.keys.contains(*key));
         let (mut lost, mut own_events, mut moved_blocks) = (Lost::new(), segment.events(), 0);
         let (mut moving, mut moving_bytes) = (Moving::new(), 0);
-        for (header, entries) in segment.blocks(archive.settings.key(), may_be_claimed) {
+        for (header, entries) in segment.blocks(may_be_claimed) {
             // To move a block that the key does not vouch for would sign it.
-            let (is_trusted, mut is_all_moved) = (!archive.has_key() || segment.authenticates(&header), true);
+            let (is_trusted, mut is_all_moved) = (segment.authenticates(&header), true);
             for (expires_at, mut part) in entries {
                 part.add_claims(
                     late.get(&part.flow.index_key())
@@ -169,9 +168,7 @@ impl Writer {
         for other in self.segments_where(|other| {
             segment.group.is_followed_closely_by(other.group) && other.may_have(may_claim)
         }) {
-            let entries = other
-                .blocks(self.archive.settings.key(), may_claim)
-                .flat_map(|(_, entries)| entries);
+            let entries = other.blocks(may_claim).flat_map(|(_, entries)| entries);
             for (_, part) in entries.filter(|(_, part)| part.claimed_from_ns.is_some() && is_own(part)) {
                 claims
                     .entry(part.flow.index_key())

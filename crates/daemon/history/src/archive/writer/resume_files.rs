@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 use trawl_util::{Flush, replace_file_with};
 
 use super::Writer;
+use crate::EncryptionKey;
 use crate::archive::{ResumeState, TapKey};
 use crate::envelope::{self, EnvelopeFile, Kind};
 use crate::pages::Pages;
@@ -17,7 +18,7 @@ const EXTENSION: &str = "resume";
 const MAX_AGE: Duration = Duration::from_secs(24 * 3600);
 
 impl Writer {
-    /// A file that is damaged or has another key counts as empty, and is deleted. Its flows then show no end.
+    /// A file that is damaged or has another key is ignored until it is replaced or old. Its flows then show no end.
     pub(super) fn load_resume_states(&self) -> io::Result<()> {
         for entry in fs::read_dir(&self.archive.settings.directory)? {
             let path = entry?.path();
@@ -30,10 +31,18 @@ impl Writer {
             else {
                 continue;
             };
-            let bytes = self.read_resume_file(tap, &path).unwrap_or_else(|| {
+            let age = path
+                .metadata()
+                .and_then(|found| found.modified())
+                .ok()
+                .and_then(|at| at.elapsed().ok());
+            let Some(bytes) = self
+                .read_resume_file(tap, &path)
+                .or_else(|| (age > Some(MAX_AGE)).then(Vec::new))
+            else {
                 tracing::warn!(file = %path.display(), "cannot read which flows were open; they are not followed further");
-                Vec::new()
-            });
+                continue;
+            };
             let state = ResumeState {
                 is_new: false,
                 is_due: bytes.is_empty(),
@@ -50,12 +59,26 @@ impl Writer {
     }
 
     fn read_resume_file(&self, tap: TapKey, path: &Path) -> Option<Vec<u8>> {
-        let file = EnvelopeFile::new(File::open(path).ok()?, tap.0, self.archive.settings.key());
-        Some(
-            file.read(Kind::Summary, 0, 0, &mut Pages::default())
-                .ok()??
-                .into(),
-        )
+        let read = |key: Option<&EncryptionKey>| {
+            let file = EnvelopeFile::new(File::open(path).ok()?, tap.0, key);
+            Some(
+                file.read(Kind::Summary, 0, 0, &mut Pages::default())
+                    .ok()??
+                    .into(),
+            )
+        };
+        // No daemon writes a file without encryption beside encrypted flows.
+        let may_be_plain = || {
+            self.segments_where(|segment| segment.file.name.key_id.is_some())
+                .is_empty()
+        };
+        let encrypted = self
+            .archive
+            .settings
+            .key
+            .current()
+            .and_then(|key| read(Some(&key)));
+        encrypted.or_else(|| read(None).filter(|_| may_be_plain()))
     }
 
     /// Writes the states that are due, and deletes the empty and the old ones.
@@ -85,12 +108,13 @@ impl Writer {
                 _ => Err(error),
             });
         }
+        let key = settings.key.for_writing()?;
         self.release_room(bytes.len() as u64);
         let (partial, mut buffer) = (path.with_added_extension("partial"), Pages::default());
         envelope::begin(&mut buffer);
         buffer.extend(bytes);
         replace_file_with(&path, &partial, 0o600, Flush::Data, |file| {
-            EnvelopeFile::new(file.try_clone()?, tap.0, settings.key()).write(Kind::Summary, 0, &mut buffer)
+            EnvelopeFile::new(file.try_clone()?, tap.0, Some(&key)).write(Kind::Summary, 0, &mut buffer)
         })
     }
 }

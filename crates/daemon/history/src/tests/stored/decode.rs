@@ -21,21 +21,21 @@ pub fn lines(store: &Path) -> Vec<String> {
     for directory in entries.iter().filter(|entry| entry.is_dir()) {
         for name in SegmentName::list(directory).unwrap() {
             lines.push(line("segment", &(name.sequence, name.salt, name.key_id)));
-            let segment = Segment::load(directory, name, key.as_ref()).unwrap();
-            add_segment(&mut lines, &segment, key.as_ref(), is_archive);
+            let segment = Segment::load(directory, name, key.as_slice()).unwrap();
+            add_segment(&mut lines, &segment, is_archive);
         }
     }
     lines
 }
 
-fn add_segment(lines: &mut Vec<String>, segment: &Segment, key: Option<&EncryptionKey>, is_archive: bool) {
+fn add_segment(lines: &mut Vec<String>, segment: &Segment, is_archive: bool) {
     if segment.index.is_none() {
         lines.push(line(
             "summary",
             &(&segment.summary, segment.summary.contents.extension),
         ));
     }
-    let (file, mut buffer) = (segment.open(false, key).unwrap(), Pages::default());
+    let (file, mut buffer) = (segment.open(false).unwrap(), Pages::default());
     for entry in segment.read_index(&file).unwrap() {
         let header = &entry.header;
         lines.push(line("block", &(&*entry, header.contents.extension)));

@@ -59,6 +59,8 @@ pub struct Run {
     pub shunted: Option<u64>,
     /// Frames that were neither cut nor reached Suricata, including those of the warm-up.
     pub not_analyzed: u64,
+    /// The CPU time that the daemon has spent in its cipher, including the warm-up. `None` for pcap-log and earlier builds.
+    pub cipher_ns: Option<u64>,
     /// The highest resident memory of the daemon. `None` for pcap-log.
     pub peak_bytes: Option<u64>,
     pub disk_bytes: u64,
@@ -128,6 +130,9 @@ impl Contender {
             round,
             gap,
             lost_in_ring: self.is_trawl().then_some(sensor.lost_in_ring),
+            cipher_ns: status
+                .as_ref()
+                .and_then(|status| status.archive.as_ref()?.cipher_cpu_ns),
             shunted: status.and_then(|status| status.counters.shunted),
             peak_bytes: sensor.setup.daemon_id().map(peak_bytes).transpose()?,
             not_analyzed: sensor
@@ -136,7 +141,7 @@ impl Contender {
                 .total
                 .saturating_sub(analyzed.unwrap_or(0) + cut),
             disk_bytes: disk_bytes(&network.path(PACKETS))? + disk_bytes(&network.path(CAPTURES))?,
-            archive_overhead: archive_overhead(&network.path(PACKETS))?,
+            archive_overhead: archive_overhead(&network.path(PACKETS), &network.path("trawl/archive.key"))?,
             written_bytes,
             outcomes: archive_outcomes(&trawl_log),
             alerted: log

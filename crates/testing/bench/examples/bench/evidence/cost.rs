@@ -13,6 +13,8 @@ use crate::{Arguments, Outcome};
 
 /// Alerts per second, the contender that Trawl is then compared with, and the most that it may take of that one's CPU time.
 const GOALS: [(u32, Contender, f64); 2] = [(50, Before, 0.75), (2, PcapLogAlerts, 0.95)];
+/// The most that encryption may add to the CPU time of a sensor.
+const MAX_CIPHER_SHARE: f64 = 0.03;
 /// The runs of Trawl and of the goal's contender. The others get two.
 const PASSES: usize = 4;
 
@@ -28,6 +30,16 @@ pub struct Row {
 impl Row {
     fn mean(&self, figure: impl Fn(&Round) -> f64) -> f64 {
         self.runs.iter().map(|run| figure(&run.round)).sum::<f64>() / self.runs.len() as f64
+    }
+
+    /// What encryption adds to the CPU time of the rest.
+    fn cipher_share(&self) -> Option<f64> {
+        let cipher_ns = self.runs.iter().map(|run| run.cipher_ns).sum::<Option<u64>>()? as f64;
+        let each = self
+            .runs
+            .iter()
+            .map(|run| run.round.ns() * run.round.sent.frames as f64);
+        Some(cipher_ns / (each.sum::<f64>() - cipher_ns))
     }
 
     /// The median of the passes that both have run in.
@@ -85,7 +97,12 @@ pub fn run(rate: u64, arguments: &Arguments) -> Outcome<Vec<Row>> {
             format!("with {alerts} alerts a second, at most {most} of the CPU time of {name}: {ratio:.2}");
         Some((goal, ratio <= most))
     });
-    print_goals(&Vec::from_iter(goals));
+    let of_cipher = all.iter().filter(|row| row.contender == Trawl).filter_map(|row| {
+        let (alerts, share) = (row.alerts_per_second, row.cipher_share()?);
+        let goal = format!("with {alerts} alerts a second, encryption adds at most {MAX_CIPHER_SHARE} to the CPU time: {share:.4}");
+        Some((goal, share <= MAX_CIPHER_SHARE))
+    });
+    print_goals(&Vec::from_iter(goals.chain(of_cipher)));
     Ok(all)
 }
 

@@ -9,8 +9,8 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use rustix::fs::{Advice, fadvise};
-use trawl_history::PAGE;
 use trawl_history::archive::FlowPart;
+use trawl_history::{EncryptionKey, Segment};
 use trawl_traffic::capture_file::PacketReader;
 
 use crate::Outcome;
@@ -40,21 +40,22 @@ pub fn disk_bytes(directory: &Path) -> io::Result<u64> {
         .sum()
 }
 
-/// The bytes of an archive's segments for each byte of the distinct frames in them. `None` without any. It must have no key.
-pub fn archive_overhead(directory: &Path) -> Outcome<Option<f64>> {
-    const ENVELOPE_HEADER: usize = 36;
+/// The bytes of an archive's segments for each byte of the distinct frames in them. `None` without any.
+pub fn archive_overhead(directory: &Path, key_file: &Path) -> Outcome<Option<f64>> {
+    // An earlier build makes no key.
+    let key = EncryptionKey::read(key_file).ok();
     let is_own = |file: &PathBuf| {
         file.extension().is_some_and(|own| own == "segment") && !file.starts_with(directory.join("flows"))
     };
     let (mut stored, mut frames, hasher) = (0, HashSet::new(), RandomState::new());
     for file in files_below(directory)?.into_iter().filter(is_own) {
-        let bytes = fs::read(file)?;
-        stored += bytes.len();
-        let envelopes = (0..bytes.len()).step_by(PAGE).filter_map(|at| {
-            let length = u32::from_le_bytes(*bytes[at..].strip_prefix(b"TrP1")?.first_chunk()?);
-            bytes.get(at + ENVELOPE_HEADER..)?.get(..length as usize)
-        });
-        for part in envelopes.filter_map(|block| FlowPart::decode(block, 0)).flatten() {
+        stored += file.metadata()?.len();
+        let blocks = Segment::read_blocks(&file, key.as_slice())?;
+        for part in blocks
+            .iter()
+            .filter_map(|block| FlowPart::decode(block, 0))
+            .flatten()
+        {
             frames.extend(
                 part.records
                     .packets()

@@ -96,7 +96,7 @@ impl Sensor {
             size: DiskSpace::Bytes(1 << 30),
             keep_free: Some(DiskSpace::Bytes(0)),
             history_keep_free: None,
-            key: Ok(None),
+            key: [1; 32].into(),
         };
         let tap = TapIdentity {
             namespace: "test".into(),

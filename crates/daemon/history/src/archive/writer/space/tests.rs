@@ -3,7 +3,7 @@ use super::*;
 const MIB: u64 = 1 << 20;
 
 fn space(size: DiskSpace, disk: FileSystem, used_mib: u64) -> Option<Space> {
-    let settings = ArchiveSettings::new("archive".into(), size);
+    let settings = ArchiveSettings::new("archive".into(), size, [1; 32].into());
     let usage = ArchiveUsage {
         flow_bytes: used_mib * MIB,
         ..ArchiveUsage::default()

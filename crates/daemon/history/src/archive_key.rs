@@ -1,0 +1,108 @@
+//! The key of the archive and of the histories on disk. Its file may appear, vanish or change while the daemon runs.
+
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+
+use crate::{Directory, EncryptionKey};
+
+/// Clones share the key.
+#[derive(Clone, Debug)]
+pub struct ArchiveKey {
+    path: PathBuf,
+    may_create: bool,
+    /// Never locked during I/O.
+    state: Arc<Mutex<State>>,
+}
+
+#[derive(Debug, Default)]
+struct State {
+    /// The last one that was read. It stays in use while its file is missing, so that no packet is lost meanwhile.
+    key: Option<EncryptionKey>,
+    problem: Option<String>,
+}
+
+impl From<[u8; 32]> for ArchiveKey {
+    /// A key without a file.
+    fn from(bytes: [u8; 32]) -> Self {
+        let own = Self::new(PathBuf::new(), false);
+        own.state.lock().key = Some(bytes.into());
+        own
+    }
+}
+
+impl ArchiveKey {
+    /// Touches no file. If it `may_create` the file, it does so when the first packets are stored.
+    #[must_use]
+    pub fn new(path: PathBuf, may_create: bool) -> Self {
+        Self {
+            path,
+            may_create,
+            state: Arc::default(),
+        }
+    }
+
+    /// Reads the file. Blocks.
+    pub fn reload(&self) {
+        match EncryptionKey::read(&self.path) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound && self.is_due() => {}
+            read => self.update("read", read),
+        }
+    }
+
+    /// Whether the file is yet to be created.
+    fn is_due(&self) -> bool {
+        self.may_create && self.current().is_none()
+    }
+
+    fn update(&self, action: &str, read: io::Result<EncryptionKey>) {
+        let path = self.path.display();
+        let problem = read
+            .as_ref()
+            .err()
+            .map(|error| format!("cannot {action} the archive key {path}: {error}"));
+        let mut state = self.state.lock();
+        if let Some(problem) = problem.as_ref().filter(|_| problem != state.problem) {
+            tracing::error!(problem, "retrying");
+        }
+        state.problem = problem;
+        if let Ok(key) = read
+            && state
+                .key
+                .replace(key.clone())
+                .is_none_or(|earlier| earlier.id() != key.id())
+        {
+            tracing::info!(file = %path, id = format!("{:016x}", key.id()), "using the archive key");
+        }
+    }
+
+    pub(crate) fn current(&self) -> Option<EncryptionKey> {
+        self.state.lock().key.clone()
+    }
+
+    /// Blocks while it creates the file.
+    pub(crate) fn for_writing(&self) -> io::Result<EncryptionKey> {
+        if self.is_due() {
+            let directory = Directory::create(self.path.parent().unwrap_or(Path::new("")));
+            self.update(
+                "create",
+                directory.and_then(|()| EncryptionKey::read_or_create(&self.path)),
+            );
+        }
+        self.current()
+            .ok_or_else(|| io::Error::other("the archive key is missing"))
+    }
+
+    /// Why the file cannot be read, or else how many of the files with these IDs of keys need another key.
+    pub(crate) fn problem(&self, directory: &Path, key_ids: impl Iterator<Item = u64>) -> Option<String> {
+        let id = self.current().map(|key| key.id());
+        let others = key_ids.filter(|other| Some(*other) != id).count();
+        let (directory, path) = (directory.display(), self.path.display());
+        let changed = (others > 0).then(|| {
+            format!("{others} files in {directory} have another key than {path}; they stay until they expire")
+        });
+        self.state.lock().problem.clone().or(changed)
+    }
+}
