@@ -54,7 +54,11 @@ async fn late_upload_is_kept_until_its_retention_ends() {
     cluster.upload(&running, &file, &claims).await;
 
     cluster
-        .until("failed", "a deadline", |s| s.has_unverified_file())
+        .until(
+            "failed",
+            "a deadline",
+            trawl_api::CaptureJobStatus::has_unverified_file,
+        )
         .await;
     cluster.wait_for_sweep().await;
     for uid in [&failed, &kept.uid().unwrap(), &running.uid().unwrap()] {
