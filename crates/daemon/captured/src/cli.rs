@@ -426,8 +426,11 @@ pub(crate) struct RecordArgs {
     /// Record only packets that match; without it, all.
     #[arg(long, short, value_name = "EXPR")]
     pub filter: Option<String>,
-    /// Also record packets that match inside tunnels and other encapsulations.
+    /// Test only the outermost packet of a tunnel or another encapsulation, not the packets inside.
     #[arg(long, requires = "filter")]
+    pub no_tunnels: bool,
+    /// The default.
+    #[arg(long, hide = true, requires = "filter", conflicts_with = "no_tunnels")]
     pub tunnels: bool,
     /// Write frames once that arrive twice within 5 ms, as from switches that mirror both directions of their ports.
     #[arg(long)]

@@ -183,7 +183,7 @@ fn never_record(text: &str) -> String {
 }
 
 fn excluded_share(exclusion: &trawl_api::TargetExclusion) -> String {
-    trawl_coverage::storage::excluded_share(
+    storage::excluded_share(
         exclusion.tested_packets.unsigned_abs(),
         exclusion.excluded_packets.unsigned_abs(),
         exclusion.undecoded_packets.unsigned_abs(),

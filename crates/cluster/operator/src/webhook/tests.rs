@@ -169,7 +169,6 @@ fn webhooks() -> super::Webhooks {
         retention_administrators: Vec::new(),
         retention_ceiling: std::time::Duration::from_secs(3600),
         providers: Vec::new(),
-        filter: Default::default(),
     };
     let config = kube::Config::new("http://127.0.0.1:1".parse().unwrap());
     trawl_kube::client::install_crypto();

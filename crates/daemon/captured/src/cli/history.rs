@@ -140,8 +140,11 @@ pub(crate) struct QueryArgs {
     /// Only packets that match; without it, all.
     #[arg(long, short, value_name = "EXPR")]
     pub filter: Option<String>,
-    /// Also packets that match inside tunnels and other encapsulations.
+    /// Test only the outermost packet of a tunnel or another encapsulation, not the packets inside.
     #[arg(long, requires = "filter")]
+    pub no_tunnels: bool,
+    /// The default.
+    #[arg(long, hide = true, requires = "filter", conflicts_with = "no_tunnels")]
     pub tunnels: bool,
     #[command(flatten)]
     pub ring: RingChoice,

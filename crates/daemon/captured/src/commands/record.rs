@@ -62,7 +62,7 @@ fn missing_part(status: &AttachmentStatus) -> Option<String> {
 pub(crate) fn prepare(args: RecordArgs) -> anyhow::Result<Prepared> {
     let interfaces = Interfaces::of_options(&args.interface, args.sharing.exclusive)?;
     check(&args)?;
-    let compiled = filter::compile(args.filter.as_deref().unwrap_or_default(), args.tunnels)
+    let compiled = filter::compile(args.filter.as_deref().unwrap_or_default(), !args.no_tunnels)
         .context(WrongUsage("--filter"))?;
     for sentence in compiled.expansion.sentences() {
         message!("filter: {sentence}");
@@ -177,7 +177,7 @@ fn request(args: &RecordArgs, tap: TapIdentity) -> Capture {
     Capture {
         tap,
         filter: args.filter.clone(),
-        filter_tunnels: args.tunnels,
+        filter_tunnels: !args.no_tunnels,
         drop_duplicates: args.drop_duplicates,
         duration_ms: milliseconds(args.duration),
         max_size_bytes: args.max_size,

@@ -419,7 +419,7 @@ fn ambiguous_never_record_is_refused_unless_an_older_release_ran_with_it() {
     fs::remove_file(machine.path(NEAR).join(".state/never-record")).unwrap();
     for _restart in 0..2 {
         let running = machine.start(&mut command("src port 1"));
-        trawl_fixtures::wait::blocking::until_true("the status has the problem", || {
+        blocking::until_true("the status has the problem", || {
             let status = Command::new(PROGRAM)
                 .args(["status", "-o"])
                 .arg(machine.path(NEAR))

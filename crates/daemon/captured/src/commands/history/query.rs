@@ -34,7 +34,7 @@ impl Query {
         if args.from >= until_ns {
             bail!(WrongUsage("--from must be before --to, and in the past"));
         }
-        let compiled = filter::compile(args.filter.as_deref().unwrap_or_default(), args.tunnels);
+        let compiled = filter::compile(args.filter.as_deref().unwrap_or_default(), !args.no_tunnels);
         let compiled = compiled.context(WrongUsage("--filter"))?;
         for warning in &compiled.warnings {
             warning!("{warning}");

@@ -183,3 +183,28 @@ async fn command_on_the_same_interface_follows_the_filter_of_a_tap() {
         );
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn undecoded_frames_and_replies_of_an_ambiguous_filter_are_counted_and_not_stored() {
+    let host = TestHost::new();
+    let sensor = start_with_all_stores(&host, "udp src port 445").await;
+    let client = host.client();
+    let before = status_of(&client, "t").await.exclusion.unwrap();
+    let [secret, other, public] = [(445, SECRET), (80, SECRET), (80, PUBLIC)]
+        .map(|(port, marker)| carriers(port, marker).pop().unwrap());
+    let with_group_tag = [&other[..12], &[0x89, 0x09, 1, 1, 0, 1, 0, 7], &other[12..]].concat();
+    for frame in [secret, with_group_tag, public] {
+        sensor.far.send(&frame).unwrap();
+    }
+    let tested = |status: &trawl_control::AttachmentStatus| status.exclusion.as_ref().unwrap().tested_packets;
+    let status = wait_for(&client, "three frames", |status| {
+        tested(status) == before.tested_packets + 3
+    })
+    .await;
+    let counts = status.exclusion.unwrap();
+    assert_eq!((counts.excluded_packets, counts.undecoded_packets), (2, 1));
+    assert!(counts.problem.unwrap().contains("two directions"));
+    assert_eq!(status.never_record.unwrap(), FILTER);
+    sensor.stop().await;
+    assert!(has_on_disk(&host.path("history"), PUBLIC) && !has_on_disk(host.dir.path(), SECRET));
+}

@@ -132,19 +132,6 @@ fn headers_that_only_resemble_a_tunnel_are_ignored() {
 }
 
 #[test]
-fn warns_of_negation_with_tunnels() {
-    let warnings = |text| compile_with(text, &INSIDE).unwrap().warnings;
-    assert_eq!(warnings("not host 10.0.0.1"), [Warning::NegatedInTunnels]);
-    assert_eq!(warnings("host 10.0.0.1"), []);
-    assert_eq!(
-        compile_with("not host 10.0.0.1", &Options::default())
-            .unwrap()
-            .warnings,
-        []
-    );
-}
-
-#[test]
 fn warns_of_transport_header_bytes_found_behind_ip4_only() {
     let warnings = |text| compile_with(text, &Options::default()).unwrap().warnings;
     for text in [
