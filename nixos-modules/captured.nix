@@ -40,8 +40,9 @@ let
     TRAWL_DISK_HISTORY_AGE = "${toString disk.maxAgeHours}h";
     TRAWL_ARCHIVE_SIZE = escape cfg.archive.size;
     TRAWL_ARCHIVE_KEEP_FREE = escape cfg.archive.keepFree;
+    TRAWL_ARCHIVE_KEY =
+      if cfg.archive.keyFile == null then "/run/trawl-key/archive.key" else cfg.archive.keyFile;
   }
-  // lib.optionalAttrs (cfg.archive.keyFile != null) { TRAWL_ARCHIVE_KEY = cfg.archive.keyFile; }
   // lib.optionalAttrs (cfg.historySeconds != null) {
     TRAWL_HISTORY_TIME = "${toString cfg.historySeconds}s";
   }

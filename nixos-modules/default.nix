@@ -45,6 +45,7 @@ let
 
   default.imports = [
     packages
+    ./archive-key.nix
     ./assertions.nix
     ./captured.nix
     ./cluster.nix

@@ -19,6 +19,7 @@ let
 
   programs = [
     config.networking.firewall.package
+    config.system.build.archiveKey
     config.systemd.package
     pkgs.coreutils
     pkgs.dosfstools

@@ -125,7 +125,7 @@ in
           type = types.bool;
           default = false;
           example = true;
-          description = "Encrypts the disk history with a key that exists only in memory. After a reboot the history is empty.";
+          description = "Encrypts the disk history with a key that exists only in memory, instead of the archive's key. After a reboot the history is empty.";
         };
       };
       archive = {
@@ -145,7 +145,7 @@ in
           type = types.nullOr (types.strMatching "(/[A-Za-z0-9_.-]+)+");
           default = null;
           example = "/run/secrets/trawl-archive";
-          description = "A file with the 32 bytes that encrypt the archive. The user `trawl` must be able to read it. Keep it out of the Nix store.";
+          description = "A file with the 32 bytes that encrypt the archive and the histories, instead of the generated key. The user `trawl` must be able to read it. Keep it out of the Nix store.";
         };
       };
       memoryMaxMiB = mkOption {

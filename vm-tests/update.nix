@@ -26,6 +26,7 @@
       device.wait_for_unit("trawl-test-updates.service")
       flash_and_start({})
       sensor.succeed("${testbed} scenario booted --version 1", "echo kept >/var/lib/test")
+      key = sensor.wait_until_succeeds("sha256sum /run/trawl-key/archive.key")
 
       with subtest("a good version is installed"):
           device.succeed("ln -sfn ${published.good} /tmp/updates")
@@ -43,6 +44,7 @@
               wait_for_console("trawl-sensor 3, on trial", "unavailable")
           sensor.wait_for_shutdown()
           sensor.succeed("${testbed} scenario booted --version 2 --rolled-back 3", "grep -x kept /var/lib/test")
+          assert sensor.wait_until_succeeds("sha256sum /run/trawl-key/archive.key") == key
           assert "no version that has passed" in sensor.fail("trawl-appliance roll-back 2>&1")
     '';
 }

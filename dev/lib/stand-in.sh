@@ -7,6 +7,7 @@ USERLAND_PACKAGES=(systemd systemd-boot systemd-boot-efi systemd-container syste
   libacl1 libblkid1 libcryptsetup12 libcurl4t64 libfdisk1 libkmod2 libmount1 libseccomp2 libssl3t64 libelf1t64 libpcap0.8t64
   binutils ca-certificates containerd containernetworking-plugins cpio curl dbus-broker dosfstools e2fsprogs erofs-utils ethtool
   gpg gpg-agent iproute2 iptables jq kmod linux-libc-dev mount mtools openssl procps runc umoci xz-utils zstd
+  libtss2-esys-3.0.2-0t64 libtss2-mu-4.0.1-0t64 libtss2-rc0t64 libtss2-tcti-device0t64
   conntrack fdisk ipset openssh-client openssh-server sqlite3 systemd-resolved systemd-timesyncd)
 
 # need_userland: sets USERLAND.

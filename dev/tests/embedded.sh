@@ -3,18 +3,13 @@
 # Arguments name the cases to run after the first boot; the default is all of them.
 set -euo pipefail
 PROGRAM=dev/tests/embedded.sh
-for lib in common installation embedded; do
+for lib in ../lib/{common,installation,embedded} checks; do
   # shellcheck disable=SC1090 # our own libraries
-  . "$(dirname "${BASH_SOURCE[0]}")/../lib/$lib.sh"
+  . "$(dirname "${BASH_SOURCE[0]}")/$lib.sh"
 done
 
-AGENT=sensor-2 K3S=/var/lib/rancher/k3s
+AGENT=sensor-2 K3S=/var/lib/rancher/k3s KEY_FILE=/run/trawl-key/archive.key KEY_CREDENTIAL=/var/lib/trawl-key/archive-key.cred
 RULE='alert udp any any -> any 6666 (msg:"datagram to the test port"; dsize:>0; priority:1; sid:1000002; rev:1;)'
-
-# fails_with PATTERN COMMAND...
-fails_with() { local output; ! output=$("${@:2}" 2>&1) && [[ $output =~ $1 ]]; }
-# finds_nothing ARGUMENT...: of grep, whose status for a missing file is 2.
-finds_nothing() { local status=0; grep -q "$@" || status=$?; [ $status = 1 ]; }
 
 # boot SYSTEM up|down [NIX-OPTION...]: until the sensor detects.
 boot() {
@@ -38,11 +33,11 @@ shut_down() {
 }
 has_ended() { ! alive "$1"; }
 
-# alert [PORT]: sends a datagram with a new MARK, and waits for its capture.
+# alert [PORT [HOST]]: sends a datagram with a new MARK, and waits for its capture.
 alert() {
   local previous
   previous=$(last_capture) MARK=$(openssl rand -hex 16)
-  in_office desk socat -u - "UDP-SENDTO:$FILES:${1:-6666}" <<<"$MARK"
+  in_office desk socat -u - "UDP-SENDTO:${2:-$FILES}:${1:-6666}" <<<"$MARK"
   wait_for_capture "$previous"
 }
 
@@ -71,13 +66,14 @@ has_restarted() { [ "$(k3s_invocation "$1")" != "$2" ] && in_container "$1" syst
 containers() { kube get pods -l '!job-name' -o 'jsonpath={..containerID}'; }
 worker_container() { kube get pods -l app.kubernetes.io/name=trawl-worker -o 'jsonpath={..containerStatuses[0].containerID}'; }
 status_has() { { in_container "$SENSOR" trawl-appliance status || true; } | grep "$@"; }
+archive_key() { in_container "$SENSOR" base64 $KEY_FILE; }
 reports() { status_has "^ok  *$1"; }
 
 test_first_boot() {
   sensor_configuration | configure_container "$SENSOR"
   first_boot "$SENSOR" "$(build_system embedded)" "$MIRROR"
   wait_for 600 "the tap and the policy" "$SENSOR" is_detecting 0
-  fails_with 'has the fingerprint' trawlctl connect "$SENSOR_ADDRESS" --fingerprint "SHA256:$(printf 'A%.0s' {1..43})" || die "a wrong fingerprint is accepted"
+  refuses "a wrong fingerprint is refused" 'has the fingerprint' trawlctl connect "$SENSOR_ADDRESS" --fingerprint "SHA256:$(printf 'A%.0s' {1..43})"
   [ ! -e "$S/laptop/.kube/config" ] || die "a wrong fingerprint has left a kubeconfig"
   connect_laptop
   wait_for 120 "the sensor to deliver to the search engine" "$SENSOR" is_delivering
@@ -93,12 +89,15 @@ test_first_boot() {
   [ -z "$(in_container "$SENSOR" systemctl --failed --no-legend || echo unanswered)" ] || die "a unit has failed"
 }
 
-# The capture of the first boot has used up an hourly limit of 1. The history is small, and only in memory.
+# The capture of the first boot has used up an hourly limit of 1. The history is small, and only in memory. The key comes from
+# trawl.json, as after a new flash.
 test_archive() {
-  local job
+  local job key
+  key=$(archive_key)
   shut_down
+  mv "$S/$SENSOR$KEY_CREDENTIAL" "$S/credential"
   sensor_configuration ".policy.maxCapturesPerHour = 1 | .history.size = \"0\" | .memoryHistory.size = \"8Mi\"
-    | .archive.key = \"$(openssl rand -base64 32)\"" | configure_container "$SENSOR"
+    | .archive.key = \"$key\"" | configure_container "$SENSOR"
   boot embedded up
   wait_for 120 "the hourly limit" "$SENSOR" kube wait capturepolicy/alerts --for='jsonpath={.status.phase}=RateLimited' --timeout=5s
   job=$(last_capture) MARK=$(openssl rand -hex 16)
@@ -106,7 +105,7 @@ test_archive() {
   wait_for 120 "trawlctl alerts to list the alert as RateLimited" "$SENSOR" lists_limited_alert
   wait_for 120 "the archive to have this alert and the one from before the reboot" "$SENSOR" archive_has '.events == 2 and .encrypted'
   [ "$(last_capture)" = "$job" ] || die "the policy has captured the alert"
-  finds_nothing -raF "$MARK" "$S/$SENSOR/var/lib/trawl/archive" || die "the archive has the datagram in plain text"
+  empty "the archive has no datagram in clear text" matching -rlaF "$MARK" "$S/$SENSOR/var/lib/trawl/archive"
 
   head -c 8M /dev/urandom >"$S/bulk"
   wait_for 120 "bulk traffic to overwrite the history" "$SENSOR" overwrites_history "$(date +%s)"
@@ -117,9 +116,8 @@ test_archive() {
   grep -qaF "$MARK" "$S/archived.pcapng" || die "the capture lacks the datagram that raised its alert"
   fires_again "$S/archived.pcapng" || die "the rule does not fire on the capture"
 
-  # The other cases do not have the key.
   shut_down
-  rm -r "$S/$SENSOR/var/lib/trawl/archive"
+  mv "$S/credential" "$S/$SENSOR$KEY_CREDENTIAL"
   sensor_configuration | configure_container "$SENSOR"
   boot embedded up
   wait_for 120 "the former limit" "$SENSOR" kube wait capturepolicy/alerts --for='jsonpath={.status.phase}=Armed' --timeout=5s
@@ -159,6 +157,48 @@ test_flow_history() {
 lists_new_alert() {
   sleep 2
   ALERT=$(trawlctl alerts --rule 1000002 -o json | jq -ers --argjson known "$1" '(map(.id) - $known)[0]')
+}
+
+# The alert is about another server, so the capture of the policy lacks the login.
+test_password() {
+  local password known
+  password=$(openssl rand -hex 16)
+  wait_for 120 "the flow history on disk" "$SENSOR" status_has 'flow history on disk .* back to'
+  wait_for 120 "the earlier alerts" "$SENSOR" lists_alert
+  known=$(trawlctl alerts --rule 1000002 -o json | jq -s 'map(.id)')
+  printf 'USER alice\r\nPASS %s\r\n' "$password" >"$S/login"
+  office_transfer "$S/login" 21
+  alert 6666 "$WEB"
+  wait_for 120 "trawlctl alerts to list the alert" "$SENSOR" lists_new_alert "$known"
+  # A daemon that stops writes its histories, and the next one has only the disk.
+  in_container "$SENSOR" systemctl restart trawl-captured
+  wait_for 60 "the next daemon to open the archive" "$SENSOR" daemon_archive_has '.isOpen and .events > 0'
+  empty "no file has the password in clear text" files_with "$password"
+  lacks "nor has the journal" "$password" in_container "$SENSOR" journalctl --boot --all --no-pager
+  lacks "nor the search engine" "$password" trawlctl search --port 21 -o json
+  trawlctl capture create --for "$ALERT" --with-context --download "$S/login.pcapng"
+  succeeds "a capture that was asked for has it" grep -qaF "$password" "$S/login.pcapng"
+  wait_for 60 "the search of files to find that capture" "$SENSOR" has_file_with "$password"
+}
+daemon_archive_has() { in_container "$SENSOR" trawl-captured status | jq -e ".attachments[0].archive | $1"; }
+# files_with TEXT: on disk and in memory, without the images of containers. Files that go away make grep exit with 2.
+files_with() { in_container "$SENSOR" grep -rlsaF --exclude-dir={containerd,host} "$1" /run /tmp /var || [ $? -le 2 ]; }
+has_file_with() { [ -n "$(files_with "$1")" ]; }
+
+test_damaged_key() {
+  local key credential=$S/$SENSOR$KEY_CREDENTIAL
+  key=$(archive_key)
+  cp "$credential" "$S/credential"
+  echo damaged >"$credential"
+  in_container "$SENSOR" rm $KEY_FILE
+  succeeds "the daemon starts although the key cannot be decrypted" in_container "$SENSOR" systemctl restart trawl-captured
+  wait_for 60 "the daemon to report the key" "$SENSOR" daemon_archive_has '.problem | test("key")'
+  equal "the credential is not overwritten" "$(<"$credential")" damaged
+  refuses "a backup says that it lacks the key" 'lacks the archive key' in_container "$SENSOR" sh -c 'trawl-appliance backup - >/dev/null'
+  cp "$S/credential" "$credential"
+  in_container "$SENSOR" systemctl restart trawl-captured
+  equal "the key returns with its credential" "$(archive_key)" "$key"
+  wait_for 60 "the daemon to read the archive" "$SENSOR" daemon_archive_has '.isOpen and .events > 0'
 }
 
 # fires_again FILE: whether Suricata raises the test's alert from the file alone.
@@ -243,7 +283,7 @@ test_rollback() {
   stop_process dhcp
   sensor_configuration | configure_container "$SENSOR"
   boot older up
-  finds_nothing 'name: portmirrors.trawl.cloud' "$S/$SENSOR$K3S/server/manifests/trawl.yaml" || die "the older manifests have the CRD"
+  empty "the older manifests lack the CRD" matching 'name: portmirrors.trawl.cloud' "$S/$SENSOR$K3S/server/manifests/trawl.yaml"
   wait_for 120 "k3s to prune a role that the older manifests lack" "$SENSOR" is_absent role/trawl-viewer
   [ -z "$(kube get crd portmirrors.trawl.cloud -o 'jsonpath={.metadata.deletionTimestamp}' || echo gone)" ] || die "the rollback has deleted a CRD"
   [ "$(kube get portmirrors -o 'jsonpath={..uid}')" = "$uid" ] || die "the rollback has deleted a PortMirror"
@@ -254,19 +294,22 @@ is_absent() { local found; found=$(kube get "$1" --ignore-not-found -o name) && 
 
 # The backup goes into a sensor that was flashed again.
 test_restore() {
-  local earlier=$JOB
+  local earlier=$JOB key
+  key=$(archive_key)
   echo "$SENSOR_ADDRESS $(<"$S/$SENSOR/var/lib/ssh/ssh_host_ed25519_key.pub")" >"$S/laptop/known_hosts"
   on_laptop ssh root@"$SENSOR_ADDRESS" trawl-appliance backup - >"$S/backup.tar"
   power_off "$SENSOR"
   rm -rf --one-file-system "${S:?}/$SENSOR/var"
   boot_container "$SENSOR" "$(build_system embedded)" up "$MIRROR"
   wait_for 600 "the new installation" "$SENSOR" kube get capturepolicy/alerts
-  fails_with 'damaged or cut off|cannot unpack' in_container "$SENSOR" trawl-appliance restore - < <(head -c -20000 "$S/backup.tar") ||
-    die "a backup that is cut off was restored"
+  succeeds "it has a key of its own" test "$(archive_key)" != "$key"
+  refuses "a backup that is cut off is refused" 'damaged or cut off|cannot unpack' \
+    in_container "$SENSOR" trawl-appliance restore - < <(head -c -20000 "$S/backup.tar")
   in_container "$SENSOR" trawl-appliance restore - <"$S/backup.tar"
   wait_for 200 "the reboot" '' has_ended "$SENSOR"
   power_off "$SENSOR"
   boot embedded up
+  equal "the saved archive key is in use" "$(archive_key)" "$key"
   connect_laptop
   JOB=$earlier verify
   alert; verify
@@ -417,7 +460,10 @@ trap on_exit EXIT
 trap 'exit 130' INT TERM
 
 step "the stand-in"; prepare_stand_in; build_system embedded >/dev/null; site_up
-step "the first boot"; test_first_boot
-[ $# -gt 0 ] || set -- archive flow_history firewall isolation link_down renewal start_without_link dhcp_without_router rollback restore sizing proxy join
-for name; do step "${name//_/ }"; "test_$name"; done
+[ $# -gt 0 ] || set -- archive flow_history password damaged_key firewall isolation link_down renewal start_without_link dhcp_without_router rollback restore sizing proxy join
+for name in first_boot "$@"; do
+  step "${name//_/ }"
+  "test_$name"
+  [ "$FAILED" = 0 ] || die "$FAILED checks have failed"
+done
 end_step

@@ -8,6 +8,7 @@ use std::path::Path;
 use anyhow::{Context, Result, ensure};
 use tar::{Builder, Header};
 
+use crate::archive_key;
 use crate::files::{self, Hashed};
 use crate::settings::Settings;
 
@@ -37,7 +38,8 @@ const DATABASE: &str = "state.db";
 pub fn run(settings: &Settings, to: &Path) -> Result<()> {
     ensure!(
         settings.is_embedded(),
-        "this sensor joins a cluster, and that cluster stores its captures; see docs/operate/backup.md"
+        "this sensor joins a cluster, and that cluster stores its captures; see docs/operate/backup.md, and copy the key {}",
+        archive_key::DECRYPTED
     );
     let is_stream = to == Path::new("-");
     ensure!(
@@ -56,33 +58,47 @@ pub fn run(settings: &Settings, to: &Path) -> Result<()> {
     sqlite.arg(&live).arg(format!("VACUUM INTO '{}'", copy.display()));
     crate::programs::output(&mut sqlite).context("cannot copy the database of k3s")?;
 
+    let key = archive_key::current();
     let count = if is_stream {
-        write(Path::new(ROOT), work.path(), io::stdout().lock())?
+        write(Path::new(ROOT), work.path(), key.as_deref(), io::stdout().lock())?
     } else {
         let file = File::options().write(true).create_new(true).mode(0o600).open(to);
         let file = file.with_context(|| format!("cannot create {}", to.display()))?;
-        let written = write(Path::new(ROOT), work.path(), &file)
+        let written = write(Path::new(ROOT), work.path(), key.as_deref(), &file)
             .and_then(|count| Ok(file.sync_all().map(|()| count)?));
         written.inspect_err(|_| drop(fs::remove_file(to)))?
     };
     eprintln!("the backup has {count} files; it contains packets and keys, and is not encrypted");
+    ensure!(
+        key.is_some() || !Path::new(ROOT).join(archive_key::CREDENTIAL).exists(),
+        "the backup lacks the archive key, which this sensor cannot decrypt; keep your earlier backup, and see `journalctl -u trawl-archive-key`"
+    );
     Ok(())
 }
 
 /// The database was copied before, so every capture that it calls stored is in the backup, unless it expires meanwhile.
 /// Returns the number of files.
-pub fn write(root: &Path, database_directory: &Path, output: impl Write) -> Result<usize> {
+pub fn write(
+    root: &Path,
+    database_directory: &Path,
+    key: Option<&[u8]>,
+    output: impl Write,
+) -> Result<usize> {
     let mut archive = Archive {
         builder: Builder::new(BufWriter::new(output)),
         sums: String::new(),
     };
-    archive.add_text(FORMAT.0, FORMAT.1)?;
+    archive.add_bytes(FORMAT.0, FORMAT.1.as_bytes())?;
+    if let Some(key) = key {
+        let hash = archive.add_bytes(archive_key::ENTRY, key)?;
+        archive.sums += &sum_line(&hash, Path::new(archive_key::ENTRY));
+    }
     archive.add(database_directory, Path::new(DATABASE_DIRECTORY))?;
     for part in [CAPTURES].iter().chain(&PARTS) {
         archive.add(&root.join(part), Path::new(part))?;
     }
     let sums = std::mem::take(&mut archive.sums);
-    archive.add_text(SUMS, &sums)?;
+    archive.add_bytes(SUMS, sums.as_bytes())?;
     archive.builder.into_inner()?.flush()?;
     Ok(sums.lines().count())
 }
@@ -93,16 +109,19 @@ struct Archive<W: Write> {
 }
 
 impl<W: Write> Archive<W> {
-    fn add_text(&mut self, name: &str, text: &str) -> Result<()> {
+    /// Returns their hash.
+    fn add_bytes(&mut self, name: &str, bytes: &[u8]) -> Result<String> {
         let mut header = Header::new_gnu();
-        header.set_size(text.len() as u64);
+        header.set_size(bytes.len() as u64);
         header.set_mode(0o600);
         header.set_uid(0);
         header.set_gid(0);
         header.set_mtime(jiff::Timestamp::now().as_second().unsigned_abs());
+        let mut bytes = Hashed::new(bytes);
         self.builder
-            .append_data(&mut header, name, text.as_bytes())
-            .context("cannot write the backup")
+            .append_data(&mut header, name, &mut bytes)
+            .context("cannot write the backup")?;
+        Ok(bytes.finish())
     }
 
     /// What has gone since it was listed is left out, and so is all that is neither a file nor a directory.

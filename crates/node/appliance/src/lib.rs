@@ -12,12 +12,13 @@
 //! | `console` | prints that whenever it changes |
 //! | `new_version`, `reboot`, `update`, `baseline` | write a new version, reboot into it, verify it, and roll back |
 //! | `disks`, `install`, `data_disk`, `reset` | choose and write disks |
-//! | `backup`, `restore`, `rules` | carry files to and from a sensor |
+//! | `backup`, `restore`, `archive_key`, `rules` | carry files to and from a sensor |
 //! | `observations` | keeps the days of the search engine through a wrong clock |
 //! | `applied`, `files`, `programs`, `settings`, `state` | are what the others share |
 #![forbid(unsafe_code)]
 
 mod applied;
+mod archive_key;
 mod backup;
 mod baseline;
 mod boot_entries;
@@ -190,7 +191,7 @@ impl Cli {
             Self::Update { from: Some(path) } => new_version::from_file(&Settings::load()?, &path).await?,
             Self::Rules { file } => rules::run(&Settings::load()?, &file)?,
             Self::Backup { file } => backup::run(&Settings::load()?, &file)?,
-            Self::Restore { file, replace } => restore::run(&Settings::load()?, &file, replace)?,
+            Self::Restore { file, replace } => restore::run(&Settings::load()?, &file, replace).await?,
             Self::Reset { name } => reset::run(&Settings::load()?, &name)?,
             Self::PrepareStorage => {
                 data_disk::prepare(&Settings::load()?)?;

@@ -12,8 +12,8 @@ use tar::{Entry, EntryType};
 
 use crate::backup::{CAPTURES, DATABASE_DIRECTORY, FORMAT, PARTS, ROOT, SUMS, sum_line};
 use crate::files::{self, Hashed};
-use crate::notes;
 use crate::settings::Settings;
+use crate::{archive_key, facts, notes};
 
 /// The names of the staged state: while it is unpacked, and when it is verified. The rename commits the restore.
 const UNPACKING: &str = "trawl-restore.new";
@@ -28,21 +28,37 @@ const CAPTURES_PENDING: &str = "trawl-restore.captures";
 /// The node asks the restored server for these again.
 const NODE_FILES: &str = "rancher/k3s/agent";
 
-pub fn run(settings: &Settings, from: &Path, replaces_captures: bool) -> Result<()> {
+pub async fn run(settings: &Settings, from: &Path, replaces_captures: bool) -> Result<()> {
     ensure!(
         settings.is_embedded(),
         "this sensor joins a cluster, and that cluster stores its captures; see docs/operate/backup.md"
     );
-    let count =
-        stage(Path::new(ROOT), files::open(from)?, replaces_captures).context("nothing was restored")?;
+    let has_own_flows = archive_key::reads_all_flows(&facts::attachments().await.unwrap_or_default());
+    let stage_key = |key: &[u8], credential: &Path| match archive_key::current() {
+        Some(current) if current == key => Ok(()),
+        Some(_) if has_own_flows => {
+            println!(
+                "this sensor keeps its archive key, because its archive has flows and none needs the saved key"
+            );
+            Ok(())
+        }
+        _ => archive_key::encrypt(settings, key, credential),
+    };
+    let count = stage(Path::new(ROOT), files::open(from)?, replaces_captures, stage_key)
+        .context("nothing was restored")?;
     println!(
         "{count} files are verified; the sensor reboots with them, and then needs `trawlctl connect` again"
     );
     settings.reboot()
 }
 
-/// Returns the number of files.
-fn stage(root: &Path, input: impl Read, replaces_captures: bool) -> Result<usize> {
+/// Returns the number of files. `stage_key` gets the saved archive key, and the path for its credential.
+fn stage(
+    root: &Path,
+    input: impl Read,
+    replaces_captures: bool,
+    stage_key: impl FnOnce(&[u8], &Path) -> Result<()>,
+) -> Result<usize> {
     let (unpacking, captures) = (root.join(UNPACKING), root.join(CAPTURES));
     let staged_captures = captures.join(STAGED_CAPTURES);
     ensure!(
@@ -64,7 +80,12 @@ fn stage(root: &Path, input: impl Read, replaces_captures: bool) -> Result<usize
     let unpacked = make_private(&unpacking)
         .and_then(|()| Ok(fs::create_dir_all(&staged_captures)?))
         .and_then(|()| unpack(input, &unpacking, &staged_captures))
-        .and_then(|count| may_replace().map(|()| count));
+        .and_then(|(count, key)| {
+            key.map_or(Ok(()), |key| {
+                stage_key(&key, &unpacking.join(archive_key::CREDENTIAL))
+            })?;
+            may_replace().map(|()| count)
+        });
     let count = unpacked.inspect_err(|_| drop(clean_up()))?;
     rustix::fs::sync();
     files::rename(&unpacking, &root.join(READY))?;
@@ -77,11 +98,15 @@ fn make_private(directory: &Path) -> Result<()> {
     Ok(fs::set_permissions(directory, Permissions::from_mode(0o700))?)
 }
 
-/// Unpacks a backup into two directories, and returns the number of its files.
+/// Unpacks a backup into two directories, and returns the number of its files and its archive key, which it does not write.
 ///
 /// # Errors
 /// It is no backup, it is damaged, or it cannot be written.
-pub fn unpack(input: impl Read, state: &Path, captures: &Path) -> Result<usize> {
+pub fn unpack(
+    input: impl Read,
+    state: &Path,
+    captures: &Path,
+) -> Result<(usize, Option<[u8; archive_key::BYTES]>)> {
     const DAMAGED: &str = "the backup is damaged or cut off; copy it again";
     let mut archive = tar::Archive::new(io::BufReader::new(input));
     let mut entries = archive.entries()?;
@@ -97,7 +122,7 @@ pub fn unpack(input: impl Read, state: &Path, captures: &Path) -> Result<usize> 
         format.ok().context(DAMAGED)? == FORMAT.1,
         "the backup has a newer format; update this sensor first"
     );
-    let mut sums = String::new();
+    let (mut sums, mut key) = (String::new(), None);
     for entry in entries {
         // The errors of the tar reader quote what it has read.
         let mut entry = entry.ok().context(DAMAGED)?;
@@ -108,7 +133,16 @@ pub fn unpack(input: impl Read, state: &Path, captures: &Path) -> Result<usize> 
                 DAMAGED
             );
             ensure!(state.join(DATABASE_DIRECTORY).is_dir(), DAMAGED);
-            return Ok(sums.lines().count());
+            return Ok((sums.lines().count(), key));
+        }
+        if name == Path::new(archive_key::ENTRY) {
+            let mut bytes = Hashed::new(entry);
+            bytes
+                .read_exact(key.insert([0; archive_key::BYTES]))
+                .ok()
+                .context(DAMAGED)?;
+            sums += &sum_line(&bytes.finish(), &name);
+            continue;
         }
         let target = place_of(&name, state, captures).context("the backup contains an unexpected path")?;
         let hash = unpack_entry(&mut entry, &target).with_context(|| format!("cannot unpack {name:?}"))?;
@@ -204,7 +238,8 @@ fn move_state(root: &Path) -> Result<()> {
         return Ok(());
     }
     make_private(&replaced)?;
-    for part in state_parts().filter(|part| ready.join(part).exists()) {
+    let parts = state_parts().chain([archive_key::CREDENTIAL]);
+    for part in parts.filter(|part| ready.join(part).exists()) {
         if root.join(part).exists() {
             files::remove(&replaced.join(part))?;
             files::rename(&root.join(part), &replaced.join(part))?;

@@ -22,10 +22,10 @@ pub fn environment(archive: &FlowArchive) -> String {
 }
 
 pub fn write_key(archive: &FlowArchive) -> anyhow::Result<()> {
-    let path = Path::new("/run/credstore").join(CREDENTIAL);
+    let path = Path::new(crate::archive_key::OF_CONFIGURATION);
     archive
         .key_bytes()
-        .map_or(Ok(()), |key| super::write(&path, 0o600, &key))
+        .map_or(Ok(()), |key| super::write(path, 0o600, &key))
 }
 
 #[cfg(test)]

@@ -7,6 +7,11 @@ use crate::backup;
 
 mod stored;
 
+/// Stages a backup without an archive key.
+fn stage(root: &Path, input: impl Read, replaces_captures: bool) -> Result<usize> {
+    super::stage(root, input, replaces_captures, |_, _| bail!("it has a key"))
+}
+
 /// A state whose files all hold `text`, with a capture of that name.
 fn sensor(text: &str) -> TempDir {
     let root = tempfile::tempdir().unwrap();
@@ -29,7 +34,13 @@ fn sensor(text: &str) -> TempDir {
 
 fn backup_of(root: &TempDir) -> Vec<u8> {
     let mut bytes = Vec::new();
-    backup::write(root.path(), &root.path().join(DATABASE_DIRECTORY), &mut bytes).unwrap();
+    backup::write(
+        root.path(),
+        &root.path().join(DATABASE_DIRECTORY),
+        None,
+        &mut bytes,
+    )
+    .unwrap();
     bytes
 }
 
@@ -80,6 +91,36 @@ fn backup_replaces_the_state_at_the_next_boot() {
         .join("trawl-install/keys/private-key.pem");
     assert_eq!(fs::read_to_string(earlier_key).unwrap(), "new");
     assert!(!boot(new.path()));
+}
+
+#[test]
+fn archive_key_of_a_backup_reaches_the_disk_only_encrypted() {
+    const KEY: &str = "the 32 bytes of an archive's key";
+    let (old, new) = (sensor("old"), sensor("new"));
+    let (root, mut backup) = (new.path(), Vec::new());
+    let database = old.path().join(DATABASE_DIRECTORY);
+    backup::write(old.path(), &database, Some(KEY.as_bytes()), &mut backup).unwrap();
+    files::write(&root.join(archive_key::CREDENTIAL), 0o600, b"own").unwrap();
+    let before = contents(root);
+    let encrypt =
+        |key: &[u8], credential: &Path| files::write(credential, 0o600, hex::encode(key).as_bytes());
+
+    let mut damaged = backup.clone();
+    let start = backup
+        .windows(KEY.len())
+        .position(|found| found == KEY.as_bytes());
+    damaged[start.unwrap()] ^= 1;
+    assert!(super::stage(root, &damaged[..], true, encrypt).is_err());
+    assert!(super::stage(root, &backup[..], true, |_, _| bail!("the TPM fails")).is_err());
+    assert!(!boot(root));
+    assert_eq!(contents(root), before);
+
+    assert_eq!(super::stage(root, &backup[..], true, encrypt).unwrap(), 6);
+    assert!(contents(root).values().all(|(text, _)| text != KEY));
+    assert!(boot(root));
+    let credential = |root: &Path| fs::read_to_string(root.join(archive_key::CREDENTIAL)).unwrap();
+    assert_eq!(credential(root), hex::encode(KEY));
+    assert_eq!(credential(&root.join(REPLACED)), "own");
 }
 
 #[test]
@@ -145,6 +186,7 @@ fn paths_outside_the_parts_have_no_place() {
         "trawl/audit/../../ssh/key",
         "trawl/captures/..",
         "trawl/auditor",
+        archive_key::CREDENTIAL,
     ] {
         assert_eq!(
             place_of(Path::new(name), Path::new("s"), Path::new("c")),
