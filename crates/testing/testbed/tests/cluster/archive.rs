@@ -80,7 +80,7 @@ async fn rate_limited_alert_outlives_history_daemon_policy_and_link() -> Result<
     .await?;
     let on_drops = TestPolicy::sample(&tap, HubbleDrop, |spec| {
         spec["tapRef"]["name"] = "archived".into();
-        (spec["archiveFlows"], spec["createJobs"]) = (true.into(), false.into());
+        spec["createJobs"] = false.into();
         spec["trigger"]["hubbleDrop"]["threshold"] = Value::Null;
     })
     .await?;
