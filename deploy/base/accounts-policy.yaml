@@ -117,7 +117,7 @@ spec:
             k == "trawl.cloud/archive-key-generated-at" || k in variables.annotationsBefore && k in variables.annotationsAfter
               && variables.annotationsBefore[k] == variables.annotationsAfter[k])
         : request.kind.kind == "Secret" ? variables.target.type == "Opaque" : variables.name.matches("^trawl-(capture|tap)-")
-        || request.kind.kind == "ConfigMap" && variables.name in ["trawl-audit-replay", "trawl-clock", "trawl-defaults", "trawl-notification-queue", "trawl-notification-state", "trawl-severe-alerts", "trawl-store-node", "trawl-webhook-proofs", "trawl-worker"]
+        || request.kind.kind == "ConfigMap" && variables.name in ["trawl-audit-replay", "trawl-clock", "trawl-defaults", "trawl-notification-queue", "trawl-notification-state", "trawl-search", "trawl-severe-alerts", "trawl-store-node", "trawl-webhook-proofs", "trawl-worker"]
         || request.kind.kind == "ConfigMap" && request.operation == "UPDATE" && variables.name in variables.ownEntry
           && (variables.before.map(k, k) + variables.after.map(k, k)).all(k, k == variables.ownEntry[variables.name]
             || k in variables.before && k in variables.after && variables.before[k] == variables.after[k])

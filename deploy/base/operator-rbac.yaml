@@ -71,11 +71,11 @@ rules:
     resourceNames: [trawl-operator]
     verbs: [get, update]
   # The certificates of the webhooks, the audit sink, its callers and the worker, which it makes itself. Their Secrets are
-  # there already, empty. The last two exist only where it makes the gateway's certificate or the password of the search engine.
+  # there already, empty. The last three exist only where it makes the gateway's certificate, or with the search engine.
   - apiGroups: [""]
     resources: [secrets]
     resourceNames: [trawl-webhook-tls, trawl-audit-tls, trawl-audit-client-gateway, trawl-audit-client-mirror, trawl-worker-tls,
-      trawl-gateway-issued-tls, trawl-search]
+      trawl-gateway-issued-tls, trawl-search, trawl-search-tls]
     verbs: [get, list, watch, update]
   # The Secrets of the signing key and the archive key are in no manifest, where a forced upgrade would empty them.
   - apiGroups: [""]
@@ -86,10 +86,10 @@ rules:
   - apiGroups: [""]
     resources: [namespaces]
     verbs: [get]
-  # The worker's address, which it passes on to the sensors.
+  # The worker's address, which it passes on to the sensors, and the search engine's, for its certificate.
   - apiGroups: [""]
     resources: [services]
-    resourceNames: [trawl-worker]
+    resourceNames: [trawl-worker, trawl-search]
     verbs: [get]
 ---
 apiVersion: rbac.authorization.k8s.io/v1

@@ -12,7 +12,7 @@ if [ $# = 0 ]; then
   exec unshare --net --mount "$0" "$engine" "$kubectl"
 fi
 
-WORK=$(mktemp -d) PID='' URL=http://127.0.0.1:9428 PASSWORD=of-the-test
+WORK=$(mktemp -d) PID='' URL=https://127.0.0.1:9428 PASSWORD=of-the-test
 ROOT=$WORK/root
 stop() { [ -z "$PID" ] || { kill "$PID" && wait "$PID"; } || true; PID=''; }
 trap 'rm -rf "$WORK"' EXIT
@@ -30,7 +30,7 @@ start() {
   PID=$!
   eventually 60 request --fail "$URL/health" || die "the engine does not start: $(<"$WORK/log")"
 }
-request() { curl -gsS --noproxy '*' --max-time 20 "$@"; }
+request() { curl -gsS --noproxy '*' --cacert "$WORK/tls/tls.crt" --max-time 20 "$@"; }
 status() { request -o /dev/null -w '%{http_code}' "$@"; }
 as_trawl() { request -u "trawl:$PASSWORD" "$@"; }
 insert() { as_trawl -H 'Content-Type: application/stream+json' --data-binary "$1" "$URL/insert/jsonline"; }
@@ -39,11 +39,14 @@ finds() { as_trawl -d "query=$1" "$URL/select/logsql/query" | grep -F "$1"; }
 ip link set lo up
 umask 022
 make_root "$ROOT" "$1"
-mkdir "$ROOT"/{data,search}
-install -d -o 65532 -g 65532 "$WORK/data" "$WORK/search"
+mkdir "$ROOT"/{data,search,tls}
+install -d -o 65532 -g 65532 "$WORK/data" "$WORK/search" "$WORK/tls"
+openssl req -x509 -newkey ed25519 -nodes -subj /CN=engine -addext subjectAltName=IP:127.0.0.1,IP:::1 \
+  -keyout "$WORK/tls/tls.key" -out "$WORK/tls/tls.crt" 2>/dev/null
+chmod a+r "$WORK/tls/tls.key"
 mount --bind -o ro "$ROOT" "$ROOT"
 trap 'stop; umount -R "$ROOT"; rm -rf "$WORK"' EXIT
-for volume in data search; do mount --bind "$WORK/$volume" "$ROOT/$volume"; done
+for volume in data search tls; do mount --bind "$WORK/$volume" "$ROOT/$volume"; done
 
 start
 equal "without its file the engine takes no empty password" "$(status -u trawl: "$URL/select/logsql/query?query=*")" 401
@@ -52,7 +55,9 @@ start
 for path in $(jq -r '[.[] | objects.httpGet.path // empty] | unique[]' "$WORK/container.json"); do
   equal "the probe $path needs no password" "$(status "$URL$path")" 200
 done
-equal "it listens on IPv6 too" "$(status 'http://[::1]:9428/health')" 200
+equal "it listens on IPv6 too" "$(status 'https://[::1]:9428/health')" 200
+equal "it takes no password in plain HTTP" "$(status -u "trawl:$PASSWORD" 'http://127.0.0.1:9428/select/logsql/query?query=*')" 400
+equal "except on the loopback, from its expiry" "$(ss -Hltn 'sport = 9429' | awk '{print $4}') $(status http://127.0.0.1:9429/health)" '127.0.0.1:9429 200'
 for path in 'select/logsql/query?query=*' insert/jsonline select/vmui/ metrics flags debug/pprof/ internal/force_flush internal/partition/list; do
   equal "/$path is refused without the password" "$(status -X POST "$URL/$path") $(status -X POST -u trawl:wrong "$URL/$path")" '401 401'
 done

@@ -106,7 +106,7 @@ trawl-search: {{ toJson $files }}
 {{- $place := include "trawl.search.place" $root }}
 {{- $size := include "trawl.search.mebibytes" (list "size" $search.size) }}
 {{- if eq $place "external" }}
-  {{- if eq $object.kind "Secret" }}{{ $_ := unset $object.metadata.labels "trawl.cloud/generate-password" }}
+  {{- if and (eq $object.kind "Secret") (eq $object.metadata.name "trawl-search") }}{{ $_ := unset $object.metadata.labels "trawl.cloud/generate-password" }}
   {{- else if ne $object.metadata.name "trawl-search-client" }}unwanted
   {{- end }}
 {{- else if and (eq $object.kind "PersistentVolumeClaim") (eq $place "directory") }}unwanted
@@ -145,13 +145,14 @@ Deployment of worker or gateway.
 {{- $root := first . }}{{ $template := (last .).spec.template }}
 {{- $search := $root.Values.search }}
 {{- $container := first $template.spec.containers }}
-{{- $url := $search.url | default (printf "http://trawl-search.%s.svc:9428" (include "trawl.namespace" $root)) }}
+{{- $url := $search.url | default (printf "https://trawl-search.%s.svc:9428" (include "trawl.namespace" $root)) }}
 {{- $env := list }}
 {{- range $name, $value := dict "URL" $url "INSERT_URL" $search.insertUrl "TENANT" $search.tenant }}
   {{- if $value }}{{ $env = append $env (dict "name" (print "TRAWL_SEARCH_" $name) "value" $value) }}{{ end }}
 {{- end }}
 {{- $mounts := list (dict "name" "search" "mountPath" "/search" "readOnly" true) }}
-{{- $volumes := list (dict "name" "search" "secret" (dict "secretName" "trawl-search" "defaultMode" 0440 "optional" true)) }}
+{{- $source := dict "name" "trawl-search" "optional" true }}
+{{- $volumes := list (dict "name" "search" "projected" (dict "defaultMode" 0440 "sources" (list (dict "configMap" $source) (dict "secret" $source)))) }}
 {{- if eq (last .).metadata.name "trawl-worker" }}
   {{- $mounts = append $mounts (dict "name" "search-spool" "mountPath" "/search-spool") }}
   {{- $volumes = append $volumes (dict "name" "search-spool" "emptyDir" (dict "medium" "Memory" "sizeLimit" "40Mi")) }}

@@ -7,6 +7,20 @@ metadata:
   labels: {app.kubernetes.io/part-of: trawl, trawl.cloud/generate-password: "true"}
 type: Opaque
 ---
+# The operator fills these two: the engine's certificate, and its CA for the worker and the gateway.
+apiVersion: v1
+kind: Secret
+metadata:
+  name: trawl-search-tls
+  labels: {app.kubernetes.io/part-of: trawl}
+type: Opaque
+---
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: trawl-search
+  labels: {app.kubernetes.io/part-of: trawl}
+---
 apiVersion: v1
 kind: ServiceAccount
 metadata:
@@ -61,7 +75,7 @@ spec:
           image: localhost/trawl/worker
           imagePullPolicy: IfNotPresent
           restartPolicy: Always
-          args: [--expire-observations=/data, "--search-url=http://127.0.0.1:9428"]
+          args: [--expire-observations=/data, "--search-url=http://127.0.0.1:9429"]
           ports:
             - {name: health, containerPort: 8081}
           livenessProbe:
@@ -104,7 +118,11 @@ spec:
             - -futureRetention=100y
             - -retention.maxDiskSpaceUsageBytes=$(SIZE)
             - -storage.minFreeDiskSpaceBytes=$(KEEP_FREE)
-            - -httpListenAddr=:9428
+            # The second address is for `expiry`.
+            - -httpListenAddr=:9428,127.0.0.1:9429
+            - -tls=true,false
+            - -tlsCertFile=/tls/tls.crt
+            - -tlsKeyFile=/tls/tls.key
             - -enableTCP6
             - -httpAuth.username=trawl
             - -httpAuth.password=file:///search/password
@@ -115,19 +133,19 @@ spec:
             - -loggerLevel=ERROR
             - -loggerFormat=json
           ports:
-            - {name: http, containerPort: 9428}
+            - {name: https, containerPort: 9428}
           # /health needs no password. The engine opens all of its data before it listens.
           startupProbe:
-            httpGet: {path: /health, port: http}
+            httpGet: {path: /health, port: https, scheme: HTTPS}
             periodSeconds: 1
             timeoutSeconds: 5
             failureThreshold: 600
           livenessProbe:
-            httpGet: {path: /health, port: http}
+            httpGet: {path: /health, port: https, scheme: HTTPS}
             timeoutSeconds: 10
             failureThreshold: 6
           readinessProbe:
-            httpGet: {path: /health, port: http}
+            httpGet: {path: /health, port: https, scheme: HTTPS}
             periodSeconds: 2
             timeoutSeconds: 10
           resources:
@@ -141,6 +159,7 @@ spec:
           volumeMounts:
             - {name: data, mountPath: /data}
             - {name: search, mountPath: /search, readOnly: true}
+            - {name: tls, mountPath: /tls, readOnly: true}
       volumes:
         - name: data
           persistentVolumeClaim: {claimName: trawl-search}
@@ -150,3 +169,8 @@ spec:
             secretName: trawl-search
             defaultMode: 0440
             items: [{key: password, path: password}]
+        - name: tls
+          secret:
+            secretName: trawl-search-tls
+            defaultMode: 0440
+            items: [{key: tls.crt, path: tls.crt}, {key: tls.key, path: tls.key}]

@@ -8,4 +8,4 @@ spec:
   # Searches go on while a failing expiry keeps the pod from being ready.
   publishNotReadyAddresses: true
   ports:
-    - {name: http, port: 9428, targetPort: http}
+    - {name: https, port: 9428, targetPort: 9428}

@@ -24,7 +24,7 @@ use crate::audit::ledger::ConfiguredLedger;
 use crate::audit::metrics::AuditMetrics;
 use crate::audit::sink::{self, Sink};
 use crate::certificates::audit_sink::{READY_SINK, Settings};
-use crate::certificates::{gateway, worker};
+use crate::certificates::{gateway, search_engine, worker};
 use crate::context::Context;
 use crate::controllers::{READY_CAPTURES, READY_TAPS};
 use crate::leader_election::run_when_leading;
@@ -285,6 +285,7 @@ async fn serve(
         client.clone(),
         config.namespace.clone(),
     ));
+    tokio::spawn(search_engine::rotate(client.clone(), config.namespace.clone()));
     tokio::spawn(worker::rotate(client.clone(), config.namespace.clone()));
     let new_context = {
         let client = client.clone();

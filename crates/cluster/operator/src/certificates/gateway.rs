@@ -13,6 +13,7 @@ const GATEWAY: Server = Server {
     secret: "trawl-gateway-issued-tls",
     config_map: "trawl-gateway",
     bundle_entry: ISSUED_CA_FILE,
+    is_optional: false,
 };
 
 /// Runs until it is dropped.

@@ -20,6 +20,8 @@ pub(super) struct Server {
     pub config_map: &'static str,
     /// The entry of the ConfigMap that has the CA bundle.
     pub bundle_entry: &'static str,
+    /// Whether an installation may lack the server, and so its ConfigMap.
+    pub is_optional: bool,
 }
 
 /// What a certificate and its ConfigMap must contain.
@@ -43,7 +45,10 @@ impl Server {
         watch.add::<Secret>(Api::namespaced(client.clone(), namespace), self.secret);
         loop {
             let step = async {
-                let published = config_maps.get(self.config_map).await?;
+                let Some(published) = config_maps.get_opt(self.config_map).await? else {
+                    anyhow::ensure!(self.is_optional, "the ConfigMap {} is missing", self.config_map);
+                    return Ok(false);
+                };
                 let wanted = wanted(published.clone()).await?;
                 self.step(&secrets, &config_maps, published, wanted).await
             };

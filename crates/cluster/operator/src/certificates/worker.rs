@@ -16,6 +16,7 @@ const WORKER: Server = Server {
     secret: "trawl-worker-tls",
     config_map: WORKER_CONFIG_MAP,
     bundle_entry: WORKER_CA,
+    is_optional: false,
 };
 
 /// Runs until it is dropped.

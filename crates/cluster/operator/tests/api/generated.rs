@@ -1,10 +1,10 @@
 //! The signing key, the archive key, the gateway's certificate and the search engine's password that the operator makes for
 //! an installation without its own.
 
-use k8s_openapi::api::core::v1::{ConfigMap, Pod, Secret};
+use k8s_openapi::api::core::v1::{ConfigMap, Pod, Secret, Service};
 use kube::api::{DeleteParams, Patch, PatchParams};
 use trawl_artifact::signature::SigningKey;
-use trawl_operator::certificates::gateway;
+use trawl_operator::certificates::{gateway, search_engine};
 use trawl_operator::{archive_key, search_password, signing_key};
 use trawl_serve::health::Readiness;
 
@@ -169,6 +169,36 @@ async fn gateway_gets_a_certificate_that_follows_its_url() {
     )
     .await;
     wait::until_true("one for the URL", async || is_trusted_for("trawl.example").await).await;
+    rotation.abort();
+    site.cluster.end().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn search_engine_gets_a_certificate_whose_ca_its_clients_can_read() {
+    const SECRET: &str = "trawl-search-tls";
+    let site = Site::new(SECRET, "trawl-search").await;
+    let cluster = &site.cluster;
+    let service: Service = serde_saphyr::from_str(include_str!(
+        "../../../../../deploy/components/search/service.yaml"
+    ))
+    .unwrap();
+    let services = Api::namespaced(cluster.client.clone(), &cluster.namespace);
+    services.create(&PostParams::default(), &service).await.unwrap();
+    let rotation = tokio::spawn(search_engine::rotate(
+        cluster.operator_client.clone(),
+        cluster.namespace.clone(),
+    ));
+    let published = wait::until_some("a CA", async || site.published("trawl-search", "ca.crt").await).await;
+    assert_eq!(site.stored(SECRET, "ca.crt").await, Some(published));
+    let certificate = site.stored(SECRET, "tls.crt").await.unwrap();
+    let pem = x509_parser::pem::parse_x509_pem(certificate.as_bytes())
+        .unwrap()
+        .1;
+    let names = format!("{:?}", pem.parse_x509().unwrap().subject_alternative_name());
+    assert!(
+        names.contains(&format!("trawl-search.{}.svc", cluster.namespace)),
+        "{names}"
+    );
     rotation.abort();
     site.cluster.end().await;
 }
