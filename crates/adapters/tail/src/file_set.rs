@@ -3,6 +3,7 @@
 //! A [`Tailer`](crate::Tailer) deletes what it has read, so it knows few files. Here, thousands of old logs may stay, and any of
 //! them may be written again. So every file keeps its cursor, and only those that were written last stay open.
 
+mod rotated;
 #[cfg(test)]
 mod tests;
 
@@ -16,6 +17,8 @@ use std::time::{Duration, SystemTime};
 
 use crate::log_file::{Cursor, Line, LogFile, MAX_LINE_BYTES};
 use crate::tailer::MAX_OPEN_FILES;
+use rotated::Rotated;
+pub use rotated::{Generation, Loss};
 
 /// How long after its last line a deleted file is read, if a new file with its name was written.
 const REPLACED_TIMEOUT: Duration = Duration::from_secs(60);
@@ -23,6 +26,8 @@ const REPLACED_TIMEOUT: Duration = Duration::from_secs(60);
 const DELETED_TIMEOUT: Duration = Duration::from_secs(3600);
 /// Most cursors that are remembered of files that have left the set.
 const MAX_SPARE_CURSORS: usize = 1024;
+/// So many of these are saved although their files were finished.
+const MAX_SAVED_FINISHED: usize = 32;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct FileId {
@@ -40,7 +45,7 @@ impl FileId {
 }
 
 /// Changes whenever a file is written.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Version {
     modified: SystemTime,
     length: u64,
@@ -66,8 +71,8 @@ pub struct Member {
     /// The version that was read to its end.
     read: Option<Version>,
     cursor: Cursor,
-    before_truncation: Option<Cursor>,
-    has_new_truncation: bool,
+    /// Whether its log has a later file.
+    is_superseded: bool,
     /// It is the copy of another member, and its cursor began where the cursor of that one was.
     is_copy: bool,
     file: Option<LogFile>,
@@ -83,8 +88,7 @@ impl Member {
             version: Version::of(metadata),
             read: None,
             cursor,
-            before_truncation: None,
-            has_new_truncation: false,
+            is_superseded: false,
             is_copy: false,
             file: None,
             error: None,
@@ -102,6 +106,13 @@ impl Member {
 
     fn has_news(&self) -> bool {
         self.read != Some(self.version)
+    }
+
+    fn saved_cursor(&self) -> Cursor {
+        Cursor {
+            is_finished: self.is_superseded && !self.has_news(),
+            ..self.cursor
+        }
     }
 
     fn open(&mut self) -> io::Result<&mut LogFile> {
@@ -131,10 +142,6 @@ impl Member {
         let has_more = !is_behind && file.read(buffer, on_line)?;
         self.cursor = file.cursor;
         self.is_copy = is_behind;
-        if self.cursor.offset < before.offset {
-            self.before_truncation = Some(before);
-            self.has_new_truncation = true;
-        }
         self.read = (!has_more).then_some(version);
         Ok(has_more)
     }
@@ -154,15 +161,22 @@ pub struct FileSet {
     members: BTreeMap<FileId, Member>,
     /// Cursors of files that are not in the set.
     spare: Vec<Cursor>,
+    rotated: Rotated,
     buffer: Vec<u8>,
 }
 
 impl FileSet {
-    /// Continues at the `saved` cursors. Other files are read from their start.
-    pub fn new(saved: Vec<Cursor>) -> Self {
+    /// Continues at the `saved` cursors. Other files are read from their start, unless they were rotated before the cursors
+    /// were taken. If the cursors do not tell that time, it is `saved_at`.
+    pub fn new(mut saved: Vec<Cursor>, saved_at: SystemTime) -> Self {
+        let read_until = saved
+            .iter_mut()
+            .filter_map(|cursor| cursor.read_until.take())
+            .max();
         Self {
             members: BTreeMap::new(),
             spare: saved,
+            rotated: Rotated::new(read_until.unwrap_or(saved_at)),
             buffer: vec![0; MAX_LINE_BYTES + 1],
         }
     }
@@ -186,7 +200,7 @@ impl FileSet {
         }
         self.members.retain(|_, member| {
             let stays = member.is_listed || member.file.is_some();
-            self.spare.extend((!stays).then_some(member.cursor));
+            self.spare.extend((!stays).then(|| member.saved_cursor()));
             stays
         });
         self.spare
@@ -198,20 +212,11 @@ impl FileSet {
         Some(self.spare.remove(index))
     }
 
-    /// Also follows the file at `path` if a saved cursor belongs to it: it was renamed while nothing followed it.
-    pub fn add_if_renamed(&mut self, path: PathBuf) {
-        let Ok(metadata) = fs::symlink_metadata(&path) else {
-            return;
-        };
-        let id = FileId::of(&metadata);
-        let Some(cursor) = self.take_spare(id) else { return };
-        let mut member = Member::new(path, &metadata, cursor);
-        member.is_listed = false;
-        if member
-            .open()
-            .is_ok_and(|file| file.was_truncated().is_ok_and(|is_other| !is_other))
-        {
-            self.members.insert(id, member);
+    /// Takes the latest file of each log. The others are finished when they are read to their end.
+    pub fn set_latest(&mut self, latest: fn(&Self) -> Vec<&Member>) {
+        let inodes = Vec::from_iter(latest(self).iter().map(|member| member.cursor.inode));
+        for member in self.members.values_mut() {
+            member.is_superseded = !inodes.contains(&member.cursor.inode);
         }
     }
 
@@ -254,38 +259,17 @@ impl FileSet {
             }
             let originals = self.possible_originals(&self.members[&id]);
             if let Some(member) = self.members.get_mut(&id) {
+                let before = member.cursor;
                 let result = member.read(&originals, &mut self.buffer, &mut on_line);
                 has_more |= member.note(result).unwrap_or(false);
+                if member.cursor.offset < before.offset {
+                    self.note_truncation(id, before);
+                }
             }
         }
+        has_more |= self.read_compressed(&mut on_line);
         self.close_deleted(now, on_line);
         has_more
-    }
-
-    /// The files that were found truncated since the last call, each with its cursor before that.
-    pub fn take_truncations(&mut self) -> Vec<(PathBuf, Cursor)> {
-        let truncated = self.members.values_mut().filter_map(|member| {
-            let cursor = member.before_truncation?;
-            std::mem::take(&mut member.has_new_truncation).then(|| (member.path.clone(), cursor))
-        });
-        truncated.collect()
-    }
-
-    /// Reads the lines after the cursor of a truncated file, if `path` is a copy of that file and is not followed.
-    ///
-    /// # Errors
-    /// The file cannot be read.
-    pub fn read_rest_of_copy(
-        &mut self,
-        path: &Path,
-        original: Cursor,
-        mut on_line: impl FnMut(Line<'_>),
-    ) -> io::Result<()> {
-        let mut copy = LogFile::open(path, &[])?;
-        if !self.contains(path) && copy.continue_original(&[original])? && !copy.was_truncated()? {
-            while copy.read(&mut self.buffer, &mut on_line)? {}
-        }
-        Ok(())
     }
 
     /// The cursors of the other files, if nothing of `new` was read. logrotate's `copytruncate` makes it a copy of one.
@@ -294,10 +278,8 @@ impl FileSet {
             return Vec::new();
         }
         let others = self.members.values().filter(|other| other.path != new.path);
-        others
-            .flat_map(|other| [Some(other.cursor), other.before_truncation])
-            .flatten()
-            .collect()
+        let cursors = others.map(|other| other.cursor);
+        cursors.chain(self.spare.iter().copied()).collect()
     }
 
     /// At the limit of open files, closes the one that was written longest ago.
@@ -335,6 +317,7 @@ impl FileSet {
         for id in finished {
             if let Some(mut file) = self.members.remove(&id).and_then(|member| member.file) {
                 file.finish(&mut on_line);
+                self.spare.push(file.cursor.detached(true));
             }
         }
     }
@@ -351,10 +334,21 @@ impl FileSet {
     /// Where a new set continues. Of the files that were not written `since` then, only the latest have their cursor here, so
     /// that it stays cheap to save them: the new set must [skip](Self::skip_unread) the others.
     pub fn cursors(&self, since: SystemTime) -> Vec<Cursor> {
-        let mut members: Vec<_> = self.members().filter(|member| !member.is_deleted).collect();
+        let since = since.min(self.read_until());
+        let mut members: Vec<_> = self.members().collect();
         members.sort_by_key(|member| Reverse(member.modified()));
         let recent = members.partition_point(|member| member.modified() >= since);
         members.truncate(recent.max(MAX_OPEN_FILES));
-        members.iter().map(|member| member.cursor).collect()
+        let (finished, unfinished): (Vec<Cursor>, _) =
+            self.spare.iter().partition(|cursor| cursor.is_finished);
+        let mut cursors = finished[finished.len().saturating_sub(MAX_SAVED_FINISHED)..].to_vec();
+        cursors.extend(unfinished);
+        cursors.extend(self.rotated.compressed.as_ref().map(|log| log.cursor));
+        // Last, because of two cursors with one inode, the later one counts.
+        cursors.extend(members.iter().map(|member| member.saved_cursor()));
+        if let Some(first) = cursors.first_mut() {
+            first.read_until = Some(self.read_until());
+        }
+        cursors
     }
 }

@@ -7,12 +7,13 @@
 //! A [`FileSet`] follows logs that belong to another program, in any directories, and only reads them.
 #![forbid(unsafe_code)]
 
+mod compressed_log;
 mod file_set;
 mod log_file;
 mod tailer;
 #[cfg(test)]
 mod tests;
 
-pub use file_set::{FileSet, Member};
+pub use file_set::{FileSet, Generation, Loss, Member};
 pub use log_file::{Cursor, Line, MAX_LINE_BYTES};
 pub use tailer::{LogName, Logs, Tailer};

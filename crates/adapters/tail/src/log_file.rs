@@ -4,6 +4,7 @@ use std::fs::{File, Metadata};
 use std::io;
 use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::Path;
+use std::time::SystemTime;
 
 use rustix::fs::{FallocateFlags, Mode, OFlags, SeekFrom};
 use rustix::io::Errno;
@@ -12,7 +13,7 @@ use serde::{Deserialize, Serialize};
 /// Longest line, without its newline.
 pub const MAX_LINE_BYTES: usize = 1 << 20;
 /// The start of a file, which identifies its content and holds its header.
-const HEAD_BYTES: u64 = 4096;
+pub(crate) const HEAD_BYTES: u64 = 4096;
 /// What was read is released in steps of this size.
 const RELEASE_BYTES: u64 = 1 << 20;
 
@@ -32,8 +33,17 @@ pub struct Cursor {
     pub(crate) inode: u64,
     pub(crate) offset: u64,
     /// CRC-32 of the head. Tells when the inode was reused, or the file was truncated and has grown beyond `offset` again.
-    head_checksum: u32,
-    in_oversized_line: bool,
+    pub(crate) head_checksum: u32,
+    pub(crate) in_oversized_line: bool,
+    /// CRC-32 of the first line. Identifies a copy that is shorter than the head.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) first_line_checksum: Option<u32>,
+    /// The file was read to its end and has a successor, so nothing is lost if it disappears.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_finished: bool,
+    /// A file of the same set that has no cursor, and was last written before this time, needs no reading.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) read_until: Option<SystemTime>,
 }
 
 impl Cursor {
@@ -43,6 +53,59 @@ impl Cursor {
             ..Self::default()
         }
     }
+
+    /// The same position, for content that has left its inode.
+    pub(crate) fn detached(self, is_finished: bool) -> Self {
+        Self {
+            inode: 0,
+            is_finished,
+            ..self
+        }
+    }
+
+    /// Whether this is the file of the cursor, was read to its end, and has a successor.
+    pub fn has_finished(&self, file: &Metadata) -> bool {
+        self.is_finished && (self.inode, self.offset) == (file.ino(), file.len())
+    }
+
+    /// Whether a file that begins with `head` has the content of this cursor's file.
+    pub(crate) fn matches(&self, head: &[u8]) -> bool {
+        match head.get(..self.offset.min(HEAD_BYTES) as usize) {
+            Some(read) => !read.is_empty() && crc32fast::hash(read) == self.head_checksum,
+            None => first_line_checksum(head).is_some_and(|own| Some(own) == self.first_line_checksum),
+        }
+    }
+
+    /// Passes on the lines of `bytes`, which follow the cursor, and moves beyond them. Returns how far it has moved.
+    pub(crate) fn take_lines(&mut self, bytes: &[u8], mut on_line: impl FnMut(Line<'_>)) -> usize {
+        let mut start = 0;
+        for end in memchr::memchr_iter(b'\n', bytes) {
+            if !std::mem::take(&mut self.in_oversized_line) && end > start {
+                on_line(Line::Complete(&bytes[start..end]));
+            }
+            start = end + 1;
+        }
+        if bytes.len() - start > MAX_LINE_BYTES && !std::mem::replace(&mut self.in_oversized_line, true) {
+            on_line(Line::Oversized);
+        }
+        if self.in_oversized_line {
+            start = bytes.len();
+        }
+        let of_head = &bytes[..start.min(HEAD_BYTES.saturating_sub(self.offset) as usize)];
+        if self.offset == 0 {
+            self.first_line_checksum = first_line_checksum(of_head);
+        }
+        let mut checksum = crc32fast::Hasher::new_with_initial(self.head_checksum);
+        checksum.update(of_head);
+        self.head_checksum = checksum.finalize();
+        self.offset += start as u64;
+        self.is_finished = false;
+        start
+    }
+}
+
+fn first_line_checksum(head: &[u8]) -> Option<u32> {
+    memchr::memchr(b'\n', head).map(|end| crc32fast::hash(&head[..end]))
 }
 
 pub struct LogFile {
@@ -76,14 +139,21 @@ impl LogFile {
 
     /// What was read of the start of the file.
     pub fn head(&self) -> io::Result<Vec<u8>> {
-        let mut head = vec![0; self.cursor.offset.min(HEAD_BYTES) as usize];
+        let mut head = self.present_head()?;
+        head.truncate(self.cursor.offset.min(HEAD_BYTES) as usize);
+        Ok(head)
+    }
+
+    /// The start of the file, whether or not it was read.
+    pub fn present_head(&self) -> io::Result<Vec<u8>> {
+        let mut head = vec![0; HEAD_BYTES as usize];
         let length = self.file.read_at(&mut head, 0)?;
         head.truncate(length);
         Ok(head)
     }
 
     /// Reads as many lines as fit into `buffer`, which holds a longest line and its newline. Returns whether more may follow.
-    pub fn read(&mut self, buffer: &mut [u8], mut on_line: impl FnMut(Line<'_>)) -> io::Result<bool> {
+    pub fn read(&mut self, buffer: &mut [u8], on_line: impl FnMut(Line<'_>)) -> io::Result<bool> {
         if self.cursor.in_oversized_line {
             // A sparse file can be longer than could ever be read.
             let data = rustix::fs::seek(&self.file, SeekFrom::Data(self.cursor.offset));
@@ -100,21 +170,7 @@ impl LogFile {
             self.released = 0;
             return Ok(true);
         }
-        let mut start = 0;
-        for end in memchr::memchr_iter(b'\n', &buffer[..length]) {
-            if !std::mem::take(&mut self.cursor.in_oversized_line) && end > start {
-                on_line(Line::Complete(&buffer[start..end]));
-            }
-            start = end + 1;
-        }
-        if length - start > MAX_LINE_BYTES && !std::mem::replace(&mut self.cursor.in_oversized_line, true) {
-            on_line(Line::Oversized);
-        }
-        if self.cursor.in_oversized_line {
-            start = length;
-        }
-        self.has_partial_line = start < length;
-        self.advance(&buffer[..start]);
+        self.has_partial_line = self.cursor.take_lines(&buffer[..length], on_line) < length;
         Ok(length == buffer.len())
     }
 
@@ -123,6 +179,7 @@ impl LogFile {
         if let Some(last) = self.file.metadata()?.len().checked_sub(1) {
             (self.cursor.offset, self.cursor.in_oversized_line) = (last, true);
             self.cursor.head_checksum = crc32fast::hash(&self.head()?);
+            self.cursor.first_line_checksum = first_line_checksum(&self.present_head()?);
         }
         Ok(())
     }
@@ -132,15 +189,10 @@ impl LogFile {
         if originals.is_empty() {
             return Ok(false);
         }
-        let mut head = vec![0; HEAD_BYTES as usize];
-        let length = self.file.read_at(&mut head, 0)?;
-        let has_same_head = |cursor: &&Cursor| {
-            let head = head[..length].get(..cursor.offset.min(HEAD_BYTES) as usize);
-            head.is_some_and(|head| !head.is_empty() && crc32fast::hash(head) == cursor.head_checksum)
-        };
+        let head = self.present_head()?;
         let original = originals
             .iter()
-            .filter(has_same_head)
+            .filter(|cursor| cursor.matches(&head))
             .max_by_key(|cursor| cursor.offset);
         if let Some(original) = original {
             self.cursor = Cursor {
@@ -159,14 +211,6 @@ impl LogFile {
     pub fn was_truncated(&self) -> io::Result<bool> {
         Ok(self.file.metadata()?.len() < self.cursor.offset
             || crc32fast::hash(&self.head()?) != self.cursor.head_checksum)
-    }
-
-    fn advance(&mut self, bytes: &[u8]) {
-        let of_head = HEAD_BYTES.saturating_sub(self.cursor.offset) as usize;
-        let mut checksum = crc32fast::Hasher::new_with_initial(self.cursor.head_checksum);
-        checksum.update(&bytes[..of_head.min(bytes.len())]);
-        self.cursor.head_checksum = checksum.finalize();
-        self.cursor.offset += bytes.len() as u64;
     }
 
     /// Reports a last line that will never end.

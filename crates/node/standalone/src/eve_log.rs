@@ -16,7 +16,8 @@ use anyhow::bail;
 use trawl_coverage::{Kind, Problem};
 use trawl_events::event::{Event, REPLAY_BOUND};
 use trawl_events::{AlertPayload, Origin};
-use trawl_tail::{Cursor, FileSet, Line};
+use trawl_policy::sources::SHOWN_FOR;
+use trawl_tail::{Cursor, FileSet, Line, Loss};
 
 pub use cursor_file::CursorFile;
 use fault::LogFault;
@@ -29,14 +30,19 @@ const START_TIMEOUT: Duration = Duration::from_secs(60);
 /// The pause between two listings is this many times as long as a listing takes, so that a large archive costs little.
 const LISTING_PAUSE_FACTOR: u32 = 20;
 const MAX_LISTING_PAUSE: Duration = Duration::from_secs(1);
+const SEARCH_INTERVAL: Duration = Duration::from_secs(1);
 /// A rotation looks like a fault for a moment.
 const ROTATION_TIME: Duration = Duration::from_secs(2);
 
 pub struct EveLog {
+    /// Whether only the Suricata of this tap writes it.
+    pub is_private: bool,
     pattern: LogPattern,
     files: FileSet,
     listing_due: Instant,
     listing_problem: Option<String>,
+    search_due: Instant,
+    last_loss: Option<(Instant, Problem)>,
     faulty_since: Option<Instant>,
     /// From when on it is a problem that no log was ever found.
     expected_at: Instant,
@@ -57,38 +63,43 @@ impl EveLog {
         let saved: Option<Vec<Cursor>> = fs::read(&cursor_file)
             .ok()
             .map(|bytes| serde_json::from_slice(&bytes).unwrap_or_default());
+        let saved_at = fs::metadata(&cursor_file).and_then(|file| file.modified());
         let now = Instant::now();
         let mut log = Self {
+            is_private: false,
             pattern: LogPattern::parse(path)?,
-            files: FileSet::new(saved.clone().unwrap_or_default()),
+            files: FileSet::new(
+                saved.clone().unwrap_or_default(),
+                saved_at.unwrap_or_else(|_| SystemTime::now()),
+            ),
             listing_due: now,
             listing_problem: None,
+            search_due: now,
+            last_loss: None,
             faulty_since: None,
             expected_at: if may_be_missing { now + START_TIMEOUT } else { now },
             records: Records::new(origin),
             has_caught_up: false,
         };
         log.list(now);
-        let (is_first_start, horizon) = (saved.is_none(), horizon());
+        let (is_first_start, horizon) = (saved.is_none(), horizon().min(log.files.read_until()));
         log.files
             .skip_unread(|modified| is_first_start || modified < horizon);
-        log.add_rotated();
         log.files.open_latest();
+        log.search_rotated(now);
         log.check_start(may_be_missing)?;
         // A full disk must not prevent the start. The first read tries again, and warns.
         let _ = cursor_file::write(&cursor_file, &log.cursors());
         Ok(log)
     }
 
-    /// Finds the logs that were renamed while the program did not run.
-    fn add_rotated(&mut self) {
-        let latest = pattern::latest_files(&self.files)
-            .into_iter()
-            .map(|member| member.path.clone());
-        let logs: Vec<_> = latest.chain(self.pattern.plain_path()).collect();
-        for path in logs.iter().flat_map(|log| pattern::generations(log)) {
-            self.files.add_if_renamed(path);
-        }
+    fn search_rotated(&mut self, now: Instant) {
+        let latest = pattern::latest_files(&self.files);
+        let rotated = self
+            .pattern
+            .rotated(latest.into_iter().map(|member| member.path.clone()));
+        self.files.search_rotated(rotated, SystemTime::now());
+        self.search_due = now + SEARCH_INTERVAL;
     }
 
     fn check_start(&self, may_be_missing: bool) -> anyhow::Result<()> {
@@ -117,22 +128,18 @@ impl EveLog {
 
     /// Passes on the new alerts. Returns whether more lines are waiting.
     pub fn read(&mut self, now: Instant, mut on_alert: impl FnMut((Event, AlertPayload))) -> bool {
-        if now >= self.listing_due {
+        let must_search = now >= self.search_due || self.files.is_search_due();
+        if now >= self.listing_due || must_search {
             self.list(now);
         }
-        let mut on_line = |line: Line<'_>| self.records.parse(line, now).into_iter().for_each(&mut on_alert);
-        let has_more = self.files.read(SystemTime::now(), &mut on_line);
-        for (log, cursor) in self.files.take_truncations() {
-            tracing::warn!(
-                log = %log.display(),
-                "the log of Suricata was truncated, which can lose alerts; rotate it by renaming and SIGHUP instead of copytruncate"
-            );
-            // A copy that the pattern matches is followed instead.
-            self.files.update(self.pattern.list().files);
-            for copy in pattern::generations(&log) {
-                // logrotate may have compressed it already.
-                let _ = self.files.read_rest_of_copy(&copy, cursor, &mut on_line);
-            }
+        if must_search {
+            self.search_rotated(now);
+        }
+        let on_line = |line: Line<'_>| self.records.parse(line, now).into_iter().for_each(&mut on_alert);
+        let has_more = self.files.read(SystemTime::now(), on_line);
+        for message in self.files.take_losses().iter().map(describe) {
+            tracing::warn!("{message}");
+            self.last_loss = Some((now, Problem::new(Kind::EventsMissed, message)));
         }
         if !self.has_caught_up {
             (self.has_caught_up, self.records.activity) = (!has_more, Activity::default());
@@ -163,13 +170,16 @@ impl EveLog {
         });
         let cause = self.unreadable().or(lasting.map(|fault| fault.to_string()));
         let unreadable = cause.map(|cause| Problem::new(Kind::LogUnreadable, cause));
-        unreadable.into_iter().chain(self.records.problem(now)).collect()
+        let loss = self.last_loss.clone().filter(|(at, _)| now < *at + SHOWN_FOR);
+        let missed = loss.map(|(_, problem)| problem).or(self.records.problem(now));
+        unreadable.into_iter().chain(missed).collect()
     }
 
     fn list(&mut self, now: Instant) {
         let began = Instant::now();
         let listing = self.pattern.list();
         self.files.update(listing.files);
+        self.files.set_latest(pattern::latest_files);
         self.listing_problem = listing.problem;
         self.listing_due = now + (began.elapsed() * LISTING_PAUSE_FACTOR).min(MAX_LISTING_PAUSE);
     }
@@ -184,6 +194,18 @@ impl EveLog {
         latest
             .map(|(member, error)| format!("{}: {error}", member.path.display()))
             .or_else(|| self.listing_problem.clone())
+    }
+}
+
+fn describe(loss: &Loss) -> String {
+    match loss {
+        Loss::Truncated(log) => format!(
+            "the log {} was truncated, which loses the alerts that are written while it is copied; rotate it with create \
+             instead of copytruncate",
+            log.display()
+        ),
+        Loss::NotFound => "the log was deleted or moved away, and the rest of it was not found".into(),
+        Loss::Unreadable(log, error) => format!("cannot read the rotated log {}: {error}", log.display()),
     }
 }
 

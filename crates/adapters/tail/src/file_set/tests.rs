@@ -16,7 +16,7 @@ impl Fixture {
     fn new() -> Self {
         Self {
             directory: tempfile::tempdir().unwrap(),
-            set: FileSet::new(Vec::new()),
+            set: FileSet::new(Vec::new(), SystemTime::now()),
             now: SystemTime::now(),
         }
     }
@@ -39,11 +39,13 @@ impl Fixture {
     }
 
     fn restart(&mut self) {
-        self.set = FileSet::new(self.set.cursors(SystemTime::UNIX_EPOCH));
+        self.set = FileSet::new(self.set.cursors(SystemTime::UNIX_EPOCH), self.now);
         self.set.update(self.files("log"));
-        for path in self.files("old") {
-            self.set.add_if_renamed(path);
-        }
+        let renamed = self.files("old").into_iter().map(|path| Generation {
+            path,
+            is_certain: false,
+        });
+        self.set.search_rotated(renamed.collect(), self.now);
     }
 
     fn read(&mut self) -> Vec<String> {

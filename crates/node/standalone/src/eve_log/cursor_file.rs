@@ -46,5 +46,5 @@ impl CursorFile {
 }
 
 pub(super) fn write(path: &Path, cursors: &[Cursor]) -> io::Result<()> {
-    replace_file(path, &serde_json::to_vec(cursors)?, 0o666, Flush::Nothing)
+    replace_file(path, &serde_json::to_vec(cursors)?, 0o600, Flush::Nothing)
 }

@@ -2,7 +2,7 @@
 
 use anyhow::{anyhow, bail, ensure};
 
-/// Endings of rotated logs that were compressed. Their lines were read before.
+/// Endings of rotated logs that were compressed.
 const COMPRESSED: [&str; 7] = [".gz", ".zst", ".xz", ".bz2", ".lz4", ".zip", ".Z"];
 /// Most digits in the number of a thread. A longer number is a date.
 const MAX_THREAD_DIGITS: usize = 4;
@@ -18,6 +18,22 @@ pub fn is_pattern(text: &str) -> bool {
 
 pub fn is_compressed(name: &str) -> bool {
     COMPRESSED.iter().any(|ending| name.ends_with(ending))
+}
+
+pub fn without_compression(name: &str) -> &str {
+    let stem = COMPRESSED.iter().find_map(|ending| name.strip_suffix(ending));
+    stem.unwrap_or(name)
+}
+
+/// The names that a file may have had before a rotation appended a number, a date or the ending of a compression.
+pub fn before_rotation(name: &str) -> impl Iterator<Item = &str> {
+    let plain = without_compression(name);
+    let stem = plain.trim_end_matches(|letter: char| letter.is_ascii_digit() || ".-_:T".contains(letter));
+    let ends = plain.match_indices(['.', '-', '_']).map(|(end, _)| end);
+    let names = ends
+        .filter(move |end| *end >= stem.len())
+        .map(|end| &plain[..end]);
+    names.chain((plain != name).then_some(plain))
 }
 
 impl NamePattern {

@@ -6,7 +6,7 @@ use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, bail, ensure};
-use trawl_tail::{FileSet, Member};
+use trawl_tail::{FileSet, Generation, Member};
 
 use super::file_name::{self, NamePattern};
 
@@ -82,15 +82,53 @@ impl LogPattern {
         Some(self.base.join(self.plain_name.as_ref()?))
     }
 
-    /// The logs that exist now.
-    pub fn list(&self) -> Listing {
-        let mut listing = Listing::default();
+    fn directories(&self, listing: &mut Listing) -> Vec<PathBuf> {
         let mut directories = vec![self.base.clone()];
         for pattern in &self.directories {
             directories = listing.entries(&directories, |name, entry| {
                 pattern.matches(name) && is_directory(entry)
             });
         }
+        directories
+    }
+
+    /// The files that rotations may have made of its logs. `latest` are the latest files of those that exist.
+    pub fn rotated(&self, latest: impl Iterator<Item = PathBuf>) -> Vec<Generation> {
+        let mut listing = Listing::default();
+        let directories = self.directories(&mut listing);
+        let certain = listing.entries(&directories, |name, entry| {
+            file_name::before_rotation(name).any(|name| self.file.matches_log(name)) && is_file(entry)
+        });
+        let similar = latest.chain(self.plain_path()).flat_map(|log| {
+            similar_files(&log, |name| {
+                file_name::without_numbers(file_name::without_compression(name))
+            })
+        });
+        let mut all = BTreeMap::from_iter(similar.map(|path| (path, false)));
+        all.extend(certain.into_iter().map(|path| (path, true)));
+        Vec::from_iter(
+            all.into_iter()
+                .map(|(path, is_certain)| Generation { path, is_certain }),
+        )
+    }
+
+    /// The logs and their generations. Suricata keeps a renamed file open until its next record.
+    pub fn writable_files(&self) -> Vec<PathBuf> {
+        let rotated = self
+            .rotated(std::iter::empty())
+            .into_iter()
+            .filter(|file| file.is_certain);
+        self.list()
+            .files
+            .into_iter()
+            .chain(rotated.map(|file| file.path))
+            .collect()
+    }
+
+    /// The logs that exist now.
+    pub fn list(&self) -> Listing {
+        let mut listing = Listing::default();
+        let directories = self.directories(&mut listing);
         listing.files = listing.entries(&directories, |name, entry| {
             self.plain_name.as_deref() == Some(name) || (self.file.matches_log(name) && is_file(entry))
         });
@@ -153,7 +191,12 @@ fn log_of(path: &Path) -> Vec<String> {
 
 /// The files whose paths differ from `log` only in dates and numbers: its other generations.
 pub fn generations(log: &Path) -> Vec<PathBuf> {
-    let stem = |path: &Path| Some(file_name::without_numbers(path.file_name()?.to_str()?));
+    similar_files(log, file_name::without_numbers)
+}
+
+/// The files beside `log`, or in other dated directories, whose names have the same stem.
+fn similar_files(log: &Path, stem_of: fn(&str) -> String) -> Vec<PathBuf> {
+    let stem = |path: &Path| Some(stem_of(path.file_name()?.to_str()?));
     let is_dated = |directory: &&Path| stem(directory).is_some_and(|stem| stem.is_empty());
     let depth = log.ancestors().skip(1).take_while(is_dated).count();
     let mut listing = Listing::default();
@@ -165,6 +208,6 @@ pub fn generations(log: &Path) -> Vec<PathBuf> {
     }
     let wanted = stem(log);
     listing.entries(&directories, |name, entry| {
-        Some(file_name::without_numbers(name)) == wanted && is_file(entry)
+        Some(stem_of(name)) == wanted && is_file(entry)
     })
 }

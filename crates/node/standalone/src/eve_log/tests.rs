@@ -113,7 +113,7 @@ fn reads_the_rest_of_a_log_that_was_rotated_meanwhile() {
     machine.alert("eve.json", 1);
     fs::rename(machine.path("eve.json"), machine.path("eve.json.1")).unwrap();
     machine.alert("eve.json", 2);
-    machine.alert("eve.json.2", 9);
+    machine.old_alert("eve.json.2", MINUTE);
     let mut log = machine.open("eve.json").unwrap();
     assert_eq!(machine.read(&mut log), [1, 2]);
 }
@@ -341,5 +341,107 @@ fn unread_alerts_of_a_truncated_log_are_read_once_from_its_copy() {
             [1, 2],
             "{eve}"
         );
+    }
+}
+
+impl Machine {
+    fn compress(&self, name: &str) {
+        assert!(
+            std::process::Command::new("gzip")
+                .arg(self.path(name))
+                .status()
+                .unwrap()
+                .success()
+        );
+    }
+
+    /// Rotates eve.json to this generation, by a copy or by renaming.
+    fn rotate(&self, generation: &str, is_copy: bool) {
+        let (log, rotated) = (self.path("eve.json"), self.path(generation));
+        match is_copy {
+            true => fs::copy(&log, rotated).map(drop).unwrap(),
+            false => fs::rename(&log, rotated).unwrap(),
+        }
+        File::create(log).unwrap();
+    }
+
+    /// The alerts of enough reads to give up a missing file, and the message of `EventsMissed`.
+    fn read_and_check(&mut self, log: &mut EveLog) -> (Vec<u16>, String) {
+        let ports = Vec::from_iter((0..4).flat_map(|_| self.read(log)));
+        (
+            ports,
+            log.last_loss
+                .take()
+                .map(|(_, problem)| problem.message)
+                .unwrap_or_default(),
+        )
+    }
+}
+
+#[test]
+fn compressed_generations_are_read_once_whenever_it_restarts() {
+    for (is_copy, restarts) in [false, true]
+        .into_iter()
+        .flat_map(|is_copy| (0..16).map(move |bits| (is_copy, bits)))
+    {
+        let mut machine = Machine::new();
+        machine.alert("eve.json", 9);
+        let (mut log, mut read) = (machine.open("eve.json").unwrap(), Vec::new());
+        // File times come from a coarse clock.
+        std::thread::sleep(Duration::from_millis(20));
+        for port in 0..4 {
+            machine.alert("eve.json", 10 + port);
+            let generation = format!("eve.json-2027010{port}");
+            machine.rotate(&generation, is_copy);
+            machine.compress(&generation);
+            if restarts & (1 << port) != 0 {
+                drop(log);
+                log = machine.open("eve.json").unwrap();
+                read.extend(machine.read(&mut log));
+            }
+        }
+        let (rest, loss) = machine.read_and_check(&mut log);
+        assert_eq!([read, rest].concat(), [10, 11, 12, 13], "{is_copy} {restarts}");
+        assert!(
+            loss.is_empty() || (is_copy && loss.contains("truncated")),
+            "{loss}"
+        );
+    }
+}
+
+#[test]
+fn copy_that_is_shorter_than_what_was_read_repeats_nothing() {
+    let mut machine = Machine::new();
+    File::create(machine.path("eve.json")).unwrap();
+    let mut log = machine.open("eve.json").unwrap();
+    std::thread::sleep(Duration::from_millis(20));
+    machine.alert("eve.json", 1);
+    fs::copy(machine.path("eve.json"), machine.path("eve.json.1")).unwrap();
+    let file = machine.alert("eve.json", 2);
+    assert_eq!(machine.read(&mut log), [1, 2]);
+    file.set_len(0).unwrap();
+    assert_eq!(machine.read_and_check(&mut log).0, [0; 0]);
+    machine.compress("eve.json.1");
+    let mut log = machine.open("eve.json").unwrap();
+    assert_eq!(machine.read_and_check(&mut log), (vec![], String::new()));
+}
+
+#[test]
+fn rest_of_a_log_that_is_gone_or_damaged_is_missed() {
+    for damage in [None, Some(&b"\x1f\x8b\x08\0"[..]), Some(b"\xfd7zXZ\0")] {
+        let mut machine = Machine::new();
+        machine.alert("eve.json", 9);
+        drop(machine.open("eve.json").unwrap());
+        machine.rotate("elsewhere", false);
+        damage.inspect(|bytes| fs::write(machine.path("eve.json.1.gz"), bytes).unwrap());
+        machine.alert("eve.json", 1);
+        let mut log = machine.open("eve.json").unwrap();
+        let (mut ports, mut kinds) = (Vec::new(), Vec::new());
+        for _ in 0..3 {
+            ports.extend(machine.read(&mut log));
+            kinds.extend(log.check(machine.now).iter().map(|problem| problem.kind));
+        }
+        kinds.dedup();
+        assert_eq!((ports, kinds), (vec![1], vec![Kind::EventsMissed]));
     }
 }
