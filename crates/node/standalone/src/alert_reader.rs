@@ -176,7 +176,10 @@ impl ReaderThread {
         if event.flow.is_some() && !self.other_interfaces.have_raised(event) {
             self.suricata.add_alert(event.time);
         }
-        self.archiver.add_alert(event, payload)
+        match self.log.is_private || self.other_interfaces.tap_has_raised(event) {
+            true => self.archiver.add_alert(event, payload),
+            false => self.archiver.add_alert_of_unknown_link(event, payload),
+        }
     }
 }
 

@@ -5,15 +5,18 @@ use std::process::{Command, Stdio};
 
 use anyhow::{Context as _, anyhow};
 use tokio::process::Child;
+use trawl_feed::suricata;
 
 use crate::Args;
+use crate::cli::DEFAULT_EVE;
 use crate::own_daemon::{captured_program, terminate};
+use crate::private_log::{self, PrivateLog};
 
 /// Holds nothing when the user runs Suricata.
 pub struct Analyzer(Option<Child>);
 
 impl Analyzer {
-    pub fn start(args: &Args, socket: &Path) -> anyhow::Result<Self> {
+    pub fn start(args: &Args, socket: &Path, log: Option<&PrivateLog>) -> anyhow::Result<Self> {
         let feed = &args.feed;
         if feed.program.is_empty() {
             return Ok(Self(None));
@@ -35,7 +38,14 @@ impl Analyzer {
         ] {
             command.args(value.iter().map(|value| format!("{flag}={value}")));
         }
-        command.arg("--").args(&feed.program).stdin(Stdio::null());
+        if let Some(log) = log {
+            command.arg("--private-log").arg(&log.directory);
+        }
+        command
+            .arg("--")
+            .arg(&feed.program[0])
+            .args(log_arguments(args, log.is_some())?);
+        command.args(&feed.program[1..]).stdin(Stdio::null());
         trawl_feed::end_with_parent(&mut command);
         let started = tokio::process::Command::from(command).process_group(0).spawn();
         Ok(Self(Some(started.with_context(|| {
@@ -63,4 +73,21 @@ impl Analyzer {
             terminate(child).await;
         }
     }
+}
+
+/// Makes Suricata write the private log, or else keeps the feed from moving the log that `--eve` names.
+fn log_arguments(args: &Args, is_private: bool) -> anyhow::Result<Vec<String>> {
+    let program = &args.feed.program;
+    if !trawl_feed::is_suricata(program) || suricata::has_log_directory(program) {
+        return Ok(Vec::new());
+    }
+    let settings = suricata::settings(&program[0], &program[1..])
+        .with_context(|| format!("cannot read the settings of {}", program[0].display()))?;
+    if is_private {
+        return Ok(private_log::arguments(&settings, args.never_record.is_none()));
+    }
+    let directory = settings
+        .get("default-log-dir")
+        .map_or(DEFAULT_EVE.trim_end_matches("eve.json"), String::as_str);
+    Ok(vec!["-l".into(), directory.into()])
 }

@@ -48,9 +48,10 @@ pub struct Args {
     #[arg(long)]
     pub mirror: bool,
     /// Suricata's EVE log, with the eve.N.json of its threads. May have date fields or wildcards, such as
-    /// 'eve-%Y%m%d.json' or 'eve-*.json'. It is only read; the first start begins at its end
-    #[arg(long, value_name = "FILE", default_value = DEFAULT_EVE)]
-    pub eve: PathBuf,
+    /// 'eve-%Y%m%d.json' or 'eve-*.json'. It is only read; the first start begins at its end [default:
+    /// /var/log/suricata/eve.json, or a private log for a Suricata after --]
+    #[arg(long, value_name = "FILE")]
+    pub eve: Option<PathBuf>,
     /// Directory for the captures
     #[arg(short, long, value_name = "DIR")]
     pub output: PathBuf,
@@ -113,10 +114,10 @@ pub struct FeedArgs {
     /// Gives Suricata only the start and the end of each TLS, QUIC or SSH flow; captures get all
     #[arg(long, requires = "program")]
     pub cut_encrypted: bool,
-    /// Runs Suricata as this user, who needs no privileges but must be able to write its logs
+    /// Runs Suricata as this user. Only root keeps its capabilities [default: the caller, or 65530:65530 for root]
     #[arg(long, value_name = "USER", requires = "program")]
     pub user: Option<String>,
-    /// Suricata with its arguments. It must capture on trawl0, and write the log of --eve
+    /// Suricata with its arguments. It must capture on trawl0
     #[arg(last = true, value_name = "PROGRAM")]
     pub program: Vec<OsString>,
 }

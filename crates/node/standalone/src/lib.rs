@@ -18,6 +18,7 @@ mod open_files;
 mod other_interfaces;
 mod own_daemon;
 mod policies;
+mod private_log;
 mod public_key;
 mod status;
 #[cfg(test)]
@@ -51,6 +52,7 @@ use health::Reports;
 use misses::MissRecord;
 use notifications::ReportFile;
 use open_files::WriterSearch;
+use private_log::PrivateLog;
 pub use status::status;
 use suricata_monitor::SuricataMonitor;
 use suricata_settings::SuricataCommand;
@@ -85,13 +87,17 @@ async fn watch(args: Args) -> anyhow::Result<()> {
             "cannot record the public key; trawlctl capture verify needs --manifest-key for these captures"
         );
     }
+    let private_log = PrivateLog::create(&args, directory.cursor_file())?;
+    let log_path = private_log.as_ref().map(PrivateLog::file).or(args.eve.clone());
+    let log_path = log_path.unwrap_or_else(|| cli::DEFAULT_EVE.into());
     let log = EveLog::open(
-        &args.eve,
+        &log_path,
         !args.feed.program.is_empty(),
         directory.cursor_file(),
         Origin::local(interface, &node),
     );
-    let log = log.with_context(|| format!("--eve {}", args.eve.display()))?;
+    let mut log = log.with_context(|| format!("--eve {}", log_path.display()))?;
+    log.is_private = private_log.is_some();
     let tap = ObjectIdentity {
         namespace: "local".into(),
         name: interface.clone(),
@@ -132,7 +138,7 @@ async fn watch(args: Args) -> anyhow::Result<()> {
         reports.clone(),
     );
     // A service cannot inspect the process of Suricata.
-    let command = (args.eve == std::path::Path::new(cli::DEFAULT_EVE)).then(SuricataCommand::default);
+    let command = (log_path == std::path::Path::new(cli::DEFAULT_EVE)).then(SuricataCommand::default);
     let command = tokio::sync::watch::Sender::new(command);
     let home_networks = suricata.watch_home_networks(
         Client::new(captured.socket()),
@@ -156,10 +162,10 @@ async fn watch(args: Args) -> anyhow::Result<()> {
         report_file.clone(),
     );
     captures.resume()?;
-    let mut analyzer = Analyzer::start(&args, captured.socket())?;
+    let mut analyzer = Analyzer::start(&args, captured.socket(), private_log.as_ref())?;
     print(&format!(
         "watching {all_interfaces} and {}; captures go to {}",
-        args.eve.display(),
+        log_path.display(),
         args.output.display()
     ));
     let (tap_facts, writer) = (captured.facts(), WriterSearch::new(analyzer.process_group()));
@@ -171,6 +177,7 @@ async fn watch(args: Args) -> anyhow::Result<()> {
         error = analyzer.wait() => Err(error),
         result = suricata.run(&eve, writer, tap_facts, &command, &reports) => result.context("cannot check Suricata"),
         () = home_networks => Ok(()),
+        () = PrivateLog::delete_finished(private_log.as_ref()) => Ok(()),
         () = source.retry_save(&args.output) => Ok(()),
         () = reports.publish(&args.output, &suspects) => Ok(()),
         () = report_file.write_periodically(&reports) => Ok(()),

@@ -54,10 +54,13 @@ impl OtherInterfaces {
 
     /// Whether an alert is from one of them.
     pub fn have_raised(&self, event: &Event) -> bool {
-        let EventKind::Alert { signature, .. } = &event.kind else {
-            return false;
-        };
-        (signature.interface.as_ref()).is_some_and(|name| self.others.contains(name.as_str()))
+        interface_of(event).is_some_and(|name| self.others.contains(name))
+    }
+
+    /// Whether an alert names an interface of the tap itself. A related one may also carry other traffic, and every feed
+    /// has the same name.
+    pub fn tap_has_raised(&self, event: &Event) -> bool {
+        interface_of(event).is_some_and(|name| self.tapped.iter().any(|own| own == name))
     }
 
     /// Counts an alert that its interface kept from being captured, and warns at each power of two.
@@ -77,6 +80,13 @@ impl OtherInterfaces {
                 "an alert was not captured: its interface carries other traffic; add it with --interface to capture there too"
             );
         }
+    }
+}
+
+fn interface_of(event: &Event) -> Option<&str> {
+    match &event.kind {
+        EventKind::Alert { signature, .. } => Some(signature.interface.as_ref()?.as_str()),
+        EventKind::Drop(_) => None,
     }
 }
 

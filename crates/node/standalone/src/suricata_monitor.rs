@@ -170,7 +170,7 @@ impl SuricataMonitor {
             let eve = eve.clone();
             let has_log_open;
             (has_log_open, search) =
-                spawn_blocking(move || (search.has_writer(&eve.list().files), search)).await?;
+                spawn_blocking(move || (search.has_writer(&eve.writable_files()), search)).await?;
             if let Some(found) = search.process().and_then(SuricataCommand::of_process) {
                 command.send_replace(Some(found));
             }

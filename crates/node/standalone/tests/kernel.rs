@@ -25,8 +25,12 @@ mod defaults;
 mod logs;
 #[path = "kernel/notifications.rs"]
 mod notifications;
+#[path = "kernel/own_suricata.rs"]
+mod own_suricata;
 #[path = "kernel/passive_tap.rs"]
 mod passive_tap;
+#[path = "kernel/rotation.rs"]
+mod rotation;
 #[path = "kernel/verdicts.rs"]
 mod verdicts;
 
@@ -245,7 +249,7 @@ fn program_that_does_not_write_the_log_is_reported() {
     let mut command = machine.namespace.command(PROGRAM);
     command
         .args(["-f", "policy.yaml", "-i", NEAR, "--eve", "eve.json", "-o", NEAR])
-        .args(["--mirror", "--", "sh", "-c", script])
+        .args(["--mirror", "--user=root", "--", "sh", "-c", script])
         .env("TMPDIR", machine.root.path());
     let running = machine.start(&mut command);
     machine.wait_printed("AnalyzerDown since");

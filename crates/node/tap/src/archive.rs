@@ -62,12 +62,19 @@ impl Archiver {
 
     /// Returns whether its flow goes to the archive now. A repeat of an archived alert is skipped.
     pub fn add_alert(&self, event: &Event, AlertPayload { frame, matched }: AlertPayload) -> bool {
+        self.select(event, hints(event, frame), matched)
+    }
+
+    /// The same for an alert that may come from another link. The payload that it has logged is not stored.
+    pub fn add_alert_of_unknown_link(&self, event: &Event, mut payload: AlertPayload) -> bool {
+        if let Some(matched) = &mut payload.matched {
+            matched.transaction.clear();
+        }
         let hints = FlowHints {
-            unknown_addresses: unknown_addresses(event),
-            logged_frame: frame.map(LoggedFrame::into_bytes).unwrap_or_default(),
-            logged_length: 0,
+            search_only: payload.frame.is_some(),
+            ..hints(event, payload.frame)
         };
-        self.select(event, hints, matched)
+        self.select(event, hints, payload.matched)
     }
 
     fn select(&self, event: &Event, mut hints: FlowHints, mut matched: Option<Box<AlertMatch>>) -> bool {
@@ -171,6 +178,14 @@ impl Archiver {
                 "flows of alerts were not archived in this run"
             );
         }
+    }
+}
+
+fn hints(event: &Event, frame: Option<LoggedFrame>) -> FlowHints {
+    FlowHints {
+        unknown_addresses: unknown_addresses(event),
+        logged_frame: frame.map(LoggedFrame::into_bytes).unwrap_or_default(),
+        ..FlowHints::default()
     }
 }
 

@@ -3,12 +3,13 @@
 use std::collections::HashSet;
 use std::fs;
 use std::io::{self, Read};
-use std::path::{Path, PathBuf};
+use std::path::{Component, Path, PathBuf};
 
 use super::unreadable;
 use trawl_client::Failure;
 use trawl_client::search::describe::visible;
 use trawl_client::text_file;
+use trawl_feed::Account;
 
 /// Several times the largest public rule set.
 const MAX_FILE_BYTES: u64 = 512 << 20;
@@ -20,6 +21,8 @@ pub struct RuleFile {
     pub path: PathBuf,
     /// The text to load from the working directory, when Suricata cannot read the file itself.
     pub copy: Option<Vec<u8>>,
+    /// The datasets, scripts and lists of hashes to put beside that copy: the file, and its name in the rules.
+    pub companions: Vec<(PathBuf, PathBuf)>,
     pub rules: u64,
     /// The numbers of the lines with a rule that is not UTF-8. Suricata's JSON log drops the message that would name them.
     pub non_utf8_lines: Vec<usize>,
@@ -75,20 +78,46 @@ fn read(number: usize, path: &Path) -> io::Result<RuleFile> {
     }
     // Suricata takes the name of a file for a pattern, and could not read a pipe a second time.
     let is_literal = |name: &str| name.chars().all(|c| c.is_alphanumeric() || " /._-+@".contains(c));
-    let own = path.canonicalize().ok().filter(|own| {
+    let (own, account) = (path.canonicalize().ok(), Account::unprivileged());
+    let companions = own
+        .as_deref()
+        .map_or_else(Vec::new, |own| companions(own, &text.repaired));
+    let own = own.filter(|own| {
         text.flaw.is_none()
+            && !account.is_locked_out(own)
+            && !companions.iter().any(|(file, _)| account.is_locked_out(file))
             && own.is_file()
             && own.to_str().is_some_and(is_literal)
             && !own.starts_with("/dev/fd")
     });
     Ok(RuleFile {
         name: path.display().to_string(),
+        companions: if own.is_none() { companions } else { Vec::new() },
         copy: own.is_none().then_some(text.repaired),
         path: own.unwrap_or_else(|| format!("./{number}.rules").into()),
         rules: text.rules,
         non_utf8_lines: text.non_utf8_lines,
         flaw: text.flaw,
     })
+}
+
+/// The files beside or below a rule file that its rules name.
+fn companions(path: &Path, text: &[u8]) -> Vec<(PathBuf, PathBuf)> {
+    const KEYWORDS: [&str; 6] = ["dataset", "datarep", "lua", "filemd5", "filesha1", "filesha256"];
+    let text = String::from_utf8_lossy(text);
+    let options = text.split([';', '(']).filter_map(|option| option.split_once(':'));
+    let values = options.filter_map(|(keyword, value)| KEYWORDS.contains(&keyword.trim()).then_some(value));
+    let names = HashSet::<&str>::from_iter(values.flat_map(|value| value.split([' ', ',', '!'])));
+    let is_below = |name: &&Path| {
+        name.components()
+            .all(|part| matches!(part, Component::Normal(_) | Component::CurDir))
+    };
+    let files = names
+        .into_iter()
+        .map(Path::new)
+        .filter(is_below)
+        .map(|name| (path.with_file_name(name), name.into()));
+    files.filter(|(file, _)| file.is_file()).collect()
 }
 
 fn read_bounded(reader: impl Read) -> io::Result<Vec<u8>> {

@@ -81,6 +81,12 @@ pub struct Settings<'a> {
 impl Settings<'_> {
     /// Writes the files into Suricata's working directory.
     pub fn write(&self, directory: &Path) -> io::Result<()> {
+        // First, so that none replaces a file of the settings.
+        for (file, name) in self.rules.iter().flat_map(|file| &file.companions) {
+            let copy = directory.join(name);
+            copy.parent().map(fs::create_dir_all).transpose()?;
+            fs::copy(file, copy)?;
+        }
         for (name, text) in [
             ("suricata.yaml", settings::suricata(1, CAPS, [])),
             (

@@ -1,12 +1,12 @@
 //! Runs the Suricata of this machine.
 
 use std::fs::{self, File, Permissions};
-use std::io::{self, ErrorKind};
-use std::os::unix::fs::PermissionsExt;
+use std::io::{self, ErrorKind, Read, Seek};
+use std::os::unix::fs::{PermissionsExt, fchown, lchown};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
-use rustix::fs::Mode;
+use rustix::fs::{Mode, OFlags};
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
 use super::messages::Messages;
@@ -14,6 +14,7 @@ use super::no_temporary_file;
 use super::settings::{ARGUMENTS, EVE, Settings};
 use trawl_client::Failure;
 use trawl_client::search::describe::visible;
+use trawl_feed::Account;
 
 pub const RULES_HINT: &str = "give --rules FILE, or fetch rules for this machine with suricata-update";
 const INSTALL_HINT: &str = "install Suricata 7 or newer, or name it with --suricata PROGRAM";
@@ -74,7 +75,7 @@ impl Suricata {
         }
     }
 
-    /// Runs it over a pcap file in a private directory. Both are gone when this returns.
+    /// Runs it over a pcap file, without privileges and in a private directory. Both are gone when this returns.
     pub async fn run(
         &self,
         settings: &Settings<'_>,
@@ -89,29 +90,34 @@ impl Suricata {
             .permissions(Permissions::from_mode(0o700));
         let directory = builder.tempdir().map_err(no_temporary_file)?;
         settings.write(directory.path()).map_err(no_temporary_file)?;
-        let console = directory.path().join("console.log");
-        let open_console = || {
-            File::options()
-                .create(true)
-                .append(true)
-                .open(&console)
-                .map_err(no_temporary_file)
-        };
+        let mut console = tempfile::tempfile().map_err(no_temporary_file)?;
         let fail = |error: io::Error| Failure::new(format!("cannot run Suricata: {error}"));
-        let mut child = tokio::process::Command::new(&self.program)
+        let account = Account::unprivileged();
+        // Suricata opens its standard input again by name, which checks the permissions of the file.
+        fchown(&pcap, Some(account.uid), None).map_err(fail)?;
+        hand_over(directory.path(), account).map_err(fail)?;
+        let mut command = Command::new(&self.program);
+        account.confine(&mut command);
+        let mut child = tokio::process::Command::from(command)
             .args(ARGUMENTS)
             .current_dir(directory.path())
             .stdin(pcap)
-            .stdout(open_console()?)
-            .stderr(open_console()?)
+            .stdout(console.try_clone().map_err(fail)?)
+            .stderr(console.try_clone().map_err(fail)?)
             .spawn()
             .map_err(fail)?;
         let status = match interrupts.guard(child.wait()).await {
             Ok(status) => status.map_err(fail)?,
             Err(interrupted) => return child.kill().await.map_err(fail).and(Err(interrupted)),
         };
-        let messages = Messages::parse(&String::from_utf8_lossy(&fs::read(&console).map_err(fail)?));
-        match File::open(directory.path().join(EVE)) {
+        let mut text = Vec::new();
+        console
+            .rewind()
+            .and_then(|()| console.read_to_end(&mut text))
+            .map_err(fail)?;
+        let messages = Messages::parse(&String::from_utf8_lossy(&text));
+        let flags = OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::CLOEXEC;
+        match rustix::fs::open(directory.path().join(EVE), flags, Mode::empty()).map(File::from) {
             Ok(eve) if status.success() => Ok(Run { eve, messages }),
             _ => {
                 let failure = Failure::new(format!("Suricata ended without a result ({status})"));
@@ -124,6 +130,14 @@ impl Suricata {
             }
         }
     }
+}
+
+/// Gives a directory to the account after its content, so that the account cannot interfere.
+fn hand_over(path: &Path, account: Account) -> io::Result<()> {
+    if path.is_dir() {
+        fs::read_dir(path)?.try_for_each(|entry| hand_over(&entry?.path(), account))?;
+    }
+    lchown(path, Some(account.uid), None)
 }
 
 fn printed(program: &Path, argument: &str) -> io::Result<String> {

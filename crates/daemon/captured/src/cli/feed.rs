@@ -1,6 +1,7 @@
 //! The arguments of `trawl-captured feed`.
 
 use std::ffi::OsString;
+use std::path::PathBuf;
 
 use clap::Args;
 use trawl_control::validation::check_cut_off;
@@ -15,6 +16,9 @@ pub(crate) struct FeedArgs {
     /// Interface whose packets the program gets. Repeat it for each port of a network TAP: their packets are merged in time order.
     #[arg(long, short, value_name = "IF", required = true)]
     pub interface: Vec<InterfaceName>,
+    /// Suricata's private log directory, for trawl-standalone.
+    #[arg(long, value_name = "DIR", hide = true)]
+    pub private_log: Option<PathBuf>,
     #[command(flatten)]
     pub sharing: SharingArgs,
     /// How many threads or processes of the program open trawl0, 1 to 64. Each gets whole conversations.
@@ -29,7 +33,8 @@ pub(crate) struct FeedArgs {
     /// Feed only the handshake, the first few kilobytes and the end of each TLS, QUIC or SSH flow.
     #[arg(long)]
     pub cut_encrypted: bool,
-    /// Run the program as this user of /etc/passwd, or as UID:GID. It needs no privileges.
+    /// Run the program as this user of /etc/passwd, or as UID:GID. Only root keeps its capabilities [default: the caller, or
+    /// 65530:65530 for root]
     #[arg(long, value_name = "USER")]
     pub user: Option<User>,
     #[command(flatten)]

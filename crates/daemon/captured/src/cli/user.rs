@@ -2,10 +2,13 @@
 
 use std::str::FromStr;
 
+use trawl_feed::Account;
+
+pub(crate) const NO_HOME: &str = "/nonexistent";
+
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct User {
-    pub uid: u32,
-    pub gid: u32,
+    pub account: Account,
     pub home: String,
 }
 
@@ -17,10 +20,12 @@ impl User {
                 [name, _, uid, gid, _, home, _] if name == text => Some(((uid, gid), home)),
                 _ => None,
             });
-        let ((uid, gid), home) = entry.or_else(|| Some((text.split_once(':')?, "/nonexistent")))?;
+        let ((uid, gid), home) = entry.or_else(|| Some((text.split_once(':')?, NO_HOME)))?;
         Some(Self {
-            uid: uid.parse().ok()?,
-            gid: gid.parse().ok()?,
+            account: Account {
+                uid: uid.parse().ok()?,
+                gid: gid.parse().ok()?,
+            },
             home: home.into(),
         })
     }
@@ -41,7 +46,9 @@ mod tests {
 
     #[test]
     fn user_is_a_name_or_two_numbers() {
-        let find = |text| User::find(text, "root:x:0:0::/:\nids:x:998:997::/:\n").map(|u| (u.uid, u.gid));
+        let find = |text| {
+            User::find(text, "root:x:0:0::/:\nids:x:998:997::/:\n").map(|u| (u.account.uid, u.account.gid))
+        };
         assert_eq!(
             ["ids", "5:6", "id", "5"].map(find),
             [Some((998, 997)), Some((5, 6)), None, None]

@@ -1,26 +1,30 @@
 //! `trawl-captured feed`: runs a program that uses libpcap on a feed.
 
+mod launch;
+mod log_directory;
 mod report;
+mod rule_copy;
 mod tap;
 
-use std::os::unix::fs::{MetadataExt, PermissionsExt, chown};
-use std::os::unix::process::{CommandExt, ExitStatusExt};
-use std::path::Path;
-use std::process::{Command, ExitCode, ExitStatus};
+use std::os::unix::fs::PermissionsExt;
+use std::os::unix::process::ExitStatusExt;
+use std::process::{ExitCode, ExitStatus};
 use std::time::Duration;
 
 use anyhow::{Context, anyhow};
-use rustix::process::Signal;
+use rustix::process::{Pid, Signal};
+use tempfile::TempDir;
 use tokio::process::Child;
 use tokio::time::{Instant, sleep, timeout};
 use trawl_control::{Feed, FeedGuard, FeedSelection};
 use trawl_dataplane::clock;
-use trawl_feed::{Cuts, DEFAULT_RING_BYTES, Geometry, OpenFeed, Relay};
+use trawl_feed::{DEFAULT_RING_BYTES, Geometry, OpenFeed, Relay};
 use trawl_serve::signals::ShutdownSignals;
 
 use crate::cli::feed::FeedArgs;
 use crate::commands::local_daemon::LocalDaemon;
 use crate::output::{message, warning};
+use launch::Launch;
 use report::Report;
 use tap::Tap;
 
@@ -32,18 +36,10 @@ const SOCKET: &str = "feed.sock";
 
 pub(crate) async fn run(args: FeedArgs, daemon: LocalDaemon) -> anyhow::Result<ExitCode> {
     let mut signals = ShutdownSignals::new()?;
-    let private = || {
-        let only_owner = std::fs::Permissions::from_mode(0o700);
-        let directory = tempfile::Builder::new()
-            .prefix("trawl-")
-            .permissions(only_owner)
-            .tempdir();
-        directory.context("cannot create a temporary directory")
-    };
-    let (daemon_dir, program_dir) = (private()?, private()?);
-    let relay = Relay::bind(&program_dir.path().join(SOCKET), args.threads)
-        .context("cannot listen for the program")?;
-    let command = command(&args, program_dir.path())?;
+    let (daemon_dir, program_dir) = (private_directory()?, private_directory()?);
+    let socket = program_dir.path().join(SOCKET);
+    let relay = Relay::bind(&socket, args.threads).context("cannot listen for the program")?;
+    let mut launch = Launch::prepare(&args, program_dir.path(), &socket)?;
     let mut feeder = Feeder {
         tap: Tap::new(&args, daemon, daemon_dir.path()).await?,
         name: trawl_feed::feed_name(std::process::id()),
@@ -53,11 +49,12 @@ pub(crate) async fn run(args: FeedArgs, daemon: LocalDaemon) -> anyhow::Result<E
     };
     let result = async {
         let mut guard = Some(feeder.open().await?);
-        let started = tokio::process::Command::from(command).spawn();
-        let mut program = started.with_context(|| format!("cannot start {}", args.program[0].display()))?;
+        let mut program = launch.start()?;
+        let process = program.id().and_then(|id| Pid::from_raw(id.try_into().ok()?));
         let failure = tokio::select! {
             _ = program.wait() => None,
             () = signals.recv() => None,
+            () = launch.maintain(process) => None,
             error = feeder.supervise(&mut guard) => Some(error),
         };
         let status = stop(&mut program).await?;
@@ -74,6 +71,15 @@ pub(crate) async fn run(args: FeedArgs, daemon: LocalDaemon) -> anyhow::Result<E
     result
 }
 
+fn private_directory() -> anyhow::Result<TempDir> {
+    let only_owner = std::fs::Permissions::from_mode(0o700);
+    let directory = tempfile::Builder::new()
+        .prefix("trawl-")
+        .permissions(only_owner)
+        .tempdir();
+    directory.context("cannot create a temporary directory")
+}
+
 /// Ends the program unless it has ended, also when a signal has stopped it.
 async fn stop(program: &mut Child) -> std::io::Result<ExitStatus> {
     tap::signal(program, Signal::TERM);
@@ -86,62 +92,6 @@ async fn stop(program: &mut Child) -> std::io::Result<ExitStatus> {
         program.kill().await?;
     }
     program.wait().await
-}
-
-fn command(args: &FeedArgs, directory: &Path) -> anyhow::Result<Command> {
-    let library = trawl_feed::install_library(directory).context("cannot write the library")?;
-    let mut command = Command::new(&args.program[0]);
-    if trawl_feed::is_suricata(&args.program) {
-        command.args(cut_argument(args, directory)?);
-    }
-    command.args(&args.program[1..]);
-    command.envs(trawl_feed::environment(&library, &directory.join(SOCKET)));
-    if let Some(user) = &args.user {
-        if let Some(closed) = closed_ancestor(directory, user.uid, user.gid) {
-            let closed = closed.display();
-            anyhow::bail!(
-                "the user of --user may not enter {closed}; set TMPDIR to a directory that it may enter, such as /tmp"
-            );
-        }
-        chown(directory, Some(user.uid), Some(user.gid)).context("--user needs root")?;
-        command.uid(user.uid).gid(user.gid).env("HOME", &user.home);
-    }
-    trawl_feed::end_with_parent(&mut command);
-    Ok(command)
-}
-
-/// A directory above `path` whose mode does not let this user pass.
-fn closed_ancestor(path: &Path, uid: u32, gid: u32) -> Option<&Path> {
-    let is_closed = |found: std::fs::Metadata| {
-        let search_bit = match (found.uid() == uid, found.gid() == gid) {
-            (true, _) => 0o100,
-            (false, true) => 0o010,
-            (false, false) => 0o001,
-        };
-        uid != 0 && found.mode() & search_bit == 0
-    };
-    let mut ancestors = path.ancestors().skip(1);
-    ancestors.find(|directory| directory.metadata().is_ok_and(is_closed))
-}
-
-/// Writes what Suricata needs for the cuts. The user's own arguments follow, and so take precedence.
-fn cut_argument(args: &FeedArgs, directory: &Path) -> anyhow::Result<Option<String>> {
-    let cuts = Cuts {
-        cut_off_bytes: args.cut_off,
-        cut_encrypted: args.cut_encrypted,
-    };
-    let absolute = std::path::absolute(directory)?.display().to_string();
-    for (name, text) in cuts.files(&absolute) {
-        // The directory is private, and Suricata may run as another user.
-        let file = directory.join(name);
-        std::fs::write(&file, text)
-            .and_then(|()| std::fs::set_permissions(&file, std::fs::Permissions::from_mode(0o644)))
-            .context("cannot write the settings for the cut")?;
-    }
-    if !cuts.is_empty() && !trawl_feed::loads_cut_rules(&args.program) {
-        warning!("with -S, Suricata's stream events can alert at the end of each cut flow; use -s instead");
-    }
-    Ok(cuts.argument(&absolute))
 }
 
 struct Feeder<'a> {

@@ -16,7 +16,7 @@ use trawl_fixtures::process::KillOnDrop;
 
 use crate::support::*;
 
-/// `trawl-captured feed` with its program, which runs as nobody.
+/// `trawl-captured feed` with its program, which has no privileges.
 struct Fed<'a> {
     host: &'a TestHost,
     command: KillOnDrop,
@@ -27,9 +27,7 @@ impl<'a> Fed<'a> {
     async fn start(host: &'a TestHost, options: &[&str], program: &[&str]) -> Self {
         fs::set_permissions(host.dir.path(), fs::Permissions::from_mode(0o777)).unwrap();
         let mut command = host.command(PROGRAM);
-        command
-            .args(["feed", "-i", NEAR, "--user=nobody", "--socket"])
-            .arg(host.socket());
+        command.args(["feed", "-i", NEAR, "--socket"]).arg(host.socket());
         command
             .args((!options.contains(&"--node")).then_some("--exclusive"))
             .args(options)
@@ -74,7 +72,7 @@ fn temporary_directory_that_the_user_cannot_enter_is_named() {
     let private = tempfile::tempdir().unwrap();
     fs::set_permissions(private.path(), fs::Permissions::from_mode(0o700)).unwrap();
     let mut command = std::process::Command::new(PROGRAM);
-    command.args(["feed", "-i", "absent0", "--user=nobody", "--", "true"]);
+    command.args(["feed", "-i", "absent0", "--", "true"]);
     let output = command.env("TMPDIR", private.path()).output().unwrap();
     let message = String::from_utf8_lossy(&output.stderr);
     assert!(

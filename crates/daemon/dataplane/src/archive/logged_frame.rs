@@ -11,7 +11,7 @@ use trawl_history::archive::{FlowPart, Gap, StoredFlow};
 
 use super::{SAME_STAMP_NS, STAMP_DELAY_NS};
 
-/// Fills an empty part. `None` when the event has no packet of its own, or has not logged it.
+/// Fills an empty part. `None` when the event has no packet of its own, has not logged it, or may come from another link.
 pub(super) fn part(event: &ArchiveEvent, stamp_ns: u64, snaplen: usize, empty: FlowPart) -> Option<FlowPart> {
     let frame = &event.hints.logged_frame;
     let packet = Packet {
@@ -20,7 +20,7 @@ pub(super) fn part(event: &ArchiveEvent, stamp_ns: u64, snaplen: usize, empty: F
         queue: None,
         bytes: &frame[..frame.len().min(snaplen)],
     };
-    (!frame.is_empty() && !event.is_late).then(|| FlowPart {
+    (!frame.is_empty() && !event.is_late && !event.hints.search_only).then(|| FlowPart {
         records: [packet][..].into(),
         flow: empty.flow.logged(),
         ..empty

@@ -62,6 +62,9 @@ pub struct FlowHints {
     pub logged_frame: Vec<u8>,
     /// The length of that frame, if it is cut short.
     pub logged_length: u32,
+    /// The alert may come from another link, so that frame only serves the search, and is never stored.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub search_only: bool,
 }
 
 impl FlowHints {
@@ -86,6 +89,7 @@ impl fmt::Debug for FlowHints {
             .field("unknown_addresses", &self.unknown_addresses)
             .field("logged_bytes", &self.logged_frame.len())
             .field("logged_length", &self.logged_length)
+            .field("search_only", &self.search_only)
             .finish()
     }
 }

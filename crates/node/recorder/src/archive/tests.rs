@@ -91,7 +91,7 @@ fn hints() -> FlowHints {
     FlowHints {
         unknown_addresses: [true; 2],
         logged_frame: Vec::from_iter((0..=255).cycle().take(60_000)),
-        logged_length: 0,
+        ..FlowHints::default()
     }
 }
 

@@ -207,6 +207,7 @@ fn suricata_of_the_user_gets_the_rules_for_its_cut() {
     let mut feed = namespace.command(daemon.to_str().unwrap());
     feed.args([
         "feed",
+        "--user=root",
         "-i",
         NEAR,
         "--exclusive",

@@ -45,7 +45,10 @@ fn alert_of_suricata_gets_both_directions_in_order() {
     for (name, text) in [("a.rules", RULE), ("suricata.yaml", SURICATA)] {
         fs::write(machine.path(name), text).unwrap();
     }
-    let mut command = command(&machine, &["-i", "near1", "--mirror", "--threads=2", "--"]);
+    let mut command = command(
+        &machine,
+        &["-i", "near1", "--mirror", "--threads=2", "--user=root", "--"],
+    );
     command.args([
         "suricata",
         "-c",

@@ -193,7 +193,7 @@ fn every_encapsulation_is_captured_with_suricata_on_a_feed() {
     let mut machine = Machine::new();
     let mut command = machine.standalone();
     command
-        .args(["--mirror", "--", "suricata", "--pcap=trawl0"])
+        .args(["--mirror", "--user=root", "--", "suricata", "--pcap=trawl0"])
         .args(SURICATA);
     machine.start(command, "ngine started");
     machine.check_every_encapsulation();

@@ -79,7 +79,7 @@ pub fn event(scenario: &Scenario, number: usize) -> ArchiveEvent {
             } else {
                 vec![]
             },
-            logged_length: 0,
+            ..FlowHints::default()
         },
     }
 }

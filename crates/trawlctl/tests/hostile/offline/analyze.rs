@@ -574,6 +574,8 @@ async fn rules_default_to_those_of_the_machine() {
 #[tokio::test]
 async fn interrupt_leaves_no_process_and_no_file() {
     let desk = Desk::new(&capture(&conversation()), RULE);
+    desk.write("pid", "");
+    fs::set_permissions(desk.path("pid"), fs::Permissions::from_mode(0o666)).unwrap();
     desk.write_suricata("echo $$ >../../pid; exec sleep 600");
     let mut command = desk.prepare(
         trawlctl(),
@@ -593,6 +595,22 @@ async fn interrupt_leaves_no_process_and_no_file() {
     );
     assert!(test_kill_process(suricata).is_err());
     desk.assert_nothing_is_left();
+}
+
+#[tokio::test]
+async fn suricata_has_no_privileges_and_gets_private_rules() {
+    let desk = Desk::new(&capture(&conversation()), RULE);
+    let listed = "alert ip any any -> any any (msg:\"listed\"; ip.src; dataset:isnotset,known,type ip,load sets/known; sid:8;)";
+    desk.write("private/a.rules", format!("{RULE}\n{listed}\n"));
+    desk.write("private/sets/known", "203.0.113.9\n");
+    fs::set_permissions(desk.path("private"), fs::Permissions::from_mode(0o700)).unwrap();
+    desk.write_suricata(
+        r#"[ "$(id -u)" != 0 ] && [ "$(grep -cE '^(CapPrm:\s0+|NoNewPrivs:\s1)$' /proc/self/status)" = 2 ] && exec suricata "$@""#,
+    );
+    let done = desk
+        .call(&["x.pcapng", "--rules", "private", "--suricata", "./suricata"])
+        .await;
+    expect(&done, 0, &["listed"]);
 }
 
 #[tokio::test]

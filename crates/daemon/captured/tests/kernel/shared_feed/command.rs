@@ -83,7 +83,7 @@ fn end_of_its_own_daemon_ends_the_program() {
     let host = TestHost::new();
     let mut command = host.command(PROGRAM);
     let script = "kill -KILL $(pgrep -P $PPID -x trawl-captured); exec sleep 100";
-    command.args(["feed", "-i", NEAR, "--", "sh", "-c", script]);
+    command.args(["feed", "--user=root", "-i", NEAR, "--", "sh", "-c", script]);
     let feed = Recording::spawn(&host, command);
     feed.wait_for("the daemon that this command started has ended");
     let (code, output) = feed.finish();

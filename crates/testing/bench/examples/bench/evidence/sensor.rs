@@ -66,6 +66,7 @@ impl Sensor {
         let mut feed = vec![
             &captured,
             "feed",
+            "--user=root",
             "--socket=captured.sock",
             "-i",
             &setup.network.near,

@@ -54,7 +54,14 @@ impl Setup {
         let network = BenchNetwork::new(1, &arguments.directory)?;
         let daemon = Daemon::start(&network, &arguments.captured, Listen::Mirror, &[])?;
         let (captured, near) = (arguments.captured.display().to_string(), network.near.clone());
-        let mut feed = vec![&captured[..], "feed", "--socket=captured.sock", "-i", &near];
+        let mut feed = vec![
+            &captured[..],
+            "feed",
+            "--user=root",
+            "--socket=captured.sock",
+            "-i",
+            &near,
+        ];
         feed.extend(
             cut_off
                 .into_iter()

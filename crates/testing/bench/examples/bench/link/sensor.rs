@@ -158,6 +158,7 @@ fn on_feed(has_cut_off: bool, rules: &str, arguments: &Arguments) -> Outcome<(Se
     let mut command = vec![
         captured.as_str(),
         "feed",
+        "--user=root",
         "--socket=captured.sock",
         "--cut-encrypted",
     ];
