@@ -486,14 +486,15 @@ async fn segments_that_lie_far_apart_do_not_blame_the_memory_cap() {
 #[tokio::test]
 async fn files_of_suricata_are_private() {
     let desk = Desk::new(&capture(&conversation()), RULE);
-    desk.write_suricata(r#"touch payload; stat -c %a . payload >"$TMPDIR/../modes"; exec suricata "$@""#);
+    desk.write_suricata(
+        r#"touch payload; [ "$(stat -c %a . payload | xargs)" = '700 600' ] && exec suricata "$@""#,
+    );
     let suricata = desk.path("suricata");
     expect(
         &desk.analyze(&["--suricata", suricata.to_str().unwrap()]).await,
         0,
         &[FOUND],
     );
-    assert_eq!(fs::read_to_string(desk.path("modes")).unwrap(), "700\n600\n");
 }
 
 #[tokio::test]
