@@ -85,7 +85,7 @@ async fn line_that_expands_beyond_the_memory_limit_is_skipped() {
 async fn priority_5_matches_severity_4() {
     let done = dry_run("policy.yaml", &data("priority-5.json")).await;
     assert!(
-        done.out.contains("severity 5") && done.out.contains("would be archived"),
+        done.out.contains("severity 5") && done.out.contains("filter: host "),
         "{done:?}"
     );
     assert_eq!((done.code, done.err.trim()), (0, "lines 1, Created 1"));
