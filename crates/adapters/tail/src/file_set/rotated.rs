@@ -271,9 +271,8 @@ impl Member {
 
 /// A compressor deletes its input, which has the same name without the ending, only when its output is whole.
 fn is_being_compressed(output: &Path, modified: SystemTime) -> bool {
-    let is_compressed = output
-        .extension()
-        .is_some_and(|ending| ending == "gz" || ending == "zst");
+    let ending = output.extension().unwrap_or_default().as_encoded_bytes();
+    let is_compressed = ending.first().is_some_and(u8::is_ascii_alphabetic);
     let input = || fs::symlink_metadata(output.with_extension(""));
     is_compressed && input().is_ok_and(|input| Version::of(&input).modified <= modified)
 }
