@@ -1,7 +1,7 @@
 //! Keys, their files, and the CPU time that encryption takes.
 
 use std::fs::{self, File};
-use std::io;
+use std::io::{self, Write};
 use std::path::Path;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -9,7 +9,7 @@ use std::time::Duration;
 use aes_gcm::{Aes256Gcm, KeyInit};
 use rustix::time::{ClockId, clock_gettime};
 use sha2::{Digest, Sha256};
-use trawl_util::{Flush, replace_file};
+use tempfile::NamedTempFile;
 
 use crate::file_system::FileSystem;
 
@@ -60,11 +60,19 @@ impl EncryptionKey {
     }
 
     pub(crate) fn read_or_create(path: &Path) -> io::Result<Self> {
-        // Two daemons may share the file, and the second must not replace the key of the first.
-        let directory = File::open(std::path::absolute(path)?.parent().unwrap_or(path))?;
-        directory.lock()?;
-        if !path.try_exists()? && !path.is_symlink() {
-            replace_file(path, &Self::generate()?.0, 0o600, Flush::FileAndDirectory)?;
+        if !path.try_exists()? {
+            let path = std::path::absolute(path)?;
+            let directory = path.parent().unwrap_or(&path);
+            let mut file = NamedTempFile::new_in(directory)?;
+            file.write_all(&Self::generate()?.0)?;
+            file.as_file().sync_all()?;
+            // Two daemons may share the file, and the second must not replace the key of the first.
+            if let Err(failed) = file.persist_noclobber(&path)
+                && failed.error.kind() != io::ErrorKind::AlreadyExists
+            {
+                return Err(failed.error);
+            }
+            File::open(directory)?.sync_all()?;
         }
         Self::read(path)
     }

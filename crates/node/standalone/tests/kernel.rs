@@ -21,6 +21,8 @@ mod alerts;
 mod archive;
 #[path = "kernel/defaults.rs"]
 mod defaults;
+#[path = "kernel/encryption.rs"]
+mod encryption;
 #[path = "kernel/logs.rs"]
 mod logs;
 #[path = "kernel/notifications.rs"]
@@ -101,6 +103,7 @@ impl Machine {
                 .args(["serve", "--log-level=warn", "--socket"])
                 .arg(self.path("captured.sock"))
                 .env("TRAWL_ARCHIVE_DIR", self.path("archive"))
+                .env("XDG_STATE_HOME", self.path("daemon-state"))
                 .spawn()
                 .unwrap(),
         );

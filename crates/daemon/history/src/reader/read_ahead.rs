@@ -161,7 +161,11 @@ mod tests {
     #[test]
     fn readers_share_the_threads_and_give_them_back() {
         static SPARE: AtomicUsize = AtomicUsize::new(MAX_THREADS + 1);
-        let file = Arc::new(EnvelopeFile::new(tempfile::tempfile().unwrap(), 1, None));
+        let file = Arc::new(EnvelopeFile::new(
+            tempfile::tempfile().unwrap(),
+            1,
+            Some(&[1; 32].into()),
+        ));
         let mut readers = [(); 3].map(|()| ReadAhead::new(&SPARE));
         for (reader, threads) in readers.iter_mut().zip([MAX_THREADS as u8, 1]) {
             let mut requested = 0;
