@@ -13,7 +13,8 @@ use crate::program::{Program, SkippedLayers};
 use crate::syntax_tree::{Expression, Polarity, Test, TestKind};
 use crate::view::Layers;
 
-/// Copies of a filter that refuse a packet only for a negated test.
+/// Programs that accept a packet if the filter refuses it for a negated test. They are inverted because a program accepts no
+/// packet that ends before a field that it reads, and a cut inner packet must not hide its frame.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Negations {
     outermost: Program,
@@ -31,10 +32,10 @@ impl Negations {
         let copy = |is_kind: fn(&Test<'_>) -> bool| {
             let text = tree.text_with(|test, polarity| only_negated(test, polarity, is_kind(test)));
             // Few frames get here, so the code is not worth the proof that optimized code needs.
-            let compile = || program(libpcap::generate(&text, false)?, None, skipped);
+            let compile = || program(libpcap::generate(&format!("not ({text})"), false)?, None, skipped);
             has(Polarity::Negative, is_kind).then(compile).transpose()
         };
-        if has(Polarity::Positive, |test| test.is_of_address()) {
+        if has(Polarity::Positive, is_of_address) {
             return Ok(None);
         }
         let inner = copy(|test| test.ports_of().is_some())?;
@@ -49,14 +50,14 @@ impl Negations {
         };
         let packets = Packets::of(frame).with_tunnel_port(tunnel_port).enumerate();
         let mut hidden = packets.filter(|(_, packet)| packet.layers.payload != outer.payload);
-        !self.outermost.accepts_outer(frame, &outer, wire_length)
+        self.outermost.accepts_outer(frame, &outer, wire_length)
             || hidden.any(|(depth, packet)| {
                 let program = match depth {
                     0 => Some(&self.outermost),
                     _ => self.inner.as_ref(),
                 };
                 let both = program.zip(packet.link).filter(|_| !packet.layers.later_fragment);
-                both.is_some_and(|(program, link)| !program.accepts_bare(&packet, link, wire_length))
+                both.is_some_and(|(program, link)| program.accepts_bare(&packet, link, wire_length))
             })
     }
 }
@@ -72,4 +73,9 @@ fn only_negated(test: &Test<'_>, polarity: Polarity, counts: bool) -> String {
         Polarity::Positive if is_encapsulation => format!("({} or {ALWAYS})", test.text()),
         Polarity::Positive => format!("({ALWAYS})"),
     }
+}
+
+/// Whether it tests a host or a network.
+fn is_of_address(test: &Test<'_>) -> bool {
+    matches!(&test.kind, TestKind::Value(qualifiers, _) if matches!(qualifiers.kind, None | Some("host" | "net")))
 }

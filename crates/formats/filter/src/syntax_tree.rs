@@ -184,11 +184,6 @@ impl Test<'_> {
         }
     }
 
-    /// Whether it tests a host or a network.
-    pub(crate) fn is_of_address(&self) -> bool {
-        matches!(&self.kind, TestKind::Value(qualifiers, _) if matches!(qualifiers.kind, None | Some("host" | "net")))
-    }
-
     /// The transports whose ports are tested.
     pub(crate) fn ports_of(&self) -> Option<&'static str> {
         let TestKind::Value(qualifiers, _) = &self.kind else {

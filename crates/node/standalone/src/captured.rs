@@ -136,6 +136,8 @@ impl Captured {
             .send_replace(status.map(|own| self.facts_of(own, now)).unwrap_or_default());
         let Some(own) = status else { return problems };
         problems.extend(storage::of_history(own.disk_problem()));
+        let of_exclusion = own.exclusion.as_ref().and_then(|own| own.problem.as_deref());
+        problems.extend(storage::of_exclusion(of_exclusion));
         if let Some(misses) = archive {
             let is_opening = own.archive.as_ref().is_some_and(|archive| !archive.is_open);
             self.opening_since = is_opening.then(|| self.opening_since.unwrap_or_else(Instant::now));

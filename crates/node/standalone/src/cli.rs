@@ -70,7 +70,7 @@ pub struct Args {
     #[arg(long, value_name = "KIND", value_delimiter = ',', value_parser = acceptable_kinds())]
     pub accept: Vec<String>,
     /// Keeps packets that match this filter, such as 'net 10.9.0.0/24', out of every history, archive and capture, also inside
-    /// tunnels. Suricata still gets them
+    /// tunnels, and also packets that cannot be decoded. Suricata still gets them
     #[arg(long, value_name = "EXPR", value_parser = exclusion)]
     pub never_record: Option<String>,
     /// Also decode VXLAN, Geneve and TZSP on this UDP port; may be repeated. A trawl-captured that runs separately needs

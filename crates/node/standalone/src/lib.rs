@@ -13,6 +13,7 @@ mod eve_log;
 mod export;
 mod health;
 mod misses;
+mod never_record;
 mod notifications;
 mod open_files;
 mod other_interfaces;
@@ -79,8 +80,11 @@ async fn watch(args: Args) -> anyhow::Result<()> {
     let (all_interfaces, node) = (args.interfaces.join("+"), node_name());
     let (engine, suspects) = policies::load(&args.policy, &ResolvedTap::on_node(interface, &node))
         .with_context(|| format!("--policy {}", args.policy.display()))?;
+    let never_record = args.never_record.as_deref().unwrap_or_default();
+    never_record::check(never_record, &args.output)?;
     let directory =
         Directory::open(&args.output).with_context(|| format!("--output {}", args.output.display()))?;
+    never_record::remember(never_record, &args.output);
     if let Err(error) = public_key::record(&args.output) {
         tracing::warn!(
             error = format!("{error:#}"),

@@ -6,7 +6,8 @@ use std::time::{Duration, SystemTime};
 
 use jiff::Timestamp;
 use serde::Serialize;
-use trawl_control::{ArchiveStatus, AttachmentStatus, Client};
+use trawl_control::{ArchiveStatus, AttachmentStatus, Client, ExclusionStatus};
+use trawl_coverage::storage::excluded_share;
 use trawl_disk::{CaptureRoom, StoredCaptures, describe_expected_reach};
 
 use crate::directory::ArchiveSource;
@@ -33,6 +34,9 @@ pub struct Stores {
     pub flow_history: Option<Reach>,
     archive: Option<Reach>,
     captures: Option<Reach>,
+    /// What `--never-record` keeps out of all of them.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    exclusion: Option<ExclusionStatus>,
 }
 
 impl Stores {
@@ -55,7 +59,11 @@ impl Stores {
             ("archive", &self.archive),
             ("captures", &self.captures),
         ];
-        all.into_iter().filter_map(|(name, reach)| {
+        let excluded = self.exclusion.as_ref().map(|own| {
+            let share = excluded_share(own.tested_packets, own.excluded_packets, own.undecoded_packets);
+            format!("not recorded: {share}")
+        });
+        let reaches = all.into_iter().filter_map(|(name, reach)| {
             let reach = reach.as_ref()?;
             let lost = reach
                 .lost_until
@@ -66,7 +74,8 @@ impl Stores {
                 reach.from?,
                 lost.unwrap_or_default()
             ))
-        })
+        });
+        reaches.chain(excluded)
     }
 }
 
@@ -112,6 +121,7 @@ fn of_daemon(own: AttachmentStatus, earlier: Vec<ArchiveStatus>) -> Stores {
             ..reach
         }),
         captures: None,
+        exclusion: own.exclusion,
     }
 }
 

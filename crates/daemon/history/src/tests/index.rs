@@ -66,7 +66,11 @@ fn index_of_an_earlier_release_hides_nothing_from_tunnel_filters() {
         (0..1000).for_each(|port| keys.insert(IndexKey::Port(port)));
         let keys = keys.folded();
         assert_eq!(keys.may_match(&inside(text)), is_read);
-        assert!(!keys.may_match(&trawl_filter::compile(text).unwrap()));
+        let outermost = Options {
+            tunnels: false,
+            ..Options::default()
+        };
+        assert!(!keys.may_match(&compile_with(text, &outermost).unwrap().filter));
     }
 }
 

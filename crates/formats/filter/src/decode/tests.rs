@@ -25,6 +25,14 @@ const INSIDE: Options = Options {
     tunnel_port: None,
 };
 
+fn outermost(text: &str) -> Filter {
+    let options = Options {
+        tunnels: false,
+        ..INSIDE
+    };
+    compile_with(text, &options).unwrap().filter
+}
+
 fn inside(text: &str) -> Filter {
     compile_with(text, &INSIDE).unwrap().filter
 }
@@ -119,8 +127,8 @@ fn skips_any_number_of_vlan_tags() {
 }
 
 #[test]
-fn filters_open_no_encapsulation_by_default() {
-    let filter = compile("host 192.0.2.1 or host 2001:db8:1::1").unwrap();
+fn filter_without_tunnels_opens_no_encapsulation() {
+    let filter = outermost("host 192.0.2.1 or host 2001:db8:1::1");
     for (name, frames) in encapsulations::cases() {
         assert!(!frames.iter().any(|frame| keeps(&filter, frame)), "{name}");
     }

@@ -92,11 +92,11 @@ fn matches_unnamed(node: &Expression<'_>) -> bool {
 }
 
 fn is_symmetric(tree: &Expression<'_>) -> bool {
-    sorted_text(tree, |test| test.text()) == sorted_text(tree, reversed)
+    sorted_text(tree, Test::text) == sorted_text(tree, reversed)
 }
 
 /// A text that does not depend on the order of operands.
-fn sorted_text(node: &Expression<'_>, text: fn(&Test<'_>) -> String) -> String {
+fn sorted_text<'a>(node: &Expression<'a>, text: fn(&Test<'a>) -> String) -> String {
     let operator = match node {
         Expression::And(..) => " and ",
         Expression::Or(..) => " or ",

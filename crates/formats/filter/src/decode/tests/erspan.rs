@@ -83,7 +83,7 @@ proptest! {
 #[test]
 fn a_test_of_gre_applies_to_the_packet_of_the_mirror_session() {
     let frame = carrier().with_gre(Erspan::Type2.header(0), &Shape::tcp().frame());
-    assert!(!matches("host 10.0.0.200", &frame));
+    assert!(!matches("net 10.0.0.192/28", &frame));
     assert!(matches("ip proto 47 and host 10.0.0.200", &frame));
     assert!(
         matches("ip proto 47 and ip[34:2] & 0x3ff = 7", &frame),

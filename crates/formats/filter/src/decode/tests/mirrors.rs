@@ -15,7 +15,7 @@ fn frame_in_tzsp_replaces_its_carrier() {
         "udp",
         "host 203.0.113.1",
     ] {
-        let filter = compile(text).unwrap();
+        let filter = outermost(text);
         assert_eq!(verdicts(&filter, &frames), verdicts(&filter, &inner), "{text}");
     }
     let with_checksum = [&frames[0][..], &[7; 4]].concat();

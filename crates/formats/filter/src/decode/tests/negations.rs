@@ -73,3 +73,9 @@ fn host_cannot_hide_behind_an_inner_packet_that_it_makes_up() {
     ];
     assert_kept(&[Vxlan], &cases);
 }
+
+#[test]
+fn cut_inner_packet_does_not_hide_its_frame() {
+    let (filter, frame) = (compile("not port 22").unwrap(), &Ends::IP4.frames(&[Vxlan])[0]);
+    assert!((42..frame.len()).all(|length| keeps(&filter, &frame[..length])));
+}

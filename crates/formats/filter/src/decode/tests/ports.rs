@@ -57,7 +57,7 @@ fn configured_port_is_decoded_like_a_default_one() {
     for tunnel in [Vxlan, Geneve, Tzsp] {
         let frames = on_port(tunnel, Ends::IP4, 10_801);
         assert_is_conversation(&frames, Ends::IP4, &format!("{tunnel:?}"));
-        assert_eq!(verdicts(&compile("tcp").unwrap(), &frames), [tunnel == Tzsp; 8]);
+        assert_eq!(verdicts(&outermost("tcp"), &frames), [tunnel == Tzsp; 8]);
         assert_eq!(unknown_tunnel_port(&frames[0]), None);
     }
 }

@@ -83,7 +83,7 @@ proptest! {
     ) {
         let frame = tunnel.around(&outer, &inner);
         let filter = compile_with(text, &INSIDE).unwrap().filter;
-        let without = compile_with(text, &Options::default()).unwrap().filter;
+        let without = super::outermost(text);
         // A packet without Ethernet header of its own has no tags either.
         let bare = Shape { tags: vec![], ..inner.clone() };
         let alone = match tunnel {
