@@ -59,7 +59,7 @@ impl Flow {
 }
 
 #[test]
-fn flow_that_went_on_after_its_end_is_replaced() {
+fn flow_that_went_on_after_its_end_gets_a_new_file() {
     let ended = flow("1a").with(|part| part.flow_ended = true);
     assert_eq!(flow("1a 2b").against(&ended), Better);
     assert_eq!(flow("1a").with(|part| part.until = at(50)).against(&ended), Worse);
@@ -86,7 +86,7 @@ fn longer_file_is_worse_if_it_lacks_an_earlier_part() {
 }
 
 #[test]
-fn false_and_outdated_claims_are_replaced() {
+fn false_and_outdated_claims_get_a_new_file() {
     let same = || flow("1a 5b");
     let released = same().with(|part| (part.flow_ended, part.authentication) = (true, None));
     let idle = same().with(|part| part.unfollowed = Some(Unfollowed::Idle));
