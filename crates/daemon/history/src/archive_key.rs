@@ -1,12 +1,12 @@
 //! The key of the archive and of the histories on disk. Its file may appear, vanish or change while the daemon runs.
 
-use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::{fs, io};
 
 use parking_lot::Mutex;
 
-use crate::{Directory, EncryptionKey};
+use crate::EncryptionKey;
 
 /// Clones share the key.
 #[derive(Clone, Debug)]
@@ -85,7 +85,8 @@ impl ArchiveKey {
     /// Blocks while it creates the file.
     pub(crate) fn for_writing(&self) -> io::Result<EncryptionKey> {
         if self.is_due() {
-            let directory = Directory::create(self.path.parent().unwrap_or(Path::new("")));
+            // Other files of Trawl share the directory, so only the key is private.
+            let directory = fs::create_dir_all(self.path.parent().unwrap_or(Path::new("")));
             self.update(
                 "create",
                 directory.and_then(|()| EncryptionKey::read_or_create(&self.path)),

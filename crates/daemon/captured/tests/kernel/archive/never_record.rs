@@ -206,5 +206,7 @@ async fn undecoded_frames_and_replies_of_an_ambiguous_filter_are_counted_and_not
     assert!(counts.problem.unwrap().contains("two directions"));
     assert_eq!(status.never_record.unwrap(), FILTER);
     sensor.stop().await;
-    assert!(has_on_disk(&host.path("history"), PUBLIC) && !has_on_disk(host.dir.path(), SECRET));
+    assert!(
+        has_on_disk(&host, &host.path("history"), PUBLIC) && !has_on_disk(&host, host.dir.path(), SECRET)
+    );
 }
