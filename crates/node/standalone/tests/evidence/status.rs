@@ -298,6 +298,7 @@ fn suricata_that_reads_nothing_of_a_feed_with_a_cut_is_down() {
     sensor.flags = &[
         "--max-silence=10s",
         "--cut-encrypted",
+        "--user=root",
         "--",
         "suricata",
         "-c",
