@@ -3,6 +3,7 @@
 use jiff::Timestamp;
 use kube::ResourceExt;
 use trawl_events::Observation;
+use trawl_fixtures::victoria_logs::VictoriaLogs;
 use trawl_search::delivery::{CHECK_PATH, INSERT_PATH};
 use trawl_search::row;
 use trawl_search_engine::outbox;
@@ -111,4 +112,36 @@ async fn worker_without_an_engine_tells_its_sensors() -> Result<()> {
         );
     }
     site.end().await
+}
+
+#[tokio::test]
+async fn expiry_container_is_ready_only_while_it_works() {
+    let data = tempfile::tempdir().unwrap();
+    let mut engine = VictoriaLogs::start(data.path(), &["-retentionPeriod=100y"]);
+    let health = std::net::TcpListener::bind("127.0.0.1:0").and_then(|free| free.local_addr());
+    let health = health.unwrap();
+    let _container = tokio::process::Command::new(env!("CARGO_BIN_EXE_trawl-worker"))
+        .arg(format!("--expire-observations={}", data.path().display()))
+        .arg(format!("--search-url={}", engine.url()))
+        .arg(format!("--health-listen={health}"))
+        .kill_on_drop(true)
+        .spawn()
+        .unwrap();
+    let _ = rustls::crypto::ring::default_provider().install_default();
+    let client = reqwest::Client::builder().no_proxy().build().unwrap();
+    let answers = async |status: u16, words: &str| {
+        wait::until_true(words, async || {
+            match client.get(format!("http://{health}/readyz")).send().await {
+                Ok(answer) => answer.status() == status && answer.text().await.unwrap().contains(words),
+                Err(_) => false,
+            }
+        })
+        .await;
+    };
+    answers(503, "set RETENTION").await;
+    engine.restart(&[
+        "-retentionPeriod=100y",
+        "-pushmetrics.extraLabel=trawl_retention=\"30d\"",
+    ]);
+    answers(200, "ok").await;
 }

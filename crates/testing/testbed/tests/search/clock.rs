@@ -168,12 +168,12 @@ async fn expiry_deletes_nothing_without_a_stated_retention() {
     let (mut pod, time) = (Pod::start(), ago(40 * DAY));
     pod.store(1, time, time).await;
     pod.store(2, ago(0), ago(0)).await;
-    pod.engine.stop();
-    let stopped = pod.expiry.run_once(ago(0).into()).await;
-    assert!(matches!(stopped, Err(ExpiryError::Engine(_))), "{stopped:?}");
     pod.restart("a month", "10GiB");
     let invalid = pod.expiry.run_once(ago(0).into()).await;
     assert!(matches!(invalid, Err(ExpiryError::NoRetention)), "{invalid:?}");
+    pod.engine.stop();
+    let stopped = pod.expiry.run_once(ago(0).into()).await;
+    assert!(matches!(stopped, Err(ExpiryError::Engine(_))), "{stopped:?}");
     pod.engine.restart(&["-retentionPeriod=90d"]);
     assert_eq!(pod.found_after_expiry(ago(0)).await, [1, 2]);
 }
