@@ -6,6 +6,7 @@ use jiff::Timestamp;
 use rustix::process::Signal;
 use serde_json::json;
 use trawl_artifact::omission::OmissionCause;
+use trawl_traffic::test_support::NEAR;
 
 use crate::sensor::{SHIPPED_POLICY, Sensor, case};
 
@@ -89,11 +90,11 @@ fn every_alert_gets_its_frames_with_or_without_its_packet() {
 }
 
 #[test]
-fn alerts_of_another_link_get_their_copy_and_become_visible() {
+fn alerts_that_the_tap_lacks_get_their_copy_and_become_visible() {
     let sensor = archiving().start();
     let log_alert = || {
         let alert = json!({"timestamp": Timestamp::now(), "event_type": "alert", "proto": "UDP", "packet": PACKET,
-            "src_ip": "192.0.2.18", "src_port": 0, "dest_ip": "198.51.100.18", "dest_port": 7000,
+            "src_ip": "192.0.2.18", "src_port": 0, "dest_ip": "198.51.100.18", "dest_port": 7000, "in_iface": NEAR,
             "alert": {"signature_id": 1, "severity": 3}});
         sensor.append("eve.json", &format!("{alert}\n"));
     };
