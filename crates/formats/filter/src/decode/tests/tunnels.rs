@@ -2,7 +2,7 @@
 
 use proptest::prelude::*;
 
-use super::{INSIDE, keeps};
+use super::{INSIDE, keeps, outermost};
 use crate::test_support::{Fragment, Shape, gre, shapes};
 use crate::{Options, Warning, compile_with};
 
@@ -83,7 +83,7 @@ proptest! {
     ) {
         let frame = tunnel.around(&outer, &inner);
         let filter = compile_with(text, &INSIDE).unwrap().filter;
-        let without = super::outermost(text);
+        let without = outermost(text);
         // A packet without Ethernet header of its own has no tags either.
         let bare = Shape { tags: vec![], ..inner.clone() };
         let alone = match tunnel {
