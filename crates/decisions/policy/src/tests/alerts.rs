@@ -197,7 +197,10 @@ fn alert_of_another_interface_is_counted_and_starts_no_cooldown() {
 
 #[test]
 fn priority_above_4_does_not_match_higher_severities() {
-    let mut engine = engine_with(json!({"trigger": {"suricataAlert": {"severities": [1, 2, 3]}}}));
+    let mut engine = engine(
+        ON_ALERTS,
+        json!({"trigger": {"suricataAlert": {"severities": [1, 2, 3]}}}),
+    );
     for severity in [5, 255, 257] {
         let event = alert(0, json!({"alert": {"severity": severity}}));
         assert_eq!(result(&mut engine, &event), "not in severities");
