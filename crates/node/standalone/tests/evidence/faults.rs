@@ -15,7 +15,12 @@ use crate::sensor::{Capture, Sensor, case};
 
 /// The trigger is the last packet of a running capture, and the alert does not contain it.
 fn capturing() -> Sensor {
-    let sensor = Sensor::new(&case("policy-long.yaml"));
+    capturing_with("")
+}
+
+/// The same with further fields of the policy.
+fn capturing_with(fields: &str) -> Sensor {
+    let sensor = Sensor::new(&(case("policy-long.yaml") + fields));
     let path = sensor.path("suricata.yaml");
     fs::write(
         &path,
@@ -48,7 +53,8 @@ fn killed_daemon_leaves_evidence() {
 
 #[test]
 fn remains_of_two_killed_programs_are_signed_after_the_restart() {
-    let mut sensor = capturing();
+    // Without the stores on disk, only the remains have the packets.
+    let mut sensor = capturing_with("  archiveFlows: false\n  flowHistoryOnDisk: false\n");
     sensor.replay("c2.pcap");
     sensor.wait_until_written("BEACON-MARK");
     blocking::until_true("the saved join", || {
