@@ -126,7 +126,7 @@ spec:
                 maxLength: 1024
                 type: string
               filterTunnels:
-                description: "Whether the filter also matches packets inside tunnels, as it always does when requestType is Policy. Absent or false: capture.filterTunnels of the installation decides. Immutable."
+                description: "Whether the filter also matches packets inside tunnels, as it always does when requestType is Policy. Absent: capture.filterTunnels of the installation decides, which is true by default. Immutable."
                 type: boolean
               forEvent:
                 description: "The event that a person requests the capture for. The file names it as the requester's statement, marks its packet and gets a verdict. It does not change the window, and has no effect when requestType is Policy. Absent: none. Immutable."
@@ -292,7 +292,7 @@ spec:
                         minimum: 0
                         type: integer
                       severity:
-                        description: Severity, 1 (highest) to 4.
+                        description: Severity, 1 (highest) to 4, which includes the priorities from 5 on.
                         format: int32
                         maximum: 4
                         minimum: 1
@@ -630,7 +630,7 @@ spec:
                         minimum: 0
                         type: integer
                       severity:
-                        description: Severity, 1 (highest) to 4.
+                        description: Severity, 1 (highest) to 4, which includes the priorities from 5 on.
                         format: int32
                         maximum: 4
                         minimum: 1
@@ -854,7 +854,7 @@ spec:
                 format: date-time
                 type: string
               completedAt:
-                description: "When the artifact was verified; retention counts from here. Absent: not verified."
+                description: "When the artifact was verified, or the capture failed; retention counts from here. Absent: it has not ended."
                 format: date-time
                 type: string
               conditions:
@@ -993,7 +993,7 @@ spec:
                 minLength: 1
                 type: string
               retentionDeadline:
-                description: "When the artifact will be deleted: completedAt plus retention, or the end of a legal hold if that is later. Absent: there is no artifact to delete."
+                description: "When the stored file will be deleted, verified or not: completedAt plus retention, or the end of a legal hold if that is later. Absent: there is no file to delete."
                 format: date-time
                 type: string
               runnerJobRef:

@@ -57,7 +57,7 @@ spec:
             description: Which events start a capture on which tap, and how much is captured.
             properties:
               archiveFlows:
-                description: "Whether the sensor archives the flow of every matching event while the policy is armed, whatever rateLimit decides. The flows obey retention and capture.snaplen, but not capture.filterTemplate. Absent: false."
+                description: "Whether the sensor archives the flow of every matching event while the policy is armed, whatever rateLimit decides. The flows obey retention and capture.snaplen, but not capture.filterTemplate. Absent: true."
                 type: boolean
               armed:
                 default: false
@@ -133,10 +133,10 @@ spec:
                     {{suricata.ruleID}}, {{suricata.severity}}
                   rule: "!has(self.filterTemplate) || self.filterTemplate.matches(r'^([^{}]|\\{\\{ *((source|destination)\\.(ip|port)|protocol|suricata\\.(ruleID|severity|category)|hubble\\.(dropReason|sourceNamespace|destinationNamespace)) *\\}\\})*$')"
               createJobs:
-                description: "Whether matching events start CaptureJobs. With false, the policy only archives flows, and archiveFlows must be true. Absent: true."
+                description: "Whether matching events start CaptureJobs. With false, the policy only archives flows, and archiveFlows must not be false. Absent: true."
                 type: boolean
               flowHistoryOnDisk:
-                description: "Whether the sensor keeps the starts of all flows of the tap on disk while the policy is armed. This stores payload of hosts that raised no alert. With archiveFlows, alerts of severity 1 also keep their context. Absent: false."
+                description: "Whether the sensor keeps the starts of all flows of the tap on disk while the policy is armed. This stores payload of hosts that raised no alert. With archiveFlows, alerts of severity 1 also keep their context. Absent: true on a MirrorInterface tap and on one machine, and false on a NodeInterface tap."
                 type: boolean
               maxFlowSize:
                 anyOf:
@@ -299,8 +299,8 @@ spec:
                         x-kubernetes-list-type: set
                       severities:
                         description: >-
-                          Severities that match, 1 (highest) to 4, each once. An alert must match this
-                          list and every other list that is set.
+                          Severities that match, 1 (highest) to 4, each once. 4 also matches the
+                          priorities from 5 on. An alert must match this list and every other list that is set.
                         items:
                           format: int32
                           maximum: 4
@@ -348,7 +348,7 @@ spec:
             x-kubernetes-validations:
             - fieldPath: .createJobs
               message: may be false only when archiveFlows is true
-              rule: "!has(self.createJobs) || self.createJobs || (has(self.archiveFlows) && self.archiveFlows)"
+              rule: "!has(self.createJobs) || self.createJobs || !has(self.archiveFlows) || self.archiveFlows"
             - fieldPath: .capture.filterTemplate
               message: "must not use suricata placeholders: a HubbleDrop event has no value for them"
               rule: >-

@@ -783,7 +783,7 @@ spec:
                 - Passive
                 type: string
               neverRecord:
-                description: "Packets that match this BPF filter, such as \"net 10.9.0.0/24\", enter no history, archive or capture, also when they are inside a tunnel. The analyzers still get them. It erases nothing that was recorded before. A change restarts the pods of the tap. Absent: all packets may be recorded."
+                description: "Packets that match this BPF filter, such as \"net 10.9.0.0/24\", enter no history, archive or capture, also when they are inside a tunnel. Packets that Trawl cannot decode are left out too. The analyzers still get them. It erases nothing that was recorded before. A change restarts the pods of the tap. Absent: all packets may be recorded."
                 maxLength: 1024
                 type: string
               nodeInterface:
@@ -923,8 +923,8 @@ spec:
               message: "must be at most 1024 bytes: name networks instead of many hosts"
               rule: "!has(self.neverRecord) || size(bytes(self.neverRecord)) <= 1024"
             - fieldPath: .neverRecord
-              message: "must be printable ASCII on one line: no tabs, no line breaks, no other characters"
-              rule: "!has(self.neverRecord) || self.neverRecord.matches(r'^[\\x20-\\x7e]*$')"
+              message: must be printable ASCII, with or without line breaks
+              rule: "!has(self.neverRecord) || self.neverRecord.matches(r'^[\\t\\n\\r\\x20-\\x7e]*$')"
             - fieldPath: .mirrorInterface
               message: is required when type is MirrorInterface
               reason: FieldValueRequired
@@ -1211,7 +1211,7 @@ spec:
                           minimum: 0
                           type: integer
                         limitBytes:
-                          description: "The most disk space that it may take. Absent: not known."
+                          description: "The most disk space that it may take; 0 if the settings of the node turn it off. Absent: not known."
                           format: int64
                           minimum: 0
                           type: integer
@@ -1272,7 +1272,7 @@ spec:
                           maxLength: 256
                           type: string
                         problemCause:
-                          description: "Cause of the problem. Unreadable: stored flows may not be readable. HistoryMiss: the history lacked the packets of a recent event. NotStored: the flow of a recent event was not stored. AlertsSkipped: alerts arrived before the policies. Other: any other problem. Later versions may add causes. Absent: no problem."
+                          description: "Cause of the problem. Unreadable: stored flows may not be readable. KeyMissing: the archive key is lost or has changed. HistoryMiss: the history lacked the packets of a recent event. NotStored: the flow of a recent event was not stored. AlertsSkipped: alerts arrived before the policies. Other: any other problem. Later versions may add causes. Absent: no problem."
                           maxLength: 64
                           minLength: 1
                           type: string
@@ -1335,11 +1335,38 @@ spec:
                       - NotDetected
                       - Suspected
                       type: string
+                    exclusion:
+                      description: "What neverRecord leaves out. Absent: the tap has no such filter, or that is not known."
+                      properties:
+                        excludedPackets:
+                          description: The part of testedPackets that was not recorded.
+                          format: int64
+                          minimum: 0
+                          type: integer
+                        problem:
+                          description: "Why the node applies a wider filter than neverRecord; at most 256 characters. Absent: it applies that filter."
+                          maxLength: 256
+                          type: string
+                        testedPackets:
+                          description: Packets that the filter has tested.
+                          format: int64
+                          minimum: 0
+                          type: integer
+                        undecodedPackets:
+                          description: The part of excludedPackets that was left out because Trawl could not decode it.
+                          format: int64
+                          minimum: 0
+                          type: integer
+                      required:
+                      - excludedPackets
+                      - testedPackets
+                      - undecodedPackets
+                      type: object
                     flowHistory:
                       description: "How far back the starts of flows and slow flows reach at heartbeatTime. Absent: the node keeps no flow history, or that is not known."
                       properties:
                         disk:
-                          description: "The part on disk. Absent: no armed policy of the tap has flowHistoryOnDisk."
+                          description: "The part on disk. Absent: the armed policies of the tap or the settings of the node turn it off."
                           properties:
                             bytes:
                               description: Disk space that it uses, in bytes.
@@ -1485,7 +1512,7 @@ spec:
                             minLength: 1
                             type: string
                           message:
-                            description: "What was found, at most 256 characters. Absent: the field analyzers, diskHistory, flowHistory, archive or search of this report says it."
+                            description: "What was found, at most 256 characters. Absent: the field analyzers, exclusion, diskHistory, flowHistory, archive or search of this report says it."
                             maxLength: 256
                             type: string
                           since:
