@@ -75,6 +75,7 @@ impl Setup {
             let mut command = process::command(namespace);
             command.arg(binaries.join(name)).args(words.split(' ')).args(more);
             command.current_dir(work).env("KUBECONFIG", "kubeconfig");
+            command.env("XDG_STATE_HOME", work);
             Process::start(name, &mut command)
         };
         // With a fixed backend, because a comparison of the two reopens the interface, and the feeds then count anew.
