@@ -62,6 +62,12 @@ impl Session {
         format!("http://127.0.0.1:{}/", self.port)
     }
 
+    /// For a browser that did not start. The user may then forward the port with SSH, whose connections count as that
+    /// user's, whoever makes them.
+    pub fn revoke_browser_link(&self) {
+        self.awaits_browser.store(false, Ordering::SeqCst);
+    }
+
     /// Where a browser goes once it has the cookie.
     pub fn first_page(&self) -> String {
         format!("{}{}", self.base_path, self.first_page)

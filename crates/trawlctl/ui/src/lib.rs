@@ -90,7 +90,7 @@ pub async fn run(cluster_args: &ClusterArgs, args: UiArgs) -> Result<(), Failure
     output::line(&session.link())?;
     eprintln!("This link opens Trawl with your permissions; do not share it. Ctrl-C stops the server.");
     if !args.no_browser && peer::is_supported() {
-        tokio::spawn(open_browser(session.browser_link()));
+        tokio::spawn(open_browser(Arc::clone(&session)));
     }
     let service = server::guarded(routes, session).into_make_service_with_connect_info::<SocketAddr>();
     tokio::select! {
@@ -102,12 +102,12 @@ pub async fn run(cluster_args: &ClusterArgs, args: UiArgs) -> Result<(), Failure
     }
 }
 
-async fn open_browser(link: String) {
+async fn open_browser(session: Arc<Session>) {
     let program = std::env::var("BROWSER").ok().filter(|name| !name.is_empty());
     let program = program.as_deref().unwrap_or("xdg-open");
     // In a process group of its own, so that Ctrl-C does not end a browser that this has started.
     let status = tokio::process::Command::new(program)
-        .arg(link)
+        .arg(session.browser_link())
         .process_group(0)
         .stdin(Stdio::null())
         .stdout(Stdio::null())
@@ -118,5 +118,6 @@ async fn open_browser(link: String) {
         Ok(status) => status.to_string(),
         Err(error) => error.to_string(),
     };
+    session.revoke_browser_link();
     eprintln!("warning: {program} did not open a browser ({problem}); open the link above yourself");
 }

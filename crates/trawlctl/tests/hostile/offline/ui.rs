@@ -8,7 +8,7 @@ use std::time::Duration;
 use anyhow::Result;
 use rustix::process::{Pid, Signal, kill_process};
 use tempfile::TempDir;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use trawl_artifact::manifest::{FilterExpansion, LeftOut, Manifest};
 use trawl_fixtures::capture::{PUBLIC_KEY, manifest, signed_json};
@@ -208,6 +208,25 @@ async fn browser_link_has_no_secret_and_admits_its_user_once() -> Result<()> {
             .await??
             .success()
     );
+    Ok(())
+}
+
+#[tokio::test]
+async fn needs_the_secret_if_no_browser_has_started() -> Result<()> {
+    let (_directory, file) = write(&pcapng(10), |_| {})?;
+    let mut command = trawlctl();
+    command.arg("ui").arg(file).env("BROWSER", "false");
+    command.stderr(std::process::Stdio::piped());
+    let mut ui = TestUi::start(command).await?;
+    let mut lines = tokio::io::BufReader::new(ui.child.stderr.take().expect("a pipe")).lines();
+    while !lines
+        .next_line()
+        .await?
+        .expect("a warning")
+        .contains("did not open")
+    {}
+    let response = raw(&ui, "/", &[&format!("Host: {}", ui.link.authority())]).await?;
+    assert!(response.starts_with("HTTP/1.1 403"), "{response}");
     Ok(())
 }
 
