@@ -59,7 +59,7 @@ test_cleared_tpm() {
   tpm2_clear
   refuses "a cleared TPM is an error that names the remedy" 'cannot decrypt .* BACKUP' archive_key
   empty "it leaves no key" find "$S/run" -type f -size +0
-  refuses "a backup replaces no credential" 'move it away first' archive_key "$S/backup"
+  refuses "a backup replaces no credential" 'first move it' archive_key "$S/backup"
   succeeds "the credential is unchanged" cmp "$CREDENTIAL" "$S/first"
   rm "$CREDENTIAL"
   refuses "a file of another size is no backup" 'not a key of 32 bytes' archive_key "$S/first"
@@ -83,8 +83,22 @@ test_host_key() {
   succeeds "the key outlives a reboot with a new TPM" has_backed_up_key
 }
 
+test_replaced_key() {
+  reboot_without_tpm
+  mv "$CREDENTIAL" "$CREDENTIAL.replaced"
+  cp "$S/first" "$CREDENTIAL.replaced.~1~"
+  mv "$S/backup" "$S/replaced"
+  head -c 32 /dev/urandom >"$S/backup"
+  succeeds "a backup is restored beside a credential that cannot be decrypted" archive_key "$S/backup"
+  reboot_without_tpm
+  succeeds "it is the key after a reboot" has_backed_up_key
+  equal "the daemon also gets the replaced key" "$(cat "$S"/run/replaced-* | base64)" "$(base64 "$S/replaced")"
+  equal "only its user reads that" "$(stat -c '%U %a' "$S"/run/replaced-*)" 'nobody 400'
+}
+
 test_tpm
 test_cleared_tpm
 test_host_key
+test_replaced_key
 echo "$PASSED passed, $FAILED failed"
 [ "$FAILED" = 0 ]

@@ -1,5 +1,6 @@
 //! The key of the archive and of the histories on disk. Its file may appear, vanish or change while the daemon runs.
 
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::{fs, io};
@@ -7,6 +8,9 @@ use std::{fs, io};
 use parking_lot::Mutex;
 
 use crate::EncryptionKey;
+
+/// Files beside the key whose names begin with this have keys that only read.
+const REPLACED: &str = "replaced-";
 
 /// Clones share the key.
 #[derive(Clone, Debug)]
@@ -21,6 +25,7 @@ pub struct ArchiveKey {
 struct State {
     /// The last one that was read. It stays in use while its file is missing, so that no packet is lost meanwhile.
     key: Option<EncryptionKey>,
+    replaced: Vec<EncryptionKey>,
     problem: Option<String>,
 }
 
@@ -44,12 +49,26 @@ impl ArchiveKey {
         }
     }
 
-    /// Reads the file. Blocks.
+    /// Reads the file, and the keys that it has replaced. Blocks.
     pub fn reload(&self) {
+        if let Ok(replaced) = self.read_replaced() {
+            self.state.lock().replaced = replaced;
+        }
         match EncryptionKey::read(&self.path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound && self.is_due() => {}
             read => self.update("read", read),
         }
+    }
+
+    /// Leaves out the files of other users, because a key also vouches for what it opens.
+    fn read_replaced(&self) -> io::Result<Vec<EncryptionKey>> {
+        let (owner, path) = (self.path.metadata()?.uid(), std::path::absolute(&self.path)?);
+        let keys = fs::read_dir(path.parent().unwrap_or(&path))?
+            .flatten()
+            .filter(|entry| entry.file_name().to_string_lossy().starts_with(REPLACED))
+            .filter(|entry| entry.metadata().is_ok_and(|found| found.uid() == owner))
+            .filter_map(|entry| EncryptionKey::read(&entry.path()).ok());
+        Ok(keys.collect())
     }
 
     /// Whether the file is yet to be created.
@@ -82,6 +101,11 @@ impl ArchiveKey {
         self.state.lock().key.clone()
     }
 
+    pub(crate) fn for_reading(&self) -> Vec<EncryptionKey> {
+        let state = self.state.lock();
+        state.key.iter().chain(&state.replaced).cloned().collect()
+    }
+
     /// Blocks while it creates the file.
     pub(crate) fn for_writing(&self) -> io::Result<EncryptionKey> {
         if self.is_due() {
@@ -98,8 +122,8 @@ impl ArchiveKey {
 
     /// Why the file cannot be read, or else how many of the files with these IDs of keys need another key.
     pub(crate) fn problem(&self, directory: &Path, key_ids: impl Iterator<Item = u64>) -> Option<String> {
-        let id = self.current().map(|key| key.id());
-        let others = key_ids.filter(|other| Some(*other) != id).count();
+        let known = Vec::from_iter(self.for_reading().iter().map(EncryptionKey::id));
+        let others = key_ids.filter(|id| !known.contains(id)).count();
         let (directory, path) = (directory.display(), self.path.display());
         let changed = (others > 0).then(|| {
             format!("{others} files in {directory} have another key than {path}; they stay until they expire")

@@ -77,7 +77,7 @@ impl Settings {
 
     fn keys(&self) -> Vec<EncryptionKey> {
         self.key
-            .current()
+            .for_reading()
             .into_iter()
             .chain(self.volatile_key.clone())
             .collect()

@@ -595,6 +595,26 @@ fn damaged_state_file_costs_no_flow_and_a_later_version_is_left_alone() {
 }
 
 #[test]
+fn replaced_key_opens_its_flows() {
+    let mut node = Node::new();
+    node.store(SEVERE, 1..2, 60);
+    let keys = tempfile::tempdir().unwrap();
+    fs::write(keys.path().join("key"), [2; 32]).unwrap();
+    node.settings.key = ArchiveKey::new(keys.path().join("key"), false);
+    node.settings.key.reload();
+    node.restart();
+    node.store(SEVERE, 2..3, 60);
+    assert_eq!(node.status().problem_cause, Some(ArchiveCause::KeyMissing));
+
+    fs::write(keys.path().join("replaced-7"), [1; 32]).unwrap();
+    node.settings.key.reload();
+    node.pass(HOUR);
+    assert_eq!(node.find(1).unwrap(), [part(1, 60)]);
+    assert_eq!(node.find(2).unwrap(), [part(2, 60)]);
+    assert_eq!(node.status().problem_cause, None);
+}
+
+#[test]
 fn lost_key_hides_flows_and_deletes_none_until_it_returns() {
     let mut node = Node::new();
     node.archive.set_resume_state(key(), b"secret".into());

@@ -45,8 +45,8 @@ pub(super) struct Writer {
     /// The locked directory, once it exists.
     lock: Option<File>,
     next_sequence: u64,
-    /// The ID of the key with which the files were read.
-    key_id: Option<u64>,
+    /// The IDs of the keys with which the files were read.
+    key_ids: Vec<u64>,
     /// An archive that was never used stays empty.
     is_used: bool,
     /// The room that it has had. To use it again is no growth.
@@ -74,7 +74,7 @@ impl Writer {
             archive,
             lock: None,
             next_sequence: 0,
-            key_id: None,
+            key_ids: Vec::new(),
             measure_disk: Box::new(FileSystem::of),
             is_used: false,
             held_bytes: 0,

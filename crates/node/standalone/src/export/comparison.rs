@@ -73,7 +73,9 @@ fn claims(manifest: &Manifest) -> impl PartialEq + use<> {
                 part.flow_ended,
                 part.unfollowed,
                 part.cut_bytes,
-                part.authentication,
+                // A daemon that has got a key calls `NotAuthenticated` what it called `NoKey`.
+                part.authentication
+                    .map(|state| state == Authentication::Authenticated),
             )
         }),
         Vec::from_iter(manifest.omissions.iter().map(|gap| (gap.cause, gap.from))),

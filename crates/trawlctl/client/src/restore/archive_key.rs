@@ -1,6 +1,8 @@
 //! Decides whether the saved archive key takes the place of the one that an installation has generated.
 
-use serde_json::{Value, json};
+use std::collections::BTreeSet;
+
+use serde_json::{Map, Value};
 use trawl_api::FlowArchiveCause;
 use trawl_config::installation::ARCHIVE_KEY_FILE;
 
@@ -9,7 +11,10 @@ use crate::backup::object::{Kind, Object, elements};
 use crate::backup::select::archive_key;
 use crate::backup::snapshot::Snapshot;
 
-/// The change of `secret`. A key that is replaced stays in it under another name.
+/// The daemons also read with the keys in entries whose names begin with this.
+const REPLACED: &str = "replaced-";
+
+/// The change of `secret`, which then has all of its own keys and all saved ones.
 ///
 /// # Errors
 /// A warning that says why the installation keeps a different key.
@@ -20,26 +25,40 @@ pub fn plan(
     keep_existing: bool,
 ) -> Result<Option<DataChange>, String> {
     let (id, current) = (secret.id(), archive_key(secret));
-    let Some(key) = archive_key(saved).filter(|key| Some(*key) != current) else {
-        return Ok(None);
-    };
-    let mut data = json!({ARCHIVE_KEY_FILE: key});
-    let mut outcome = String::from("changed: it has the saved archive key");
-    if let Some(current) = current {
-        if keep_existing {
-            return Err(format!("{id} differs from the backup, and is kept"));
-        }
-        if has_only_readable_flows(live) {
-            return Err(format!(
-                "{id} differs from the backup, and is kept because the archives use it; to get the saved key, delete it and run the command again"
-            ));
-        }
-        let version = secret.metadata.resource_version.as_deref().unwrap_or_default();
-        let entry = format!("replaced-{version}");
-        outcome += &format!(", and the former one as {entry}");
-        data[entry] = current.into();
+    let other = archive_key(saved).filter(|key| Some(*key) != current);
+    if other.is_some() && current.is_some() && keep_existing {
+        return Err(format!("{id} differs from the backup, and is kept"));
     }
-    Ok(Some(DataChange { id, data, outcome }))
+    let new = other.filter(|_| current.is_none() || !has_only_readable_flows(live));
+    let mut readers = BTreeSet::from_iter(replaced_keys(saved).chain(other).chain(current));
+    for present in replaced_keys(secret).chain(new.or(current)) {
+        readers.remove(present);
+    }
+    let version = secret.metadata.resource_version.as_deref().unwrap_or_default();
+    let mut data = Map::new();
+    for (number, key) in readers.into_iter().enumerate() {
+        data.insert(format!("{REPLACED}{version}-{number}"), key.into());
+    }
+    let outcome = match new {
+        Some(key) => {
+            data.insert(ARCHIVE_KEY_FILE.into(), key.into());
+            "changed: it has the saved archive key"
+        }
+        None if data.is_empty() => return Ok(None),
+        None => "changed: it keeps its archive key, and has the saved ones for reading",
+    };
+    Ok(Some(DataChange {
+        id,
+        data: Value::Object(data),
+        outcome: outcome.into(),
+    }))
+}
+
+fn replaced_keys(secret: &Object) -> impl Iterator<Item = &str> {
+    let entries = secret.fields["data"].as_object().into_iter().flatten();
+    entries
+        .filter(|(name, _)| name.starts_with(REPLACED))
+        .filter_map(|(_, key)| key.as_str())
 }
 
 /// Whether the nodes have archived flows, and none misses a key.
@@ -57,6 +76,8 @@ fn has_only_readable_flows(live: &Snapshot) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use serde_json::json;
+
     use super::*;
 
     fn secret(key: Option<&str>) -> Object {
@@ -66,7 +87,7 @@ mod tests {
 
     #[test]
     fn saved_key_returns_unless_the_archives_use_another() {
-        let replaced = json!({"key": "old", "replaced-7": "new"});
+        let replaced = json!({"key": "old", "replaced-7-0": "new"});
         let unreadable = json!({"events": 3, "problemCause": "KeyMissing"});
         for (current, archive, keep_existing, wanted) in [
             (Some("old"), json!(null), false, Ok(None)),
@@ -79,7 +100,12 @@ mod tests {
                 Ok(Some(replaced.clone())),
             ),
             (Some("new"), unreadable, false, Ok(Some(replaced))),
-            (Some("new"), json!({"events": 3}), false, Err(())),
+            (
+                Some("new"),
+                json!({"events": 3}),
+                false,
+                Ok(Some(json!({"replaced-7-0": "old"}))),
+            ),
             (Some("new"), json!(null), true, Err(())),
         ] {
             let tap = json!({"kind": "NetworkTap", "metadata": {"name": "t"}, "status": {"targets": [{"archive": archive}]}});

@@ -95,13 +95,15 @@ impl Writer {
 
     /// Reads the files of a key that has appeared or returned.
     pub(super) fn retry_without_key(&mut self) -> io::Result<()> {
-        let key_id = self.archive.settings.key.current().map(|key| key.id());
-        if std::mem::replace(&mut self.key_id, key_id) == key_id {
+        let keys = self.archive.settings.key.for_reading();
+        let key_ids = Vec::from_iter(keys.iter().map(crate::EncryptionKey::id));
+        if self.key_ids == key_ids {
             return Ok(());
         }
-        for segment in
-            self.segments_where(|segment| segment.file.lacks_key() && segment.file.name.key_id == key_id)
-        {
+        self.key_ids = key_ids;
+        for segment in self.segments_where(|segment| {
+            segment.file.lacks_key() && segment.file.name.key_among(&keys).is_some()
+        }) {
             self.load(segment.group, segment.file.name);
         }
         self.load_resume_states()
@@ -109,12 +111,8 @@ impl Writer {
 
     fn load(&self, group: Group, name: SegmentName) -> Arc<FlowSegment> {
         let settings = &self.archive.settings;
-        let (segment, damage) = FlowSegment::load(
-            &settings.directory,
-            group,
-            name,
-            settings.key.current().as_slice(),
-        );
+        let (segment, damage) =
+            FlowSegment::load(&settings.directory, group, name, &settings.key.for_reading());
         for events in damage {
             self.archive
                 .state

@@ -120,6 +120,12 @@ fn authenticated_file_gives_way_only_to_another() {
 }
 
 #[test]
+fn flow_from_before_the_key_is_not_exported_twice() {
+    let new = flow("1a").with(|part| part.authentication = Some(Authentication::NotAuthenticated));
+    assert_eq!(new.against(&flow("1a")), Same);
+}
+
+#[test]
 fn logged_copy_gives_way_only_to_captured_packets() {
     let logged = flow("2a").stating(OnlyLoggedPacket, 0, 100);
     assert_eq!(flow("1a").against(&logged), Better);
