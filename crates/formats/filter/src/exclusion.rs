@@ -145,13 +145,14 @@ impl Exclusion {
         let mut has_first_fragment = false;
         for (depth, packet) in Packets::of(frame).enumerate() {
             let authenticated = without_authentication(&packet);
-            let hidden = [
-                self.reads_tags.then(|| packet.network()),
-                quoted_packet(&packet),
-                authenticated.as_deref(),
-            ];
+            if self.reads_tags {
+                is_excluded = is_excluded || self.matches_bare(&packet, packet.network(), wire_length);
+            }
+            let hidden = [quoted_packet(&packet), authenticated.as_deref()];
             for network in hidden.into_iter().flatten() {
-                is_excluded = is_excluded || self.matches_bare(&packet, network, wire_length);
+                is_excluded = is_excluded
+                    || self.matches_bare(&packet, network, wire_length)
+                    || has_undecoded_part(&self.bare_frame);
             }
             match Fragment::of(&packet) {
                 Some(fragment) if fragment.is_first => {
@@ -173,7 +174,7 @@ impl Exclusion {
         is_excluded
     }
 
-    /// Whether the filter matches `network` behind a plain Ethernet header.
+    /// Whether the filter matches `network` behind a plain Ethernet header. That frame stays in `bare_frame`.
     fn matches_bare(&mut self, packet: &Packet<'_>, network: &[u8], wire_length: u32) -> bool {
         let link = &packet.frame[packet.link.unwrap_or(0)..];
         self.bare_frame.clear();
@@ -211,15 +212,27 @@ fn without_authentication(packet: &Packet<'_>) -> Option<Vec<u8>> {
     Some(plain)
 }
 
-/// The beginning of the packet that an ICMP error is about, with up to a kilobyte of its payload.
+/// The beginning of the packet that an ICMP error or redirect is about, with up to a kilobyte of its payload.
 fn quoted_packet<'a>(packet: &Packet<'a>) -> Option<&'a [u8]> {
     let protocol = packet
         .protocol()
         .filter(|protocol| matches!(*protocol, ICMP | ICMP6))?;
     let message = packet.payload()?.bytes;
-    let is_error = matches!(
-        (protocol, message.first()?),
-        (ICMP, 3..=5 | 11 | 12) | (ICMP6, 1..=4)
-    );
-    message.get(8..).filter(|_| is_error)
+    match (protocol, *message.first()?) {
+        (ICMP, 3..=5 | 11 | 12) | (ICMP6, 1..=4) => message.get(8..),
+        (ICMP6, 137) => redirected_packet(message.get(40..)?),
+        _ => None,
+    }
+}
+
+/// The packet among the options of a redirect of IPv6 (RFC 4861).
+fn redirected_packet(mut options: &[u8]) -> Option<&[u8]> {
+    const REDIRECTED_HEADER: u8 = 4;
+    loop {
+        let [kind, words] = *options.first_chunk()?;
+        if kind == REDIRECTED_HEADER {
+            return options.get(8..);
+        }
+        options = options.get(8 * usize::from(words.max(1))..)?;
+    }
 }

@@ -276,6 +276,34 @@ fn leaves_out_what_it_cannot_decode() {
 }
 
 #[test]
+fn undecoded_tunnel_is_left_out_in_an_icmp_error_and_behind_an_authentication_header() {
+    for (port, is_excluded) in [(5247, true), (5000, false)] {
+        let tunnel = datagram([50_000, port], &udp(445).frame());
+        let frames = [
+            ip4(ICMP, 0, &[&[3, 4, 0, 0, 0, 0, 0, 0][..], &tunnel[14..]].concat()),
+            ip4(AH, 0, &[&[17, 4][..], &[0; 22], &tunnel[34..]].concat()),
+        ];
+        assert_eq!(verdicts("port 445", &frames), [is_excluded; 2], "{port}");
+    }
+}
+
+#[test]
+fn redirect_of_ip6_is_judged_by_the_packet_that_it_quotes() {
+    let quoted = Shape {
+        ip6: true,
+        ..udp(514)
+    };
+    let options = [2, 1, 2, 2, 2, 2, 2, 2, 4, 57, 0, 0, 0, 0, 0, 0];
+    let message = [&[137][..], &[0; 39], &options, &quoted.packet()].concat();
+    let mut frame = [&quoted.frame()[..54], &message[..]].concat();
+    frame[18..20].copy_from_slice(&(message.len() as u16).to_be_bytes());
+    frame[20] = ICMP6;
+    let frames = [frame];
+    assert_eq!(verdicts("port 514", &frames), [true]);
+    assert_eq!(verdicts("port 53", &frames), [false]);
+}
+
+#[test]
 fn records_protocols_that_carry_no_other_packet() {
     let frames = [
         ethernet(&[8, 6], &[0; 46]),
