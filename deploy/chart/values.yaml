@@ -28,7 +28,7 @@ store:
   webIdentity: false
 
 audit:
-  # The bucket of the ledger, with object lock. Required with store.s3.
+  # The bucket of the ledger, with object lock. Required with store.s3, and refused without it.
   s3: {}
   lockDays: 400
   # Without store.s3: keeps the ledger on a PersistentVolume. Otherwise it is in dataDirectory. Records do not move.

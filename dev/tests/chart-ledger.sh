@@ -21,7 +21,7 @@ ledger() {
         | $pod.volumes[] | select(.name == $mount.name) | del(.name) | keys[]]
       + if .securityContext.readOnlyRootFilesystem then [] else ["root"] end | join(" ") | sub("^$"; "none")'
 }
-of_chart() { helm template trawl "$CHART" "$@" | ledger; }
+of_chart() { helm template trawl "$CHART" --set 'network.apiServer={none}' "$@" | ledger; }
 # of_overlay NAME [COMPONENT...]
 of_overlay() {
   jq -n --arg overlay "$1" '{resources: ["../overlays/" + $overlay], components: ($ARGS.positional | map("../components/" + .))}' \
@@ -52,5 +52,6 @@ done
 equal "so does the chart" "$(of_chart)" hostPath
 equal "and on a volume" "$(of_chart --set audit.volume=true)" persistentVolumeClaim
 equal "with S3 it has no local one" "$(of_chart --set store.s3.endpoint=https://s3.example,audit.s3.endpoint=https://s3.example,audit.s3.bucket=ledger)" none
+check "a bucket that would stay empty is refused" 'audit.s3 needs store.s3' of_chart --set audit.s3.endpoint=https://s3.example,audit.s3.bucket=ledger
 echo "$PASSED passed, $FAILED failed"
 [ "$FAILED" = 0 ]

@@ -19,6 +19,8 @@
   {{- $backend = dict "s3" $v.store.s3 }}
   {{- $_ := required "audit.s3 is required with store.s3: two operators share the ledger" $v.audit.s3.bucket }}
   {{- $_ := set $config "audit" (dict "s3" $v.audit.s3 "lockDays" $v.audit.lockDays) }}
+{{- else if $v.audit.s3 }}
+  {{- fail "audit.s3 needs store.s3. Set both, or remove audit.s3 to keep the ledger in a local file, which is not locked" }}
 {{- end }}
 {{- if $v.store.webIdentity }}{{ $_ := set $config.secrets "webIdentityAudience" "sts.amazonaws.com" }}{{ end }}
 {{- $_ := set $config "store" (dict "profile" $v.store.profile "backend" $backend) }}
