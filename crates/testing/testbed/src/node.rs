@@ -23,7 +23,9 @@ pub fn processes(program: &str, needle: &str) -> Vec<Process> {
             let raw = fs::read(Path::new("/proc").join(pid.to_string()).join("cmdline")).ok()?;
             let cmdline = String::from_utf8_lossy(&raw).replace('\0', " ");
             let argv0 = cmdline.split(' ').next()?.rsplit('/').next()?.to_owned();
-            (argv0 == program && cmdline.contains(needle)).then_some(Process { pid, cmdline })
+            // The search engine's pod runs the worker's program too, but is no worker.
+            let is_expiry = cmdline.contains(" --expire-observations");
+            (argv0 == program && cmdline.contains(needle) && !is_expiry).then_some(Process { pid, cmdline })
         })
         .collect()
 }
