@@ -419,6 +419,20 @@ async fn capture_that_the_operator_has_expired_is_not_offered() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn unverified_file_is_named_and_not_offered() -> Result<()> {
+    let site = Site::new(Run::Library).await;
+    site.analyst("ana").await;
+    site.ready("x", &pcapng(10)).await;
+    let status = json!({"phase": "Failed", "artifact": null, "sha256": null, "conditions": null});
+    site.status("x", status).await;
+    let ui = start_with_gateway(&site).await?;
+    let mut page = ui.live("capture?name=x").await?;
+    page.until(&["kept unverified"], &["none was stored", "Download pcapng"])
+        .await?;
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn failed_capture_is_shown_as_partial_until_its_deadline() -> Result<()> {
     let (site, content) = (Site::new(Run::Library).await, pcapng(10));
     site.analyst("ana").await;

@@ -89,6 +89,16 @@ fn missing_content(job: &CaptureJob, file_state: &FileState, now: Timestamp) -> 
     match file_state {
         _ if is_in_progress(phase) => missing("which is not stored yet", html! {}),
         _ if is_past_retention(job, now) => missing("whose retention is over", html! {}),
+        _ if job
+            .status
+            .as_ref()
+            .is_some_and(|status| status.has_unverified_file()) =>
+        {
+            missing(
+                "which is kept unverified",
+                html! { "An administrator can get it with " code { "trawlctl capture download --unverified" } "." },
+            )
+        }
         _ if !has_artifact(job, now) => missing("and none was stored", html! {}),
         FileState::NotRead => missing(
             "which was not read yet",
