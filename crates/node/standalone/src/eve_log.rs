@@ -13,6 +13,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant, SystemTime};
 
 use anyhow::bail;
+use jiff::Timestamp;
 use trawl_coverage::{Kind, Problem};
 use trawl_events::event::{Event, REPLAY_BOUND};
 use trawl_events::{AlertPayload, Origin};
@@ -42,6 +43,7 @@ pub struct EveLog {
     listing_due: Instant,
     listing_problem: Option<String>,
     search_due: Instant,
+    /// With the time until which it is shown.
     last_loss: Option<(Instant, Problem)>,
     faulty_since: Option<Instant>,
     /// From when on it is a problem that no log was ever found.
@@ -122,6 +124,17 @@ impl EveLog {
         }
     }
 
+    /// Takes the last problems of an earlier process. The cursor is past a loss, so this one would not find it again.
+    pub fn resume(&mut self, earlier: Vec<Problem>, now: Instant) {
+        let missed = earlier
+            .into_iter()
+            .find(|problem| problem.kind == Kind::EventsMissed);
+        self.last_loss = missed.and_then(|problem| {
+            let age = Duration::try_from(Timestamp::now().duration_since(problem.since?));
+            Some((now + SHOWN_FOR.saturating_sub(age.unwrap_or_default()), problem))
+        });
+    }
+
     pub fn pattern(&self) -> &LogPattern {
         &self.pattern
     }
@@ -139,7 +152,7 @@ impl EveLog {
         let has_more = self.files.read(SystemTime::now(), on_line);
         for message in self.files.take_losses().iter().map(describe) {
             tracing::warn!("{message}");
-            self.last_loss = Some((now, Problem::new(Kind::EventsMissed, message)));
+            self.last_loss = Some((now + SHOWN_FOR, Problem::new(Kind::EventsMissed, message)));
         }
         if !self.has_caught_up {
             (self.has_caught_up, self.records.activity) = (!has_more, Activity::default());
@@ -170,7 +183,7 @@ impl EveLog {
         });
         let cause = self.unreadable().or(lasting.map(|fault| fault.to_string()));
         let unreadable = cause.map(|cause| Problem::new(Kind::LogUnreadable, cause));
-        let loss = self.last_loss.clone().filter(|(at, _)| now < *at + SHOWN_FOR);
+        let loss = self.last_loss.clone().filter(|(until, _)| now < *until);
         let missed = loss.map(|(_, problem)| problem).or(self.records.problem(now));
         unreadable.into_iter().chain(missed).collect()
     }

@@ -102,6 +102,7 @@ async fn watch(args: Args) -> anyhow::Result<()> {
     );
     let mut log = log.with_context(|| format!("--eve {}", log_path.display()))?;
     log.is_private = private_log.is_some();
+    log.resume(health::saved_problems(&args.output), std::time::Instant::now());
     let tap = ObjectIdentity {
         namespace: "local".into(),
         name: interface.clone(),

@@ -445,3 +445,17 @@ fn rest_of_a_log_that_is_gone_or_damaged_is_missed() {
         assert_eq!((ports, kinds), (vec![1], vec![Kind::EventsMissed]));
     }
 }
+
+#[test]
+fn loss_is_shown_for_the_rest_of_its_time_after_a_restart() {
+    let machine = Machine::new();
+    machine.alert("eve.json", 9);
+    let mut log = machine.open("eve.json").unwrap();
+    let missed = Problem {
+        since: Some(Timestamp::now() - SHOWN_FOR / 2),
+        ..Problem::new(Kind::EventsMissed, describe(&Loss::NotFound))
+    };
+    log.resume(vec![missed.clone()], machine.now);
+    assert_eq!(log.check(machine.now + SHOWN_FOR / 4), [missed]);
+    assert_eq!(log.check(machine.now + SHOWN_FOR / 2), []);
+}

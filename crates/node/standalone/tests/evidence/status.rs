@@ -180,7 +180,7 @@ fn torn_record_and_truncation_are_reported_and_the_alert_is_captured() {
     sensor.assert_alert_gives_evidence();
     sensor.wait_for_problem("EventsMissed", "torn");
     fs::write(sensor.path("eve.json"), "").unwrap();
-    sensor.wait_for("was truncated, which can lose alerts", 1);
+    sensor.wait_for("was truncated, which loses the alerts", 1);
 }
 
 #[test]
