@@ -87,8 +87,8 @@ fn delete_finished(directory: &Path, cursor_file: &Path) {
 }
 
 /// The arguments that make a Suricata with these settings write the log, and no other file of records. Its outputs to
-/// syslog, sockets and scripts stay.
-pub fn arguments(settings: &BTreeMap<String, String>, logs_packets: bool) -> Vec<String> {
+/// syslog, sockets and scripts stay. The payload of an alert is its packet and its transaction.
+pub fn arguments(settings: &BTreeMap<String, String>, logs_payload: bool) -> Vec<String> {
     let files = settings
         .keys()
         .filter(|key| match key.split('.').collect::<Vec<_>>()[..] {
@@ -103,7 +103,8 @@ pub fn arguments(settings: &BTreeMap<String, String>, logs_packets: bool) -> Vec
         &format!("filename={FILE}"),
         "community-id=true",
         "types.0=alert",
-        &format!("types.0.alert.packet={logs_packets}"),
+        &format!("types.0.alert.packet={logs_payload}"),
+        &format!("types.0.alert.metadata.app-layer={logs_payload}"),
         "types.0.alert.metadata.rule.raw=yes",
         "types.1=stats",
     ]
@@ -132,5 +133,13 @@ mod tests {
         );
         all.retain(|argument| argument.ends_with("=no"));
         assert_eq!(all, ["--set=outputs.0.fast.enabled=no"]);
+    }
+
+    #[test]
+    fn log_without_payload_has_neither_packets_nor_transactions() {
+        let all = arguments(&BTreeMap::new(), false);
+        for setting in [".alert.packet=false", ".alert.metadata.app-layer=false"] {
+            assert!(all.iter().any(|argument| argument.ends_with(setting)), "{all:?}");
+        }
     }
 }
