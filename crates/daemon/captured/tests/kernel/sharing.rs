@@ -91,6 +91,21 @@ fn exclusive_takes_the_interface_from_a_reader_and_the_file_is_private() {
     assert_eq!(spawn(&host, "attach --node --exclusive").finish().0, Some(2));
 }
 
+#[test]
+fn record_writes_no_empty_file_beside_a_program_that_takes_every_frame() {
+    let host = TestHost::new();
+    let first = spawn(
+        &host,
+        "record --backend af-xdp --exclusive --duration 1m -o first",
+    );
+    first.wait_for("recording near0");
+    let (code, printed) = spawn(&host, "record --duration 1s -o out").finish();
+    assert!(code == Some(1) && printed.contains("give --socket"), "{printed}");
+    assert!(!host.path("out").exists());
+    let (code, printed) = spawn(&host, "record --node --duration 1s -o out").finish();
+    assert_eq!(code, Some(0), "{printed}");
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn interface_of_a_container_is_no_mirror_interface() {
     let host = TestHost::new();
