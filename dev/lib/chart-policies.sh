@@ -4,10 +4,10 @@
 # only_policies: drops the other documents of a YAML stream.
 only_policies() { awk -v RS='\n---\n' '/(^|\n)kind: (Cilium)?NetworkPolicy\n/ { print "---\n" $0 }'; }
 
-# render_policies VALUES [OPTION...]: VALUES is YAML; the options are those of 'helm template'. The file $BASE_VALUES, if set, comes first.
+# render_policies VALUES [OPTION...]: VALUES is YAML; the options are those of 'helm template'.
 render_policies() {
   printf '%s\n' "$1" >"$WORK/values.yaml"
-  helm template trawl "$CHART" --namespace trawl-system --values "${BASE_VALUES:-/dev/null}" --values "$WORK/values.yaml" "${@:2}" | only_policies
+  helm template trawl "$CHART" --namespace trawl-system --values "$WORK/values.yaml" "${@:2}" | only_policies
 }
 
 # with_store ENDPOINT [LEDGER-ENDPOINT [MORE-OF-STORE]]: the values for two buckets.

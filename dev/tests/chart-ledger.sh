@@ -21,7 +21,7 @@ ledger() {
         | $pod.volumes[] | select(.name == $mount.name) | del(.name) | keys[]]
       + if .securityContext.readOnlyRootFilesystem then [] else ["root"] end | join(" ") | sub("^$"; "none")'
 }
-of_chart() { helm template trawl "$CHART" --set 'network.apiServer={none}' "$@" | ledger; }
+of_chart() { helm template trawl "$CHART" "$@" | ledger; }
 # of_overlay NAME [COMPONENT...]
 of_overlay() {
   jq -n --arg overlay "$1" '{resources: ["../overlays/" + $overlay], components: ($ARGS.positional | map("../components/" + .))}' \

@@ -13,8 +13,6 @@ CHART=$1 PACKED=$1 KUBECTL=$("$DEV_DIR/tool" kubectl) WORK=$(mktemp -d)
 trap 'rm -rf "$WORK"' EXIT
 export KUBECONFIG=/dev/null
 need_helm
-BASE_VALUES=$WORK/base.yaml
-echo 'network: {apiServer: [none]}' >"$BASE_VALUES"
 
 as_json() { "$KUBECTL" patch --local --type=merge --patch '{}' --filename - --output json; }
 
@@ -62,10 +60,10 @@ worker own/trawl-tap|trawl-gateway TCP:8443
 worker-client own/trawl-worker TCP:8443'
 
 defaults() {
-  BASE_VALUES='' refused "without a cluster no port is guessed for the API server" 'set network.apiServer' ''
-  refused "nor for the entry default" 'set network.apiServer' '{apiServer: [default]}'
   given '{}'
-  allows "the entry none opens nothing" api-server
+  allows "without a cluster no port is opened for the API server" api-server
+  check "and the policy names the value" 'network.apiServer' render_policies '{}'
+  lacks "unless that is set" 'network.apiServer' render_policies 'network: {apiServer: [{port: 6443}]}'
   allows "the webhooks accept any address" webhooks 'anywhere TCP:9443'
   allows "so does the gateway" gateway-clients 'anywhere TCP:8443'
   allows "a directory needs no store" store
@@ -75,7 +73,7 @@ defaults() {
 
 # given_cluster PORT [VALUES]: as on a cluster whose API server has this port. Only `lookup` is replaced.
 given_cluster() {
-  local CHART=$WORK/with-cluster/trawl BASE_VALUES=''
+  local CHART=$WORK/with-cluster/trawl
   rm -rf "$CHART" && mkdir -p "${CHART%/*}"
   if [ -d "$PACKED" ]; then cp -r "$PACKED" "$CHART"; else tar -xf "$PACKED" -C "${CHART%/*}"; fi
   sed -i -e 's|lookup "discovery.k8s.io/v1" "EndpointSlice" "default" ""|.Values.slices|' \
@@ -235,7 +233,7 @@ overlays() {
 cilium() {
   local filter='select(.kind == "CiliumNetworkPolicy")' policy
   lacks "only Cilium's users get its policy" CiliumNetworkPolicy render_policies '{}'
-  BASE_VALUES='' given 'network: {cilium: true}'
+  given 'network: {cilium: true}'
   allows "Cilium's entity replaces the open ports" api-server
   allows "and leaves the other defaults" webhooks 'anywhere TCP:9443'
   policy=$(render_policies 'network: {cilium: true}' | as_json | jq -cS "$filter")

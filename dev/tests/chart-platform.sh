@@ -13,7 +13,7 @@ need_helm
 S3=(--set-json 'store.s3={"endpoint": "https://s3.example", "bucket": "captures", "region": "r"}'
   --set-json 'audit.s3={"endpoint": "https://s3.example", "bucket": "ledger", "region": "r"}')
 
-template() { helm template trawl "$CHART" -n sensors --set 'network.apiServer={none}' "$@"; }
+template() { helm template trawl "$CHART" -n sensors "$@"; }
 # to_objects: from YAML to $WORK/objects, by Kind/name.
 to_objects() {
   KUBECONFIG=/dev/null "$KUBECTL" patch --local -f - --type merge -p '{}' -o json | jq -s 'INDEX("\(.kind)/\(.metadata.name)")' >"$WORK/objects"

@@ -14,7 +14,7 @@ need_helm
 S3=(--set 'store.s3.endpoint=https://s3.example,store.s3.bucket=captures,audit.s3.endpoint=https://s3.example,audit.s3.bucket=ledger')
 OWN=(--set search.url=https://logs.example)
 
-template() { helm template trawl "$CHART" -n sensors --set 'network.apiServer={none}' --set search.enabled=true "$@"; }
+template() { helm template trawl "$CHART" -n sensors --set search.enabled=true "$@"; }
 to_objects() { "$KUBECTL" patch --local -f - --type merge -p '{}' -o json | jq -s 'INDEX("\(.kind)/\(.metadata.name)")' >"$WORK/objects"; }
 render() { template "$@" | to_objects; }
 # kustomize COMPONENT...
@@ -42,7 +42,7 @@ refused() { check "$1" "$2" template "${@:3}"; }
 cp -r "$DEV_DIR/../deploy" "$WORK/"
 mkdir "$WORK/deploy/site"
 
-template --set search.enabled=false | to_objects
+helm template trawl "$CHART" -n sensors | to_objects
 equal "search is off by default" "$(summary)" '[[],[],[],[],[],[]]'
 captured=$(query '."DaemonSet/trawl-captured"')
 render

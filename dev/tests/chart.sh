@@ -13,7 +13,7 @@ CHART=${1:?name the chart} OPERATOR=${2:?name the program trawl-operator} KUBECT
 KEY=GWJBQlvMvzQPLXPRr3stT5n6GsF0lP6NKzUfHFJqQyo= PINNED=own@sha256:$(printf '0%.0s' {1..64})
 WORK=$(mktemp -d); trap 'rm -rf "$WORK"' EXIT
 
-template() { KUBECONFIG=/dev/null helm template trawl "$CHART" -n trawl-system --set 'network.apiServer={none}' "$@"; }
+template() { KUBECONFIG=/dev/null helm template trawl "$CHART" -n trawl-system "$@"; }
 # render OPTION...: also checks the configuration as the operator does.
 render() {
   template "$@" | KUBECONFIG=/dev/null "$KUBECTL" annotate --local -f - -o json test- | jq -s 'map(.items // [.]) | add' >"$WORK/objects.json"
@@ -27,15 +27,12 @@ generated_secrets() { jq -c '[.[] | select(.kind == "Secret") | .metadata.name |
 
 render
 equal "the chart renders the same each time, so it holds no secret of its own" "$(template)" "$(template)"
-for section in analyzers archive captured history notifications openshift podNames search seLinux; do
+for section in analyzers archive captured history network notifications openshift podNames search seLinux; do
   printf '%s:\n  # a key that is commented out\n' $section >"$WORK/empty.yaml"
   # Without its section, an analyzer has no image.
   unset=(); [ $section != analyzers ] || unset=(--set 'analyzers.suricata.image=,analyzers.zeek.image=')
   equal "an empty section '$section' counts as one without values" "$(template -f "$WORK/empty.yaml")" "$(template "${unset[@]}")"
 done
-# Helm cannot combine --set with an empty section.
-echo 'network:' >"$WORK/empty.yaml"
-check "so does 'network'" 'set network.apiServer' env KUBECONFIG=/dev/null helm template trawl "$CHART" -f "$WORK/empty.yaml"
 equal "the operator fills the certificate, and no replacement can reach its key" "$(generated_secrets)" '["trawl-gateway-issued-tls"]'
 check "the analyzers have images and rules" 'suricata:image:docker.io/jasonish.*suricataUpdate.*zeek:image:docker.io/zeek' analyzers
 # The chart's value or a transformer replaces the image of engine.yaml; dev/tests/publish.sh renders the latter.

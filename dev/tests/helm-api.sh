@@ -12,7 +12,7 @@ done
 CHART=${1:?name the chart} OPERATOR=${2:?name the program trawl-operator} KUBECTL=$("$DEV_DIR/tool" kubectl)
 HELM_3=$(prebuilt kubernetes-helm="$HELM_3_VERSION")/helm HELM_4=$(prebuilt kubernetes-helm="$HELM_VERSION")/helm
 WORK=$(mktemp -d) OPERATOR_PID='' PUBLIC_KEYS=''
-VALUES=(--set 'search.enabled=true,hubble.enabled=true,network.apiServer={none},network.switches={default},portMirror.secrets={switch}')
+VALUES=(--set 'search.enabled=true,hubble.enabled=true,network.switches={default},portMirror.secrets={switch}')
 trap 'stop_operator || true; "$DEV_DIR/control-plane" down --name helm-api; rm -rf "$WORK"' EXIT
 
 kube() { "$KUBECTL" -n trawl-system "$@"; }

@@ -247,10 +247,10 @@ The rules for the server of a URL. Takes {url, scope}. A policy knows no host na
   {{- if eq $name "content" }}{{ $_ := set $words "dns" $tapDns }}{{ end }}
   {{- $isIngress := eq $name "webhooks" }}
   {{- $rules := include "trawl.network.list" (dict "name" $name "entries" $entries "words" $words "direction" (ternary "from" "to" $isIngress) "port" (get $policy "port")) }}
-  {{- /* Applied, such a policy would stop every program, and with the operator also the notifications of that. */}}
-  {{- if and (eq $name "apiServer") (not (or $network.cilium (fromYamlArray $rules) (has "none" $entries))) }}
-    {{- fail "Helm sees no API server, so set network.apiServer, such as [{port: 6443}], or [none] if a policy of your own allows it: docs/install/network.md" }}
+NetworkPolicy/{{ $policy.name }}:
+  spec: { {{- ternary "ingress" "egress" $isIngress }}: {{ fromYamlArray $rules | default list | uniq | toJson }}}
+  {{- if and (eq $name "apiServer") (not (or $network.cilium (fromYamlArray $rules))) }}
+  metadata: {annotations: {kubernetes.io/description: "Trawl cannot reach the API server until you set the value network.apiServer: docs/install/network.md"}}
   {{- end }}
-NetworkPolicy/{{ $policy.name }}: {spec: { {{- ternary "ingress" "egress" $isIngress }}: {{ fromYamlArray $rules | default list | uniq | toJson }}}}
 {{- end }}
 {{- end }}
