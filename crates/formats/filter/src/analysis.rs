@@ -175,6 +175,16 @@ pub(crate) fn wanted_hosts(tests: &[(&Test<'_>, Polarity)]) -> Vec<IpAddr> {
     hosts
 }
 
+/// The tests of networks that are not negated, as one filter. `None` without any.
+pub(crate) fn wanted_networks(tests: &[(&Test<'_>, Polarity)]) -> Option<String> {
+    let wanted = tests.iter().filter(|(test, polarity)| {
+        *polarity == Polarity::Positive
+            && matches!(&test.kind, TestKind::Value(qualifiers, _) if qualifiers.kind == Some("net"))
+    });
+    let texts = Vec::from_iter(wanted.map(|(test, _)| format!("({})", test.text())));
+    (!texts.is_empty()).then(|| texts.join(" or "))
+}
+
 /// Whether the filter names an IPv4 address in its IPv6 form, and not in its own.
 fn has_only_mapped_address(tree: &Expression<'_>) -> bool {
     let addresses: Vec<_> = tree

@@ -111,6 +111,9 @@ impl<'a> ParsedFilter<'a> {
         if let Some(tree) = self.tree.as_ref().filter(|_| self.skipped.tunnels) {
             program.negations = Negations::of(tree, self.skipped)?.map(Box::new);
             program.carrier_hosts = analysis::wanted_hosts(&tests);
+            let networks = analysis::wanted_networks(&tests)
+                .map(|text| self::program(libpcap::generate(&text, false)?, None, self.skipped));
+            program.carrier_networks = networks.transpose()?.map(Box::new);
             program.tunnel_port = tunnel_port.filter(|port| !decode::is_tunnel_port(*port));
         }
         if let Some(port) = program.tunnel_port {

@@ -30,7 +30,7 @@ pub struct FilterSet {
     combinations: Combinations,
     /// Verdicts that are not in the cache, one bit for each filter.
     verdicts: Vec<u64>,
-    /// All filters look at the frame inside ERSPAN and TZSP.
+    /// All filters look at the frame inside ERSPAN and TZSP, and at its carrier only for `carrier_hosts`.
     skips_erspan: bool,
     /// A filter looks into tunnels, whose flows the key of the cache does not tell apart.
     opens_tunnels: bool,
@@ -70,7 +70,8 @@ impl FilterSet {
             plans: [const { None }; FrameShape::COUNT],
             combinations: Combinations::new(verdict_words),
             verdicts: vec![0; verdict_words],
-            skips_erspan: programs().all(|program| program.skipped_layers().erspan),
+            skips_erspan: programs()
+                .all(|program| program.skipped_layers().erspan && program.carrier_networks.is_none()),
             opens_tunnels: filters.iter().any(Filter::opens_tunnels),
             tunnel_ports: Vec::from_iter(ports),
             carrier_hosts: Vec::from_iter(hosts),

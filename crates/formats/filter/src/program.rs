@@ -36,6 +36,8 @@ pub struct Program {
     /// The carrier of a mirrored frame is judged too when it has one of these addresses, so that an alert on it gets its
     /// packet. If every carrier were judged, `udp` or `not host` would keep the whole mirror.
     pub(crate) carrier_hosts: Vec<IpAddr>,
+    /// Accepts a carrier from or to a network that the filter asks for. Such a carrier is judged too.
+    pub(crate) carrier_networks: Option<Box<Self>>,
     pub(crate) negations: Option<Box<Negations>>,
 }
 
@@ -69,6 +71,7 @@ impl Program {
             key_condition: KeyCondition::Always,
             tunnel_port: None,
             carrier_hosts: Vec::new(),
+            carrier_networks: None,
             negations: None,
         }
     }
@@ -122,8 +125,12 @@ impl Program {
 
     /// Whether the carrier of a mirrored frame is kept for its own headers.
     pub(crate) fn accepts_carrier(&self, frame: &[u8], wire_length: u32) -> bool {
-        mirror::has_outer_address(frame, &self.carrier_hosts)
-            && Layers::of(frame).is_some_and(|layers| self.accepts_outer(frame, &layers, wire_length))
+        let accepts = |program: &Self| {
+            Layers::of(frame).is_some_and(|layers| program.accepts_outer(frame, &layers, wire_length))
+        };
+        let is_named = mirror::has_outer_address(frame, &self.carrier_hosts)
+            || self.carrier_networks.as_deref().is_some_and(accepts);
+        is_named && accepts(self)
     }
 
     /// Whether a frame is kept, when it is not seen as a carrier.

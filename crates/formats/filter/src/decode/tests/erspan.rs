@@ -83,7 +83,6 @@ proptest! {
 #[test]
 fn a_test_of_gre_applies_to_the_packet_of_the_mirror_session() {
     let frame = carrier().with_gre(Erspan::Type2.header(0), &Shape::tcp().frame());
-    assert!(!matches("net 10.0.0.192/28", &frame));
     assert!(matches("ip proto 47 and host 10.0.0.200", &frame));
     assert!(
         matches("ip proto 47 and ip[34:2] & 0x3ff = 7", &frame),
@@ -91,6 +90,15 @@ fn a_test_of_gre_applies_to_the_packet_of_the_mirror_session() {
     );
     assert!(!matches("ip proto 47 and host 10.0.0.1", &frame));
     assert!(!matches("not ip proto 47", &frame));
+}
+
+#[test]
+fn host_cannot_hide_from_its_network_in_a_mirror_session() {
+    let frame = carrier().with_gre(Erspan::Type2.header(0), &Shape::tcp().frame());
+    assert!(matches("net 10.0.0.192/28", &frame));
+    assert!(matches("net 192.0.2.0/24 or src net 10.0.0.192/28", &frame));
+    assert!(!matches("net 10.0.0.192/28 and not host 10.0.0.200", &frame));
+    assert!(!matches("net 192.0.2.0/24 or not tcp", &frame));
 }
 
 #[test]
