@@ -35,7 +35,7 @@ pub struct Program {
     pub(crate) tunnel_port: Option<u16>,
     /// The carrier of a mirrored frame is judged too when it has one of these addresses, so that an alert on it gets its
     /// packet. If every carrier were judged, `udp` or `not host` would keep the whole mirror.
-    pub(crate) carrier_hosts: Vec<IpAddr>,
+    pub(crate) carrier_hosts: Box<[IpAddr]>,
     /// Accepts a carrier from or to a network that the filter asks for. Such a carrier is judged too.
     pub(crate) carrier_networks: Option<Box<Self>>,
     pub(crate) negations: Option<Box<Negations>>,
@@ -70,7 +70,7 @@ impl Program {
             skipped,
             key_condition: KeyCondition::Always,
             tunnel_port: None,
-            carrier_hosts: Vec::new(),
+            carrier_hosts: Box::default(),
             carrier_networks: None,
             negations: None,
         }
