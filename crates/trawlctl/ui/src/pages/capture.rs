@@ -3,8 +3,8 @@
 use jiff::Timestamp;
 use kube::ResourceExt;
 use maud::{Markup, html};
-use trawl_api::CaptureJob;
 use trawl_api::names::OBSERVATION_ANNOTATION;
+use trawl_api::{CaptureJob, CaptureJobStatus};
 use trawl_view::table::bytes;
 
 use super::evidence::Evidence;
@@ -92,7 +92,7 @@ fn missing_content(job: &CaptureJob, file_state: &FileState, now: Timestamp) -> 
         _ if job
             .status
             .as_ref()
-            .is_some_and(|status| status.has_unverified_file()) =>
+            .is_some_and(CaptureJobStatus::has_unverified_file) =>
         {
             missing(
                 "which is kept unverified",
