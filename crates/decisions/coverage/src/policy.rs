@@ -55,6 +55,7 @@ pub fn of_policy_condition(condition: &Condition) -> Option<Problem> {
         (HistorySufficient, _) if is_false => Kind::HistoryTooShort,
         (CapturesComplete, _) if is_false => Kind::CapturesIncomplete,
         (FlowsArchived, Some(Reason::FlowsLost)) => Kind::FlowsLost,
+        (FlowsArchived, Some(Reason::ArchiveKeyMissing)) => Kind::ArchiveKeyMissing,
         (FlowsArchived, Some(Reason::ArchiveOff)) => return None,
         (FlowsArchived, _) if condition.status != "True" => Kind::ArchiveFailing,
         _ => return None,

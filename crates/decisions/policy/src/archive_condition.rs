@@ -26,7 +26,7 @@ pub(super) fn condition(f: &PolicyFacts<'_>) -> Option<ObservedCondition> {
 /// Whether the condition makes its policy Degraded.
 pub(super) fn degrades(f: &PolicyFacts<'_>, condition: &ObservedCondition) -> bool {
     match condition.reason {
-        Reason::ArchiveFailing => true,
+        Reason::ArchiveFailing | Reason::ArchiveKeyMissing => true,
         Reason::FlowsMissed => !f.policy.spec.creates_jobs(),
         Reason::ArchiveUnknown => find(f.policy.conditions(), condition.type_).is_some_and(|stored| {
             stored.status == Unknown.as_str() && stored.last_transition_time.0 <= f.now - REPORT_GRACE
@@ -52,18 +52,21 @@ fn observe(f: &PolicyFacts<'_>) -> (ConditionStatus, Reason, String) {
             .iter()
             .filter_map(|target| Some((&target.node_name, target.archive.as_ref()?)))
     };
-    let problem = |is_miss: bool| {
+    let problem = |is_wanted: fn(FlowArchiveCause) -> bool| {
         archives().find_map(|(node, archive)| {
             let problem = archive.problem.as_ref()?;
-            ((archive.cause()? == FlowArchiveCause::HistoryMiss) == is_miss)
-                .then(|| format!("the archive on node {node}: {problem}"))
+            is_wanted(archive.cause()?).then(|| format!("the archive on node {node}: {problem}"))
         })
     };
+    if let Some(message) = problem(|cause| cause == FlowArchiveCause::KeyMissing) {
+        return (False, Reason::ArchiveKeyMissing, message);
+    }
     let off = archives()
         .find(|(_, archive)| archive.limit_bytes == Some(0))
         .map(|(node, _)| format!("the archive on node {node}: --archive-size is 0"));
     let is_required = f.policy.spec.archive_use() == StoreUse::Required;
-    if let Some(message) = problem(false).or(off.clone().filter(|_| is_required)) {
+    let failure = problem(|cause| cause != FlowArchiveCause::HistoryMiss);
+    if let Some(message) = failure.or(off.clone().filter(|_| is_required)) {
         return (False, Reason::ArchiveFailing, message);
     }
     let is_silent = |target: &&TargetStatus| {
@@ -87,7 +90,7 @@ fn observe(f: &PolicyFacts<'_>) -> (ConditionStatus, Reason, String) {
     }
     let is_on_drops = f.policy.spec.trigger.type_ == TriggerType::HubbleDrop;
     let undelivered = f.sources.unarchived(uid).filter(|_| is_on_drops);
-    if let Some(message) = undelivered.or_else(|| problem(true)) {
+    if let Some(message) = undelivered.or_else(|| problem(|cause| cause == FlowArchiveCause::HistoryMiss)) {
         return (False, Reason::FlowsMissed, message);
     }
     let mut losses = Vec::from_iter(archives().flat_map(|(node, archive)| {

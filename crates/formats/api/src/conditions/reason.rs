@@ -129,6 +129,9 @@ words! {
     /// A node cannot archive flows. The policy still starts its captures. Look: the message;
     /// `status.targets[].archive.problem` of the tap. Do: follow the steps for the alert `TrawlArchiveFailing`.
     ArchiveFailing
+    /// A node lacks the key of its archive, or of some stored packets. The policy still starts its captures. Look: the
+    /// message names the node. Do: restore the archive key from its backup.
+    ArchiveKeyMissing
     /// The archive has the size 0 on a node, and the policy does not set `archiveFlows`. Alerts that get no capture lose
     /// their packets there. Look: the message names the node. Do: nothing, or give the archive a size.
     ArchiveOff

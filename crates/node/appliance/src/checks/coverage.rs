@@ -125,7 +125,12 @@ fn add_policy(checks: &mut Vec<Check>, policy: &CapturePolicy, is_tap_silent: bo
         );
         match reason.filter(|_| finding.problem.kind == Kind::PolicyFailing) {
             // `Ready` has a reason of the archive only if the policy has no other fault.
-            Some(Reason::ArchiveFailing | Reason::FlowsMissed | Reason::ArchiveUnknown) => {
+            Some(
+                Reason::ArchiveFailing
+                | Reason::ArchiveKeyMissing
+                | Reason::FlowsMissed
+                | Reason::ArchiveUnknown,
+            ) => {
                 (line, finding.level, finding.fails_trial) = (ARCHIVE, Level::Warning, false);
             }
             Some(Reason::SourceDisconnected) if is_tap_silent => finding.fails_trial = false,
