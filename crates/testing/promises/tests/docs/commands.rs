@@ -22,6 +22,9 @@ const PLACEHOLDERS: [(&str, &str); 7] = [
 /// The arguments that are packet filters.
 const FILTERS: [&str; 3] = ["expression", "feed_filter", "filter"];
 
+/// A script that only the appliance has.
+const KEY_SCRIPT: &str = "trawl-archive-key";
+
 /// The programs that people run.
 fn programs() -> [Command; 7] {
     [
@@ -39,7 +42,11 @@ fn check(example: &Example) -> Result<usize> {
     let is_inline = example.language == INLINE;
     shell::check_commands(example, |words| {
         let name = words[0].rsplit('/').next().unwrap_or_default();
-        if !name.starts_with("trawl") || name.contains('.') || is_inline && words.len() == 1 {
+        if !name.starts_with("trawl")
+            || name == KEY_SCRIPT
+            || name.contains('.')
+            || is_inline && words.len() == 1
+        {
             return Ok(false);
         }
         match programs().into_iter().find(|program| program.get_name() == name) {

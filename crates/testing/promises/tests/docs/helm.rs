@@ -85,7 +85,7 @@ fn check_flags(defaults: &Value, example: &Example) -> Result<usize> {
 fn helm_commands_set_values_of_the_chart() -> Result<()> {
     let defaults = defaults()?;
     let check = |example: &Example| check_flags(&defaults, example);
-    check_all(&manual::examples(), 4, check);
+    check_all(&manual::examples(), 3, check);
     assert_refused(
         check,
         "sh",

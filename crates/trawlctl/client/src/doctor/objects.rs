@@ -247,7 +247,12 @@ mod tests {
             "conditions": [{"type": "RetentionEnforced", "status": "True", "reason": "Expired", "message": "",
                             "lastTransitionTime": NOW}]});
         assert_eq!(check_retention(&[job(NOW, gone)], now).outcome, Outcome::Ok);
-        let nothing = json!({"phase": "Failed", "retentionDeadline": "2026-03-01T11:40:00Z"});
+        let unverified = json!({"phase": "Failed", "retentionDeadline": "2026-03-01T11:40:00Z"});
+        assert_eq!(
+            check_retention(&[job(NOW, unverified)], now).outcome,
+            Outcome::Fail
+        );
+        let nothing = json!({"phase": "Failed"});
         assert_eq!(check_retention(&[job(NOW, nothing)], now).outcome, Outcome::Ok);
     }
 
