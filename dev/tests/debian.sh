@@ -124,6 +124,8 @@ test_notifications() {
 
 test_rotation() {
   local before
+  # The machine begins with an empty /var/lib.
+  on_machine mkdir -p /var/lib/logrotate
   before=$(on_machine stat -c %i /var/log/suricata/eve.json)
   succeeds "logrotate accepts Trawl's rule beside Suricata's" on_machine logrotate --debug /etc/logrotate.conf
   succeeds "it rotates the log" machine_shell 'logrotate --force /etc/logrotate.d/0-trawl-suricata /etc/logrotate.d/suricata'
