@@ -136,10 +136,11 @@ test_rotation() {
 }
 
 test_log_of_a_group() {
-  machine_shell 'groupadd --force --system suricata; chgrp -R suricata /var/log/suricata; chmod -R o= /var/log/suricata'
+  machine_shell 'gpasswd --delete trawl suricata; chgrp root /var/log/suricata; chmod o= /var/log/suricata'
   on_machine systemctl restart "$SERVICE"
   succeeds "the service says that it may not read the log" await_journal "$SERVICE" 'eve.json.*Permission denied'
-  succeeds "the manual's commands give it access" follow 'As a service' 2
+  on_machine systemctl stop "$SERVICE"
+  succeeds "the manual's commands give it access" follow 'As a service'
   succeeds "it reads the log then" await_journal "$SERVICE" '^watching'
 }
 
