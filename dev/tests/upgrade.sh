@@ -82,7 +82,6 @@ create_tap_and_policy() {
   create_tap
   kube patch networktap/mirror --type merge --patch '{"spec": {"maxSilence": "24h"}}'
   sed 's/north-south-mirror/mirror/; s/duration: 5m/duration: 2s/' "$WORK/old/deploy/samples/capturepolicy-suricata.yaml" | kube apply -f -
-  kube wait capturepolicy/on-severe-alert --for=condition=Ready --timeout=180s
 }
 
 # send_alert: one datagram for RULE, in a flow of its own.
@@ -96,11 +95,17 @@ sends_and_archives() { send_alert && patiently 5 has_archived "$@"; }
 archives_new_alert() { patiently 12 sends_and_archives "$(report '.archive.events // 0')" "$(date -u +%FT%TZ)"; }
 feeds_are_shared() { report '[.analyzers[] | {healthy, feed, feedReason}] | debug | map(.healthy and .feed == "SharedMemory") == [true, true]'; }
 
-# check_feeds STATE SENSOR-IMAGE DAEMON-IMAGE
+lacks_key() { report '.archive.problem // "" | debug | test("key")'; }
+
+# check_feeds STATE SENSOR-IMAGE DAEMON-IMAGE [without-key]: a pod of 0.4.0 has no place for an archive key.
 check_feeds() {
   succeeds "$1: the sensor runs" patiently 90 runs tap "$2"
   succeeds "  and so does the daemon" patiently 15 runs captured "$3"
-  succeeds "  the tap reports a new alert in its archive" archives_new_alert
+  if [ -n "${4:-}" ]; then
+    succeeds "  the tap reports that its archive lacks a key" patiently 30 lacks_key
+  else
+    succeeds "  the tap reports a new alert in its archive" archives_new_alert
+  fi
   succeeds "  both analyzers read shared memory" patiently 20 feeds_are_shared
 }
 
@@ -165,11 +170,12 @@ old_installation() {
   site_values >"$WORK/values.yaml"
   succeeds "0.4.0 is installed" install_old
   succeeds "its daemon is replaced by the new one" start_new_daemon_in_old_pod
-  succeeds "a tap and a policy are ready" create_tap_and_policy
+  succeeds "a tap and a policy are created" create_tap_and_policy
   [ "$FAILED" = 0 ] || { kube get pods; exit 1; }
   equal "its gateway is open to all users" "$(is_open_to_all)" yes
-  check_feeds "old sensor, new daemon" "$OLD_SENSOR" "$CAPTURED_IMAGE"
+  check_feeds "old sensor, new daemon" "$OLD_SENSOR" "$CAPTURED_IMAGE" without-key
   succeeds "the daemon of 0.4.0 returns" replace_daemon "$OLD_CAPTURED"
+  succeeds "the policy is ready" kube wait capturepolicy/on-severe-alert --for=condition=Ready --timeout=180s
   check_feeds "old sensor, old daemon" "$OLD_SENSOR" "$OLD_CAPTURED"
 }
 
