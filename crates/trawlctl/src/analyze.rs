@@ -1,5 +1,6 @@
 //! `trawlctl capture analyze`: runs a local Suricata over a capture and lists the alerts.
 
+mod account;
 mod alerts;
 mod findings;
 mod messages;

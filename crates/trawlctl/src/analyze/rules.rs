@@ -5,11 +5,11 @@ use std::fs;
 use std::io::{self, Read};
 use std::path::{Component, Path, PathBuf};
 
+use super::account::Account;
 use super::unreadable;
 use trawl_client::Failure;
 use trawl_client::search::describe::visible;
 use trawl_client::text_file;
-use trawl_feed::Account;
 
 /// Several times the largest public rule set.
 const MAX_FILE_BYTES: u64 = 512 << 20;

@@ -9,12 +9,12 @@ use std::process::{Command, Stdio};
 use rustix::fs::{Mode, OFlags};
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
+use super::account::{Account, refuse_root};
 use super::messages::Messages;
 use super::no_temporary_file;
 use super::settings::{ARGUMENTS, EVE, Settings};
 use trawl_client::Failure;
 use trawl_client::search::describe::visible;
-use trawl_feed::Account;
 
 pub const RULES_HINT: &str = "give --rules FILE, or fetch rules for this machine with suricata-update";
 const INSTALL_HINT: &str = "install Suricata 7 or newer, or name it with --suricata PROGRAM";
@@ -92,7 +92,7 @@ impl Suricata {
         settings.write(directory.path()).map_err(no_temporary_file)?;
         let mut console = tempfile::tempfile().map_err(no_temporary_file)?;
         let fail = |error: io::Error| Failure::new(format!("cannot run Suricata: {error}"));
-        let account = Account::unprivileged();
+        let account = refuse_root(Account::unprivileged())?;
         // Suricata opens its standard input again by name, which checks the permissions of the file.
         fchown(&pcap, Some(account.uid), None).map_err(fail)?;
         hand_over(directory.path(), account).map_err(fail)?;
