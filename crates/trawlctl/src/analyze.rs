@@ -1,6 +1,5 @@
 //! `trawlctl capture analyze`: runs a local Suricata over a capture and lists the alerts.
 
-mod account;
 mod alerts;
 mod findings;
 mod messages;

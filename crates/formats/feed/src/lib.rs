@@ -24,7 +24,7 @@ pub mod suricata;
 mod writer;
 
 pub use client::{FeedError, OpenFeed};
-pub use command::{Account, end_with_parent, feed_name};
+pub use command::{end_with_parent, feed_name};
 pub use cuts::{Cuts, STREAM_DEPTH_BYTES, is_suricata, loads_cut_rules};
 pub use format::{DEFAULT_RING_BYTES, Geometry, INTERFACE};
 pub use install::{LIBRARY, PROBE_FILE, environment, install_library, probe_environment};

@@ -9,6 +9,7 @@ use serde_json::Value;
 
 /// Crates that handle packets, credentials or files of strangers, and what they share.
 const WITHOUT_KUBERNETES: &[&str] = &[
+    "trawl-account",
     "trawl-artifact",
     "trawl-audit",
     "trawl-captured",

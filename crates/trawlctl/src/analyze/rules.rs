@@ -5,8 +5,8 @@ use std::fs;
 use std::io::{self, Read};
 use std::path::{Component, Path, PathBuf};
 
-use super::account::Account;
 use super::unreadable;
+use trawl_account::Account;
 use trawl_client::Failure;
 use trawl_client::search::describe::visible;
 use trawl_client::text_file;

@@ -9,10 +9,10 @@ use std::process::{Command, Stdio};
 use rustix::fs::{Mode, OFlags};
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
-use super::account::{Account, refuse_root};
 use super::messages::Messages;
 use super::no_temporary_file;
 use super::settings::{ARGUMENTS, EVE, Settings};
+use trawl_account::Account;
 use trawl_client::Failure;
 use trawl_client::search::describe::visible;
 
@@ -92,7 +92,12 @@ impl Suricata {
         settings.write(directory.path()).map_err(no_temporary_file)?;
         let mut console = tempfile::tempfile().map_err(no_temporary_file)?;
         let fail = |error: io::Error| Failure::new(format!("cannot run Suricata: {error}"));
-        let account = refuse_root(Account::unprivileged())?;
+        let account = Account::unprivileged();
+        if account.uid == 0 {
+            return Err(Failure::new(
+                "Suricata must not parse traffic as root; run this without sudo",
+            ));
+        }
         // Suricata opens its standard input again by name, which checks the permissions of the file.
         fchown(&pcap, Some(account.uid), None).map_err(fail)?;
         hand_over(directory.path(), account).map_err(fail)?;

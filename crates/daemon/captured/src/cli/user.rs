@@ -2,7 +2,7 @@
 
 use std::str::FromStr;
 
-use trawl_feed::Account;
+use trawl_account::Account;
 
 pub(crate) const NO_HOME: &str = "/nonexistent";
 

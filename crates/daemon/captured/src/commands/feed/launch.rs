@@ -8,7 +8,8 @@ use std::process::Command;
 use anyhow::{Context, bail};
 use rustix::process::{Pid, Signal, geteuid, kill_process};
 use tokio::process::Child;
-use trawl_feed::{Account, Cuts, suricata};
+use trawl_account::Account;
+use trawl_feed::{Cuts, suricata};
 
 use super::CHECK_INTERVAL;
 use super::log_directory::LogDirectory;

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant, SystemTime};
 
 use rustix::fs::{Mode, OFlags};
 use rustix::io::FdFlags;
-use trawl_feed::Account;
+use trawl_account::Account;
 
 const ROTATE_BYTES: u64 = 32 << 20;
 /// So many rotated files of each log are kept.

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
 use tempfile::TempDir;
-use trawl_feed::Account;
+use trawl_account::Account;
 
 const SETTINGS: &str = "rules.yaml";
 const RULES: &str = "rules";
