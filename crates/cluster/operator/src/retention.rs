@@ -11,7 +11,7 @@ use kube::runtime::controller::Action;
 use trawl_api::conditions::Reason;
 use trawl_api::{CaptureJob, CaptureJobStatus, LegalHold};
 use trawl_clock::ExpiryClock;
-use trawl_lifecycle::retention::{Deletion, RetentionFacts, decide, keep_late_upload};
+use trawl_lifecycle::retention::{Deletion, RetentionFacts, decide, status_with_retention};
 
 use crate::artifact::delete;
 use crate::audit::record::{Act, CaptureRef};
@@ -75,9 +75,9 @@ pub async fn reconcile(
 }
 
 /// Has the retention of a failed CaptureJob cover the file that was found for it.
-pub(crate) async fn keep_late_file(ctx: &Context, cached: &CachedJob) -> Result<(), Error> {
+pub(crate) async fn start_retention_of_late_file(ctx: &Context, cached: &CachedJob) -> Result<(), Error> {
     if let Some(job) = read(ctx, cached).await?
-        && let Some(status) = decide_for(ctx, &job, Deletion::NotTried, keep_late_upload).await?
+        && let Some(status) = decide_for(ctx, &job, Deletion::NotTried, status_with_retention).await?
     {
         write_status(ctx, &job, &status).await?;
         tracing::warn!(

@@ -53,7 +53,7 @@ async fn sweep(ctx: &Context, cache: &Cache<CachedJob>) -> Result<(), Error> {
     ctx.metrics.unclaimed.set(unclaimed);
     for (uid, job) in jobs {
         if let Some(job) = job
-            && let Err(error) = keep_or_delete(ctx, &job).await
+            && let Err(error) = apply_retention(ctx, &job).await
         {
             tracing::warn!(uid, %error, "cannot sweep the objects of a capture that has ended");
         }
@@ -61,9 +61,9 @@ async fn sweep(ctx: &Context, cache: &Cache<CachedJob>) -> Result<(), Error> {
     Ok(())
 }
 
-async fn keep_or_delete(ctx: &Context, job: &CachedJob) -> Result<(), Error> {
+async fn apply_retention(ctx: &Context, job: &CachedJob) -> Result<(), Error> {
     if !job.has_stored_file() {
-        return retention::keep_late_file(ctx, job).await;
+        return retention::start_retention_of_late_file(ctx, job).await;
     }
     let uid = job.capture_uid();
     let about = CaptureRef { name: "", uid };

@@ -101,7 +101,7 @@ pub fn decide(f: &RetentionFacts<'_>) -> Decision {
 }
 
 /// The status that keeps a file which was found after its capture had failed without one. `None` for any other capture.
-pub fn keep_late_upload(f: &RetentionFacts<'_>) -> Option<CaptureJobStatus> {
+pub fn status_with_retention(f: &RetentionFacts<'_>) -> Option<CaptureJobStatus> {
     if f.deleting || f.status.phase != Some(JobPhase::Failed) || f.status.has_stored_file() {
         return None;
     }

@@ -111,7 +111,7 @@ fn unfinished(f: &CaptureFacts<'_>) -> Decision {
                 message,
             );
             status.fail(FailureReason::ArtifactMismatch, message);
-            status.keep_unverified_file();
+            status.start_retention_of_unverified_file();
             Decision::end(status.build())
         }
         ArtifactFact::Inconclusive(message) => wait_for_store(f, message),
@@ -275,7 +275,7 @@ fn without_artifact(f: &CaptureFacts<'_>, failure: Failure) -> Decision {
     );
     status.fail(failure.reason, &failure.message);
     if is_stored {
-        status.keep_unverified_file();
+        status.start_retention_of_unverified_file();
     }
     Decision::end(status.build())
 }

@@ -399,7 +399,7 @@ fn unverified_file_expires_like_a_verified_one() {
         let mut fixture = Fixture::running();
         (fixture.job, fixture.artifact) = (crate::capture::JobFact::Succeeded, artifact.clone());
         fixture.status = fixture.decide().status.expect("it ends");
-        let late = keep_late_upload(&facts(&fixture, 1, Deletion::NotTried));
+        let late = status_with_retention(&facts(&fixture, 1, Deletion::NotTried));
         assert_eq!(late.is_some(), artifact == ArtifactFact::Absent);
         fixture.status = late.unwrap_or(fixture.status);
         assert_eq!(condition(&fixture.status, "Downloadable").message, UNVERIFIED);
@@ -418,7 +418,7 @@ fn unverified_file_expires_like_a_verified_one() {
             pair("True", "Expired")
         );
         assert_eq!(
-            keep_late_upload(&facts(&fixture, 2 * HOUR, Deletion::NotTried)),
+            status_with_retention(&facts(&fixture, 2 * HOUR, Deletion::NotTried)),
             None
         );
     }

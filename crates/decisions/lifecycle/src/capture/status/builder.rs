@@ -225,7 +225,7 @@ impl<'f, 'a> StatusBuilder<'f, 'a> {
     }
 
     /// Gives the unverified file of a failed capture the deadline of a verified one.
-    pub fn keep_unverified_file(&mut self) {
+    pub fn start_retention_of_unverified_file(&mut self) {
         self.set_condition(
             ConditionType::Downloadable,
             ConditionStatus::False,
