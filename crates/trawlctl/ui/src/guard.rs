@@ -62,8 +62,8 @@ impl Session {
         format!("http://127.0.0.1:{}/", self.port)
     }
 
-    /// For a browser that did not start. The user may then forward the port with SSH, whose connections count as that
-    /// user's, whoever makes them.
+    /// Revokes the link when the browser did not start. The user may then forward the port with SSH, and every forwarded
+    /// connection counts as that user's.
     pub fn revoke_browser_link(&self) {
         self.awaits_browser.store(false, Ordering::SeqCst);
     }

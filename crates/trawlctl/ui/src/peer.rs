@@ -4,7 +4,7 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::path::Path;
 
 const SOCKET_TABLE: &str = "/proc/net/tcp";
-/// The table gives a closed socket to root, whoever has opened it.
+/// The only state that is trusted, because the table lists root as the owner of a closed socket.
 const ESTABLISHED: &str = "01";
 
 pub fn is_supported() -> bool {

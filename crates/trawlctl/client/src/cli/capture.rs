@@ -101,7 +101,7 @@ Examples:
   # Does it also match the status in the cluster?
   trawlctl capture verify x.pcapng --job manual-x7k2p
 
-  # Is it a valid pcapng file, whoever wrote it?
+  # Is it a valid pcapng file? This does not check who wrote it.
   trawlctl capture verify x.pcapng --no-signature-check")]
     Verify(VerifyArgs),
     /// Summarize a capture file: requester, trigger, time window, packet loss, timeline and largest flows
