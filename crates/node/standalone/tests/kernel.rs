@@ -70,6 +70,13 @@ impl Machine {
         self.root.path().join(name)
     }
 
+    /// The program with the policy, on the near end.
+    fn standalone(&self) -> Command {
+        let mut command = self.namespace.command(PROGRAM);
+        command.args(["-f", "policy.yaml", "-i", NEAR, "-o", NEAR]);
+        command
+    }
+
     fn start(&self, command: &mut Command) -> Running {
         let log = File::create(self.path("log")).unwrap();
         let running = Running(
@@ -187,9 +194,9 @@ impl Machine {
 #[test]
 fn one_command_captures_through_rotation_and_enforces_retention() {
     let machine = Machine::new();
-    let mut command = machine.namespace.command(PROGRAM);
+    let mut command = machine.standalone();
     command
-        .args(["-f", "policy.yaml", "-i", NEAR, "--eve", "eve.json", "-o", NEAR])
+        .args(["--eve", "eve.json"])
         .env("TMPDIR", machine.root.path());
     let running = machine.start(&mut command);
     fs::rename(machine.path("eve.json"), machine.path("eve.json.1")).unwrap();
@@ -219,9 +226,9 @@ fn one_command_captures_through_rotation_and_enforces_retention() {
 #[test]
 fn records_its_public_key_unless_another_user_has_the_private_one() {
     let machine = Machine::new();
-    let mut command = machine.namespace.command(PROGRAM);
+    let mut command = machine.standalone();
     command
-        .args(["-f", "policy.yaml", "-i", NEAR, "--eve", "eve.json", "-o", NEAR])
+        .args(["--eve", "eve.json"])
         .env("TMPDIR", machine.root.path());
     drop(machine.start(&mut command));
     let keys = machine.path("state/trawl/public-keys");
@@ -249,9 +256,9 @@ fn records_its_public_key_unless_another_user_has_the_private_one() {
 fn program_that_does_not_write_the_log_is_reported() {
     let machine = Machine::new();
     let script = "until [ -e go ]; do sleep 0.1; done; exec sleep 100 >>eve.json";
-    let mut command = machine.namespace.command(PROGRAM);
+    let mut command = machine.standalone();
     command
-        .args(["-f", "policy.yaml", "-i", NEAR, "--eve", "eve.json", "-o", NEAR])
+        .args(["--eve", "eve.json"])
         .args(["--mirror", "--user=root", "--", "sh", "-c", script])
         .env("TMPDIR", machine.root.path());
     let running = machine.start(&mut command);

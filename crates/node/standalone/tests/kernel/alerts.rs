@@ -91,19 +91,9 @@ impl Machine {
         let suricata = Running(suricata.spawn().unwrap());
         let printed = || fs::read_to_string(self.path("suricata.out")).unwrap();
         blocking::until("Suricata", printed, |text| text.contains("Engine started"));
-        let mut command = self.namespace.command(PROGRAM);
+        let mut command = self.standalone();
         command
-            .args([
-                "-f",
-                "policy.yaml",
-                "-i",
-                NEAR,
-                "--eve",
-                "eve.json",
-                "-o",
-                NEAR,
-                "--history=8Mi",
-            ])
+            .args(["--eve", "eve.json", "--history=8Mi"])
             .env("TMPDIR", self.root.path());
         [self.start(&mut command), suricata]
     }

@@ -25,18 +25,8 @@ impl Machine {
     }
 
     pub(super) fn with_own_daemon(&self) -> Command {
-        let mut command = self.namespace.command(PROGRAM);
-        command.args([
-            "-f",
-            "policy.yaml",
-            "-i",
-            NEAR,
-            "--eve",
-            "eve.json",
-            "-o",
-            NEAR,
-            "--history=8Mi",
-        ]);
+        let mut command = self.standalone();
+        command.args(["--eve", "eve.json", "--history=8Mi"]);
         command
     }
 

@@ -53,10 +53,8 @@ impl Machine {
     }
 
     fn follow(&self, eve: &str) -> Running {
-        let mut command = self.namespace.command(PROGRAM);
-        command
-            .args(["-f", "policy.yaml", "-i", NEAR, "-o", NEAR, "--eve", eve])
-            .env("TMPDIR", self.root.path());
+        let mut command = self.standalone();
+        command.args(["--eve", eve]).env("TMPDIR", self.root.path());
         self.start(&mut command)
     }
 

@@ -21,18 +21,8 @@ impl Machine {
     }
 
     fn start_on_mirror(&self) -> Running {
-        let mut command = self.namespace.command(PROGRAM);
-        command.args([
-            "-f",
-            "policy.yaml",
-            "-i",
-            NEAR,
-            "-o",
-            NEAR,
-            "--mirror",
-            "--cut-encrypted",
-            "--",
-        ]);
+        let mut command = self.standalone();
+        command.args(["--mirror", "--cut-encrypted", "--"]);
         command.args(["suricata", "--pcap=trawl0", "--runmode", "single", "-c"]);
         let running = self.start(command.arg(self.path("suricata.yaml")));
         self.wait_printed("Engine started");

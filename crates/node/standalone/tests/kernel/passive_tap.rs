@@ -16,9 +16,9 @@ outputs: [eve-log: {enabled: yes, filename: eve.json, types: [alert: {packet: ye
 ";
 
 fn command(machine: &Machine, arguments: &[&str]) -> Command {
-    let mut command = machine.namespace.command(PROGRAM);
+    let mut command = machine.standalone();
     command
-        .args(["-f", "policy.yaml", "-i", NEAR, "--eve", "eve.json", "-o", NEAR])
+        .args(["--eve", "eve.json"])
         .args(arguments)
         .env("TMPDIR", machine.root.path());
     command

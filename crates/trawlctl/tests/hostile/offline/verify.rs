@@ -98,6 +98,14 @@ impl Case {
         );
     }
 
+    async fn assert_trusted_without_a_flag(&self) {
+        for file in [FILE, ARCHIVE] {
+            self.assert_verified(&[file]).await;
+        }
+        let done = self.capture(&["view", FILE]).await;
+        assert!(done.out.contains("signature verified"), "{done:?}");
+    }
+
     async fn assert_fails(&self, args: &[&str], cause: &str) {
         for format in [&[][..], &["-o=json"]] {
             let done = self.capture(&[&["verify"], format, args].concat()).await;
@@ -132,15 +140,7 @@ async fn key_that_comes_with_the_evidence_is_not_trusted() {
 async fn keys_of_own_sensors_need_no_flag_unless_others_can_write_them() {
     let case = Case::new();
     case.trust_as_sensor();
-    for file in [FILE, ARCHIVE] {
-        case.assert_verified(&[file]).await;
-    }
-    assert!(
-        case.capture(&["view", FILE])
-            .await
-            .out
-            .contains("signature verified")
-    );
+    case.assert_trusted_without_a_flag().await;
     case.assert_fails(&[FILE, "--manifest-key", PUBLIC_KEY], "not trusted here")
         .await;
     case.set_mode(SENSOR_KEYS, 0o777);
@@ -151,15 +151,7 @@ async fn keys_of_own_sensors_need_no_flag_unless_others_can_write_them() {
 async fn keys_of_the_cluster_need_no_flag() {
     let case = Case::new();
     let _api = case.use_cluster(200, configuration(&case.key)).await;
-    for file in [FILE, ARCHIVE] {
-        case.assert_verified(&[file]).await;
-    }
-    assert!(
-        case.capture(&["view", FILE])
-            .await
-            .out
-            .contains("signature verified")
-    );
+    case.assert_trusted_without_a_flag().await;
     let _api = case.use_cluster(200, configuration(PUBLIC_KEY)).await;
     case.assert_fails(&[ARCHIVE], "not trusted here").await;
 }
