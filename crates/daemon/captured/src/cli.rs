@@ -244,8 +244,7 @@ pub(crate) struct SharingArgs {
     /// that only receives mirrored traffic. Without it, the interface is shared, and its frames are copied (AF_PACKET).
     #[arg(long, requires = "interface")]
     pub exclusive: bool,
-    /// Share the interface, which is the default. With this flag, record also does beside an XDP program, which may take the
-    /// frames first.
+    /// Share the interface even if it has another process's XDP program, which may take the frames first.
     #[arg(long, requires = "interface", conflicts_with = "exclusive")]
     pub node: bool,
 }

@@ -173,6 +173,9 @@ pub struct Attach {
     /// BPF text for the frames that only feeds get. Empty excludes nothing, and absent leaves an open attachment as it is.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub never_record: Option<String>,
+    /// Whether an interface with another process's XDP program is refused. An open attachment is joined regardless.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub refuse_xdp_programs: bool,
 }
 
 impl Attach {
@@ -191,6 +194,7 @@ impl Attach {
             flows_on_disk_optional: false,
             linger_ms: None,
             never_record: None,
+            refuse_xdp_programs: false,
         }
     }
 

@@ -205,6 +205,20 @@ fn wait_until_free(name: &InterfaceName) -> Result<MirrorLock, ErrorReply> {
     }
 }
 
+/// Refuses to share an interface with an XDP program. If the program takes every frame, none arrives and no loss is counted.
+pub(crate) fn refuse_xdp_programs(interfaces: &Interfaces) -> Result<(), ErrorReply> {
+    for name in interfaces.names() {
+        if let Some(id) = interface_state(name)?.xdp_program {
+            return Err(unavailable(format!(
+                "interface {name} has XDP program {id} of another process, which may take its frames; if that is Trawl, give \
+                 --socket the socket of its daemon, which trawl-standalone logs; otherwise --node reads what the program \
+                 passes on"
+            )));
+        }
+    }
+    Ok(())
+}
+
 /// Says that an interface has the XDP program of another process, and what to do.
 pub(crate) fn foreign_program(name: &str, id: u32) -> String {
     format!(

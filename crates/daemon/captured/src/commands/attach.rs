@@ -22,7 +22,7 @@ pub(crate) async fn run(args: AttachArgs) -> anyhow::Result<ExitCode> {
     let request = Attach {
         history_bytes: args.history,
         history_ms: args.history_time.map(|time| time.as_millis() as u64),
-        ..request_for(&interfaces)
+        ..request_for(&interfaces, args.sharing.node)
     };
     let attachment = tokio::select! {
         attached = client.attach(request.clone()) => attached?,
@@ -40,12 +40,16 @@ pub(crate) async fn run(args: AttachArgs) -> anyhow::Result<ExitCode> {
 
 /// The kind and all interfaces are part of the identity. Otherwise two commands that disagree about them would replace
 /// each other's attachment for ever.
-pub(crate) fn request_for(interfaces: &Interfaces) -> Attach {
-    interfaces.request(TapIdentity {
+pub(crate) fn request_for(interfaces: &Interfaces, allow_xdp_programs: bool) -> Attach {
+    let tap = TapIdentity {
         namespace: "trawl-attach".into(),
         name: interfaces.to_string(),
         uid: if interfaces.is_mirror() { "mirror" } else { "node" }.into(),
-    })
+    };
+    Attach {
+        refuse_xdp_programs: !interfaces.is_mirror() && !allow_xdp_programs,
+        ..interfaces.request(tap)
+    }
 }
 
 /// Attaches the interface again whenever the daemon has closed it.

@@ -54,7 +54,7 @@ async fn test(args: SelftestArgs, file: File, daemon: LocalDaemon) -> anyhow::Re
     let interrupted = catch_signals()?;
     let ports = ports::take(&args, &daemon).await?;
     let receiver = Interfaces::of_options(std::slice::from_ref(&args.receive), true)?;
-    let attachment = own_interface::open(receiver, &args.ring).await?;
+    let attachment = own_interface::open(receiver, &args.ring, false).await?;
     let runner = StepRunner {
         args: &args,
         attachment: &attachment,

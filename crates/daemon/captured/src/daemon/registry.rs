@@ -19,6 +19,7 @@ use trawl_history::archive::Archive;
 
 use crate::attachment::history_limits::HistoryLimits;
 use crate::attachment::interfaces::Interfaces;
+use crate::attachment::open::refuse_xdp_programs;
 use crate::attachment::{Attachment, Predecessor, RingsGuard};
 use crate::daemon::disk_history::DiskHistory;
 use crate::daemon::exclusion_log::ExclusionLog;
@@ -94,6 +95,9 @@ impl Registry {
             return Ok(attachment);
         }
         close(self.remove_conflicting(&request.tap, &interfaces)?).await;
+        if request.refuse_xdp_programs {
+            refuse_xdp_programs(&interfaces)?;
+        }
         let promised = self.all().iter().map(|other| other.ring.history_bytes).sum();
         let ring = limits.apply(self.ring, promised);
         let attempt = refusals.begin(&interfaces, ring)?;

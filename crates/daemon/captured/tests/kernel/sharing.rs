@@ -16,6 +16,11 @@ fn spawn(host: &TestHost, arguments: &str) -> Recording {
     Recording::spawn(host, command)
 }
 
+/// Number of AF_PACKET sockets that receive every protocol.
+fn packet_readers(host: &TestHost) -> usize {
+    host.shell("cat /proc/net/packet").matches(" 0003 ").count()
+}
+
 /// A network namespace with a macvlan on the near end, which the far end can reach.
 struct Container<'a> {
     host: &'a TestHost,
@@ -60,8 +65,7 @@ fn commands_leave_a_container_and_a_later_reader_their_frames() {
         let _daemon = host.daemon_with(&["--backend", "af-xdp"]);
         let container = Container::start(&host);
         let command = spawn(&host, arguments);
-        let readers = || host.shell("cat /proc/net/packet").matches(" 0003 ").count();
-        blocking::until("it reads", readers, |count| *count == 1);
+        blocking::until("it reads", || packet_readers(&host), |count| *count == 1);
         let tcpdump = host.tcpdump(NEAR, &host.path("theirs"));
         host.send_flows(10);
         tcpdump.finish(10);
@@ -92,18 +96,28 @@ fn exclusive_takes_the_interface_from_a_reader_and_the_file_is_private() {
 }
 
 #[test]
-fn record_writes_no_empty_file_beside_a_program_that_takes_every_frame() {
-    let host = TestHost::new();
-    let first = spawn(
-        &host,
-        "record --backend af-xdp --exclusive --duration 1m -o first",
-    );
-    first.wait_for("recording near0");
-    let (code, printed) = spawn(&host, "record --duration 1s -o out").finish();
-    assert!(code == Some(1) && printed.contains("give --socket"), "{printed}");
-    assert!(!host.path("out").exists());
-    let (code, printed) = spawn(&host, "record --node --duration 1s -o out").finish();
-    assert_eq!(code, Some(0), "{printed}");
+fn commands_need_node_beside_a_program_that_takes_every_frame() {
+    for (name, arguments) in [
+        ("record", " --duration 1m -o out"),
+        ("watch", ""),
+        ("attach", ""),
+        ("feed", " --user nobody -- sleep 60"),
+    ] {
+        let host = TestHost::new();
+        let _daemon = host.daemon();
+        let first = spawn(
+            &host,
+            "record --backend af-xdp --exclusive --duration 1m -o first",
+        );
+        first.wait_for("recording near0");
+        let refused = spawn(&host, &format!("{name}{arguments}"));
+        refused.wait_for("give --socket");
+        assert_eq!(refused.finish().0, Some(1), "{name}");
+        assert!(!host.path("out").exists());
+        assert_eq!(packet_readers(&host), 0, "{name}");
+        let _allowed = spawn(&host, &format!("{name} --node{arguments}"));
+        blocking::until(name, || packet_readers(&host), |count| *count == 1);
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]

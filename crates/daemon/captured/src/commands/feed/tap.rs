@@ -20,6 +20,7 @@ pub(super) struct Tap {
     daemon: LocalDaemon,
     interfaces: Interfaces,
     request: Attach,
+    allow_xdp_programs: bool,
     attachment: Option<Attachment>,
     /// Whether another client had attached the interface first.
     has_other_owner: bool,
@@ -45,7 +46,8 @@ impl Tap {
         }
         Ok(Self {
             daemon,
-            request: attach::request_for(&interfaces),
+            request: attach::request_for(&interfaces, args.sharing.node),
+            allow_xdp_programs: args.sharing.node,
             interfaces,
             attachment: None,
             has_other_owner: false,
@@ -61,7 +63,7 @@ impl Tap {
     pub async fn attach(&mut self) -> anyhow::Result<TapIdentity> {
         let found = self.daemon.attachment_of(&self.interfaces).await?;
         // An earlier command may have shared it, and its attachment ends without a client.
-        let shared = attach::request_for(&self.interfaces.shared());
+        let shared = attach::request_for(&self.interfaces.shared(), self.allow_xdp_programs);
         if self.attachment.is_none() && found.as_ref().is_some_and(|found| found.tap == shared.tap) {
             self.request = shared;
         }

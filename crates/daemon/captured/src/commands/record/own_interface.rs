@@ -16,7 +16,6 @@ use super::trigger::Signals;
 use super::{Outcome, Prepared, missing_part};
 use crate::APPLICATION;
 use crate::attachment::interfaces::Interfaces;
-use crate::attachment::open::interface_state;
 use crate::attachment::{Action, Attachment};
 use crate::cli::RecordArgs;
 use crate::commands::own_interface;
@@ -32,11 +31,8 @@ pub(super) async fn record(prepared: Prepared) -> anyhow::Result<(RecordArgs, Ou
         compiled,
         ..
     } = prepared;
-    if !args.sharing.exclusive && !args.sharing.node {
-        refuse_xdp_programs(&interfaces)?;
-    }
     let mut signals = Signals::new()?;
-    let mut attachment = own_interface::open(interfaces, &args.ring).await?;
+    let mut attachment = own_interface::open(interfaces, &args.ring, args.sharing.node).await?;
     report::print_notes(&attachment.status());
     let trigger_ns = supervise_until(&mut attachment, signals.wait_for_trigger(&args, args.pre)).await?;
     if let Some(reason) = attachment.unavailable_reason() {
@@ -73,20 +69,6 @@ pub(super) async fn record(prepared: Prepared) -> anyhow::Result<(RecordArgs, Ou
         },
     };
     Ok((args, outcome))
-}
-
-/// Beside a program that takes every frame, the file would be empty and count no loss.
-fn refuse_xdp_programs(interfaces: &Interfaces) -> anyhow::Result<()> {
-    for name in interfaces.names() {
-        if let Some(id) = interface_state(name).ok().and_then(|state| state.xdp_program) {
-            bail!(
-                "interface {name} has XDP program {id} of another process, which may take its frames; if that is Trawl, give \
-                 --socket the socket of its daemon, which trawl-standalone logs; otherwise --node records what the program \
-                 passes on"
-            );
-        }
-    }
-    Ok(())
 }
 
 /// Waits for the trigger. An interface that changes meanwhile is reopened, and its history begins anew.
