@@ -47,7 +47,14 @@ mkdir -p "${manifest%/*}"
 for link in "${manifest%/*}"/*; do [ -e "$link" ] || rm -f "$link"; done
 mkdir ../site
 jq '{apiVersion: "v1", kind: "List", items: .objects}' "$site" >../site/objects.yaml
-jq '{resources: (["../embedded"] + if .objects == [] then [] else ["objects.yaml"] end), patches}' "$site" >../site/kustomization.yaml
+# Analyzers reach port 443 of public addresses only for a download that does not go through the proxy of trawl.json.
+jq --slurpfile config trawl.yaml '$config[0] as $config
+  | any($config.analyzers | .suricata, .zeek | .upstream; .suricataUpdate or .archive) as $downloads
+  | (.fields.content.proxy and ($config.content.noProxy | length) == 0) as $proxied
+  | {cidr: "0.0.0.0/0", except: ["10.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16", "169.254.0.0/16"]} as $public
+  | {op: "add", path: "/spec/egress/-", value: {to: [{ipBlock: $public}], ports: [{protocol: "TCP", port: 443}]}} as $open
+  | if $downloads and ($proxied | not) then .patches += [{target: {kind: "NetworkPolicy", name: "trawl-content"}, patch: ([$open] | tojson)}] else . end
+  | {resources: (["../embedded"] + if .objects == [] then [] else ["objects.yaml"] end), patches}' "$site" >../site/kustomization.yaml
 if jq -e .search "$site" >/dev/null; then
   disk=$(($(stat --file-system --format '%b * %S' "$STATE_DIRECTORY") >> 20))
   # It stops storing while the status still calls the space enough, and later than the disk history stops growing.

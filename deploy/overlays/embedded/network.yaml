@@ -25,8 +25,7 @@ kind: NetworkPolicy
 metadata:
   name: trawl-content
 spec:
+  # nixos-modules/install.sh adds the internet while a download is configured.
   egress:
-    - to: [{ipBlock: {cidr: 0.0.0.0/0, except: [10.0.0.0/8, 172.16.0.0/12, 192.168.0.0/16, 169.254.0.0/16]}}]
-      ports: [{protocol: TCP, port: 443}]
     - to: [{namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: kube-system}}, podSelector: {matchLabels: {k8s-app: kube-dns}}}]
       ports: [{protocol: UDP, port: 53}, {protocol: TCP, port: 53}]

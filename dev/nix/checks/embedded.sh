@@ -15,6 +15,13 @@ render() {
     openssl verify -x509_strict -purpose sslserver -CAfile state/keys/ca.crt "$2" "$1"
 }
 
+# internet_rules SITE-FIELDS: prints how many rules let analyzers reach public addresses.
+internet_rules() {
+  echo "{$1, \"objects\": [], \"patches\": [], \"starter\": []}" >site.json
+  render sensor-1.example -verify_hostname >&2
+  sed -n '/^  name: trawl-content$/,/^---/p' manifests/trawl.yaml | grep -c 'cidr: 0.0.0.0/0' || true
+}
+
 render sensor-1.example -verify_hostname
 if grep -x '  name: trawl-search' manifests/trawl.yaml; then exit 1; fi
 keys=$(cat state/keys/*)
@@ -37,3 +44,6 @@ for wanted in 'url: https://sensor-2.example:30443' 'nodePort: 30443' 'externalT
 done
 grep -A1 KEEP_FREE manifests/trawl.yaml | grep -E 'value: [0-9]+MiB'
 if grep 'suricataUpdate\|system:authenticated\|CONFIGURATION_HASH\|image: [^@]*$' manifests/trawl.yaml; then exit 1; fi
+[ "$(internet_rules '"fields": {}')" = 1 ]
+[ "$(internet_rules '"fields": {}, "upstream": {"directory": {"path": "/var/lib/trawl/rules"}}')" = 0 ]
+[ "$(internet_rules '"fields": {"content": {"proxy": "http://proxy.example:3128"}}')" = 0 ]
