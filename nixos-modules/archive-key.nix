@@ -21,8 +21,6 @@ let
       ]
     }
     TRAWL_KEY_WITHOUT_TPM=${keyWithoutTpm}
-    # From `trawl-appliance restore`.
-    TRAWL_KEY_REPLACED=/var/lib/trawl-replaced/trawl-key/archive-key.cred
     : "''${TRAWL_KEY_CREDENTIAL:=/var/lib/trawl-key/archive-key.cred}"
     ${builtins.readFile ../deploy/systemd/archive-key}
   '';

@@ -13,6 +13,8 @@ use crate::settings::Settings;
 
 /// The encrypted credential, below [`crate::backup::ROOT`].
 pub const CREDENTIAL: &str = "trawl-key/archive-key.cred";
+/// The daemon also reads packets with the keys of all credentials whose paths begin like this.
+pub const REPLACED_CREDENTIAL: &str = "trawl-key/archive-key.cred.replaced";
 /// The name of the key in a backup.
 pub const ENTRY: &str = "trawl-key/archive.key";
 pub const BYTES: usize = 32;

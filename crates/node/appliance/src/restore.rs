@@ -18,7 +18,7 @@ use crate::{archive_key, facts, notes};
 /// The names of the staged state: while it is unpacked, and when it is verified. The rename commits the restore.
 const UNPACKING: &str = "trawl-restore.new";
 const READY: &str = "trawl-restore";
-/// What the restore has replaced, except for the captures.
+/// What restores have replaced, except for the captures and the archive key.
 const REPLACED: &str = "trawl-replaced";
 /// Captures are staged in their own directory, which may be another disk: until the old ones are deleted, and after.
 const STAGED_CAPTURES: &str = ".restore";
@@ -222,7 +222,7 @@ pub fn finish_captures() {
         Ok(true) => notes::put(
             notes::RESTORE,
             &Ok(format!(
-                "done; the earlier ledger and keys are in {ROOT}/{REPLACED}"
+                "done; the earlier ledger and signing key are in {ROOT}/{REPLACED}"
             )),
         ),
         Err(error) => notes::put(
@@ -238,11 +238,16 @@ fn move_state(root: &Path) -> Result<()> {
         return Ok(());
     }
     make_private(&replaced)?;
-    let parts = state_parts().chain([archive_key::CREDENTIAL]);
-    for part in parts.filter(|part| ready.join(part).exists()) {
+    let credential = (
+        archive_key::CREDENTIAL,
+        root.join(archive_key::REPLACED_CREDENTIAL),
+    );
+    let parts = state_parts()
+        .map(|part| (part, replaced.join(part)))
+        .chain([credential]);
+    for (part, kept) in parts.filter(|(part, _)| ready.join(part).exists()) {
         if root.join(part).exists() {
-            files::remove(&replaced.join(part))?;
-            files::rename(&root.join(part), &replaced.join(part))?;
+            files::rename(&root.join(part), &unused_path(&kept)?)?;
         }
         files::rename(&ready.join(part), &root.join(part))?;
     }
@@ -254,6 +259,19 @@ fn move_state(root: &Path) -> Result<()> {
     File::create(root.join(CAPTURES_PENDING))?;
     rustix::fs::sync();
     files::remove(&ready)
+}
+
+/// Returns the first of `path`, `path.2`, `path.3` and so on that does not exist.
+fn unused_path(path: &Path) -> Result<PathBuf> {
+    let (mut candidate, mut number) = (path.to_owned(), 1);
+    while candidate
+        .try_exists()
+        .with_context(|| format!("cannot read {}", candidate.display()))?
+    {
+        number += 1;
+        candidate = format!("{}.{number}", path.display()).into();
+    }
+    Ok(candidate)
 }
 
 /// Returns whether there was something to do.

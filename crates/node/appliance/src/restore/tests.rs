@@ -118,9 +118,38 @@ fn archive_key_of_a_backup_reaches_the_disk_only_encrypted() {
     assert_eq!(super::stage(root, &backup[..], true, encrypt).unwrap(), 6);
     assert!(contents(root).values().all(|(text, _)| text != KEY));
     assert!(boot(root));
-    let credential = |root: &Path| fs::read_to_string(root.join(archive_key::CREDENTIAL)).unwrap();
-    assert_eq!(credential(root), hex::encode(KEY));
-    assert_eq!(credential(&root.join(REPLACED)), "own");
+    let credential = |name| fs::read_to_string(root.join(name)).unwrap();
+    assert_eq!(credential(archive_key::CREDENTIAL), hex::encode(KEY));
+    assert_eq!(credential(archive_key::REPLACED_CREDENTIAL), "own");
+}
+
+#[test]
+fn repeated_restores_overwrite_no_key() {
+    let own = sensor("own");
+    let root = own.path();
+    files::write(&root.join(archive_key::CREDENTIAL), 0o600, b"own").unwrap();
+    for text in ["first", "second", "third"] {
+        let (saved, mut backup) = (sensor(text), Vec::new());
+        let database = saved.path().join(DATABASE_DIRECTORY);
+        backup::write(
+            saved.path(),
+            &database,
+            Some(&[0; archive_key::BYTES]),
+            &mut backup,
+        )
+        .unwrap();
+        let encrypt = |_: &[u8], credential: &Path| files::write(credential, 0o600, text.as_bytes());
+        super::stage(root, &backup[..], true, encrypt).unwrap();
+        assert!(boot(root));
+    }
+    for (suffix, text) in [("", "own"), (".2", "first"), (".3", "second")] {
+        for name in [
+            format!("{}{suffix}", archive_key::REPLACED_CREDENTIAL),
+            format!("{REPLACED}/trawl-install/keys{suffix}/private-key.pem"),
+        ] {
+            assert_eq!(fs::read_to_string(root.join(&name)).unwrap(), text, "{name}");
+        }
+    }
 }
 
 #[test]
