@@ -25,12 +25,18 @@ struct WebhookBody<'a> {
     message: &'a Message,
 }
 
+/// Receivers such as ntfy show `summary` and `detail` like `text`. The fields of captures and alerts keep the exact rule name.
 pub fn webhook(message: &Message, installation: &str) -> Value {
+    let shown = Message {
+        summary: without_markup(&message.summary),
+        detail: without_markup(&message.detail),
+        ..message.clone()
+    };
     json!(WebhookBody {
         version: "trawl.notification/v1",
         installation,
         text: text(message, installation),
-        message
+        message: &shown
     })
 }
 
@@ -223,6 +229,8 @@ mod tests {
         for text in [
             &slack(&message, "lab")["text"],
             &webhook(&message, "lab")["text"],
+            &webhook(&message, "lab")["summary"],
+            &webhook(&message, "lab")["detail"],
             &alert["summary"],
             &alert["description"],
         ] {
@@ -242,6 +250,17 @@ mod tests {
                 assert!(text.contains("!channel") && !text.contains(markup), "{text}");
             }
         }
+    }
+
+    #[test]
+    fn summary_is_the_first_line_and_the_rule_stays_exact() {
+        let rule = r"ET C:\windows\net.exe";
+        let body = webhook(&message(rule, json!({})), "lab");
+        assert_eq!(
+            body["text"].as_str().unwrap().lines().next(),
+            body["summary"].as_str()
+        );
+        assert_eq!(body["capture"]["rule"], rule);
     }
 
     #[test]
