@@ -38,7 +38,12 @@ pub fn compare<R: Read>(new: Export<'_, R>, earlier: Export<'_, R>) -> Result<Co
 /// Assumes that the new file has all packets of the earlier one.
 fn compare_manifests(new: &Manifest, earlier: &Manifest) -> Comparison {
     let is_authenticated = |manifest| authentication(manifest) == Some(Authentication::Authenticated);
-    let context_end = |manifest: &Manifest| manifest.context.as_ref().map(|context| context.until);
+    let has_context_ended = |manifest: &Manifest| {
+        manifest
+            .context
+            .as_ref()
+            .is_some_and(|context| context.until >= context.requested_until)
+    };
     let has_failed = |manifest: &Manifest| manifest.outcome == Outcome::Failed;
     if is_authenticated(earlier) && !is_authenticated(new) {
         Comparison::NotAuthenticated
@@ -46,7 +51,7 @@ fn compare_manifests(new: &Manifest, earlier: &Manifest) -> Comparison {
         Comparison::Worse
     } else if new.packet_count > earlier.packet_count
         || new.truncated_packets < earlier.truncated_packets
-        || context_end(new) > context_end(earlier)
+        || has_context_ended(new) && !has_context_ended(earlier)
     {
         Comparison::Better
     } else if claims(new) == claims(earlier) {

@@ -1,5 +1,6 @@
 use jiff::Timestamp;
 use trawl_artifact::archive::{ArchivePart, Unfollowed};
+use trawl_artifact::context::ContextPart;
 use trawl_pcapng::write::{FileHeader, header, packet_head, packet_tail};
 
 use super::Comparison::*;
@@ -63,6 +64,28 @@ fn flow_that_went_on_after_its_end_gets_a_new_file() {
     let ended = flow("1a").with(|part| part.flow_ended = true);
     assert_eq!(flow("1a 2b").against(&ended), Better);
     assert_eq!(flow("1a").with(|part| part.until = at(50)).against(&ended), Worse);
+}
+
+#[test]
+fn context_gets_a_new_file_for_packets_or_its_end() {
+    let context = |packets, until| {
+        let mut flow = flow(packets);
+        flow.manifest.context = Some(ContextPart {
+            hosts: Vec::new(),
+            from: at(0),
+            until: at(until),
+            requested_until: at(600),
+            flow_from: at(0),
+            packets: 0,
+            gaps: Vec::new(),
+        });
+        flow
+    };
+    let early = context("1a", 5);
+    assert_eq!(context("1a", 9).against(&early), Same);
+    assert_eq!(context("1a 7b", 9).against(&early), Better);
+    assert_eq!(context("1a", 600).against(&early), Better);
+    assert_eq!(context("1a", 600).against(&context("1a", 600)), Same);
 }
 
 #[test]
