@@ -84,7 +84,7 @@ kinds! {
     AnalyzerWarning: Analyzer, Warning, "it runs, but needs attention", "follow the advice in the message, or check its settings and its log";
     HistoryFailing: History, Warning, "captures may not reach as far back", "check the disk of the history";
     NeverRecordUnclear: History, Warning, "traffic that you want recorded may be left out", "correct neverRecord (--never-record); trawlctl tap describe or the log of trawl-standalone suggests a filter";
-    ArchiveFailing: Archive, Warning, "new alerts may have no packets", "check the disk, and the log of trawl-captured for errors and restarts";
+    ArchiveFailing: Archive, Warning, "alerts may have no packets", "unless the message names another cause, check the disk, and the log of trawl-captured for errors and restarts";
     ArchiveKeyMissing: Archive, Warning, "stored packets cannot be read, or new ones are not stored", "restore the archive key from its backup";
     FlowsLost: Archive, Warning, "some earlier alerts have no packets", "check the disk, because a file is damaged or was deleted";
     SearchDelayed: Search, Warning, "searches miss recent observations", "check the search engine, and the log of trawl-worker";

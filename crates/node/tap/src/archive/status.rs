@@ -134,7 +134,7 @@ impl ArchiveState {
             (
                 HistoryMiss,
                 format!(
-                    "{HISTORY_MISS}; check the interface and the delay of the event source, or raise --history"
+                    "{HISTORY_MISS}; if the sensor was stopped at that time, nothing needs repair; otherwise check the interface and the delay of the event source, or raise --history"
                 ),
             )
         } else {

@@ -71,7 +71,11 @@ fn miss_is_a_problem_for_fifteen_minutes() {
     let (mut state, now) = (ArchiveState::default(), Timestamp::now());
     state.policies.settings = SETTINGS;
     state.delivery.last_missing = Some(now);
-    for (not_stored, words) in [(None, "--history"), (Some(now - Duration::from_secs(1)), "disk")] {
+    for (not_stored, words) in [
+        (None, "the sensor was stopped"),
+        (None, "--history"),
+        (Some(now - Duration::from_secs(1)), "disk"),
+    ] {
         state.delivery.last_not_stored = not_stored;
         let after = |minutes| {
             state
