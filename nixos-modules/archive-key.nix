@@ -51,6 +51,9 @@ in
           Type = "oneshot";
           ExecStart = "${script}";
           TimeoutStartSec = "1min";
+          # An error of the TPM can pass. A start of the daemon waits for the next attempt, so the pause is short.
+          Restart = "on-failure";
+          RestartSec = 5;
           NoNewPrivileges = true;
           ProtectHome = true;
           RestrictAddressFamilies = "AF_UNIX";

@@ -85,6 +85,8 @@ lacks_key() { [[ $(on_machine trawl-standalone status) =~ ArchiveKeyMissing ]]; 
 test_key() {
   equal "only the user trawl can read the archive key" "$(on_machine stat -c '%U %a %s' $KEY)" 'trawl 400 32'
   succeeds "the manual's command backs it up" follow 'The archive key'
+  machine_shell "cp $CREDENTIAL /run/credential; echo damaged >$CREDENTIAL; rm $KEY; systemctl restart trawl-captured; cp /run/credential $CREDENTIAL"
+  succeeds "the key returns by itself after a passing error" eventually 30 on_machine test -s $KEY
   machine_shell "echo damaged >$CREDENTIAL; rm $KEY"
   succeeds "the daemon starts with a credential that cannot be decrypted" on_machine systemctl restart trawl-captured
   succeeds "the status names the key" eventually 60 lacks_key

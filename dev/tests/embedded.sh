@@ -196,7 +196,7 @@ test_damaged_key() {
   equal "the credential is not overwritten" "$(<"$credential")" damaged
   refuses "a backup says that it lacks the key" 'lacks the archive key' in_container "$SENSOR" sh -c 'trawl-appliance backup - >/dev/null'
   cp "$S/credential" "$credential"
-  in_container "$SENSOR" systemctl restart trawl-captured
+  wait_for 30 "the next attempt to decrypt the key" "$SENSOR" in_container "$SENSOR" test -s $KEY_FILE
   equal "the key returns with its credential" "$(archive_key)" "$key"
   wait_for 60 "the daemon to read the archive" "$SENSOR" daemon_archive_has '.isOpen and .events > 0'
 }

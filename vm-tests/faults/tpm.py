@@ -54,6 +54,7 @@ def main(image: str) -> None:
         sensor.fail(f"test -e {KEY}")
         sensor.succeed("journalctl -b -u trawl-archive-key | grep 'cannot decrypt'")
         assert sensor.read(CREDENTIAL) == credential
+        sensor.succeed("systemctl stop trawl-archive-key")
         sensor.succeed(
             f"base64 -d <<<{key} >/run/saved && mv {CREDENTIAL} /run/former && trawl-archive-key /run/saved"
         )
