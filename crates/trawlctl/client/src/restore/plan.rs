@@ -6,7 +6,8 @@ use std::time::Duration;
 
 use jiff::{SignedDuration, Timestamp};
 use serde_json::json;
-use trawl_api::{GoDuration, LegalHold, clean, limits};
+use trawl_api::{CaptureJobStatus, GoDuration, LegalHold, clean, limits};
+use trawl_artifact::keys::capture_key;
 use trawl_lifecycle::retention::deadline;
 
 use super::history::{CaptureHistory, History, longer};
@@ -83,11 +84,13 @@ pub fn plan<'a>(sources: &Sources<'a>, live: impl Iterator<Item = &'a Object>) -
             .and_then(|stored| stored.get(uid))
             .map(Result::as_ref)
             .transpose();
+        let unverified = saved.and_then(|saved| unverified_file(sources, uid, saved, history, is_hold_known));
         let (step, remark) = match (job, stored, saved) {
             (Some(job), ..) => (
                 existing(sources, job, saved, history, is_hold_known),
                 lost_retention(job, history),
             ),
+            (None, ..) if unverified.is_some() => (unverified, None),
             (None, Err(problem), _) => (Some(Step::Problem(format!("cannot be adopted: {problem}"))), None),
             (None, Ok(stored), Some(saved)) => (
                 Some(lost(sources, saved, history, stored, is_hold_known)),
@@ -207,6 +210,46 @@ fn only_recorded(sources: &Sources<'_>, history: &CaptureHistory) -> Option<Step
     let latest_end = deadline(history.completed_at?, limits::RETENTION.max, None)?;
     let is_missing = sources.stored.is_some() && !history.is_deleted && sources.now < latest_end;
     is_missing.then(|| Step::Problem(NOT_IN_STORE.into()))
+}
+
+/// Reports the kept file of a failed capture. No job adopts it, because only a verified manifest shows which job may own,
+/// and so delete, the objects of a UID.
+fn unverified_file(
+    sources: &Sources<'_>,
+    uid: &str,
+    saved: SavedJob<'_>,
+    history: Option<&CaptureHistory>,
+    is_hold_known: bool,
+) -> Option<Step> {
+    let fields = &saved.job.fields["status"];
+    let status = serde_json::from_value(fields.clone())
+        .ok()
+        .filter(CaptureJobStatus::has_unverified_file)?;
+    match sources.stored.and_then(|stored| stored.get(uid)) {
+        // A file that only arrived late can pass the verification.
+        Some(Ok(_)) if fields["failure"]["reason"] != "ArtifactMismatch" => return None,
+        Some(_) => {}
+        // A listing omits files without a manifest, so it does not show that this one is gone.
+        None if status.is_past_retention(saved.saved_at)
+            || history.is_some_and(|history| history.is_deleted) =>
+        {
+            return None;
+        }
+        None => {}
+    }
+    let hold = match last_hold(saved, history).filter(|hold| sources.now < hold.until) {
+        Some(hold) => format!(
+            "is under a legal hold until {:.0}: {}",
+            hold.until,
+            clean(&hold.reason, 200)
+        ),
+        None if is_hold_known => "has no legal hold".into(),
+        None => "may be under a legal hold".into(),
+    };
+    let key = capture_key(saved.job.metadata.namespace.as_deref().unwrap_or_default(), uid);
+    Some(Step::Warning(format!(
+        "is not restored, because its stored file is unverified. The file {key} stays in the store until you delete it there, and {hold}"
+    )))
 }
 
 fn lost(

@@ -394,3 +394,39 @@ fn saved_hold_is_not_dropped_in_silence() {
         ["held until 100"]
     );
 }
+
+#[test]
+fn unverified_file_is_reported_with_its_key_and_hold() {
+    let site = |reason: &str, stored| {
+        let mut failed = job("first", None);
+        failed.metadata.namespace = Some("site".into());
+        failed.fields["status"] = json!({"phase": "Failed", "completedAt": at(1), "retentionDeadline": at(25),
+            "failure": {"reason": reason, "message": "", "failedPhase": "Storing", "attempts": 1}});
+        Site {
+            saved: Some(failed),
+            stored,
+            ..Site::default()
+        }
+    };
+    let held = [created(), change(11, "first", &hold(99))];
+    let untrusted = StoreListing::from([("first".into(), Err("untrusted".into()))]);
+    for stored in [
+        None,
+        Some(store(&[])),
+        Some(store(&[("first", 1)])),
+        Some(untrusted),
+    ] {
+        let site = site("ArtifactMismatch", stored);
+        assert_eq!(site.steps(&held).len(), 1);
+        site.assert_reports(&held, "Warning", "captures/site/first/capture.pcapng");
+        site.assert_reports(&held, "Warning", "hold until 1970-01-05T03:00:00Z: case 17");
+        site.assert_reports(&[created()], "Warning", "has no legal hold");
+        site.assert_reports(&[], "Warning", "may be under a legal hold");
+    }
+    assert_eq!(
+        site("ArtifactMismatch", None).steps(&[created(), deleted(12)]),
+        ["NoCapture"]
+    );
+    let late = site("ArtifactMissing", Some(store(&[("first", 1)])));
+    assert_eq!(late.steps(&held), ["held until 99"]);
+}
