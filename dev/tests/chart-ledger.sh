@@ -49,7 +49,9 @@ for overlay in overlays/*; do
   equal "also with all other components" "$(of_overlay "$overlay" "${components[@]}")" "${EXPECTED[$overlay]}"
   equal "and on a volume with audit-volume" "$(of_overlay "$overlay" audit-volume "${components[@]}")" persistentVolumeClaim
 done
-equal "so does the chart" "$(of_chart)" hostPath
+sed -i '/audit-volume/s/# - /- /' overlays/directory/kustomization.yaml
+equal "the overlay's own line for audit-volume replaces the directory" "$(of_overlay directory)" persistentVolumeClaim
+equal "the chart keeps its ledger" "$(of_chart)" hostPath
 equal "and on a volume" "$(of_chart --set audit.volume=true)" persistentVolumeClaim
 equal "with S3 it has no local one" "$(of_chart --set store.s3.endpoint=https://s3.example,audit.s3.endpoint=https://s3.example,audit.s3.bucket=ledger)" none
 check "a bucket that would stay empty is refused" 'audit.s3 needs store.s3' of_chart --set audit.s3.endpoint=https://s3.example,audit.s3.bucket=ledger

@@ -10,7 +10,7 @@ apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 namespace: trawl-system # the one place for its name
 resources:
-  - ../../base
+  - base-with-ledger
 components:
   - ../../rbac
   # - ../../components/audit-volume # keeps the ledger on a PersistentVolume instead

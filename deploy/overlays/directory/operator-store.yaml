@@ -21,12 +21,9 @@ spec:
             - {name: TRAWL_STORE_NODE, valueFrom: {fieldRef: {fieldPath: spec.nodeName}}}
           volumeMounts:
             - {name: store, mountPath: /var/lib/trawl/captures}
-            - {name: audit, mountPath: /var/lib/trawl/audit}
       volumes:
         - name: credentials # the directory needs none
           secret: null
           emptyDir: {}
         - name: store
           hostPath: {path: /var/lib/trawl/captures, type: Directory}
-        - name: audit
-          hostPath: {path: /var/lib/trawl/audit, type: Directory}
