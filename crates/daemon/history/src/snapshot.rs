@@ -28,18 +28,10 @@ impl Snapshot {
         self.segments.iter().map(Arc::as_ref)
     }
 
-    /// Whether a segment without encryption overlaps the period.
-    #[must_use]
-    pub fn has_unauthenticated(&self, period: &Range<u64>) -> bool {
-        let mut plain = self.segments().filter(|segment| segment.name.key_id.is_none());
-        plain.any(|segment| segment.period().start < period.end && segment.period().end > period.start)
-    }
-
-    /// Leaves out the segments without encryption, which anyone with access to the disk can have written.
-    #[must_use]
-    pub fn authenticated(mut self) -> Self {
-        self.segments.retain(|segment| segment.name.key_id.is_some());
-        self
+    /// The periods of the segments without encryption, which anyone with access to the disk can have written.
+    pub fn unauthenticated(&self) -> impl Iterator<Item = Range<u64>> {
+        let plain = self.segments().filter(|segment| segment.name.key_id.is_none());
+        plain.map(Segment::period)
     }
 
     /// The end of the block that was written last.

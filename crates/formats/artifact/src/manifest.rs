@@ -67,6 +67,10 @@ pub struct Manifest {
     /// The `neverRecord` filters that the tap had in the window. No count of the manifest includes their packets.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub never_record: Vec<ExcludedPeriod>,
+    /// Whether some of a capture's past is from files that the archive's key did not authenticate. An archived flow says
+    /// that in `archive`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub unauthenticated: bool,
     pub clock_source: String,
     pub versions: Versions,
     /// Signature of all other fields; see [`crate::signature`].
@@ -298,6 +302,13 @@ pub enum ManifestError {
 }
 
 impl Manifest {
+    /// Part of a sentence, if the archive's key does not vouch for all stored packets. The file may still be whole.
+    pub fn authentication_warning(&self) -> Option<String> {
+        const PAST: &str = "the capture's past is not authenticated, because all or part of it was stored without the archive's key";
+        let of_flow = self.archive.and_then(|part| part.authentication_warning());
+        of_flow.or_else(|| self.unauthenticated.then(|| PAST.into()))
+    }
+
     /// Parses a manifest. Keeps unknown fields. Refuses repeated fields, contradictions, and more than [`MAX_MANIFEST_BYTES`].
     pub fn from_json(bytes: &[u8]) -> Result<Self, ManifestError> {
         let length = bytes.len() as u64;
@@ -490,6 +501,7 @@ pub(crate) mod tests {
             context: None,
             omissions: Vec::new(),
             never_record: Vec::new(),
+            unauthenticated: false,
         }
     }
 

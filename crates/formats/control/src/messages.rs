@@ -339,6 +339,9 @@ pub struct Started {
     /// As in [`CaptureNotes`], for the same reason.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub never_record: Vec<ExcludedPeriod>,
+    /// As in [`CaptureNotes`], for the same reason.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub unauthenticated: bool,
     /// The filter in effect; absent when everything is captured.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub filter: Option<EffectiveFilter>,

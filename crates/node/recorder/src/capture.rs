@@ -143,6 +143,7 @@ async fn attempt(
     let notes = CaptureNotes {
         omissions: std::mem::take(&mut started.omissions),
         never_record: std::mem::take(&mut started.never_record),
+        unauthenticated: started.unauthenticated,
         ..CaptureNotes::default()
     };
     let mut record = RunRecord {

@@ -94,6 +94,7 @@ pub(crate) fn build(
                     until: time(noted.until_ns),
                 }),
         ),
+        unauthenticated: run.notes.unauthenticated,
         clock_source: end
             .summary
             .as_ref()

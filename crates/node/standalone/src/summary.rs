@@ -35,12 +35,10 @@ pub fn report(job: &CaptureJob, recording: &Recording, file: &Path) -> String {
     lines
 }
 
-/// Says that an exported flow is not authenticated, and what its context lacks.
+/// Says that a file is not authenticated, and what its context lacks.
 pub fn archive_warnings(Recording { manifest, .. }: &Recording) -> impl Iterator<Item = String> {
-    let authentication = manifest
-        .archive
-        .and_then(|archive| archive.authentication_warning());
-    authentication
+    manifest
+        .authentication_warning()
         .into_iter()
         .chain(manifest.context.iter().flat_map(ContextPart::shortfalls))
 }

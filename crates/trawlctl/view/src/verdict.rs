@@ -35,7 +35,7 @@ pub fn content_warnings(verdict: Option<&Verdict>, manifest: Option<&Manifest>) 
             salvaged
                 .into_iter()
                 .chain(partial)
-                .chain(archive.and_then(ArchivePart::authentication_warning))
+                .chain(manifest.and_then(Manifest::authentication_warning))
                 .chain(of_archive)
                 .chain(omissions)
                 .chain(losses)
@@ -65,6 +65,17 @@ impl View {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn unauthenticated_past_is_warned_of() {
+        let mut manifest = trawl_fixtures::capture::manifest("ns", "x", "uid", &[]);
+        manifest.unauthenticated = true;
+        let warnings = content_warnings(None, Some(&manifest));
+        assert!(
+            warnings.concat().contains("past is not authenticated"),
+            "{warnings:?}"
+        );
+    }
 
     #[test]
     fn lost_packets_and_gaps_of_the_history_are_warned_of() {

@@ -144,6 +144,7 @@ pub(crate) async fn export(
             covered_from_ns: exported.covered_from_ns,
             omissions: exported.ended.notes.omissions.clone(),
             never_record: Vec::new(),
+            unauthenticated: false,
             filter: filter::effective(compiled.filter),
         };
         Ok((started, exported.ended, flow.event.time_ns))

@@ -121,6 +121,7 @@ pub(crate) async fn serve(
         covered_from_ns: running.covered_from_ns,
         omissions: first_notes.omissions,
         never_record: first_notes.never_record,
+        unauthenticated: first_notes.unauthenticated,
         filter: filter::effective(compiled.filter),
     });
     let connected = send_reply(connection, &started).await;

@@ -22,7 +22,6 @@ use trawl_history::archive::{Deposit, FlowKey};
 use super::follower::TapState;
 use crate::overload::ShuntPeriods;
 use crate::past::PastReader;
-use crate::past::starts::Trust;
 use crate::past::worker::Worker;
 use collector::Excerpt;
 use plan::SubjectPlan;
@@ -148,8 +147,7 @@ impl Contexts {
             if !keys.is_empty() {
                 let past = Arc::clone(&self.past);
                 self.worker.start(move || {
-                    let (excerpts, bytes) =
-                        collector::read(&past, requests, Instant::now() + PASS_TIME, Trust::Authenticated);
+                    let (excerpts, bytes) = collector::read(&past, requests, Instant::now() + PASS_TIME);
                     let read = keys
                         .into_iter()
                         .zip(excerpts)

@@ -84,6 +84,8 @@ pub(super) struct Follower {
     loss_lead_ns: u64,
     /// The losses of earlier engines, until its next part has counted them.
     earlier_losses: Vec<Loss>,
+    /// Whether the flow begins in a part of a history on disk that has no encryption.
+    has_unauthenticated_past: bool,
     /// For a flow from before a restart: whether its connection was open then.
     resumed: Option<bool>,
     /// It takes no frame from this time on.
@@ -137,6 +139,7 @@ impl Follower {
             from_ns: 0,
             loss_lead_ns: 0,
             earlier_losses: Vec::new(),
+            has_unauthenticated_past: false,
             resumed: None,
             end_ns: u64::MAX,
             records: Records::default(),

@@ -185,9 +185,7 @@ impl EventCapture {
         CaptureNotes {
             omissions: self.omitted.list(),
             joined: self.state.lock().joined.clone(),
-            archive: None,
-            context: None,
-            never_record: Vec::new(),
+            ..CaptureNotes::default()
         }
     }
 }

@@ -85,6 +85,8 @@ pub(crate) struct Window {
     /// What packets from the flow history may take of the room, and what the file lacks in their time.
     pub flow_starts_room: u64,
     pub flow_starts_omissions: OnceLock<Vec<Omission>>,
+    /// See [`CaptureNotes::unauthenticated`].
+    pub unauthenticated: AtomicBool,
 }
 
 impl Window {
@@ -108,6 +110,7 @@ impl Window {
             event: None,
             flow_starts_room: 0,
             flow_starts_omissions: OnceLock::new(),
+            unauthenticated: AtomicBool::new(false),
         }
     }
 
@@ -160,6 +163,7 @@ impl Window {
         let mut notes = self.event.as_ref().map(EventCapture::notes).unwrap_or_default();
         let earlier = self.flow_starts_omissions.get().into_iter().flatten();
         notes.omissions.splice(..0, earlier.cloned());
+        notes.unauthenticated = self.unauthenticated.load(Ordering::Relaxed);
         notes
     }
 

@@ -75,6 +75,10 @@ impl Engine {
         let backfill = self.past.plan_backfill(missing);
         if let Some(backfill) = &backfill {
             running.covered_from_ns = backfill.period.start;
+            running
+                .window
+                .unauthenticated
+                .fetch_or(backfill.is_unauthenticated(), Ordering::Relaxed);
         }
         self.add_flow_starts(&mut running, spec, &mut destination);
         match backfill {

@@ -1,6 +1,7 @@
 //! The flow history of an engine: continues it on disk, and lets captures begin in it.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use trawl_history::DiskRing;
@@ -14,7 +15,6 @@ use crate::capture::{CaptureSpec, RunningCapture};
 use crate::clock;
 use crate::disk_history::flow_writer::{self, FlowWriterHandle};
 use crate::past::PastReader;
-use crate::past::starts::Trust;
 use crate::past::worker::Worker;
 
 /// How long a capture reads the disk, and how long it waits for one that hangs. Its newer packets wait in memory meanwhile.
@@ -100,23 +100,28 @@ impl Engine {
         let read = move |deadline: Option<Instant>| {
             let past = window_ref.event.as_ref().map(|event| &event.past);
             let mut collector = Collector::new(&spec, past, period.clone(), window_ref.flow_starts_room);
-            let offered = reader.read_starts(&period, &mut collector, deadline, Trust::All);
-            if let Some(deadline) = deadline {
+            let offered = reader.read_starts(&period, &mut collector, deadline);
+            let is_archive_authenticated = deadline.is_none_or(|deadline| {
                 let unrecorded = Periods::from_iter(offered.without_history().within(&period));
-                reader.read_archived(&unrecorded, deadline, |packet| collector.add_archived(packet));
-            }
-            collector.finish(&offered)
+                reader.read_archived(&unrecorded, deadline, |packet| collector.add_archived(packet))
+            });
+            let part = collector.finish(&offered)?;
+            let has_plain_starts = offered.unauthenticated.overlaps(&(part.from_ns..period.end));
+            Some((part, has_plain_starts || !is_archive_authenticated))
         };
         let mut worker = Worker::new(false);
         if self.past.has_flows_on_disk() && Arc::strong_count(&self.past.disk_readers) <= MAX_DISK_READERS {
             let (read, counted) = (read.clone(), Arc::clone(&self.past.disk_readers));
             worker.start(move || (read(Some(Instant::now() + READ_TIME)), counted).0);
         }
-        if let Some(part) = worker.take(READ_TIMEOUT).unwrap_or_else(|| read(None)) {
+        if let Some((part, is_unauthenticated)) = worker.take(READ_TIMEOUT).unwrap_or_else(|| read(None)) {
             running.covered_from_ns = part.from_ns;
             window
                 .flow_starts_omissions
                 .get_or_init(|| part.omissions.clone());
+            window
+                .unauthenticated
+                .fetch_or(is_unauthenticated, Ordering::Relaxed);
             destination.begin_with(part);
         }
     }

@@ -90,6 +90,8 @@ pub(crate) struct FoundFlow {
     pub cuts: Vec<Range<u64>>,
     /// What earlier engines lost before they received it. This one has its own counters.
     pub losses: Vec<Loss>,
+    /// The rings have no encryption before this time.
+    pub unauthenticated_until_ns: u64,
 }
 
 impl FoundFlow {
@@ -160,12 +162,12 @@ impl PastReader {
                     .iter()
                     .map(|(place, period)| (&queries[*place], period.clone())),
             );
-            // The archive encrypts these frames, which then pass for authenticated.
-            let scan = ring.recovered_snapshot().authenticated().scan(
-                from_ns..until_ns,
-                &mut collector,
-                limits.deadline,
-            );
+            let snapshot = ring.recovered_snapshot();
+            let plain_until_ns = snapshot
+                .unauthenticated()
+                .map(|period| period.end)
+                .fold(0, u64::max);
+            let scan = snapshot.scan(from_ns..until_ns, &mut collector, limits.deadline);
             if scan.has_met_damage {
                 ring.note_damage();
             }
@@ -190,6 +192,7 @@ impl PastReader {
                     true => found.starts.extend(covered),
                     false => found.whole.extend(covered),
                 }
+                found.unauthenticated_until_ns = found.unauthenticated_until_ns.max(plain_until_ns);
                 found.records.push(collected.records);
                 found.bulk.extend(collected.bulk);
                 found.cuts.extend(collected.cuts);

@@ -64,6 +64,12 @@ impl PastReader {
 }
 
 impl Backfill {
+    /// Whether a part of its period is stored without encryption.
+    pub fn is_unauthenticated(&self) -> bool {
+        let mut plain = self.snapshot.unauthenticated();
+        plain.any(|plain| plain.start < self.period.end && plain.end > self.period.start)
+    }
+
     /// Starts its threads, which pass the file to `claim` when they are done.
     pub fn start(
         self,

@@ -23,6 +23,8 @@ pub(crate) struct StartsRead {
     pub covered: Periods,
     /// The periods after `from_ns` that no store has, as while the daemon was stopped.
     pub unrecorded: Vec<Range<u64>>,
+    /// The periods that the disk has without encryption.
+    pub unauthenticated: Periods,
     /// The deadline has left earlier frames unread.
     pub unread_until_ns: u64,
     pub read_bytes: u64,
@@ -40,21 +42,7 @@ impl StartsRead {
     }
 }
 
-/// Which segments of the flow history on disk are read.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Trust {
-    All,
-    /// For frames that the archive will encrypt, and that will then pass for authenticated.
-    Authenticated,
-}
-
 impl PastReader {
-    /// Whether the flow history on disk has a part of this period without encryption.
-    pub(crate) fn has_unauthenticated_starts(&self, period: &Range<u64>) -> bool {
-        let ring = self.flow_ring.get();
-        ring.is_some_and(|ring| ring.recovered_snapshot().has_unauthenticated(period))
-    }
-
     /// Reads the disk until the deadline, and not at all without one. The frames of each store come in the order of their
     /// queue. Blocks.
     pub(crate) fn read_starts(
@@ -62,14 +50,10 @@ impl PastReader {
         period: &Range<u64>,
         selector: &mut impl Selector,
         deadline: Option<Instant>,
-        trust: Trust,
     ) -> StartsRead {
         let period = whole_second(period.start).start..period.end;
         let ring = self.flow_ring.get().filter(|_| deadline.is_some());
-        let mut disk = ring.map(|ring| ring.recovered_snapshot()).unwrap_or_default();
-        if trust == Trust::Authenticated {
-            disk = disk.authenticated();
-        }
+        let disk = ring.map(|ring| ring.recovered_snapshot()).unwrap_or_default();
         let memory = self.memory.snapshot(period.start, period.end, FLUSH_TIMEOUT);
         let until_ns = memory.sure_from_ns.min(period.end);
         let unstored = disk.losses(&period).filter(|loss| loss.stage == Stage::Disk);
@@ -134,6 +118,7 @@ pub(crate) fn read_memory(memory: &Snapshot, on_disk: &Periods, selector: &mut i
         from_ns: memory.from_ns,
         covered: Periods::from_iter(Some(sure_from_ns..u64::MAX)),
         unrecorded: Vec::new(),
+        unauthenticated: Periods::default(),
         unread_until_ns: 0,
         read_bytes,
         has_met_damage: false,
@@ -172,6 +157,7 @@ fn read_disk(
         }
     }
     let stored = Periods::from_iter(stored);
+    offered.unauthenticated = disk.unauthenticated().collect();
     offered.unrecorded = stored.missing_in(&(offered.from_ns..memory_from_ns));
     let covered = Periods::from_iter(lost).cut_from(from_whole_seconds(stored.iter()).iter());
     offered.covered = covered.into_iter().chain(offered.covered.iter()).collect();

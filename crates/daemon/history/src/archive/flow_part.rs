@@ -213,6 +213,9 @@ pub struct FlowPart {
     /// Present if the claims also hold for the earlier parts of the flow, whose events begin at this time.
     #[serde(skip)]
     pub claimed_from_ns: Option<u64>,
+    /// Set before storing a part whose source the key did not authenticate. The key then does not vouch for its block.
+    #[serde(skip)]
+    pub has_unauthenticated_source: bool,
 }
 
 impl FlowPart {

@@ -298,9 +298,15 @@ impl Archive {
         state.is_open && state.segments.values().any(|segment| segment.group.tap == tap)
     }
 
-    /// Passes on the parts that overlap a period, the newest events first, until the deadline. It leaves out the frames that
-    /// alerts have logged, and what the archive's key does not vouch for. Blocks, also while the archive opens.
-    pub fn scan(&self, tap: TapKey, period: &Range<u64>, deadline: Instant, mut each: impl FnMut(&FlowPart)) {
+    /// Passes on the parts that overlap a period, the newest events first, until the deadline, each with whether the key
+    /// authenticated it. It leaves out the frames that alerts have logged. Blocks, also while the archive opens.
+    pub fn scan(
+        &self,
+        tap: TapKey,
+        period: &Range<u64>,
+        deadline: Instant,
+        mut each: impl FnMut(&FlowPart, bool),
+    ) {
         // The archive opens about a second after a start. A longer wait would leave no time to read it, while the newer
         // packets of the capture wait in memory.
         let open_timeout = deadline.saturating_duration_since(Instant::now()) / 3;
@@ -317,7 +323,6 @@ impl Archive {
         segments.sort_by_key(|segment| Reverse(segment.file.period().end));
         let in_time = segments.iter().take_while(|_| Instant::now() < deadline);
         let mut blocks = Vec::from_iter(in_time.flat_map(|segment| search.candidates(segment, may_have)));
-        blocks.retain(Candidate::is_authenticated);
         blocks.sort_by_key(|block| {
             let contents = &block.entry.header.contents;
             (distance_ns(contents), Reverse(contents.until_ns))
@@ -329,7 +334,7 @@ impl Archive {
                 .filter(|part| part.period.start < period.end && part.period.end > period.start);
             overlapping
                 .filter(|part| part.flow != part.flow.logged())
-                .for_each(&mut each);
+                .for_each(|part| each(part, block.is_authenticated()));
         }
     }
 

@@ -6,6 +6,7 @@
 
 use std::fs::File;
 use std::io;
+use std::iter::Peekable;
 use std::ops::Range;
 use std::path::Path;
 use std::sync::Arc;
@@ -24,6 +25,8 @@ use crate::{Directory, EncryptionKey};
 
 /// Bounds the index in memory for a rule whose blocks are small.
 const MAX_BLOCKS: u64 = 1024;
+/// Replaces the tap in a block with an unauthenticated source. Release 0.4.0 does not trust a block of another tap either.
+const NO_TAP: TapKey = TapKey(0);
 
 #[derive(Clone, Debug)]
 pub(super) struct FlowSegment {
@@ -44,19 +47,24 @@ pub(super) struct Block {
 }
 
 impl Block {
-    /// Takes parts, with the seconds at which they expire, until it is full. `None` when none is left.
+    /// Takes parts, with the seconds at which they expire, until it is full or the kind of their source changes. `None` when
+    /// none is left.
     pub fn fill<'a>(
-        parts: &mut impl Iterator<Item = (u64, &'a FlowPart)>,
+        parts: &mut Peekable<impl Iterator<Item = (u64, &'a FlowPart)>>,
         tap: TapKey,
     ) -> io::Result<Option<Self>> {
         let (mut keys, mut payload, mut claimed_from_ns) = (Vec::new(), Vec::new(), None);
+        let is_unauthenticated = parts
+            .peek()
+            .is_some_and(|(_, part)| part.has_unauthenticated_source);
         let mut contents = Contents {
             from_ns: u64::MAX,
-            cut_off_bytes: Some(tap.0),
+            cut_off_bytes: Some(if is_unauthenticated { NO_TAP.0 } else { tap.0 }),
             ..Contents::default()
         };
         while payload.len() < FlowPart::FULL_BYTES
-            && let Some((expires_at, part)) = parts.next()
+            && let Some((expires_at, part)) =
+                parts.next_if(|(_, part)| part.has_unauthenticated_source == is_unauthenticated)
         {
             part.encode(expires_at, &mut payload)?;
             keys.extend(part.index_keys());
@@ -216,7 +224,7 @@ impl FlowSegment {
     /// Whether reading this block proves that a holder of the key wrote it for this tap. Blocks of 0.3.0 name no tap.
     pub fn authenticates(&self, block: &BlockHeader) -> bool {
         let tap = block.contents.cut_off_bytes.map(TapKey);
-        self.file.name.key_id.is_some() && tap.is_none_or(|tap| tap == self.group.tap)
+        self.file.name.key_id.is_some() && tap.is_none_or(|tap| tap == self.group.tap && tap != NO_TAP)
     }
 
     pub fn is_open(&self) -> bool {

@@ -671,7 +671,7 @@ fn scan_waits_a_while_for_an_archive_that_is_opening() {
     let archive = Archive::new(node.settings);
     let parts_within = |time: Duration| {
         let mut parts = 0;
-        archive.scan(key(), &(0..u64::MAX), Instant::now() + time, |_| parts += 1);
+        archive.scan(key(), &(0..u64::MAX), Instant::now() + time, |_, _| parts += 1);
         parts
     };
     assert_eq!(parts_within(Duration::from_millis(10)), 0);

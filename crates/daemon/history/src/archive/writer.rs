@@ -228,7 +228,8 @@ impl Writer {
         let mut parts = deposits
             .iter()
             .flat_map(|deposit| &deposit.parts)
-            .map(|part| (expires_at, part));
+            .map(|part| (expires_at, part))
+            .peekable();
         let mut last_file = None;
         while let Some(block) = Block::fill(&mut parts, first.tap)? {
             let bytes = block.bytes()?;

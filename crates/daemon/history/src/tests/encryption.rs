@@ -170,10 +170,13 @@ fn segment_from_before_the_key_opens_and_is_not_authenticated() {
     assert_eq!(Vec::from_iter(files(&ring).iter().map(has_secret)), [true, false]);
     assert_eq!(
         (
-            ring.snapshot().authenticated().covered_from_ns(ALL),
+            Vec::from_iter(ring.snapshot().unauthenticated()),
             ring.key_problem()
         ),
-        (Some(stamp(100)), None)
+        (
+            Vec::from_iter(ring.snapshot().segments().take(1).map(Segment::period)),
+            None
+        )
     );
 }
 

@@ -17,7 +17,7 @@ impl Verdict {
     pub fn with_caveats(mut self, manifest: &Manifest, needs_other_flows: Option<bool>) -> Self {
         let caveats = omission::describe(logged_packet(manifest))
             .into_iter()
-            .chain(manifest.archive.and_then(|part| part.authentication_warning()))
+            .chain(manifest.authentication_warning())
             .chain((needs_other_flows == Some(true)).then(|| OTHER_FLOWS.into()));
         let caveats = String::from_iter(caveats.map(|text| format!("{REMARK_SEPARATOR}{text}")));
         let room = COMMENT_BYTES.saturating_sub(format!("{COMMENT_PREFIX}{}: {caveats}", self.finding).len());

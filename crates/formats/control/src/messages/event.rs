@@ -62,6 +62,9 @@ pub struct CaptureNotes {
     pub context: Option<ContextPart>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub never_record: Vec<ExcludedPeriod>,
+    /// Whether some of the capture's past is from files that the archive's key did not authenticate.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub unauthenticated: bool,
 }
 
 /// A part of a window in which the tap recorded nothing that this filter matches.
@@ -85,6 +88,7 @@ impl CaptureNotes {
             && self.joined.is_empty()
             && self.archive.is_none()
             && self.never_record.is_empty()
+            && !self.unauthenticated
     }
 }
 

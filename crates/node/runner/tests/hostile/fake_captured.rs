@@ -130,6 +130,7 @@ async fn play(
     tokio::time::sleep(pace).await;
     let started = Started {
         never_record: vec![],
+        unauthenticated: false,
         interface: "mirror0".into(),
         mode: CaptureMode::Copy,
         started_at_ns: FIRST_NS,

@@ -183,6 +183,7 @@ pub fn export(
     );
     let started = Started {
         never_record: vec![],
+        unauthenticated: false,
         interface: spec.interface,
         mode: stored.event.mode,
         started_at_ns: now_ns,

@@ -23,7 +23,6 @@ use crate::host_filter::HostFilter;
 use crate::past::PastReader;
 use crate::past::namer::FlowNamer;
 use crate::past::starts::StartsRead;
-use crate::past::starts::Trust;
 
 /// A host with more clients on one port is a server.
 const MAX_CLIENTS: usize = 4;
@@ -53,6 +52,8 @@ pub(super) struct Excerpt {
     pub gaps: Vec<Gap>,
     /// Whether the deadline came before all of that part was read.
     pub has_timed_out: bool,
+    /// Whether some of the period is stored without encryption.
+    pub is_unauthenticated: bool,
 }
 
 struct Collected {
@@ -160,6 +161,7 @@ impl Collected {
             gaps.push(Gap::new(OmissionCause::NoRoomForOtherFlows, kept.clone()));
         }
         Some(Excerpt {
+            is_unauthenticated: offered.unauthenticated.overlaps(&self.request.period),
             request: self.request,
             records,
             initiated_flows: self.initiated_flows.keys().map(hash_flow).collect(),
@@ -328,14 +330,13 @@ pub(super) fn read(
     past: &PastReader,
     requests: Vec<Request>,
     deadline: Instant,
-    trust: Trust,
 ) -> (Vec<Option<Excerpt>>, u64) {
     let (mut from_ns, mut until_ns) = (u64::MAX, 0);
     for Request { period, .. } in &requests {
         (from_ns, until_ns) = (from_ns.min(period.start), until_ns.max(period.end));
     }
     let mut collector = Collector::new(requests);
-    let offered = past.read_starts(&(from_ns..until_ns), &mut collector, Some(deadline), trust);
+    let offered = past.read_starts(&(from_ns..until_ns), &mut collector, Some(deadline));
     (
         collector
             .all

@@ -16,7 +16,6 @@ use super::{Subject, collector};
 use crate::archive::assembly::{distinct_packets, identity};
 use crate::archive::gaps;
 use crate::past::PastReader;
-use crate::past::starts::Trust;
 
 /// Less than a client waits for an export.
 const READ_TIME: Duration = Duration::from_secs(10);
@@ -86,10 +85,9 @@ pub fn read_context(
         if places.is_empty() {
             break;
         }
-        is_authenticated &= !past.has_unauthenticated_starts(&window);
         for (place, excerpt) in places
             .into_iter()
-            .zip(collector::read(past, requests, deadline, Trust::All).0)
+            .zip(collector::read(past, requests, deadline).0)
         {
             parts[place].extend(
                 excerpt
@@ -98,6 +96,7 @@ pub fn read_context(
             );
         }
     }
+    is_authenticated &= !parts.iter().flatten().any(|part| part.has_unauthenticated_source);
     Ok(ExportedContext {
         hosts: hosts.clone(),
         event_ns: *time_ns,

@@ -303,6 +303,7 @@ impl SubjectPlan {
             flow: self.subject.key(),
             event_ns: period.start,
             period,
+            has_unauthenticated_source: excerpt.is_unauthenticated,
             ..FlowPart::default()
         };
         divide(&empty, &packets, &gaps)

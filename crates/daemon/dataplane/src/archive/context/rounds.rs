@@ -144,6 +144,7 @@ mod tests {
             initiated_flows: Vec::new(),
             gaps: Vec::new(),
             has_timed_out,
+            is_unauthenticated: false,
         }
     }
 

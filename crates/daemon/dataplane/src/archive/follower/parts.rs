@@ -279,6 +279,7 @@ impl Follower {
             lost_ring: Some(0),
             lost_nic: Some(0),
             event_ns: self.last_event.wall_ns,
+            has_unauthenticated_source: self.has_unauthenticated_past,
             ..FlowPart::default()
         };
         self.rules.claim(&mut part);

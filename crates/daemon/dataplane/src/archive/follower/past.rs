@@ -280,6 +280,7 @@ impl Follower {
         self.gaps.retain(|gap| gap.period.end > self.from_ns);
         self.note_cuts(past.event_ns);
         self.records = packets[..].into();
+        self.has_unauthenticated_past = self.from_ns < disk.unauthenticated_until_ns;
         self.earlier_losses = disk.losses;
     }
 

@@ -5,7 +5,7 @@ mod sensor;
 use proptest::prelude::*;
 use trawl_control::ArchiveOutcome::{Missing, Partial, Whole};
 use trawl_control::OmissionCause::{FlowLimit, NotArchived, OnlyFlowStarts, SequenceGap};
-use trawl_control::{ArchiveEvent, ArchiveRule, ArchiveTerms, FlowIdentity};
+use trawl_control::{ArchiveEvent, ArchiveRule, ArchiveTerms, Authentication, FlowIdentity};
 use trawl_filter::Flow;
 use trawl_fixtures::encapsulations::{Conversation, Encapsulation, cases, fragments};
 
@@ -60,6 +60,39 @@ fn event(frame: &[u8], start_ns: u64, time_ns: u64) -> ArchiveEvent {
 fn send_alert(sensor: &Sensor, frames: &[Vec<u8>]) -> [ArchiveEvent; 1] {
     let stamps = sensor.send(frames);
     [event(&frames[0], stamps[0], stamps[frames.len() - 1])]
+}
+
+#[test]
+fn alert_archives_the_past_of_an_earlier_release_and_says_if_unauthenticated() {
+    use trawl_fixtures::stored::{copy, frame};
+    for (fixture, start_ns, authentication) in [
+        (
+            "0.4.0/archive",
+            1_799_063_989_674_874_912,
+            Authentication::NotAuthenticated,
+        ),
+        (
+            "0.4.0/archive-encrypted",
+            1_799_063_989_817_141_451,
+            Authentication::Authenticated,
+        ),
+    ] {
+        let (sensor, directory) = (Sensor::new(), tempfile::tempdir().unwrap());
+        copy(fixture, directory.path());
+        super::flow_history::add_stored_flow_history(&sensor.engine, directory.path());
+        let alert = [event(&frame(0), start_ns, start_ns + 100_000_000)];
+        sensor.archive(&alert);
+        let stored = sensor.stored(&alert[0]);
+        let packets = stored.parts.iter().flat_map(|part| part.records.packets());
+        assert!(
+            packets
+                .map(|packet| packet.bytes.to_vec())
+                .take(8)
+                .eq((0..8).map(frame)),
+            "{fixture}"
+        );
+        assert_eq!(stored.authentication, authentication);
+    }
 }
 
 #[test]

@@ -1,8 +1,14 @@
 //! Captures that begin before the complete history. The wire has two flows, which are both bulk.
 
-use trawl_control::OmissionCause;
+use std::path::Path;
+
+use trawl_control::{OmissionCause, TapIdentity};
+use trawl_fixtures::stored;
+use trawl_history::archive::{Archive, ArchiveSettings};
+use trawl_history::{ArchiveKey, Directory, DiskSpace, FlowStartLimits, Settings};
 
 use super::*;
+use crate::ArchiveTarget;
 use crate::ring::flow_history::FlowHistory;
 
 const FRAMES: u64 = 5000;
@@ -64,6 +70,84 @@ fn start_of_a_flow_precedes_the_complete_history_and_the_seam_is_stated() {
             .eq(flow().filter(|number| wire.stamp(*number) >= only_starts.until_ns))
     );
     assert!(rest.len() > 100);
+}
+
+/// The key of a stored archive, or a new one if it has none.
+fn key_in(directory: &Path) -> ArchiveKey {
+    let file = directory.join("test.key");
+    if !file.exists() {
+        return [1; 32].into();
+    }
+    let key = ArchiveKey::new(file, true);
+    key.reload();
+    key
+}
+
+/// Lets an engine read the flow history in the copy of a stored archive.
+pub(super) fn add_stored_flow_history(engine: &Engine, directory: &Path) {
+    let settings = Settings {
+        bytes: Settings::MIN_BYTES,
+        max_age: Duration::from_secs(86_400),
+        keep_free_bytes: 0,
+        max_rate: None,
+        max_cpu_percent: 100,
+        cut_off_bytes: None,
+        cut_encrypted: false,
+        key: key_in(directory),
+        volatile_key: None,
+        flow_starts: Some(FlowStartLimits { daily_bytes: 1 << 30 }),
+    };
+    let rings = Directory::open(&directory.join("flows"), settings)
+        .unwrap()
+        .rings();
+    engine.ensure_flow_writer(&rings[0], false).unwrap();
+}
+
+fn add_stored_archive(engine: &Engine, directory: &Path) {
+    let settings = ArchiveSettings {
+        directory: directory.into(),
+        size: DiskSpace::Bytes(ArchiveSettings::MIN_BYTES),
+        keep_free: Some(DiskSpace::Bytes(0)),
+        history_keep_free: None,
+        key: key_in(directory),
+    };
+    let [namespace, name, uid] = ["trawl-system", "north-south", "1"].map(String::from);
+    engine.past.archive.get_or_init(|| ArchiveTarget {
+        archive: Archive::start(settings).unwrap(),
+        tap: (&TapIdentity { namespace, name, uid }).into(),
+        interface: "test0".into(),
+    });
+    blocking::until_true("the archive opens", || engine.past.has_flows_on_disk());
+}
+
+#[test]
+fn capture_has_the_past_of_an_earlier_release_and_says_if_unauthenticated() {
+    const BEFORE_STORED_NS: u64 = 1_799_063_900_000_000_000;
+    for (fixture, is_plain) in [("0.4.0/archive", true), ("0.4.0/archive-encrypted", false)] {
+        for add_store in [add_stored_archive, add_stored_flow_history] {
+            let ((engine, wire), directory) = (overrun_engine(), tempfile::tempdir().unwrap());
+            stored::copy(fixture, directory.path());
+            add_store(&engine, directory.path());
+            let capturing = begin(
+                &engine,
+                CaptureSpec {
+                    filter: filter("udp port 4000 and host 10.9.0.2"),
+                    pre_trigger_ns: wire.stamp(FRAMES) - BEFORE_STORED_NS,
+                    ..whole_past(&wire, true)
+                },
+            );
+            capturing.ended.recv_timeout(TIMEOUT).unwrap();
+            let frames = read(&content(&capturing.file))
+                .into_iter()
+                .map(|packet| packet.bytes);
+            assert_eq!(
+                Vec::from_iter(frames),
+                Vec::from_iter((0..10).map(stored::frame)),
+                "{fixture}"
+            );
+            assert_eq!(capturing.running.notes().unauthenticated, is_plain, "{fixture}");
+        }
+    }
 }
 
 #[test]

@@ -25,6 +25,50 @@ fn flow_from_before_the_key_opens_and_is_not_authenticated() {
 }
 
 #[test]
+fn scan_has_flows_from_before_the_key_and_says_which() {
+    let mut node = Node::new();
+    node.store_without_key(part(1, 60));
+    node.store(SEVERE, 2..3, 60);
+    let mut found = Vec::new();
+    node.archive
+        .scan(key(), &(0..9), Instant::now() + HOUR, |part, is_authenticated| {
+            found.push((part.event_ns, is_authenticated));
+        });
+    assert_eq!(found, [(2, true), (1, false)]);
+}
+
+#[test]
+fn claimed_flow_from_before_the_key_outlasts_eviction_and_stays_unauthenticated() {
+    let (mut node, mut old) = (Node::new(), part(1, 50_000));
+    old.add_claims([SEVERE, MINOR]);
+    node.store_without_key(old.clone());
+    node.store(MINOR, 2..3, 60);
+    node.store(SEVERE, 100..400, 100_000);
+    node.restart();
+    assert!(!node.has(100) && !node.segments().iter().any(has_secret));
+    assert_eq!(node.find(1).unwrap()[0].records, old.records);
+    assert_eq!(
+        ["1", "2"].map(|event| node.authentication(event)),
+        [NotAuthenticated, Authenticated]
+    );
+}
+
+#[test]
+fn unauthenticated_source_marks_only_its_own_flow() {
+    let mut node = Node::new();
+    let marked = FlowPart {
+        has_unauthenticated_source: true,
+        ..part(2, 60)
+    };
+    node.store_parts(SEVERE, vec![part(1, 60), marked, part(3, 60)]);
+    node.restart();
+    assert_eq!(
+        ["1", "2", "3"].map(|event| node.authentication(event)),
+        [Authenticated, NotAuthenticated, Authenticated]
+    );
+}
+
+#[test]
 fn one_plain_part_or_event_beside_encrypted_ones_is_noticed() {
     let flow = part(1, 0).flow;
     for (added, fingerprint) in [

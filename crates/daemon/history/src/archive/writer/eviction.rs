@@ -122,9 +122,9 @@ impl Writer {
         let (mut lost, mut own_events, mut moved_blocks) = (Lost::new(), segment.events(), 0);
         let (mut moving, mut moving_bytes) = (Moving::new(), 0);
         for (header, entries) in segment.blocks(may_be_claimed) {
-            // To move a block that the key does not vouch for would sign it.
-            let (is_trusted, mut is_all_moved) = (segment.authenticates(&header), true);
+            let mut is_all_moved = true;
             for (expires_at, mut part) in entries {
+                part.has_unauthenticated_source = !segment.authenticates(&header);
                 part.add_claims(
                     late.get(&part.flow.index_key())
                         .into_iter()
@@ -132,11 +132,7 @@ impl Writer {
                         .map(|claim| claim.rule),
                 );
                 part.claims.retain(|claim| claim.rule != owner);
-                if let Some(heir) = heirs
-                    .as_mut()
-                    .filter(|_| is_trusted)
-                    .and_then(|heirs| heirs.choose(&part))
-                {
+                if let Some(heir) = heirs.as_mut().and_then(|heirs| heirs.choose(&part)) {
                     own_events = own_events.saturating_sub(part.events.len() as u64);
                     moving_bytes += part.bytes();
                     moving.entry(heir).or_default().push((expires_at, part));
@@ -181,8 +177,13 @@ impl Writer {
 
     fn write_moved(&mut self, from: Group, moving: Moving, space: &Space) -> io::Result<()> {
         for (rule, entries) in moving {
-            let (mut entries, mut last_file) =
-                (entries.iter().map(|(expires_at, part)| (*expires_at, part)), None);
+            let (mut entries, mut last_file) = (
+                entries
+                    .iter()
+                    .map(|(expires_at, part)| (*expires_at, part))
+                    .peekable(),
+                None,
+            );
             while let Some(block) = Block::fill(&mut entries, from.tap)? {
                 last_file = Some(self.append(Group { rule, ..from }, block, space)?);
             }
