@@ -48,6 +48,7 @@ captured=$(query '."DaemonSet/trawl-captured"')
 render
 equal "turning it on does not replace captured" "$(query '."DaemonSet/trawl-captured"')" "$captured"
 check "which creates its directory" '"/var/lib/trawl/search"' directories
+equal "the engine learns the node of its data" "$(pod search '[.initContainers[0].env[].valueFrom[] | .fieldPath // .key]')" '["spec.nodeName","search"]'
 equal "the chart holds no password" "$(query '."Secret/trawl-search".data')" null
 
 render --set openshift.enabled=true

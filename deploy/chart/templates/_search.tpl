@@ -127,7 +127,12 @@ trawl-search: {{ toJson $files }}
   {{- $_ := mergeOverwrite $engine.resources ($search.resources | default dict) }}
   {{- if eq $place "directory" }}
     {{- $_ := set $pod "nodeSelector" (dict "trawl.cloud/sensor" "true") }}
-    {{- with $search.node }}{{ $_ := set $pod.nodeSelector "kubernetes.io/hostname" (toString .) }}{{ end }}
+    {{- with $search.node }}{{ $_ := set $pod.nodeSelector "kubernetes.io/hostname" (toString .) }}
+    {{- else }}
+      {{- $own := dict "name" "TRAWL_ENGINE_NODE" "valueFrom" (dict "fieldRef" (dict "fieldPath" "spec.nodeName")) }}
+      {{- $saved := dict "configMapKeyRef" (dict "name" "trawl-store-node" "key" "search" "optional" true) }}
+      {{- $_ := set (first $pod.initContainers) "env" (list $own (dict "name" "TRAWL_OBSERVATIONS_NODE" "valueFrom" $saved)) }}
+    {{- end }}
     {{- $_ := set $pod "tolerations" (list (dict "key" "trawl.cloud/sensor" "operator" "Exists")) }}
     {{- /* `trawl.volumes` moves it into dataDirectory. */}}
     {{- range $pod.volumes }}

@@ -54,6 +54,14 @@ impl Expiry {
         }
     }
 
+    /// Whether the directory has the observations of any day.
+    ///
+    /// # Errors
+    /// The directory cannot be read.
+    pub fn has_days(&self, now: SystemTime) -> Result<bool, ExpiryError> {
+        Ok(!self.read_days(PARTITIONS, now)?.is_empty())
+    }
+
     /// Deletes the days that have expired. Call it several times an hour.
     ///
     /// # Errors

@@ -246,7 +246,7 @@ async fn serve(
     if let Some(node) = &store_node {
         let mut signals = ShutdownSignals::new()?;
         tokio::select! {
-            pinned = store_node::pin(&client, &config.namespace, node) => pinned?,
+            pinned = store_node::pin(&client, &config, &store, node) => pinned?,
             () = signals.recv() => return Ok(()),
         }
     }

@@ -14,6 +14,32 @@ const INTERVAL: Duration = Duration::from_secs(60);
 /// Short, because the pod becomes ready only with the first success.
 const RETRY_INTERVAL: Duration = Duration::from_secs(2);
 
+// Set only for an engine whose data is in a directory of its node.
+#[derive(Debug, clap::Args)]
+pub struct Nodes {
+    /// Node of this pod
+    #[arg(long, hide = true, env = "TRAWL_ENGINE_NODE")]
+    engine_node: Option<String>,
+    /// The only node on which the search engine may begin with an empty directory
+    #[arg(long, hide = true, env = "TRAWL_OBSERVATIONS_NODE")]
+    observations_node: Option<String>,
+}
+
+impl Nodes {
+    /// Fails if the engine has moved without its data. Its pod is then not ready, and gets no searches or observations.
+    pub fn check(&self, expiry: &Expiry) -> anyhow::Result<()> {
+        if let (Some(node), Some(saved)) = (&self.engine_node, &self.observations_node) {
+            anyhow::ensure!(
+                node == saved || expiry.has_days(SystemTime::now())?,
+                "the observations belong on node {saved}, and the search engine's directory on {node} has none; keep the \
+                 label trawl.cloud/sensor only on {saved}, or copy the directory to {node}, and delete this pod. To begin \
+                 without observations, set the entry `search` of the ConfigMap trawl-store-node to {node}"
+            );
+        }
+        Ok(())
+    }
+}
+
 pub async fn serve(expiry: Expiry, health_listen: SocketAddr) -> anyhow::Result<()> {
     let mut tasks = Tasks::new()?;
     let (readiness, metrics) = (Readiness::waiting_for(&[COMPONENT]), Metrics::default());

@@ -56,6 +56,8 @@ struct Flags {
     /// Only delete the expired days of the bundled search engine, whose data is in this directory
     #[arg(long, hide = true, value_name = "DIR", requires = "search_url")]
     expire_observations: Option<PathBuf>,
+    #[command(flatten)]
+    search_nodes: expiry::Nodes,
     /// Watch the pods of all namespaces, so that the records and captures of node taps name them
     #[arg(long, hide = true, env = "TRAWL_POD_NAMES")]
     pod_names: bool,
@@ -83,7 +85,9 @@ async fn main() -> anyhow::Result<()> {
     flags.logs.init();
     if let Some((directory, engine)) = flags.expire_observations.zip(Engine::new(&flags.search)) {
         let _ = rustls::crypto::ring::default_provider().install_default();
-        return expiry::serve(Expiry::new(engine, &directory), flags.health_listen).await;
+        let expiry = Expiry::new(engine, &directory);
+        flags.search_nodes.check(&expiry)?;
+        return expiry::serve(expiry, flags.health_listen).await;
     }
     let identity = flags.identity.context("--identity or POD_NAME is required")?;
     let mut tasks = Tasks::new()?;

@@ -8,6 +8,12 @@ spec:
       nodeSelector: {trawl.cloud/sensor: "true"}
       tolerations:
         - {key: trawl.cloud/sensor, operator: Exists}
+      initContainers:
+        # Keeps the pod from becoming ready with an empty directory on another node.
+        - name: expiry
+          env:
+            - {name: TRAWL_ENGINE_NODE, valueFrom: {fieldRef: {fieldPath: spec.nodeName}}}
+            - {name: TRAWL_OBSERVATIONS_NODE, valueFrom: {configMapKeyRef: {name: trawl-store-node, key: search, optional: true}}}
       containers:
         - name: search
           env:

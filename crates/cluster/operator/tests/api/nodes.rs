@@ -3,7 +3,7 @@
 use std::sync::atomic::Ordering;
 
 use k8s_openapi::api::apps::v1::DaemonSet;
-use k8s_openapi::api::core::v1::Node;
+use k8s_openapi::api::core::v1::{ConfigMap, Node};
 use trawl_config::pods::tap_objects_name;
 use trawl_operator::store_node::pin;
 
@@ -157,7 +157,8 @@ async fn second_node_gets_no_tap_and_no_capture() {
 async fn store_moves_only_after_its_node_has_left() {
     let cluster = TestCluster::new().await;
     let second = second_node(&cluster).await;
-    let start_on = async |node| pin(&cluster.operator_client, &cluster.namespace, node).await;
+    let store = cluster.store();
+    let start_on = async |node| pin(&cluster.operator_client, &cluster.config, &store, node).await;
     start_on(&second).await.unwrap();
     start_on(&second).await.unwrap();
     let refusal = start_on(&cluster.node).await.unwrap_err().to_string();
@@ -168,5 +169,48 @@ async fn store_moves_only_after_its_node_has_left() {
         .unwrap();
     start_on(&cluster.node).await.unwrap();
     assert!(start_on(&second).await.is_err());
+    let maps = Api::<ConfigMap>::namespaced(cluster.client.clone(), &cluster.namespace);
+    let saved = maps.get("trawl-store-node").await.unwrap().data.unwrap();
+    assert_eq!((&saved["node"], &saved["search"]), (&cluster.node, &second));
+    cluster.end().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn upgrade_pins_only_the_node_that_has_the_data() {
+    let cluster = TestCluster::new().await;
+    let second = second_node(&cluster).await;
+    let directory = tempfile::tempdir().unwrap();
+    let path = directory.path().to_str().unwrap();
+    let mut config = crate::support::operator::installation(&cluster.namespace, path);
+    config.audit.directory = path.into();
+    let empty = trawl_store::Store::open(&config.store, directory.path()).unwrap();
+    let is_refused_for = async |missing: &str| {
+        let refusal = pin(&cluster.operator_client, &config, &empty, &second).await;
+        let refusal = refusal.unwrap_err().to_string();
+        assert!(
+            refusal.contains(missing) && refusal.contains(&cluster.node),
+            "{refusal}"
+        );
+    };
+    cluster.live_tap("mirror").await;
+    is_refused_for("audit records").await;
+
+    cluster.complete_capture("kept").await;
+    let unread = trawl_artifact::keys::capture_key(&cluster.namespace, "unread");
+    empty.put_if_absent(&unread, pcapng(1).into()).await.unwrap();
+    is_refused_for("completed captures").await;
+
+    pin(
+        &cluster.operator_client,
+        &cluster.config,
+        &cluster.store(),
+        &cluster.node,
+    )
+    .await
+    .unwrap();
+    Api::<Node>::all(cluster.client.clone())
+        .delete(&second, &DeleteParams::default())
+        .await
+        .unwrap();
     cluster.end().await;
 }

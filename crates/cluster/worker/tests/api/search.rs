@@ -115,6 +115,27 @@ async fn worker_without_an_engine_tells_its_sensors() -> Result<()> {
 }
 
 #[tokio::test]
+async fn expiry_container_refuses_an_empty_directory_on_another_node() {
+    let data = tempfile::tempdir().unwrap();
+    // A container that passes the check ends at this occupied address.
+    let occupied = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let address = occupied.local_addr().unwrap();
+    let is_refused_on = async |node: &str| {
+        let container = tokio::process::Command::new(env!("CARGO_BIN_EXE_trawl-worker"))
+            .arg(format!("--expire-observations={}", data.path().display()))
+            .arg(format!("--search-url=http://{address}"))
+            .arg(format!("--health-listen={address}"))
+            .envs([("TRAWL_ENGINE_NODE", node), ("TRAWL_OBSERVATIONS_NODE", "first")])
+            .output();
+        String::from_utf8_lossy(&container.await.unwrap().stderr).contains("belong on node first")
+    };
+    assert!(is_refused_on("second").await);
+    assert!(!is_refused_on("first").await);
+    std::fs::create_dir_all(data.path().join("partitions/20260101")).unwrap();
+    assert!(!is_refused_on("second").await);
+}
+
+#[tokio::test]
 async fn expiry_container_is_ready_only_while_it_works() {
     let data = tempfile::tempdir().unwrap();
     let mut engine = VictoriaLogs::start(data.path(), &["-retentionPeriod=100y"]);
