@@ -2,6 +2,7 @@
 
 use std::net::IpAddr;
 
+use crate::addresses::{AddressSet, address_range};
 use crate::decode::is_tzsp_port;
 use crate::expansion::{Layer, LeftOut, Warning};
 use crate::lexer::Token;
@@ -165,24 +166,12 @@ fn address(test: &Test<'_>) -> Option<IpAddr> {
     }
 }
 
-/// The addresses in the tests that are not negated, sorted.
-pub(crate) fn wanted_hosts(tests: &[(&Test<'_>, Polarity)]) -> Vec<IpAddr> {
+/// The hosts and networks in the tests that are not negated.
+pub(crate) fn wanted_addresses(tests: &[(&Test<'_>, Polarity)]) -> AddressSet {
     let wanted = tests
         .iter()
         .filter(|(_, polarity)| *polarity == Polarity::Positive);
-    let mut hosts: Vec<_> = wanted.filter_map(|(test, _)| address(test)).collect();
-    hosts.sort_unstable();
-    hosts
-}
-
-/// The tests of networks that are not negated, as one filter. `None` without any.
-pub(crate) fn wanted_networks(tests: &[(&Test<'_>, Polarity)]) -> Option<String> {
-    let wanted = tests.iter().filter(|(test, polarity)| {
-        *polarity == Polarity::Positive
-            && matches!(&test.kind, TestKind::Value(qualifiers, _) if qualifiers.kind == Some("net"))
-    });
-    let texts = Vec::from_iter(wanted.map(|(test, _)| format!("({})", test.text())));
-    (!texts.is_empty()).then(|| texts.join(" or "))
+    AddressSet::new(wanted.filter_map(|(test, _)| address_range(test)))
 }
 
 /// Whether the filter names an IPv4 address in its IPv6 form, and not in its own.

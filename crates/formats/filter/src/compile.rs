@@ -110,10 +110,7 @@ impl<'a> ParsedFilter<'a> {
         program.key_condition = self.tree.as_ref().map(KeyCondition::of).unwrap_or_default();
         if let Some(tree) = self.tree.as_ref().filter(|_| self.skipped.tunnels) {
             program.negations = Negations::of(tree, self.skipped)?.map(Box::new);
-            program.carrier_hosts = analysis::wanted_hosts(&tests).into();
-            let networks = analysis::wanted_networks(&tests)
-                .map(|text| self::program(libpcap::generate(&text, false)?, None, self.skipped));
-            program.carrier_networks = networks.transpose()?.map(Box::new);
+            program.carrier_addresses = analysis::wanted_addresses(&tests);
             program.tunnel_port = tunnel_port.filter(|port| !decode::is_tunnel_port(*port));
         }
         if let Some(port) = program.tunnel_port {

@@ -1,6 +1,7 @@
 //! Tells which frames must never be recorded. Unlike a [`Selection`](crate::Selection), it leaves a frame out when in doubt.
 
 mod ambiguity;
+mod conjunctions;
 mod fragments;
 mod rule;
 #[cfg(test)]

@@ -6,14 +6,13 @@ mod frame_shape;
 mod relevant_bytes;
 
 use std::collections::BTreeSet;
-use std::net::IpAddr;
 
 pub use cached_verdicts::CachedVerdicts;
 use cached_verdicts::Combinations;
 use frame_shape::FrameShape;
 use relevant_bytes::RelevantBytes;
 
-use crate::decode::mirror;
+use crate::addresses::AddressSet;
 use crate::selection::is_fragment;
 use crate::view::FrameStart;
 use crate::{Filter, Program, decode};
@@ -30,13 +29,13 @@ pub struct FilterSet {
     combinations: Combinations,
     /// Verdicts that are not in the cache, one bit for each filter.
     verdicts: Vec<u64>,
-    /// All filters look at the frame inside ERSPAN and TZSP, and at its carrier only for `carrier_hosts`.
+    /// All filters look at the frame inside ERSPAN and TZSP, and at its carrier only for `carrier_addresses`.
     skips_erspan: bool,
     /// A filter looks into tunnels, whose flows the key of the cache does not tell apart.
     opens_tunnels: bool,
     /// The values of all programs, sorted.
     tunnel_ports: Vec<u16>,
-    carrier_hosts: Vec<IpAddr>,
+    carrier_addresses: AddressSet,
 }
 
 /// Eight bytes of a frame, of which a mask selects those for the key.
@@ -63,18 +62,15 @@ impl FilterSet {
         let verdict_words = filters.len().div_ceil(64);
         let programs = || filters.iter().filter_map(Filter::program);
         let ports: BTreeSet<_> = programs().filter_map(|program| program.tunnel_port).collect();
-        let hosts: BTreeSet<_> = programs()
-            .flat_map(|program| program.carrier_hosts.clone())
-            .collect();
+        let addresses = programs().flat_map(|program| program.carrier_addresses.ranges());
         Self {
             plans: [const { None }; FrameShape::COUNT],
             combinations: Combinations::new(verdict_words),
             verdicts: vec![0; verdict_words],
-            skips_erspan: programs()
-                .all(|program| program.skipped_layers().erspan && program.carrier_networks.is_none()),
+            skips_erspan: programs().all(|program| program.skipped_layers().erspan),
             opens_tunnels: filters.iter().any(Filter::opens_tunnels),
             tunnel_ports: Vec::from_iter(ports),
-            carrier_hosts: Vec::from_iter(hosts),
+            carrier_addresses: AddressSet::new(addresses),
             filters,
         }
     }
@@ -134,7 +130,7 @@ impl FilterSet {
             Some(shape) if !shape.is_tzsp(frame) => (frame, shape),
             _ if self.skips_erspan => {
                 let mirrored = decode::mirrored_frame(frame)
-                    .filter(|_| !mirror::has_outer_address(frame, &self.carrier_hosts))?;
+                    .filter(|_| !self.carrier_addresses.has_outer_address(frame))?;
                 (mirrored, FrameShape::of(mirrored)?)
             }
             _ => return None,

@@ -9,6 +9,7 @@
 //! Only an [`Ambiguity`] has a filter in its message.
 #![forbid(unsafe_code)]
 
+mod addresses;
 mod analysis;
 mod compile;
 mod conversation;

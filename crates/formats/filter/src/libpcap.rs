@@ -30,6 +30,13 @@ pub(crate) fn compile(text: &str) -> Result<Vec<Instruction>, FilterError> {
     }
 }
 
+/// Whether there is a proof that no packet matches the text.
+pub(crate) fn rejects_all(text: &str) -> bool {
+    let plain = generate(text, false).ok().and_then(|code| Code::new(code).ok());
+    let both = plain.zip(Code::new(vec![REJECT]).ok());
+    both.is_some_and(|(plain, reject)| is_equivalent(&plain, &reject))
+}
+
 /// Whether libpcap generates this code for the text, optimized or not.
 pub(crate) fn compiles_to(text: &str, code: &[Instruction]) -> bool {
     [true, false]

@@ -3,7 +3,8 @@
 //! A frame matches if one of its packets does. By that alone, `not host A` would keep A's tunnels for their inner packets, and
 //! `not port 22` would keep tunnelled SSH for its outer packet. So a negated test also refuses the whole frame, unless that
 //! would help a host to hide. Any host can make up an inner packet, so only the ports of inner packets count, which a
-//! sender chooses anyway. A filter that asks for an address keeps every frame in which a packet matches.
+//! sender chooses anyway, and the protocol that goes with a port. A filter that asks for an address keeps every frame in
+//! which a packet matches.
 
 use crate::FilterError;
 use crate::compile::program;
@@ -18,7 +19,7 @@ use crate::view::Layers;
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Negations {
     outermost: Program,
-    /// Has only the tests of ports.
+    /// Has only the tests of ports, and those that narrow them.
     inner: Option<Program>,
 }
 
@@ -26,20 +27,23 @@ impl Negations {
     /// `None` if no negated test refuses a whole frame.
     pub fn of(tree: &Expression<'_>, skipped: SkippedLayers) -> Result<Option<Self>, FilterError> {
         let tests = tree.tests();
-        let has = |wanted, is_kind: fn(&Test<'_>) -> bool| {
+        let has = |wanted, is_kind: &dyn Fn(&Test<'_>) -> bool| {
             (tests.iter()).any(|(test, polarity)| *polarity == wanted && is_kind(test))
         };
-        let copy = |is_kind: fn(&Test<'_>) -> bool| {
+        let copy = |is_kind: &dyn Fn(&Test<'_>) -> bool| {
             let text = tree.text_with(|test, polarity| only_negated(test, polarity, is_kind(test)));
             // Few frames get here, so the code is not worth the proof that optimized code needs.
             let compile = || program(libpcap::generate(&format!("not ({text})"), false)?, None, skipped);
             has(Polarity::Negative, is_kind).then(compile).transpose()
         };
-        if has(Polarity::Positive, is_of_address) {
+        if has(Polarity::Positive, &is_of_address) {
             return Ok(None);
         }
-        let inner = copy(|test| test.ports_of().is_some())?;
-        Ok(copy(|_| true)?.map(|outermost| Self { outermost, inner }))
+        let beside_ports = beside_ports(tree, Polarity::Positive);
+        let inner = copy(&|test| {
+            test.ports_of().is_some() || (is_of_protocol(test) && beside_ports.contains(&test.position))
+        })?;
+        Ok(copy(&|_| true)?.map(|outermost| Self { outermost, inner }))
     }
 
     /// Whether a frame is refused although one of its packets matches.
@@ -72,6 +76,40 @@ fn only_negated(test: &Test<'_>, polarity: Polarity, counts: bool) -> String {
         Polarity::Negative => format!("({NEVER})"),
         Polarity::Positive if is_encapsulation => format!("({} or {ALWAYS})", test.text()),
         Polarity::Positive => format!("({ALWAYS})"),
+    }
+}
+
+/// The positions of the tests that refuse a packet together with a port, as in `not (tcp and port 104)`.
+fn beside_ports(node: &Expression<'_>, polarity: Polarity) -> Vec<usize> {
+    match (node, polarity) {
+        (Expression::Test(_), _) => Vec::new(),
+        (Expression::Not(inner), _) => beside_ports(inner, polarity.flipped()),
+        (Expression::And(a, b), Polarity::Positive) | (Expression::Or(a, b), Polarity::Negative) => {
+            [beside_ports(a, polarity), beside_ports(b, polarity)].concat()
+        }
+        _ => {
+            let tests = node.tests();
+            let has_negated_port =
+                (tests.iter()).any(|(test, own)| *own != polarity && test.ports_of().is_some());
+            Vec::from_iter(
+                tests
+                    .iter()
+                    .filter(|_| has_negated_port)
+                    .map(|(test, _)| test.position),
+            )
+        }
+    }
+}
+
+/// Whether it tests a protocol, a length or the bytes of a transport header, none of which tells who sent a packet.
+fn is_of_protocol(test: &Test<'_>) -> bool {
+    match &test.kind {
+        TestKind::Protocol(_) | TestKind::Length(..) => true,
+        TestKind::Value(qualifiers, _) => qualifiers.kind == Some("proto"),
+        TestKind::Relation(_, fields) => {
+            (fields.iter()).all(|field| matches!(field.protocol, "tcp" | "udp" | "sctp"))
+        }
+        TestKind::Cast(..) | TestKind::Encapsulation(..) => false,
     }
 }
 

@@ -1,7 +1,6 @@
 //! A compiled filter: the code, and the headers that are skipped for it.
 
-use std::net::IpAddr;
-
+use crate::addresses::AddressSet;
 use crate::decode::{self, Packet, Packets, mirror};
 use crate::disassembly;
 use crate::fast_path::{FastPath, MIN_FRAME_BYTES, Usage};
@@ -35,9 +34,7 @@ pub struct Program {
     pub(crate) tunnel_port: Option<u16>,
     /// The carrier of a mirrored frame is judged too when it has one of these addresses, so that an alert on it gets its
     /// packet. If every carrier were judged, `udp` or `not host` would keep the whole mirror.
-    pub(crate) carrier_hosts: Box<[IpAddr]>,
-    /// Accepts a carrier from or to a network that the filter asks for. Such a carrier is judged too.
-    pub(crate) carrier_networks: Option<Box<Self>>,
+    pub(crate) carrier_addresses: AddressSet,
     pub(crate) negations: Option<Box<Negations>>,
 }
 
@@ -70,8 +67,7 @@ impl Program {
             skipped,
             key_condition: KeyCondition::Always,
             tunnel_port: None,
-            carrier_hosts: Box::default(),
-            carrier_networks: None,
+            carrier_addresses: AddressSet::default(),
             negations: None,
         }
     }
@@ -125,12 +121,8 @@ impl Program {
 
     /// Whether the carrier of a mirrored frame is kept for its own headers.
     pub(crate) fn accepts_carrier(&self, frame: &[u8], wire_length: u32) -> bool {
-        let accepts = |program: &Self| {
-            Layers::of(frame).is_some_and(|layers| program.accepts_outer(frame, &layers, wire_length))
-        };
-        let is_named = mirror::has_outer_address(frame, &self.carrier_hosts)
-            || self.carrier_networks.as_deref().is_some_and(accepts);
-        is_named && accepts(self)
+        self.carrier_addresses.has_outer_address(frame)
+            && Layers::of(frame).is_some_and(|layers| self.accepts_outer(frame, &layers, wire_length))
     }
 
     /// Whether a frame is kept, when it is not seen as a carrier.

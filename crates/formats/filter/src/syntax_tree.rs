@@ -149,7 +149,7 @@ impl<'a> Expression<'a> {
 }
 
 impl Polarity {
-    fn flipped(self) -> Self {
+    pub(crate) fn flipped(self) -> Self {
         match self {
             Self::Positive => Self::Negative,
             Self::Negative => Self::Positive,

@@ -1,9 +1,7 @@
 //! Frames that a remote mirror has wrapped in ERSPAN or TZSP. The packet around such a frame is its *carrier*.
 
-use std::net::IpAddr;
 use std::ops::Range;
 
-use super::Packets;
 use super::header::{Header, Next};
 use super::ports::is_tzsp_port;
 use super::tzsp::{self, Content};
@@ -46,14 +44,4 @@ pub(crate) fn resembles_carrier(frame: &[u8], start: &FrameStart<'_>, ip6: bool)
         UDP => be16(frame, start.transport(ip6) + 2).is_some_and(is_tzsp_port),
         protocol => protocol == GRE,
     }
-}
-
-/// Whether the outermost packet is from or to one of the hosts, which are sorted.
-pub(crate) fn has_outer_address(frame: &[u8], hosts: &[IpAddr]) -> bool {
-    let addresses = || Packets::of(frame).next()?.addresses();
-    !hosts.is_empty()
-        && addresses()
-            .iter()
-            .flatten()
-            .any(|address| hosts.binary_search(address).is_ok())
 }

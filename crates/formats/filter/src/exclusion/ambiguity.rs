@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::fmt;
 
 use super::Exclusion;
+use super::conjunctions::with_alternatives;
 use crate::libpcap::ALWAYS;
 use crate::syntax_tree::{Expression, Polarity, Test, TestKind};
 use crate::{lexer, parser};
@@ -37,16 +38,20 @@ impl Ambiguity {
         } else {
             read.clone()
         };
+        let both_directions = in_both_directions(&named);
+        let alternatives = with_alternatives(&both_directions);
         let cause = if is_inverted {
             "matches all traffic except what it names"
         } else if regrouped.is_some() {
             "mixes and with or without brackets"
         } else if !is_symmetric(read) {
             "treats the two directions of a flow differently"
+        } else if alternatives.is_some() {
+            "has an and that demands two services, or that no packet can match"
         } else {
             return None;
         };
-        let meant = in_both_directions(&named);
+        let meant = alternatives.unwrap_or(both_directions);
         let widened = match is_inverted {
             true => ALWAYS.into(),
             false if regrouped.is_some() => format!("({meant}) or ({})", in_both_directions(&written)),

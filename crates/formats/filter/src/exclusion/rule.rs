@@ -3,10 +3,11 @@
 //! libpcap reads every test after `vlan` behind that tag, so `vlan 30 or vlan 40` would look for 40 in a second tag. Here `vlan`
 //! asks whether a frame has the tag anywhere, and the other parts of the text are filters of their own, which skip all tags.
 
-use super::ExclusionError;
+use super::{Ambiguity, ExclusionError};
 use crate::analysis::tested_layers;
 use crate::compile::compile_any_length;
 use crate::decode::has_tag;
+use crate::libpcap::NEVER;
 use crate::syntax_tree::{Expression, Test, TestKind, number};
 use crate::{Compiled, Filter, FilterError, Layer, Options, compile_with, lexer, parser};
 
@@ -25,13 +26,15 @@ impl Rule {
         match (tree.filter(has_separable_vlans), whole) {
             // libpcap finds that `tcp and vlan 5` contradicts itself.
             (Some(tree), Ok(_) | Err(FilterError::RejectsAll)) => Self::of_tree(&tree),
+            // The ambiguity is the better error, because it suggests a filter.
+            (_, Err(FilterError::RejectsAll)) if Ambiguity::of(text).is_some() => Self::of_part(NEVER.into()),
             (_, whole) => Self::of_filter(whole?),
         }
     }
 
     fn of_tree(node: &Expression<'_>) -> Result<Self, ExclusionError> {
         if !node.tests().iter().any(|(test, _)| is_vlan(test)) {
-            return Self::of_filter(compile_any_length(node.text(), Options::default())?);
+            return Self::of_part(node.text());
         }
         let both = |a, b| Ok::<_, ExclusionError>(Box::new([Self::of_tree(a)?, Self::of_tree(b)?]));
         let vlan = |test: &Test<'_>, is_negated| {
@@ -50,6 +53,13 @@ impl Rule {
                 inner => Self::of_tree(&inner.complement())?,
             },
         })
+    }
+
+    fn of_part(text: String) -> Result<Self, ExclusionError> {
+        Self::of_filter(match compile_any_length(text, Options::default()) {
+            Err(FilterError::RejectsAll) => compile_any_length(NEVER.into(), Options::default()),
+            compiled => compiled,
+        }?)
     }
 
     fn of_filter(mut compiled: Compiled) -> Result<Self, ExclusionError> {

@@ -42,6 +42,11 @@ fn tunnel_filter_keeps_only_carriers_whose_address_it_names() {
         for (text, is_kept) in [
             ("host 203.0.113.1 and not port 22", true),
             ("host 203.0.113.1 and tcp", false),
+            ("net 203.0.113.0/24", true),
+            ("net 203.0.112.0 mask 255.255.254.0", true),
+            ("net 203.0", true),
+            ("net 203 or host 203.0.0.1", true),
+            ("net 203.0.113.128/25 or net 2001:db8::/32 or udp", false),
             ("not host 192.0.2.1", false),
             ("udp", false),
         ] {

@@ -39,6 +39,12 @@ fn negated_port_refuses_a_frame_in_any_layer() {
             nesting,
             &[
                 ("not port 7000", false),
+                ("not (tcp and port 7000)", false),
+                ("not tcp or not port 7000", false),
+                ("not (ip proto 6 and (port 22 or port 7000))", false),
+                ("not (icmp or (port 7000 and tcp))", false),
+                ("not (udp and port 7000)", true),
+                ("not (tcp and port 22)", true),
                 ("not port 22", true),
                 ("tcp and not port 22", true),
             ],
@@ -68,6 +74,8 @@ fn host_cannot_hide_behind_an_inner_packet_that_it_makes_up() {
     let cases = [
         ("not host 192.0.2.1", true),
         ("not tcp", true),
+        ("not (tcp or port 22)", true),
+        ("not (tcp and host 192.0.2.1 and port 7000)", true),
         ("not (host 192.0.2.1 and port 7000)", true),
         ("host 203.0.113.1 and not port 7000", true),
     ];
