@@ -101,7 +101,9 @@ impl ArchiveKey {
         self.state.lock().key.clone()
     }
 
-    pub(crate) fn for_reading(&self) -> Vec<EncryptionKey> {
+    /// The current key, and those that it has replaced.
+    #[must_use]
+    pub fn for_reading(&self) -> Vec<EncryptionKey> {
         let state = self.state.lock();
         state.key.iter().chain(&state.replaced).cloned().collect()
     }

@@ -9,7 +9,7 @@ use std::io::ErrorKind;
 use std::process::ExitCode;
 
 use anyhow::{Context, bail};
-use trawl_history::{EncryptionKey, RingOwner, Snapshot, StoredRing};
+use trawl_history::{ArchiveKey, EncryptionKey, RingOwner, Snapshot, StoredRing};
 
 use crate::archive_key;
 use crate::attachment::interfaces::SEPARATOR;
@@ -77,7 +77,11 @@ fn snapshot(ring: &StoredRing, choice: &RingChoice, known: &Snapshot) -> anyhow:
         .key
         .clone()
         .map_or_else(archive_key::known_files, |named| vec![named]);
-    let keys = Vec::from_iter(files.iter().filter_map(|file| EncryptionKey::read(file).ok()));
+    let keys = Vec::from_iter(files.into_iter().flat_map(|file| {
+        let key = ArchiveKey::new(file, false);
+        key.reload();
+        key.for_reading()
+    }));
     let snapshot = ring
         .snapshot(&keys, known)
         .with_context(|| format!("cannot read the history of {interface}"))?;

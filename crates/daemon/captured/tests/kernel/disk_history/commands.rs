@@ -132,6 +132,8 @@ async fn record_reaches_into_the_disk_of_an_earlier_daemon() {
     std::fs::write(host.path("other"), [0; 32]).unwrap();
     assert!(with_key("other").1.contains("another key"));
     assert!(with_key("memory/key").1.contains(" 110 "));
+    std::fs::copy(host.path("memory/key"), host.path("replaced-1")).unwrap();
+    assert!(with_key("other").1.contains(" 110 "));
 }
 
 #[tokio::test(flavor = "multi_thread")]
