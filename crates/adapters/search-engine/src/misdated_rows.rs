@@ -3,7 +3,7 @@
 //! The engine's own limits are off, because they also delete stored days when its clock is wrong. Without any limit, a
 //! sensor could create days that the size limit spares as the newest, or more days than fit into the engine's memory.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::io::{Read, Write};
 
 use flate2::Compression;
@@ -19,16 +19,26 @@ const MAX_AHEAD: SignedDuration = SignedDuration::from_hours(48);
 pub const FAR_PAST: SignedDuration = SignedDuration::from_hours(31 * 24);
 /// A clock in the past needs one for each day that it runs.
 const MAX_OLD_DAYS: usize = 64;
+/// A day without new rows for this long has left the engine, at the default retention of 30 days.
+const MAX_IDLE: SignedDuration = SignedDuration::from_hours(31 * 24);
 const MAX_BYTES: usize = 2 * BATCH_BYTES;
 
-/// The days in the far past for which this process has passed rows on.
+/// The days in the far past for which this process has passed rows on, and when it last did.
 #[derive(Debug, Default)]
-pub struct OldDays(Mutex<BTreeSet<i64>>);
+pub struct OldDays(Mutex<BTreeMap<i64, Timestamp>>);
 
 impl OldDays {
-    fn admit(&self, time: Timestamp) -> bool {
+    fn admit(&self, time: Timestamp, now: Timestamp) -> bool {
         let (mut days, day) = (self.0.lock(), time.as_second() / 86_400);
-        days.contains(&day) || days.len() < MAX_OLD_DAYS && days.insert(day)
+        if !days.contains_key(&day) {
+            // The worker's own clock may have been set back.
+            days.retain(|_, last_row| now.duration_since(*last_row).abs() < MAX_IDLE);
+            if days.len() >= MAX_OLD_DAYS {
+                return false;
+            }
+        }
+        days.insert(day, now);
+        true
     }
 }
 
@@ -46,7 +56,8 @@ pub fn remove(gzip: Vec<u8>, now: Timestamp, old_days: &OldDays) -> Vec<u8> {
         .read_to_end(&mut rows);
     let lines = rows.split_inclusive(|byte| *byte == b'\n');
     let is_admitted = |time: Timestamp| {
-        time.duration_since(now) <= MAX_AHEAD && (now.duration_since(time) < FAR_PAST || old_days.admit(time))
+        time.duration_since(now) <= MAX_AHEAD
+            && (now.duration_since(time) < FAR_PAST || old_days.admit(time, now))
     };
     let is_kept = |line: &[u8]| serde_json::from_slice::<Row>(line).is_ok_and(|row| is_admitted(row.time));
     if read.is_ok_and(|bytes| bytes < MAX_BYTES) && lines.clone().all(is_kept) {
@@ -86,6 +97,15 @@ mod tests {
             kept_of(&[&days, &days, KEPT]).lines().count(),
             2 * MAX_OLD_DAYS + 1
         );
+    }
+
+    #[test]
+    fn clock_that_stays_far_behind_loses_no_day() {
+        let old_days = OldDays::default();
+        for day in 0..400 {
+            let time = Timestamp::UNIX_EPOCH + SignedDuration::from_hours(day * 24);
+            assert!(old_days.admit(time, time + FAR_PAST * 100), "{day}");
+        }
     }
 
     #[test]
