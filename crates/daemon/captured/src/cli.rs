@@ -116,7 +116,7 @@ Exit codes: 0 ended by a signal, 1 the interface could not be attached, 2 wrong 
 The program captures on the interface trawl0, which exists for it alone: a preloaded library reads the packets from shared \
 memory. It runs without privileges, sees the time stamps of the capture files, and goes on when the daemon restarts. A slow \
 program causes no packet loss in captures. The last line accounts for the packets of the feed. A Suricata without -l \
-writes its logs to /var/log/trawl/INTERFACE, where they are private and rotated.
+logs only alerts and statistics, to /var/log/trawl/INTERFACE, where they are private and rotated.
 
 An interface that the daemon of this machine has attached is used as it is. Any other is attached. \
 When no daemon runs, this command starts one, and then needs root.

@@ -1,15 +1,27 @@
-//! What the command line of the user's Suricata says.
+//! Reads and extends the command line of the user's Suricata.
 
 use std::collections::BTreeMap;
-use std::ffi::OsString;
+use std::ffi::{OsStr, OsString};
 use std::io;
+use std::os::unix::ffi::OsStrExt;
+use std::path::PathBuf;
 use std::process::{Command, Stdio};
 
-/// Whether it names a log directory.
-pub fn has_log_directory(command: &[OsString]) -> bool {
-    command
+/// The name of the EVE log in a log directory.
+pub const EVE_FILE: &str = "eve.json";
+/// An index beyond the user's outputs.
+const OUTPUT: &str = "outputs.9999";
+
+/// The directory that its last `-l` names.
+#[must_use]
+pub fn log_directory(command: &[OsString]) -> Option<PathBuf> {
+    let at = command
         .iter()
-        .any(|word| word.as_encoded_bytes().starts_with(b"-l"))
+        .rposition(|word| word.as_bytes().starts_with(b"-l"))?;
+    match &command[at].as_bytes()[2..] {
+        [] => command.get(at + 1).map(PathBuf::from),
+        attached => Some(OsStr::from_bytes(attached).into()),
+    }
 }
 
 /// The settings with which it would run, by names such as `outputs.1.eve-log.enabled`. It reads no traffic for this.
@@ -33,4 +45,73 @@ pub fn settings(program: &OsString, arguments: &[OsString]) -> io::Result<BTreeM
     }
     let pairs = text.lines().filter_map(|line| line.split_once(" = "));
     Ok(pairs.map(|(name, value)| (name.into(), value.into())).collect())
+}
+
+/// The arguments that make a Suricata with these settings write alerts and statistics to [`EVE_FILE`], and no other file of
+/// records. Its usual records have the payload of traffic that raised no alert, such as FTP passwords.
+///
+/// Its outputs to syslog, sockets and scripts stay. The payload of an alert is its packet and its transaction.
+#[must_use]
+pub fn private_log_arguments(settings: &BTreeMap<String, String>, logs_payload: bool) -> Vec<String> {
+    let files = settings
+        .keys()
+        .filter(|key| match key.split('.').collect::<Vec<_>>()[..] {
+            ["outputs", index, kind, "enabled"] if !["syslog", "lua"].contains(&kind) => {
+                let filetype = settings.get(&format!("outputs.{index}.{kind}.filetype"));
+                filetype.is_none_or(|filetype| filetype == "regular")
+            }
+            _ => false,
+        });
+    let own = [
+        "enabled=yes",
+        &format!("filename={EVE_FILE}"),
+        "community-id=true",
+        "types.0=alert",
+        &format!("types.0.alert.packet={logs_payload}"),
+        &format!("types.0.alert.metadata.app-layer={logs_payload}"),
+        "types.0.alert.metadata.rule.raw=yes",
+        "types.1=stats",
+    ]
+    .map(|setting| format!("{OUTPUT}.eve-log.{setting}"));
+    let all = files
+        .map(|key| format!("{key}=no"))
+        .chain(["stats.enabled=yes".into(), format!("{OUTPUT}=eve-log")]);
+    Vec::from_iter(all.chain(own).map(|setting| format!("--set={setting}")))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn last_log_directory_counts_in_either_spelling() {
+        let of = |line: &str| log_directory(&Vec::from_iter(line.split(' ').map(OsString::from)));
+        assert_eq!(of("suricata --pcap=trawl0"), None);
+        assert_eq!(of("suricata -l a -v"), Some("a".into()));
+        assert_eq!(of("suricata -l a -lb"), Some("b".into()));
+    }
+
+    #[test]
+    fn only_outputs_to_files_are_turned_off() {
+        let settings = [
+            ("outputs.0.fast.enabled", "yes"),
+            ("outputs.1.eve-log.enabled", "yes"),
+            ("outputs.1.eve-log.filetype", "redis"),
+            ("outputs.2.syslog.enabled", "yes"),
+        ];
+        let mut all = private_log_arguments(
+            &settings.map(|(key, value)| (key.into(), value.into())).into(),
+            true,
+        );
+        all.retain(|argument| argument.ends_with("=no"));
+        assert_eq!(all, ["--set=outputs.0.fast.enabled=no"]);
+    }
+
+    #[test]
+    fn log_without_payload_has_neither_packets_nor_transactions() {
+        let all = private_log_arguments(&BTreeMap::new(), false);
+        for setting in [".alert.packet=false", ".alert.metadata.app-layer=false"] {
+            assert!(all.iter().any(|argument| argument.ends_with(setting)), "{all:?}");
+        }
+    }
 }

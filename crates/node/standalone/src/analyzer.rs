@@ -10,7 +10,7 @@ use trawl_feed::suricata;
 use crate::Args;
 use crate::cli::DEFAULT_EVE;
 use crate::own_daemon::{captured_program, terminate};
-use crate::private_log::{self, PrivateLog};
+use crate::private_log::PrivateLog;
 
 /// Holds nothing when the user runs Suricata.
 pub struct Analyzer(Option<Child>);
@@ -40,11 +40,12 @@ impl Analyzer {
         }
         if let Some(log) = log {
             command.arg("--private-log").arg(&log.directory);
+            command.args(args.never_record.is_some().then_some("--no-logged-payload"));
         }
-        command
-            .arg("--")
-            .arg(&feed.program[0])
-            .args(log_arguments(args, log.is_some())?);
+        command.arg("--").arg(&feed.program[0]);
+        if log.is_none() {
+            command.args(own_log_arguments(args)?);
+        }
         command.args(&feed.program[1..]).stdin(Stdio::null());
         trawl_feed::end_with_parent(&mut command);
         let started = tokio::process::Command::from(command).process_group(0).spawn();
@@ -75,17 +76,14 @@ impl Analyzer {
     }
 }
 
-/// Makes Suricata write the private log, or else keeps the feed from moving the log that `--eve` names.
-fn log_arguments(args: &Args, is_private: bool) -> anyhow::Result<Vec<String>> {
+/// Keeps the feed from replacing the log that `--eve` names with a private log.
+fn own_log_arguments(args: &Args) -> anyhow::Result<Vec<String>> {
     let program = &args.feed.program;
-    if !trawl_feed::is_suricata(program) || suricata::has_log_directory(program) {
+    if !trawl_feed::is_suricata(program) || suricata::log_directory(program).is_some() {
         return Ok(Vec::new());
     }
     let settings = suricata::settings(&program[0], &program[1..])
         .with_context(|| format!("cannot read the settings of {}", program[0].display()))?;
-    if is_private {
-        return Ok(private_log::arguments(&settings, args.never_record.is_none()));
-    }
     let directory = settings
         .get("default-log-dir")
         .map_or(DEFAULT_EVE.trim_end_matches("eve.json"), String::as_str);

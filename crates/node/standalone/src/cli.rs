@@ -49,7 +49,7 @@ pub struct Args {
     pub mirror: bool,
     /// Suricata's EVE log, with the eve.N.json of its threads. May have date fields or wildcards, such as
     /// 'eve-%Y%m%d.json' or 'eve-*.json'. It is only read; the first start begins at its end [default:
-    /// /var/log/suricata/eve.json, or a private log for a Suricata after --]
+    /// /var/log/suricata/eve.json; for a Suricata after --, eve.json in its -l directory, or else a private log]
     #[arg(long, value_name = "FILE")]
     pub eve: Option<PathBuf>,
     /// Directory for the captures

@@ -92,7 +92,10 @@ async fn watch(args: Args) -> anyhow::Result<()> {
         );
     }
     let private_log = PrivateLog::create(&args, directory.cursor_file())?;
-    let log_path = private_log.as_ref().map(PrivateLog::file).or(args.eve.clone());
+    let log_path = private_log
+        .as_ref()
+        .map(PrivateLog::file)
+        .or_else(|| private_log::named_log(&args));
     let log_path = log_path.unwrap_or_else(|| cli::DEFAULT_EVE.into());
     let log = EveLog::open(
         &log_path,

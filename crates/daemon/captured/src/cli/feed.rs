@@ -19,6 +19,9 @@ pub(crate) struct FeedArgs {
     /// Suricata's private log directory, for trawl-standalone.
     #[arg(long, value_name = "DIR", hide = true)]
     pub private_log: Option<PathBuf>,
+    /// Leaves the packet and the transaction out of each alert in the private log, for trawl-standalone.
+    #[arg(long, hide = true)]
+    pub no_logged_payload: bool,
     #[command(flatten)]
     pub sharing: SharingArgs,
     /// How many threads or processes of the program open trawl0, 1 to 64. Each gets whole conversations.

@@ -100,6 +100,35 @@ fn suricata_has_no_privileges_and_a_private_log_of_alerts() {
 }
 
 #[test]
+fn log_is_read_in_the_directory_that_suricata_is_given() {
+    let machine = Machine::with_debian_settings();
+    let logs = machine.path("logs");
+    fs::create_dir(&logs).unwrap();
+    fs::set_permissions(&logs, PermissionsExt::from_mode(0o777)).unwrap();
+    let mut command = machine.standalone();
+    command.args([
+        "--mirror",
+        "--",
+        "suricata",
+        "--pcap=trawl0",
+        "--runmode",
+        "single",
+    ]);
+    command.args(["--set=unix-command.enabled=no", "-l"]).arg(&logs);
+    let running = machine.start(command.arg("-c").arg(machine.path("suricata.yaml")));
+    machine.wait_printed("Engine started");
+    machine.send_datagram(1, 53);
+    machine.wait_archived(1);
+    running.terminate();
+    assert!(
+        fs::read_to_string(logs.join("fast.log"))
+            .unwrap()
+            .contains("marker")
+    );
+    assert!(!machine.private_log().exists());
+}
+
+#[test]
 fn private_log_is_rotated_without_losing_an_alert() {
     let machine = Machine::with_debian_settings();
     let running = machine.start_on_mirror();

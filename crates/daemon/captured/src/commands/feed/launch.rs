@@ -59,7 +59,7 @@ impl Launch {
         };
         if trawl_feed::is_suricata(&args.program) {
             launch.command.args(cut_argument(args, directory)?);
-            if !suricata::has_log_directory(&args.program) {
+            if suricata::log_directory(&args.program).is_none() {
                 launch.add_log(args, directory)?;
             }
         }
@@ -73,8 +73,16 @@ impl Launch {
         Ok(launch)
     }
 
+    /// Limits the outputs to alerts and statistics. The user's own `--set` follows, and so takes precedence.
+    ///
     /// Also moves the command socket and the PID file, which every Suricata of the machine would share.
     fn add_log(&mut self, args: &FeedArgs, directory: &Path) -> anyhow::Result<()> {
+        let settings = suricata::settings(&args.program[0], &args.program[1..])
+            .with_context(|| format!("cannot read the settings of {}", args.program[0].display()))?;
+        self.command.args(suricata::private_log_arguments(
+            &settings,
+            !args.no_logged_payload,
+        ));
         let interfaces = Vec::from_iter(args.interface.iter().map(ToString::to_string)).join("+");
         let path = args
             .private_log
@@ -82,7 +90,7 @@ impl Launch {
             .unwrap_or_else(|| Path::new(LOGS).join(interfaces));
         let log = LogDirectory::open(&path, self.account)
             .with_context(|| format!("cannot use {} for the logs of Suricata", path.display()))?;
-        message!("Suricata writes its logs to {}", path.display());
+        message!("Suricata logs its alerts and statistics to {}", path.display());
         let (logs, directory) = (log.path(), std::path::absolute(directory)?);
         self.command.arg("-l").arg(&logs).args([
             format!("--set=unix-command.filename={}/command.socket", logs.display()),

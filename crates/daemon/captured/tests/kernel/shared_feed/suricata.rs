@@ -167,3 +167,51 @@ async fn cut_off_keeps_the_alerts_of_the_first_bytes() {
     let status = compare(4, 1, &["--cut-off=1Ki"], 10).await;
     assert!(status.cut_off > Some(1000), "{status:?}");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn debian_settings_log_no_password_without_an_alert() {
+    let host = TestHost::new();
+    let (_daemon, client) = (host.daemon_with(&[]), host.client());
+    let _attachment = attach(&client, mirror(NEAR)).await;
+    let rule = r#"alert udp any any -> any any (msg:"marker"; sid:1;)"#;
+    fs::write(host.path("a.rules"), rule).unwrap();
+    let suricata = [
+        "suricata",
+        "--pcap=trawl0",
+        "--runmode=single",
+        "-knone",
+        "-Sa.rules",
+    ];
+    let fed = Fed::start(&host, &["--private-log=logs"], &suricata).await;
+    let mut ftp = Connection::to("10.1.0.1:21".parse().unwrap(), 0);
+    let mut packets = ftp.open().to_vec();
+    for (side, line) in [
+        (Side::Server, "220 ready\r\n"),
+        (Side::Client, "USER a\r\n"),
+        (Side::Server, "331 password\r\n"),
+        (Side::Client, "PASS planted-secret\r\n"),
+        (Side::Server, "230 welcome\r\n"),
+    ] {
+        packets.push(ftp.send(side, line.as_bytes()));
+    }
+    packets.extend(ftp.close());
+    packets.push(Connection::new(1).datagram(Side::Client, b"x"));
+    let far = host.sender(FAR);
+    for (_, packet) in packets {
+        far.send(&ethernet(&packet)).unwrap();
+    }
+    let log = async || fed.output("logs/eve.json");
+    wait::until("the alert", log, |log| log.contains("marker")).await;
+    fed.stop();
+
+    for record in records(&host, "logs") {
+        assert!(
+            record["event_type"] == "alert" || record["event_type"] == "stats",
+            "{record}"
+        );
+    }
+    for entry in fs::read_dir(host.path("logs")).unwrap() {
+        let text = fs::read_to_string(entry.unwrap().path()).unwrap_or_default();
+        assert!(!text.contains("planted-secret"), "{text}");
+    }
+}
