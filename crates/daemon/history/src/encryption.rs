@@ -6,7 +6,7 @@ use std::path::Path;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use aes_gcm::{Aes256Gcm, KeyInit};
+use ::ring::aead::{AES_256_GCM, LessSafeKey, UnboundKey};
 use rustix::time::{ClockId, clock_gettime};
 use sha2::{Digest, Sha256};
 use tempfile::NamedTempFile;
@@ -88,8 +88,9 @@ impl EncryptionKey {
             .map_or(0, |id| u64::from_be_bytes(*id))
     }
 
-    pub(crate) fn cipher(&self, salt: u64) -> Aes256Gcm {
-        Aes256Gcm::new(&self.derive(&salt.to_le_bytes()).into())
+    pub(crate) fn cipher(&self, salt: u64) -> LessSafeKey {
+        let key = UnboundKey::new(&AES_256_GCM, &self.derive(&salt.to_le_bytes()));
+        LessSafeKey::new(key.expect("SHA-256 gives the 32 bytes of a key of AES-256"))
     }
 
     fn derive(&self, purpose: &[u8]) -> [u8; 32] {

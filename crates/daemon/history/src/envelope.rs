@@ -10,7 +10,7 @@ use std::ops::Range;
 use std::os::unix::fs::FileExt;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use aes_gcm::{AeadInOut, Aes256Gcm};
+use ::ring::aead::{Aad, LessSafeKey, Nonce};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -57,7 +57,7 @@ pub(crate) struct Decoded<T> {
 pub(crate) struct EnvelopeFile {
     pub file: File,
     salt: u64,
-    cipher: Option<Box<Aes256Gcm>>,
+    cipher: Option<Box<LessSafeKey>>,
     read_bytes: AtomicU64,
 }
 
@@ -100,9 +100,11 @@ impl EnvelopeFile {
         header[4..8].copy_from_slice(&(payload.len() as u32).to_le_bytes());
         // Random, because recovery writes to offsets that a torn write may have used.
         let (nonce, associated_data) = (random::<12>()?, self.associated_data(header, offset));
-        let tag = timed(|| cipher.encrypt_inout_detached(&nonce.into(), &associated_data, payload.into()));
         header[8..20].copy_from_slice(&nonce);
-        header[20..].copy_from_slice(&tag.map_err(|_| io::Error::other("too large to encrypt"))?);
+        let nonce = Nonce::assume_unique_for_key(nonce);
+        let tag = timed(|| cipher.seal_in_place_separate_tag(nonce, Aad::from(associated_data), payload))
+            .map_err(|_| io::Error::other("too large to encrypt"))?;
+        header[20..].copy_from_slice(tag.as_ref());
         buffer.pad();
         Ok(())
     }
@@ -159,7 +161,7 @@ impl EnvelopeFile {
     }
 
     /// Checks the envelope at the start of bytes that were read at `offset`, and decrypts it in place. Returns where
-    /// in them its payload is, or `None` when it is not valid.
+    /// in them its payload is, or `None` when it is not valid. An invalid payload may be erased.
     pub fn unprotect(&self, kind: Kind, offset: u64, bytes: &mut [u8]) -> Option<Range<usize>> {
         let (header, rest) = bytes.split_at_mut_checked(HEADER)?;
         let payload = rest.get_mut(..u32::from_le_bytes(field(header, 4)) as usize)?;
@@ -169,9 +171,13 @@ impl EnvelopeFile {
         let associated_data = self.associated_data(header, offset);
         let is_valid = match &self.cipher {
             Some(cipher) => {
-                let (nonce, tag) = (field::<12>(header, 8).into(), field::<16>(header, 20).into());
-                timed(|| cipher.decrypt_inout_detached(&nonce, &associated_data, payload.into(), &tag))
-                    .is_ok()
+                let nonce = Nonce::assume_unique_for_key(field(header, 8));
+                let (associated_data, tag) = (Aad::from(associated_data), field::<16>(header, 20).into());
+                timed(|| {
+                    cipher
+                        .open_in_place_separate_tag(nonce, associated_data, tag, payload, 0..)
+                        .is_ok()
+                })
             }
             None => field(header, 20) == checksum(&associated_data, payload),
         };

@@ -80,7 +80,6 @@ const HTTP_AND_TLS: &[&str] = &[
     "http",
     "hyper",
     "reqwest",
-    "ring",
     "rustls",
     "tower",
 ];
