@@ -79,7 +79,7 @@ fn alert_archives_the_past_of_an_earlier_release_and_says_if_unauthenticated() {
     ] {
         let (sensor, directory) = (Sensor::new(), tempfile::tempdir().unwrap());
         copy(fixture, directory.path());
-        super::flow_history::add_stored_flow_history(&sensor.engine, directory.path());
+        flow_history::add_stored_flow_history(&sensor.engine, directory.path());
         let alert = [event(&frame(0), start_ns, start_ns + 100_000_000)];
         sensor.archive(&alert);
         let stored = sensor.stored(&alert[0]);
