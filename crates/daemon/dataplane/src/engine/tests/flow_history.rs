@@ -16,6 +16,8 @@ const FRAMES: u64 = 5000;
 /// An engine whose complete history has the last tenth of the frames.
 fn overrun_engine() -> (Engine, Arc<Wire>) {
     let (wire, mut history) = (Wire::new(&Arc::default()), wire::history(1, FRAMES / 10));
+    let opened_ns = clock::realtime_ns() - 10_000_000_000;
+    wire.opened_ns.store(opened_ns, Ordering::Relaxed);
     history.flows = Arc::new(FlowHistory::new(1 << 20, None));
     let engine = Engine::start(opened(&[Arc::clone(&wire)]), &history).unwrap();
     wire.send(FRAMES);

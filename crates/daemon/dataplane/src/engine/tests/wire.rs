@@ -26,6 +26,8 @@ const MOST: u64 = 64;
 pub struct Wire {
     /// Stamp of the first frame: when it was sent, unless the test has chosen it.
     first_ns: Arc<OnceLock<u64>>,
+    /// Since when its queue claims to receive.
+    pub opened_ns: AtomicU64,
     /// Frames that have arrived at the ring.
     pub sent: AtomicU64,
     pub lost: AtomicU64,
@@ -37,6 +39,7 @@ impl Wire {
     pub fn new(first_ns: &Arc<OnceLock<u64>>) -> Arc<Self> {
         Arc::new(Self {
             first_ns: Arc::clone(first_ns),
+            opened_ns: AtomicU64::new(1),
             sent: AtomicU64::new(0),
             lost: AtomicU64::new(0),
             nic: Mutex::default(),
@@ -115,7 +118,7 @@ impl Ring for WireQueue {
     }
 
     fn opened_ns(&self) -> u64 {
-        1
+        self.wire.opened_ns.load(Ordering::Relaxed)
     }
 
     fn buffer_bytes(&self) -> u64 {

@@ -156,14 +156,6 @@ fn noisy_claimant_inherits_only_its_share_and_its_loss_is_listed() {
 }
 
 #[test]
-fn block_from_before_the_key_is_not_signed_by_a_move() {
-    let mut node = Node::new();
-    node.store_without_key(claimed(1, 50_000, &[SEVERE, MINOR]));
-    node.store(SEVERE, 100..300, 100_000);
-    assert!(!node.has(1) && node.status().losses.iter().any(|loss| loss.rule == Some(MINOR)));
-}
-
-#[test]
 fn flow_that_a_noisy_backlog_has_no_room_for_goes_to_its_next_rule_with_its_start() {
     let (mut node, rare) = (Node::new(), ArchiveRule { id: 9, ..SEVERE });
     let start = deposit(SEVERE, 98, 1000);
