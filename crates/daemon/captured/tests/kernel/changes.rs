@@ -120,14 +120,17 @@ async fn renamed_or_moved_interface_serves_its_new_user() {
 #[tokio::test(flavor = "multi_thread")]
 async fn another_xdp_program_gets_the_interface_until_it_is_gone() {
     let host = TestHost::new();
-    let _daemon = host.daemon();
+    let daemon = host.daemon();
     let client = host.client();
     let attachment = attach(&client, mirror(NEAR)).await;
     let running = start(&client, capture("t", "", 60_000), host.path("f"))
         .await
         .unwrap();
     let other = foreign_program(&host, &client).await;
+    // Otherwise it may look between the two steps, and find no program at all.
+    daemon.signal(rustix::process::Signal::STOP);
     detach_program(&host, &format!("bpftool net attach xdpdrv id {other} dev {NEAR}"));
+    daemon.signal(rustix::process::Signal::CONT);
     let (ended, _) = running.ended().await;
     assert_eq!(ended.stop_reason, StopReason::Error);
     assert!(
