@@ -80,17 +80,19 @@ exit_code_of_status() { on_machine trawl-standalone status >/dev/null && echo 0 
 warnings() { on_machine journalctl -o cat -p warning -u "$SERVICE"; }
 
 lacks_key() { [[ $(on_machine trawl-standalone status) =~ ArchiveKeyMissing ]]; }
+has_key() { on_machine test -s $KEY && ! lacks_key; }
+daemon_captures() { [[ $(on_machine trawl-captured status) =~ enp5s0 ]]; }
 
 # The container has no TPM; archive-key.sh covers that.
 test_key() {
   equal "only the user trawl can read the archive key" "$(on_machine stat -c '%U %a %s' $KEY)" 'trawl 400 32'
   succeeds "the manual's command backs it up" follow 'The archive key'
   machine_shell "cp $CREDENTIAL /run/credential; echo damaged >$CREDENTIAL; rm $KEY; systemctl restart trawl-captured; cp /run/credential $CREDENTIAL"
-  succeeds "the key returns by itself after a passing error" eventually 30 on_machine test -s $KEY
+  succeeds "the key returns by itself after a passing error" eventually 30 has_key
   machine_shell "echo damaged >$CREDENTIAL; rm $KEY"
   succeeds "the daemon starts with a credential that cannot be decrypted" on_machine systemctl restart trawl-captured
   succeeds "the status names the key" eventually 60 lacks_key
-  check "the daemon captures" enp5s0 on_machine trawl-captured status
+  succeeds "the daemon captures" eventually 30 daemon_captures
   succeeds "the manual's commands restore the key" follow 'The archive key' 2
   succeeds "the archive opens without a restart" eventually 30 is_archived
 }
