@@ -23,12 +23,8 @@ impl Machine {
     }
 
     pub(super) fn log_alert_on(&self, host: u8, priority: u8) {
-        self.log_alert_at(Timestamp::now(), host, priority);
-    }
-
-    pub(super) fn log_alert_at(&self, time: Timestamp, host: u8, priority: u8) {
         let line = json!({
-            "timestamp": time, "event_type": "alert", "proto": "UDP",
+            "timestamp": Timestamp::now(), "event_type": "alert", "proto": "UDP",
             "src_ip": format!("10.9.0.{host}"), "src_port": 1, "dest_ip": "10.9.0.2", "dest_port": 53,
             "alert": {"signature_id": 1, "severity": priority, "category": "A Network Trojan was detected"},
         });

@@ -40,13 +40,12 @@ impl Machine {
         let end = frame.len();
         frame[end - PASSWORD.len()..].copy_from_slice(PASSWORD.as_bytes());
         machine.namespace.sender(FAR).send(&frame).unwrap();
-        let sent = Timestamp::now();
         running.terminate();
         assert_eq!(machine.files_with_password(), [""; 0], "without an alert");
 
         let running = machine.start_recording();
         // This severity starts no capture.
-        machine.log_alert_at(sent, 1, 3);
+        machine.log_alert_on(1, 3);
         machine.wait_printed(r#""archived":"#);
         assert_eq!(machine.files_with_password(), [""; 0], "after an alert");
         running.terminate();
