@@ -12,7 +12,7 @@ impl Machine {
     }
 
     /// Sends numbered frames from 10.9.0.`host`.
-    fn send_from(&self, host: u8, numbers: std::ops::Range<u64>) {
+    pub(super) fn send_from(&self, host: u8, numbers: std::ops::Range<u64>) {
         const LAST_BYTE_OF_SOURCE: usize = 29;
         let sender = self.namespace.sender(FAR);
         for number in numbers {

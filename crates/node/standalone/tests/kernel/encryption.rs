@@ -44,7 +44,8 @@ impl Machine {
         assert_eq!(machine.files_with_password(), [""; 0], "without an alert");
 
         let running = machine.start_recording();
-        // This severity starts no capture.
+        // The packet that raises the alert. This severity starts no capture.
+        machine.send_from(1, 1..2);
         machine.log_alert_on(1, 3);
         machine.wait_printed(r#""archived":"#);
         assert_eq!(machine.files_with_password(), [""; 0], "after an alert");
