@@ -1,0 +1,10 @@
+//! Prepares frames so that an analyzer inspects what the receiver got, on a link and from a file.
+#![forbid(unsafe_code)]
+
+/// An Ethernet frame on its way to an analyzer.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Frame<'a> {
+    pub bytes: &'a [u8],
+    pub wire_length: u32,
+    pub stamp_ns: u64,
+}
