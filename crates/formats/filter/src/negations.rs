@@ -39,9 +39,9 @@ impl Negations {
         if has(Polarity::Positive, &is_of_address) {
             return Ok(None);
         }
-        let beside_ports = beside_ports(tree, Polarity::Positive);
+        let joined = tests_joined_with_ports(tree, Polarity::Positive);
         let inner = copy(&|test| {
-            test.ports_of().is_some() || (is_of_protocol(test) && beside_ports.contains(&test.position))
+            test.ports_of().is_some() || (identifies_no_sender(test) && joined.contains(&test.position))
         })?;
         Ok(copy(&|_| true)?.map(|outermost| Self { outermost, inner }))
     }
@@ -80,13 +80,15 @@ fn only_negated(test: &Test<'_>, polarity: Polarity, counts: bool) -> String {
 }
 
 /// The positions of the tests that refuse a packet together with a port, as in `not (tcp and port 104)`.
-fn beside_ports(node: &Expression<'_>, polarity: Polarity) -> Vec<usize> {
+fn tests_joined_with_ports(node: &Expression<'_>, polarity: Polarity) -> Vec<usize> {
     match (node, polarity) {
         (Expression::Test(_), _) => Vec::new(),
-        (Expression::Not(inner), _) => beside_ports(inner, polarity.flipped()),
-        (Expression::And(a, b), Polarity::Positive) | (Expression::Or(a, b), Polarity::Negative) => {
-            [beside_ports(a, polarity), beside_ports(b, polarity)].concat()
-        }
+        (Expression::Not(inner), _) => tests_joined_with_ports(inner, polarity.flipped()),
+        (Expression::And(a, b), Polarity::Positive) | (Expression::Or(a, b), Polarity::Negative) => [
+            tests_joined_with_ports(a, polarity),
+            tests_joined_with_ports(b, polarity),
+        ]
+        .concat(),
         _ => {
             let tests = node.tests();
             let has_negated_port =
@@ -102,7 +104,7 @@ fn beside_ports(node: &Expression<'_>, polarity: Polarity) -> Vec<usize> {
 }
 
 /// Whether it tests a protocol, a length or the bytes of a transport header, none of which tells who sent a packet.
-fn is_of_protocol(test: &Test<'_>) -> bool {
+fn identifies_no_sender(test: &Test<'_>) -> bool {
     match &test.kind {
         TestKind::Protocol(_) | TestKind::Length(..) => true,
         TestKind::Value(qualifiers, _) => qualifiers.kind == Some("proto"),

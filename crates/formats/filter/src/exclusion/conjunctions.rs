@@ -16,16 +16,16 @@ const SERVICE_PORT: &str = "ether[200000:2]";
 /// The filter with `or` in the place of each such `and`, which matches all that the text does. `None` without any.
 pub(super) fn with_alternatives(text: &str) -> Option<String> {
     let tree = parser::parse(&lexer::tokenize_any_length(text).ok()?).ok()?;
-    let corrected = corrected(&tree).text();
-    (corrected != tree.text()).then_some(corrected)
+    let rewritten = replace_impossible_ands(&tree).text();
+    (rewritten != tree.text()).then_some(rewritten)
 }
 
-fn corrected<'a>(node: &Expression<'a>) -> Expression<'a> {
-    let of = |node| Box::new(corrected(node));
+fn replace_impossible_ands<'a>(node: &Expression<'a>) -> Expression<'a> {
+    let of = |node| Box::new(replace_impossible_ands(node));
     match node {
         Expression::And(..) if !can_match(node) => {
-            let operands = conjuncts(node).into_iter().map(corrected);
-            loosened(operands.collect()).unwrap_or_else(|| node.clone())
+            let operands = conjuncts(node).into_iter().map(replace_impossible_ands);
+            join_as_alternatives(operands.collect()).unwrap_or_else(|| node.clone())
         }
         Expression::And(a, b) => Expression::And(of(a), of(b)),
         Expression::Or(a, b) => Expression::Or(of(a), of(b)),
@@ -41,8 +41,8 @@ fn conjuncts<'n, 'a>(node: &'n Expression<'a>) -> Vec<&'n Expression<'a>> {
     }
 }
 
-/// Joins the operands of one subject with `or`, or all operands if that is not enough. Exceptions stay unless they leave nothing.
-fn loosened(operands: Vec<Expression<'_>>) -> Option<Expression<'_>> {
+/// Joins the operands of one category with `or`, or all operands if that is not enough. Exceptions stay unless they leave nothing.
+fn join_as_alternatives(operands: Vec<Expression<'_>>) -> Option<Expression<'_>> {
     let and = |a, b| Expression::And(Box::new(a), Box::new(b));
     let or = |a, b| Expression::Or(Box::new(a), Box::new(b));
     let (exceptions, named): (Vec<_>, Vec<_>) =
@@ -51,7 +51,7 @@ fn loosened(operands: Vec<Expression<'_>>) -> Option<Expression<'_>> {
     for operand in named.iter().cloned() {
         match groups
             .iter_mut()
-            .find(|group| subject(group) == subject(&operand))
+            .find(|group| first_test_category(group) == first_test_category(&operand))
         {
             Some(group) => *group = or(group.clone(), operand),
             None => groups.push(operand),
@@ -72,7 +72,7 @@ fn loosened(operands: Vec<Expression<'_>>) -> Option<Expression<'_>> {
 }
 
 /// What the first test of an operand is about.
-fn subject(operand: &Expression<'_>) -> &'static str {
+fn first_test_category(operand: &Expression<'_>) -> &'static str {
     match operand.tests()[0].0.kind {
         TestKind::Value(qualifiers, _) => match qualifiers.kind {
             Some("port" | "portrange") => "port",
