@@ -17,7 +17,8 @@ pub struct Account {
 }
 
 impl Account {
-    /// Neither Debian nor systemd gives this number to a user. Not `nobody`, whose other processes could read the traffic.
+    /// The account that runs programs for root. Neither Debian nor systemd gives its number to a user.
+    /// It is not the user `nobody`, whose other processes could read the traffic.
     const UNPRIVILEGED: Self = Self {
         uid: 65530,
         gid: 65530,
