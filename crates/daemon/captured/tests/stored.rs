@@ -92,18 +92,7 @@ impl History {
 
     /// Records one frame a second after the last segment, as a daemon that starts then. Returns its time.
     fn append(&self, frame: &[u8]) -> Duration {
-        let settings = Settings {
-            flow_starts: None,
-            bytes: Settings::MIN_BYTES,
-            max_age: Duration::from_secs(86_400),
-            keep_free_bytes: 0,
-            max_rate: None,
-            max_cpu_percent: 100,
-            cut_off_bytes: None,
-            cut_encrypted: false,
-            key: ArchiveKey::new(self.directory.path().join("test.key"), true),
-            volatile_key: None,
-        };
+        let settings = Settings::smallest(ArchiveKey::new(self.directory.path().join("test.key"), true));
         settings.key.reload();
         let last = self.segments.as_array().unwrap().last().unwrap();
         let stamp_ns = last["untilNs"].as_u64().unwrap() + SECOND_NS;

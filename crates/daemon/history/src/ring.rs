@@ -64,6 +64,23 @@ impl Settings {
     /// Sixteen segments, each large enough for the largest block.
     pub const MIN_BYTES: u64 = 64 << 20;
 
+    /// The smallest ring that stores every frame for a day, and has no other limit.
+    #[must_use]
+    pub fn smallest(key: ArchiveKey) -> Self {
+        Self {
+            bytes: Self::MIN_BYTES,
+            max_age: Duration::from_secs(86_400),
+            keep_free_bytes: 0,
+            max_rate: None,
+            max_cpu_percent: 100,
+            cut_off_bytes: None,
+            cut_encrypted: false,
+            key,
+            volatile_key: None,
+            flow_starts: None,
+        }
+    }
+
     /// Whether every frame is stored.
     #[must_use]
     pub fn stores_everything(&self) -> bool {

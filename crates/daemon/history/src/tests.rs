@@ -25,18 +25,7 @@ const STEP_NS: u64 = 500_000;
 const ALL: Range<u64> = 0..u64::MAX;
 
 fn settings() -> Settings {
-    Settings {
-        bytes: Settings::MIN_BYTES,
-        max_age: Duration::from_secs(86_400),
-        keep_free_bytes: 0,
-        max_rate: None,
-        max_cpu_percent: 100,
-        cut_off_bytes: None,
-        cut_encrypted: false,
-        flow_starts: None,
-        key: [1; 32].into(),
-        volatile_key: None,
-    }
+    Settings::smallest([1; 32].into())
 }
 
 fn stamp(number: u64) -> u64 {

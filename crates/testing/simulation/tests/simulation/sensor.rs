@@ -142,15 +142,8 @@ pub struct Sensor {
 fn flow_ring(path: &Path) -> Arc<DiskRing> {
     let settings = Settings {
         bytes: 128 << 20,
-        max_age: Duration::from_secs(86_400),
-        keep_free_bytes: 0,
-        max_rate: None,
-        max_cpu_percent: 100,
-        cut_off_bytes: None,
-        cut_encrypted: false,
-        key: [1; 32].into(),
-        volatile_key: None,
         flow_starts: Some(FlowStartLimits { daily_bytes: 1 << 40 }),
+        ..Settings::smallest([1; 32].into())
     };
     let [interface, namespace, name] = ["test0", "test", "test"].map(String::from);
     Directory::open(path, settings).unwrap().ring(RingOwner {

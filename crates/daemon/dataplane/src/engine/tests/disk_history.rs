@@ -10,16 +10,9 @@ const FRAMES: u64 = 30_000;
 
 fn new_ring(path: &std::path::Path, max_rate: Option<u64>) -> (Directory, Arc<trawl_history::DiskRing>) {
     let settings = Settings {
-        flow_starts: None,
-        bytes: Settings::MIN_BYTES,
         max_age: Duration::from_secs(3600),
-        keep_free_bytes: 0,
         max_rate,
-        max_cpu_percent: 100,
-        cut_off_bytes: None,
-        cut_encrypted: false,
-        key: [1; 32].into(),
-        volatile_key: None,
+        ..Settings::smallest([1; 32].into())
     };
     let directory = Directory::open(path, settings).unwrap();
     let ring = directory.ring(RingOwner {

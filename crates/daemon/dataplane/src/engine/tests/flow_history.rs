@@ -88,16 +88,8 @@ fn key_in(directory: &Path) -> ArchiveKey {
 /// Lets an engine read the flow history in the copy of a stored archive.
 pub(super) fn add_stored_flow_history(engine: &Engine, directory: &Path) {
     let settings = Settings {
-        bytes: Settings::MIN_BYTES,
-        max_age: Duration::from_secs(86_400),
-        keep_free_bytes: 0,
-        max_rate: None,
-        max_cpu_percent: 100,
-        cut_off_bytes: None,
-        cut_encrypted: false,
-        key: key_in(directory),
-        volatile_key: None,
         flow_starts: Some(FlowStartLimits { daily_bytes: 1 << 30 }),
+        ..Settings::smallest(key_in(directory))
     };
     let rings = Directory::open(&directory.join("flows"), settings)
         .unwrap()
