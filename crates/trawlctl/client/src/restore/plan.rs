@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use jiff::{SignedDuration, Timestamp};
 use serde_json::json;
-use trawl_api::{CaptureJobStatus, GoDuration, LegalHold, clean, limits};
+use trawl_api::{CaptureJobStatus, FailureReason, GoDuration, LegalHold, clean, limits};
 use trawl_artifact::keys::capture_key;
 use trawl_lifecycle::retention::deadline;
 
@@ -221,13 +221,13 @@ fn unverified_file(
     history: Option<&CaptureHistory>,
     is_hold_known: bool,
 ) -> Option<Step> {
-    let fields = &saved.job.fields["status"];
-    let status = serde_json::from_value(fields.clone())
+    let status = serde_json::from_value(saved.job.fields["status"].clone())
         .ok()
         .filter(CaptureJobStatus::has_unverified_file)?;
+    let reason = status.failure.as_ref().map(|failure| failure.reason);
     match sources.stored.and_then(|stored| stored.get(uid)) {
         // A file that only arrived late can pass the verification.
-        Some(Ok(_)) if fields["failure"]["reason"] != "ArtifactMismatch" => return None,
+        Some(Ok(_)) if reason != Some(FailureReason::ArtifactMismatch) => return None,
         Some(_) => {}
         // A listing omits files without a manifest, so it does not show that this one is gone.
         None if status.is_past_retention(saved.saved_at)
