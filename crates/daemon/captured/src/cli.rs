@@ -238,7 +238,7 @@ pub(crate) struct SocketArgs {
 }
 
 /// Whether a command shares the interface that it opens.
-#[derive(Debug, Args)]
+#[derive(Clone, Copy, Debug, Args)]
 pub(crate) struct SharingArgs {
     /// Take every frame away from this machine and its other programs, with AF_XDP. That is fastest, and right for a port
     /// that only receives mirrored traffic. Without it, the interface is shared, and its frames are copied (AF_PACKET).

@@ -8,7 +8,7 @@ use trawl_control::{Attach, Attachment, AttachmentStatus, Client, TapIdentity};
 use trawl_serve::signals::ShutdownSignals;
 
 use crate::attachment::interfaces::{Interfaces, label};
-use crate::cli::AttachArgs;
+use crate::cli::{AttachArgs, SharingArgs};
 use crate::commands::record::print_notes;
 use crate::output::{message, warning};
 use crate::quantity::format_bytes;
@@ -22,7 +22,7 @@ pub(crate) async fn run(args: AttachArgs) -> anyhow::Result<ExitCode> {
     let request = Attach {
         history_bytes: args.history,
         history_ms: args.history_time.map(|time| time.as_millis() as u64),
-        ..request_for(&interfaces, args.sharing.node)
+        ..request_for(&interfaces, args.sharing)
     };
     let attachment = tokio::select! {
         attached = client.attach(request.clone()) => attached?,
@@ -40,14 +40,14 @@ pub(crate) async fn run(args: AttachArgs) -> anyhow::Result<ExitCode> {
 
 /// The kind and all interfaces are part of the identity. Otherwise two commands that disagree about them would replace
 /// each other's attachment for ever.
-pub(crate) fn request_for(interfaces: &Interfaces, allow_xdp_programs: bool) -> Attach {
+pub(crate) fn request_for(interfaces: &Interfaces, sharing: SharingArgs) -> Attach {
     let tap = TapIdentity {
         namespace: "trawl-attach".into(),
         name: interfaces.to_string(),
         uid: if interfaces.is_mirror() { "mirror" } else { "node" }.into(),
     };
     Attach {
-        refuse_xdp_programs: !interfaces.is_mirror() && !allow_xdp_programs,
+        refuse_xdp_programs: !interfaces.is_mirror() && !sharing.node,
         ..interfaces.request(tap)
     }
 }

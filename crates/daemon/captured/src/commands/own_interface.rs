@@ -7,17 +7,17 @@ use anyhow::anyhow;
 use crate::attachment::interfaces::{Interfaces, command_tap};
 use crate::attachment::open::refuse_xdp_programs;
 use crate::attachment::{Attachment, Predecessor};
-use crate::cli::RingArgs;
+use crate::cli::{RingArgs, SharingArgs};
 use crate::output::message;
 
 /// Opens an interface for this command alone.
 pub(crate) async fn open(
     interfaces: Interfaces,
     args: &RingArgs,
-    allow_xdp_programs: bool,
+    sharing: SharingArgs,
 ) -> anyhow::Result<Arc<Attachment>> {
     let is_exclusive = interfaces.is_mirror();
-    if !is_exclusive && !allow_xdp_programs {
+    if !is_exclusive && !sharing.node {
         refuse_xdp_programs(&interfaces).map_err(|refused| anyhow!(refused.message))?;
     }
     if !is_exclusive && (args.backend.is_some() || args.busy_poll.is_some()) {

@@ -23,6 +23,7 @@ use trawl_serve::signals::ShutdownSignals;
 use self::report::Report;
 use self::step::StepRunner;
 use crate::attachment::interfaces::Interfaces;
+use crate::cli::SharingArgs;
 use crate::cli::selftest::SelftestArgs;
 use crate::commands::local_daemon::LocalDaemon;
 use crate::commands::own_interface;
@@ -53,8 +54,12 @@ fn start(args: SelftestArgs) -> anyhow::Result<ExitCode> {
 async fn test(args: SelftestArgs, file: File, daemon: LocalDaemon) -> anyhow::Result<ExitCode> {
     let interrupted = catch_signals()?;
     let ports = ports::take(&args, &daemon).await?;
-    let receiver = Interfaces::of_options(std::slice::from_ref(&args.receive), true)?;
-    let attachment = own_interface::open(receiver, &args.ring, false).await?;
+    let sharing = SharingArgs {
+        exclusive: true,
+        node: false,
+    };
+    let receiver = Interfaces::of_options(std::slice::from_ref(&args.receive), sharing.exclusive)?;
+    let attachment = own_interface::open(receiver, &args.ring, sharing).await?;
     let runner = StepRunner {
         args: &args,
         attachment: &attachment,

@@ -88,7 +88,7 @@ impl StatusSource {
             return Ok(Self::Daemon(client, Some(found.tap)));
         }
         Ok(Self::Standalone(
-            own_interface::open(interfaces, &args.ring, args.sharing.node).await?,
+            own_interface::open(interfaces, &args.ring, args.sharing).await?,
         ))
     }
 

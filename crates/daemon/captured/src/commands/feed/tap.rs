@@ -10,6 +10,7 @@ use tokio::process::{Child, Command};
 use trawl_control::{Attach, Attachment, Client, DEFAULT_SOCKET, TapIdentity};
 
 use crate::attachment::interfaces::Interfaces;
+use crate::cli::SharingArgs;
 use crate::cli::feed::FeedArgs;
 use crate::commands::attach;
 use crate::commands::local_daemon::LocalDaemon;
@@ -20,7 +21,7 @@ pub(super) struct Tap {
     daemon: LocalDaemon,
     interfaces: Interfaces,
     request: Attach,
-    allow_xdp_programs: bool,
+    sharing: SharingArgs,
     attachment: Option<Attachment>,
     /// Whether another client had attached the interface first.
     has_other_owner: bool,
@@ -46,8 +47,8 @@ impl Tap {
         }
         Ok(Self {
             daemon,
-            request: attach::request_for(&interfaces, args.sharing.node),
-            allow_xdp_programs: args.sharing.node,
+            request: attach::request_for(&interfaces, args.sharing),
+            sharing: args.sharing,
             interfaces,
             attachment: None,
             has_other_owner: false,
@@ -63,7 +64,7 @@ impl Tap {
     pub async fn attach(&mut self) -> anyhow::Result<TapIdentity> {
         let found = self.daemon.attachment_of(&self.interfaces).await?;
         // An earlier command may have shared it, and its attachment ends without a client.
-        let shared = attach::request_for(&self.interfaces.shared(), self.allow_xdp_programs);
+        let shared = attach::request_for(&self.interfaces.shared(), self.sharing);
         if self.attachment.is_none() && found.as_ref().is_some_and(|found| found.tap == shared.tap) {
             self.request = shared;
         }

@@ -32,7 +32,7 @@ pub(super) async fn record(prepared: Prepared) -> anyhow::Result<(RecordArgs, Ou
         ..
     } = prepared;
     let mut signals = Signals::new()?;
-    let mut attachment = own_interface::open(interfaces, &args.ring, args.sharing.node).await?;
+    let mut attachment = own_interface::open(interfaces, &args.ring, args.sharing).await?;
     report::print_notes(&attachment.status());
     let trigger_ns = supervise_until(&mut attachment, signals.wait_for_trigger(&args, args.pre)).await?;
     if let Some(reason) = attachment.unavailable_reason() {
