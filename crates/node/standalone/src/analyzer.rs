@@ -10,13 +10,13 @@ use trawl_feed::suricata;
 use crate::Args;
 use crate::cli::DEFAULT_EVE;
 use crate::own_daemon::{captured_program, terminate};
-use crate::private_log::PrivateLog;
+use crate::private_log::LogLocation;
 
 /// Holds nothing when the user runs Suricata.
 pub struct Analyzer(Option<Child>);
 
 impl Analyzer {
-    pub fn start(args: &Args, socket: &Path, log: Option<&PrivateLog>) -> anyhow::Result<Self> {
+    pub fn start(args: &Args, socket: &Path, log: &LogLocation) -> anyhow::Result<Self> {
         let feed = &args.feed;
         if feed.program.is_empty() {
             return Ok(Self(None));
@@ -38,12 +38,12 @@ impl Analyzer {
         ] {
             command.args(value.iter().map(|value| format!("{flag}={value}")));
         }
-        if let Some(log) = log {
+        if let Some(log) = log.private() {
             command.arg("--private-log").arg(&log.directory);
             command.args(args.never_record.is_some().then_some("--no-logged-payload"));
         }
         command.arg("--").arg(&feed.program[0]);
-        if log.is_none() {
+        if matches!(log, LogLocation::BySettings(_)) {
             command.args(own_log_arguments(args)?);
         }
         command.args(&feed.program[1..]).stdin(Stdio::null());
@@ -79,9 +79,6 @@ impl Analyzer {
 /// Keeps the feed from replacing the log that `--eve` names with a private log.
 fn own_log_arguments(args: &Args) -> anyhow::Result<Vec<String>> {
     let program = &args.feed.program;
-    if !trawl_feed::is_suricata(program) || suricata::log_directory(program).is_some() {
-        return Ok(Vec::new());
-    }
     let settings = suricata::settings(&program[0], &program[1..])
         .with_context(|| format!("cannot read the settings of {}", program[0].display()))?;
     let directory = settings

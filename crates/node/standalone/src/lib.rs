@@ -53,7 +53,7 @@ use health::Reports;
 use misses::MissRecord;
 use notifications::ReportFile;
 use open_files::WriterSearch;
-use private_log::PrivateLog;
+use private_log::{LogLocation, PrivateLog};
 pub use status::status;
 use suricata_monitor::SuricataMonitor;
 use suricata_settings::SuricataCommand;
@@ -91,12 +91,8 @@ async fn watch(args: Args) -> anyhow::Result<()> {
             "cannot record the public key; trawlctl capture verify needs --manifest-key for these captures"
         );
     }
-    let private_log = PrivateLog::create(&args, directory.cursor_file())?;
-    let log_path = private_log
-        .as_ref()
-        .map(PrivateLog::file)
-        .or_else(|| private_log::named_log(&args));
-    let log_path = log_path.unwrap_or_else(|| cli::DEFAULT_EVE.into());
+    let log_location = LogLocation::prepare(&args, directory.cursor_file())?;
+    let log_path = log_location.file();
     let log = EveLog::open(
         &log_path,
         !args.feed.program.is_empty(),
@@ -104,7 +100,7 @@ async fn watch(args: Args) -> anyhow::Result<()> {
         Origin::local(interface, &node),
     );
     let mut log = log.with_context(|| format!("--eve {}", log_path.display()))?;
-    log.is_private = private_log.is_some();
+    log.is_private = log_location.private().is_some();
     log.resume(health::saved_problems(&args.output), std::time::Instant::now());
     let tap = ObjectIdentity {
         namespace: "local".into(),
@@ -170,7 +166,7 @@ async fn watch(args: Args) -> anyhow::Result<()> {
         report_file.clone(),
     );
     captures.resume()?;
-    let mut analyzer = Analyzer::start(&args, captured.socket(), private_log.as_ref())?;
+    let mut analyzer = Analyzer::start(&args, captured.socket(), &log_location)?;
     print(&format!(
         "watching {all_interfaces} and {}; captures go to {}",
         log_path.display(),
@@ -185,7 +181,7 @@ async fn watch(args: Args) -> anyhow::Result<()> {
         error = analyzer.wait() => Err(error),
         result = suricata.run(&eve, writer, tap_facts, &command, &reports) => result.context("cannot check Suricata"),
         () = home_networks => Ok(()),
-        () = PrivateLog::delete_finished(private_log.as_ref()) => Ok(()),
+        () = PrivateLog::delete_finished(log_location.private()) => Ok(()),
         () = source.retry_save(&args.output) => Ok(()),
         () = reports.publish(&args.output, &suspects) => Ok(()),
         () = report_file.write_periodically(&reports) => Ok(()),

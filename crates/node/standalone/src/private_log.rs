@@ -12,18 +12,49 @@ use trawl_feed::suricata::{self, EVE_FILE};
 use trawl_tail::Cursor;
 
 use crate::Args;
+use crate::cli::DEFAULT_EVE;
 use crate::directory::STATE;
 
 const DIRECTORY: &str = "suricata";
 const DELETION_INTERVAL: Duration = Duration::from_secs(5);
 
-/// The user's own log: the file of `--eve`, or else the one in the directory of Suricata's `-l`.
-pub fn named_log(args: &Args) -> Option<PathBuf> {
-    let program = &args.feed.program;
-    let directory = suricata::log_directory(program).filter(|_| trawl_feed::is_suricata(program));
-    args.eve
-        .clone()
-        .or(directory.map(|directory| directory.join(EVE_FILE)))
+/// Where Suricata's log is.
+pub enum LogLocation {
+    Private(PrivateLog),
+    /// The file of `--eve`, for a Suricata that this program starts without `-l`.
+    BySettings(PathBuf),
+    /// The file of `--eve`, or else the one in the directory of Suricata's `-l`, or else the usual one.
+    Named(PathBuf),
+}
+
+impl LogLocation {
+    /// Creates the directory of a private log.
+    pub fn prepare(args: &Args, cursor_file: PathBuf) -> anyhow::Result<Self> {
+        let program = &args.feed.program;
+        let eve = args.eve.clone();
+        if !trawl_feed::is_suricata(program) {
+            return Ok(Self::Named(eve.unwrap_or_else(|| DEFAULT_EVE.into())));
+        }
+        Ok(match (eve, suricata::log_directory(program)) {
+            (None, None) => Self::Private(PrivateLog::create(args, cursor_file)?),
+            (Some(file), None) => Self::BySettings(file),
+            (eve, Some(directory)) => Self::Named(eve.unwrap_or_else(|| directory.join(EVE_FILE))),
+        })
+    }
+
+    pub fn file(&self) -> PathBuf {
+        match self {
+            Self::Private(log) => log.file(),
+            Self::BySettings(file) | Self::Named(file) => file.clone(),
+        }
+    }
+
+    pub fn private(&self) -> Option<&PrivateLog> {
+        match self {
+            Self::Private(log) => Some(log),
+            Self::BySettings(_) | Self::Named(_) => None,
+        }
+    }
 }
 
 pub struct PrivateLog {
@@ -32,11 +63,7 @@ pub struct PrivateLog {
 }
 
 impl PrivateLog {
-    /// `None` if the log is the user's own.
-    pub fn create(args: &Args, cursor_file: PathBuf) -> anyhow::Result<Option<Self>> {
-        if named_log(args).is_some() || !trawl_feed::is_suricata(&args.feed.program) {
-            return Ok(None);
-        }
+    fn create(args: &Args, cursor_file: PathBuf) -> anyhow::Result<Self> {
         let directory = args.output.join(STATE).join(DIRECTORY);
         if !directory.exists() {
             // A saved position belongs to another log.
@@ -52,10 +79,10 @@ impl PrivateLog {
         if new.file().symlink_metadata().is_ok_and(|file| !file.is_file()) {
             fs::remove_file(new.file()).with_context(|| format!("{} is no file", new.file().display()))?;
         }
-        Ok(Some(new))
+        Ok(new)
     }
 
-    pub fn file(&self) -> PathBuf {
+    fn file(&self) -> PathBuf {
         self.directory.join(EVE_FILE)
     }
 
