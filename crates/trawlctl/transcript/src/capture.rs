@@ -5,9 +5,12 @@ use std::io::{self, Read};
 use std::ops::ControlFlow;
 use std::os::unix::fs::FileExt;
 
-use trawl_artifact::trigger_packet::COMMENT;
+use trawl_artifact::trigger_packet::{COMMENT, MatchedBy};
 use trawl_decompress::Decompressor;
+use trawl_filter::decode::Packets;
+use trawl_inspection::checksums::Checksums;
 use trawl_pcapng::{Checker, PacketReader, ReadError};
+use trawl_view::flow::FlowKey;
 use trawl_view::link::to_ethernet;
 
 use crate::fragments::Fragments;
@@ -61,33 +64,70 @@ pub fn each_packet(
     capture: &dyn Capture,
     visit: &mut dyn FnMut(&Packet<'_>) -> ControlFlow<()>,
 ) -> Result<(), ReadError> {
+    each_packet_counting(capture, None, &mut 0, visit)
+}
+
+/// Also counts the segments of `flow` that are left out for a wrong checksum, unless `visit` breaks.
+pub fn each_packet_counting(
+    capture: &dyn Capture,
+    flow: Option<FlowKey>,
+    left_out: &mut u64,
+    visit: &mut dyn FnMut(&Packet<'_>) -> ControlFlow<()>,
+) -> Result<(), ReadError> {
     let mut reader = PacketReader::open(Decompressor::new(capture.reader())?)?;
-    let (mut fragments, mut number) = (Fragments::default(), 0);
+    let (mut checksums, mut fragments) = (Checksums::default(), Fragments::default());
+    let (mut number, mut state) = (0, ControlFlow::Continue(()));
     let result = loop {
-        let packet = match reader.next_packet() {
+        let next = reader.next_packet();
+        let mut delivered = 0;
+        let mut deliver = |checked: trawl_inspection::Frame<'_>,
+                           (frame, is_counted): (Frame<'static>, bool)| {
+            delivered += u64::from(is_counted);
+            if state.is_continue() {
+                let bytes = checked.bytes;
+                state = fragments.push(Frame { bytes, ..frame }, visit);
+            }
+        };
+        let packet = match next {
             Ok(Some(packet)) => packet,
-            end => break end.map(drop),
+            end => {
+                checksums.expire(u64::MAX, deliver);
+                *left_out -= delivered;
+                break end.map(drop);
+            }
         };
         number += 1;
         let Some(ethernet) = to_ethernet(packet.link_type, &packet.data) else {
             continue;
         };
+        let mark = packet.comment.as_deref().filter(|text| text.starts_with(COMMENT));
+        // The frame waits for its bytes, which the checksums may deliver later.
         let frame = Frame {
-            bytes: &ethernet.bytes,
+            bytes: &[],
             number,
             time_ns: packet.time_ns,
-            mark: packet
-                .comment
-                .as_deref()
-                .and_then(|text| text.strip_prefix(COMMENT)),
+            mark: mark.map(MatchedBy::of_comment),
             has_bad_fragments: false,
         };
-        if fragments.push(frame, visit).is_break() {
+        let unchecked = trawl_inspection::Frame {
+            bytes: &ethernet.bytes,
+            wire_length: ethernet.bytes.len() as u32,
+            stamp_ns: packet.time_ns.unwrap_or(0),
+        };
+        let is_counted = flow.is_some_and(|flow| {
+            let ip = Packets::of(unchecked.bytes).innermost_ip();
+            ip.and_then(|ip| Packet::new(frame, ip))
+                .is_some_and(|packet| packet.flow == flow)
+        });
+        checksums.expire(unchecked.stamp_ns, &mut deliver);
+        checksums.push(unchecked, (frame, is_counted), deliver);
+        *left_out = *left_out + u64::from(is_counted) - delivered;
+        if state.is_break() {
             return Ok(());
         }
     };
-    match fragments.finish(visit) {
-        ControlFlow::Break(()) => Ok(()),
-        ControlFlow::Continue(()) => result,
+    match state.is_break() || fragments.finish(visit).is_break() {
+        true => Ok(()),
+        false => result,
     }
 }

@@ -4,6 +4,7 @@ use std::collections::VecDeque;
 use std::net::IpAddr;
 use std::ops::{ControlFlow, Range};
 
+use trawl_artifact::trigger_packet::MatchedBy;
 use trawl_filter::Datagram;
 use trawl_filter::decode::{FragmentPart, Packets};
 use trawl_view::flow::Vlans;
@@ -38,7 +39,7 @@ struct Partial {
     ranges: Vec<Range<usize>>,
     length: Option<usize>,
     has_conflict: bool,
-    mark: Option<String>,
+    mark: Option<MatchedBy>,
     /// These three are of the latest fragment.
     frame: Vec<u8>,
     number: u64,
@@ -104,7 +105,7 @@ impl Fragments {
             bytes: &partial.frame,
             number: partial.number,
             time_ns: partial.time_ns,
-            mark: partial.mark.as_deref(),
+            mark: partial.mark,
             has_bad_fragments: partial.has_conflict || !partial.is_complete(),
         };
         self.decode(frame, Packets::of_ip(&partial.to_packet()), depth, visit)
@@ -145,7 +146,7 @@ impl Partial {
             self.ranges.partition_point(|other| other.start < range.start),
             range,
         );
-        self.mark = self.mark.take().or(frame.mark.map(str::to_owned));
+        self.mark = self.mark.or(frame.mark);
         self.frame = frame.bytes[..frame.bytes.len().min(KEPT_FRAME_BYTES)].to_vec();
         (self.number, self.time_ns) = (frame.number, frame.time_ns);
     }
@@ -163,7 +164,7 @@ impl Partial {
     }
 
     fn has_expired(&self, now: Frame<'_>) -> bool {
-        now.number - self.number > MAX_DISTANCE
+        now.number.saturating_sub(self.number) > MAX_DISTANCE
             || now
                 .time_ns
                 .zip(self.time_ns)

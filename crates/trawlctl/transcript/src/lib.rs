@@ -5,7 +5,7 @@
 //!
 //! | Module | Step |
 //! |---|---|
-//! | `capture`, `fragments`, `packet` | from a file to whole IP packets, inside their tunnels |
+//! | `capture`, `fragments`, `packet` | from a file to whole IP packets, inside their tunnels, without those that a wrong checksum voids |
 //! | `flow`, `connections`, `select` | which packets belong to the conversation |
 //! | `tcp`, `byte_map` | from segments to [`Piece`]s in the order of the streams |
 //! | `highlight`, `rule` | marks what the alert has matched |

@@ -1,6 +1,6 @@
 //! An IP packet of the file, and what its transport header says.
 
-use trawl_artifact::trigger_packet::digest;
+use trawl_artifact::trigger_packet::{MatchedBy, digest};
 use trawl_filter::decode::{self, Packets, Payload, unknown_tunnel_port};
 use trawl_filter::{Tcp, mirrored_frame};
 use trawl_view::flow::{Endpoint, FlowKey};
@@ -23,8 +23,8 @@ pub struct Frame<'a> {
     /// From 1, as in Wireshark.
     pub number: u64,
     pub time_ns: Option<u64>,
-    /// The rest of the comment that marks the file's trigger packet.
-    pub mark: Option<&'a str>,
+    /// Present on the file's trigger packet.
+    pub mark: Option<MatchedBy>,
     /// Whether fragments of its datagram are missing or contradict each other.
     pub has_bad_fragments: bool,
 }

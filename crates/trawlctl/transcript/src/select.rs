@@ -9,7 +9,7 @@ use trawl_artifact::trigger_packet::MatchedBy;
 use trawl_pcapng::ReadError;
 use trawl_view::flow::{Endpoint, FlowKey, Vlans};
 
-use crate::capture::{self, Capture, each_packet};
+use crate::capture::{self, Capture, each_packet, each_packet_counting};
 use crate::connections::Connections;
 use crate::packet::{ACK, FIN, Packet, RST, SYN, TCP, has_ports};
 use crate::rule::Contents;
@@ -161,8 +161,7 @@ impl Candidate {
             self.rank = rank;
             self.trigger = (rank < Rank::Time(0)).then(|| Trigger {
                 packet: packet.frame.number,
-                is_by_time: rank == Rank::Marked
-                    && packet.frame.mark.map(MatchedBy::of_comment) == Some(MatchedBy::Time),
+                is_by_time: rank == Rank::Marked && packet.frame.mark == Some(MatchedBy::Time),
             });
         }
     }
@@ -208,7 +207,8 @@ impl Transcript {
                 .min_by_key(|found| found.rank)
         };
         let (mut best, mut current) = (None, None::<Candidate>);
-        let damage = each_packet(capture, &mut |packet| {
+        let mut wrong_checksums = 0;
+        let damage = each_packet_counting(capture, Some(flow), &mut wrong_checksums, &mut |packet| {
             if let Some(packet) = seen.accept(packet) {
                 if let Some(ended) = current.take_if(|current| current.number != seen.number) {
                     best = better([best.take(), Some(ended)]);
@@ -252,6 +252,10 @@ impl Transcript {
             (
                 without_ports,
                 "of these hosts whose ports are cut off or in a missing fragment",
+            ),
+            (
+                wrong_checksums,
+                "with these addresses and ports and a wrong checksum",
             ),
         ] {
             warnings.extend((count > 0).then(|| format!("packets {which} are left out: {count}")));

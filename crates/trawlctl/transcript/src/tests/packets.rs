@@ -76,6 +76,43 @@ fn marks_missing_and_conflicting_fragments() {
     assert!(found.warnings[0].contains("missing fragment"));
 }
 
+fn with_wrong_checksum(mut frame: Vec<u8>) -> Vec<u8> {
+    frame[50] ^= 1;
+    frame
+}
+
+#[test]
+fn leaves_out_and_counts_segments_with_a_wrong_checksum() {
+    let (mut connection, mut frames) = open();
+    let (mut other, _) = open();
+    other.port += 1;
+    frames.extend([
+        with_wrong_checksum(connection.ahead(CLIENT, 0, "R", b"")),
+        with_wrong_checksum(connection.ahead(CLIENT, 0, "A", b"benign")),
+        connection.send(CLIENT, "A", b"attack"),
+        other.send(CLIENT, "S", b""),
+        with_wrong_checksum(other.send(CLIENT, "R", b"")),
+    ]);
+    assert_eq!(marked(&frames, 6), ">[attack]");
+    let found = Transcript::find(&pcapng(&frames, 6, &[]), &Selection::default()).unwrap();
+    assert_eq!(
+        found.warnings,
+        ["packets with these addresses and ports and a wrong checksum are left out: 2"]
+    );
+}
+
+#[test]
+fn keeps_wrong_checksums_that_offload_has_caused() {
+    let frames = exchange(&[(CLIENT, b"ask"), (SERVER, b"answer")]);
+    for first_wrong in [0, 3] {
+        let mut frames = frames.clone();
+        for frame in &mut frames[first_wrong..] {
+            *frame = with_wrong_checksum(frame.clone());
+        }
+        assert_eq!(marked(&frames, 4), ">[ask]|<answer");
+    }
+}
+
 #[test]
 fn keeps_datagrams_apart() {
     let frames = [udp(53, b"one"), udp(53, b"two"), udp(53, b"three")[..44].to_vec()];
