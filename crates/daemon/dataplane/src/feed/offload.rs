@@ -8,8 +8,10 @@ mod tests;
 
 pub(super) use segments::{Segment, cut};
 
+use trawl_inspection::checksums::sum;
+
 use crate::sys::sendmmsg::VnetHeader;
-use headers::{Headers, UDP, sum};
+use headers::{Headers, UDP};
 
 const ETHERNET_HEADER: usize = 14;
 

@@ -1,5 +1,7 @@
 //! Finds the TCP or UDP header whose checksum is unfinished, also inside VXLAN, Geneve and IP in IP.
 
+use trawl_inspection::checksums;
+
 use crate::sys::sendmmsg::VnetHeader;
 
 pub(super) const TCP: u8 = 6;
@@ -169,28 +171,7 @@ pub(super) fn pseudo_header_sum(frame: &[u8], ip: Layer, protocol: u8, length: u
         Layer::Ipv6(at) => frame.get(at + 8..at + 40),
         Layer::Udp(_) => None,
     };
-    let addresses = u64::from(sum(addresses.unwrap_or_default()));
-    fold(addresses + u64::from(protocol) + length as u64)
-}
-
-/// Ones' complement sum of 16-bit words (RFC 1071).
-pub(super) fn sum(bytes: &[u8]) -> u16 {
-    let (words, rest) = bytes.as_chunks::<2>();
-    let last = rest.first().map_or(0, |byte| u64::from(*byte) << 8);
-    fold(
-        words
-            .iter()
-            .map(|word| u64::from(u16::from_be_bytes(*word)))
-            .sum::<u64>()
-            + last,
-    )
-}
-
-pub(super) fn fold(mut sum: u64) -> u16 {
-    while sum > 0xffff {
-        sum = (sum & 0xffff) + (sum >> 16);
-    }
-    sum as u16
+    checksums::pseudo_header_sum(addresses.unwrap_or_default(), protocol, length)
 }
 
 /// Zero has two representations.

@@ -2,7 +2,9 @@
 
 use std::ops::Range;
 
-use super::headers::{Headers, Layer, TCP, Transport, UDP, fold, pseudo_header_sum, sum, u16_at};
+use trawl_inspection::checksums::{fold, sum};
+
+use super::headers::{Headers, Layer, TCP, Transport, UDP, pseudo_header_sum, u16_at};
 use crate::sys::sendmmsg::VnetHeader;
 
 const MIN_TCP_HEADER: usize = 20;

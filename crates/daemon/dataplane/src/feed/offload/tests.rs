@@ -2,7 +2,7 @@
 
 use proptest::prelude::*;
 
-use super::headers::{TCP, UDP, sum};
+use super::headers::{TCP, UDP};
 use super::*;
 
 const ETHERNET: [u8; 12] = [2, 0, 0, 0, 0, 1, 2, 0, 0, 0, 0, 2];
