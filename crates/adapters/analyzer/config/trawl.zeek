@@ -18,7 +18,7 @@
 # In Zeek 8.0, hash-all-files computes only MD5 and SHA-1.
 event file_new(f: fa_file) { Files::add_analyzer(f, Files::ANALYZER_SHA256); }
 
-# Otherwise TCP of senders with checksum offload is not analyzed.
+# The feed leaves out the segments that a receiver discards. The other wrong checksums come from offload.
 redef ignore_checksums = T;
 redef Pcap::snaplen = 65535;
 # For a veth feed. Otherwise Zeek shares its packets with any other reader of the same fanout group.

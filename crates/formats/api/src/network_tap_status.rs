@@ -362,6 +362,10 @@ pub struct AnalyzerStatus {
     /// cutEncrypted is off.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub packets_cut_encrypted: Option<i64>,
+    /// TCP segments that the feed has left out since the sensor started, because their receiver discards them for a wrong
+    /// checksum. They do not count as lost. Absent: there were none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub packets_wrong_checksum: Option<i64>,
     /// Sessions, segments, flows and fragments that Suricata has not inspected since the sensor started, because a memory
     /// cap was reached. Absent: not measured.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -402,6 +406,7 @@ impl AnalyzerStatus {
             packets_filtered: None,
             packets_cut_off: None,
             packets_cut_encrypted: None,
+            packets_wrong_checksum: None,
             memcap_drops: None,
             reassembly_gaps: None,
         }

@@ -302,6 +302,10 @@ fn analyzer_report(description: &mut Description, analyzer: &AnalyzerStatus, is_
         ("Filtered", analyzer.packets_filtered.map(|n| n.to_string())),
         ("Cut off", analyzer.packets_cut_off.map(|n| n.to_string())),
         (
+            "Wrong checksums",
+            analyzer.packets_wrong_checksum.map(|n| n.to_string()),
+        ),
+        (
             "Cut encrypted",
             analyzer.packets_cut_encrypted.map(|n| n.to_string()),
         ),

@@ -348,6 +348,7 @@ impl<'a> Control<'a> {
             packets_filtered: losses.filtered().map(counter),
             packets_cut_off: losses.cut_off().map(counter),
             packets_cut_encrypted: losses.encrypted().map(counter),
+            packets_wrong_checksum: losses.wrong_checksums().map(counter),
             memcap_drops: statistics.memcap_drops(None).map(counter),
             reassembly_gaps: statistics.sign(Sign::Gap).map(counter),
         };

@@ -238,9 +238,13 @@ fn write_row(text: &mut String, row: &Row) {
             .tzsp_errors
             .map(|count| format!(", {count} TZSP errors"))
             .unwrap_or_default();
+        let checksums = feed
+            .wrong_checksums
+            .map(|count| format!(", {count} wrong checksums"))
+            .unwrap_or_default();
         let _ = writeln!(
             text,
-            "  feed      {}: {} packets, {} dropped{tzsp}{problem}",
+            "  feed      {}: {} packets, {} dropped{tzsp}{checksums}{problem}",
             feed.interface, feed.packets, feed.dropped
         );
     }

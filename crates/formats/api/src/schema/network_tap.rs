@@ -299,6 +299,7 @@ fn status(status: &mut SchemaNode<'_>) {
         "packetsFiltered",
         "packetsCutOff",
         "packetsCutEncrypted",
+        "packetsWrongChecksum",
         "memcapDrops",
         "reassemblyGaps",
     ] {

@@ -95,7 +95,7 @@ const FAMILIES: [Family; 18] = [
     Family::new(
         "analyzer_skipped_packets",
         Counter,
-        "Packets that the analyzer's filter, cutOff or cutEncrypted excluded",
+        "Packets that the analyzer's filter, cutOff or cutEncrypted excluded, or that had a wrong checksum",
         |r| {
             vec![
                 Sample {
@@ -109,6 +109,10 @@ const FAMILIES: [Family; 18] = [
                 Sample {
                     label: Some(("reason", "encrypted")),
                     value: r.status.packets_cut_encrypted,
+                },
+                Sample {
+                    label: Some(("reason", "wrong_checksum")),
+                    value: r.status.packets_wrong_checksum,
                 },
             ]
         },

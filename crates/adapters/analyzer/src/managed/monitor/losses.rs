@@ -47,6 +47,7 @@ pub struct Losses {
     filtered: Total,
     cut_off: Total,
     encrypted: Total,
+    wrong_checksums: Total,
     received: Total,
     /// Packets that were taken from rings.
     read: Total,
@@ -74,7 +75,10 @@ impl Losses {
         let dropped = self.feed_drops.observe(feed.map(|feed| feed.dropped));
         let left_out = self.filtered.observe(feed.and_then(|feed| feed.filtered))
             + self.cut_off.observe(feed.and_then(|feed| feed.cut_off))
-            + self.encrypted.observe(feed.and_then(|feed| feed.encrypted));
+            + self.encrypted.observe(feed.and_then(|feed| feed.encrypted))
+            + self
+                .wrong_checksums
+                .observe(feed.map(|feed| feed.wrong_checksums.unwrap_or(0)));
         if f.choice == FeedChoice::SharedMemory {
             self.observe_rings(
                 f,
@@ -188,6 +192,10 @@ impl Losses {
 
     pub fn encrypted(&self) -> Option<u64> {
         self.encrypted.measured()
+    }
+
+    pub fn wrong_checksums(&self) -> Option<u64> {
+        self.wrong_checksums.measured().filter(|count| *count > 0)
     }
 
     /// Packets of the tap while the analyzer was not known to analyze.

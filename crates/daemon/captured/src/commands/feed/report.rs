@@ -19,6 +19,7 @@ struct Counts {
     cut_off: u64,
     encrypted: u64,
     tzsp_errors: u64,
+    wrong_checksums: u64,
 }
 
 /// Covers all feeds that the program has had.
@@ -54,6 +55,7 @@ impl Report {
             cut_off: feed.cut_off.unwrap_or(0),
             encrypted: feed.encrypted.unwrap_or(0),
             tzsp_errors: feed.tzsp_errors.unwrap_or(0),
+            wrong_checksums: feed.wrong_checksums.unwrap_or(0),
         };
         let before = std::mem::replace(&mut self.problem, tap.problem.clone());
         (before != self.problem).then(|| match &self.problem {
@@ -125,6 +127,7 @@ impl Report {
             cut_off: a.cut_off + b.cut_off,
             encrypted: a.encrypted + b.encrypted,
             tzsp_errors: a.tzsp_errors + b.tzsp_errors,
+            wrong_checksums: a.wrong_checksums + b.wrong_checksums,
         }
     }
 }
@@ -142,6 +145,9 @@ impl std::fmt::Display for Report {
         }
         if sum.tzsp_errors > 0 {
             write!(f, ", {} TZSP errors", sum.tzsp_errors)?;
+        }
+        if sum.wrong_checksums > 0 {
+            write!(f, ", {} wrong checksums", sum.wrong_checksums)?;
         }
         if self.was_interrupted {
             f.write_str("; the feed was interrupted, so more packets were lost than are counted")?;

@@ -104,6 +104,19 @@ fn encrypted_bulk_is_counted_apart_from_losses() {
 }
 
 #[test]
+fn wrong_checksums_are_counted_apart_from_losses() {
+    let mut f = on_rings();
+    f.run(10, |f| {
+        read(f);
+        *f.tap_packets.as_mut().unwrap() += 900;
+        *f.feed_status.as_mut().unwrap().wrong_checksums.get_or_insert(0) += 900;
+    });
+    f.expect(true, Running, "");
+    let losses = f.monitor.losses();
+    assert_eq!((losses.missed(), losses.wrong_checksums()), (Some(0), Some(9000)));
+}
+
+#[test]
 fn filter_in_the_content_that_discards_many_packets_degrades() {
     let mut f = on_rings();
     for (discarded, is_healthy, state, words) in
