@@ -6,8 +6,9 @@
 # Variables that the common rule sets use.
 vars:
   address-groups:
-    HOME_NET: "[10.0.0.0/8,172.16.0.0/12,192.168.0.0/16,fc00::/7]"
-    EXTERNAL_NET: "!$HOME_NET"
+    HOME_NET: "[10.0.0.0/8,172.16.0.0/12,192.168.0.0/16,fc00::/7,2000::/3]"
+    # Any global IPv6 address may be the site's own, or a peer's.
+    EXTERNAL_NET: "![10.0.0.0/8,172.16.0.0/12,192.168.0.0/16,fc00::/7]"
     AIM_SERVERS: "$EXTERNAL_NET"
     DC_SERVERS: "$HOME_NET"
     DNP3_CLIENT: "$HOME_NET"

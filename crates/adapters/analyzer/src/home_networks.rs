@@ -1,12 +1,17 @@
 //! Notices when almost no traffic is to or from the home networks. Most rules of Suricata cannot fire then.
 
-use std::collections::VecDeque;
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::IpAddr;
 use std::time::Duration;
 
 use ipnet::IpNet;
+use trawl_api::AnalyzerStatus;
+#[cfg(target_os = "linux")]
 use trawl_control::{Client, TapIdentity};
 use trawl_text::parse_network;
+
+use crate::settings::{Networks, own_values};
 
 /// How often to [sample](Samples::take).
 pub const INTERVAL: Duration = Duration::from_secs(2);
@@ -14,20 +19,26 @@ const VARIABLE: &str = "vars.address-groups.";
 /// Variables that name each other in a circle must come to an end.
 const MAX_VARIABLES: usize = 64;
 /// With fewer new packets the daemon's sample is mostly the one before.
+#[cfg(target_os = "linux")]
 const MIN_NEW_PACKETS: u64 = 64;
+/// For each address family.
 const MIN_SAMPLES: usize = 100;
-const MAX_SAMPLES: usize = 2000;
+const JUDGED_SAMPLES: usize = 2000;
+/// For both families, so that a family with 1 % of the traffic is judged, and one that has left the link is forgotten.
+const MAX_SAMPLES: usize = 16_000;
 
 /// Source and destination of the newest sampled packets.
 #[derive(Debug, Default)]
 pub struct Samples {
     pairs: VecDeque<[IpAddr; 2]>,
     /// The tap's count of packets at the last sample.
+    #[cfg(target_os = "linux")]
     packets: u64,
 }
 
 impl Samples {
     /// Asks the daemon for more, if the tap's count of packets has grown enough.
+    #[cfg(target_os = "linux")]
     pub async fn take(&mut self, daemon: &Client, tap: &TapIdentity, packets: u64) {
         if packets.abs_diff(self.packets) >= MIN_NEW_PACKETS
             && let Ok(new) = daemon.sample_addresses(tap.clone()).await
@@ -37,33 +48,102 @@ impl Samples {
         }
     }
 
-    fn add(&mut self, new: Vec<[IpAddr; 2]>) {
-        // Every link has such chatter, whatever its networks are.
+    pub fn add(&mut self, new: Vec<[IpAddr; 2]>) {
         self.pairs
-            .extend(new.into_iter().filter(|[_, to]| !to.is_multicast()));
+            .extend(new.into_iter().filter(|pair| !pair.iter().any(is_link_scoped)));
         self.pairs.drain(..self.pairs.len().saturating_sub(MAX_SAMPLES));
     }
 
-    /// Whether there are enough of them, and hardly any is to or from these networks.
-    pub fn miss(&self, home: &[IpNet]) -> bool {
+    /// The address families that have enough samples, of which hardly any is to or from these networks.
+    pub fn miss(&self, home: &[IpNet]) -> Option<Miss> {
         let is_home = |address: &IpAddr| home.iter().any(|network| network.contains(address));
-        let matching = self.pairs.iter().filter(|pair| pair.iter().any(is_home)).count();
-        self.pairs.len() >= MIN_SAMPLES && matching * 100 < self.pairs.len()
+        let missed = |is_ipv4: bool| {
+            let family = self
+                .pairs
+                .iter()
+                .rev()
+                .filter(|[from, _]| from.is_ipv4() == is_ipv4);
+            let pairs = Vec::from_iter(family.take(JUDGED_SAMPLES).copied());
+            let matching = pairs.iter().filter(|pair| pair.iter().any(is_home)).count();
+            (pairs.len() >= MIN_SAMPLES && matching * 100 < pairs.len()).then(|| busiest_network(&pairs))?
+        };
+        let (families, networks) = match (missed(true), missed(false)) {
+            (None, None) => return None,
+            (Some(ipv4), None) => ("IPv4", ipv4.to_string()),
+            (None, Some(ipv6)) => ("IPv6", ipv6.to_string()),
+            (Some(ipv4), Some(ipv6)) => ("IPv4 and IPv6", format!("{ipv4} and {ipv6}")),
+        };
+        Some(Miss { families, networks })
     }
+}
+
+/// Traffic that the home networks do not fit, in the words of a status.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Miss {
+    pub families: &'static str,
+    /// For each of the families, a network that would fit.
+    pub networks: String,
+}
+
+impl Miss {
+    /// The reason of an analyzer whose user has to change this `setting`.
+    pub fn reason(&self, setting: &str) -> String {
+        format!(
+            "{} on {}; set {setting} to include the site's networks, such as {}",
+            AnalyzerStatus::NO_HOME_TRAFFIC,
+            self.families,
+            self.networks
+        )
+    }
+}
+
+/// Every link has chatter with such addresses, whatever its networks are.
+fn is_link_scoped(address: &IpAddr) -> bool {
+    address.is_multicast()
+        || address.is_unspecified()
+        || match address {
+            IpAddr::V4(address) => address.is_link_local() || address.is_broadcast(),
+            IpAddr::V6(address) => address.is_unicast_link_local(),
+        }
+}
+
+/// The /24 or /48 that takes part in most of these packets.
+fn busiest_network(pairs: &[[IpAddr; 2]]) -> Option<IpNet> {
+    let network = |address: &IpAddr| IpNet::new(*address, if address.is_ipv4() { 24 } else { 48 }).ok();
+    let mut counts = BTreeMap::<IpNet, usize>::new();
+    for pair in pairs {
+        for network in BTreeSet::from_iter(pair.iter().filter_map(network).map(|network| network.trunc())) {
+            *counts.entry(network).or_default() += 1;
+        }
+    }
+    Some(counts.into_iter().min_by_key(|(_, count)| Reverse(*count))?.0)
+}
+
+/// Networks that include all of `HOME_NET`, for a site that has `listed` these and has these configuration `files`.
+pub fn of_site(listed: &[IpNet], files: &[String]) -> Option<Vec<IpNet>> {
+    if !listed.is_empty() || own_values(files, "HOME_NET").next().is_none() {
+        return Some(Networks::new(listed, &[]).home().into());
+    }
+    // Which file Suricata reads last is unknown, so all of them count.
+    expand_home_net(|name| Vec::from_iter(own_values(files, name)))
 }
 
 /// Networks that include all of `HOME_NET`, from what `suricata --dump-config` prints. `None` if none are known, as for
 /// `any`, a range, or only exclusions.
 pub fn parse_home_net(settings: &str) -> Option<Vec<IpNet>> {
-    let value = |name: &str| {
-        let mut lines = settings.lines();
-        lines.find_map(|line| {
+    expand_home_net(|name| {
+        let values = settings.lines().filter_map(|line| {
             line.strip_prefix(VARIABLE)?
                 .strip_prefix(name)?
                 .strip_prefix(" = ")
-        })
-    };
-    let (mut open, mut networks) = (vec![value("HOME_NET")?], Vec::new());
+        });
+        values.collect()
+    })
+}
+
+fn expand_home_net<'a>(values: impl Fn(&'a str) -> Vec<&'a str>) -> Option<Vec<IpNet>> {
+    let defined = |name| Some(values(name)).filter(|values| !values.is_empty());
+    let (mut open, mut networks) = (defined("HOME_NET")?, Vec::new());
     for _ in 0..MAX_VARIABLES {
         let Some(list) = open.pop() else {
             return Some(networks).filter(|networks| !networks.is_empty());
@@ -74,7 +154,7 @@ pub fn parse_home_net(settings: &str) -> Option<Vec<IpNet>> {
         let words = list.split([',', '[', ']']).map(str::trim);
         for word in words.filter(|word| !word.is_empty() && !word.starts_with('!')) {
             match word.strip_prefix('$') {
-                Some(name) => open.push(value(name)?),
+                Some(name) => open.extend(defined(name)?),
                 None => networks.push(parse_network(word)?),
             }
         }
@@ -110,11 +190,39 @@ mod tests {
     }
 
     #[test]
+    fn home_of_a_site_comes_from_its_list_or_else_from_its_files() {
+        let network = |text| parse_network(text).unwrap();
+        let files = ["HOME_NET: \"[192.0.2.0/24,$LAB]\"\nLAB: fd00::/8".to_owned()];
+        assert_eq!(
+            of_site(&[], &files).unwrap(),
+            ["192.0.2.0/24", "fd00::/8"].map(network)
+        );
+        let listed = ["10.0.0.0/8", "fd00::/8"].map(network);
+        assert_eq!(of_site(&listed, &files).unwrap(), listed);
+        assert_eq!(of_site(&[], &["HOME_NET: any".into()]), None);
+    }
+
+    #[test]
+    fn each_family_is_judged_by_itself_and_gets_a_network() {
+        let mut samples = Samples::default();
+        let mut add = |count, pair: [&str; 2]| {
+            samples.add(vec![pair.map(|address| address.parse().unwrap()); count]);
+        };
+        add(60, ["2001:db8:7::1", "2001:db8:1::1"]);
+        add(60, ["2001:db8:2::1", "2001:db8:7:1::2"]);
+        add(500, ["fe80::1", "fe80::2"]);
+        add(9000, ["10.0.0.1", "192.0.2.1"]);
+        assert_eq!(samples.miss(Networks::new(&[], &[]).home()), None);
+        let miss = samples.miss(&[parse_network("10.0.0.0/8").unwrap()]).unwrap();
+        assert_eq!((miss.families, &*miss.networks), ("IPv6", "2001:db8:7::/48"));
+    }
+
+    #[test]
     fn home_is_missed_below_one_percent_of_enough_unicast() {
         let (home, mut samples) = ([parse_network("10.0.0.0/8").unwrap()], Samples::default());
         let mut misses_after = |count, pair: [&str; 2]| {
             samples.add(vec![pair.map(|address| address.parse().unwrap()); count]);
-            samples.miss(&home)
+            samples.miss(&home).is_some()
         };
         assert!(!misses_after(500, ["fe80::1", "ff02::1"]));
         assert!(!misses_after(99, ["192.0.2.1", "198.51.100.1"]));

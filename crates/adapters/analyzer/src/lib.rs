@@ -3,7 +3,6 @@
 
 mod blindness;
 pub mod external;
-#[cfg(target_os = "linux")]
 pub mod home_networks;
 mod intake;
 #[cfg(feature = "managed")]

@@ -1,9 +1,11 @@
 //! Trawl's `suricata.yaml`, for a link and for a capture file.
 
+mod networks;
+
+pub use networks::{DEFAULT_HOME_NETWORKS, Networks, network_variables, own_values};
+
 const TEMPLATE: &str = include_str!("../config/suricata.yaml");
 pub const YAML_HEADER: &str = "%YAML 1.1\n---\n";
-/// As in `suricata.yaml`.
-pub const DEFAULT_HOME_NETWORKS: [&str; 4] = ["10.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16", "fc00::/7"];
 
 /// The memory that Suricata may use for traffic.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

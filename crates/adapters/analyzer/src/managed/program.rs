@@ -17,6 +17,7 @@ use trawl_supervisor::{Client, ClientError, Exit, Invocation, ProcessState, Proc
 use trawl_util::{Flush, replace_file};
 
 use super::{feed, rule_check, site, suricata, zeek};
+use crate::home_networks;
 
 const SUCCESS: ProcessState = ProcessState::Exited(Exit::Code(0));
 pub(super) const CHECK_KILLED: &str =
@@ -68,15 +69,12 @@ impl Program {
         Some(format!("{file} of its content configures af-packet"))
     }
 
-    /// Suricata's `HOME_NET`, unless only its content knows that.
+    /// Suricata's `HOME_NET`, unless its content sets that to something else than a list of networks.
     pub fn home_networks(&self) -> Option<Vec<IpNet>> {
-        let mut texts = site::settings_in(&self.config.join(CURRENT)).ok()?.home_networks;
-        if texts.is_empty() && self.own_setting("HOME_NET").is_none() {
-            texts = crate::settings::DEFAULT_HOME_NETWORKS.map(String::from).into();
-        }
-        site::networks(&texts)
-            .ok()
-            .filter(|networks| !networks.is_empty() && self.spec.name == Analyzer::Suricata)
+        let current = (self.spec.name == Analyzer::Suricata).then(|| self.config.join(CURRENT))?;
+        let listed = site::networks(&site::settings_in(&current).ok()?.home_networks).ok()?;
+        let files = suricata::site::configuration_texts(&current).ok()?;
+        home_networks::of_site(&listed, &files)
     }
 
     /// The first file of Suricata's current content that has this setting, apart from the generated ones.

@@ -6,32 +6,19 @@ use std::io::{self, BufRead, Write};
 use std::path::Path;
 
 use trawl_config::site::SiteSettings;
-use trawl_content::{ContentError, rules};
+use trawl_content::{ContentError, rules, tree};
 
-use super::{DISABLED_SIDS, NETWORKS, THRESHOLDS, YAML_HEADER, rule_ids};
+use super::{DISABLED_SIDS, NETWORKS, THRESHOLDS, YAML_HEADER, is_configuration, rule_ids};
 use crate::managed::site::networks;
+use crate::settings::network_variables;
 
 /// Runs after the generated files were added.
 pub fn apply(directory: &Path, rule_files: &[String], site: &SiteSettings) -> Result<(), ContentError> {
-    let mut variables = String::new();
-    for (name, texts) in [
-        ("HOME_NET", &site.home_networks),
-        ("EXTERNAL_NET", &site.external_networks),
-    ] {
-        let blocks: Vec<_> = networks(texts)?.iter().map(ToString::to_string).collect();
-        if !blocks.is_empty() {
-            variables += &format!("vars.address-groups.{name}: \"[{}]\"\n", blocks.join(","));
-        }
-    }
-    // Suricata refuses the default, which negates the home networks, when they hold all addresses.
-    if site.external_networks.is_empty()
-        && networks(&site.home_networks)?
-            .iter()
-            .any(|home| home.prefix_len() == 0)
-    {
-        variables += "vars.address-groups.EXTERNAL_NET: \"any\"\n";
-    }
-    let variables = if variables.is_empty() { "{}\n" } else { &variables };
+    let variables = network_variables(
+        &networks(&site.home_networks)?,
+        &networks(&site.external_networks)?,
+        &configuration_texts(directory)?,
+    );
     fs::write(directory.join(NETWORKS), format!("{YAML_HEADER}{variables}"))?;
 
     let mut thresholds = fs::File::options()
@@ -50,6 +37,18 @@ pub fn apply(directory: &Path, rule_files: &[String], site: &SiteSettings) -> Re
         })?;
     }
     Ok(rule_ids::write(directory, &found)?)
+}
+
+/// The text of each configuration file of this content.
+pub fn configuration_texts(directory: &Path) -> Result<Vec<String>, ContentError> {
+    let mut texts = Vec::new();
+    for file in tree::files(directory)?
+        .iter()
+        .filter(|file| is_configuration(file))
+    {
+        texts.push(String::from_utf8_lossy(&fs::read(directory.join(file))?).into_owned());
+    }
+    Ok(texts)
 }
 
 fn disabled_by_content(directory: &Path) -> Result<HashSet<i64>, ContentError> {
@@ -89,26 +88,6 @@ fn without_rules(
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn all_addresses_are_external_when_all_are_home() {
-        let variables = |home: &str, external: &[&str]| {
-            let directory = tempfile::tempdir().unwrap();
-            fs::write(directory.path().join(THRESHOLDS), "").unwrap();
-            let site = SiteSettings {
-                home_networks: vec![home.into()],
-                external_networks: external.iter().map(|&text| text.into()).collect(),
-                ..SiteSettings::default()
-            };
-            apply(directory.path(), &[], &site).unwrap();
-            fs::read_to_string(directory.path().join(NETWORKS)).unwrap()
-        };
-        for home in ["0.0.0.0/0", "::/0"] {
-            assert!(variables(home, &[]).ends_with("EXTERNAL_NET: \"any\"\n"));
-        }
-        assert!(variables("::/0", &["10.0.0.0/8"]).ends_with("EXTERNAL_NET: \"[10.0.0.0/8]\"\n"));
-        assert!(!variables("10.0.0.0/8", &[]).contains("EXTERNAL_NET"));
-    }
 
     #[test]
     fn only_the_named_rules_become_comments() {
