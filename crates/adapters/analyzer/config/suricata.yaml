@@ -63,6 +63,7 @@ capture:
 # The memory caps are shares of the memory limit of the tap.
 stream:
   memcap: {stream-mib}mb
+  # The feed leaves out the segments that a receiver discards. The other wrong checksums come from offload.
   checksum-validation: no
   # Connections that began before Suricata did are inspected too.
   midstream: true

@@ -26,6 +26,7 @@ const WITHOUT_KUBERNETES: &[&str] = &[
     "trawl-fixtures",
     "trawl-history",
     "trawl-hubble",
+    "trawl-inspection",
     "trawl-pcapng",
     "trawl-pods",
     "trawl-proof",
