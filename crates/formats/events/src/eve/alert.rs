@@ -102,6 +102,7 @@ fn signature(record: &Fields, time: Timestamp) -> Result<Signature, Rejection> {
         tunnel_port: tunnel_port(record),
         packet_digest: None,
         late: None,
+        after_gap: None,
         ipv4_mapped: None,
         forwarded_for: None,
         unverified_ip: None,
