@@ -65,7 +65,7 @@ impl Link {
     /// these replace.
     pub fn new(
         name: InterfaceName,
-        state: InterfaceState,
+        mut state: InterfaceState,
         opened: OpenInterface,
         engine: &Engine,
         opened_at_ns: u64,
@@ -82,6 +82,11 @@ impl Link {
             outages = former.outages;
         }
         let (repairs, lock) = opened.mirror.map(|mirror| (mirror.repairs, mirror.lock)).unzip();
+        // The rings were opened for the raised MTU, so that is no reason to reopen them.
+        state.mtu = repairs
+            .as_ref()
+            .and_then(Repairs::raised_mtu)
+            .unwrap_or(state.mtu);
         Self {
             name,
             opened: OpenedInterface {

@@ -110,10 +110,16 @@ pub(crate) fn interfaces(
     let mut opened: Vec<OpenInterface> = Vec::new();
     let mut all_rings = Vec::new();
     for (name, mut mirror, before) in prepared {
+        let open = || rings(&interfaces.source, name, ring, before);
+        let result = match &mut mirror {
+            Some(mirror) => mirror.repairs.open_rings(open),
+            None => open(),
+        };
         let mirror::OpenMirror {
             mut rings,
             has_alternative,
-        } = rings(&interfaces.source, name, ring, before).map_err(|e| open_error(&e))?;
+            ..
+        } = result.map_err(|e| open_error(&e))?;
         if let Some(PreparedMirror { repairs, .. }) = &mut mirror {
             rings.refusals.extend(repairs.notes.clone());
             repairs.queue_buffer_bytes = rings.queues.first().map(|queue| queue.buffer_bytes());
@@ -179,6 +185,7 @@ fn rings(
             Ok(mirror::OpenMirror {
                 rings: tpacket::open(&NodeInterface { name, promiscuous }, ring)?,
                 has_alternative: false,
+                best_mode: CaptureMode::AfPacket,
             })
         }
     }

@@ -59,9 +59,13 @@ async fn feed_ends_when_the_mtu_of_its_tap_is_raised() {
             .feed(feed("mon0"), analyzer.namespace.open())
             .await
             .unwrap();
+        let before = host.shell(&format!("cat /sys/class/net/{NEAR}/mtu"));
         host.ip(&["link", "set", NEAR, "mtu", "9000"]);
         let closed = tokio::time::timeout(wait::TIMEOUT, fed.closed());
         let reason = closed.await.unwrap().to_string();
-        assert!(reason.contains("raised from 1500 to 9000"), "{reason}");
+        assert!(
+            reason.contains(&format!("raised from {} to 9000", before.trim())),
+            "{reason}"
+        );
     }
 }

@@ -82,10 +82,10 @@ async fn frames_are_lost_while_the_interface_has_another_name() {
 async fn frames_beyond_the_mtu_of_a_mirror_are_lost() {
     for backend in ["af-xdp", "af-packet"] {
         let host = TestHost::new();
-        host.ip(&["link", "set", NEAR, "mtu", "1000"]);
         let _daemon = host.daemon_with(&["--backend", backend]);
         let client = host.client();
         let _attachment = attach(&client, mirror(NEAR)).await;
+        host.ip(&["link", "set", NEAR, "mtu", "1000"]);
         // The sender retries a dropped frame for a while.
         host.sender(FAR).send(&frame(1, 53, 1400)).unwrap_err();
         wait_for(&client, "it is counted", |s| s.counters.dropped_nic > Some(0)).await;

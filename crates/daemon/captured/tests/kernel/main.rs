@@ -22,6 +22,7 @@ mod history_sizing;
 mod leftover_settings;
 mod memory;
 mod modes;
+mod mtu;
 mod packets;
 mod passive_taps;
 mod preallocation;

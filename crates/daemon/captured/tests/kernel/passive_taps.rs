@@ -194,11 +194,11 @@ async fn missing_interface_refuses_or_closes_the_whole_tap_until_it_is_back() {
 #[tokio::test(flavor = "multi_thread")]
 async fn losses_of_all_nics_are_summed() {
     let host = host();
+    let (_daemon, client) = (host.daemon_with(&["--backend=af-packet"]), host.client());
+    let _attachment = attach_both(&client, mirror(NEAR)).await;
     for near in [NEAR, SECOND] {
         host.ip(&["link", "set", near, "mtu", "1000"]);
     }
-    let (_daemon, client) = (host.daemon_with(&["--backend=af-packet"]), host.client());
-    let _attachment = attach_both(&client, mirror(NEAR)).await;
     let running = start(&client, capture("t", "", 120_000), host.path("f"))
         .await
         .unwrap();

@@ -5,6 +5,7 @@ use std::collections::HashMap;
 use rustix::thread::{CapabilitySet, CapabilitySets, set_capabilities};
 use trawl_control::{CaptureMode, NicState, NicVerdict};
 use trawl_dataplane::nic::{self, Purpose, Repairs};
+use trawl_dataplane::ring::{RingOptions, mirror};
 use trawl_dataplane::{InterfaceName, MirrorInterface};
 use trawl_fixtures::process::KillOnDrop;
 use trawl_fixtures::wait::blocking;
@@ -212,6 +213,7 @@ fn dropping_repairs_in_another_namespace_reverts_them() {
 fn leaves_a_correct_interface_unchanged() {
     let network = enter_network();
     network.shell("ethtool -K near0 gro off rxvlan off rx-vlan-stag-hw-parse off >/dev/null");
+    network.shell("ip link set near0 mtu 1642");
     let before = ethtool(&network, NEAR);
     let (verdicts, repairs) = prepare();
     assert!(
@@ -381,4 +383,70 @@ fn explains_an_address_from_a_mirrored_router_advertisement() {
     assert!(why.contains("router advertisement"), "{why}");
     network.shell("sysctl -qw net.ipv6.conf.near0.disable_ipv6=1");
     assert_eq!(nic::mirror_conflict(&near().0), None);
+}
+
+fn mtu(network: &NetworkNamespace, interface: &str) -> String {
+    let link = network.shell(&format!("ip link show dev {interface}"));
+    let mut words = link.split(' ').skip_while(|word| *word != "mtu");
+    words.nth(1).unwrap().into()
+}
+
+#[test]
+fn leaves_an_mtu_that_another_program_has_set() {
+    let network = enter_network();
+    let (_, repairs) = prepare();
+    network.shell("ip link set near0 mtu 1550");
+    let verdicts = repairs.check(CaptureMode::Copy, None);
+    assert_eq!(of(&verdicts, "mtu").state, NicState::Wrong);
+    assert_eq!(repairs.undo(), Vec::<String>::new());
+    assert_eq!(mtu(&network, NEAR), "1550");
+}
+
+#[test]
+fn says_what_is_lost_when_the_mtu_is_refused() {
+    let network = enter_network();
+    // It takes no larger MTU than its parent has.
+    network.shell("ip link add upper0 link near0 up type macvlan");
+    let directory = tempfile::tempdir().unwrap();
+    let repairs = nic::prepare(&MirrorInterface(name("upper0")), false, directory.path());
+    let verdicts = repairs.check(CaptureMode::Generic, None);
+    let item = of(&verdicts, "mtu");
+    assert_eq!(
+        item.found.as_deref(),
+        Some("1500; full frames inside tunnels may not fit")
+    );
+    assert!(item.consequence.contains("1642 was refused"), "{item:?}");
+    assert_eq!(repairs.undo(), Vec::<String>::new());
+    assert_eq!([mtu(&network, NEAR), mtu(&network, "upper0")], ["1500"; 2]);
+}
+
+#[test]
+fn gives_up_the_raised_mtu_only_if_it_costs_xdp() {
+    // A veth refuses XDP by the MTU of its peer. A peer that follows the near end stands for a driver that refuses by its own.
+    for (peer_follows, mode, kept) in [
+        (true, CaptureMode::Copy, "1500"),
+        (false, CaptureMode::Generic, "1642"),
+    ] {
+        let network = enter_network();
+        let (_, mut repairs) = prepare();
+        let opened = repairs.open_rings(|| {
+            let peer = if peer_follows && mtu(&network, NEAR) == "1500" {
+                "1500"
+            } else {
+                "9000"
+            };
+            network.ip(&["link", "set", "far0", "mtu", peer]);
+            mirror::open(&near(), &RingOptions::default(), mirror::Before::default())
+        });
+        let opened = opened.unwrap();
+        assert_eq!((opened.rings.mode, mtu(&network, NEAR).as_str()), (mode, kept));
+        let verdicts = repairs.check(mode, None);
+        assert_eq!(
+            of(&verdicts, "mtu").consequence.contains("refuses XDP"),
+            peer_follows
+        );
+        drop(opened);
+        assert_eq!(repairs.undo(), Vec::<String>::new());
+        assert_eq!(mtu(&network, NEAR), "1500");
+    }
 }

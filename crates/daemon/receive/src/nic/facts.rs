@@ -37,6 +37,8 @@ pub(super) struct NicFacts {
     pub mode: Option<CaptureMode>,
     /// Memory that each of its queues receives into then.
     pub queue_buffer_bytes: Option<u64>,
+    /// What captured did about an MTU below [`TUNNEL_MTU`].
+    pub mtu_repair: Option<MtuRepair>,
     /// Whether the kernel's AF_XDP refuses frames of several buffers.
     pub lacks_multi_buffer_sockets: bool,
     /// Link speed in bits per second. `None` when the driver does not report it.
@@ -61,6 +63,13 @@ pub(super) struct QueueCount {
 }
 
 impl NicFacts {
+    /// Frames of a wrong length since the driver was loaded.
+    pub fn length_errors(&self) -> Option<u64> {
+        // Some drivers have the same frames in both.
+        let oversize = self.losses.map(|coverage| coverage.oversize_so_far);
+        self.link.as_ref().ok()?.length_errors.max(oversize)
+    }
+
     pub(super) fn queues(&self) -> Reading<QueueCount> {
         if let Ok(c) = &self.channels {
             let max = if c.max_combined > 0 {
@@ -203,4 +212,20 @@ mod tests {
         };
         assert!(is_symmetric(&xor, &both));
     }
+}
+
+/// The MTU that a mirror interface gets: the largest whose frames fit the AF_XDP buffers of an MTU of 1500 with every driver.
+/// It has room for two tunnels over IPv6 around a full frame.
+pub(super) const TUNNEL_MTU: u32 = 1642;
+
+/// An attempt to raise the MTU to [`TUNNEL_MTU`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct MtuRepair {
+    pub before: u32,
+    /// The MTU that the attempt has left.
+    pub mtu: u32,
+    /// Frames of a wrong length before the attempt.
+    pub errors_before: u64,
+    /// Why the MTU is below [`TUNNEL_MTU`].
+    pub limit: Option<String>,
 }

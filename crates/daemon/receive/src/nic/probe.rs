@@ -44,6 +44,7 @@ pub(super) fn read(name: &InterfaceName) -> NicFacts {
         tagged_frames: None,
         mode: None,
         queue_buffer_bytes: None,
+        mtu_repair: None,
         lacks_multi_buffer_sockets: xdp::lacks_multi_buffer_sockets(),
         speed: device::speed(name),
         cpus: std::thread::available_parallelism().ok().map(|n| n.get() as u32),

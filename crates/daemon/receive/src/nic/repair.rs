@@ -3,6 +3,7 @@
 mod former_settings;
 mod hash_key;
 mod interrupt_delay;
+mod mtu;
 mod restore;
 
 use std::io;
@@ -13,9 +14,10 @@ use trawl_control::{CaptureMode, NicVerdict};
 use self::former_settings::{FormerSettings, SettingsFile};
 use self::hash_key::HashKey;
 pub use self::interrupt_delay::delay_interrupts;
+use self::mtu::MtuChange;
 pub use self::restore::restore_leftovers;
 use self::restore::{interrupt_command, restore};
-use super::facts::{NicFacts, RepairAttempt};
+use super::facts::{MtuRepair, NicFacts, RepairAttempt};
 use super::{Purpose, probe, verdicts};
 use crate::interface::{InterfaceName, MirrorInterface};
 use crate::sys::deferred_interrupts::{self, DEFERRED};
@@ -42,6 +44,7 @@ const HARMFUL_FEATURES: [&str; 9] = [
 pub struct Repairs {
     name: InterfaceName,
     attempts: Vec<RepairAttempt>,
+    mtu: Option<MtuRepair>,
     /// What to restore, and access to the interface. `None` when nothing was changed.
     changed: Option<(Access, FormerSettings)>,
     file: Option<SettingsFile>,
@@ -84,6 +87,7 @@ impl Repairs {
         let mut repairs = Self {
             name: interface.0.clone(),
             attempts: vec![],
+            mtu: None,
             changed: None,
             file: None,
             notes: vec![],
@@ -101,12 +105,14 @@ impl Repairs {
         let (name, index, facts) = (&self.name, access.link.index, probe::read(&self.name));
         let interrupts = defer_interrupts.then(|| deferred_interrupts::read(name, index));
         let features = features_to_disable(facts.features.as_deref().unwrap_or_default());
+        let (mtu, mtu_repair) = MtuChange::plan(&facts).unzip();
         let former = FormerSettings {
             interface: name.to_string(),
             index,
             address: access.link.address.clone(),
             features: features.iter().map(|&feature| feature.into()).collect(),
             hash_key: HashKey::needed(&facts),
+            mtu: mtu.flatten(),
             interrupts: interrupts.as_ref().and_then(|read| read.as_ref().ok().copied()),
         };
         if !former.is_empty() {
@@ -133,6 +139,8 @@ impl Repairs {
             ));
         }
         self.changed = (!former.is_empty()).then_some((access, former));
+        self.mtu = mtu_repair;
+        self.set_mtu(|change| change.raised, None);
     }
 
     /// Checks the interface again. A repair that was reverted by another program is then wrong, not repaired.
@@ -143,6 +151,7 @@ impl Repairs {
             tagged_frames,
             mode: Some(mode),
             queue_buffer_bytes: self.queue_buffer_bytes,
+            mtu_repair: self.mtu.clone(),
             ..probe::read(&self.name)
         };
         let mut all = verdicts::all(&facts, Purpose::Mirror, &self.attempts);

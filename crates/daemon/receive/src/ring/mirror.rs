@@ -32,6 +32,8 @@ pub struct OpenMirror {
     pub rings: OpenRings,
     /// Whether the backends may be compared on it later.
     pub has_alternative: bool,
+    /// The mode that opened first, before any comparison with AF_PACKET.
+    pub best_mode: CaptureMode,
 }
 
 /// What is known of an interface from before its NIC was prepared.
@@ -85,7 +87,8 @@ pub fn open(
     options: &RingOptions,
     before: Before,
 ) -> Result<OpenMirror, OpenError> {
-    let only = |rings| OpenMirror {
+    let only = |rings: OpenRings| OpenMirror {
+        best_mode: rings.mode,
         rings,
         has_alternative: false,
     };
@@ -216,10 +219,12 @@ fn compare(
     lost: Option<CaptureMode>,
 ) -> Result<OpenMirror, OpenError> {
     let at = |e| OpenError::at(interface.0.as_str(), "compare AF_XDP with AF_PACKET", e);
+    let best_mode = first.mode;
     let chosen = |rings, has_alternative| {
         Ok(OpenMirror {
             rings,
             has_alternative,
+            best_mode,
         })
     };
     let mode = first.mode.as_str();

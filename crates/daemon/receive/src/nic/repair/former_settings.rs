@@ -13,6 +13,7 @@ use trawl_util::{Flush, replace_file_with};
 
 use super::HARMFUL_FEATURES;
 use super::hash_key::HashKey;
+use super::mtu::MtuChange;
 use crate::clock;
 use crate::sys::deferred_interrupts::{DEFERRED, DELAYED, InterruptSettings};
 
@@ -33,12 +34,13 @@ pub(super) struct FormerSettings {
     /// Features that were on.
     pub features: Vec<String>,
     pub hash_key: Option<HashKey>,
+    pub mtu: Option<MtuChange>,
     pub interrupts: Option<InterruptSettings>,
 }
 
 impl FormerSettings {
     pub fn is_empty(&self) -> bool {
-        self.features.is_empty() && self.hash_key.is_none() && self.interrupts.is_none()
+        self.features.is_empty() && self.hash_key.is_none() && self.mtu.is_none() && self.interrupts.is_none()
     }
 
     /// The features to turn on again. Only those that captured turns off, whatever the file has.
@@ -154,6 +156,10 @@ mod tests {
                 before: vec![1, 2, 3],
                 symmetric: vec![0x6d, 0x5a, 0x6d],
             }),
+            mtu: Some(MtuChange {
+                before: 1500,
+                raised: 1642,
+            }),
             interrupts: Some([0, 0]),
         }
     }
@@ -178,6 +184,13 @@ mod tests {
         let (file, _) = leftovers(directory.path(), None, &mut vec![]).remove(0);
         file.remove();
         assert_eq!(std::fs::read_dir(directory.path()).unwrap().count(), 0);
+    }
+
+    #[test]
+    fn reads_a_file_without_an_mtu() {
+        let file =
+            r#"{"interface":"eth1","index":7,"address":[],"features":[],"hashKey":null,"interrupts":null}"#;
+        assert_eq!(serde_json::from_str::<FormerSettings>(file).unwrap().mtu, None);
     }
 
     #[test]

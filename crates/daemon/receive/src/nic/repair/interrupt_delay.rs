@@ -27,11 +27,13 @@ pub fn delay_interrupts(interface: &MirrorInterface, directory: &Path) -> io::Re
         address: access.link.address.clone(),
         features: vec![],
         hash_key: None,
+        mtu: None,
         interrupts: Some(deferred_interrupts::read(name, index)?),
     };
     let repairs = Repairs {
         name: name.clone(),
         attempts: vec![],
+        mtu: None,
         file: Some(SettingsFile::create(directory, &former)?),
         changed: Some((access, former)),
         notes: vec![],

@@ -79,7 +79,14 @@ pub(super) fn restore(access: &mut Access, former: &FormerSettings) -> Vec<Strin
             "the interrupt settings of {name} could not be restored ({why}); {advice} as root: {command}"
         ))
     });
-    features.chain(key).chain(interrupts).collect()
+    let mtu = former.mtu.and_then(|change| {
+        let why = change.restore(&mut access.netlink, index).err()?;
+        Some(format!(
+            "the MTU of {name} could not be restored ({why}); {advice}: ip link set {name} mtu {}",
+            change.before
+        ))
+    });
+    features.chain(key).chain(mtu).chain(interrupts).collect()
 }
 
 /// The command that sets the interrupt settings of an interface.

@@ -4,7 +4,7 @@ use trawl_control::{NicState, NicVerdict};
 
 use super::{good_if, unknown, verdict};
 use crate::nic::Purpose;
-use crate::nic::facts::NicFacts;
+use crate::nic::facts::{NicFacts, TUNNEL_MTU};
 
 /// Ethernet header and one VLAN tag, which every NIC accepts on top of its MTU.
 const HEADERS: u32 = 18;
@@ -29,19 +29,39 @@ pub(super) fn mtu(facts: &NicFacts, purpose: Purpose) -> NicVerdict {
         _ if link.max_mtu == Some(link.mtu) => "the driver accepts no larger MTU".into(),
         _ => "longer ones need a larger MTU".into(),
     };
-    // Some drivers have the same frames in both.
-    let oversize = facts.losses.map(|coverage| coverage.oversize_so_far);
+    let repair = facts.mtu_repair.as_ref();
+    let raised = repair.filter(|repair| repair.mtu > repair.before);
+    // Frames that the former MTU dropped say nothing about this one. A reset of the link may clear the counters.
+    let errors_before = raised.map_or(0, |repair| repair.errors_before);
+    let errors = (facts.length_errors()).map(|all| all.checked_sub(errors_before).unwrap_or(all));
+    let limit = repair
+        .filter(|_| link.mtu < TUNNEL_MTU)
+        .and_then(|repair| repair.limit.as_ref());
+    let (tunnels, raise) = match limit {
+        Some(why) => (
+            "; full frames inside tunnels may not fit",
+            format!("trawl-captured cannot raise the MTU to {TUNNEL_MTU} for tunnels ({why}); {raise}"),
+        ),
+        None => ("", raise),
+    };
     let caveat = match facts.losses {
         Some(coverage) if coverage.hides_oversize() => "; longer frames may be lost without a count",
         _ => "",
     };
-    match link.length_errors.max(oversize) {
-        Some(errors) if errors > 0 => verdict(
+    match (errors, raised) {
+        (Some(errors), _) if errors > 0 => verdict(
             "mtu",
             format!("{}, {errors} frames of a wrong length so far", link.mtu),
             Some("no frames of a wrong length"),
             NicState::Wrong,
             format!("{lets_through}, which has happened; {raise}"),
+        ),
+        (_, Some(repair)) if link.mtu < repair.mtu => verdict(
+            "mtu",
+            link.mtu.to_string(),
+            Some(&format!("at least {}", repair.mtu)),
+            NicState::Wrong,
+            format!("{lets_through}, since another program has lowered the MTU; {raise}"),
         ),
         _ if link.mtu < ETHERNET_MTU && purpose == Purpose::Mirror => verdict(
             "mtu",
@@ -50,9 +70,16 @@ pub(super) fn mtu(facts: &NicFacts, purpose: Purpose) -> NicVerdict {
             NicState::Wrong,
             format!("{lets_through}; {raise}"),
         ),
+        (_, Some(repair)) if link.mtu == repair.mtu => verdict(
+            "mtu",
+            format!("{}{tunnels}{caveat}", repair.before),
+            Some(&repair.mtu.to_string()),
+            NicState::Repaired,
+            format!("{lets_through}, since trawl-captured has raised the MTU until detach; {raise}"),
+        ),
         _ => verdict(
             "mtu",
-            format!("{}{caveat}", link.mtu),
+            format!("{}{tunnels}{caveat}", link.mtu),
             None,
             NicState::Good,
             format!("{lets_through}; {raise}"),

@@ -64,6 +64,7 @@ fn correct_nic() -> NicFacts {
         tagged_frames: None,
         mode: None,
         queue_buffer_bytes: None,
+        mtu_repair: None,
         lacks_multi_buffer_sockets: false,
         xdp: Ok(XdpFacts {
             features: 0b1011,
@@ -93,6 +94,7 @@ fn unreadable_nic() -> NicFacts {
         tagged_frames: None,
         mode: None,
         queue_buffer_bytes: None,
+        mtu_repair: None,
         lacks_multi_buffer_sockets: false,
         xdp: Err(why()),
         speed: None,

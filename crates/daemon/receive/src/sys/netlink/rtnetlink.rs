@@ -4,6 +4,7 @@ use super::{Message, Netlink, NetlinkError, attributes, read_string, read_u32};
 use crate::interface::InterfaceName;
 
 const GET_LINK: u16 = 18;
+const SET_LINK: u16 = 19;
 const GET_ADDRESS: u16 = 22;
 const GET_ROUTE: u16 = 26;
 const IFINFO: usize = 16;
@@ -100,6 +101,12 @@ pub fn by_name(netlink: &mut Netlink, name: &InterfaceName) -> Result<LinkFacts,
 /// Reads a link by index.
 pub fn by_index(netlink: &mut Netlink, index: u32) -> Result<LinkFacts, NetlinkError> {
     one(netlink, Message::new(GET_LINK, 0, &ifinfo(index, 0, 0)))
+}
+
+/// Sets the MTU of a link.
+pub(crate) fn set_mtu(netlink: &mut Netlink, index: u32, mtu: u32) -> Result<(), NetlinkError> {
+    let request = Message::new(SET_LINK, 0, &ifinfo(index, 0, 0)).attribute(kind::MTU, &mtu.to_ne_bytes());
+    netlink.request(request).map(drop)
 }
 
 fn one(netlink: &mut Netlink, request: Message) -> Result<LinkFacts, NetlinkError> {

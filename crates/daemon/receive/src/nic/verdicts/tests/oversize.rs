@@ -1,6 +1,7 @@
 //! The `mtu` verdict with the counters of drivers whose link statistics lack the frames that were too long.
 
 use super::*;
+use crate::nic::facts::MtuRepair;
 use crate::sys::nic_losses::tests::coverage_of;
 
 fn mtu(driver: &str, named: &[(&str, u64)]) -> NicVerdict {
@@ -50,4 +51,20 @@ fn the_mtu_says_when_longer_frames_vanish_uncounted() {
         (ixgbe.state, ixgbe.found.unwrap()),
         (NicState::Good, "1500".into())
     );
+}
+
+#[test]
+fn a_raised_mtu_is_judged_by_the_frames_since_then() {
+    for (dropped, state) in [(20, NicState::Repaired), (21, NicState::Wrong)] {
+        let mut facts = correct_nic();
+        let link = facts.link.as_mut().unwrap();
+        (link.mtu, link.length_errors) = (1642, Some(dropped));
+        facts.mtu_repair = Some(MtuRepair {
+            before: 1500,
+            mtu: 1642,
+            errors_before: 20,
+            limit: None,
+        });
+        assert_eq!(link::mtu(&facts, Purpose::Mirror).state, state);
+    }
 }
