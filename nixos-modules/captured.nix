@@ -143,9 +143,9 @@ let
       linkConfig = {
         # Keeps the interface from answering mirrored ARP requests for the management address.
         ARP = false;
-        MTUBytes = toString cfg.mtu;
         RequiredForOnline = "no";
-      };
+      }
+      // lib.optionalAttrs (cfg.mtu != null) { MTUBytes = toString cfg.mtu; };
       networkConfig = {
         DHCP = "no";
         IPv6AcceptRA = false;

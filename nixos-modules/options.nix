@@ -185,10 +185,10 @@ in
         description = "Receive queues of each mirror interface. With `null` the driver chooses, and [automatic sizing](../install/requirements.md#sizing-of-the-appliance) may lower that number.";
       };
       mtu = mkOption {
-        type = types.ints.between 1500 9702;
-        default = 1500;
+        type = types.nullOr (types.ints.between 1500 9702);
+        default = null;
         example = 9216;
-        description = "MTU of the mirror interfaces. Most NICs drop longer frames, and some accept no MTU above 9000. Above 3050 to 3478, depending on the driver, zero-copy is not used.";
+        description = "MTU of the mirror interfaces, for jumbo frames. The capture daemon raises a smaller one to 1642. Most NICs drop longer frames, and some accept no MTU above 9000. Above 3050 to 3478, depending on the driver, zero-copy is not used.";
       };
     };
 
