@@ -108,8 +108,8 @@ pub fn run_arguments(config: &str, logs: &str, veth: Option<&str>, threads: u32)
         None => {
             let cpus = std::thread::available_parallelism().map_or(1, |cpus| cpus.get() as u32);
             arguments.extend([
-                // It cannot ask this interface for its MTU.
-                "--set=default-packet-size=1522".into(),
+                // It cannot ask this interface for its MTU. This is a mirror interface's longest frame, with two tags.
+                "--set=default-packet-size=1664".into(),
                 // Otherwise it starts no more threads than the node has CPUs, and leaves rings unread.
                 format!("--set=threading.detect-thread-ratio={}", threads.div_ceil(cpus)),
                 format!("--pcap={}", trawl_feed::INTERFACE),
