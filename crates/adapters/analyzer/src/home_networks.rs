@@ -56,6 +56,11 @@ impl Samples {
 
     /// The address families that have enough samples, of which hardly any is to or from these networks.
     pub fn miss(&self, home: &[IpNet]) -> Option<Miss> {
+        self.miss_among(MIN_SAMPLES, home)
+    }
+
+    /// The same for the families that have at least `min_samples`.
+    pub fn miss_among(&self, min_samples: usize, home: &[IpNet]) -> Option<Miss> {
         let is_home = |address: &IpAddr| home.iter().any(|network| network.contains(address));
         let missed = |is_ipv4: bool| {
             let family = self
@@ -65,7 +70,7 @@ impl Samples {
                 .filter(|[from, _]| from.is_ipv4() == is_ipv4);
             let pairs = Vec::from_iter(family.take(JUDGED_SAMPLES).copied());
             let matching = pairs.iter().filter(|pair| pair.iter().any(is_home)).count();
-            (pairs.len() >= MIN_SAMPLES && matching * 100 < pairs.len()).then(|| busiest_network(&pairs))?
+            (pairs.len() >= min_samples && matching * 100 < pairs.len()).then(|| busiest_network(&pairs))?
         };
         let (families, networks) = match (missed(true), missed(false)) {
             (None, None) => return None,
