@@ -26,6 +26,7 @@ const MAX_HELD_BYTES: usize = 512 << 10;
 const HOLD_NS: u64 = 3_000_000_000;
 
 /// Decides which frames pass, in at most 2 MiB. Each frame keeps its tag `T`.
+#[derive(Debug)]
 pub struct Checksums<T> {
     connections: Vec<Connection>,
     /// A bit for each hash of an address that has sent a right checksum. A flood only sets more bits, so the wrong
@@ -39,13 +40,13 @@ pub struct Checksums<T> {
     left_out: u64,
 }
 
-#[derive(Clone, Copy, Default)]
+#[derive(Clone, Copy, Debug, Default)]
 struct Connection {
     hash: u64,
     senders: [Sender; 2],
 }
 
-#[derive(Clone, Copy, Default)]
+#[derive(Clone, Copy, Debug, Default)]
 struct Sender {
     /// Start and end of the highest contiguous sequence numbers that came in segments without a wrong checksum.
     covered: Option<(u32, u32)>,
@@ -58,6 +59,7 @@ struct Sender {
     is_offloading: bool,
 }
 
+#[derive(Debug)]
 struct Held<T> {
     segment: Segment,
     /// No right segment has had its sequence numbers from here on.
