@@ -1,7 +1,7 @@
 # shellcheck shell=bash
-about="real downloads over TLS, QUIC and SSH raise no alert on a feed with a cut; whole, for ten minutes"
+about="real transfers over TLS, QUIC and SSH lose and add no alert on a feed with a cut; whole, for ten minutes"
 tiers='due:15'
-budget=70 whole_budget=700
+budget=160 whole_budget=800
 needs='root'
 packages='@base @build @kernel @analyzers @conversations suricata umoci'
 libraries='nextest installation suricata-8'
@@ -11,5 +11,5 @@ area_cuts() {
   set_up "cuts: programs" test_programs
   set_up "cuts: Suricata 8" export_suricata_8
   [ -n "$SHORT" ] || export TRAWL_CUT_SECONDS=600
-  run_step cuts nextest_of 'test(/^cuts::/)' --profile hours --test analyzers
+  run_step cuts nextest_of 'test(/^(cuts|detection)::/)' --profile hours --test analyzers
 }

@@ -23,7 +23,7 @@ PACKAGES_node=(busybox-static conntrack containerd containernetworking-plugins e
 # What the image of Suricata 8 is downloaded with, what the stand-in for Zeek runs on, and a clock for one process.
 PACKAGES_analyzers=(debian-archive-keyring libfaketime python3)
 # The clients and servers of dev/conversations.
-PACKAGES_conversations=(curl ethtool ngtcp2-client ngtcp2-server openssh-client openssh-server openssl python3 tcpdump)
+PACKAGES_conversations=(curl ethtool iptables ngtcp2-client ngtcp2-server openssh-client openssh-server openssl python3 tcpdump)
 # Real clients for the RouterOS stand-in, which makes its keys with ssh-keygen.
 PACKAGES_switch=(openssh-client python3-paramiko python3-pip)
 # Nix itself, and what its stand-in for nixpkgs is downloaded with.

@@ -3,18 +3,21 @@
 mod connections;
 mod container;
 mod cuts;
+mod detection;
 #[path = "../support/pod.rs"]
 mod pod;
 mod rules;
+mod suricata;
 mod updates;
 mod zeek;
 
-use std::io::BufReader;
+use std::io::{BufReader, Write};
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use pod::Pod;
 use trawl_api::AnalyzerStatus;
+use trawl_control::AttachmentStatus;
 use trawl_fixtures::wait::Wait;
 use trawl_traffic::capture_file::PacketReader;
 use trawl_traffic::test_support::FAR;
@@ -29,13 +32,19 @@ fn suricata_8() -> String {
 }
 
 /// Passes on the frames of real clients, which talk for at least so long.
-fn converse(seconds: u32, mut pass_on: impl FnMut(&[u8])) {
+fn converse(seconds: u32, pass_on: impl FnMut(&[u8])) {
+    run_conversations(&format!("--seconds={seconds}"), &[], pass_on);
+}
+
+fn run_conversations(mode: &str, input: &[u8], mut pass_on: impl FnMut(&[u8])) {
     let mut script = Command::new(concat!(env!("CARGO_MANIFEST_DIR"), "/../../../dev/conversations"));
     let mut script = script
-        .arg(format!("--seconds={seconds}"))
+        .arg(mode)
+        .stdin(Stdio::piped())
         .stdout(Stdio::piped())
         .spawn()
         .unwrap();
+    script.stdin.take().unwrap().write_all(input).unwrap();
     let mut frames = PacketReader::new(BufReader::new(script.stdout.take().unwrap())).unwrap();
     while let Some(frame) = frames.next_packet().unwrap() {
         pass_on(frame.bytes);
@@ -54,21 +63,48 @@ impl Pod {
             .await
     }
 
-    /// The frames that the analyzer has read, or that were cut.
+    async fn tap(&self) -> AttachmentStatus {
+        let tap = self
+            .context
+            .captured
+            .status()
+            .await
+            .unwrap()
+            .attachments
+            .remove(0);
+        assert_eq!(tap.counters.dropped_ring.unwrap_or(0), 0);
+        tap
+    }
+
+    /// The frames that the daemon has received, without those that wait for the analyzer.
     async fn handled(&self) -> u64 {
-        let status = self.context.captured.status().await.unwrap();
-        let tap = &status.attachments[0];
+        let tap = self.tap().await;
         let feed = &tap.feeds[0];
-        assert_eq!((tap.counters.dropped_ring.unwrap_or(0), feed.dropped), (0, 0));
-        feed.rings.unwrap().read + feed.cut_off.unwrap_or(0) + feed.encrypted.unwrap_or(0)
+        let unread = feed.packets.saturating_sub(feed.rings.unwrap().read);
+        tap.counters.packets.saturating_sub(unread)
+    }
+
+    async fn until_read(&self) {
+        let oldest = async || self.tap().await.feeds[0].rings.unwrap().oldest_unread_ns;
+        let wait = Wait::new("the analyzer has read all").every(Duration::from_millis(10));
+        wait.until(oldest, Option::is_none).await.unwrap();
     }
 
     /// Sends as fast as the analyzer reads, and waits until it has read all.
     async fn send(&self, frames: impl IntoIterator<Item = Vec<u8>>) {
-        let (sender, mut sent) = (self.namespace.sender(FAR), self.handled().await);
-        let until_handled = async |count| {
-            let wait = Wait::new("the analyzer reads").every(Duration::from_millis(10));
-            wait.until(async || self.handled().await, |handled| *handled >= count)
+        let dropped = async || self.tap().await.feeds[0].dropped;
+        let before = dropped().await;
+        self.send_paced(frames, async || self.handled().await).await;
+        self.until_read().await;
+        assert_eq!(dropped().await, before);
+    }
+
+    /// Sends as fast as the count of `progress` follows, and waits until it includes all frames.
+    async fn send_paced(&self, frames: impl IntoIterator<Item = Vec<u8>>, progress: impl AsyncFn() -> u64) {
+        let (sender, mut sent) = (self.namespace.sender(FAR), self.tap().await.counters.packets);
+        let until_reached = async |count| {
+            let wait = Wait::new("the frames are taken").every(Duration::from_millis(10));
+            wait.until(async || progress().await, |reached| *reached >= count)
                 .await
                 .unwrap();
         };
@@ -76,9 +112,9 @@ impl Pod {
             sender.send(&frame).unwrap();
             sent += 1;
             if sent.is_multiple_of(1000) {
-                until_handled(sent.saturating_sub(IN_FLIGHT)).await;
+                until_reached(sent.saturating_sub(IN_FLIGHT)).await;
             }
         }
-        until_handled(sent).await;
+        until_reached(sent).await;
     }
 }
