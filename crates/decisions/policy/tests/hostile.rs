@@ -39,6 +39,7 @@ fn ends_by_tshark(frames: &[Vec<u8>]) -> Vec<Option<[SocketAddr; 2]>> {
     let mut tshark = Command::new("tshark");
     // Left to guess, it takes the control word of a pseudowire for an Ethernet address.
     tshark.args(["-d", "mpls.label==1000,pwethcw"]);
+    tshark.args(["-d", "udp.port==8472,vxlan"]);
     tshark.args(["-n", "-T", "fields", "-r"]).arg(file.path());
     let output = tshark
         .args(fields.iter().flat_map(|field| ["-e", field]))
@@ -64,11 +65,14 @@ fn ends_by_tshark(frames: &[Vec<u8>]) -> Vec<Option<[SocketAddr; 2]>> {
 
 /// Nestings that tshark reads. It finds FabricPath only directly behind Ethernet, and no 802.3 frame in PBB.
 fn nestings() -> impl Strategy<Value = Vec<Encapsulation>> {
-    use Encapsulation::{ETag, FabricPath, Pbb, QinQ, Snap, Vlan, VnTag};
+    use Encapsulation::{ETag, FabricPath, Pbb, QinQ, SecurityGroupTag, Snap, TimeTag, Vlan, VnTag};
     let is_unread = |pair: &[Encapsulation]| {
         matches!(
             pair,
-            [Vlan | QinQ | VnTag | ETag | Snap | Pbb | FabricPath, FabricPath] | [Pbb, Snap]
+            [
+                Vlan | QinQ | VnTag | ETag | SecurityGroupTag | TimeTag | Snap | Pbb | FabricPath,
+                FabricPath
+            ] | [Pbb, Snap]
         )
     };
     prop::collection::vec(prop::sample::select(&Encapsulation::ALL[..]), 0..5)

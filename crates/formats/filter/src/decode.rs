@@ -17,7 +17,9 @@ mod tunnel;
 pub(crate) mod tzsp;
 mod undecoded;
 
-use header::{Header, Next};
+pub use crate::unwrap::Reassembly;
+pub use header::Header;
+use header::Next;
 pub use mirror::mirrored_frame;
 pub(crate) use packet::FragmentId;
 pub(crate) use packet::ip_address;
@@ -29,7 +31,7 @@ pub(crate) use tunnel::{IP4_IN_IP, IP6_IN_IP, may_carry_packet, resembles_tunnel
 pub use tzsp::PORT as TZSP_PORT;
 pub(crate) use undecoded::has_undecoded_part;
 
-use crate::view::{ARP, IP4, IP6, Layers, Transport, UDP, be16, is_tag};
+use crate::view::{ARP, FrameStart, IP4, IP6, Layers, Transport, UDP, be16, is_tag};
 
 /// Most IP headers of one frame that are decoded. Tags and other headers between them do not count.
 pub const MAX_DEPTH: usize = 16;
@@ -86,6 +88,11 @@ impl<'a> Packets<'a> {
     #[inline]
     pub fn innermost_ip(self) -> Option<Packet<'a>> {
         self.filter(Packet::is_ip).last()
+    }
+
+    /// The next packet. `visit` gets each header before it, with its offset in the frame.
+    pub fn next_with_headers(&mut self, mut visit: impl FnMut(Header, usize)) -> Option<Packet<'a>> {
+        self.next_visiting(|header, at, _| visit(header, at))
     }
 
     /// Why the packets ended before the frame did, once the last one was taken.
@@ -171,6 +178,16 @@ impl<'a> Packets<'a> {
         (self.frame, self.depth) = (&self.frame[..place.end], 0);
         true
     }
+}
+
+/// Whether a frame certainly has no encapsulation but two VLAN tags, and no fragment of a tunnel.
+#[must_use]
+#[inline(always)]
+pub fn is_plain(frame: &[u8]) -> bool {
+    FrameStart::of(frame).is_none_or(|start| {
+        let is_fragment = || start.payload == IP4 && start.is_fragment();
+        start.is_tcp() || !(is_fragment() || may_carry_packet(frame, &start, &[]))
+    })
 }
 
 /// The VLAN ids behind the Ethernet header of a frame, the outermost first. Of ERSPAN and TZSP, they are the ids of the

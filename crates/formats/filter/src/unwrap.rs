@@ -14,7 +14,7 @@ use crate::Fragment;
 use crate::decode::tzsp::{self, Content};
 use crate::decode::{Packets, is_tzsp_port};
 use crate::view::{FrameStart, IP4, IP6, UDP, be16};
-use reassembly::Reassembly;
+pub use reassembly::Reassembly;
 
 const CARRIER_INTERVAL_NS: u64 = 60_000_000_000;
 const MAX_SENDERS: usize = 1024;

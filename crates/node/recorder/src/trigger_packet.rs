@@ -343,7 +343,7 @@ fn inside_unknown_tunnel(packet: &Packet) -> Option<Packet> {
     let inner = known.clone().with_tunnel_port(Some(port)).nth(known.count())?;
     let data = match inner.ethernet() {
         Some(frame) => frame.to_vec(),
-        None => [&[0; 12][..], &inner.ethertype().to_be_bytes(), inner.network()].concat(),
+        None => inner.to_frame(),
     };
     let cut_bytes = packet.wire_length.saturating_sub(packet.data.len() as u32);
     Some(Packet {
@@ -369,7 +369,7 @@ fn has_cut_headers(packet: &Packet) -> bool {
     is_cut(packet) && decode::problem(&packet.data, packet.wire_length) == Some(Problem::Truncated)
 }
 
-/// Of a packet in a tunnel, Suricata logs only the inner one.
+/// Of a packet in a tunnel, Suricata logs only the inner one. A feed may have put that into a frame of its own.
 fn has_digest(frame: &[u8], wanted: &TriggerPacket) -> bool {
     let mut packets = Packets::of(frame).with_tunnel_port(wanted.details.tunnel_port);
     let Some(wanted) = wanted.digest.as_deref() else {
@@ -378,6 +378,7 @@ fn has_digest(frame: &[u8], wanted: &TriggerPacket) -> bool {
     digest(mirrored_frame(frame).unwrap_or(frame)) == wanted
         || packets.any(|packet| {
             digest(packet.network()) == wanted
+                || digest(&packet.to_frame()) == wanted
                 || packet.ethernet().is_some_and(|inner| digest(inner) == wanted)
         })
 }

@@ -11,10 +11,15 @@ use trawl_fixtures::encapsulations::{Conversation, Encapsulation, cases};
 
 use crate::capture_files;
 
-/// Suricata 7.0.10 raises no alert inside these with its default settings.
-const NOT_DECODED: [Encapsulation; 7] = [
+/// Suricata 7.0.10 raises no alert inside these with its default settings, unless it reads a feed.
+pub const NOT_DECODED: [Encapsulation; 12] = [
     Encapsulation::Tzsp,
     Encapsulation::ETag,
+    Encapsulation::SecurityGroupTag,
+    Encapsulation::TimeTag,
+    Encapsulation::Wlan,
+    Encapsulation::Erspan3,
+    Encapsulation::LinuxVxlan,
     Encapsulation::Snap,
     Encapsulation::InIp4,
     Encapsulation::GreInUdp,
@@ -52,8 +57,8 @@ pub fn from_files() -> Vec<Encapsulated> {
     cases().into_iter().zip(10..).map(renumber).collect()
 }
 
-/// One conversation for each encapsulation that Suricata decodes.
-pub fn generated() -> Vec<Encapsulated> {
+/// One conversation for each encapsulation but those `left_out`.
+pub fn generated(left_out: &[Encapsulation]) -> Vec<Encapsulated> {
     let generate = |(encapsulation, host): (&Encapsulation, u8)| {
         let mut conversation = Conversation::IP4;
         let client = with_host(conversation.client.ip(), host);
@@ -64,8 +69,8 @@ pub fn generated() -> Vec<Encapsulated> {
             frames: conversation.frames(&[*encapsulation]),
         }
     };
-    let decoded = Encapsulation::ALL.iter().filter(|one| !NOT_DECODED.contains(one));
-    decoded.zip(100..).map(generate).collect()
+    let chosen = Encapsulation::ALL.iter().filter(|one| !left_out.contains(one));
+    chosen.zip(100..).map(generate).collect()
 }
 
 impl Encapsulated {

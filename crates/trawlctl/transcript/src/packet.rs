@@ -78,7 +78,7 @@ impl<'a> Packet<'a> {
     /// Whether an alert with this digest has logged it. Suricata logs a tunnelled packet without its tunnel.
     pub fn has_digest(&self, wanted: &str) -> bool {
         let frame = mirrored_frame(self.frame.bytes).unwrap_or(self.frame.bytes);
-        [frame, self.ip.network()]
+        [frame, self.ip.network(), &self.ip.to_frame()]
             .into_iter()
             .chain(self.ip.ethernet())
             .any(|bytes| digest(bytes) == wanted)

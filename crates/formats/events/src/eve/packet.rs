@@ -33,7 +33,7 @@ impl LoggedFrame {
     }
 
     fn around(packet: Packet<'_>) -> Self {
-        Self([&[0; 12][..], &packet.ethertype().to_be_bytes(), packet.network()].concat())
+        Self(packet.to_frame())
     }
 }
 

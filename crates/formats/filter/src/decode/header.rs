@@ -6,12 +6,17 @@ use crate::view::{IP4, IP6, is_tag};
 /// In the place of an EtherType, a value up to this is the length of an 802.3 frame.
 pub(super) const MAX_802_3_LENGTH: u16 = 1500;
 
+/// A header that the decoder skips.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Header {
+pub enum Header {
     Ethernet,
     Vlan,
     VnTag,
     ETag,
+    /// Cisco MetaData, which has the security group tag of TrustSec.
+    SecurityGroupTag,
+    /// The time stamp of Cisco's Nexus switches.
+    TimeTag,
     Pbb,
     FabricPath,
     Llc,
@@ -93,9 +98,11 @@ impl Header {
             0x8864 => Self::Pppoe,
             0x88e7 => Self::Pbb,
             0x8903 => Self::FabricPath,
+            0x8909 => Self::SecurityGroupTag,
             0x8926 => Self::VnTag,
             0x893f => Self::ETag,
             0x894f => Self::Nsh,
+            0x8988 => Self::TimeTag,
             _ => return None,
         })
     }
@@ -107,7 +114,7 @@ impl Header {
             Self::Ethernet => link::ethertype_at(bytes, 12),
             Self::Vlan => link::ethertype_at(bytes, 2),
             Self::VnTag => link::ethertype_at(bytes, 4),
-            Self::ETag => link::ethertype_at(bytes, 6),
+            Self::ETag | Self::SecurityGroupTag | Self::TimeTag => link::ethertype_at(bytes, 6),
             Self::Pbb => Some(Step::to(Self::Ethernet, 4)),
             Self::FabricPath => Some(Step::to(Self::Ethernet, 2)),
             Self::Llc => link::llc(bytes),
@@ -136,6 +143,8 @@ impl Header {
             Self::Vlan => "VLAN",
             Self::VnTag => "VN-Tag",
             Self::ETag => "E-Tag",
+            Self::SecurityGroupTag => "Cisco SGT",
+            Self::TimeTag => "Cisco time tag",
             Self::Pbb => "PBB",
             Self::FabricPath => "FabricPath",
             Self::Llc => "LLC",

@@ -64,6 +64,25 @@ impl<'a> Packet<'a> {
         self.frame.get(self.layers.payload..).unwrap_or_default()
     }
 
+    /// Where [`Self::network`] begins in the frame.
+    #[must_use]
+    #[inline]
+    pub fn offset(&self) -> usize {
+        self.layers.payload
+    }
+
+    /// The packet directly behind an Ethernet header without addresses.
+    #[must_use]
+    pub fn to_frame(&self) -> Vec<u8> {
+        [&[0; 12][..], &self.ethertype().to_be_bytes(), self.network()].concat()
+    }
+
+    /// Where [`Self::payload`] begins in the frame.
+    #[must_use]
+    pub fn payload_offset(&self) -> Option<usize> {
+        Some(self.layers.transport(self.frame)?.at)
+    }
+
     /// The bytes of an IP packet, without the padding or the trailer of its frame.
     #[must_use]
     pub fn without_trailer(&self) -> &'a [u8] {

@@ -224,14 +224,14 @@ fn datagram(ports: [u16; 2], payload: &[u8]) -> Vec<u8> {
 #[test]
 fn leaves_out_what_it_cannot_decode() {
     let (frame, packet) = (udp(445).frame(), udp(445).packet());
-    let group_tag = ethernet(&[0x89, 0x09, 1, 1, 0, 1, 0, 7], &frame[12..]);
+    let unknown_tag = ethernet(&[0x88, 0xb5, 1, 1, 0, 1, 0, 7], &frame[12..]);
     let in_vxlan = |frame: &[u8]| datagram([50_000, 4789], &[&[8, 0, 0, 0, 0, 0, 1, 0], frame].concat());
     let too_deep = (0..20).fold(frame.clone(), |inner, _| ip4(4, 0, &inner[14..]));
     let [first, later] = fragments(&datagram([5247, 50_000], &frame));
     for (name, frames) in [
         (
-            "security group tag",
-            vec![tagged(&group_tag, 5), in_vxlan(&group_tag), group_tag],
+            "unknown tag",
+            vec![tagged(&unknown_tag, 5), in_vxlan(&unknown_tag), unknown_tag],
         ),
         (
             "MACsec",

@@ -1,11 +1,11 @@
-//! Reassembles TZSP datagrams. A full frame and its carrier exceed the MTU, so the sender fragments them.
+//! Reassembles the datagrams of tunnels. A full frame and its carrier exceed the MTU, so the sender fragments them.
 
 use std::collections::VecDeque;
 use std::ops::Range;
 
 use super::{MirroredFrame, Unwrapped};
 use crate::Datagram;
-use crate::decode::Packet;
+use crate::decode::{FragmentPart, Packet};
 
 const MAX_DATAGRAMS: usize = 64;
 /// Enough for 64 KiB at the smallest MTU of IPv6.
@@ -31,13 +31,20 @@ struct Partial {
     stamp_ns: u64,
     number: u64,
     head: Option<Head>,
+    /// Whether its loss is counted.
+    is_wanted: bool,
+    /// What the datagram begins with, from the first fragment.
+    next_header: u8,
+    /// From the last fragment.
+    length: Option<usize>,
     bytes: Vec<u8>,
     /// Sorted by their start.
     received: Vec<Range<usize>>,
 }
 
+/// The incomplete datagrams of one link. Its memory is bounded.
 #[derive(Debug, Default)]
-pub(super) struct Reassembly {
+pub struct Reassembly {
     /// The oldest first.
     partial: VecDeque<Partial>,
     /// The bytes of the datagram that was completed last.
@@ -47,26 +54,46 @@ pub(super) struct Reassembly {
 }
 
 impl Reassembly {
+    /// Adds a fragment. If it completes its datagram, returns the protocol and the payload. A datagram that stays incomplete
+    /// is counted if one of its fragments `is_wanted`.
+    pub fn add_fragment(
+        &mut self,
+        part: &FragmentPart<'_>,
+        is_wanted: bool,
+        stamp_ns: u64,
+    ) -> Option<(u8, &[u8])> {
+        let index = self.store(part, stamp_ns)?;
+        let partial = &mut self.partial[index];
+        partial.is_wanted |= is_wanted;
+        let length = partial
+            .length
+            .filter(|length| partial.contiguous_bytes() >= *length)?;
+        let whole = self.partial.remove(index)?;
+        self.complete = whole.bytes;
+        Some((whole.next_header, &self.complete[..length]))
+    }
+
     /// Adds a fragment. The offsets of `head` are those in its frame. `None` when its datagram is not known to be TZSP.
-    pub fn add(&mut self, packet: &Packet<'_>, head: Option<Head>, stamp_ns: u64) -> Option<Unwrapped<'_>> {
+    pub(super) fn add(
+        &mut self,
+        packet: &Packet<'_>,
+        head: Option<Head>,
+        stamp_ns: u64,
+    ) -> Option<Unwrapped<'_>> {
         let part = packet.fragment_part()?;
-        let (datagram, start, offset) = (part.datagram, part.at, part.offset);
-        let bytes = packet.frame.get(start..packet.stated_end()?)?;
-        self.fragments += 1;
-        self.expire(stamp_ns);
-        let index = self.entry(datagram, stamp_ns);
+        let (start, index) = (part.at, self.store(&part, stamp_ns)?);
         let partial = &mut self.partial[index];
         if let Some(Head {
             place,
             keeps_original,
         }) = head
         {
+            partial.is_wanted = true;
             partial.head = Some(Head {
                 place: place.start - start..place.end - start,
                 keeps_original,
             });
         }
-        partial.insert(offset, bytes);
         let head = partial.head.as_ref()?;
         let (place, keeps_original) = (head.place.clone(), head.keeps_original);
         let mut mirrored = None;
@@ -83,10 +110,27 @@ impl Reassembly {
         })
     }
 
-    /// Returns how many TZSP datagrams were given up since the last call.
+    /// Returns how many wanted datagrams were given up since the last call.
     pub fn take_incomplete(&mut self, now_ns: u64) -> u64 {
         self.expire(now_ns);
         std::mem::take(&mut self.incomplete)
+    }
+
+    /// Stores a fragment that no snaplen has cut, and returns the index of its datagram.
+    fn store(&mut self, part: &FragmentPart<'_>, stamp_ns: u64) -> Option<usize> {
+        let bytes = part.payload.bytes.get(..part.payload.length)?;
+        self.fragments += 1;
+        self.expire(stamp_ns);
+        let index = self.entry(part.datagram, stamp_ns);
+        let partial = &mut self.partial[index];
+        partial.insert(part.offset, bytes);
+        if part.offset == 0 {
+            partial.next_header = part.next_header;
+        }
+        if part.is_last {
+            partial.length = Some(part.offset + bytes.len());
+        }
+        Some(index)
     }
 
     /// The index of a datagram, which is added if it is new.
@@ -106,6 +150,9 @@ impl Reassembly {
             stamp_ns,
             number: self.fragments,
             head: None,
+            is_wanted: false,
+            next_header: 0,
+            length: None,
             bytes: Vec::new(),
             received: Vec::new(),
         });
@@ -122,11 +169,7 @@ impl Reassembly {
     }
 
     fn drop_oldest(&mut self) {
-        self.incomplete += u64::from(
-            self.partial
-                .pop_front()
-                .is_some_and(|oldest| oldest.head.is_some()),
-        );
+        self.incomplete += u64::from(self.partial.pop_front().is_some_and(|oldest| oldest.is_wanted));
     }
 }
 

@@ -157,6 +157,20 @@ fn finds_the_logged_packet_in_every_encapsulation() {
 }
 
 #[test]
+fn finds_the_packet_that_a_feed_has_unwrapped() {
+    let unwrapped = digest(&Case::new(&[]).frames[REQUEST]);
+    for nesting in Encapsulation::ALL.chunks(1) {
+        let mut case = Case::new(nesting);
+        case.alert().digest = Some(unwrapped.clone());
+        assert_eq!(
+            case.judge(),
+            marked(TriggerPacketFound, REQUEST, MatchedBy::Digest),
+            "{nesting:?}"
+        );
+    }
+}
+
+#[test]
 fn finds_a_logged_frame_whatever_addresses_the_alert_names() {
     for (queue, number) in [(None, 0), (Some(3), REQUEST)] {
         let mut case = Case::new(&[Encapsulation::Pppoe]);

@@ -3,6 +3,7 @@
 mod archive;
 mod cases;
 mod disk;
+mod encapsulations;
 mod false_alarms;
 mod faults;
 mod http;

@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 use trawl_artifact::Verifier;
 use trawl_artifact::manifest::Manifest;
 use trawl_artifact::verdict::{Finding, Verdict};
-use trawl_fixtures::encapsulations::Conversation;
+use trawl_fixtures::encapsulations::{Conversation, Encapsulation};
 use trawl_fixtures::wait::blocking;
 use trawl_testbed::encapsulations;
 use trawl_traffic::test_support::{FAR, NEAR, NetworkNamespace};
@@ -120,9 +120,9 @@ impl Machine {
         jobs.map(|entry| read(entry.unwrap().path())).collect()
     }
 
-    fn check_every_encapsulation(&self) {
+    fn check_every_encapsulation(&self, left_out: &[Encapsulation]) {
         let mut conversations = encapsulations::from_files();
-        conversations.extend(encapsulations::generated());
+        conversations.extend(encapsulations::generated(left_out));
         let sender = self.namespace.sender(FAR);
         for frame in conversations.iter().flat_map(|conversation| &conversation.frames) {
             sender.send(frame).unwrap();
@@ -185,7 +185,7 @@ fn every_encapsulation_is_captured_beside_suricata() {
         .write_all(socket.as_bytes())
         .unwrap();
     machine.start(suricata, "ngine started");
-    machine.check_every_encapsulation();
+    machine.check_every_encapsulation(&encapsulations::NOT_DECODED);
 }
 
 #[test]
@@ -196,7 +196,7 @@ fn every_encapsulation_is_captured_with_suricata_on_a_feed() {
         .args(["--mirror", "--user=root", "--", "suricata", "--pcap=trawl0"])
         .args(SURICATA);
     machine.start(command, "ngine started");
-    machine.check_every_encapsulation();
+    machine.check_every_encapsulation(&[]);
 }
 
 #[test]

@@ -1,9 +1,12 @@
 //! Any bytes as a frame: the decoder ends, each packet lies behind the one before, and flow, hash and index agree with it.
-//! The same bytes as a sequence of frames: unwrapping TZSP ends, and agrees with the decoder.
+//! The same bytes as a sequence of frames: unwrapping TZSP ends, and agrees with the decoder. Unwrapping for
+//! Suricata ends, and delivers something for each frame.
 #![no_main]
 
 use trawl_filter::decode::{self, MAX_DEPTH, Packets};
 use trawl_filter::{Conversation, Flow, IndexKey, TzspUnwrapper};
+use trawl_inspection::Frame;
+use trawl_inspection::tunnels::Tunnels;
 
 /// Separates the frames of a sequence.
 const SEPARATOR: u8 = 0xfa;
@@ -19,6 +22,7 @@ libfuzzer_sys::fuzz_target!(|frame: &[u8]| {
     let _ = decode::sliced_length(frame, frame.len() as u32);
     let _ = (decode::unknown_tunnel_port(frame), decode::vlans(frame).count());
     unwrap_tzsp(frame.split(|byte| *byte == SEPARATOR));
+    unwrap_tunnels(frame.split(|byte| *byte == SEPARATOR).chain([frame]));
 
     let addresses = Packets::of(frame)
         .innermost_ip()
@@ -35,6 +39,25 @@ libfuzzer_sys::fuzz_target!(|frame: &[u8]| {
             .all(|address| keys.contains(&IndexKey::Address(*address)))
     );
 });
+
+fn unwrap_tunnels<'a>(frames: impl Iterator<Item = &'a [u8]>) {
+    let mut tunnels = Tunnels::default();
+    for bytes in frames {
+        let (frame, mut count) = (
+            Frame {
+                bytes,
+                wire_length: bytes.len() as u32,
+                stamp_ns: 0,
+            },
+            0,
+        );
+        tunnels.push(frame, |frame, _| {
+            assert_eq!(frame.bytes.len(), frame.wire_length as usize);
+            count += 1;
+        });
+        assert!((1..=MAX_DEPTH + 2).contains(&count));
+    }
+}
 
 fn unwrap_tzsp<'a>(frames: impl Iterator<Item = &'a [u8]>) {
     let mut unwrapper = TzspUnwrapper::default();

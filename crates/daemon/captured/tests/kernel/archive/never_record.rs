@@ -192,8 +192,8 @@ async fn undecoded_frames_and_replies_of_an_ambiguous_filter_are_counted_and_not
     let before = status_of(&client, "t").await.exclusion.unwrap();
     let [secret, other, public] = [(445, SECRET), (80, SECRET), (80, PUBLIC)]
         .map(|(port, marker)| carriers(port, marker).pop().unwrap());
-    let with_group_tag = [&other[..12], &[0x89, 0x09, 1, 1, 0, 1, 0, 7], &other[12..]].concat();
-    for frame in [secret, with_group_tag, public] {
+    let with_unknown_tag = [&other[..12], &[0x88, 0xb5, 1, 1, 0, 1, 0, 7], &other[12..]].concat();
+    for frame in [secret, with_unknown_tag, public] {
         sensor.far.send(&frame).unwrap();
     }
     let tested = |status: &trawl_control::AttachmentStatus| status.exclusion.as_ref().unwrap().tested_packets;
