@@ -1,4 +1,4 @@
-# A mirror port on one sensor node, watched by both analyzers. Suricata has memory for ET Open and 100,000 open connections.
+# A mirror port on one sensor node, watched by both analyzers. Suricata has memory for ET Open and 60,000 open connections.
 # The CPU requests fit beside the capture daemon on a node with two CPUs. Raise them if other pods keep the node busy.
 apiVersion: trawl.cloud/v1alpha1
 kind: NetworkTap

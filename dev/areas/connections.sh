@@ -1,7 +1,7 @@
 # shellcheck shell=bash
-about="Suricata 8 with 50,000 rules and 2Gi inspects 100,000 open connections, and survives a million"
+about="Suricata 8 with 50,000 rules and 2Gi keeps 60,000 open TLS connections through a reload, and survives a million"
 tiers='full:25'
-whole_budget=600
+whole_budget=900
 needs='root'
 packages='@base @build @kernel @analyzers suricata umoci'
 libraries='nextest installation suricata-8'

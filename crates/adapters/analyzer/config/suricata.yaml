@@ -60,7 +60,7 @@ capture:
   # A feed has no offloads, and changing them takes NET_ADMIN.
   disable-offloading: false
 
-# The memory caps are shares of the memory limit of the tap.
+# The memory caps follow the memory limit of the tap.
 stream:
   memcap: {stream-mib}mb
   # The feed leaves out the segments that a receiver discards. The other wrong checksums come from offload.
@@ -81,11 +81,8 @@ flow:
   prealloc: 200
 flow-timeouts:
   tcp:
-    # Suricata misses the end of a bypassed connection, and also a new one on the same ports. Hosts reuse ports after 60 s.
-    bypassed: 60
     # The sensor starts the emergency mode when a memory cap is nearly full, so that idle connections make room.
     emergency-established: 10
-    emergency-bypassed: 30
 defrag:
   memcap: {defrag-mib}mb
 vlan:
@@ -93,8 +90,9 @@ vlan:
   use-for-tracking: false
 app-layer:
   protocols:
-    # Otherwise each open connection keeps the buffers of its handshake and its largest answer.
-    tls: {enabled: yes, encryption-handling: bypass, ja4-fingerprints: yes}
+    # Suricata misses the end of a bypassed connection, and then a new one on the same ports.
+    tls: {enabled: yes, encryption-handling: track-only, ja4-fingerprints: yes}
+    ssh: {enabled: yes, encryption-handling: track-only}
     http:
       enabled: yes
       memcap: {http-mib}mb

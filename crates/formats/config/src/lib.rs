@@ -14,4 +14,5 @@ mod schema;
 pub mod signing;
 pub mod site;
 pub mod store;
+pub mod suricata_memory;
 pub mod volumes;

@@ -6,6 +6,7 @@
 use std::ops::RangeInclusive;
 
 use serde::{Deserialize, Serialize};
+use trawl_config::suricata_memory;
 
 use crate::configuration::Configuration;
 use crate::configuration::site::StarterTap;
@@ -33,6 +34,11 @@ const THREAD_REQUEST_MILLICORES: u64 = 500;
 /// The largest feed ring of a thread.
 const RING_MIB: u64 = 32;
 const FIXED_REQUEST_MIB: u64 = 512;
+/// With less, each update of ET Open restarts Suricata.
+const SURICATA_MIB: u64 = 2048;
+const SURICATA_THREAD_MIB: u64 = 64;
+/// The open connections that a link is assumed to have.
+const CONNECTIONS_PER_MBPS: u64 = 100;
 
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub struct Machine {
@@ -73,21 +79,21 @@ pub struct Allocation {
     pub request_mib: u64,
     /// The estimated traffic of the link that it can analyze.
     pub mbps: u64,
+    /// Whether its memory limits that estimate, and not its CPUs.
+    #[serde(default)]
+    pub lacks_memory: bool,
 }
 
 impl Allocation {
-    fn new(analyzer: Analyzer, cpus: u64, tap: &StarterTap, link_mbps: Option<u64>) -> Self {
+    fn new(analyzer: Analyzer, cpus: u64, tap: &StarterTap) -> Self {
         let thread_mbps = match (analyzer, tap.cut_encrypted) {
             (_, false) => 200,
             (Analyzer::Suricata, true) => 910,
             (Analyzer::Zeek, true) => 270,
         };
         let mbps = cpus * thread_mbps;
-        // Each further thread needs memory for itself, and the traffic for its open connections.
         let limit_mib = match analyzer {
-            Analyzer::Suricata => {
-                1024 + (mbps.min(link_mbps.unwrap_or(mbps)) * 1024 / 1000).max(1024) + (cpus - 1) * 64
-            }
+            Analyzer::Suricata => SURICATA_MIB + (cpus - 1) * SURICATA_THREAD_MIB,
             Analyzer::Zeek => 1024 + (cpus - 1) * (ZEEK_PROCESS_MIB + 2 * thread_mbps),
         };
         Self {
@@ -96,6 +102,7 @@ impl Allocation {
             limit_mib,
             request_mib: limit_mib / 2,
             mbps,
+            lacks_memory: false,
         }
     }
 
@@ -103,8 +110,37 @@ impl Allocation {
     fn fixed(analyzer: Analyzer, tap: &StarterTap) -> Self {
         Self {
             request_mib: FIXED_REQUEST_MIB,
-            ..Self::new(analyzer, 1, tap, None)
+            ..Self::new(analyzer, 1, tap)
         }
+    }
+
+    /// The traffic that both its CPUs and the link can carry.
+    fn carried_mbps(&self, link_mbps: Option<u64>) -> u64 {
+        link_mbps.map_or(self.mbps, |link| link.min(self.mbps))
+    }
+
+    /// Gives Suricata up to `spare_mib` more for the open connections of its traffic.
+    fn with_connections(self, spare_mib: u64, link_mbps: Option<u64>) -> Self {
+        if self.analyzer != Analyzer::Suricata {
+            return self;
+        }
+        let wanted = suricata_memory::limit_mib(self.carried_mbps(link_mbps) * CONNECTIONS_PER_MBPS);
+        let limit_mib = self.limit_mib + wanted.saturating_sub(SURICATA_MIB).min(spare_mib);
+        Self {
+            limit_mib,
+            request_mib: limit_mib / 2,
+            ..self
+        }
+    }
+
+    /// Lowers the estimate if Suricata's memory cannot hold the open connections of its traffic.
+    fn limited_by_memory(mut self, link_mbps: Option<u64>) -> Self {
+        let mib = (self.limit_mib).saturating_sub((self.cpus - 1) * SURICATA_THREAD_MIB);
+        let mbps = suricata_memory::connections(mib) / CONNECTIONS_PER_MBPS;
+        if self.analyzer == Analyzer::Suricata && mbps < self.carried_mbps(link_mbps) {
+            (self.mbps, self.lacks_memory) = (mbps, true);
+        }
+        self
     }
 
     pub fn request_millicores(&self) -> u64 {
@@ -131,8 +167,8 @@ impl Candidate<'_> {
     }
 
     /// With one more CPU, if the file and the operator allow that.
-    fn grown(&self, tap: &StarterTap, link_mbps: Option<u64>) -> Option<Self> {
-        let size = Allocation::new(self.size.analyzer, self.size.cpus + 1, tap, link_mbps);
+    fn grown(&self, tap: &StarterTap) -> Option<Self> {
+        let size = Allocation::new(self.size.analyzer, self.size.cpus + 1, tap);
         let has_memory = self.stated.memory_mib().is_none_or(|mib| size.limit_mib <= mib);
         (self.stated.cpus.is_none() && size.cpus <= MAX_THREADS && has_memory)
             .then_some(Self { size, ..*self })
@@ -160,7 +196,7 @@ pub fn decide(machine: Machine, settings: &Settings, file: &Configuration) -> Si
         .into_iter()
         .chain(tap.zeek.then_some((Analyzer::Zeek, &overrides.zeek)));
     let mut candidates = Vec::from_iter(chosen.map(|(analyzer, stated)| Candidate {
-        size: Allocation::new(analyzer, stated.cpus.unwrap_or(1), tap, link_mbps),
+        size: Allocation::new(analyzer, stated.cpus.unwrap_or(1), tap),
         stated,
     }));
     sizing.shortage = sizing.shortage_of(&candidates);
@@ -179,11 +215,17 @@ pub fn decide(machine: Machine, settings: &Settings, file: &Configuration) -> Si
             candidates = larger;
         }
     }
+    let spare_mib = sizing.spare_mib(&candidates).unwrap_or(0);
+    for candidate in &mut candidates {
+        candidate.size = candidate.size.with_connections(spare_mib, link_mbps);
+    }
     sizing.analyzers = Vec::from_iter(candidates.iter().map(|candidate| {
-        match sizing.shortage.is_none() && (sizing.is_automatic || candidate.stated.is_set()) {
+        let allocation = match sizing.shortage.is_none() && (sizing.is_automatic || candidate.stated.is_set())
+        {
             true => candidate.allocation(),
             false => Allocation::fixed(candidate.size.analyzer, tap),
-        }
+        };
+        allocation.limited_by_memory(link_mbps)
     }));
     sizing
 }
@@ -205,7 +247,7 @@ fn grow_slowest<'a>(
     let (grown, slowest) = larger
         .iter_mut()
         .filter(|candidate| link_mbps.is_none_or(|link| candidate.size.mbps < HEADROOM * link))
-        .filter_map(|candidate| Some((candidate.grown(tap, link_mbps)?, candidate)))
+        .filter_map(|candidate| Some((candidate.grown(tap)?, candidate)))
         .min_by_key(|(_, candidate)| candidate.size.mbps)?;
     *slowest = grown;
     Some(larger)
@@ -223,9 +265,14 @@ impl Sizing {
             .clamp(*receive_cpus.start(), *receive_cpus.end())
             .max(self.reserved_millicores.div_ceil(1000));
         let system_cpus = self.machine.cpus.div_ceil(16);
-        let memory_mib = sum(candidates, |one| one.limit_mib + one.cpus * RING_MIB);
         sum(candidates, |one| one.cpus) + captured_cpus + system_cpus <= self.machine.cpus
-            && memory_mib + self.captured_mib + SYSTEM_MIB + SPARE_MIB <= self.machine.memory_mib
+            && self.spare_mib(candidates).is_some()
+    }
+
+    /// The memory that is left when the analyzers reach their limits, if they can.
+    fn spare_mib(&self, candidates: &[Candidate<'_>]) -> Option<u64> {
+        let analyzers_mib = sum(candidates, |one| one.limit_mib + one.cpus * RING_MIB);
+        (self.machine.memory_mib).checked_sub(analyzers_mib + self.captured_mib + SYSTEM_MIB + SPARE_MIB)
     }
 
     /// What the machine lacks to schedule the analyzers beside all other pods, and the remedies.

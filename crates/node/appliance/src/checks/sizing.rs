@@ -103,8 +103,15 @@ fn overload(file: &Configuration, facts: &Facts, estimate_mbps: u64, lacks_queue
             ", or set sizing.peakMbps if the link carries less",
         ),
     };
+    let slowest = facts
+        .sizing
+        .as_ref()?
+        .analyzers
+        .iter()
+        .min_by_key(|one| one.mbps)?;
     let remedy = match file.tap.as_ref()?.cut_encrypted {
         _ if lacks_queues => "give the NIC more receive queues",
+        _ if slowest.lacks_memory => "give Suricata more memory",
         true => "give the analyzers more CPUs",
         false => "give the analyzers more CPUs, or set tap.cutEncrypted",
     };
@@ -146,7 +153,7 @@ mod tests {
         assert_eq!(
             line(machine(8, 16), Some(1000), json!({})).text(),
             "8 CPUs and 15.2 GiB of memory; the capture daemon may use 3.8 GiB\n\
-             Suricata: 6 CPUs and 2.5 GiB\n\
+             Suricata: 6 CPUs and 3.8 GiB\n\
              mirror: history in memory 512.0 MiB, no history on disk, no archive\n\
              estimate, not measured: analyzes about 1200 Mbit/s from 1 receive queue"
         );
@@ -172,6 +179,16 @@ mod tests {
         assert_eq!(of(Some(1000), None).level(), Level::Warning);
         assert_eq!(of(Some(1000), Some(200)).level(), Level::Ok);
         assert_eq!(of(None, Some(201)).level(), Level::Warning);
+    }
+
+    #[test]
+    fn estimate_is_limited_by_the_memory_for_open_connections() {
+        let check = line(machine(2, 5), Some(1000), json!({"tap": {"cutEncrypted": true}}));
+        let text = check.text();
+        assert!(
+            text.contains("about 600 Mbit/s") && text.contains("give Suricata more memory"),
+            "{text}"
+        );
     }
 
     #[test]

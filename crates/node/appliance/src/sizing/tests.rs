@@ -65,7 +65,7 @@ fn examples_of_the_manual_are_what_it_decides() {
 fn rates_agree_with_the_table_of_the_requirements() {
     let manual = include_str!("../../../../../docs/install/requirements.md");
     let tap = with_tap(json!({"tap": {"cutEncrypted": true}})).tap.unwrap();
-    let rate = |analyzer| Allocation::new(analyzer, 1, &tap, None).mbps;
+    let rate = |analyzer| Allocation::new(analyzer, 1, &tap).mbps;
     for (name, mbps) in [
         ("Capture daemon", QUEUE_MBPS),
         ("Suricata", rate(Analyzer::Suricata)),
@@ -85,6 +85,17 @@ fn rates_agree_with_the_table_of_the_requirements() {
             [100_u64, 1000, 10_000].map(|link| link.div_ceil(mbps).to_string())
         );
     }
+}
+
+#[test]
+fn memory_of_suricata_agrees_with_the_table_of_the_requirements() {
+    let manual = include_str!("../../../../../docs/install/requirements.md");
+    let tap = with_tap(json!({"tap": {"cutEncrypted": true}})).tap.unwrap();
+    let cells = [(1, 100), (2, 1000), (11, 10_000)].map(|(cpus, link)| {
+        let size = Allocation::new(Analyzer::Suricata, cpus, &tap).with_connections(u64::MAX, Some(link));
+        format!("{cpus}, {}Gi", (size.limit_mib + 512) / 1024)
+    });
+    assert!(manual.contains(&cells.join(" | ")), "{cells:?}");
 }
 
 #[test]

@@ -6,15 +6,13 @@ use std::time::{Duration, Instant};
 use etherparse::PacketBuilder;
 use tokio::time::sleep;
 use trawl_config::pods::Analyzer::Suricata;
+use trawl_config::suricata_memory;
 use trawl_traffic::conversation::ethernet;
 use trawl_traffic::recorded::{Dialogue, SERVER_NAME};
 use trawl_traffic::test_support::FAR;
 
 use crate::container::Container;
 use crate::{PATIENCE, Pod, rules, suricata_8};
-
-/// What the manual promises for 1Gi. A fifth of them are HTTP.
-const CONNECTIONS: u32 = 25_000;
 
 fn segment(connection: u32, payload: &str) -> Vec<u8> {
     let mut frame = Vec::new();
@@ -45,8 +43,11 @@ async fn update_three_times(count: u32) -> u32 {
             fs::write(&new, rules::generate(count, edition)).unwrap();
             fs::rename(new, pod.path("upstream/all.rules")).unwrap();
             while !(has_alert(&mark) && report.borrow().status.healthy) {
-                // They time out after 300 s, so this many a second keep the promised number open.
-                for number in connections.by_ref().take(CONNECTIONS as usize / 300) {
+                // They time out after 300 s, so this many a second keep the promised number open. A fifth of them are HTTP.
+                for number in connections
+                    .by_ref()
+                    .take(suricata_memory::connections(1024) as usize / 300)
+                {
                     let dialogue = if number % 5 == 0 {
                         Dialogue::Http
                     } else {

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use trawl_events::Blindness;
 
 /// The percentage of the fullest memory cap from which on idle connections are ended.
-const MAX_PRESSURE: u64 = 85;
+pub const MAX_PRESSURE: u64 = 85;
 /// A lowered cap counts as full, so only statistics this long after its end tell the pressure.
 const SETTLING: Duration = Duration::from_secs(2);
 /// A lowered cap hides that the pressure has ended by itself.

@@ -1,12 +1,10 @@
 //! Divides the memory limit of Suricata's container among its memory caps.
 
+use trawl_config::suricata_memory;
+
 use crate::settings::MemoryCaps;
 
 const MIB: u64 = 1 << 20;
-/// For an update of 50,000 rules like those of ET Open.
-const RULES_MIB: u64 = 1024;
-/// What traffic keeps of a small limit, up to half of it.
-const MIN_TRAFFIC_MIB: u64 = 256;
 /// The peak for each rule when a check runs beside a Suricata that has reloaded. A reload leaves the heap fragmented and over
 /// half as large again, so the peak is a quarter lower without one.
 const BYTES_PER_RELOADED_RULE: u64 = 20 << 10;
@@ -17,28 +15,28 @@ pub fn can_reload(limit_bytes: u64, rules: u64) -> bool {
 }
 
 pub fn caps(limit_bytes: u64, threads: u32) -> MemoryCaps {
-    let limit = limit_bytes / MIB;
-    let for_traffic = limit
-        .saturating_sub(RULES_MIB)
-        .max(MIN_TRAFFIC_MIB.min(limit / 2));
-    // An open HTTP connection takes 6 kB for reassembly, 9 kB under the cap of HTTP, and 12 kB under no cap. The last third
-    // is for that. Any flow takes 300 bytes and its TCP session 320, and there are fewer sessions than flows.
+    let connections = suricata_memory::connections(limit_bytes / MIB);
     // Suricata does not start with less than it allocates in advance.
-    let share = |percent: u64| (for_traffic * percent / 100).max(16 + u64::from(threads));
+    let mib = |bytes_each: u64| (connections * bytes_each / MIB).max(16 + u64::from(threads));
+    // For four times as many flows, because most flows of a link are short or not TCP.
+    let flow_mib = mib(1400);
     MemoryCaps {
-        flow_mib: share(10),
-        stream_mib: share(11),
-        reassembly_mib: share(18),
-        http_mib: share(24),
-        defrag_mib: share(3).max(32),
+        flow_mib,
+        stream_mib: mib(1600),
+        // For TLS in each connection, and for a sixth as many closed ones.
+        reassembly_mib: mib(14_300),
+        // For HTTP in a fifth of the connections. More would overrun the limit, because most of its state is under no cap.
+        http_mib: mib(2300),
+        defrag_mib: mib(500).max(32),
         // A bucket of 64 bytes for about six flows.
-        flow_buckets: (share(10) * MIB / 2048).clamp(1 << 16, 1 << 24),
+        flow_buckets: (flow_mib * MIB / 2048).clamp(1 << 16, 1 << 24),
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::managed::suricata::eviction::MAX_PRESSURE;
 
     #[test]
     fn only_many_rules_in_little_memory_take_a_restart() {
@@ -49,7 +47,7 @@ mod tests {
     }
 
     #[test]
-    fn caps_grow_with_the_limit_and_leave_room_for_the_rules() {
+    fn caps_grow_with_the_limit() {
         let caps = |mib: u64| {
             let caps = caps(mib * MIB, 1);
             [
@@ -61,14 +59,32 @@ mod tests {
                 caps.flow_buckets,
             ]
         };
-        assert_eq!(caps(2048), [102, 112, 184, 245, 32, 65_536]);
-        assert_eq!(caps(1024), [25, 28, 46, 61, 32, 65_536]);
-        assert_eq!(caps(64), [17, 17, 17, 17, 32, 65_536]);
-        for limit in [512, 1024, 8192, 65_536] {
-            assert!(
-                caps(limit)[..5].iter().sum::<u64>() + RULES_MIB.min(limit / 2) <= limit,
-                "{limit}"
-            );
+        assert_eq!(caps(2048), [80, 91, 818, 131, 32, 65_536]);
+        assert_eq!(caps(1024), [20, 22, 204, 32, 32, 65_536]);
+        assert_eq!(caps(64), [17, 17, 25, 17, 32, 65_536]);
+    }
+
+    /// The bytes are those of `docs/reference/performance.md`.
+    #[test]
+    fn promised_connections_start_no_eviction_and_full_caps_fit_the_limit() {
+        for limit in [1024, 2048, 3072, 8192, 65_536] {
+            let (caps, open) = (caps(limit * MIB, 1), suricata_memory::connections(limit));
+            let is_below_eviction = |bytes: u64, cap_mib: u64| bytes * 100 < cap_mib * MIB * MAX_PRESSURE;
+            assert!(is_below_eviction(
+                open * 10_400 + open / 5 * 6400,
+                caps.reassembly_mib
+            ));
+            assert!(is_below_eviction(open / 5 * 9150, caps.http_mib));
+            assert!(is_below_eviction(
+                open * 3 * 320,
+                caps.flow_mib.min(caps.stream_mib)
+            ));
+
+            // HTTP fills its cap, and TLS the rest of the cap for reassembly. A quarter of TLS is TLS 1.2.
+            let http = caps.http_mib * MIB / 9150;
+            let tls = (caps.reassembly_mib * MIB - http * 6400) / 10_400;
+            let resident = http * 28_400 + tls * (19_700 + 3 * 13_300) / 4;
+            assert!(resident / MIB + 512 <= limit, "{limit}");
         }
     }
 }
