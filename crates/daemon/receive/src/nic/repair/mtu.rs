@@ -127,10 +127,8 @@ impl Repairs {
                 repair.limit = limit.map(Into::into).or(repair.limit.take());
             }
             Err(why) => {
-                (repair.mtu, repair.limit) = (
-                    read(&mut access.netlink, former.index).unwrap_or(repair.before),
-                    Some(why),
-                )
+                repair.mtu = read(&mut access.netlink, former.index).unwrap_or(repair.before);
+                repair.limit = Some(why);
             }
         }
     }
