@@ -11,7 +11,7 @@ use crate::Outcome;
 use crate::network::BenchNetwork;
 
 /// The options that make it read a feed.
-pub const ON_FEED: [&str; 2] = ["--pcap=trawl0", "--set=default-packet-size=1522"];
+pub const ON_FEED: [&str; 2] = ["--pcap=trawl0", "--set=default-packet-size=1664"];
 const CONFIGURATION: &str = include_str!("../../../../adapters/analyzer/config/suricata.yaml");
 /// What the sensor fills in for one CPU and 2 GiB.
 const SETTINGS: [(&str, &str); 8] = [
