@@ -24,9 +24,12 @@ pub async fn analyze(cluster_args: &ClusterArgs, args: &AnalyzeArgs) -> Result<(
     args.tunnel_ports.configure();
     // Before the download, which is slow and is recorded in the ledger.
     let suricata = Suricata::find(&args.suricata)?;
-    let rules = match args.rules.is_empty() {
-        true => rules::load(&suricata.own_rules()?).map_err(|failure| failure.hint(suricata::RULES_HINT))?,
-        false => rules::load(&args.rules)?,
+    let machine = args.rules.is_empty().then(|| suricata.configuration());
+    let rules = match &machine {
+        Some(machine) => {
+            rules::load(&machine.rule_files()?).map_err(|failure| failure.hint(suricata::RULES_HINT))?
+        }
+        None => rules::load(&args.rules)?,
     };
     let site = args.config.as_deref().map(settings::read_site).transpose()?;
 
@@ -37,7 +40,7 @@ pub async fn analyze(cluster_args: &ClusterArgs, args: &AnalyzeArgs) -> Result<(
         warnings.extend(args.home_net.is_empty().then_some(warning));
         None
     });
-    let networks = Networks::choose(args, tap_networks, site.as_deref());
+    let networks = Networks::choose(args, tap_networks, site.as_deref(), machine.as_ref());
     let (pcap, summary) = packets::convert(&source.name, source.content, &networks)?;
 
     // Until here no temporary file has a name, so a signal may simply end the process.
@@ -45,14 +48,17 @@ pub async fn analyze(cluster_args: &ClusterArgs, args: &AnalyzeArgs) -> Result<(
     let settings = Settings {
         rules: &rules,
         networks: &networks,
+        machine: machine.as_ref(),
         site: site.as_deref(),
     };
     let run = suricata.run(&settings, pcap, &mut interrupts).await?;
 
     let is_json = args.output.is_some();
     origin.source.version = Some(suricata.version.as_str().into());
-    let listing = tokio::task::spawn_blocking(move || alerts::list(run.eve, origin, is_json));
-    let totals = interrupts
+    let listing = tokio::task::spawn_blocking(move || {
+        alerts::list(run.eve, origin, &summary.gaps, is_json).map(|totals| (totals, summary))
+    });
+    let (totals, summary) = interrupts
         .guard(listing)
         .await?
         .expect("listing does not panic")?;

@@ -7,9 +7,13 @@ use std::io::{BufRead, BufReader};
 use jiff::Timestamp;
 use serde_json::Value;
 use trawl_events::details::Details;
+use trawl_events::values::Protocol;
 use trawl_events::{AddresslessAlert, Format, Normalized, Normalizer, Observation, Origin, Statistics};
+use trawl_inspection::gaps::Gaps;
+use trawl_view::flow::FlowKey;
 use trawl_view::table::{self, or_dash};
 
+use super::packets::TCP;
 use trawl_client::search::describe::visible;
 use trawl_client::search::json_line;
 use trawl_client::{Failure, output};
@@ -46,7 +50,7 @@ impl AlertTotals {
     }
 }
 
-pub fn list(eve: File, origin: Origin, is_json: bool) -> Result<AlertTotals, Failure> {
+pub fn list(eve: File, origin: Origin, gaps: &Gaps, is_json: bool) -> Result<AlertTotals, Failure> {
     let (mut normalizer, mut totals, mut rows) =
         (Normalizer::new(origin), AlertTotals::default(), Vec::new());
     let now = Timestamp::now();
@@ -65,7 +69,8 @@ pub fn list(eve: File, origin: Origin, is_json: bool) -> Result<AlertTotals, Fai
             continue;
         }
         match normalizer.normalize(&mut Format::Eve, &line, now) {
-            Ok(Normalized::Observation(alert)) => {
+            Ok(Normalized::Observation(mut alert)) => {
+                mark_gap(&mut alert, gaps);
                 totals.alerts += 1;
                 if is_json {
                     output::line(&json_line(&alert))?;
@@ -98,17 +103,40 @@ pub fn list(eve: File, origin: Origin, is_json: bool) -> Result<AlertTotals, Fai
     Ok(totals)
 }
 
+/// Suricata counts `depth` and `offset` anew after a gap, so that a rule can match falsely there.
+fn mark_gap(observation: &mut Observation, gaps: &Gaps) {
+    let (Details::Signature(alert), Some(flow)) = (&mut observation.details, &observation.flow) else {
+        return;
+    };
+    let [from, to] =
+        [&flow.source, &flow.destination].map(|end| (end.ip.get(), end.port.map_or(0, |port| port.get())));
+    let key = FlowKey {
+        protocol: TCP,
+        low: from.min(to),
+        high: from.max(to),
+    };
+    let time = observation.event_time;
+    let [start_ns, stamp_ns] =
+        [alert.flow_start.unwrap_or(time), time].map(|time| time.as_nanosecond() as u64);
+    let is_tcp = flow.known_protocol() == Some(Protocol::Tcp);
+    alert.after_gap = (is_tcp && gaps.precede(&key, start_ns, stamp_ns)).then_some(true);
+}
+
 fn row(observation: &Observation) -> Option<Vec<String>> {
     let (severity, rule_id, message) = match &observation.details {
         Details::Signature(alert) => (alert.severity, alert.rule_id, alert.message.clone()),
         _ => AddresslessAlert::of(observation)
             .map(|alert| (alert.severity, alert.signature_id, alert.signature))?,
     };
+    let mark = match &observation.details {
+        Details::Signature(alert) if alert.after_gap.is_some() => " (after a gap)",
+        _ => "",
+    };
     Some(vec![
         format!("{:.3}", observation.event_time),
         severity.get().to_string(),
         rule_id.to_string(),
         visible(&or_dash(observation.flow.as_ref())),
-        visible(message.as_str()),
+        visible(message.as_str()) + mark,
     ])
 }

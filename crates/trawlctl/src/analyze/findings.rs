@@ -7,7 +7,7 @@ use trawl_events::Blindness;
 use super::alerts::{AlertTotals, MAX_ROWS};
 use super::counted;
 use super::messages::{Messages, RejectedRule};
-use super::networks::{Networks, joined};
+use super::networks::Networks;
 use super::packets::PacketSummary;
 use super::rules::RuleFile;
 
@@ -43,16 +43,13 @@ impl Analysis<'_> {
             Some(part) => format!("{part} of {}", counted(all, noun)),
             None => format!("an unknown number of {noun}s"),
         };
-        let home = match self.networks.home.is_empty() {
-            true => "from --config".into(),
-            false => joined(&self.networks.home),
-        };
         format!(
-            "{alerts}: Suricata {} ran {} over {} of {}, with HOME_NET {home}",
+            "{alerts}: Suricata {} ran {} over {} of {}, with HOME_NET {}",
             self.version,
             share(self.totals.statistics.rules_loaded, self.rule_count(), "rule"),
             share(self.packets_read(), self.packets.packets, "packet"),
             self.name,
+            self.networks.description,
         )
     }
 
@@ -81,7 +78,16 @@ impl Analysis<'_> {
         self.rules.iter().map(|file| file.rules).sum()
     }
 
+    /// In packets of the capture. Suricata counts the frames that it got, of which some were added or left out.
     fn packets_read(&self) -> Option<u64> {
+        let given = self.packets.packets - self.packets.untranslated.total();
+        match self.frames_read()? {
+            read if read >= self.packets.written => Some(given),
+            read => (self.packets.written == given && self.packets.wrong_checksums == 0).then_some(read),
+        }
+    }
+
+    fn frames_read(&self) -> Option<u64> {
         self.totals.counter("/decoder/pkts")
     }
 
@@ -147,6 +153,7 @@ impl Analysis<'_> {
                 "Suricata read only {read} of {}",
                 counted(given, "packet")
             )),
+            None if self.frames_read().is_some() => problems.push("Suricata did not read all packets".into()),
             None => problems.push("Suricata did not report how many packets it read".into()),
         }
         let blindness = self.totals.statistics.blindness;
@@ -175,21 +182,13 @@ impl Analysis<'_> {
     }
 
     fn check_networks(&self, warnings: &mut Vec<String>) {
-        let PacketSummary {
-            unicast_ip,
-            home,
-            crossing,
-            ..
-        } = *self.packets;
-        if self.networks.home.is_empty() || unicast_ip == 0 {
-            return;
-        }
-        if home * 100 < unicast_ip {
+        let addresses = &self.packets.addresses;
+        if let Some(miss) = addresses.miss(self.networks) {
             warnings.push(format!(
-                "{home} of {} are to or from HOME_NET, which most rules need; give --home-net",
-                counted(unicast_ip, "IP packet")
+                "almost no packet of {} is to or from HOME_NET, which most rules need; give --home-net, such as {}",
+                miss.families, miss.networks
             ));
-        } else if crossing == 0 {
+        } else if addresses.never_cross() {
             warnings.push(
                 "no packet is between HOME_NET and EXTERNAL_NET, which most rules need; try --external-net 0.0.0.0/0,::/0".into(),
             );
@@ -198,6 +197,10 @@ impl Analysis<'_> {
 
     fn check_traffic(&self, warnings: &mut Vec<String>) {
         let counter = |path| self.totals.counter(path);
+        let gaps = format!(
+            "with gaps of {} in all; rules miss those bytes, and can match falsely after a gap",
+            counted(self.packets.gaps.bytes, "byte")
+        );
         for (count, noun, what) in [
             (
                 Some(self.packets.truncated),
@@ -205,9 +208,14 @@ impl Analysis<'_> {
                 "truncated by the snaplen, so rules on content miss them",
             ),
             (
-                Some(self.packets.tzsp_errors),
-                "TZSP datagram",
+                Some(self.packets.tunnel_errors),
+                "tunnel datagram",
                 "with a damaged header or a missing fragment",
+            ),
+            (
+                Some(self.packets.wrong_checksums),
+                "segment",
+                "left out for a wrong checksum, as the receiver would discard it",
             ),
             (
                 Some(self.packets.in_unknown_tunnel),
@@ -229,11 +237,7 @@ impl Analysis<'_> {
                 "TCP connection",
                 "without the handshake, inspected from the first packet in the capture",
             ),
-            (
-                self.totals.statistics.blindness.reassembly_gaps,
-                "gap",
-                "in TCP streams, where packets are missing",
-            ),
+            (Some(self.packets.gaps.connections), "TCP connection", &gaps),
             (
                 counter("/tcp/stream_depth_reached"),
                 "TCP stream",

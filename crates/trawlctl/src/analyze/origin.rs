@@ -4,7 +4,7 @@ use trawl_api::NetworkTap;
 use trawl_client::{Failure, resource};
 use trawl_events::Origin;
 
-use super::networks::Networks;
+use super::networks::TapNetworks;
 use crate::source::Source;
 
 /// The tap, node and interface that the alerts name.
@@ -22,7 +22,7 @@ pub fn of(source: &Source) -> Origin {
 }
 
 /// `None` for a local file.
-pub async fn networks(source: &Source) -> Result<Option<Networks>, Failure> {
+pub async fn networks(source: &Source) -> Result<Option<TapNetworks>, Failure> {
     let (Some(installation), Some(manifest)) = (&source.installation, &source.manifest) else {
         return Ok(None);
     };
@@ -32,5 +32,5 @@ pub async fn networks(source: &Source) -> Result<Option<Networks>, Failure> {
         .ok_or_else(|| Failure::new("there is no kubeconfig"))?;
     let tap: NetworkTap =
         resource::get(&cluster.client().await?, &cluster.namespace, &manifest.tap.name).await?;
-    Ok(Some(Networks::of_tap(&tap.spec.analyzers)))
+    Ok(Some(TapNetworks::of(&tap.spec.analyzers)))
 }

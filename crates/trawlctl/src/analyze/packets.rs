@@ -2,6 +2,7 @@
 //!
 //! Suricata reads files with libpcap, which knows no compression and stops at the first interface of a pcapng file
 //! whose link type or snaplen differs from the others. Suricata itself decodes few link types, and no TZSP.
+//! The frames then pass the same steps as on their way to a sensor's Suricata.
 
 use std::collections::HashMap;
 use std::fs::File;
@@ -9,13 +10,16 @@ use std::io::{self, BufWriter, Read, Seek};
 
 use pcap_file::pcap::{PcapHeader, PcapWriteError, PcapWriter, RawPcapPacket};
 use trawl_decompress::Decompressor;
-use trawl_filter::decode::{Packets, configured_ports, unknown_tunnel_port};
-use trawl_filter::{Conversation, TzspUnwrapper, mirrored_frame};
+use trawl_filter::TzspUnwrapper;
+use trawl_filter::decode::unknown_tunnel_port;
+use trawl_inspection::bridge::Cut;
+use trawl_inspection::gaps::{GapCounter, Gaps};
+use trawl_inspection::{Frame, Pipeline, Reader, is_invented};
 use trawl_pcapng::{PacketReader, ReadError};
 use trawl_view::flow::{self, FlowKey};
 use trawl_view::link::{self, LinkCounts};
 
-use super::networks::Networks;
+use super::networks::{Addresses, Networks};
 use super::no_temporary_file;
 use trawl_client::Failure;
 use trawl_client::search::describe::visible;
@@ -24,7 +28,7 @@ use trawl_client::search::describe::visible;
 const SNAPLEN: u32 = 262_144;
 /// Bounds the memory for the directions of connections.
 const MAX_CONNECTIONS: usize = 500_000;
-const TCP: u8 = 6;
+pub const TCP: u8 = 6;
 
 /// What the packets of a capture are like.
 #[derive(Debug, Default)]
@@ -33,15 +37,16 @@ pub struct PacketSummary {
     pub packets: u64,
     /// Packets that Ethernet cannot carry, and that Suricata therefore does not get.
     pub untranslated: LinkCounts,
+    /// The frames that Suricata gets, also those that were unwrapped from a tunnel or invented to bridge a gap.
+    pub written: u64,
+    pub wrong_checksums: u64,
+    pub gaps: Gaps,
     pub truncated: u64,
-    pub tzsp_errors: u64,
+    /// Of TZSP and of the tunnels that Suricata does not decode.
+    pub tunnel_errors: u64,
     /// Packets that seem to be in a tunnel on a port that was not given.
     pub in_unknown_tunnel: u64,
-    pub unicast_ip: u64,
-    /// Of those, to or from a home network.
-    pub home: u64,
-    /// Of those, between a home network and an external one.
-    pub crossing: u64,
+    pub addresses: Addresses,
     /// Why the file could not be read to its end.
     pub damage: Option<String>,
     /// For each TCP connection, whether its lower and its higher endpoint sent a packet.
@@ -60,14 +65,7 @@ impl PacketSummary {
         let Some((key, sender)) = flow::decode(frame).flow else {
             return;
         };
-        let (from, to) = (sender.0, key.peer(sender).0);
-        // Every link has multicast, whatever its networks are.
-        if !to.is_multicast() {
-            let crosses = |home, external| networks.is_home(home) && networks.is_external(external);
-            self.unicast_ip += 1;
-            self.home += u64::from(networks.is_home(from) || networks.is_home(to));
-            self.crossing += u64::from(crosses(from, to) || crosses(to, from));
-        }
+        self.addresses.add([sender.0, key.peer(sender).0], networks);
         if key.protocol == TCP && (self.senders.len() < MAX_CONNECTIONS || self.senders.contains_key(&key)) {
             self.senders.entry(key).or_default()[usize::from(sender == key.high)] = true;
         }
@@ -90,7 +88,7 @@ pub fn convert(
     let pcap = tempfile::tempfile().and_then(|file| write_pcap(&mut reader, file, networks));
     let (pcap, summary) = pcap.map_err(no_temporary_file)?;
     // Suricata 7.0.10 never ends on a file without packets.
-    if summary.packets == summary.untranslated.total() {
+    if summary.written == 0 {
         let cause = match (&summary.damage, summary.packets) {
             (Some(damage), _) => damage.clone(),
             (None, 0) => "the capture has no packets".into(),
@@ -117,7 +115,18 @@ fn write_pcap(
     };
     let mut pcap = PcapWriter::with_header(BufWriter::new(file), header).map_err(io_error)?;
     let (mut summary, mut micros) = (PacketSummary::default(), 0);
-    let mut tzsp = TzspUnwrapper::default();
+    let (mut tzsp, mut pipeline) = (TzspUnwrapper::default(), Pipeline::new(Reader::Suricata));
+    let (mut gaps, mut written, mut result) = (GapCounter::default(), 0, Ok(()));
+    let mut deliver = |frame: Frame<'_>, ()| {
+        if !is_invented(frame.bytes) {
+            gaps.push(frame);
+        }
+        if result.is_ok() {
+            result = pcap.write_raw_packet(&record(frame)).map(drop);
+            written += 1;
+        }
+        true
+    };
     summary.damage = loop {
         let packet = match reader.next_packet() {
             Ok(Some(packet)) => packet,
@@ -131,57 +140,45 @@ fn write_pcap(
         };
         // An alert at the time 0 would be invalid.
         micros = packet.time_ns.map_or(micros, |ns| ns / 1000).max(1);
-        let unwrapped = tzsp.push(&frame.bytes, micros * 1000);
+        let stamp_ns = micros * 1000;
+        pipeline.expire(stamp_ns, &mut deliver);
+        let unwrapped = tzsp.push(&frame.bytes, stamp_ns);
         let original = (&frame.bytes[..], flow::wire_length(&packet, &frame.bytes));
         let mirrored = unwrapped.mirrored.map(|frame| (frame.bytes, frame.wire_length));
-        for (frame, wire_length) in unwrapped
+        for (bytes, wire_length) in unwrapped
             .keeps_original
             .then_some(original)
             .into_iter()
             .chain(mirrored)
         {
-            let inner = inside_undecoded_tunnel(frame).unwrap_or(frame);
-            let wire_length = wire_length.saturating_sub((frame.len() - inner.len()) as u32);
-            summary.add(inner, wire_length, networks);
-            pcap.write_raw_packet(&record(inner, wire_length, micros))
-                .map_err(io_error)?;
+            summary.add(bytes, wire_length, networks);
+            let frame = Frame {
+                bytes,
+                wire_length,
+                stamp_ns,
+            };
+            pipeline.push(frame, Cut::Before, (), &mut deliver);
         }
     };
-    summary.tzsp_errors = tzsp.take_errors(u64::MAX);
+    pipeline.finish(&mut deliver);
+    result.map_err(io_error)?;
+    let counts = pipeline.take_counts(u64::MAX);
+    (summary.written, summary.gaps) = (written, gaps.finish());
+    summary.wrong_checksums = counts.wrong_checksums;
+    summary.tunnel_errors = tzsp.take_errors(u64::MAX) + counts.tunnel_errors;
     let mut file = pcap.into_inner().into_inner()?;
     file.rewind()?;
     Ok((file, summary))
 }
 
-/// The frame in a tunnel that Suricata does not open: ERSPAN type III, or one on a port of `--tunnel-port`.
-fn inside_undecoded_tunnel(frame: &[u8]) -> Option<&[u8]> {
-    const ERSPAN_3: &[u8] = &[0x22, 0xeb];
-    let mut packets = Packets::of(frame);
-    let (outer, inner) = (packets.next()?, packets.next()?);
-    let is_undecoded = match (outer.ports(), outer.network()) {
-        (Some([_, port]), _) => configured_ports().contains(&port),
-        (None, ip) => {
-            let gre_at = if ip.first()? >> 4 == 6 {
-                40
-            } else {
-                4 * usize::from(ip[0] & 0xf)
-            };
-            mirrored_frame(frame).is_some() && ip.get(gre_at + 2..gre_at + 4)? == ERSPAN_3
-        }
-    };
-    inner
-        .ethernet()
-        .filter(|_| is_undecoded && !Conversation::of(frame).is_fragment)
-}
-
-fn record(frame: &[u8], wire_length: u32, micros: u64) -> RawPcapPacket<'_> {
-    let kept = (frame.len() as u32).min(SNAPLEN);
+fn record(frame: Frame<'_>) -> RawPcapPacket<'_> {
+    let (kept, micros) = ((frame.bytes.len() as u32).min(SNAPLEN), frame.stamp_ns / 1000);
     RawPcapPacket {
         ts_sec: u32::try_from(micros / 1_000_000).unwrap_or(u32::MAX),
         ts_frac: (micros % 1_000_000) as u32,
         incl_len: kept,
-        orig_len: wire_length,
-        data: frame[..kept as usize].into(),
+        orig_len: frame.wire_length,
+        data: frame.bytes[..kept as usize].into(),
     }
 }
 

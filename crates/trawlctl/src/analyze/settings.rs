@@ -3,14 +3,13 @@
 use std::path::Path;
 use std::{fs, io};
 
-use ipnet::IpNet;
 use serde_json::json;
-use trawl_analyzer::settings::{self, DEFAULT_HOME_NETWORKS, MemoryCaps, YAML_HEADER};
+use trawl_analyzer::settings::{self, MemoryCaps, YAML_HEADER};
 use trawl_events::{category, references};
-use trawl_text::parse_network;
 
-use super::networks::{Networks, joined};
+use super::networks::Networks;
 use super::rules::RuleFile;
+use super::suricata::Configuration;
 use super::unreadable;
 use trawl_client::Failure;
 
@@ -32,7 +31,6 @@ stream.reassembly.depth: 0
 app-layer.protocols.smtp.enabled: yes
 app-layer.protocols.smtp.mime: {decode-mime: yes, decode-base64: yes, decode-quoted-printable: yes}
 app-layer.protocols.smtp.inspected-tracker: {content-limit: 0, content-inspect-min-size: 32768, content-inspect-window: 4096}
-app-layer.protocols.tls.encryption-handling: track-only
 ";
 /// Read after `--config`. Alerts carry no packet, because eve.json has a name and so outlives a SIGKILL.
 /// Suricata logs the anomalies of HTTP only beside a log of its requests.
@@ -74,6 +72,8 @@ pub const ARGUMENTS: [&str; 12] = [
 pub struct Settings<'a> {
     pub rules: &'a [RuleFile],
     pub networks: &'a Networks,
+    /// Present when the rules are those of this machine.
+    pub machine: Option<&'a Configuration>,
     /// The text of `--config`.
     pub site: Option<&'a str>,
 }
@@ -87,12 +87,10 @@ impl Settings<'_> {
             copy.parent().map(fs::create_dir_all).transpose()?;
             fs::copy(file, copy)?;
         }
+        let variables = self.machine.map(Configuration::variables).unwrap_or_default();
         for (name, text) in [
             ("suricata.yaml", settings::suricata(1, CAPS, [])),
-            (
-                "rule-files.yaml",
-                format!("{YAML_HEADER}{DEFAULTS}{}", vxlan_ports()),
-            ),
+            ("rule-files.yaml", format!("{YAML_HEADER}{DEFAULTS}{variables}")),
             (
                 "site.yaml",
                 self.site
@@ -125,26 +123,9 @@ impl Settings<'_> {
             "default-rule-path: {}\n",
             json!(directory.unwrap_or(Path::new(".")))
         );
-        for (name, networks) in [
-            ("HOME_NET", &self.networks.home),
-            ("EXTERNAL_NET", &self.networks.external),
-        ] {
-            if !networks.is_empty() {
-                text += &format!("vars.address-groups.{name}: \"[{}]\"\n", joined(networks));
-            }
-        }
-        text
+        // Without variables it is an empty mapping, which cannot follow other keys.
+        text + self.networks.variables.trim_start_matches("{}")
     }
-}
-
-/// Suricata must reassemble fragmented VXLAN itself, and takes up to four ports for it.
-fn vxlan_ports() -> String {
-    let given = trawl_filter::decode::configured_ports().iter().take(2);
-    let ports = Vec::from_iter([4789, 8472].iter().chain(given).map(u16::to_string));
-    format!(
-        "decoder.vxlan: {{enabled: yes, ports: \"[{}]\"}}\n",
-        ports.join(",")
-    )
 }
 
 pub fn read_site(path: &Path) -> Result<String, Failure> {
@@ -156,17 +137,4 @@ pub fn read_site(path: &Path) -> Result<String, Failure> {
             "it must begin with the lines %YAML 1.1 and ---",
         )),
     }
-}
-
-/// Whether a configuration gives this key a value, outside its comments.
-pub fn sets(configuration: &str, key: &str) -> bool {
-    let mut settings = configuration.lines().filter_map(|line| line.split('#').next());
-    settings.any(|setting| setting.contains(&format!("{key}:")))
-}
-
-pub fn default_home_networks() -> Vec<IpNet> {
-    DEFAULT_HOME_NETWORKS
-        .into_iter()
-        .filter_map(parse_network)
-        .collect()
 }

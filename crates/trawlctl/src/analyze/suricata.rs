@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use rustix::fs::{Mode, OFlags};
+use serde_json::json;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
 use super::messages::Messages;
@@ -29,6 +30,41 @@ pub struct Suricata {
 pub struct Run {
     pub eve: File,
     pub messages: Messages,
+}
+
+/// The configuration of this machine's Suricata, as `--dump-config` prints it.
+pub struct Configuration(String);
+
+impl Configuration {
+    pub fn rule_files(&self) -> Result<Vec<PathBuf>, Failure> {
+        let (_, directory) = self
+            .settings()
+            .find(|(key, _)| *key == "default-rule-path")
+            .unwrap_or_default();
+        let files = self.settings().filter(|(key, _)| key.starts_with("rule-files."));
+        let files: Vec<PathBuf> = files.map(|(_, file)| Path::new(directory).join(file)).collect();
+        match files.is_empty() {
+            true => Err(Failure::usage(
+                "the configuration of this machine's Suricata cannot be read, or names no rules",
+            )
+            .hint(RULES_HINT)),
+            false => Ok(files),
+        }
+    }
+
+    /// The groups of addresses and ports that rules name, as lines of YAML.
+    pub fn variables(&self) -> String {
+        let variables = self
+            .settings()
+            .filter(|(key, value)| key.starts_with("vars.") && *value != "(null)");
+        variables
+            .map(|(key, value)| format!("{}: {}\n", json!(key), json!(value)))
+            .collect()
+    }
+
+    fn settings(&self) -> impl Iterator<Item = (&str, &str)> {
+        self.0.lines().filter_map(|line| line.split_once(" = "))
+    }
 }
 
 impl Suricata {
@@ -57,22 +93,9 @@ impl Suricata {
         }
     }
 
-    /// The rule files that its own configuration names.
-    pub fn own_rules(&self) -> Result<Vec<PathBuf>, Failure> {
-        let dump = printed(&self.program, "--dump-config").unwrap_or_default();
-        let settings = || dump.lines().filter_map(|line| line.split_once(" = "));
-        let (_, directory) = settings()
-            .find(|(key, _)| *key == "default-rule-path")
-            .unwrap_or_default();
-        let files = settings().filter(|(key, _)| key.starts_with("rule-files."));
-        let files: Vec<PathBuf> = files.map(|(_, file)| Path::new(directory).join(file)).collect();
-        match files.is_empty() {
-            true => Err(Failure::usage(
-                "the configuration of this machine's Suricata cannot be read, or names no rules",
-            )
-            .hint(RULES_HINT)),
-            false => Ok(files),
-        }
+    /// Empty if it cannot be read.
+    pub fn configuration(&self) -> Configuration {
+        Configuration(printed(&self.program, "--dump-config").unwrap_or_default())
     }
 
     /// Runs it over a pcap file, without privileges and in a private directory. Both are gone when this returns.

@@ -23,11 +23,12 @@ pub struct AnalyzeArgs {
     /// Name of a capture, a pcapng or pcap file (may be compressed with gzip or zstd), or - for standard input
     #[arg(value_name = "NAME|FILE", value_hint = ValueHint::FilePath)]
     pub capture: PathBuf,
-    /// Rule file, or directory with *.rules files; may be repeated. Default: the rules of this machine's Suricata
+    /// Rule file, or directory with *.rules files; may be repeated. Default: the rules and variables of this machine's
+    /// Suricata
     #[arg(long, value_name = "FILE|DIR", value_hint = ValueHint::AnyPath)]
     pub rules: Vec<PathBuf>,
-    /// HOME_NET for the rules; may be repeated. Default: the home networks of the capture's tap, or else the private
-    /// ranges
+    /// HOME_NET for the rules; may be repeated. Default: the home networks of the capture's tap, or else those of this
+    /// machine's Suricata if its rules run, or else a sensor's default
     #[arg(long, value_name = "CIDR", value_delimiter = ',', value_parser = network)]
     pub home_net: Vec<IpNet>,
     /// EXTERNAL_NET for the rules; may be repeated. Default: the external networks of the capture's tap, or else

@@ -1,5 +1,7 @@
 //! `trawlctl capture analyze` with the real Suricata.
 
+mod streams;
+
 use std::os::unix::fs::PermissionsExt;
 use std::os::unix::process::CommandExt;
 use std::path::Path;
@@ -337,7 +339,7 @@ async fn warns_of_what_hides_a_match() {
     expect(
         &desk.analyze(&["--home-net", "192.0.2.0/24"]).await,
         0,
-        &["No alerts", "0 of 8 IP packets are to or from HOME_NET"],
+        &["No alerts", "almost no packet of IPv4 is to or from HOME_NET"],
     );
     let both = ["--home-net", "10.0.0.0/8,198.51.100.1"];
     expect(
@@ -569,6 +571,45 @@ async fn rules_default_to_those_of_the_machine() {
         &desk.call(&["x.pcapng", "--suricata", "./suricata"]).await,
         2,
         &["a.rules", "suricata-update"],
+    );
+}
+
+#[tokio::test]
+async fn rules_of_the_machine_get_its_variables() {
+    let rule = RULE.replace(
+        "$HOME_NET any -> $EXTERNAL_NET any",
+        "$EXTERNAL_NET any -> $HOME_NET $SHOP_PORTS",
+    );
+    let desk = Desk::new(&capture(&conversation()), &rule);
+    let groups = "address-groups: {HOME_NET: '[$LAB]', LAB: 198.51.100.0/24, EXTERNAL_NET: '!$HOME_NET'}";
+    desk.write(
+        "own.yaml",
+        format!(
+            "%YAML 1.1\n---\nvars:\n  {groups}\n  port-groups: {{SHOP_PORTS: 80}}\nrule-files: [{}]\n",
+            desk.path("a.rules").display()
+        ),
+    );
+    desk.write_suricata(r#"[ "$1" != --dump-config ] || set -- "$1" -c own.yaml; exec suricata "$@""#);
+    let args = ["x.pcapng", "--suricata", "./suricata", "--home-net=10.0.0.0/8"];
+    let done = desk.call(&args[..3]).await;
+    expect(&done, 0, &[FOUND, "HOME_NET [$LAB] from this machine's Suricata"]);
+    assert_eq!(done.err, "");
+    expect(&desk.call(&args).await, 0, &["No alerts", "HOME_NET 10.0.0.0/8"]);
+}
+
+#[tokio::test]
+async fn home_networks_are_judged_for_each_address_family() {
+    let hosts = [1u128, 2].map(|host| ((0x2001_0db8 << 96) | host).to_be_bytes());
+    let mut ipv6 = Vec::new();
+    let datagram = etherparse::PacketBuilder::ethernet2([2; 6], [4; 6]).ipv6(hosts[0], hosts[1], 64);
+    datagram.udp(7000, 7000).write(&mut ipv6, b"a").unwrap();
+    let frames = conversation().into_iter().map(|(_, ip)| ethernet(&ip));
+    let desk = Desk::new(&capture_of(frames.chain([ipv6]), usize::MAX), RULE);
+    assert_eq!(desk.analyze(&[]).await.err, "");
+    expect(
+        &desk.analyze(&["--home-net=10.0.0.0/8,fd00::/8"]).await,
+        0,
+        &[FOUND, "almost no packet of IPv6", "such as 2001:db8::/48"],
     );
 }
 
