@@ -140,7 +140,7 @@ impl Repairs {
         }
         self.changed = (!former.is_empty()).then_some((access, former));
         self.mtu = mtu_repair;
-        self.set_mtu(|change| change.raised, None);
+        self.set_mtu(|change| change.raised);
     }
 
     /// Checks the interface again. A repair that was reverted by another program is then wrong, not repaired.

@@ -103,18 +103,21 @@ impl Repairs {
         }
         // No driver tells its largest MTU for XDP, so only a second try shows whether the MTU is the cause.
         drop(first);
-        self.set_mtu(|change| change.before, Some(REFUSES_XDP));
+        self.set_mtu(|change| change.before);
         let second = open()?;
         if is_slower(mode, second.best_mode) {
+            if let Some(repair) = &mut self.mtu {
+                repair.limit = Some(REFUSES_XDP.into());
+            }
             return Ok(second);
         }
         drop(second);
-        self.set_mtu(|change| change.raised, None);
+        self.set_mtu(|change| change.raised);
         open()
     }
 
     /// Sets one of the two MTUs of the planned change, and notes the result for the NIC check.
-    pub(super) fn set_mtu(&mut self, choose: fn(MtuChange) -> u32, limit: Option<&str>) {
+    pub(super) fn set_mtu(&mut self, choose: fn(MtuChange) -> u32) {
         let (Some((access, former)), Some(repair)) = (&mut self.changed, &mut self.mtu) else {
             return;
         };
@@ -122,10 +125,7 @@ impl Repairs {
             return;
         };
         match set(&mut access.netlink, former.index, mtu) {
-            Ok(()) => {
-                repair.mtu = mtu;
-                repair.limit = limit.map(Into::into).or(repair.limit.take());
-            }
+            Ok(()) => repair.mtu = mtu,
             Err(why) => {
                 repair.mtu = read(&mut access.netlink, former.index).unwrap_or(repair.before);
                 repair.limit = Some(why);
