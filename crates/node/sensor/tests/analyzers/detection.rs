@@ -208,6 +208,22 @@ async fn connections_on_the_ports_of_cut_transfers_raise_their_alert() {
     compare_whole(&cases, &[recommended], 1, 1).await;
 }
 
+/// In the file, Suricata finds only the first of them.
+#[tokio::test(flavor = "multi_thread")]
+async fn quic_connections_on_one_port_all_raise_their_alert() {
+    let connection = |place| Connection::new(Protocol::Quic, place, [0, 200_000], Ending::ClientFin);
+    let cases = [Case::new(0, Vec::from_iter((0..3).map(connection)))];
+    let frames = record(&cases);
+    let replay = async |pod: &Pod, _: &Container| pod.send(on_link(&cases, &frames)).await;
+    let judge = |outcome: &Outcome| {
+        let missed =
+            (0..3).filter(|place| outcome.tap.count(Some(0), name_rule(Protocol::Quic, *place)) == 0);
+        let missed = missed.map(|place| format!("connection {place} has no alert"));
+        Vec::from_iter(missed.chain(outcome.differences(&cases)))
+    };
+    compare(&cases, &frames, &[recommended, |_| ()], replay, judge).await;
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn connections_on_the_ports_of_shed_transfers_raise_their_alert() {
     let cases = cases::reuse_after_transfers(12, &TCP_PROTOCOLS);
