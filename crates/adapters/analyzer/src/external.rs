@@ -11,6 +11,7 @@ use trawl_api::{AnalyzerName, AnalyzerStatus};
 use trawl_events::{Counters, Statistics};
 
 use crate::blindness::{Blindness, Remedies};
+use crate::home_networks::Miss;
 use crate::intake::{Drops, Intake};
 use crate::statistics::{Sign, StatisticsTotals};
 
@@ -48,8 +49,6 @@ pub struct ExternalFacts {
     pub has_log_open: Option<bool>,
     /// The total of the interface that Suricata should read.
     pub tap_packets: Option<u64>,
-    /// Whether almost no traffic is to or from its `HOME_NET`.
-    pub misses_home: bool,
     /// Whether it reads a feed, whose rings it cannot size.
     pub has_feed: bool,
 }
@@ -77,6 +76,7 @@ pub struct ExternalMonitor {
     drops: Drops,
     intake: Intake,
     blindness: Blindness,
+    home_warning: Option<String>,
 }
 
 impl ExternalMonitor {
@@ -101,6 +101,7 @@ impl ExternalMonitor {
             drops: Drops::default(),
             intake: Intake::default(),
             blindness: Blindness::new(&REMEDIES),
+            home_warning: None,
         }
     }
 
@@ -120,6 +121,17 @@ impl ExternalMonitor {
         self.totals.add(*statistics);
         self.statistics_at = Some(now);
         self.add_record(now);
+    }
+
+    /// Notes the traffic that `HOME_NET` does not fit. Unless its value `is_certain`, a site can accept the warning.
+    pub fn set_home_miss(&mut self, miss: Option<Miss>, is_certain: bool) {
+        self.home_warning = miss.map(|miss| match is_certain {
+            true => miss.reason("HOME_NET in suricata.yaml"),
+            false => format!(
+                "its HOME_NET cannot be read, and the default does not fit the traffic on {}; check that it includes the site's networks, such as {}, and then accept this warning",
+                miss.families, miss.networks
+            ),
+        });
     }
 
     /// Notes any other record of the log.
@@ -251,15 +263,12 @@ impl ExternalMonitor {
             .or_else(|| self.blindness.gaps(now));
         (loss.map(|reason| (Degraded, reason)))
             .or(rules)
-            .or_else(|| Some((Running, stall.or_else(|| self.warning(facts))?)))
+            .or_else(|| Some((Running, stall.or_else(|| self.warning(now))?)))
     }
 
-    fn warning(&self, ExternalFacts { now, misses_home, .. }: ExternalFacts) -> Option<String> {
-        if misses_home {
-            return Some(format!(
-                "{}; set HOME_NET in suricata.yaml",
-                AnalyzerStatus::NO_HOME_TRAFFIC
-            ));
+    fn warning(&self, now: Instant) -> Option<String> {
+        if self.home_warning.is_some() {
+            return self.home_warning.clone();
         }
         // Only a warning, because a filter or a bypass may be meant to do that.
         if let Some(percent @ 50..) = self.intake.uncounted_percent() {

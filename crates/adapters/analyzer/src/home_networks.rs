@@ -11,7 +11,7 @@ use trawl_api::AnalyzerStatus;
 use trawl_control::{Client, TapIdentity};
 use trawl_text::parse_network;
 
-use crate::settings::{Networks, own_values};
+use crate::settings::{Networks, listed_home, own_values};
 
 /// How often to [sample](Samples::take).
 pub const INTERVAL: Duration = Duration::from_secs(2);
@@ -126,8 +126,8 @@ fn busiest_network(pairs: &[[IpAddr; 2]]) -> Option<IpNet> {
 
 /// Networks that include all of `HOME_NET`, for a site that has `listed` these and has these configuration `files`.
 pub fn of_site(listed: &[IpNet], files: &[String]) -> Option<Vec<IpNet>> {
-    if !listed.is_empty() || own_values(files, "HOME_NET").next().is_none() {
-        return Some(Networks::new(listed, &[]).home().into());
+    if let Some(listed) = listed_home(listed, files) {
+        return Some(Networks::new(&listed, &[]).home().into());
     }
     // Which file Suricata reads last is unknown, so all of them count.
     expand_home_net(|name| Vec::from_iter(own_values(files, name)))

@@ -2,7 +2,7 @@
 
 mod networks;
 
-pub use networks::{DEFAULT_HOME_NETWORKS, Networks, network_variables, own_values};
+pub use networks::{DEFAULT_HOME_NETWORKS, Networks, listed_home, network_variables, own_values};
 
 const TEMPLATE: &str = include_str!("../config/suricata.yaml");
 pub const YAML_HEADER: &str = "%YAML 1.1\n---\n";

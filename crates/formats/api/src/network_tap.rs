@@ -128,12 +128,13 @@ pub struct AnalyzerSelection {
     #[serde(default)]
     pub zeek: AnalyzerConfig,
     /// The networks that this site defends, as addresses or CIDR blocks: HOME_NET of Suricata, and Site::local_nets of
-    /// Zeek. Most rules fire only on traffic to or from them. Absent: the private address ranges.
+    /// Zeek. Most rules fire only on traffic to or from them. An address family that is absent has its private ranges
+    /// in HOME_NET, and IPv6 also all global addresses.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub home_networks: Option<Vec<String>>,
     /// The networks that attacks come from: EXTERNAL_NET of Suricata. With 0.0.0.0/0 and ::/0, rules also fire on
     /// traffic within the home networks. Absent: all addresses outside the home networks, or all addresses if the home
-    /// networks include 0.0.0.0/0 or ::/0.
+    /// networks include 0.0.0.0/0 or ::/0. Global IPv6 addresses are external too, until a list has an IPv6 network.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub external_networks: Option<Vec<String>>,
 }

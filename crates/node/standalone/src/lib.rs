@@ -142,7 +142,8 @@ async fn watch(args: Args) -> anyhow::Result<()> {
         reports.clone(),
     );
     // A service cannot inspect the process of Suricata.
-    let command = (log_path == std::path::Path::new(cli::DEFAULT_EVE)).then(SuricataCommand::default);
+    let packaged = (log_path == std::path::Path::new(cli::DEFAULT_EVE)).then(SuricataCommand::default);
+    let command = SuricataCommand::of_feed(&args.feed.program).or(packaged);
     let command = tokio::sync::watch::Sender::new(command);
     let home_networks = suricata.watch_home_networks(
         Client::new(captured.socket()),

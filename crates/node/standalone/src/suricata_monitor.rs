@@ -12,6 +12,7 @@ use tokio::sync::watch;
 use tokio::task::{JoinError, spawn_blocking};
 use trawl_analyzer::external::{ExternalFacts, ExternalMonitor};
 use trawl_analyzer::home_networks::{self, Samples};
+use trawl_analyzer::settings::DEFAULT_HOME_NETWORKS;
 use trawl_api::AnalyzerName;
 use trawl_control::{Client, TapIdentity};
 use trawl_coverage::{DEFAULT_MAX_SILENCE, Kind, Problem, of_analyzer};
@@ -27,7 +28,6 @@ use crate::suricata_settings::SuricataCommand;
 const CHECK_INTERVAL: Duration = Duration::from_secs(2);
 /// Its files can change while its command stays the same.
 const SETTINGS_INTERVAL: Duration = Duration::from_secs(60);
-const ROUNDS_TO_FIND_COMMAND: u32 = 5;
 /// Suricata writes statistics when it stops, so the end of its log has some.
 const TAIL_BYTES: u64 = 1 << 20;
 
@@ -39,7 +39,6 @@ struct State {
     monitor: ExternalMonitor,
     last_record: Option<Timestamp>,
     last_alert: Option<Timestamp>,
-    misses_home: bool,
     /// Lasts until a sign of life, because a Suricata that never logs looks like one without statistics.
     earlier_outage: Option<Problem>,
 }
@@ -58,7 +57,6 @@ impl SuricataMonitor {
             ),
             last_record: None,
             last_alert: None,
-            misses_home: false,
             earlier_outage: earlier.into_iter().find(is_outage),
         })))
     }
@@ -89,6 +87,7 @@ impl SuricataMonitor {
     }
 
     /// Compares the traffic with `HOME_NET`, until it is dropped. `command` says how Suricata was started, if that is known.
+    /// Otherwise the settings of its package are the best guess.
     pub async fn watch_home_networks(
         &self,
         daemon: Client,
@@ -96,24 +95,21 @@ impl SuricataMonitor {
         facts: watch::Receiver<TapFacts>,
         command: watch::Receiver<Option<SuricataCommand>>,
     ) {
-        let (mut samples, mut home) = (Samples::default(), None);
-        let mut rounds_without_command = 0;
+        let mut samples = Samples::default();
+        // A package of Suricata has only the private ranges of IPv4.
+        let defaults = DEFAULT_HOME_NETWORKS
+            .into_iter()
+            .filter_map(trawl_text::parse_network);
+        let mut home = Some(Vec::from_iter(
+            defaults.filter(|network| network.addr().is_ipv4()),
+        ));
+        let mut is_certain = false;
         // The command that was asked last, and when.
-        let mut asked: Option<(SuricataCommand, Instant)> = None;
+        let mut asked: Option<(Option<SuricataCommand>, Instant)> = None;
         loop {
             tokio::time::sleep(home_networks::INTERVAL).await;
             let (packets, command) = (facts.borrow().packets, command.borrow().clone());
-            let Some((packets, command)) = packets.zip(command) else {
-                // The command is found soon after Suricata has opened its log.
-                rounds_without_command += u32::from(packets > Some(0) && self.0.lock().last_record.is_some());
-                if rounds_without_command == ROUNDS_TO_FIND_COMMAND {
-                    rounds_without_command += 1;
-                    tracing::warn!(
-                        "cannot check whether the HOME_NET of Suricata fits the traffic, because its command is unknown; check it yourself"
-                    );
-                }
-                continue;
-            };
+            let Some(packets) = packets else { continue };
             samples.take(&daemon, &tap, packets).await;
             let is_new = asked.as_ref().is_none_or(|(known, _)| *known != command);
             if is_new
@@ -121,18 +117,18 @@ impl SuricataMonitor {
                     .as_ref()
                     .is_some_and(|(_, at)| at.elapsed() > SETTINGS_INTERVAL)
             {
-                match command.home_networks().await {
-                    Ok(networks) => home = networks,
-                    Err(error) if is_new => {
-                        tracing::warn!(
-                            "cannot check whether the HOME_NET of Suricata fits the traffic: {error:#}"
-                        );
+                match command.clone().unwrap_or_default().home_networks().await {
+                    Ok(networks) => (home, is_certain) = (networks, command.is_some()),
+                    Err(error) if is_new && command.is_some() => {
+                        is_certain = false;
+                        tracing::warn!("cannot read the HOME_NET of Suricata: {error:#}");
                     }
                     Err(_) => {}
                 }
                 asked = Some((command, Instant::now()));
             }
-            self.0.lock().misses_home = home.as_deref().is_some_and(|home| samples.miss(home));
+            let miss = home.as_deref().and_then(|home| samples.miss(home));
+            self.0.lock().monitor.set_home_miss(miss, is_certain);
         }
     }
 
@@ -155,6 +151,7 @@ impl SuricataMonitor {
         command: &watch::Sender<Option<SuricataCommand>>,
         reports: &Reports,
     ) -> Result<(), JoinError> {
+        let is_external = !command.borrow().as_ref().is_some_and(SuricataCommand::is_of_feed);
         let pattern = eve.clone();
         let look = move || {
             pattern
@@ -171,10 +168,11 @@ impl SuricataMonitor {
             let has_log_open;
             (has_log_open, search) =
                 spawn_blocking(move || (search.has_writer(&eve.writable_files()), search)).await?;
-            if let Some(found) = search.process().and_then(SuricataCommand::of_process) {
+            if let Some(found) = search.process().and_then(SuricataCommand::of_process)
+                && is_external
+            {
                 command.send_replace(Some(found));
             }
-            let misses_home = self.0.lock().misses_home;
             let TapFacts {
                 packets_for_suricata,
                 has_feed,
@@ -183,7 +181,6 @@ impl SuricataMonitor {
             let problem = self.problem(ExternalFacts {
                 now: Instant::now(),
                 has_log_open,
-                misses_home,
                 tap_packets: packets_for_suricata,
                 has_feed,
             });

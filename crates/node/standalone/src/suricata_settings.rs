@@ -18,12 +18,27 @@ const OPTIONS: [&str; 3] = ["-c", "--include", "--set"];
 /// How a Suricata was started. The default is with the configuration that its package installs.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct SuricataCommand {
+    /// Absent for the `suricata` of the search path.
+    program: Option<OsString>,
     /// Only those of [`OPTIONS`], with their values.
     arguments: Vec<OsString>,
     directory: Option<PathBuf>,
 }
 
 impl SuricataCommand {
+    /// Of the program that runs on the feed. `None` unless that is Suricata itself.
+    pub fn of_feed(words: &[OsString]) -> Option<Self> {
+        trawl_feed::is_suricata(words).then(|| Self {
+            program: words.first().cloned(),
+            arguments: setting_arguments(words.iter().cloned()),
+            directory: std::env::current_dir().ok(),
+        })
+    }
+
+    pub fn is_of_feed(&self) -> bool {
+        self.program.is_some()
+    }
+
     /// Of a directory in `/proc`. `None` when it is another program, or cannot be read.
     pub fn of_process(process: &Path) -> Option<Self> {
         // Its main thread has this name, whatever its file is called.
@@ -35,6 +50,7 @@ impl SuricataCommand {
             .split(|byte| *byte == 0)
             .map(|word| OsString::from_vec(word.into()));
         Some(Self {
+            program: None,
             arguments: setting_arguments(words),
             directory: std::fs::read_link(process.join("cwd")).ok(),
         })
@@ -43,7 +59,7 @@ impl SuricataCommand {
     /// `None` when `HOME_NET` is no list of networks, such as `any`.
     pub async fn home_networks(&self) -> anyhow::Result<Option<Vec<IpNet>>> {
         // Never the program of the other process, which may belong to a user with fewer rights.
-        let mut command = Command::new("suricata");
+        let mut command = Command::new(self.program.as_deref().unwrap_or("suricata".as_ref()));
         command.arg("--dump-config").args(&self.arguments);
         command.current_dir(self.directory.as_deref().unwrap_or("/".as_ref()));
         let output = tokio::time::timeout(TIMEOUT, command.stdin(Stdio::null()).kill_on_drop(true).output());

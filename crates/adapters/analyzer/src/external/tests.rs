@@ -31,7 +31,6 @@ impl Fixture {
                 now,
                 has_log_open: Some(true),
                 tap_packets: Some(7000),
-                misses_home: false,
                 has_feed: false,
             },
             statistics,

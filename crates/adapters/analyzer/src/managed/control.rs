@@ -25,7 +25,7 @@ use super::state::state_directory;
 use super::suricata::eviction::Eviction;
 use super::suricata::socket;
 use super::{AnalyzerReport, suricata};
-use crate::home_networks::{self, Samples};
+use crate::home_networks::{self, Miss, Samples};
 use crate::logs::{LogState, Sign};
 use crate::note::Note;
 
@@ -41,7 +41,7 @@ pub struct Control<'a> {
     input_names: InputNames,
     unreadable_input: Note,
     stopped_log: Note,
-    no_home_traffic: watch::Sender<bool>,
+    no_home_traffic: watch::Sender<Option<Miss>>,
     /// The content that the analyzer is known to run with.
     loaded: Option<Applied>,
     eviction: Eviction,
@@ -182,7 +182,7 @@ impl<'a> Control<'a> {
             choice,
             feed,
             unread_rings: feeder.unread_rings(),
-            no_home_traffic: *self.no_home_traffic.borrow(),
+            no_home_traffic: self.no_home_traffic.borrow().clone(),
             polled_at: tap.polled_at,
             feed_status: feeds
                 .find(|feed| feed.interface == feed::name(&self.program.spec))
@@ -364,7 +364,7 @@ impl<'a> Control<'a> {
 async fn watch_home_networks(
     context: &Context,
     content: watch::Receiver<ContentState>,
-    is_missed: &watch::Sender<bool>,
+    miss: &watch::Sender<Option<Miss>>,
 ) {
     let mut samples = Samples::default();
     loop {
@@ -377,7 +377,7 @@ async fn watch_home_networks(
             samples.take(&context.captured, &context.tap, packets).await;
         }
         let home = content.borrow().home_networks.clone();
-        is_missed.send_replace(home.is_some_and(|home| samples.miss(&home)));
+        miss.send_replace(home.and_then(|home| samples.miss(&home)));
     }
 }
 

@@ -20,6 +20,7 @@ use super::feed::FeedState;
 use super::feed_choice::FeedChoice;
 use super::timing::Timing;
 use crate::blindness::Blindness;
+use crate::home_networks::Miss;
 use crate::logs::LogState;
 use backlog::Backlog;
 use losses::Losses;
@@ -38,7 +39,7 @@ pub struct Facts {
     pub feed: FeedState,
     /// Rings that no thread has opened.
     pub unread_rings: u32,
-    pub no_home_traffic: bool,
+    pub no_home_traffic: Option<Miss>,
     /// When the daemon reported `feed_status` and `tap_packets`.
     pub polled_at: Option<Instant>,
     /// The counters of captured, up to a second old.

@@ -106,8 +106,9 @@ fn address_group(networks: &[IpNet]) -> String {
 pub fn network_variables(home: &[IpNet], external: &[IpNet], files: &[String]) -> String {
     const OUTSIDE_HOME: &str = "!$HOME_NET";
     let line = |name: &str, value: &str| format!("vars.address-groups.{name}: \"{value}\"\n");
-    let networks = Networks::new(home, external);
-    let keeps_home = home.is_empty() && own_values(files, "HOME_NET").next().is_some();
+    let home = listed_home(home, files);
+    let networks = Networks::new(home.as_deref().unwrap_or_default(), external);
+    let keeps_home = home.is_none();
     let keeps_external = external.is_empty()
         && networks.external != External::Any
         && own_values(files, "EXTERNAL_NET").any(|value| value != OUTSIDE_HOME);
@@ -121,6 +122,19 @@ pub fn network_variables(home: &[IpNet], external: &[IpNet], files: &[String]) -
         lines += &line("EXTERNAL_NET", &networks.external_net());
     }
     if lines.is_empty() { "{}\n".into() } else { lines }
+}
+
+/// The home networks that a site has `listed`, or else has in its configuration `files`. `None` if those give `HOME_NET`
+/// several values, or one that is more than a list of networks.
+pub fn listed_home(listed: &[IpNet], files: &[String]) -> Option<Vec<IpNet>> {
+    match Vec::from_iter(own_values(files, "HOME_NET").filter(|_| listed.is_empty()))[..] {
+        [] => Some(listed.into()),
+        [value] => (value
+            .split(',')
+            .map(|word| parse_network(word.trim_matches(['[', ']', ' ']))))
+        .collect(),
+        _ => None,
+    }
 }
 
 /// The values that these configuration files give a variable, apart from the value in Trawl's `suricata.yaml`.
@@ -202,7 +216,11 @@ mod tests {
 
     #[test]
     fn variables_of_a_file_stay_unless_the_site_lists_networks() {
-        let home = "vars.address-groups.HOME_NET: \"[192.0.2.1]\"";
+        let home = "vars.address-groups.HOME_NET: \"[192.0.2.0/24,!192.0.2.1]\"";
+        assert_eq!(
+            variables("", "", "HOME_NET: '[192.0.2.0/24]'"),
+            variables("192.0.2.0/24", "", "")
+        );
         assert_eq!(variables("", "", home), "- !$HOME_NET");
         assert_eq!(variables("", "", &format!("{home}\n  EXTERNAL_NET: any")), "- -");
         assert_eq!(

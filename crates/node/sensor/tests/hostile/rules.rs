@@ -10,6 +10,7 @@ use trawl_config::pods::Analyzer::Suricata;
 use trawl_config::pods::{AnalyzerSpec, SensorSource, SensorSpec};
 use trawl_config::volumes::{SUPERVISOR_SOCKET, Volumes};
 use trawl_content::{Analyzer, CURRENT, Content, SiteFiles};
+use trawl_fixtures::encapsulations::{Conversation, pcap};
 use trawl_fixtures::oci;
 
 /// Notes the first argument of each run.
@@ -257,6 +258,42 @@ async fn rules_without_a_place_in_the_log_are_found_too() {
         skipped(&content),
         ["sid 2 in a.rules line 2 (not supported by this Suricata)"]
     );
+}
+
+#[tokio::test]
+async fn rules_fire_on_global_ipv6_in_both_directions() {
+    let text = "alert tcp $HOME_NET any -> $EXTERNAL_NET 7000 (msg:\"outbound\"; flags:S; sid:1;)\n\
+                alert tcp $EXTERNAL_NET any -> $HTTP_SERVERS 7000 (msg:\"inbound\"; flags:S; sid:2;)\n\
+                alert tcp !$HOME_NET any -> any 1 (msg:\"negated\"; sid:3;)\n";
+    let mut pod = Pod::new(&[("a.rules", text.as_bytes())]);
+    let mut content = pod.open().await;
+    for (settings, alerts) in [
+        (json!({}), 2),
+        (json!({"homeNetworks": ["192.0.2.0/24"]}), 2),
+        (json!({"homeNetworks": ["2001:db8:1::/48"]}), 1),
+    ] {
+        content.set_site(site(&[], settings));
+        assert_eq!(pod.refresh(&mut content).await, "");
+        assert_eq!(pod.loaded(), 3);
+        let logs = tempfile::tempdir().unwrap();
+        let file = logs.path().join("a.pcap");
+        fs::write(&file, pcap(&Conversation::IP6.frames(&[]))).unwrap();
+        let output = std::process::Command::new("suricata")
+            .args(
+                "-c suricata.yaml --include trawl-networks.yaml --set=default-rule-path=. -k none".split(' '),
+            )
+            .args(["--runmode=single", "--set=unix-command.enabled=no", "-r"])
+            .arg(&file)
+            .arg("-l")
+            .arg(logs.path())
+            .current_dir(pod.config().join(CURRENT))
+            .output()
+            .unwrap();
+        assert!(output.status.success(), "{output:?}");
+        let written = fs::read_dir(logs.path()).unwrap();
+        let log = String::from_iter(written.flat_map(|entry| fs::read_to_string(entry.unwrap().path())));
+        assert_eq!(log.matches(r#""event_type":"alert""#).count(), alerts, "{log}");
+    }
 }
 
 #[tokio::test]

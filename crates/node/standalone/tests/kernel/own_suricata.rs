@@ -2,6 +2,8 @@
 
 use std::os::unix::fs::{MetadataExt, PermissionsExt};
 
+use trawl_fixtures::encapsulations::Conversation;
+
 use super::*;
 
 const RULE: &str = r#"alert udp any any -> any 53 (msg:"marker"; priority:1; sid:1;)"#;
@@ -50,6 +52,19 @@ impl Machine {
         let archived = || self.printed().matches(r#""archived":"#).count();
         blocking::until("the alerts", archived, |count| *count == alerts);
     }
+}
+
+#[test]
+fn home_net_of_a_suricata_on_the_feed_is_checked_for_ipv6() {
+    let machine = Machine::with_debian_settings();
+    let _running = machine.start_on_mirror();
+    let (far, frames) = (machine.namespace.sender(FAR), Conversation::IP6.frames(&[]));
+    blocking::until_true("the warning", || {
+        for frame in frames.iter().cycle().take(10 * frames.len()) {
+            far.send(frame).unwrap();
+        }
+        machine.printed().contains("cannot fire on IPv6; set HOME_NET")
+    });
 }
 
 #[test]

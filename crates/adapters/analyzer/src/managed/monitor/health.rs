@@ -5,7 +5,6 @@ mod notes;
 use std::time::{Duration, Instant};
 
 use trawl_api::AnalyzerState::{self, ContentStale, Degraded, Failed, Running, Starting};
-use trawl_api::AnalyzerStatus;
 use trawl_config::pods::Analyzer;
 
 use super::{Facts, KILLED, Monitor, Process};
@@ -220,12 +219,8 @@ impl Monitor {
     /// What needs attention although nothing is being lost.
     fn warning(&self, f: &Facts) -> Option<Problem> {
         // First, because a site can accept every other warning, and only one is shown.
-        if f.no_home_traffic {
-            let reason = format!(
-                "{}; set spec.analyzers.homeNetworks",
-                AnalyzerStatus::NO_HOME_TRAFFIC
-            );
-            return Some((Running, reason));
+        if let Some(miss) = &f.no_home_traffic {
+            return Some((Running, miss.reason("spec.analyzers.homeNetworks")));
         }
         if let Some(problem) = &f.content.problem {
             return Some((

@@ -33,7 +33,7 @@ impl Fixture {
             },
             choice: FeedChoice::Veth(String::new()),
             unread_rings: 0,
-            no_home_traffic: false,
+            no_home_traffic: None,
             polled_at: None,
             feed: FeedState::Open(jiff::Timestamp::UNIX_EPOCH),
             feed_status: Some(feed),

@@ -81,7 +81,12 @@ fn failed_script_degrades_and_a_missing_input_lasts_until_a_restart() {
 #[test]
 fn settings_that_are_not_in_effect_are_reported() {
     let mut f = Fixture::new();
-    f.facts.no_home_traffic = true;
+    f.facts.no_home_traffic = Some(crate::home_networks::Miss {
+        families: "IPv6",
+        networks: "2001:db8::/48".into(),
+    });
+    f.expect(true, Running, "on IPv6");
+    f.expect(true, Running, "such as 2001:db8::/48");
     f.expect(true, Running, "set spec.analyzers.homeNetworks");
     f.facts.content.problem = Some("download failed".into());
     f.expect(true, Running, "set spec.analyzers.homeNetworks");
