@@ -33,7 +33,7 @@ spec:
           annotations:
             summary: "no mirrored packet has arrived on a tap for longer than its maxSilence"
         - alert: TrawlMirrorFault
-          expr: trawl_sensor_problem{kind=~"MostlyBroadcasts|OneDirection|FramesCut"} == 1
+          expr: trawl_sensor_problem{kind=~"Undecodable|PartlyUndecodable|MostlyBroadcasts|OneDirection|FramesCut"} == 1
           for: 10m
           labels: {severity: warning}
           annotations:

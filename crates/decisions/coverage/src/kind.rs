@@ -65,7 +65,9 @@ kinds! {
     LinkDown: Link, Blind, "no traffic is seen", "check the cable and the switch port";
     Silent: Link, Blind, "no traffic is seen", "check the mirror session, or raise maxSilence (--max-silence) for a quiet link";
     BroadcastsOnly: Link, Blind, "no traffic between hosts is seen", "restore the mirror session, or for a quiet link raise maxSilence (--max-silence) or accept the problem";
+    Undecodable: Link, Blind, "no rule can fire", "mirror the traffic where it lacks that header, such as outside MACsec";
     InterfaceDown: Link, Degraded, "a part of the traffic is missing", "check the cable of that interface";
+    PartlyUndecodable: Link, Degraded, "no rule can fire on that traffic", "mirror the traffic where it lacks that header, or accept the problem if those frames carry no IP";
     MostlyBroadcasts: Link, Warning, "traffic between hosts may not be mirrored", "check the mirror session, or accept the problem if the link is like that";
     OneDirection: Link, Warning, "most rules cannot fire on those connections", "mirror both directions";
     FramesCut: Link, Warning, "rules and captures lack payload", "turn off truncation in the mirror, and check the MTU of its path";
@@ -131,12 +133,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_warnings_and_broadcasts_can_be_accepted() {
+    fn only_warnings_and_traits_of_a_link_can_be_accepted() {
         for kind in trawl_api::limits::ACCEPTABLE_PROBLEMS
             .split(' ')
             .map(Kind::from_wire)
         {
-            assert!(kind.severity() == Severity::Warning || kind == Kind::BroadcastsOnly);
+            assert!(
+                kind.severity() == Severity::Warning
+                    || matches!(kind, Kind::BroadcastsOnly | Kind::PartlyUndecodable)
+            );
         }
     }
 

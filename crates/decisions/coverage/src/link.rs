@@ -79,6 +79,11 @@ impl LinkMonitor {
         self.last_alert = self.last_alert.max(time);
     }
 
+    /// Notes that the user runs Suricata. Without a feed, it decodes fewer headers than Trawl does.
+    pub fn note_external_suricata(&mut self) {
+        self.mirror.has_external_suricata = true;
+    }
+
     /// The problems of the link. The error says why the daemon has no status of it.
     pub fn observe(&mut self, status: Result<&AttachmentStatus, &str>, now: Timestamp) -> Vec<Problem> {
         let outage = status.map_or_else(|cause| Some(Problem::new(Kind::NoInterface, cause)), outage);

@@ -40,6 +40,13 @@ const DOUBLED: Threshold = Threshold {
     percent: SUSPICIOUS_PERCENT,
 };
 
+const UNDECODED: Threshold = Threshold {
+    count: 10,
+    percent: 10,
+};
+/// The percentage of undecoded frames from which on the rest is only chatter.
+const BLIND_PERCENT: u64 = 90;
+
 impl Threshold {
     /// `None` when nothing was counted.
     fn is_reached(&self, part: u64, all: u64, was_reached: bool) -> Option<bool> {
@@ -83,6 +90,9 @@ pub(crate) struct MirrorMonitor {
     one_way: Fault,
     cut: Fault,
     doubled: Fault,
+    undecoded: Fault,
+    /// Whether Suricata reads the link itself, unless the tap has a feed for it.
+    pub has_external_suricata: bool,
     cut_bytes: u32,
     last_gap: Option<Timestamp>,
 }
@@ -91,7 +101,17 @@ impl MirrorMonitor {
     /// `has_gaps` says that the sensor itself misses frames, which makes connections look one-way.
     pub fn faults(&mut self, status: &AttachmentStatus, has_gaps: bool, now: Timestamp) -> Vec<Problem> {
         match &status.mirror {
-            Some(facts) => self.judge(facts, has_gaps, now),
+            Some(facts) => {
+                let has_feed = status
+                    .feeds
+                    .iter()
+                    .any(|feed| feed.interface.starts_with("suricata"));
+                let undecoded = self.undecoded(facts, self.has_external_suricata && !has_feed, now);
+                undecoded
+                    .into_iter()
+                    .chain(self.judge(facts, has_gaps, now))
+                    .collect()
+            }
             None => {
                 Vec::from_iter((duplication(status.traffic.as_ref()) == Duplication::Suspected).then(doubled))
             }
@@ -110,6 +130,35 @@ impl MirrorMonitor {
             self.doubled.update(is_doubled, now, doubled),
         ];
         faults.into_iter().flatten().collect()
+    }
+
+    /// `is_read_directly` says that no feed unwraps the frames for Suricata.
+    fn undecoded(&mut self, facts: &MirrorStatus, is_read_directly: bool, now: Timestamp) -> Option<Problem> {
+        let found = if is_read_directly {
+            facts.undecoded_by_suricata
+        } else {
+            facts.undecoded
+        };
+        let (part, ether_type) = found.map_or((0, 0), |found| (found.frames, found.ether_type));
+        let is_found = UNDECODED.is_reached(part, facts.unicast_frames, self.undecoded.is_present());
+        self.undecoded.update(is_found, now, || {
+            let (kind, amount) = match part.saturating_mul(100) / facts.unicast_frames {
+                BLIND_PERCENT.. => (Kind::Undecodable, "nearly all"),
+                _ => (Kind::PartlyUndecodable, "many"),
+            };
+            let cause = match ether_type {
+                0 => "an LLC header instead of an EtherType".into(),
+                _ => format!("EtherType {ether_type:#06x}"),
+            };
+            let feed = match facts.undecoded.map_or(0, |by_trawl| by_trawl.frames) < part / 2 {
+                true => "; run Suricata on a feed, which removes that header",
+                false => "",
+            };
+            Problem::new(
+                kind,
+                format!("Suricata cannot decode {amount} unicast frames, most of which have {cause}{feed}"),
+            )
+        })
     }
 
     fn one_way(&mut self, facts: &MirrorStatus, has_gaps: bool, now: Timestamp) -> Option<Problem> {
@@ -196,6 +245,7 @@ mod tests {
                 longest_whole_bytes: Some(whole),
                 connections: all,
                 one_way_connections: part,
+                ..MirrorStatus::default()
             };
             monitor
                 .judge(
@@ -214,6 +264,31 @@ mod tests {
         assert_eq!(faults(&shares, false), [0, 1, 1, 2, 2, 3, 3, 2, 2, 1, 1, 0]);
         let counts = [2, 3, 9, 10, 19, 20, 1].map(|part| (part, part, 60));
         assert_eq!(faults(&counts, false), [0, 1, 1, 2, 2, 3, 3]);
+    }
+
+    #[test]
+    fn undecoded_share_decides_between_degraded_and_blind() {
+        let problem = |frames, is_read_directly| {
+            let facts = MirrorStatus {
+                unicast_frames: 1000,
+                undecoded_by_suricata: Some(trawl_control::UndecodedFrames {
+                    frames,
+                    ether_type: 0x8909,
+                }),
+                ..MirrorStatus::default()
+            };
+            MirrorMonitor::default().undecoded(&facts, is_read_directly, Timestamp::UNIX_EPOCH)
+        };
+        let (partly, blind) = (Some(Kind::PartlyUndecodable), Some(Kind::Undecodable));
+        let kinds = [99, 100, 899, 900].map(|frames| problem(frames, true).map(|problem| problem.kind));
+        assert_eq!(kinds, [None, partly, partly, blind]);
+        assert!(
+            problem(900, true)
+                .unwrap()
+                .message
+                .contains("EtherType 0x8909; run Suricata on a feed")
+        );
+        assert_eq!(problem(900, false), None);
     }
 
     #[test]

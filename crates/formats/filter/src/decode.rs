@@ -5,6 +5,7 @@
 //! It knows what Suricata and Zeek decode, and TZSP. Every header that it skips moves it forward within the
 //! frame, so it ends on any input.
 
+mod ether_type;
 mod header;
 mod link;
 pub(crate) mod mirror;
@@ -18,6 +19,7 @@ pub(crate) mod tzsp;
 mod undecoded;
 
 pub use crate::unwrap::Reassembly;
+pub use ether_type::{LLC, ether_type_unknown_to_suricata, undecoded_ether_type};
 pub use header::Header;
 use header::Next;
 pub use mirror::mirrored_frame;

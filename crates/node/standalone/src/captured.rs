@@ -118,6 +118,9 @@ impl Captured {
         suricata: &SuricataMonitor,
         reports: &Reports,
     ) -> anyhow::Error {
+        if self.feed.is_none() {
+            self.tap.note_external_suricata();
+        }
         loop {
             self.tap.pause(CHECK_INTERVAL).await;
             if self.daemon.is_some() && !self.tap.is_attached() {

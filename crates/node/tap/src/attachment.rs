@@ -88,6 +88,11 @@ impl Tap {
         self.link.note_alert(time);
     }
 
+    /// See [`LinkMonitor::note_external_suricata`].
+    pub fn note_external_suricata(&mut self) {
+        self.link.note_external_suricata();
+    }
+
     /// Does nothing while the tap is attached with this request: the daemon itself reopens an interface that has a problem.
     ///
     /// # Errors

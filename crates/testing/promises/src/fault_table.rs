@@ -42,6 +42,12 @@ fn inject(kind: Kind, f: &mut Facts) {
             let one = |problem: Option<&str>| json!({"name": "a", "ifindex": 1, "mode": "copy", "linkUp": true, "counters": f.attachment["counters"], "problem": problem});
             f.link(json!({"problem": "b is silent", "interfaces": [one(None), one(Some("b is silent"))]}));
         }
+        Kind::Undecodable => {
+            f.attachment["mirror"]["undecoded"] = json!({"frames": 2000, "etherType": 0x88e5})
+        }
+        Kind::PartlyUndecodable => {
+            f.attachment["mirror"]["undecoded"] = json!({"frames": 1000, "etherType": 0x88e5})
+        }
         Kind::OneDirection => f.attachment["mirror"]["oneWayConnections"] = 100.into(),
         Kind::FramesCut => {
             (

@@ -2,16 +2,19 @@
 //! because the two directions of a connection may arrive on different queues or NICs.
 
 mod directions;
+mod ether_types;
 mod sampler;
 #[cfg(test)]
 mod tests;
 mod unicast;
 
 use std::collections::VecDeque;
+use std::convert::identity;
 
 use trawl_control::MirrorStatus;
 
 use directions::Directions;
+use ether_types::EtherTypes;
 pub(super) use sampler::MirrorSampler;
 use sampler::Sample;
 use unicast::UnicastTracker;
@@ -23,9 +26,17 @@ const WINDOW_SECS: u64 = 60;
 #[derive(Debug, Default)]
 pub(crate) struct MirrorFacts {
     /// The counts of each second, the oldest first.
-    seconds: VecDeque<(u64, FrameCounts)>,
+    seconds: VecDeque<Second>,
     unicast: UnicastTracker,
     directions: Directions,
+}
+
+#[derive(Debug, Default)]
+struct Second {
+    time: u64,
+    counts: FrameCounts,
+    undecoded: EtherTypes,
+    undecoded_by_suricata: EtherTypes,
 }
 
 /// Counts of unicast frames. Hosts send many broadcasts twice on purpose.
@@ -53,13 +64,20 @@ impl FrameCounts {
 impl MirrorFacts {
     /// `frames` is the number of frames that the sample stands for.
     fn add(&mut self, sample: &Sample, frames: u64, now: u64) {
-        let counts = sample.estimate(frames);
-        match self.seconds.back_mut() {
-            Some((second, sum)) if *second >= now => *sum = sum.plus(counts),
-            _ => {
-                self.seconds.retain(|(second, _)| second + WINDOW_SECS > now);
-                self.seconds.push_back((now, counts));
-            }
+        if self.seconds.back().is_none_or(|second| second.time < now) {
+            self.seconds.retain(|second| second.time + WINDOW_SECS > now);
+            self.seconds.push_back(Second {
+                time: now,
+                ..Second::default()
+            });
+        }
+        if let Some(second) = self.seconds.back_mut() {
+            let scale = |count| sample.scale(count, frames);
+            second.counts = second.counts.plus(sample.estimate(frames));
+            second.undecoded.add(&sample.undecoded, scale);
+            second
+                .undecoded_by_suricata
+                .add(&sample.undecoded_by_suricata, scale);
         }
         self.unicast.add(sample, now);
         self.directions.add(sample, now);
@@ -70,8 +88,14 @@ impl MirrorFacts {
     }
 
     pub fn status(&self) -> MirrorStatus {
-        let seconds = self.seconds.iter().map(|(_, counts)| *counts);
-        let frames = seconds.fold(FrameCounts::default(), FrameCounts::plus);
+        let mut sum = Second::default();
+        for second in &self.seconds {
+            sum.counts = sum.counts.plus(second.counts);
+            sum.undecoded.add(&second.undecoded, identity);
+            sum.undecoded_by_suricata
+                .add(&second.undecoded_by_suricata, identity);
+        }
+        let frames = sum.counts;
         MirrorStatus {
             last_unicast_ns: self.unicast.last_ns,
             unicast_frames: frames.all,
@@ -81,6 +105,8 @@ impl MirrorFacts {
             longest_whole_bytes: frames.longest_whole,
             connections: self.directions.one_way + self.directions.two_way,
             one_way_connections: self.directions.one_way,
+            undecoded: sum.undecoded.status(),
+            undecoded_by_suricata: sum.undecoded_by_suricata.status(),
         }
     }
 }

@@ -312,6 +312,21 @@ pub struct MirrorStatus {
     pub connections: u64,
     /// Those of which only the packets of one host arrive.
     pub one_way_connections: u64,
+    /// Unicast frames that may carry IP behind a header that Trawl does not decode. Absent while there are none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub undecoded: Option<UndecodedFrames>,
+    /// The same for a Suricata that reads the link itself.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub undecoded_by_suricata: Option<UndecodedFrames>,
+}
+
+/// Frames whose IP packet a decoder does not find.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct UndecodedFrames {
+    pub frames: u64,
+    /// The commonest one. 0 stands for LLC.
+    pub ether_type: u16,
 }
 
 /// The result of checking one setting of a NIC.

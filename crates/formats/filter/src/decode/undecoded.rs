@@ -9,7 +9,7 @@ const AH: u8 = 51;
 const PIM: u8 = 103;
 
 /// EtherTypes of protocols that never carry IP.
-const WITHOUT_IP: [u16; 18] = [
+pub(super) const WITHOUT_IP: [u16; 18] = [
     0x0842, // Wake-on-LAN
     0x22ea, // SRP
     0x6002, // MOP
@@ -105,7 +105,7 @@ fn may_carry_more(packet: &Packet<'_>) -> bool {
 }
 
 /// Whether the header that begins with these bytes announces a protocol that never carries IP.
-fn is_link_control(header: Header, bytes: &[u8]) -> bool {
+pub(super) fn is_link_control(header: Header, bytes: &[u8]) -> bool {
     match (header, bytes) {
         // Spanning tree, IS-IS, IPX and NetBIOS.
         (Header::Llc, [0x42, 0x42, ..] | [0xfe, 0xfe, ..] | [0xe0, 0xe0, ..] | [0xf0, 0xf0 | 0xf1, ..]) => {

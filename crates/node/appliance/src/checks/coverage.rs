@@ -49,7 +49,9 @@ pub(super) fn add_all(checks: &mut Vec<Check>, facts: &Facts, monitors: &mut Lin
             .into_iter()
             .chain(storage::of_history(attachment.disk_problem()));
         // The status of the tap has the same warnings, and only it knows whether broadcasts raise alerts or are accepted.
-        let is_certain = |problem: &Problem| problem.degrades() && problem.kind != Kind::BroadcastsOnly;
+        let is_certain = |problem: &Problem| {
+            problem.degrades() && !matches!(problem.kind, Kind::BroadcastsOnly | Kind::PartlyUndecodable)
+        };
         for problem in problems.filter(|problem| is_certain(problem) || facts.objects.is_err()) {
             add(checks, TAPS, finding("tap", &attachment.tap.name, problem));
         }
@@ -88,7 +90,7 @@ pub fn add_objects(checks: &mut Vec<Check>, taps: &[NetworkTap], policies: &[Cap
     for tap in taps {
         let name = tap.metadata.name.as_deref().unwrap_or_default();
         for problem in of_tap(tap, now) {
-            if is_silence(problem.kind) {
+            if is_of_mirror(problem.kind) {
                 silent_taps.push(name);
             }
             let line = line_of(checks, &problem, name == TAP);
@@ -105,7 +107,7 @@ pub fn add_objects(checks: &mut Vec<Check>, taps: &[NetworkTap], policies: &[Cap
     }
 }
 
-fn add_policy(checks: &mut Vec<Check>, policy: &CapturePolicy, is_tap_silent: bool) {
+fn add_policy(checks: &mut Vec<Check>, policy: &CapturePolicy, has_mirror_problem: bool) {
     let name = policy.metadata.name.as_deref().unwrap_or_default();
     let is_current = policy
         .status
@@ -133,7 +135,7 @@ fn add_policy(checks: &mut Vec<Check>, policy: &CapturePolicy, is_tap_silent: bo
             ) => {
                 (line, finding.level, finding.fails_trial) = (ARCHIVE, Level::Warning, false);
             }
-            Some(Reason::SourceDisconnected) if is_tap_silent => finding.fails_trial = false,
+            Some(Reason::SourceDisconnected) if has_mirror_problem => finding.fails_trial = false,
             _ => {}
         }
         add(checks, line, finding);
@@ -150,8 +152,12 @@ fn has_delivery_error(tap: &NetworkTap) -> bool {
     })
 }
 
-fn is_silence(kind: Kind) -> bool {
-    matches!(kind, Kind::Silent | Kind::BroadcastsOnly)
+/// Whether the cause is what the mirror sends, which no rollback changes.
+fn is_of_mirror(kind: Kind) -> bool {
+    matches!(
+        kind,
+        Kind::Silent | Kind::BroadcastsOnly | Kind::Undecodable | Kind::PartlyUndecodable
+    )
 }
 
 fn finding(noun: &str, name: &str, problem: Problem) -> Finding {
@@ -165,7 +171,7 @@ fn finding(noun: &str, name: &str, problem: Problem) -> Finding {
             Level::Warning
         },
         // The baseline has its own test for silence. A failed drill may be older than the version.
-        fails_trial: problem.degrades() && !is_silence(problem.kind) && problem.kind != Kind::DrillFailed,
+        fails_trial: problem.degrades() && !is_of_mirror(problem.kind) && problem.kind != Kind::DrillFailed,
         problem,
     }
 }

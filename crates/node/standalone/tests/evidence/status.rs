@@ -8,6 +8,7 @@ use std::time::{Duration, Instant, SystemTime};
 
 use rustix::process::Signal;
 use serde_json::Value;
+use trawl_fixtures::encapsulations::Conversation;
 use trawl_fixtures::evidence;
 use trawl_fixtures::wait::{TIMEOUT, blocking};
 use trawl_traffic::test_support::{FAR, NEAR};
@@ -254,6 +255,46 @@ fn defaults_of_suricata_that_silence_its_rules_are_problems() {
             scope.spawn(move || {
                 repeat_until_problem(&with_stock_suricata(&[], &[]), &reported(file), kind, words);
             });
+        }
+    });
+}
+
+#[test]
+fn home_net_is_checked_for_each_family() {
+    // The IPv4 frame is between private addresses.
+    let frames = [
+        reported("syslog-only.pcap")[1..2].to_vec(),
+        Conversation::IP6.frames(&[]),
+    ]
+    .concat();
+    let sensor = with_stock_suricata(&[], &[]);
+    repeat_until_problem(&sensor, &frames, "AnalyzerWarning", "IPv6; set HOME_NET");
+    sensor.wait_for_problem("AnalyzerWarning", "2001:db8:1::/48");
+}
+
+#[test]
+fn link_that_suricata_cannot_decode_names_the_ether_type() {
+    const MACSEC: &[u8] = &[0x88, 0xe5, 0x0c, 0, 0, 0, 0, 1];
+    const CISCO_TAG: &[u8] = &[0x89, 0x09, 1, 1, 0, 1, 0, 7];
+    std::thread::scope(|scope| {
+        for (headers, kind, words) in [
+            ([MACSEC; 2], "Undecodable", "EtherType 0x88e5"),
+            (
+                [CISCO_TAG; 2],
+                "Undecodable",
+                "EtherType 0x8909; run Suricata on a feed",
+            ),
+            (
+                [&[0x88, 0xb5][..], &[][..]],
+                "PartlyUndecodable",
+                "EtherType 0x88b5",
+            ),
+        ] {
+            let plain = Conversation::IP4.frames(&[]);
+            let frames = (plain.iter().zip(headers.iter().cycle()))
+                .map(|(frame, header)| [&frame[..12], *header, &frame[12..]].concat());
+            let frames = Vec::from_iter(frames);
+            scope.spawn(move || repeat_until_problem(&with_stock_suricata(&[], &[]), &frames, kind, words));
         }
     });
 }

@@ -19,6 +19,18 @@ fn assert_only_warning(view: &View, part: &str) {
     assert!(warnings.len() == 1 && warnings[0].contains(part), "{warnings:?}");
 }
 
+#[test]
+fn file_that_cannot_be_decoded_names_its_ether_type() {
+    let plain = Conversation::IP4.frames(&[]);
+    let macsec = |frame: &Vec<u8>| [&[2; 12][..], &[0x88, 0xe5, 0x0c, 0, 0, 0, 0, 1], &frame[12..]].concat();
+    let wifi = |frame: &Vec<u8>| [&[8, 1][..], &[0; 22], &[0xaa, 0xaa, 3, 0, 0, 0], &frame[12..]].concat();
+    assert_only_warning(
+        &view(&pcap(&Vec::from_iter(plain.iter().map(macsec)))),
+        "EtherType 0x88e5",
+    );
+    assert_only_warning(&view(&pcap(&Vec::from_iter(plain.iter().map(wifi)))), "Wi-Fi");
+}
+
 fn pick(frames: &[Vec<u8>], numbers: &[usize]) -> Vec<Vec<u8>> {
     numbers.iter().map(|number| frames[*number].clone()).collect()
 }

@@ -4,10 +4,10 @@
 use std::collections::HashMap;
 use std::hash::BuildHasher;
 
-use trawl_filter::decode::sliced_length;
+use trawl_filter::decode::{ether_type_unknown_to_suricata, sliced_length, undecoded_ether_type};
 use trawl_filter::{Conversation, Tcp, mirrored_frame};
 
-use super::{FrameCounts, MirrorFacts};
+use super::{EtherTypes, FrameCounts, MirrorFacts};
 use crate::capture::recent_frames::{HASHED_BYTES, MAX_DISTANCE_NS};
 use crate::ring::queue::Frame;
 
@@ -35,6 +35,8 @@ pub(super) struct Segment {
 pub(super) struct Sample {
     examined: u64,
     counts: FrameCounts,
+    pub undecoded: EtherTypes,
+    pub undecoded_by_suricata: EtherTypes,
     /// By the hash of a frame: when it last arrived, and how many copies it had.
     repeats: HashMap<u64, (u64, u64)>,
     /// Destination and source of each unicast frame.
@@ -51,9 +53,14 @@ impl Sample {
         self.examined - self.counts.all
     }
 
+    /// A count of the sample, among so many frames.
+    pub fn scale(&self, count: u64, frames: u64) -> u64 {
+        count * frames / self.examined.max(1)
+    }
+
     /// The counts among so many frames.
     pub fn estimate(&self, frames: u64) -> FrameCounts {
-        let scale = |count: u64| count * frames / self.examined.max(1);
+        let scale = |count| self.scale(count, frames);
         let copies = self.repeats.values().map(|(_, copies)| *copies);
         FrameCounts {
             all: scale(self.counts.all),
@@ -75,6 +82,9 @@ impl Sample {
         }
         self.last_unicast_ns = Some(frame.stamp_ns);
         self.counts.all += 1;
+        self.undecoded.count(undecoded_ether_type(frame.bytes));
+        self.undecoded_by_suricata
+            .count(ether_type_unknown_to_suricata(frame.bytes));
         let hash = self
             .repeats
             .hasher()

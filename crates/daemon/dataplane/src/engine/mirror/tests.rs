@@ -64,6 +64,20 @@ fn conversation(number: u32) -> Vec<Packet> {
 }
 
 #[test]
+fn undecoded_frames_count_for_a_minute_with_the_commonest_ether_type() {
+    let mut tap = Tap::default();
+    for (ether_type, frames) in [(0x88b5_u16, 5), (0x88e5, 3), (0x88e5, 3), (0x88cc, 9)] {
+        for _ in 0..frames {
+            tap.receive(0, &[&[2; 12][..], &ether_type.to_be_bytes(), &[0; 50]].concat());
+        }
+        tap.tick(5);
+    }
+    let found = tap.tick(1).undecoded.unwrap();
+    assert_eq!((found.frames, found.ether_type), (11, 0x88e5));
+    assert_eq!(tap.tick(305).undecoded, None);
+}
+
+#[test]
 fn directions_are_matched_across_queues_at_any_rate() {
     for missing in [None, Some(Side::Client), Some(Side::Server)] {
         let (mut tap, mut numbers) = (Tap::default(), 0..);

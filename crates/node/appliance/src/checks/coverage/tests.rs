@@ -56,6 +56,8 @@ fn silence_is_a_problem_that_fails_no_trial() {
     for (kind, passes) in [
         (Kind::Silent, true),
         (Kind::BroadcastsOnly, true),
+        (Kind::Undecodable, true),
+        (Kind::PartlyUndecodable, true),
         (Kind::LinkDown, false),
         (Kind::NoRules, false),
     ] {
