@@ -15,6 +15,7 @@ use trawl_filter::decode::{self, Header, MAX_DEPTH, Packet, Packets, Reassembly}
 use crate::Frame;
 use hop::{Hop, MAX_TAGS};
 
+const ETHERNET_BYTES: usize = 14;
 const IP4: u16 = 0x0800;
 const IP6: u16 = 0x86dd;
 const ARP: u16 = 0x0806;
@@ -155,8 +156,13 @@ impl<'a> Walk<'a> {
                 break;
             }
             if !hop.is_decoded {
-                // Other traffic has the port of a tunnel by chance, and its payload would raise decoder alerts.
-                walk.undecoded = (hop.outer.is_none() || is_plausible(&hop.inner)).then_some(hop);
+                let has_content = match hop.outer {
+                    // Other traffic has the port of a tunnel by chance, and its payload would raise decoder alerts.
+                    Some(_) => hop.inner.is_ip() || hop.inner.ethertype() == ARP,
+                    // Nothing can be removed from spanning tree, for example.
+                    None => hop.inner.offset() > ETHERNET_BYTES + 4 * walk.tag_count,
+                };
+                walk.undecoded = has_content.then_some(hop);
                 break;
             }
             walk.note_packet(frame.bytes, &hop.inner);
@@ -208,10 +214,6 @@ impl<'a> Walk<'a> {
         }
         out.extend(packet.ethertype().to_be_bytes());
     }
-}
-
-fn is_plausible(packet: &Packet<'_>) -> bool {
-    packet.is_ip() || packet.ethertype() == ARP
 }
 
 /// Appends a reassembled datagram, with the addresses of one of its fragments. Only the decoder reads its header.

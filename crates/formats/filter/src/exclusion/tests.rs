@@ -48,6 +48,15 @@ fn excludes_a_flow_inside_every_encapsulation_and_no_other() {
 }
 
 #[test]
+fn frames_with_cisco_tags_are_judged_by_their_addresses() {
+    for tag in [Encapsulation::SecurityGroupTag, Encapsulation::TimeTag] {
+        let frames = Conversation::IP4.frames(&[tag]);
+        assert_eq!(verdicts("net 192.0.2.0/24", &frames), [true; 8], "{tag:?}");
+        assert_eq!(verdicts("net 10.9.0.0/24", &frames), [false; 8], "{tag:?}");
+    }
+}
+
+#[test]
 fn later_fragment_follows_its_first_and_is_excluded_without_one() {
     let [first, later] = fragments(&udp(445).frame());
     assert_eq!(
