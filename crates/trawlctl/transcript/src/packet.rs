@@ -96,6 +96,7 @@ impl<'a> Packet<'a> {
             sequence: word(4),
             acknowledgment: word(8),
             flags: header[13],
+            window: 0,
         })
     }
 
