@@ -4,6 +4,8 @@ use trawl_traffic::conversation::{Connection, Packet, ethernet, fragments, in_vx
 
 use super::{Frame, GapCounter, Gaps, MAX_CONNECTIONS, MAX_RUNS};
 
+type Wrapper = fn(&Packet) -> Vec<Vec<u8>>;
+
 /// Each packet's index is its time.
 fn gaps(packets: &[Packet]) -> Gaps {
     let mut counter = GapCounter::default();
@@ -114,7 +116,7 @@ fn gap_precedes_only_the_rest_of_its_connection() {
 fn segments_count_in_fragments_and_tunnels() {
     let mut packets = download(4);
     packets.remove(4);
-    let wrappers: [fn(&Packet) -> Vec<Vec<u8>>; 4] = [
+    let wrappers: [Wrapper; 4] = [
         |(_, packet)| fragments(packet, 48),
         |(_, packet)| fragments(packet, 48).into_iter().rev().collect(),
         |(side, packet)| vec![in_vxlan(*side, packet)],
