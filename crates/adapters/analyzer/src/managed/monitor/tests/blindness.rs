@@ -81,7 +81,7 @@ fn failed_script_degrades_and_a_missing_input_lasts_until_a_restart() {
 #[test]
 fn settings_that_are_not_in_effect_are_reported() {
     let mut f = Fixture::new();
-    f.facts.no_home_traffic = Some(crate::home_networks::Miss {
+    f.facts.no_home_traffic = Some(Miss {
         families: "IPv6",
         networks: "2001:db8::/48".into(),
     });
