@@ -235,7 +235,7 @@ async fn connections_on_the_ports_of_shed_transfers_raise_their_alert() {
         let signal = |signal| {
             processes
                 .iter()
-                .for_each(|pid| kill_process(*pid, signal).unwrap())
+                .for_each(|pid| kill_process(*pid, signal).unwrap());
         };
         signal(Signal::STOP);
         pod.send_paced(transfers.iter().cloned(), async || {
