@@ -52,6 +52,8 @@ pub struct Tcp {
     pub sequence: u32,
     pub acknowledgment: u32,
     pub flags: u8,
+    /// Not scaled.
+    pub window: u16,
 }
 
 /// What the fragments of one IP datagram have in common.
@@ -134,6 +136,7 @@ impl<'a> Conversation<'a> {
                     sequence: word(38),
                     acknowledgment: word(42),
                     flags: head[47],
+                    window: be16(frame, 48).unwrap_or(0),
                 };
                 (20 + 4 * u32::from(head[46] >> 4), Some(tcp))
             }
@@ -239,6 +242,7 @@ impl Segment {
                     sequence: word(4),
                     acknowledgment: word(8),
                     flags: header[13],
+                    window: be16(packet.frame, at + 14).unwrap_or(0),
                 };
                 (at + 4 * usize::from(header[12] >> 4), Some(tcp))
             }
@@ -254,7 +258,8 @@ impl Segment {
 
     /// As much of the payload as its frame has.
     #[inline]
-    pub(crate) fn payload<'a>(&self, frame: &'a [u8]) -> &'a [u8] {
+    #[must_use]
+    pub fn payload<'a>(&self, frame: &'a [u8]) -> &'a [u8] {
         let rest = frame.get(self.payload_at as usize..).unwrap_or_default();
         &rest[..rest.len().min(self.payload_bytes as usize)]
     }

@@ -103,11 +103,27 @@ pub struct FlowMark {
     pub payload_offset: u32,
     /// That offset lies behind the handshake of TLS, QUIC or SSH.
     pub is_encrypted_bulk: bool,
+    /// The offset of its own payload, whatever it acknowledges, opens or closes.
+    pub own_offset: u32,
+    /// What lies at `own_offset`.
+    pub encryption: Encryption,
     /// Its flow has used up its [`Allowance`], and the frame neither opens nor closes a connection. Needs
     /// [`TrackingOptions::streams`].
     pub is_beyond_allowance: bool,
     /// It must not be cut, because the other fragments of its datagram are not.
     pub is_fragment: bool,
+}
+
+/// Where a frame lies in TLS, QUIC or SSH.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Encryption {
+    /// Its direction began with no such handshake, or it is text.
+    #[default]
+    Absent,
+    BeforeBulk,
+    /// It is no bulk, but the flow's next payload is.
+    ReachesBulk,
+    Bulk,
 }
 
 impl FlowMark {

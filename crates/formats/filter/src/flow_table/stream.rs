@@ -8,7 +8,7 @@ use std::num::NonZeroU32;
 
 use super::entry::CountedFrame;
 use super::handshake::{Content, Handshake, Protocol};
-use super::{ACK, FIN, FlowMark, FlowPacket, RST, SYN};
+use super::{ACK, Encryption, FIN, FlowMark, FlowPacket, RST, SYN};
 use crate::Tcp;
 
 /// After a longer jump of the sequence number, all real data would pass for retransmissions and never be cut.
@@ -52,9 +52,9 @@ impl Stream {
         }
         let Some(segment) = packet.segment else { return };
         let (direction, payload) = (usize::from(packet.direction & 1), segment.payload_bytes);
-        mark.payload_offset = match segment.tcp {
+        [mark.own_offset, mark.payload_offset] = match segment.tcp {
             Some(tcp) => self.add_tcp(direction, tcp, payload, counted.is_one_way),
-            None => self.count(payload),
+            None => [self.count(payload); 2],
         };
         let is_behind_handshake = |stream: &Self| {
             stream
@@ -74,8 +74,15 @@ impl Stream {
                 counted.is_one_way,
             );
         }
-        mark.is_encrypted_bulk =
-            is_behind_handshake(self) && !matches!(packet.content, Content::Text | Content::ShortText);
+        let is_text = matches!(packet.content, Content::Text | Content::ShortText);
+        mark.is_encrypted_bulk = is_behind_handshake(self) && !is_text;
+        mark.encryption = match (self.senders[direction].handshake, self.bulk_from) {
+            _ if is_text => Encryption::Absent,
+            (_, Some(from)) if mark.own_offset >= from.get() => Encryption::Bulk,
+            (_, Some(from)) if self.bytes >= from.get() => Encryption::ReachesBulk,
+            (Handshake::Begun(_), _) => Encryption::BeforeBulk,
+            _ => Encryption::Absent,
+        };
     }
 
     fn restart(&mut self, is_new_flow: bool) {
@@ -95,15 +102,17 @@ impl Stream {
         offset
     }
 
+    /// Returns the segment's own offset, and the one at which an analyzer needs it.
     #[inline]
-    fn add_tcp(&mut self, direction: usize, tcp: Tcp, payload: u32, is_one_way: bool) -> u32 {
+    fn add_tcp(&mut self, direction: usize, tcp: Tcp, payload: u32, is_one_way: bool) -> [u32; 2] {
         let sequence = tcp.sequence.wrapping_add((tcp.flags & SYN != 0).into());
         self.senders[direction].begin_at(sequence);
-        let mut offset = match payload {
+        let own_offset = match payload {
             0 if is_one_way => self.bytes.max(self.senders[1 - direction].offset),
             0 => self.bytes,
             _ => self.add_data(direction, sequence, payload),
         };
+        let mut offset = own_offset;
         self.senders[direction].is_closing |= tcp.flags & FIN != 0;
         let has_closed = self.senders[direction].is_closing;
         let peer = &mut self.senders[1 - direction];
@@ -114,10 +123,9 @@ impl Stream {
         let answers_fin = payload == 0 && (peer.is_closing || (is_one_way && has_closed));
         peer.is_closing &= !(answers_fin && has_closed);
         if answers_fin || tcp.flags & (SYN | FIN | RST) != 0 {
-            0
-        } else {
-            offset
+            offset = 0;
         }
+        [own_offset, offset]
     }
 
     #[inline]

@@ -85,6 +85,23 @@ impl Link {
 }
 
 #[test]
+fn frame_that_passes_for_its_flags_keeps_its_own_place() {
+    let mut link = Link::new(1, true).with_hellos([CLIENT_HELLO, SERVER_HELLO]);
+    let mut places = Vec::from_iter((0..8).map(|_| link.send(SERVER, TLS_DATA, 1000).encryption));
+    places.dedup();
+    assert_eq!(
+        places,
+        [Encryption::BeforeBulk, Encryption::ReachesBulk, Encryption::Bulk]
+    );
+    link.flags |= FIN;
+    let fin = link.send(CLIENT, &[], 0);
+    assert_eq!(
+        (fin.payload_offset, fin.own_offset, fin.encryption),
+        (0, 9000, Encryption::Bulk)
+    );
+}
+
+#[test]
 fn tcp_delivers_its_first_bytes_what_completes_them_and_its_end() {
     // The numbers of the server wrap within its first bytes.
     let server = |offset: u32| (u32::MAX - 501).wrapping_add(offset);
