@@ -5,7 +5,7 @@ use std::borrow::Cow;
 use jiff::Timestamp;
 
 use super::addresses;
-use super::packet::LoggedPacket;
+use super::packet::{LoggedFrame, LoggedPacket};
 use super::payload::{AlertPayload, alert_match};
 use crate::AddresslessAlert;
 use crate::details::{Details, MAX_RULE_BYTES, MAX_VLANS, Signature};
@@ -23,7 +23,8 @@ pub(super) fn parse(record: &Fields, time: Timestamp) -> Result<Record, Rejectio
     // "stream (flow timeout)", "capture timeout flush", "detect reload flush" and "shutdown flush".
     let is_late = source.contains("timeout") || source.contains("flush");
     signature.late = is_late.then_some(true);
-    let is_made_up = is_late || source.starts_with("stream");
+    let logged = packet.as_ref().and_then(|packet| packet.frame.as_ref());
+    let is_made_up = is_late || source.starts_with("stream") || logged.is_some_and(LoggedFrame::is_invented);
     let mut frame = None;
     if let Some(packet) = packet.as_mut().filter(|_| !is_made_up) {
         frame = packet.frame.take();

@@ -32,6 +32,10 @@ impl LoggedFrame {
         self.0
     }
 
+    pub(super) fn is_invented(&self) -> bool {
+        trawl_inspection::is_invented(&self.0)
+    }
+
     fn around(packet: Packet<'_>) -> Self {
         Self(packet.to_frame())
     }

@@ -220,6 +220,35 @@ fn made_up_packet_is_no_logged_frame() {
 }
 
 #[test]
+fn segment_that_the_feed_has_invented_is_no_logged_frame() {
+    use trawl_fixtures::encapsulations::Conversation;
+    use trawl_inspection::{Cut, Frame, Pipeline, Reader};
+
+    // The request is cut, so the feed replaces the answer and the close.
+    let mut frames = Conversation::IP4.frames(&[]);
+    frames.remove(3);
+    let (mut pipeline, mut given) = (Pipeline::new(Reader::Suricata), Vec::new());
+    for (number, bytes) in frames.iter().enumerate() {
+        let frame = Frame {
+            bytes,
+            wire_length: bytes.len() as u32,
+            stamp_ns: 1,
+        };
+        let cut = if number < 3 { Cut::Before } else { Cut::Beyond };
+        pipeline.push(frame, cut, (), &mut |frame, ()| {
+            given.push(frame.bytes.to_vec());
+            true
+        });
+    }
+    assert!(given.len() > 3);
+    let mut record = recorded("xff-overwrite").remove(0);
+    for (number, frame) in given.iter().enumerate() {
+        record["packet"] = BASE64_STANDARD.encode(frame).into();
+        assert_eq!(logged_frame(&record).is_some(), number < 3, "{number}");
+    }
+}
+
+#[test]
 fn rule_or_protocol_shows_the_need_for_other_flows() {
     let Details::Signature(mut alert) = alert().details else {
         panic!("no alert")
