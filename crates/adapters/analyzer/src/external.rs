@@ -80,15 +80,12 @@ pub struct ExternalMonitor {
 }
 
 impl ExternalMonitor {
-    /// `cut_rules` is the number of rules that Trawl adds for a cut.
-    pub fn new(now: Instant, max_link_silence: Duration, cut_rules: u64) -> Self {
-        let mut totals = StatisticsTotals::new(true);
-        totals.cut_rules = cut_rules;
+    pub fn new(now: Instant, max_link_silence: Duration) -> Self {
         Self {
             created: now,
             max_link_silence,
             expects_statistics: false,
-            totals,
+            totals: StatisticsTotals::new(true),
             statistics_at: None,
             intervals: Vec::new(),
             record_at: None,

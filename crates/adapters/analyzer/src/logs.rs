@@ -137,11 +137,6 @@ impl<W: Write> LogReader<W> {
         self.mutes = Some(mutes);
     }
 
-    /// See [`StatisticsTotals::cut_rules`].
-    pub(crate) fn set_cut_rules(&mut self, count: u64) {
-        self.records.state.statistics.cut_rules = count;
-    }
-
     /// Chooses the further logs that become observations.
     pub(crate) fn retaining(mut self, retained: Retained) -> Self {
         self.records.normalizer = self.records.normalizer.retaining(retained);

@@ -102,7 +102,6 @@ pub async fn run(
     if name == Analyzer::Suricata {
         let note = Note::open(state.join(format!("{name}-mutes.txt")));
         reader.set_mutes(Mutes::new(context.mutes.clone(), note));
-        reader.set_cut_rules(feed::cuts(spec).rules().len() as u64);
     }
     for number in spec.further_workers() {
         reader.add_worker(

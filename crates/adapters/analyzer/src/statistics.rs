@@ -74,8 +74,6 @@ pub struct StatisticsTotals {
     pub drops: Option<u64>,
     signs: [Option<u64>; Sign::ALL.len()],
     pub latest: Statistics,
-    /// The rules that Trawl adds for a cut. They must not hide that Suricata has no others.
-    pub cut_rules: u64,
     /// Whether the next totals of Suricata reach back before the start of the sensor.
     needs_baseline: bool,
     /// The failed inserts of the latest record that no memory cap explains.
@@ -90,8 +88,7 @@ impl StatisticsTotals {
         }
     }
 
-    pub fn add(&mut self, mut new: Statistics) {
-        new.rules_loaded = new.rules_loaded.map(|all| all.saturating_sub(self.cut_rules));
+    pub fn add(&mut self, new: Statistics) {
         let old = std::mem::replace(&mut self.latest, new);
         let mut counted = match new.uptime {
             Some(_) if std::mem::take(&mut self.needs_baseline) => new,

@@ -3,6 +3,7 @@
 pub(crate) mod direct;
 mod offload;
 mod pending;
+mod preparation;
 mod rings;
 mod router;
 mod selection;
@@ -10,8 +11,10 @@ pub(crate) mod sender;
 pub(crate) mod sink;
 mod veth;
 
+pub use preparation::Selected;
 pub use rings::RingOutput;
-pub use selection::{Selected, Selection};
+pub use selection::Selection;
+pub use trawl_inspection::Reader;
 pub use veth::{FeedError, TapLink, Veth, clean_leftovers};
 
 use crate::buffers::batch::BatchedPacket;
@@ -52,8 +55,10 @@ pub struct SendReport {
     pub cut_off: u64,
     /// Frames that were left out as encrypted bulk.
     pub encrypted: u64,
-    /// TZSP datagrams that gave no frame, because they were damaged or lacked a fragment.
+    /// Datagrams of TZSP and of unwrapped tunnels that gave no frame, because they were damaged or lacked a fragment.
     pub tzsp_errors: u64,
+    /// TCP segments that were left out for a wrong checksum.
+    pub wrong_checksums: u64,
     /// The current problem, if any.
     pub problem: Option<String>,
 }

@@ -1,9 +1,13 @@
 //! Ties the life of a program to that of the process which feeds it.
 
+use std::ffi::OsString;
 use std::os::unix::process::CommandExt;
 use std::process::Command;
 
 use rustix::process::{Signal, getpid, getppid, set_parent_process_death_signal};
+use trawl_control::Feed;
+
+use crate::is_suricata;
 
 /// Has the kernel send SIGTERM to the program when the thread that starts it ends. Otherwise it would go on without
 /// packets, and look healthy.
@@ -20,7 +24,12 @@ pub fn end_with_parent(command: &mut Command) {
     unsafe { command.pre_exec(request) };
 }
 
-/// The name of the feed that a `trawl-captured feed` with this process ID opens.
-pub fn feed_name(id: u32) -> String {
-    format!("feed-{id}")
+/// The name of the feed that a `trawl-captured feed` with this process ID opens for a program.
+pub fn feed_name(id: u32, program: &[OsString]) -> String {
+    let prefix = if is_suricata(program) {
+        Feed::SURICATA
+    } else {
+        "feed-"
+    };
+    format!("{prefix}{id}")
 }

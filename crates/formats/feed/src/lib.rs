@@ -9,7 +9,6 @@
 
 mod client;
 mod command;
-mod cuts;
 pub mod format;
 mod install;
 mod memory;
@@ -25,9 +24,9 @@ mod writer;
 
 pub use client::{FeedError, OpenFeed};
 pub use command::{end_with_parent, feed_name};
-pub use cuts::{Cuts, STREAM_DEPTH_BYTES, is_suricata, loads_cut_rules};
 pub use format::{DEFAULT_RING_BYTES, Geometry, INTERFACE};
 pub use install::{LIBRARY, PROBE_FILE, environment, install_library, probe_environment};
 pub use memory::FeedFiles;
 pub use producer::{Gauge, Producer, RingBacklog};
 pub use relay::{Relay, Rings};
+pub use suricata::is_suricata;

@@ -66,6 +66,12 @@ impl Producer {
         self.rings[ring].0.push(stamp_ns, wire_length, frame, max_unread)
     }
 
+    /// Whether more than `max_unread` bytes of a ring are unread. A frame then counts as dropped.
+    #[inline]
+    pub fn sheds(&mut self, ring: usize, max_unread: u64) -> bool {
+        self.rings[ring].0.sheds(max_unread)
+    }
+
     /// Shows the new packets to the readers.
     #[inline]
     pub fn publish(&mut self) {

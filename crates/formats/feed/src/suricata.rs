@@ -4,13 +4,20 @@ use std::collections::BTreeMap;
 use std::ffi::{OsStr, OsString};
 use std::io;
 use std::os::unix::ffi::OsStrExt;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 /// The name of the EVE log in a log directory.
 pub const EVE_FILE: &str = "eve.json";
 /// An index beyond the user's outputs.
 const OUTPUT: &str = "outputs.9999";
+
+/// Whether a command line starts Suricata itself.
+pub fn is_suricata(command: &[OsString]) -> bool {
+    let name = command.first().and_then(|program| Path::new(program).file_name());
+    name.and_then(OsStr::to_str)
+        .is_some_and(|name| name.starts_with("suricata"))
+}
 
 /// The directory that its last `-l` names.
 #[must_use]

@@ -61,11 +61,11 @@ impl Writer {
     pub fn push(&mut self, stamp_ns: u64, wire_length: u32, frame: &[u8], max_unread: u64) -> bool {
         let stored = frame.len().min(MAX_FRAME_BYTES);
         let bytes = record_bytes(stored);
-        if self.has_more_unread_than(max_unread)
-            || (offset_of(self.head) + bytes >= BLOCK_BYTES && !self.begin_block())
-        {
-            self.dropped += 1;
-            self.ring.header().dropped.store(self.dropped, Relaxed);
+        if self.sheds(max_unread) {
+            return false;
+        }
+        if offset_of(self.head) + bytes >= BLOCK_BYTES && !self.begin_block() {
+            self.count_drop();
             return false;
         }
         self.write_header(stamp_ns, stored as u32, wire_length);
@@ -82,6 +82,22 @@ impl Writer {
             bytes,
         );
         true
+    }
+
+    /// Whether more than `max_unread` bytes are unread. A frame then counts as dropped.
+    #[inline]
+    pub fn sheds(&mut self, max_unread: u64) -> bool {
+        let is_behind = self.has_more_unread_than(max_unread);
+        if is_behind {
+            self.count_drop();
+        }
+        is_behind
+    }
+
+    #[inline]
+    fn count_drop(&mut self) {
+        self.dropped += 1;
+        self.ring.header().dropped.store(self.dropped, Relaxed);
     }
 
     #[inline]

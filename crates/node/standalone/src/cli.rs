@@ -122,20 +122,6 @@ pub struct FeedArgs {
     pub program: Vec<OsString>,
 }
 
-impl FeedArgs {
-    /// The number of rules that `trawl-captured feed` adds for the cuts.
-    pub fn cut_rules(&self) -> u64 {
-        let cuts = trawl_feed::Cuts {
-            cut_off_bytes: self.cut_off,
-            cut_encrypted: self.cut_encrypted,
-        };
-        match trawl_feed::loads_cut_rules(&self.program) {
-            true => cuts.rules().len() as u64,
-            false => 0,
-        }
-    }
-}
-
 /// The kinds that a tap can accept, and the warnings of policies that can last.
 fn acceptable_kinds() -> PossibleValuesParser {
     let of_policies = [Kind::PolicySuspect, Kind::LimitReached, Kind::HistoryTooShort].map(Kind::as_str);

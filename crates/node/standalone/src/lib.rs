@@ -174,7 +174,11 @@ async fn watch(args: Args) -> anyhow::Result<()> {
         args.output.display()
     ));
     let (tap_facts, writer) = (captured.facts(), WriterSearch::new(analyzer.process_group()));
-    captured.set_feed(analyzer.process_group().map(trawl_feed::feed_name));
+    captured.set_feed(
+        analyzer
+            .process_group()
+            .map(|id| trawl_feed::feed_name(id, &args.feed.program)),
+    );
     let result = tokio::select! {
         () = captures.follow(entries, tap_facts.clone(), &reports) => Ok(()),
         error = captured.supervise(archives_flows.then_some(&misses), &suricata, &reports) => Err(error),

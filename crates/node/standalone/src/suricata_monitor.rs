@@ -50,11 +50,7 @@ impl SuricataMonitor {
             problem.kind == Kind::AnalyzerDown && problem.is_of_analyzer(AnalyzerName::Suricata)
         };
         Self(Arc::new(Mutex::new(State {
-            monitor: ExternalMonitor::new(
-                Instant::now(),
-                args.max_silence.unwrap_or(DEFAULT_MAX_SILENCE),
-                args.feed.cut_rules(),
-            ),
+            monitor: ExternalMonitor::new(Instant::now(), args.max_silence.unwrap_or(DEFAULT_MAX_SILENCE)),
             last_record: None,
             last_alert: None,
             earlier_outage: earlier.into_iter().find(is_outage),

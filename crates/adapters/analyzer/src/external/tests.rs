@@ -26,7 +26,7 @@ impl Fixture {
         };
         let now = Instant::now();
         Self {
-            monitor: ExternalMonitor::new(now, Duration::from_secs(300), 0),
+            monitor: ExternalMonitor::new(now, Duration::from_secs(300)),
             facts: ExternalFacts {
                 now,
                 has_log_open: Some(true),
@@ -239,11 +239,4 @@ fn filtered_packets_are_a_warning_for_as_long_as_the_link_may_be_silent() {
     f.monitor.max_link_silence = Duration::from_hours(72);
     f.run(900, |_, _| {}).expect(Running, "counts none");
     f.run(200, |_, _| {}).expect(Failed, "counts none");
-}
-
-#[test]
-fn rules_of_a_cut_do_not_hide_that_there_are_no_others() {
-    let mut f = Fixture::healthy();
-    f.monitor.totals.cut_rules = f.statistics.rules_loaded.unwrap();
-    f.run(10, analyze).expect(ContentStale, "no rules");
 }

@@ -205,11 +205,6 @@ impl<'a> Control<'a> {
                 self.terminate().await;
             }
             Action::Start => {
-                if let Err(error) = self.program.write_cut_files() {
-                    let cause = format!("could not be given the settings for its cut: {error}");
-                    self.monitor.record_failure(cause, facts.now);
-                    return;
-                }
                 self.eviction = Eviction::Watching { since: facts.now };
                 self.needs_restart = false;
                 self.program.known_version.clone_from(&facts.content.version);

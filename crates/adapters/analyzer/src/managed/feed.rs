@@ -6,11 +6,11 @@ use anyhow::Context as _;
 use jiff::Timestamp;
 use tokio::sync::watch;
 use trawl_api::FeedKind;
-use trawl_config::pods::{Analyzer, AnalyzerSpec};
+use trawl_config::pods::AnalyzerSpec;
 use trawl_config::volumes::FEED_SOCKET;
 use trawl_control::client::FeedGuard;
 use trawl_control::{Feed, FeedSelection};
-use trawl_feed::{Cuts, Geometry, OpenFeed, Relay};
+use trawl_feed::{Geometry, OpenFeed, Relay};
 
 use super::context::{Context, Link};
 
@@ -33,17 +33,6 @@ pub fn selection(spec: &AnalyzerSpec) -> FeedSelection {
         filter: spec.filter.clone(),
         cut_off_bytes: spec.cut_off_bytes,
         cut_encrypted: spec.cut_encrypted,
-    }
-}
-
-/// The cuts for which the analyzer needs settings. Zeek needs none.
-pub fn cuts(spec: &AnalyzerSpec) -> Cuts {
-    match spec.name {
-        Analyzer::Suricata => Cuts {
-            cut_off_bytes: spec.cut_off_bytes,
-            cut_encrypted: spec.cut_encrypted,
-        },
-        Analyzer::Zeek => Cuts::default(),
     }
 }
 

@@ -14,7 +14,6 @@ use trawl_content::layer::LayerWriter;
 use trawl_content::rules::SkippedRule;
 use trawl_content::{CURRENT, ContentError, Origins, STAGED, network, tree};
 use trawl_supervisor::{Client, ClientError, Exit, Invocation, ProcessState, ProcessStatus, STDOUT};
-use trawl_util::{Flush, replace_file};
 
 use super::{feed, rule_check, site, suricata, zeek};
 use crate::home_networks;
@@ -119,18 +118,6 @@ impl Program {
         }
     }
 
-    /// Writes the files of the cuts beside the content, where no check counts their rules and no update replaces them.
-    pub fn write_cut_files(&self) -> io::Result<()> {
-        for (name, text) in feed::cuts(&self.spec).files(&self.spec.settings.config_directory) {
-            // Without a change, Suricata can also start on a full volume.
-            let path = self.config.join(name);
-            if !fs::read_to_string(&path).is_ok_and(|old| old == text) {
-                replace_file(&path, text.as_bytes(), 0o666, Flush::Nothing)?;
-            }
-        }
-        Ok(())
-    }
-
     pub async fn start(&self, kind: FeedKind, label: String) -> Result<(), ClientError> {
         let config = self.mounted(CURRENT);
         let veth = (kind == FeedKind::Veth).then(|| feed::name(&self.spec));
@@ -144,9 +131,6 @@ impl Program {
             Analyzer::Zeek => zeek::run_arguments(&config, veth.as_deref()),
         });
         command.words.extend(self.cache_arguments());
-        command
-            .words
-            .extend(feed::cuts(&self.spec).argument(&self.spec.settings.config_directory));
         let mut directories = Vec::new();
         if kind == FeedKind::SharedMemory {
             command.environment = trawl_feed::environment(&library(), self.mounted(FEED_SOCKET).as_ref());

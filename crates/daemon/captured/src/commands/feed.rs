@@ -42,7 +42,7 @@ pub(crate) async fn run(args: FeedArgs, daemon: LocalDaemon) -> anyhow::Result<E
     let mut launch = Launch::prepare(&args, program_dir.path(), &socket)?;
     let mut feeder = Feeder {
         tap: Tap::new(&args, daemon, daemon_dir.path()).await?,
-        name: trawl_feed::feed_name(std::process::id()),
+        name: trawl_feed::feed_name(std::process::id(), &args.program),
         args: &args,
         relay,
         report: Report::default(),

@@ -9,7 +9,7 @@ use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::{MissedTickBehavior, interval};
 use trawl_control::validation::validate_selection;
 use trawl_control::{Connection, ErrorCode, ErrorReply, Feed};
-use trawl_dataplane::feed::Selection;
+use trawl_dataplane::feed::{Reader, Selection};
 use trawl_dataplane::sys::device;
 use trawl_dataplane::{EngineError, FeedHandle, InterfaceName};
 
@@ -40,6 +40,10 @@ async fn name_and_selection(request: &Feed) -> Result<(InterfaceName, Selection)
         filter: None,
         cut_off_bytes: request.selection.cut_off_bytes.map(|bytes| bytes as u32),
         cut_encrypted: request.selection.cut_encrypted,
+        reader: match request.interface.starts_with(Feed::SURICATA) {
+            true => Reader::Suricata,
+            false => Reader::Other,
+        },
     };
     if let Some(text) = request.selection.filter.clone() {
         selection.filter = Some(

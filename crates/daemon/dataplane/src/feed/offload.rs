@@ -6,17 +6,14 @@ mod segments;
 #[cfg(test)]
 mod tests;
 
-pub(super) use segments::{Segment, cut};
-
 use trawl_inspection::checksums::sum;
 
-use crate::sys::sendmmsg::VnetHeader;
 use headers::{Headers, UDP};
+use segments::cut;
 
 const ETHERNET_HEADER: usize = 14;
 
-/// Passes the frames that the wire carries for this one to `each`, where no kernel finishes them. They are built in
-/// `buffer`.
+/// Passes the frames that the wire carries for this one to `each`. They are built in `buffer`.
 pub(super) fn finish(frame: &[u8], mtu: usize, buffer: &mut Vec<u8>, mut each: impl FnMut(&[u8])) {
     let Some(transport) = Headers::read(frame).map(|headers| headers.transport) else {
         return each(frame);
@@ -41,10 +38,4 @@ pub(super) fn finish(frame: &[u8], mtu: usize, buffer: &mut Vec<u8>, mut each: i
             .for_each(|segment| emit(&mut segment.parts(frame))),
         None => emit(&mut std::iter::once(frame)),
     }
-}
-
-/// The header with which the kernel finishes the checksum of this frame. The default when no checksum is unfinished,
-/// or when it is one that the kernel cannot finish (SCTP).
-pub(super) fn finish_checksum(frame: &[u8]) -> VnetHeader {
-    Headers::read(frame).map_or_else(VnetHeader::default, |headers| headers.transport.vnet_header())
 }

@@ -1,12 +1,13 @@
 //! Writes the frames of a feed into rings in shared memory.
 
 use trawl_feed::{Gauge, Producer};
-use trawl_filter::TzspUnwrapper;
 use trawl_filter::flow_table::FlowMark;
+use trawl_inspection::Frame as FedFrame;
 
-use super::router::{FedFrame, Router};
-use super::selection::{Selection, Selector};
-use super::{FeedOutput, SendReport, frame_of, offload};
+use super::preparation::{Destination, Preparation};
+use super::router::Router;
+use super::selection::Selection;
+use super::{FeedOutput, SendReport, frame_of};
 use crate::buffers::batch::BatchedPacket;
 use crate::clock;
 use crate::overload::Priority;
@@ -15,18 +16,15 @@ use crate::ring::queue::Frame;
 /// The rings of one analyzer. They take the frames of all receive queues, in the order of their stamps.
 #[derive(Debug)]
 pub struct RingOutput {
-    selector: Selector,
+    preparation: Preparation,
     writer: RingWriter,
 }
 
-/// Writes the selected frames.
+/// Writes the prepared frames.
 #[derive(Debug)]
 struct RingWriter {
     producer: Producer,
     router: Router,
-    /// The tap's MTU. GSO frames, whose segmentation the node leaves to its NIC, are split into segments that fit it.
-    mtu: usize,
-    finished: Vec<u8>,
     report: SendReport,
 }
 
@@ -35,12 +33,10 @@ impl RingOutput {
     #[must_use]
     pub fn new(producer: Producer, selection: &Selection, mtu: u32) -> Self {
         Self {
-            selector: Selector::new(selection),
+            preparation: Preparation::new(selection, mtu),
             writer: RingWriter {
                 router: Router::new(producer.rings()),
                 producer,
-                mtu: mtu as usize,
-                finished: Vec::new(),
                 report: SendReport::default(),
             },
         }
@@ -53,71 +49,58 @@ impl RingOutput {
     /// Copies a frame into its ring. Readers see it after the next [`Self::publish`].
     #[inline]
     pub fn offer(&mut self, frame: &Frame<'_>, mark: FlowMark) {
-        if TzspUnwrapper::may_change(frame.bytes) {
-            self.offer_tzsp(frame, mark);
-        } else if self.selector.admits(frame, mark, &mut self.writer.report) {
-            self.writer.write(frame, mark);
-        }
-    }
-
-    #[inline(never)]
-    fn offer_tzsp(&mut self, frame: &Frame<'_>, mark: FlowMark) {
-        let frames = self.selector.unwrap_tzsp(frame, mark, &mut self.writer.report);
-        frames
-            .iter()
-            .flatten()
-            .for_each(|(frame, mark)| self.writer.write(frame, *mark));
+        self.preparation.offer(frame, mark, &mut self.writer);
     }
 
     /// Shows the new frames to the readers. Returns what became of the frames since the last call.
     #[inline]
     pub fn publish(&mut self) -> SendReport {
         self.writer.producer.publish();
-        std::mem::take(&mut self.writer.report)
+        let written = std::mem::take(&mut self.writer.report);
+        SendReport {
+            packets: written.packets,
+            bytes: written.bytes,
+            dropped: written.dropped,
+            ..std::mem::take(&mut self.preparation.left_out)
+        }
     }
 
-    /// Gives up waiting for fragments that are overdue.
+    /// Gives up the waits for fragments and confirmations that are overdue.
     pub(crate) fn expire(&mut self, now_ns: u64) {
+        self.preparation.expire(now_ns, &mut self.writer);
         let RingWriter {
             producer,
             router,
             report,
-            ..
         } = &mut self.writer;
-        report.tzsp_errors += self.selector.take_tzsp_errors(now_ns);
         router.expire(now_ns, &mut deliver_to(producer, report, Priority::Essential));
     }
 }
 
-impl RingWriter {
+impl Destination for RingWriter {
     #[inline]
-    fn write(&mut self, frame: &Frame<'_>, mark: FlowMark) {
-        let (stamp_ns, wire_length) = (frame.stamp_ns, frame.wire_length);
-        let fed = FedFrame {
-            stamp_ns,
-            wire_length,
-            bytes: frame.bytes,
+    fn sheds(&mut self, mark: FlowMark) -> bool {
+        let max_unread = Priority::of(mark).fill_limit(self.producer.ring_bytes());
+        let sheds = self.producer.sheds(self.router.ring_of(mark), max_unread);
+        self.report.dropped += u64::from(sheds);
+        sheds
+    }
+
+    #[inline]
+    fn take(&mut self, frame: FedFrame<'_>, mark: FlowMark) -> bool {
+        let (priority, dropped) = (Priority::of(mark), self.report.dropped);
+        // The content of a fragmented tunnel goes where its own flow does.
+        let mark = if mark.is_fragment {
+            FlowMark::of(frame.bytes)
+        } else {
+            mark
         };
-        let mut deliver = deliver_to(&mut self.producer, &mut self.report, Priority::of(mark));
-        if !frame.unfinished_checksum {
-            return self.router.steer(fed, mark, &mut deliver);
-        }
-        offload::finish(frame.bytes, self.mtu, &mut self.finished, |bytes| {
-            let wire_length = if bytes.len() == frame.bytes.len() {
-                wire_length
-            } else {
-                bytes.len() as u32
-            };
-            self.router.steer(
-                FedFrame {
-                    wire_length,
-                    bytes,
-                    ..fed
-                },
-                mark,
-                &mut deliver,
-            );
-        });
+        self.router.steer(
+            frame,
+            mark,
+            &mut deliver_to(&mut self.producer, &mut self.report, priority),
+        );
+        self.report.dropped == dropped
     }
 }
 

@@ -6,20 +6,13 @@ use std::collections::{HashMap, VecDeque};
 
 use trawl_filter::flow_table::FlowMark;
 use trawl_filter::{Datagram, Fragment};
+use trawl_inspection::Frame as FedFrame;
 
 /// The newest datagrams are remembered until there are so many, or for so long, and then as long again.
 const MAX_DATAGRAMS: usize = 1 << 13;
 const DATAGRAM_NS: u64 = 15_000_000_000;
 const MAX_WAITING: usize = 64;
 const WAIT_NS: u64 = 1_000_000_000;
-
-/// A frame on its way to a ring.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct FedFrame<'a> {
-    pub stamp_ns: u64,
-    pub wire_length: u32,
-    pub bytes: &'a [u8],
-}
 
 #[derive(Debug)]
 struct Waiting {
@@ -75,7 +68,7 @@ impl Router {
     }
 
     #[inline]
-    fn ring_of(&self, mark: FlowMark) -> usize {
+    pub fn ring_of(&self, mark: FlowMark) -> usize {
         ((u64::from(mark.route) * self.rings as u64) >> 32) as usize
     }
 

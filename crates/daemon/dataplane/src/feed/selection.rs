@@ -1,12 +1,11 @@
 //! Decides which frames a feed delivers: those that match its filter, up to the cut-off of their flow. Frames in TZSP
 //! are unwrapped first.
 
-use trawl_filter::flow_table::FlowMark;
+use trawl_filter::flow_table::{Encryption, FlowMark};
 use trawl_filter::{Filter, TzspUnwrapper};
+use trawl_inspection::{Cut, Reader};
 
-use super::{FeedOutput, SendReport, frame_of};
-use crate::buffers::batch::{Batch, BatchedPacket};
-use crate::clock;
+use super::SendReport;
 use crate::ring::queue::Frame;
 
 const FIRST_FRAGMENTS: usize = 32;
@@ -20,6 +19,8 @@ pub struct Selection {
     pub cut_off_bytes: Option<u32>,
     /// Whether TLS, QUIC and SSH are cut soon after their handshake.
     pub cut_encrypted: bool,
+    /// The program for which the frames are prepared.
+    pub reader: Reader,
 }
 
 impl Selection {
@@ -34,6 +35,24 @@ impl Selection {
         self.counter_of_cut(mark, report).is_some()
             && !TzspUnwrapper::may_change(frame.bytes)
             && !self.admits(self.filter.as_ref(), frame, mark, report)
+    }
+
+    /// Where a frame that it admits lies.
+    #[inline]
+    pub(super) fn cut_of(&self, mark: FlowMark, wire_length: u32) -> Cut {
+        let by_encryption = match mark.encryption {
+            _ if !self.cut_encrypted => Cut::Before,
+            Encryption::Absent => Cut::Before,
+            Encryption::BeforeBulk => Cut::Ciphertext,
+            Encryption::ReachesBulk => Cut::Reached,
+            Encryption::Bulk => Cut::Beyond,
+        };
+        let by_size = match self.cut_off_bytes {
+            Some(bytes) if mark.own_offset >= bytes => Cut::Beyond,
+            Some(bytes) if mark.own_offset > 0 && bytes - mark.own_offset <= wire_length => Cut::Reached,
+            _ => Cut::Before,
+        };
+        by_encryption.max(by_size)
     }
 
     /// `None` when the frame is not cut.
@@ -142,69 +161,6 @@ impl Selector {
     }
 }
 
-/// An output that gets only the selected frames.
-#[derive(Debug)]
-pub struct Selected<O> {
-    selector: Selector,
-    output: O,
-}
-
-impl<O> Selected<O> {
-    /// Puts a selection in front of an output.
-    pub fn new(selection: &Selection, output: O) -> Self {
-        let selector = Selector::new(selection);
-        Self { selector, output }
-    }
-}
-
-impl<O: FeedOutput> FeedOutput for Selected<O> {
-    fn send(&mut self, packets: &[BatchedPacket<'_>]) -> SendReport {
-        let mut left_out = SendReport::default();
-        let mut unwrapped = Batch::default();
-        let admitted: Vec<_> = if packets
-            .iter()
-            .any(|packet| TzspUnwrapper::may_change(packet.bytes()))
-        {
-            for packet in packets {
-                let frames = self
-                    .selector
-                    .unwrap_tzsp(&frame_of(packet), packet.packet.mark, &mut left_out);
-                frames
-                    .iter()
-                    .flatten()
-                    .for_each(|(frame, mark)| unwrapped.push(frame, *mark));
-            }
-            unwrapped.slice(0..unwrapped.packets.len()).collect()
-        } else {
-            let admits = |packet: &BatchedPacket<'_>| {
-                self.selector
-                    .admits(&frame_of(packet), packet.packet.mark, &mut left_out)
-            };
-            packets.iter().copied().filter(admits).collect()
-        };
-        SendReport {
-            filtered: left_out.filtered,
-            cut_off: left_out.cut_off,
-            encrypted: left_out.encrypted,
-            tzsp_errors: packets
-                .last()
-                .map_or(0, |last| self.selector.take_tzsp_errors(last.packet.stamp_ns)),
-            ..self.output.send(&admitted)
-        }
-    }
-
-    fn idle(&mut self) -> SendReport {
-        SendReport {
-            tzsp_errors: self.selector.take_tzsp_errors(clock::realtime_ns()),
-            ..self.output.idle()
-        }
-    }
-
-    fn check(&mut self) -> Option<String> {
-        self.output.check()
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -226,8 +182,7 @@ mod tests {
         ] {
             let mut selector = Selector::new(&Selection {
                 filter: trawl_filter::compile(text).ok(),
-                cut_off_bytes: None,
-                cut_encrypted: false,
+                ..Selection::default()
             });
             let [_, mirrored] = selector.unwrap_tzsp(&frame, FlowMark::of(bytes), &mut SendReport::default());
             assert_eq!(mirrored.is_some(), is_delivered, "{text}");

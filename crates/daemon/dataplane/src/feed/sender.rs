@@ -52,6 +52,7 @@ pub(crate) struct Feed {
     cut_off: Option<AtomicU64>,
     encrypted: Option<AtomicU64>,
     tzsp_errors: AtomicU64,
+    wrong_checksums: AtomicU64,
     pub rings: Option<Gauge>,
     /// Copied bytes on their way to the senders.
     pub(super) pending_bytes: AtomicUsize,
@@ -100,6 +101,7 @@ impl Feed {
             cut_off: self.cut_off.as_ref().map(load),
             encrypted: self.encrypted.as_ref().map(load),
             tzsp_errors: Some(load(&self.tzsp_errors)).filter(|errors| *errors > 0),
+            wrong_checksums: Some(load(&self.wrong_checksums)).filter(|count| *count > 0),
             rings: self.rings.as_ref().and_then(|gauge| gauge.status(packets)),
         }
     }
@@ -114,6 +116,7 @@ impl Feed {
             (self.cut_off.as_ref(), sent.cut_off),
             (self.encrypted.as_ref(), sent.encrypted),
             (Some(&self.tzsp_errors), sent.tzsp_errors),
+            (Some(&self.wrong_checksums), sent.wrong_checksums),
         ] {
             if let (Some(counter), 1..) = (counter, count) {
                 counter.fetch_add(count, Ordering::Relaxed);

@@ -15,20 +15,20 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
-use super::{FeedOutput, SendReport, offload};
+use super::{FeedOutput, SendReport};
 use crate::buffers::batch::BatchedPacket;
 use crate::interface::InterfaceName;
 use crate::ring::tpacket::frame_drop;
 use crate::sys::name_lock::NameLock;
 use crate::sys::namespace::is_network_namespace;
 use crate::sys::netlink::{Netlink, NetlinkError, rtnetlink};
-use crate::sys::sendmmsg::{Sender, VnetHeader};
+use crate::sys::sendmmsg::Sender;
 
-/// What a frame needs beyond the MTU of its tap: two VLAN tags. AF_PACKET makes room for one, of 802.1Q alone.
-const VLAN_TAGS: u32 = 8;
+/// What a frame needs beyond the MTU of its tap: two VLAN tags, and what the feed adds for Suricata. AF_PACKET makes room
+/// for one tag, of 802.1Q alone.
+const HEADROOM: u32 = 8 + trawl_inspection::MAX_ADDED_BYTES as u32;
 /// Longest MTU of a veth. That of a loopback is longer.
 const MAX_MTU: u32 = 65_535;
-const ETHERNET_HEADER: u32 = 14;
 /// Minimum interval between two checks of the link while frames are refused.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// Number of consecutive errors after which the rest of a batch is dropped.
@@ -134,7 +134,7 @@ impl Veth {
         require_network_namespace(netns.as_fd())?;
         let mut netlink = Netlink::route().map_err(|e| FeedError::at("open a netlink socket", e))?;
         let (name_lock, end) = name_lock::acquire_next(&mut netlink)?;
-        let mtu = (tap.mtu + VLAN_TAGS).min(MAX_MTU);
+        let mtu = (tap.mtu + HEADROOM).min(MAX_MTU);
         let pair = pair::Pair::create(&mut netlink, &end, mtu, tap.queues)?;
         // Deletes the pair when a later step fails.
         let link = Link {
@@ -201,34 +201,6 @@ impl Veth {
         }
     }
 
-    /// Sends the first of these packets, or several. Returns how many. An error refers to the first.
-    fn send_some(&self, packets: &[BatchedPacket<'_>]) -> io::Result<usize> {
-        if let [first, ..] = packets
-            && self.needs_cut(first)
-            && let Some(segments) = offload::cut(first.bytes(), self.link.tap.mtu as usize)
-        {
-            return self.send_segments(first.bytes(), &segments).map(|()| 1);
-        }
-        let until_next_cut = packets.iter().enumerate();
-        let frames = until_next_cut.take_while(|(i, packet)| *i == 0 || !self.needs_cut(packet));
-        self.sender
-            .send(frames.map(|(_, packet)| (vnet_header(packet), std::iter::once(packet.bytes()))))
-    }
-
-    /// Whether the frame is longer than any on the wire, because the node left it to its NIC to cut it.
-    fn needs_cut(&self, BatchedPacket { packet, .. }: &BatchedPacket<'_>) -> bool {
-        packet.unfinished_checksum && packet.kept > self.link.tap.mtu + ETHERNET_HEADER
-    }
-
-    fn send_segments(&self, frame: &[u8], segments: &[offload::Segment]) -> io::Result<()> {
-        let mut left = segments;
-        while !left.is_empty() {
-            let frames = left.iter().map(|s| (s.vnet_header, s.parts(frame)));
-            left = &left[self.sender.send(frames)?..];
-        }
-        Ok(())
-    }
-
     /// Finds out why frames are refused, but not for every batch.
     fn check_link(&mut self) {
         if self.checked_at.is_none_or(|at| at.elapsed() >= CHECK_INTERVAL) {
@@ -242,7 +214,7 @@ impl FeedOutput for Veth {
     fn send(&mut self, packets: &[BatchedPacket<'_>]) -> SendReport {
         let (mut sent, mut at, mut refused, mut too_long) = (SendReport::default(), 0, 0, None);
         while at < packets.len() && refused < MAX_REFUSALS {
-            match self.send_some(&packets[at..]) {
+            match self.sender.send(packets[at..].iter().map(BatchedPacket::bytes)) {
                 Ok(count) => {
                     let accepted = &packets[at..at + count];
                     sent.packets += count as u64;
@@ -281,11 +253,6 @@ impl FeedOutput for Veth {
         self.problem = self.link_problem();
         self.problem.clone()
     }
-}
-
-fn vnet_header(frame: &BatchedPacket<'_>) -> VnetHeader {
-    let headers = Some(frame.bytes()).filter(|_| frame.packet.unfinished_checksum);
-    headers.map_or_else(VnetHeader::default, offload::finish_checksum)
 }
 
 fn is_invalid_frame(e: &io::Error) -> bool {

@@ -2,10 +2,12 @@
 //!
 //! Each priority may fill only a part of the buffer, so the rest stays free for the frames that are needed more.
 
-use trawl_feed::STREAM_DEPTH_BYTES;
 use trawl_filter::flow_table::FlowMark;
 
 use crate::ring::shunt::Fill;
+
+/// Suricata's default for `stream.reassembly.depth`, which Trawl keeps.
+const STREAM_DEPTH_BYTES: u64 = 1 << 20;
 
 /// The lowest comes first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -196,7 +196,7 @@ fn the_link_carries_only_unchanged_copies() {
         assert!(!end.contains("inet "), "{end}");
         assert!(!end.contains("inet6 "), "{end}");
         assert!(
-            end.contains("NOARP") && end.contains("mtu 9008") && end.contains("LOWER_UP"),
+            end.contains("NOARP") && end.contains("mtu 9118") && end.contains("LOWER_UP"),
             "{end}"
         );
         assert!(!end.contains("MULTICAST"), "{end}");

@@ -5,7 +5,7 @@ use std::io::{Read, Write};
 use std::net::{IpAddr, SocketAddr, TcpListener, TcpStream};
 use std::thread::JoinHandle;
 
-use trawl_dataplane::feed::{FeedOutput, Veth};
+use trawl_dataplane::feed::{FeedOutput, Selected, Selection, Veth};
 use trawl_dataplane::ring::history::Position;
 use trawl_dataplane::{Engine, FeedHandle};
 
@@ -16,7 +16,7 @@ const SENT: usize = 1 << 20;
 
 /// Two hosts with a TCP connection over veth, whose ends leave checksums and segmentation to each other.
 struct Hosts {
-    _near: NetworkNamespace,
+    near: NetworkNamespace,
     far: NetworkNamespace,
 }
 
@@ -32,7 +32,16 @@ impl Hosts {
                  ip link set {end} up"
             ));
         }
-        Self { _near: near, far }
+        Self { near, far }
+    }
+
+    /// The frames that the near end has sent and received.
+    fn frames(&self) -> u64 {
+        let read = || std::fs::read_to_string("/proc/thread-self/net/dev").unwrap();
+        let table = self.near.spawn(read).join().unwrap();
+        let row = table.lines().find(|row| row.contains(NEAR)).unwrap();
+        let numbers = Vec::from_iter(row.split_whitespace().flat_map(str::parse::<u64>));
+        numbers[1] + numbers[9]
     }
 
     /// Sends [`SENT`] bytes from the near host to the far one.
@@ -58,8 +67,10 @@ fn stream() -> Vec<u8> {
 
 fn feed(engine: &Engine, analyzer: &Analyzer, tap_mtu: u32) -> FeedHandle {
     let veth = Veth::create(&mon(), analyzer.netns(), tap(tap_mtu)).unwrap();
+    let selection = Selection::default();
+    let output = Selected::new(&selection, tap_mtu, veth);
     engine
-        .feed(MON.into(), &Default::default(), vec![Box::new(veth)])
+        .feed(MON.into(), &selection, vec![Box::new(output)])
         .unwrap()
 }
 
@@ -127,7 +138,7 @@ fn check_feed(to: &str, header_bytes: usize) {
     let status = feed.status();
     assert_eq!((status.dropped, status.problem), (0, None));
     assert!(
-        status.packets < frames,
+        hosts.frames() < frames,
         "the node left no segmentation to its NIC"
     );
 }

@@ -11,9 +11,14 @@ pub struct Feed {
     /// The attachment to read from.
     pub tap: TapIdentity,
     /// Name of the feed in the status, 1 to 15 bytes. A veth feed makes an interface of this name, which must be free.
+    /// A name that begins with [`Self::SURICATA`] makes it a feed for Suricata.
     pub interface: String,
     #[serde(default, skip_serializing_if = "FeedSelection::is_everything")]
     pub selection: FeedSelection,
+}
+
+impl Feed {
+    pub const SURICATA: &str = "suricata";
 }
 
 /// The part of the traffic that a feed delivers.
@@ -75,6 +80,9 @@ pub struct FeedStatus {
     /// TZSP datagrams that gave no frame, because they were damaged or lacked a fragment. Absent while there are none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tzsp_errors: Option<u64>,
+    /// TCP segments that were left out for a wrong checksum. Absent while there are none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub wrong_checksums: Option<u64>,
     /// Absent for a veth feed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rings: Option<RingStatus>,

@@ -1,7 +1,6 @@
 //! Starts the program without privileges, and gives a Suricata the files that it needs for that.
 
-use std::fs;
-use std::os::unix::fs::{PermissionsExt, chown};
+use std::os::unix::fs::chown;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -9,7 +8,7 @@ use anyhow::{Context, bail};
 use rustix::process::{Pid, Signal, geteuid, kill_process};
 use tokio::process::Child;
 use trawl_account::Account;
-use trawl_feed::{Cuts, suricata};
+use trawl_feed::suricata;
 
 use super::CHECK_INTERVAL;
 use super::log_directory::LogDirectory;
@@ -57,11 +56,8 @@ impl Launch {
             log: None,
             rules: None,
         };
-        if trawl_feed::is_suricata(&args.program) {
-            launch.command.args(cut_argument(args, directory)?);
-            if suricata::log_directory(&args.program).is_none() {
-                launch.add_log(args, directory)?;
-            }
+        if trawl_feed::is_suricata(&args.program) && suricata::log_directory(&args.program).is_none() {
+            launch.add_log(args, directory)?;
         }
         launch.command.args(&args.program[1..]);
         // After the user's own --include, which may name the original directory.
@@ -148,24 +144,4 @@ impl Launch {
             last_failures = failures;
         }
     }
-}
-
-/// Writes what Suricata needs for the cuts. The user's own arguments follow, and so take precedence.
-fn cut_argument(args: &FeedArgs, directory: &Path) -> anyhow::Result<Option<String>> {
-    let cuts = Cuts {
-        cut_off_bytes: args.cut_off,
-        cut_encrypted: args.cut_encrypted,
-    };
-    let absolute = std::path::absolute(directory)?.display().to_string();
-    for (name, text) in cuts.files(&absolute) {
-        // The directory is private, and Suricata may run as another user.
-        let file = directory.join(name);
-        fs::write(&file, text)
-            .and_then(|()| fs::set_permissions(&file, fs::Permissions::from_mode(0o644)))
-            .context("cannot write the settings for the cut")?;
-    }
-    if !cuts.is_empty() && !trawl_feed::loads_cut_rules(&args.program) {
-        warning!("with -S, Suricata's stream events can alert at the end of each cut flow; use -s instead");
-    }
-    Ok(cuts.argument(&absolute))
 }

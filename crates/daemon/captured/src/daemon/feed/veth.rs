@@ -68,10 +68,10 @@ async fn start(
         if status.interfaces.is_empty() && has_symmetric_queues(status.mode, &status.nic) {
             for _ in 1..tap.queues {
                 let sender = veth.try_clone().map_err(|e| veth_error(&e))?;
-                outputs.push(Box::new(Selected::new(&selection, sender)));
+                outputs.push(Box::new(Selected::new(&selection, mtu, sender)));
             }
         }
-        outputs.push(Box::new(Selected::new(&selection, veth)));
+        outputs.push(Box::new(Selected::new(&selection, mtu, veth)));
         let feed = attachment.engine.feed(name.to_string(), &selection, outputs);
         feed.map(|feed| (feed, host_end)).map_err(|e| engine_error(&e))
     });

@@ -2,8 +2,6 @@
 
 use trawl_inspection::checksums;
 
-use crate::sys::sendmmsg::VnetHeader;
-
 pub(super) const TCP: u8 = 6;
 pub(super) const UDP: u8 = 17;
 const IPV4_IN_IP: u8 = 4;
@@ -33,10 +31,6 @@ impl Transport {
     /// Distance from the header to its checksum.
     pub fn checksum_offset(&self) -> usize {
         if self.protocol == TCP { 16 } else { 6 }
-    }
-
-    pub fn vnet_header(&self) -> VnetHeader {
-        VnetHeader::with_unfinished_checksum(self.at as u16, self.checksum_offset() as u16)
     }
 }
 

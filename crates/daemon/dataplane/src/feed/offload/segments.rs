@@ -5,17 +5,15 @@ use std::ops::Range;
 use trawl_inspection::checksums::{fold, sum};
 
 use super::headers::{Headers, Layer, TCP, Transport, UDP, pseudo_header_sum, u16_at};
-use crate::sys::sendmmsg::VnetHeader;
 
 const MIN_TCP_HEADER: usize = 20;
 
 /// A frame of its own: new headers, and a part of the payload.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(in crate::feed) struct Segment {
+pub(super) struct Segment {
     pub headers: Vec<u8>,
     /// Where the payload is in the frame that was cut.
     pub payload: Range<usize>,
-    pub vnet_header: VnetHeader,
 }
 
 impl Segment {
@@ -31,7 +29,7 @@ impl Segment {
 /// The segments of a connection with a lower MSS are joined up to the MTU, because AF_PACKET does not tell the MSS. It
 /// would with `PACKET_VNET_HDR`, but with that option it loses frames which that header cannot describe (UFO, SCTP),
 /// and leaves an undefined frame in the block for each.
-pub(in crate::feed) fn cut(frame: &[u8], mtu: usize) -> Option<Vec<Segment>> {
+pub(super) fn cut(frame: &[u8], mtu: usize) -> Option<Vec<Segment>> {
     let headers = Headers::read(frame).filter(|h| h.transport.protocol == TCP)?;
     let Some(Layer::Ipv4(network) | Layer::Ipv6(network)) = headers.layers.first().copied() else {
         return None;
@@ -48,7 +46,6 @@ pub(in crate::feed) fn cut(frame: &[u8], mtu: usize) -> Option<Vec<Segment>> {
     let segments = starts.enumerate().map(|(number, start)| Segment {
         headers: headers_of(frame, &headers, number, payload, start..ends(start)),
         payload: start..ends(start),
-        vnet_header: headers.transport.vnet_header(),
     });
     Some(segments.collect())
 }

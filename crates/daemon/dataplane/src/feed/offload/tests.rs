@@ -93,14 +93,10 @@ fn vxlan(version: u8, inside: &[u8], with_checksum: bool) -> Vec<u8> {
     ip(version, UDP, &udp)
 }
 
-/// Finishes the checksum as the kernel does.
-fn finish(segment: &Segment, frame: &[u8]) -> Vec<u8> {
-    let mut bytes: Vec<u8> = segment.parts(frame).flatten().copied().collect();
-    let start = usize::from(segment.vnet_header.checksum_start);
-    let at = start + usize::from(segment.vnet_header.checksum_offset);
-    let checksum = !sum(&bytes[start..]);
-    bytes[at..at + 2].copy_from_slice(&checksum.to_be_bytes());
-    bytes
+fn finished(frame: &[u8], mtu: usize) -> Vec<Vec<u8>> {
+    let mut all = Vec::new();
+    finish(frame, mtu, &mut Vec::new(), |bytes| all.push(bytes.to_vec()));
+    all
 }
 
 /// Checks lengths and checksums of an IP packet. Returns the TCP header and payload.
@@ -137,10 +133,9 @@ fn segments_are_complete_frames_in_order() {
     ];
     for (ether_type, packet) in cases {
         let frame = ethernet(ether_type, &packet);
-        let segments = cut(&frame, MTU).unwrap();
+        let segments = finished(&frame, MTU);
         let (mut payload, last) = (Vec::new(), segments.len() - 1);
-        for (number, segment) in segments.iter().enumerate() {
-            let bytes = finish(segment, &frame);
+        for (number, bytes) in segments.iter().enumerate() {
             assert_eq!(bytes.len() == MTU + 18, number < last, "{number} of {last}");
             let tcp = check(&bytes[18..]);
             let sequence = u32::from_be_bytes(*tcp[4..].first_chunk().unwrap());
@@ -161,15 +156,15 @@ fn segments_are_complete_frames_in_order() {
 #[test]
 fn finds_only_unfinished_checksums() {
     let frame = ethernet(0x0800, &tcp(4, 100));
-    let header = finish_checksum(&frame);
-    assert_eq!((header.checksum_start, header.checksum_offset), (38, 16));
+    let start = |frame: &[u8]| Headers::read(frame).map(|headers| headers.transport.at);
+    assert_eq!(start(&frame), Some(38));
     let mut finished = frame.clone();
     finished[54] ^= 1;
-    assert_eq!(finish_checksum(&finished), VnetHeader::default());
+    assert_eq!(start(&finished), None);
     let tunnel = ethernet(0x0800, &vxlan(4, &frame, false));
-    assert_eq!(finish_checksum(&tunnel).checksum_start, 18 + 20 + 16 + 38);
+    assert_eq!(start(&tunnel), Some(18 + 20 + 16 + 38));
     let ip_in_ip = ethernet(0x0800, &ip(4, 41, &tcp(6, 9)));
-    assert_eq!(finish_checksum(&ip_in_ip).checksum_start, 18 + 20 + 40);
+    assert_eq!(start(&ip_in_ip), Some(18 + 20 + 40));
 }
 
 proptest! {
@@ -187,7 +182,6 @@ proptest! {
         };
         frame[at] = byte;
         frame.truncate(length);
-        let _ = finish_checksum(&frame);
-        let _ = cut(&frame, mtu);
+        finished(&frame, mtu);
     }
 }
