@@ -43,10 +43,10 @@ fn inject(kind: Kind, f: &mut Facts) {
             f.link(json!({"problem": "b is silent", "interfaces": [one(None), one(Some("b is silent"))]}));
         }
         Kind::Undecodable => {
-            f.attachment["mirror"]["undecoded"] = json!({"frames": 2000, "etherType": 0x88e5})
+            f.attachment["mirror"]["undecoded"] = json!({"frames": 2000, "etherType": 0x88e5});
         }
         Kind::PartlyUndecodable => {
-            f.attachment["mirror"]["undecoded"] = json!({"frames": 1000, "etherType": 0x88e5})
+            f.attachment["mirror"]["undecoded"] = json!({"frames": 1000, "etherType": 0x88e5});
         }
         Kind::OneDirection => f.attachment["mirror"]["oneWayConnections"] = 100.into(),
         Kind::FramesCut => {
