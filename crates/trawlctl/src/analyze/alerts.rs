@@ -7,7 +7,7 @@ use std::io::{BufRead, BufReader};
 use jiff::Timestamp;
 use serde_json::Value;
 use trawl_events::details::Details;
-use trawl_events::values::Protocol;
+use trawl_events::values::{Port, Protocol};
 use trawl_events::{AddresslessAlert, Format, Normalized, Normalizer, Observation, Origin, Statistics};
 use trawl_inspection::gaps::Gaps;
 use trawl_view::flow::FlowKey;
@@ -109,7 +109,7 @@ fn mark_gap(observation: &mut Observation, gaps: &Gaps) {
         return;
     };
     let [from, to] =
-        [&flow.source, &flow.destination].map(|end| (end.ip.get(), end.port.map_or(0, |port| port.get())));
+        [&flow.source, &flow.destination].map(|end| (end.ip.get(), end.port.map_or(0, Port::get)));
     let key = FlowKey {
         protocol: TCP,
         low: from.min(to),
