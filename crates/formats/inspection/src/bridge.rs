@@ -29,11 +29,12 @@ use std::hash::{BuildHasher, RandomState};
 use trawl_filter::Conversation;
 
 use crate::Frame;
+use crate::numbers::{RST, SYN};
 use crate::quic::Connections;
 use connection::{Connection, Phase};
-pub use invented::is_invented;
+pub(crate) use invented::is_invented;
 use passage::{Means, Passage};
-use segment::{RST, SYN, Segment, offered_scale};
+use segment::{Segment, offered_scale};
 use table::Table;
 
 /// Longer than a round trip with a delayed acknowledgment.
@@ -67,7 +68,13 @@ struct Waiting<T> {
     tag: T,
 }
 
-impl<T> Waiting<T> {
+impl<T: Copy> Waiting<T> {
+    fn give_up(&self, deliver: &mut impl FnMut(Frame<'_>, T) -> bool) {
+        if !self.is_useless_alone {
+            deliver(self.frame(), self.tag);
+        }
+    }
+
     fn frame(&self) -> Frame<'_> {
         Frame {
             bytes: &self.bytes,
@@ -177,8 +184,19 @@ impl<T: Copy> Bridge<T> {
         if segment.has(SYN | RST) || connection.is_beyond_window(&segment) {
             self.release(key, Some(&segment), frame.stamp_ns, deliver);
         }
+        let connection = self.table.connection(key, frame.stamp_ns);
+        if connection.has_waiting && !must_wait(connection, &segment) && connection.is_current(&segment) {
+            // Its sender's waiting segments are strays, and Suricata judges them in their place.
+            self.waiting.retain(|waiting| {
+                let is_stray = waiting.key == key && waiting.segment.side == segment.side;
+                if is_stray {
+                    waiting.give_up(deliver);
+                }
+                !is_stray
+            });
+        }
         let mut passage = Passage {
-            connection: self.table.connection(key, frame.stamp_ns),
+            connection,
             frame,
             segment,
             means: &mut self.means,
@@ -266,9 +284,7 @@ impl<T: Copy> Bridge<T> {
         while is_due(&self.waiting)
             && let Some(oldest) = self.waiting.pop_front()
         {
-            if !oldest.is_useless_alone {
-                deliver(oldest.frame(), oldest.tag);
-            }
+            oldest.give_up(deliver);
         }
     }
 

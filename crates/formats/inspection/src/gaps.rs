@@ -14,12 +14,8 @@ use trawl_filter::summary::FlowKey;
 use trawl_filter::{Datagram, Segment, Tcp};
 
 use crate::Frame;
+use crate::numbers::{ACK, FIN, RST, SYN, TCP};
 
-const TCP: u8 = 6;
-const FIN: u8 = 0x01;
-const SYN: u8 = 0x02;
-const RST: u8 = 0x04;
-const ACK: u8 = 0x10;
 /// A number that is further from the newest one counts only when a later segment confirms it.
 const MAX_JUMP: u32 = 1 << 24;
 /// Beyond this, the oldest hole of a direction counts as a gap, even if it is filled later.

@@ -31,6 +31,7 @@ pub struct Counts {
 pub struct Pipeline<T: Copy> {
     checksums: Checksums<(Cut, T)>,
     for_suricata: Option<(Tunnels, Bridge<T>)>,
+    is_live: bool,
 }
 
 impl<T: Copy> Pipeline<T> {
@@ -39,6 +40,17 @@ impl<T: Copy> Pipeline<T> {
         Self {
             checksums: Checksums::default(),
             for_suricata: (reader == Reader::Suricata).then(Default::default),
+            is_live: true,
+        }
+    }
+
+    /// For Suricata's reading of stored frames. A segment behind a gap may wait until their end, because its answer may
+    /// not be stored.
+    #[must_use]
+    pub fn for_file() -> Self {
+        Self {
+            is_live: false,
+            ..Self::new(Reader::Suricata)
         }
     }
 
@@ -69,7 +81,7 @@ impl<T: Copy> Pipeline<T> {
     #[inline]
     pub fn expire(&mut self, now_ns: u64, deliver: &mut impl FnMut(Frame<'_>, T) -> bool) {
         self.expire_checksums(now_ns, deliver);
-        if let Some((_, bridge)) = &mut self.for_suricata {
+        if let Some((_, bridge)) = self.for_suricata.as_mut().filter(|_| self.is_live) {
             bridge.expire(now_ns, deliver);
         }
     }

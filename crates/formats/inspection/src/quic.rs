@@ -6,11 +6,16 @@
 use std::collections::HashMap;
 use std::hash::{BuildHasher, RandomState};
 
+use trawl_filter::decode::Packets;
+
 use crate::Frame;
 use crate::checksums::sum;
+use crate::numbers::GRE;
 
 /// Suricata decodes 16 layers. After so many connections, the first depth is used again.
 const DEPTHS: u8 = 5;
+/// Source and destination of each layer: 192.0.2.253 and 192.0.2.254, which are reserved for documentation.
+const WRAPPER_ADDRESSES: [u16; 4] = [0xc000, 0x02fd, 0xc000, 0x02fe];
 /// The headers of IPv4 and GRE.
 const LAYER_BYTES: usize = 24;
 /// The most by which Suricata gets a frame longer than it was received.
@@ -20,6 +25,13 @@ const MAX_KEYS: usize = 57_000;
 /// RFC 9000 demands these of a client's first datagram and of its first connection ID.
 const MIN_FIRST_DATAGRAM: usize = 1200;
 const MIN_FIRST_ID: usize = 8;
+
+pub(crate) fn is_wrapper(frame: &[u8]) -> bool {
+    Packets::of(frame).next().is_some_and(|packet| {
+        let addresses = WRAPPER_ADDRESSES.map(u16::to_be_bytes);
+        packet.protocol() == Some(GRE) && packet.network().get(12..20) == Some(addresses.as_flattened())
+    })
+}
 
 /// The long header of QUIC 1 or 2.
 struct LongHeader<'a> {
@@ -99,7 +111,6 @@ impl Connections {
         Some(depth)
     }
 
-    /// The carriers have addresses that are reserved for documentation.
     fn wrap(&mut self, frame: Frame<'_>, depth: u8) -> Frame<'_> {
         self.has_wrapped = true;
         self.buffer.clear();
@@ -108,8 +119,20 @@ impl Connections {
         for layers in (1..=depth).rev() {
             let length = (LAYER_BYTES * usize::from(layers) + frame.bytes.len()) as u16;
             let carried = if layers == 1 { 0x6558 } else { 0x0800 };
+            let [a, b, c, d] = WRAPPER_ADDRESSES;
             let mut words = [
-                0x4500, length, 0, 0, 0x402f, 0, 0xc000, 0x0201, 0xc000, 0x0202, 0, carried,
+                0x4500,
+                length,
+                0,
+                0,
+                0x4000 | u16::from(GRE),
+                0,
+                a,
+                b,
+                c,
+                d,
+                0,
+                carried,
             ];
             words[5] = !sum(words.map(u16::to_be_bytes)[..10].as_flattened());
             self.buffer.extend(words.map(u16::to_be_bytes).as_flattened());
@@ -125,7 +148,6 @@ impl Connections {
 
 #[cfg(test)]
 mod tests {
-    use trawl_filter::decode::Packets;
     use trawl_traffic::conversation::{Connection, Side, ethernet};
 
     use super::*;
@@ -147,6 +169,7 @@ mod tests {
         };
         let placed = connections.place(frame, payload, || flow);
         assert!(placed.bytes.ends_with(&bytes));
+        assert_eq!(crate::is_invented(placed.bytes), placed.bytes != bytes);
         Packets::of(placed.bytes).count() - 1
     }
 

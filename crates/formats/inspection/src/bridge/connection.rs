@@ -2,12 +2,17 @@
 
 use trawl_filter::timeouts;
 
-use super::segment::{FIN, MAX_SCALE, RST, SYN, Segment, ahead, later};
+use super::segment::{MAX_BEHIND, MAX_SCALE, Segment, ahead, later};
+use crate::numbers::{FIN, RST, SYN};
 
 /// Suricata's shortest default time-out for an open connection is five minutes.
 const MAY_FORGET_SECONDS: u64 = 240;
 /// No feed or store leaves out bytes of a shorter connection.
 const SHORT_BYTES: u16 = 8 << 10;
+
+/// An acknowledgment counts only so far from the bytes that were sent. Otherwise a false one could make the true ones
+/// look as if they had gone round.
+const MAX_UNSEEN: u32 = MAX_BEHIND / 2;
 
 /// The bytes that one side sends.
 #[derive(Clone, Copy, Debug, Default)]
@@ -28,7 +33,10 @@ pub(super) struct Stream {
 impl Stream {
     /// The number that Suricata accepts in an empty segment.
     pub fn position(&self) -> u32 {
-        later(self.next, self.acknowledged)
+        match self.is_known {
+            true => later(self.next, self.acknowledged),
+            false => self.next,
+        }
     }
 
     #[inline]
@@ -69,6 +77,8 @@ pub(super) struct Connection {
     pub withheld_end: u32,
     pub phase: Phase,
     has_syn: bool,
+    /// The window scale that this SYN has offered.
+    client_scale: Option<u8>,
     /// Suricata may have forgotten its start.
     has_paused: bool,
     /// Counted up to the limit of the type.
@@ -113,7 +123,10 @@ impl Connection {
     /// connection, the last ACK may have begun a session.
     pub fn hides(&self, syn: &Segment) -> bool {
         let is_two_way = self.streams.iter().all(|stream| stream.has_begun);
-        is_two_way && !self.began_with(syn) && !(self.has_syn && !self.has_paused && self.is_closed())
+        let is_split_handshake =
+            self.has_syn && syn.side != self.client() && !self.streams[syn.side].is_known;
+        let has_surely_closed = self.has_syn && !self.has_paused && self.is_closed();
+        is_two_way && !(is_split_handshake || self.began_with(syn) || has_surely_closed)
     }
 
     fn began_with(&self, syn: &Segment) -> bool {
@@ -142,6 +155,12 @@ impl Connection {
             || ahead(segment.sequence, own.next) > 0
             || (segment.acknowledged()).is_some_and(|number| ahead(number, other.next) > 0)
             || self.is_beyond_window(segment)
+    }
+
+    /// Whether a segment that fits shows that its sender is still where Suricata knows it.
+    pub fn is_current(&self, segment: &Segment) -> bool {
+        let next = self.streams[segment.side].next;
+        !segment.has(SYN) && later(segment.end(), next) == segment.end()
     }
 
     /// Whether a later segment of the other side shows that the connection has come as far as an earlier one claims.
@@ -179,7 +198,7 @@ impl Connection {
             }
             return;
         }
-        if !own.has_begun {
+        if !own.is_known {
             (own.next, own.has_begun) = (segment.end(), true);
         }
         own.next = later(own.next, segment.end());
@@ -215,18 +234,15 @@ impl Connection {
                 return;
             }
             self.begin(syn.side);
-            (self.first, self.has_syn) = (syn.sequence, true);
-            self.streams[1 - syn.side].scale = syn.scale.unwrap_or(u8::MAX);
+            (self.first, self.has_syn, self.client_scale) = (syn.sequence, true, syn.scale);
         } else if is_new || self.is_closed() {
             self.begin(1 - syn.side);
         } else if self.streams[syn.side].is_known || syn.side == self.client() {
             return;
-        } else if self.has_syn && !self.streams[syn.side].has_begun {
+        } else if self.has_syn {
             // Windows are scaled only if both sides have offered it.
-            let scales = syn
-                .scale
-                .zip(Some(self.streams[syn.side].scale).filter(|scale| *scale <= MAX_SCALE));
-            (self.streams[1 - syn.side].scale, self.streams[syn.side].scale) = scales.unwrap_or_default();
+            let scales = syn.scale.zip(self.client_scale).unwrap_or_default();
+            (self.streams[1 - syn.side].scale, self.streams[syn.side].scale) = scales;
         }
         let own = &mut self.streams[syn.side];
         (own.next, own.has_begun) = (syn.end(), true);
@@ -240,14 +256,15 @@ impl Connection {
         };
         let stream = &mut self.streams[1 - segment.side];
         if !stream.is_known {
-            stream.scale = stream.scale.min(MAX_SCALE);
-            // The first acknowledgment also chooses among several SYN-ACKs.
-            if !stream.has_begun || stream.next.wrapping_sub(number) > stream.max_window() {
-                stream.next = number;
+            if !stream.has_begun || number.wrapping_sub(stream.next).cast_signed().unsigned_abs() > MAX_UNSEEN
+            {
+                return;
             }
             (stream.acknowledged, stream.edge, stream.is_known) = (number, number, true);
         }
         let scale = if segment.has(SYN) { 0 } else { stream.scale };
+        let most = stream.next.wrapping_add(MAX_UNSEEN);
+        let number = if later(number, most) == most { number } else { most };
         stream.acknowledged = later(stream.acknowledged, number);
         let edge = stream
             .acknowledged

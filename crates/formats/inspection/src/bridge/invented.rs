@@ -6,15 +6,12 @@ use trawl_filter::decode::{Packet, Packets};
 
 use super::segment::Segment;
 use crate::checksums::{pseudo_header_sum, sum};
+use crate::numbers::{TCP, UDP};
 
-const TCP: u8 = 6;
-const UDP: u8 = 17;
 /// An option for experiments (RFC 6994). Suricata raises an event for most of its lengths, but not for this one.
 const MARK: &[u8; 12] = b"\xfd\x0ctrawl feed";
 
-/// Whether a frame is a segment that Trawl has invented for Suricata. It is no evidence.
-#[must_use]
-pub fn is_invented(frame: &[u8]) -> bool {
+pub(crate) fn is_invented(frame: &[u8]) -> bool {
     let packet = Packets::of(frame)
         .innermost_ip()
         .filter(|packet| packet.protocol() == Some(TCP));

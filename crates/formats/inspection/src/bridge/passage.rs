@@ -2,8 +2,9 @@
 
 use super::connection::{Connection, Phase};
 use super::invented;
-use super::segment::{ACK, FIN, RST, SYN, Segment, ahead, later};
+use super::segment::{Segment, ahead, later};
 use crate::Frame;
+use crate::numbers::{ACK, FIN, RST, SYN};
 
 /// Suricata cannot follow a stream for 2 GiB beyond its last payload.
 const MAX_HOLE: u32 = 1 << 30;
@@ -46,7 +47,7 @@ impl<D: FnMut(Frame<'_>) -> bool> Passage<'_, D> {
             match self.means.credit.checked_sub(2 * steps) {
                 Some(rest) if widest <= MAX_HOLE => {
                     self.means.credit = rest;
-                    self.cross();
+                    self.cross(steps);
                 }
                 _ => return self.reopen_and_pass(),
             }
@@ -55,15 +56,18 @@ impl<D: FnMut(Frame<'_>) -> bool> Passage<'_, D> {
     }
 
     /// Acknowledges no more than a receiver must have, so that Suricata still takes what is on its way.
-    fn cross(&mut self) -> Option<()> {
+    fn cross(&mut self, steps: u32) -> Option<()> {
         let (segment, client) = (self.segment, self.connection.client());
         // If Suricata has forgotten the connection, it takes the first sender for the client.
         let server = self.connection.streams[1 - client];
         self.invent(self.empty(client, ACK, server.acknowledged, server.window()))?;
         for (side, target) in Connection::claims(&segment) {
-            while let stream = self.connection.streams[side]
-                && stream.excess(target) > 0
-            {
+            // The first step may only widen the window.
+            for _ in 0..=steps {
+                let stream = self.connection.streams[side];
+                if stream.excess(target) == 0 || !self.connection.is_followed() {
+                    break;
+                }
                 let distance = target.wrapping_sub(stream.acknowledged);
                 let step = distance.saturating_sub(stream.max_window()).min(stream.window());
                 let acknowledged = stream.acknowledged.wrapping_add(step);
@@ -117,19 +121,21 @@ impl<D: FnMut(Frame<'_>) -> bool> Passage<'_, D> {
         Some(())
     }
 
-    /// Makes Suricata ready for a new connection on these ports.
+    /// Makes Suricata ready for a new connection on these ports. It acknowledges nothing, since the numbers may be stale.
     pub fn reset(&mut self) {
         let client = self.connection.client();
         for side in [client, 1 - client] {
-            self.invent_reset(side);
+            self.invent_reset(side, RST);
         }
     }
 
     /// Suricata accepts a reset only at the exact next number.
-    fn invent_reset(&mut self, side: usize) -> Option<()> {
+    fn invent_reset(&mut self, side: usize, flags: u8) -> Option<()> {
+        let answer = self.answer(side, flags);
         self.invent(Segment {
             sequence: self.connection.streams[side].next,
-            ..self.answer(side, RST | ACK)
+            acknowledgment: answer.acknowledged().unwrap_or(0),
+            ..answer
         })
     }
 
@@ -137,7 +143,7 @@ impl<D: FnMut(Frame<'_>) -> bool> Passage<'_, D> {
     pub fn replace(&mut self) -> Option<()> {
         let (segment, side) = (self.segment, self.segment.side);
         if segment.has(RST) {
-            self.invent_reset(side)?;
+            self.invent_reset(side, RST | ACK)?;
             self.connection.phase = Phase::ClosedEarly;
             return Some(());
         }

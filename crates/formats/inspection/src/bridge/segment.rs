@@ -2,13 +2,11 @@
 
 use trawl_filter::decode::Packets;
 
-pub(super) const FIN: u8 = 0x01;
-pub(super) const SYN: u8 = 0x02;
-pub(super) const RST: u8 = 0x04;
-pub(super) const ACK: u8 = 0x10;
+use crate::numbers::{ACK, FIN, RST, SYN};
+
 pub(super) const MAX_SCALE: u8 = 14;
 /// A number that lies further back has gone round, in a transfer of gigabytes.
-const MAX_BEHIND: u32 = 16 << 20;
+pub(super) const MAX_BEHIND: u32 = 16 << 20;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Segment {

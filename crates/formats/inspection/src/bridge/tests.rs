@@ -6,9 +6,9 @@ use trawl_fixtures::encapsulations::{Conversation as Recorded, Encapsulation};
 use trawl_traffic::conversation::Side::{self, Client, Server};
 use trawl_traffic::conversation::{Connection as Wire, Packet, ethernet};
 
-use super::segment::{ACK, FIN};
 use super::*;
 use crate::checksums::{pseudo_header_sum, sum};
+use crate::numbers::{ACK, FIN};
 
 const SECOND: u64 = 1_000_000_000;
 
@@ -43,6 +43,7 @@ impl Link {
         };
         self.bridge.push(frame, cut, (), &mut |frame, ()| {
             self.given.extend((!self.is_full).then(|| frame.bytes.to_vec()));
+            assert!(self.given.len() < 100_000);
             !self.is_full
         });
     }
@@ -216,14 +217,79 @@ fn one_side_alone_cannot_move_or_end_a_connection() {
             wire.send(Client, b"GET /evil"),
         ]);
         link.send([wire.send(Server, b"fine")]);
-        assert_eq!(flags(&link.take()), [(false, ACK), (false, 0x18), (false, 0x18)]);
-        link.wait(2);
-        let is_reset = stray.1[33] & RST != 0;
-        assert_eq!(
-            link.given,
-            Vec::from_iter((!is_reset).then(|| ethernet(&stray.1)))
-        );
+        let mut expected = vec![(false, ACK), (false, stray.1[33]), (false, 0x18), (false, 0x18)];
+        expected.retain(|(_, flags)| flags & RST == 0);
+        assert_eq!(flags(&link.take()), expected);
     }
+}
+
+#[test]
+fn connection_that_closes_while_it_is_crossed_ends_the_crossing() {
+    let (mut link, mut wire) = Link::open();
+    link.send([wire.finish(Server), wire.finish(Client)]);
+    skip(&mut wire, Client, 1_000_000);
+    link.send([wire.send(Client, b"late"), wire.acknowledge(Server)]);
+    assert_eq!(link.take().iter().filter(|one| !one.0).count(), 4);
+}
+
+/// Suricata and the server both ignore such an acknowledgment if its time stamp is old.
+#[test]
+fn acknowledgment_of_unsent_bytes_cannot_split_a_request() {
+    let with_scale = |(side, mut packet): Packet| {
+        packet.extend([1, 3, 3, 14]);
+        (packet[3], packet[32]) = (44, 0x60);
+        (side, packet)
+    };
+    for place in [0, 2] {
+        let (mut link, mut wire) = (Link::default(), Wire::new(1));
+        let [syn, answer, last] = wire.open();
+        link.send([syn, answer].map(with_scale));
+        let mut packets = vec![last, wire.send(Client, b"GET /ev")];
+        let mut far = wire.clone();
+        skip(&mut far, Server, 18 << 20);
+        packets.insert(place, far.acknowledge(Client));
+        packets.extend([wire.send(Client, b"il"), wire.acknowledge(Server)]);
+        link.send(packets);
+        assert_eq!(Vec::from_iter(link.take().iter().map(|one| one.0)), [false; 7]);
+    }
+}
+
+#[test]
+fn syn_that_follows_a_challenge_begins_a_connection() {
+    let (mut link, mut wire) = (Link::default(), Wire::new(1));
+    let [syn, ..] = wire.open();
+    let mut challenge = wire.acknowledge(Server);
+    challenge.1[33] = 0;
+    link.send([syn, challenge].into_iter().chain(reuse()));
+    assert!(flags(&link.take()).ends_with(&HANDSHAKE));
+}
+
+#[test]
+fn unanswered_segment_arrives_unchanged_after_its_wait() {
+    let (mut link, mut wire) = Link::open();
+    skip(&mut wire, Client, 1_000_000);
+    link.send([wire.finish(Client)]);
+    link.wait(1);
+    assert_eq!(link.take(), []);
+    link.wait(1);
+    assert_eq!(flags(&link.take()), [(false, FIN | ACK)]);
+}
+
+#[test]
+fn split_handshake_needs_no_invented_segment() {
+    let (mut link, mut wire) = (Link::default(), Wire::new(1));
+    let [syn, answer, _] = wire.open();
+    let with = |(side, packet): &Packet, flags| (*side, [&packet[..33], &[flags], &packet[34..]].concat());
+    let mut second = with(&syn, SYN | ACK);
+    second.1[28..32].copy_from_slice(&5001_u32.to_be_bytes());
+    link.send([
+        syn,
+        with(&answer, ACK),
+        with(&answer, SYN),
+        second,
+        wire.acknowledge(Server),
+    ]);
+    assert_eq!(Vec::from_iter(link.take().iter().map(|one| one.0)), [false; 5]);
 }
 
 #[test]
@@ -245,10 +311,7 @@ fn new_connection_follows_a_reset_if_suricata_may_have_missed_the_close() {
         link.is_full = false;
         link.take();
         link.send(reuse());
-        assert_eq!(
-            flags(&link.take()),
-            [&[(true, RST | ACK); 2][..], &HANDSHAKE].concat()
-        );
+        assert_eq!(flags(&link.take()), [&[(true, RST); 2][..], &HANDSHAKE].concat());
     }
 }
 

@@ -3,12 +3,7 @@
 use trawl_filter::decode::Packets;
 
 use super::sum::{fold, pseudo_header_sum, sum};
-
-const TCP: u8 = 6;
-const FIN: u8 = 0x01;
-const SYN: u8 = 0x02;
-const RST: u8 = 0x04;
-const ACK: u8 = 0x10;
+use crate::numbers::{ACK, FIN, RST, SYN, TCP};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Checksum {
