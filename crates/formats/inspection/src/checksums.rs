@@ -24,6 +24,8 @@ const MAX_HELD_SEGMENTS: usize = 256;
 const MAX_HELD_BYTES: usize = 512 << 10;
 /// Longer than a round trip with a delayed acknowledgment.
 const HOLD_NS: u64 = 3_000_000_000;
+/// A longer segment has been merged, unless the link has jumbo frames.
+const MAX_UNMERGED_BYTES: u32 = 1600;
 
 /// Decides which frames pass, in at most 2 MiB. Each frame keeps its tag `T`.
 #[derive(Debug)]
@@ -187,6 +189,8 @@ impl<T: Copy> Checksums<T> {
     /// Notes which held segments a new segment overlaps or acknowledges.
     fn compare_held(&mut self, new: &Segment, earlier_acknowledgment: Option<u32>) {
         let mut receiver = self.senders(new)[1 - new.side];
+        let sender = self.senders(new)[new.side];
+        let is_one_way = sender.has_right && sender.acknowledged.is_none();
         for held in &mut self.held {
             let Segment {
                 start, end, is_syn, ..
@@ -197,6 +201,12 @@ impl<T: Copy> Checksums<T> {
                 if overlaps && new.checksum != Checksum::Wrong {
                     held.unique_from = new.end;
                 }
+                // No acknowledgment will come, so it is enough that the sender goes on.
+                held.is_accepted |= is_one_way
+                    && !is_syn
+                    && start != end
+                    && held.unique_from == start
+                    && !is_after(end, new.start);
             } else if let Some(number) = new.acknowledgment
                 && held.is_from(new, 1 - new.side)
                 && start != end
@@ -243,7 +253,8 @@ impl<T: Copy> Checksums<T> {
         } = self.held[0];
         let sender = &mut self.senders(&segment)[segment.side];
         let is_one_way = sender.acknowledged.is_none();
-        let is_plausible = is_one_way || is_end_of_file || sender.has_accepted_wrong;
+        let is_merged = segment.end.wrapping_sub(segment.start) > MAX_UNMERGED_BYTES;
+        let is_plausible = is_one_way || is_merged || is_end_of_file || sender.has_accepted_wrong;
         let passes = !sender.has_right || is_plausible && unique_from == segment.start;
         sender.is_offloading |= !sender.has_right;
         self.remove(0, passes, deliver);

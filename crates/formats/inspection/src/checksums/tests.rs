@@ -171,6 +171,14 @@ fn offload_passes_in_order_beside_right_checksums_of_its_address() {
 }
 
 #[test]
+fn merged_segment_passes_without_an_acknowledgment() {
+    let merged = unfinished(client(ACK, 1, 3000));
+    let one_way = [client(SYN, 0, 0), merged.clone(), client(FIN, 3001, 0)];
+    assert_eq!(run(&one_way), [0, 1, 2]);
+    assert_eq!(after_handshake(&[merged, Vec::new()]), [0, 1]);
+}
+
+#[test]
 fn merged_segment_precedes_its_first_acknowledgment() {
     let (merged, next) = (unfinished(client(ACK, 1, 3000)), client(ACK, 3001, 9));
     assert_eq!(
