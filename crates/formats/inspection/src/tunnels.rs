@@ -1,18 +1,21 @@
 //! Unwraps the encapsulations that Trawl decodes and Suricata does not.
 //!
-//! Any host can make its payload resemble a tunnel, so Suricata gets the tunnel's own packet too: the *carrier*. Whether
-//! Suricata opens a carrier can depend on its version and settings, and it would then raise each alert twice. So such a
-//! carrier is *sealed*: a field of the tunnel's header gets a value at which every Suricata stops without an event.
+//! Suricata gets the tunnel's own packet too: the *carrier*. It is *sealed*, so that no alert is raised twice. The innermost
+//! payload is blanked, and a field of the tunnel's header gets a value at which every Suricata stops without an event.
 //! Headers before the first IP header carry nothing to inspect, and are removed.
 
 mod hop;
 #[cfg(test)]
 mod tests;
 
-use trawl_filter::TzspUnwrapper;
+use std::ops::Range;
+
 use trawl_filter::decode::{self, Header, MAX_DEPTH, Packet, Packets, Reassembly};
+use trawl_filter::{Conversation, TzspUnwrapper};
 
 use crate::Frame;
+use crate::checksums::{fold, sum};
+use crate::numbers::{GRE, UDP};
 use hop::{Hop, MAX_TAGS};
 
 const ETHERNET_BYTES: usize = 14;
@@ -20,9 +23,7 @@ const IP4: u16 = 0x0800;
 const IP6: u16 = 0x86dd;
 const ARP: u16 = 0x0806;
 const IP4_IN_IP: u8 = 4;
-const UDP: u8 = 17;
 const IP6_IN_IP: u8 = 41;
-const GRE: u8 = 47;
 const DESTINATION_OPTIONS: u8 = 60;
 
 /// Why a frame is delivered.
@@ -232,25 +233,39 @@ fn write_datagram(fragment: &Packet<'_>, protocol: u8, payload: &[u8], out: &mut
     Some(())
 }
 
-/// The carrier of a hop, sealed in `buffer` if Suricata might open it. The UDP checksum stays as right as it was (RFC 1624).
-fn seal<'a>(frame: &'a [u8], hop: &Hop<'_>, checksum_at: Option<usize>, buffer: &'a mut Vec<u8>) -> &'a [u8] {
-    let Some((start, values)) = hop.seal(frame) else {
-        return frame;
-    };
+/// The carrier of a hop, sealed in `buffer`. The payload of a fragment stays, because only a part of it is here.
+fn seal<'a>(frame: &[u8], hop: &Hop<'_>, checksum_at: Option<usize>, buffer: &'a mut Vec<u8>) -> &'a [u8] {
     buffer.clear();
     buffer.extend_from_slice(frame);
-    for (at, &new) in (start..frame.len()).zip(values) {
-        let old = std::mem::replace(&mut buffer[at], new);
-        if let Some(field) = checksum_at {
-            let word = |byte: u8| u16::from(byte) << if (at - field) % 2 == 0 { 8 } else { 0 };
-            let add = |sum: u16, word: u16| {
-                let (sum, carry) = sum.overflowing_add(word);
-                sum + u16::from(carry)
-            };
-            let checksum = u16::from_be_bytes([buffer[field], buffer[field + 1]]);
-            let checksum = add(add(checksum, word(old)), !word(new));
-            buffer[field..field + 2].copy_from_slice(&checksum.to_be_bytes());
+    if let Some((start, values)) = hop.seal(frame) {
+        let end = frame.len().min(start + values.len());
+        edit(buffer, start..end, checksum_at, |part| {
+            part.copy_from_slice(&values[..part.len()]);
+        });
+    }
+    let conversation = Conversation::of(frame);
+    let segment = conversation.segment.filter(|_| !conversation.is_fragment);
+    if let Some(payload @ [_, ..]) = segment.map(|segment| segment.payload(frame)) {
+        let start = payload.as_ptr().addr() - frame.as_ptr().addr();
+        if start > hop.inner.offset() {
+            edit(buffer, start..start + payload.len(), checksum_at, |part| {
+                part.fill(0);
+            });
         }
     }
     buffer
+}
+
+/// Changes a part of a frame. The UDP checksum before it stays as right as it was (RFC 1624).
+fn edit(frame: &mut [u8], part: Range<usize>, checksum_at: Option<usize>, change: impl FnOnce(&mut [u8])) {
+    let Some(field) = checksum_at else {
+        return change(&mut frame[part]);
+    };
+    let shift = 8 * ((part.start - field) % 2) as u32;
+    let old = sum(&frame[part.clone()]).rotate_left(shift);
+    change(&mut frame[part.clone()]);
+    let new = sum(&frame[part]).rotate_left(shift);
+    let checksum = u16::from_be_bytes([frame[field], frame[field + 1]]);
+    let checksum = fold([checksum, old, !new].map(u64::from).iter().sum());
+    frame[field..field + 2].copy_from_slice(&checksum.to_be_bytes());
 }

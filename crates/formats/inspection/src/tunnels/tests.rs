@@ -1,6 +1,6 @@
 use proptest::prelude::*;
 use trawl_fixtures::encapsulations::Encapsulation::{self, *};
-use trawl_fixtures::encapsulations::{Conversation, fragments, tagged};
+use trawl_fixtures::encapsulations::{Conversation, MARK, fragments, tagged};
 
 use super::Role::{Carrier, Inspected};
 use super::*;
@@ -54,12 +54,12 @@ fn link_tags_are_removed_and_vlan_tags_kept() {
 }
 
 #[test]
-fn carrier_is_delivered_whole_before_its_content() {
+fn carrier_is_delivered_before_its_content_and_without_that_payload() {
     let frame = request(&[Vlan, Gtp]);
-    assert_eq!(
-        delivered(&frame),
-        [(Carrier, frame), (Inspected, request(&[Vlan]))]
-    );
+    let [(role, carrier), content] = delivered(&frame).try_into().unwrap();
+    assert_eq!((role, content), (Carrier, (Inspected, request(&[Vlan]))));
+    assert_eq!((&carrier[..44], carrier.len()), (&frame[..44], frame.len()));
+    assert!(carrier.ends_with(&[0; MARK.len() + 1]));
 }
 
 #[test]
@@ -69,14 +69,18 @@ fn mirrored_frame_lacks_the_tags_of_its_carrier() {
 }
 
 #[test]
-fn sealed_carrier_keeps_its_payload_and_its_sum() {
+fn sealed_carrier_keeps_its_headers_and_its_sum() {
     let frame = request(&[LinuxVxlan]);
     let (role, sealed) = delivered(&frame).swap_remove(0);
     let sum = |frame: &[u8]| {
         let bytes = frame.iter().zip([256, 1].into_iter().cycle());
         bytes.map(|(byte, weight)| u32::from(*byte) * weight).sum::<u32>() % 0xffff
     };
-    assert_eq!((role, sealed[49], &sealed[50..]), (Carrier, 1, &frame[50..]));
+    let headers = 50..frame.len() - MARK.len() - 1;
+    assert_eq!(
+        (role, sealed[49], &sealed[headers.clone()]),
+        (Carrier, 1, &frame[headers])
+    );
     assert_eq!(sum(&sealed), sum(&frame));
 }
 

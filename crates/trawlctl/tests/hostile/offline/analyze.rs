@@ -784,6 +784,11 @@ async fn rule_fires_inside_fragmented_vxlan_on_further_ports() {
                 trawl_fixtures::encapsulations::fragments(&frame)
             });
         let desk = Desk::new(&capture_of(frames.collect::<Vec<_>>(), usize::MAX), &rules);
-        expect(&desk.analyze(flags).await, 0, &[FOUND]);
+        // The rule is for any IP, and so matches the tunnel's fragments too.
+        expect(
+            &desk.analyze(flags).await,
+            0,
+            &["2 alerts", "tcp 192.0.2.1:40000"],
+        );
     }
 }
