@@ -196,6 +196,7 @@ impl Analysis<'_> {
     }
 
     fn check_traffic(&self, warnings: &mut Vec<String>) {
+        warnings.extend(self.packets.unknown_ether_types.warning(self.packets.packets));
         let counter = |path| self.totals.counter(path);
         let gaps = format!(
             "with gaps of {} in all; rules miss those bytes, and can match falsely after a gap",

@@ -14,8 +14,9 @@ use trawl_filter::TzspUnwrapper;
 use trawl_filter::decode::unknown_tunnel_port;
 use trawl_inspection::bridge::Cut;
 use trawl_inspection::gaps::{GapCounter, Gaps};
-use trawl_inspection::{Frame, Pipeline, Reader, is_invented};
+use trawl_inspection::{Frame, Pipeline, is_invented};
 use trawl_pcapng::{PacketReader, ReadError};
+use trawl_view::UnknownEtherTypes;
 use trawl_view::flow::{self, FlowKey};
 use trawl_view::link::{self, LinkCounts};
 
@@ -46,6 +47,7 @@ pub struct PacketSummary {
     pub tunnel_errors: u64,
     /// Packets that seem to be in a tunnel on a port that was not given.
     pub in_unknown_tunnel: u64,
+    pub unknown_ether_types: UnknownEtherTypes,
     pub addresses: Addresses,
     /// Why the file could not be read to its end.
     pub damage: Option<String>,
@@ -63,7 +65,7 @@ impl PacketSummary {
         self.in_unknown_tunnel += u64::from(unknown_tunnel_port(frame).is_some());
         self.truncated += u64::from(frame.len() < wire_length as usize);
         let Some((key, sender)) = flow::decode(frame).flow else {
-            return;
+            return self.unknown_ether_types.add(frame);
         };
         self.addresses.add([sender.0, key.peer(sender).0], networks);
         if key.protocol == TCP && (self.senders.len() < MAX_CONNECTIONS || self.senders.contains_key(&key)) {
@@ -115,7 +117,7 @@ fn write_pcap(
     };
     let mut pcap = PcapWriter::with_header(BufWriter::new(file), header).map_err(io_error)?;
     let (mut summary, mut micros) = (PacketSummary::default(), 0);
-    let (mut tzsp, mut pipeline) = (TzspUnwrapper::default(), Pipeline::new(Reader::Suricata));
+    let (mut tzsp, mut pipeline) = (TzspUnwrapper::default(), Pipeline::for_file());
     let (mut gaps, mut written, mut result) = (GapCounter::default(), 0, Ok(()));
     let mut deliver = |frame: Frame<'_>, ()| {
         if !is_invented(frame.bytes) {

@@ -4,6 +4,7 @@
 #![forbid(unsafe_code)]
 
 mod claims;
+mod ether_types;
 mod fields;
 pub mod flow;
 mod flow_table;
@@ -19,6 +20,7 @@ mod verdict;
 mod view;
 mod warnings;
 
+pub use ether_types::UnknownEtherTypes;
 pub use fields::{Field, other_flows_from};
 pub use flow_table::FlowTable;
 pub use flows::Count;

@@ -2,13 +2,14 @@
 
 use std::collections::BTreeMap;
 
+use crate::ether_types::UnknownEtherTypes;
 use crate::flow::{self, DecodedPacket, Vlans};
 use crate::flows::{Count, Flows};
 use crate::link::{self, LinkCounts};
 use crate::mirror::{Directions, Duplicates, Slicing};
 use crate::timeline::Timeline;
 use trawl_filter::Segment;
-use trawl_filter::decode::{Packets, Problem, undecoded_ether_type, unknown_tunnel_port};
+use trawl_filter::decode::{Packets, Problem, unknown_tunnel_port};
 use trawl_pcapng::Packet;
 
 /// Most protocols that are counted apart; further ones are counted together.
@@ -32,8 +33,7 @@ pub struct Tally {
     pub untranslated: LinkCounts,
     /// Packets whose headers could not be decoded to their end.
     pub undecoded: BTreeMap<Problem, u64>,
-    /// Unicast frames in which no IP packet is found, by the EtherType that may hide it.
-    pub unknown_ether_types: BTreeMap<u16, u64>,
+    pub unknown_ether_types: UnknownEtherTypes,
     /// Packets in tunnels that are not decoded, by their UDP port.
     pub unknown_tunnels: BTreeMap<u16, u64>,
     pub directions: Directions,
@@ -106,9 +106,7 @@ impl Tally {
         }
         self.slicing.add(frame, flow::wire_length(packet, frame), problem);
         let Some(((key, from), ip)) = decoded.flow.zip(Packets::of(frame).innermost_ip()) else {
-            if let Some(ether_type) = undecoded_ether_type(frame) {
-                *self.unknown_ether_types.entry(ether_type).or_default() += 1;
-            }
+            self.unknown_ether_types.add(frame);
             return decoded;
         };
         self.flows.add(

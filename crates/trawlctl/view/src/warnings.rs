@@ -1,11 +1,8 @@
 //! What the reader of a file should know, although the file is not damaged.
 
-use trawl_filter::decode::{LLC, Problem};
+use trawl_filter::decode::Problem;
 
 use crate::View;
-
-/// Most links have a few frames of some vendor's protocol.
-const UNDECODED_PERCENT: u64 = 10;
 
 impl View {
     /// One sentence for each, without control characters.
@@ -32,7 +29,7 @@ impl View {
                 untranslated.total()
             ));
         }
-        warnings.extend(self.ether_type_warning());
+        warnings.extend(self.tally.unknown_ether_types.warning(self.tally.count.packets));
         warnings.extend(self.mirror_warnings());
         let sliced = self.tally.slicing.fault().map_or(0, |fault| fault.frames);
         for (problem, packets) in &self.tally.undecoded {
@@ -47,17 +44,5 @@ impl View {
             warnings.push(format!("{packets} packets seem to be in a tunnel on UDP port {port}; pass --tunnel-port {port} to see the flows inside"));
         }
         warnings
-    }
-
-    fn ether_type_warning(&self) -> Option<String> {
-        let (by_type, all) = (&self.tally.unknown_ether_types, self.tally.count.packets);
-        let cause = match *by_type.iter().max_by_key(|(_, packets)| **packets)?.0 {
-            LLC => "an LLC header instead of an EtherType, as when Wi-Fi is labelled as Ethernet".into(),
-            other => format!("EtherType {other:#06x}"),
-        };
-        let packets: u64 = by_type.values().sum();
-        (packets * 100 >= all * UNDECODED_PERCENT).then(|| {
-            format!("{packets} of {all} packets cannot be decoded, so they belong to no flow and match no rule; most have {cause}")
-        })
     }
 }

@@ -75,6 +75,33 @@ async fn request_after_cut_downloads_raises_a_marked_alert() {
 }
 
 #[tokio::test]
+async fn request_after_a_gap_raises_its_alert_although_its_answer_is_not_stored() {
+    let (mut packets, _) = cut_downloads(0, 1);
+    packets.truncate(packets.len() - 4);
+    let later = ethernet(&Connection::new(1).datagram(Client, b"later").1);
+    let file = [
+        capture(&packets),
+        packet(START + 10_000_000_000, &later, usize::MAX),
+    ]
+    .concat();
+    expect(
+        &Desk::new(&file, RULE).analyze(&[]).await,
+        0,
+        &[FOUND, "(after a gap)"],
+    );
+}
+
+#[tokio::test]
+async fn frames_that_nobody_decodes_are_named() {
+    let frames = cut_downloads(0, 0).0.into_iter();
+    let frames = frames.map(|(_, packet)| [&[2; 12][..], &[0x88, 0xb5], &packet].concat());
+    let done = Desk::new(&capture_of(frames, usize::MAX), RULE)
+        .analyze(&[])
+        .await;
+    expect(&done, 0, &["No alerts", "EtherType 0x88b5"]);
+}
+
+#[tokio::test]
 async fn flowbit_crosses_a_gap_and_only_later_alerts_are_marked() {
     let rules = "alert http any any -> any any (http.uri; content:\"/big\"; flowbits:set,big; sid:1;)\n\
                  alert http any any -> any any (http.uri; content:\"/exploit\"; flowbits:isset,big; sid:2;)\n\
