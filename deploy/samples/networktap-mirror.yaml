@@ -17,7 +17,7 @@ spec:
       matchLabels:
         kubernetes.io/hostname: talos-sensor-01
   analyzers:
-    # Most rules fire only on traffic to or from these networks. Without the field they are the private address ranges.
+    # Most rules fire only on traffic to or from these networks. Without the field they are the private ranges and all global IPv6.
     # homeNetworks: [10.0.0.0/8, 203.0.113.0/24, "2001:db8::/32"]
     suricata:
       enabled: true

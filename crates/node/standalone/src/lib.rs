@@ -12,6 +12,7 @@ mod disk_budget;
 mod eve_log;
 mod export;
 mod health;
+mod home_net;
 mod misses;
 mod never_record;
 mod notifications;
@@ -74,8 +75,9 @@ pub async fn run(args: Args) -> anyhow::Result<()> {
     result
 }
 
-async fn watch(args: Args) -> anyhow::Result<()> {
+async fn watch(mut args: Args) -> anyhow::Result<()> {
     let mut signals = ShutdownSignals::new()?;
+    let _networks_file = home_net::complete(&mut args.feed)?;
     let interface = args.interfaces.first().context("--interface is required")?;
     let (all_interfaces, node) = (args.interfaces.join("+"), node_name());
     let (engine, suspects) = policies::load(&args.policy, &ResolvedTap::on_node(interface, &node))

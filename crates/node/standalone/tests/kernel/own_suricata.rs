@@ -2,6 +2,7 @@
 
 use std::os::unix::fs::{MetadataExt, PermissionsExt};
 
+use rustix::process::{Pid, Signal, kill_process};
 use trawl_fixtures::encapsulations::Conversation;
 
 use super::*;
@@ -55,8 +56,31 @@ impl Machine {
 }
 
 #[test]
+fn rule_on_home_net_fires_on_global_ipv6_also_after_a_reload() {
+    let machine = Machine::with_debian_settings();
+    let rule = r#"alert tcp $HOME_NET any -> $EXTERNAL_NET 7000 (content:"FIELD-MARK"; priority:1; sid:1;)"#;
+    fs::write(machine.path("rules/suricata.rules"), rule).unwrap();
+    let _running = machine.start_on_mirror();
+    let far = machine.namespace.sender(FAR);
+    let alerts_after = |port, count| {
+        for frame in Conversation::IP6.with_client_port(port).frames(&[]) {
+            far.send(&frame).unwrap();
+        }
+        machine.wait_archived(count);
+    };
+    alerts_after(40_000, 1);
+    let process = Pid::from_raw(machine.suricata_process().parse().unwrap());
+    kill_process(process.unwrap(), Signal::USR2).unwrap();
+    machine.wait_printed("rule reload complete");
+    alerts_after(40_001, 2);
+}
+
+#[test]
 fn home_net_of_a_suricata_on_the_feed_is_checked_for_ipv6() {
     let machine = Machine::with_debian_settings();
+    let settings = fs::read_to_string(machine.path("suricata.yaml")).unwrap();
+    let settings = settings.replace("172.16.0.0/12]", "fd00::/8]");
+    fs::write(machine.path("suricata.yaml"), settings).unwrap();
     let _running = machine.start_on_mirror();
     let (far, frames) = (machine.namespace.sender(FAR), Conversation::IP6.frames(&[]));
     blocking::until_true("the warning", || {
