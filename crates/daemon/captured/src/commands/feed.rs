@@ -67,7 +67,7 @@ pub(crate) async fn run(args: FeedArgs, daemon: LocalDaemon) -> anyhow::Result<E
         Ok(ExitCode::from(code.unwrap_or(1) as u8))
     };
     let result = result.await;
-    feeder.tap.close().await;
+    feeder.tap.close(daemon_dir.path()).await;
     result
 }
 

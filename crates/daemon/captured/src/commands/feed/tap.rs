@@ -8,6 +8,7 @@ use anyhow::{Context, bail, ensure};
 use rustix::process::{Pid, Signal, kill_process};
 use tokio::process::{Child, Command};
 use trawl_control::{Attach, Attachment, Client, DEFAULT_SOCKET, TapIdentity};
+use trawl_dataplane::nic;
 
 use crate::attachment::interfaces::Interfaces;
 use crate::cli::SharingArgs;
@@ -15,6 +16,7 @@ use crate::cli::feed::FeedArgs;
 use crate::commands::attach;
 use crate::commands::local_daemon::LocalDaemon;
 use crate::commands::record::print_notes;
+use crate::output::warning;
 use crate::privileges;
 
 pub(super) struct Tap {
@@ -89,10 +91,15 @@ impl Tap {
         daemon.is_some_and(|daemon| matches!(daemon.try_wait(), Ok(Some(_))))
     }
 
-    pub async fn close(self) {
+    /// `directory` is the one of [`Self::new`].
+    pub async fn close(self, directory: &Path) {
         if let Some(mut daemon) = self.own_daemon {
             signal(&daemon, Signal::TERM);
             let _ = daemon.wait().await;
+            // If it was killed, no later daemon would look in this directory.
+            for message in nic::restore_leftovers(directory, None) {
+                warning!("{message}");
+            }
         }
     }
 }

@@ -83,10 +83,24 @@ fn end_of_its_own_daemon_ends_the_program() {
     let host = TestHost::new();
     let mut command = host.command(PROGRAM);
     let script = "kill -KILL $(pgrep -P $PPID -x trawl-captured); exec sleep 100";
-    command.args(["feed", "--user=root", "-i", NEAR, "--", "sh", "-c", script]);
+    command.args([
+        "feed",
+        "--user=root",
+        "--exclusive",
+        "-i",
+        NEAR,
+        "--",
+        "sh",
+        "-c",
+        script,
+    ]);
     let feed = Recording::spawn(&host, command);
     feed.wait_for("the daemon that this command started has ended");
     let (code, output) = feed.finish();
+    assert_eq!(
+        host.shell(&format!("cat /sys/class/net/{NEAR}/mtu")).trim(),
+        "1500"
+    );
     assert!(
         code == Some(1) && output.contains("the feed was interrupted"),
         "{output}"

@@ -110,7 +110,10 @@ async fn compare(threads: u32, queues: u32, options: &[&str], download: usize) -
         .await
         .unwrap();
     let sent = send_asymmetrically(&host, queues, download).await;
-    let is_read = |feed: &FeedStatus| feed.rings.unwrap().read + feed.cut_off.unwrap_or(0) == sent;
+    // The feed adds the segments that close cut connections.
+    let is_read = |feed: &FeedStatus| {
+        feed.rings.unwrap().read == feed.packets && feed.packets + feed.cut_off.unwrap_or(0) >= sent
+    };
     let status = wait_for_feed(&client, "Suricata has read all", is_read).await;
     let used = status_of(&client, "t").await.queues;
     assert_eq!(
