@@ -236,7 +236,7 @@ fn write_row(text: &mut String, row: &Row) {
             .unwrap_or_default();
         let tzsp = feed
             .tzsp_errors
-            .map(|count| format!(", {count} TZSP errors"))
+            .map(|count| format!(", {count} tunnel errors"))
             .unwrap_or_default();
         let checksums = feed
             .wrong_checksums

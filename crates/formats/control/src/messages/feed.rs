@@ -77,7 +77,8 @@ pub struct FeedStatus {
     /// Frames that were left out as encrypted bulk. Absent if the feed does not cut it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub encrypted: Option<u64>,
-    /// TZSP datagrams that gave no frame, because they were damaged or lacked a fragment. Absent while there are none.
+    /// Datagrams of TZSP and of unwrapped tunnels that gave no frame, because they were damaged or lacked a fragment.
+    /// Absent while there are none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tzsp_errors: Option<u64>,
     /// TCP segments that were left out for a wrong checksum. Absent while there are none.

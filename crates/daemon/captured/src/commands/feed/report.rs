@@ -100,7 +100,7 @@ impl Report {
             ),
             (
                 now.tzsp_errors.saturating_sub(before.tzsp_errors),
-                "because their TZSP datagrams were damaged or lacked a fragment",
+                "because their datagrams of TZSP or another tunnel were damaged or lacked a fragment",
             ),
         ];
         let losses = losses.into_iter().filter(|(count, _)| *count > 0);
@@ -144,7 +144,7 @@ impl std::fmt::Display for Report {
             write!(f, ", {} cut as encrypted", sum.encrypted)?;
         }
         if sum.tzsp_errors > 0 {
-            write!(f, ", {} TZSP errors", sum.tzsp_errors)?;
+            write!(f, ", {} tunnel errors", sum.tzsp_errors)?;
         }
         if sum.wrong_checksums > 0 {
             write!(f, ", {} wrong checksums", sum.wrong_checksums)?;

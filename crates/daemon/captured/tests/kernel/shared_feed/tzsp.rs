@@ -38,7 +38,7 @@ async fn suricata_alerts_on_http_inside_tzsp() {
     })
     .await;
     let report = fed.stop();
-    assert!(report.contains("1 TZSP errors"), "{report}");
+    assert!(report.contains("1 tunnel errors"), "{report}");
     let alert: Value = serde_json::from_slice(&fs::read(host.path("eve.json")).unwrap()).unwrap();
     assert_eq!(alert["alert"]["signature_id"], 1);
     assert_eq!(alert["src_ip"], "198.51.100.1");
