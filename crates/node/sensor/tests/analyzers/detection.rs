@@ -233,9 +233,9 @@ async fn connections_on_the_ports_of_shed_transfers_raise_their_alert() {
     let replay = async |pod: &Pod, container: &Container| {
         let processes = container.processes("suricata");
         let signal = |signal| {
-            processes
-                .iter()
-                .for_each(|pid| kill_process(*pid, signal).unwrap());
+            // A check of the rules may have ended meanwhile.
+            let reached = processes.iter().filter(|pid| kill_process(**pid, signal).is_ok());
+            assert!(reached.count() > 0);
         };
         signal(Signal::STOP);
         pod.send_paced(transfers.iter().cloned(), async || {
