@@ -35,7 +35,7 @@ pub enum Contender {
     Uncut,
     /// As the Debian package starts it: beside a Suricata that reads the interface itself.
     Package,
-    /// The programs of --before, with an uncut feed.
+    /// The programs of --before, in the same set-up.
     Before,
     #[value(name = "alerts")]
     PcapLogAlerts,

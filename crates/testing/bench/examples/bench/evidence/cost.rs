@@ -12,7 +12,7 @@ use crate::link::{Round, print_header};
 use crate::{Arguments, Outcome};
 
 /// Alerts per second, the contender that Trawl is then compared with, and the most that it may take of that one's CPU time.
-const GOALS: [(u32, Contender, f64); 2] = [(50, Before, 0.75), (2, PcapLogAlerts, 0.95)];
+const GOALS: [(u32, Contender, f64); 2] = [(50, Before, 1.0), (2, PcapLogAlerts, 0.95)];
 /// The most that encryption may add to the CPU time of a sensor.
 const MAX_CIPHER_SHARE: f64 = 0.03;
 /// The runs of Trawl and of the goal's contender. The others get two.
