@@ -58,9 +58,9 @@ spec:
                   maxLength: 64
                   type: string
                   x-kubernetes-validations:
-                  - message: "must be one of these kinds: BroadcastsOnly, MostlyBroadcasts, OneDirection, FramesCut, FramesDoubled, PacketLoss, AnalyzerWarning"
+                  - message: "must be one of these kinds: BroadcastsOnly, MostlyBroadcasts, OneDirection, FramesCut, FramesDoubled, PacketLoss, AnalyzerWarning, PartlyUndecodable"
                     rule: >-
-                      self.matches(r'^(BroadcastsOnly|MostlyBroadcasts|OneDirection|FramesCut|FramesDoubled|PacketLoss|AnalyzerWarning)$')
+                      self.matches(r'^(BroadcastsOnly|MostlyBroadcasts|OneDirection|FramesCut|FramesDoubled|PacketLoss|AnalyzerWarning|PartlyUndecodable)$')
                 maxItems: 32
                 type: array
                 x-kubernetes-list-type: set
@@ -72,7 +72,7 @@ spec:
                   configMap.
                 properties:
                   externalNetworks:
-                    description: "The networks that attacks come from: EXTERNAL_NET of Suricata. With 0.0.0.0/0 and ::/0, rules also fire on traffic within the home networks. Absent: all addresses outside the home networks, or all addresses if the home networks include 0.0.0.0/0 or ::/0."
+                    description: "The networks that attacks come from: EXTERNAL_NET of Suricata. With 0.0.0.0/0 and ::/0, rules also fire on traffic within the home networks. Absent: all addresses outside the home networks, or all addresses if the home networks include 0.0.0.0/0 or ::/0. Global IPv6 addresses are external too, until a list has an IPv6 network."
                     items:
                       maxLength: 49
                       type: string
@@ -84,7 +84,7 @@ spec:
                     type: array
                     x-kubernetes-list-type: set
                   homeNetworks:
-                    description: "The networks that this site defends, as addresses or CIDR blocks: HOME_NET of Suricata, and Site::local_nets of Zeek. Most rules fire only on traffic to or from them. Absent: the private address ranges."
+                    description: "The networks that this site defends, as addresses or CIDR blocks: HOME_NET of Suricata, and Site::local_nets of Zeek. Most rules fire only on traffic to or from them. An address family that is absent has its private ranges in HOME_NET, and IPv6 also all global addresses."
                     items:
                       maxLength: 49
                       type: string
@@ -1129,6 +1129,11 @@ spec:
                             type: integer
                           packetsMissed:
                             description: "Packets that arrived on the tap while the analyzer was starting or down, since the sensor started. The estimate is accurate to a few seconds of traffic for each start. Absent: not measured."
+                            format: int64
+                            minimum: 0
+                            type: integer
+                          packetsWrongChecksum:
+                            description: "TCP segments that the feed has left out since the sensor started, because their receiver discards them for a wrong checksum. They do not count as lost. Absent: there were none."
                             format: int64
                             minimum: 0
                             type: integer

@@ -297,7 +297,7 @@ mod tests {
     fn analyzers_get_their_sizes_and_the_cut() {
         let found =
             of(&json!({"tap": {"interface": "a", "cutEncrypted": true}, "sizing": {"peakMbps": 1000}}));
-        let resources = json!({"requests": {"cpu": "1000m", "memory": "1056Mi"}, "limits": {"cpu": "2", "memory": "2112Mi"}});
+        let resources = json!({"requests": {"cpu": "1000m", "memory": "1351Mi"}, "limits": {"cpu": "2", "memory": "2702Mi"}});
         assert_eq!(
             found["starter"][0]["spec"]["analyzers"],
             json!({"suricata": {"enabled": true, "cutEncrypted": true, "resources": resources}})
