@@ -192,11 +192,7 @@ fn private_log_is_rotated_without_losing_an_alert() {
 fn alert_that_was_unread_at_a_crash_is_read_after_the_restart() {
     let machine = Machine::with_debian_settings();
     let running = machine.start_on_mirror();
-    rustix::process::kill_process(
-        rustix::process::Pid::from_child(&running.0),
-        rustix::process::Signal::STOP,
-    )
-    .unwrap();
+    kill_process(Pid::from_child(&running.0), Signal::STOP).unwrap();
     machine.send_datagram(1, 53);
     blocking::until_true("the alert", || {
         fs::read_to_string(machine.private_log())
