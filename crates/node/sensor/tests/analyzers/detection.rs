@@ -231,21 +231,24 @@ async fn connections_on_the_ports_of_shed_transfers_raise_their_alert() {
     let [transfers, later] =
         [0, 1].map(|place| on_link(&cases, frames.iter().filter(|frame| frame.place == place)));
     let replay = async |pod: &Pod, container: &Container| {
-        let processes = container.processes("suricata");
-        let signal = |signal| {
-            // A check of the rules may have ended meanwhile.
-            let reached = processes.iter().filter(|pid| kill_process(**pid, signal).is_ok());
-            assert!(reached.count() > 0);
-        };
-        signal(Signal::STOP);
+        // The supervisor stops first and goes on last. Otherwise it would have a stopped Suricata replaced.
+        let processes = ["trawl-sensor", "suricata"]
+            .map(|name| container.processes(name))
+            .concat();
+        for pid in &processes {
+            kill_process(*pid, Signal::STOP).unwrap();
+        }
         pod.send_paced(transfers.iter().cloned(), async || {
             pod.tap().await.counters.packets
         })
         .await;
-        signal(Signal::CONT);
+        for pid in processes.iter().rev() {
+            kill_process(*pid, Signal::CONT).unwrap();
+        }
         assert!(pod.tap().await.feeds[0].dropped > 1000);
         pod.until_read().await;
         pod.send(later.iter().cloned()).await;
+        assert_eq!(pod.report.borrow().restarts, 0);
     };
     let small_ring = |spec: &mut AnalyzerSpec| spec.settings.ring_mib = Some(4);
     compare(&cases, &frames, &[small_ring], replay, |outcome| {
