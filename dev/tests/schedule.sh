@@ -48,10 +48,14 @@ undeclared_files() {
   {
     grep -E '^(dev/tests/|crates/[^/]+(/[^/]+)?/tests/.*\.rs$)' "$WORK/inputs/$1" | xargs grep -hvE '^ *(#|//)' |
       grep -oE '(crds|deploy|docs)/[a-zA-Z0-9_/.@-]+' || true
-    grep '\.rs$' "$WORK/inputs/$1" | grep -vE '/src/(.*/)?tests(/|\.rs$)' | xargs -r grep -oHE 'include_(str|bytes)!\("[^"]+' |
+    grep '\.rs$' "$WORK/inputs/$1" | grep -vE '/src/(.*/)?tests(/|\.rs$)' | xargs -r grep -oHE 'include_(str|bytes)!\("[^"]+|^mod tests \{' |
+      without_unit_tests |
       while read -r match; do file=${match%%:*}; echo "${file%/*}/${match#*\"}"; done | xargs -r realpath -m --relative-to=. || true
   } | not_among_inputs "$1"
 }
+
+# without_unit_tests: of the lines FILE:MATCH, those before a file's module of unit tests, which no scheduled area runs.
+without_unit_tests() { awk -F: '$2 == "mod tests {" { tests = $1 } $1 != tests'; }
 
 unmatched_pathspecs() {
   local word selectors=() pathspecs=()
