@@ -285,6 +285,10 @@ spec:
                         maximum: 4294967295
                         minimum: 0
                         type: integer
+                      rule:
+                        description: "Text of the rule, at most 4096 characters. A longer rule is cut. Absent: not reported."
+                        maxLength: 4096
+                        type: string
                       ruleID:
                         description: Signature id, 0 to 4294967295.
                         format: int64
@@ -623,6 +627,10 @@ spec:
                         maximum: 4294967295
                         minimum: 0
                         type: integer
+                      rule:
+                        description: "Text of the rule, at most 4096 characters. A longer rule is cut. Absent: not reported."
+                        maxLength: 4096
+                        type: string
                       ruleID:
                         description: Signature id, 0 to 4294967295.
                         format: int64

@@ -70,9 +70,12 @@ fn request(event: &Event, policy: &Policy) -> ArchiveRequest {
         EventKind::Alert { signature, .. } => Some(signature),
         EventKind::Drop(_) => None,
     };
+    let mut trigger = job::trigger_snapshot(event);
+    // The recorder adds the rule to the description with what the alert has matched, as far as there is room.
+    job::omit_description(&mut trigger, "suricata.rule");
     let stored = ArchivedEvent {
         id: format!("{:032x}", event.id),
-        trigger: job::trigger_snapshot(event),
+        trigger,
         ipv4_mapped: alert.is_some_and(|alert| alert.ipv4_mapped == Some(true)),
         retention: policy.spec.retention.clone(),
     };

@@ -107,7 +107,7 @@ pub fn trigger_snapshot(event: &Event) -> TriggerSnapshot {
     }
 }
 
-/// Takes out and returns a field if it only describes the event, so that an invalid value does not cost the capture.
+/// Takes out and returns a field that only describes the event, so that an invalid value does not cost the capture.
 /// `field` is a path within the snapshot, such as `flow.protocol`.
 pub fn omit_description(trigger: &mut TriggerSnapshot, field: &str) -> Option<String> {
     match field {
@@ -115,6 +115,7 @@ pub fn omit_description(trigger: &mut TriggerSnapshot, field: &str) -> Option<St
         "flow.communityID" => trigger.flow.as_mut()?.community_id.take(),
         "suricata.category" => trigger.suricata.as_mut()?.category.take(),
         "suricata.message" => trigger.suricata.as_mut()?.message.take(),
+        "suricata.rule" => trigger.suricata.as_mut()?.rule.take(),
         "suricata.packetDigest" => trigger.suricata.as_mut()?.packet_digest.take(),
         "hubble.sourceNamespace" => trigger.hubble.as_mut()?.source_namespace.take(),
         "hubble.destinationNamespace" => trigger.hubble.as_mut()?.destination_namespace.take(),
@@ -152,6 +153,7 @@ fn alert_snapshot(alert: &Signature) -> SuricataSnapshot {
         severity: alert.severity.level().into(),
         category: unless_empty(&alert.category),
         message: unless_empty(&alert.message),
+        rule: alert.rule.as_ref().and_then(unless_empty),
         packet_digest: alert.packet_digest.as_ref().and_then(unless_empty),
         flow_start: alert
             .flow_start

@@ -269,6 +269,9 @@ pub struct SuricataSnapshot {
     /// Message of the signature, at most 512 characters. Absent: not reported.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub message: Option<String>,
+    /// Text of the rule, at most 4096 characters. A longer rule is cut. Absent: not reported.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rule: Option<String>,
     /// Hash of the headers of the packet that raised the alert, at most 16 characters. Absent: not reported.
     #[serde(rename = "packetDigest", default, skip_serializing_if = "Option::is_none")]
     pub packet_digest: Option<String>,

@@ -113,6 +113,8 @@ pub const MAX_SOURCES: usize = 48;
 pub const MAX_RULE_IDS: usize = 256;
 /// Most VLAN tags of an alert.
 pub const MAX_VLANS: usize = 8;
+/// Most characters of the text of an alert's rule.
+pub const MAX_RULE_LENGTH: usize = 4096;
 /// Most entries of the other lists of a trigger.
 pub const MAX_LIST: usize = 64;
 /// Longest category and drop reason, in bytes.

@@ -30,6 +30,7 @@ pub fn flow_line(protocol: &str, source: &str, destination: &str, community_id: 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct StatedEvent<'a> {
     pub is_by_requester: bool,
+    pub is_alert: bool,
     pub time: Option<Timestamp>,
     pub fingerprint: Option<&'a str>,
     /// Such as `TCP 192.0.2.1:1024 -> 192.0.2.2:80`.
@@ -41,9 +42,11 @@ impl<'a> StatedEvent<'a> {
     pub fn of_file(comments: &'a [String]) -> Option<Self> {
         let lines = || comments.iter().filter_map(|text| text.strip_prefix(PREFIX));
         let after = |start: &str| lines().find_map(|line| line.strip_prefix(start));
-        let event = after("SuricataAlert at ").or_else(|| after("HubbleDrop at "));
+        let alert = after("SuricataAlert at ");
+        let event = alert.or_else(|| after("HubbleDrop at "));
         Some(Self {
             is_by_requester: lines().next()? == BY_REQUESTER,
+            is_alert: alert.is_some(),
             time: event.and_then(|text| text.split(',').next()?.parse().ok()),
             fingerprint: event.and_then(|text| Some(text.split_once("fingerprint ")?.1)),
             flow: after("flow ").and_then(|text| text.split(',').next()),
@@ -74,6 +77,7 @@ mod tests {
         );
         let event = StatedEvent {
             is_by_requester: true,
+            is_alert: false,
             time: Some(time),
             fingerprint: Some("f"),
             flow: Some("TCP 192.0.2.1:1 -> 192.0.2.2:2"),

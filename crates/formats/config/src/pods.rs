@@ -78,6 +78,11 @@ pub struct FlowDetails {
     /// Whether the rule or its protocol involves other flows. Absent when that is not known.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub needs_other_flows: Option<bool>,
+    /// The text of the alert's rule.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rule: Option<String>,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_rule_truncated: bool,
 }
 
 /// What to capture, and what the file says about it.

@@ -167,13 +167,11 @@ async fn judge_event(
         return Ok(before);
     };
     let manifest = manifest::build(spec, &run.record, end, &before, &before.salvageable);
+    let matched = crate::alert_match::of_recording(spec, run.matched.clone())
+        .filter(|_| AlertMatch::of_file(&before.salvageable.comments).is_none());
     let spec = spec.clone();
     let mut joined = run.record.notes.joined.clone();
     joined.retain(|comment| !before.salvageable.comments.contains(comment));
-    let matched = run
-        .matched
-        .clone()
-        .filter(|_| AlertMatch::of_file(&before.salvageable.comments).is_none());
     let judge = move |file: &mut File| {
         join::name_in_file(file, &joined)?;
         let verdict = trigger_packet::judge(file, &spec, event_ns, &manifest)?;

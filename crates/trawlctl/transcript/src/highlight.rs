@@ -1,12 +1,13 @@
 //! Finds the request, response or datagram that an alert has matched.
 //!
-//! The packet on which Suricata raises an alert does not show it. Suricata inspects TCP data when it is acknowledged, so
-//! that packet is usually empty, or the sender's next request. A wrong highlight misleads more than none, so each way here
-//! gives up when two answers fit.
+//! The trigger packet seldom shows what matched. Suricata inspects TCP data when the data is acknowledged, so that packet
+//! is usually empty, or the sender's next request. A wrong highlight misleads more than none, so each search here gives
+//! up when two answers fit.
 
 use std::ops::{ControlFlow, Range};
 
 use trawl_artifact::alert_match::{AlertMatch, Direction};
+use trawl_view::flow::Endpoint;
 
 use crate::http::{Http, Messages, target_key};
 use crate::packet::TCP;
@@ -25,6 +26,21 @@ pub(crate) enum Highlight {
     Bytes(Side, Range<u64>),
 }
 
+/// What is highlighted, and a remark unless the highlight is certain.
+pub(crate) struct Finding {
+    pub highlight: Option<Highlight>,
+    pub remark: Option<String>,
+}
+
+impl Finding {
+    fn of(highlight: Highlight, remark: Option<&str>) -> Self {
+        Self {
+            highlight: Some(highlight),
+            remark: remark.map(Into::into),
+        }
+    }
+}
+
 /// What one pass over a connection shows.
 #[derive(Default)]
 struct Survey {
@@ -37,32 +53,85 @@ struct Survey {
 }
 
 impl Transcript {
-    pub(crate) fn find_highlight(&self, capture: &dyn Capture, alert: &AlertMatch) -> Option<Highlight> {
+    /// `sender` is the source of the alert's flow, for an alert without a direction.
+    pub(crate) fn find_highlight(
+        &self,
+        capture: &dyn Capture,
+        alert: &AlertMatch,
+        sender: Option<Endpoint>,
+    ) -> Finding {
+        self.search(capture, alert, sender).unwrap_or_else(|why| Finding {
+            highlight: None,
+            remark: Some(format!("nothing is highlighted below, because {why}")),
+        })
+    }
+
+    /// The error says why nothing is highlighted.
+    fn search(
+        &self,
+        capture: &dyn Capture,
+        alert: &AlertMatch,
+        sender: Option<Endpoint>,
+    ) -> Result<Finding, &'static str> {
+        const UNCERTAIN: &str = "it is not certain which bytes matched";
         if self.flow.protocol != TCP {
-            return self
-                .trigger
-                .filter(|trigger| !trigger.is_by_time)
-                .map(|trigger| Highlight::Packet(trigger.packet));
+            return Ok(Finding::of(Highlight::Packet(self.trigger_packet()?), None));
         }
-        let side = match alert.direction? {
-            Direction::ToServer => Side::Client,
-            Direction::ToClient => Side::Server,
-        };
         let http = alert
             .transaction
             .get("http")
             .filter(|http| http.get("http2").is_none());
         let target = http.and_then(|http| http["url"].as_str());
-        let is_raw = self.contents.is_raw && !alert.rule_truncated;
-        if !self.has_handshake || (target.is_none() && !is_raw) {
-            return None;
+        let has_rule = alert.rule.is_some() && !alert.rule_truncated;
+        let is_raw = has_rule && self.contents.is_raw;
+        match target {
+            None if !has_rule => return Err("that needs the whole text of the rule"),
+            None if self.contents.is_empty() => return self.payload_of_trigger(capture),
+            None if !is_raw && !alert.transaction.is_empty() => {
+                return Err("the rule matches fields that Suricata has decoded");
+            }
+            _ if !self.has_handshake => return Err("the file lacks the start of the connection"),
+            _ => {}
         }
-        let survey = self.survey(capture, side)?;
-        let bytes = match target {
-            Some(target) if !is_raw => self.http_message(&survey.messages, alert, target, side),
-            _ => self.only_message_with_contents(&survey, side),
+        let is_from_client = alert.direction.map(|direction| direction == Direction::ToServer);
+        let side = match is_from_client.or(sender.map(|sender| sender == self.client)) {
+            Some(true) => Side::Client,
+            Some(false) => Side::Server,
+            None => return Err("the file does not say which side the rule matched"),
         };
-        Some(Highlight::Bytes(side, bytes?))
+        let survey = self
+            .survey(capture, side)
+            .ok_or("the file cannot be read to its end")?;
+        let (bytes, remark) = match target {
+            Some(target) if !is_raw => (self.http_message(&survey.messages, alert, target, side).ok_or(UNCERTAIN)?, None),
+            _ => (
+                self.only_message_with_contents(&survey, side)?,
+                (!is_raw).then_some(
+                    "the rule matches decoded fields, and the only message with all its contents as sent is highlighted",
+                ),
+            ),
+        };
+        Ok(Finding::of(Highlight::Bytes(side, bytes), remark))
+    }
+
+    fn trigger_packet(&self) -> Result<u64, &'static str> {
+        let trigger = self.trigger.filter(|trigger| !trigger.is_by_time);
+        Ok(trigger.ok_or("the trigger packet is not identified")?.packet)
+    }
+
+    fn payload_of_trigger(&self, capture: &dyn Capture) -> Result<Finding, &'static str> {
+        let packet = self.trigger_packet()?;
+        let mut stop_at_payload = |piece: Piece<'_>| match piece.content {
+            Content::Data([_, ..]) if piece.origin.packet == packet => ControlFlow::Break(()),
+            _ => ControlFlow::Continue(()),
+        };
+        match self.reassemble(capture, &mut stop_at_payload) {
+            Ok(ControlFlow::Break(())) => Ok(Finding::of(
+                Highlight::Packet(packet),
+                Some("the rule has no content, so the payload of the trigger packet is highlighted"),
+            )),
+            _ => Err("the rule has no content, and the trigger packet has no payload"),
+        }
     }
 
     fn survey(&self, capture: &dyn Capture, side: Side) -> Option<Survey> {
@@ -95,7 +164,7 @@ impl Transcript {
         })
     }
 
-    /// The request with the alert's URL, or its response. Suricata's number of it decides between equal URLs.
+    /// The request with the alert's URL, or its response. Suricata's number of the transaction decides between equal URLs.
     fn http_message(
         &self,
         messages: &Messages,
@@ -128,8 +197,8 @@ impl Transcript {
         (is_paired && is_in_time).then(|| message.bytes.clone())
     }
 
-    /// The HTTP message or the turn with all contents of the rule, if only one before the alert has them.
-    fn only_message_with_contents(&self, survey: &Survey, side: Side) -> Option<Range<u64>> {
+    /// The HTTP message or the turn with all contents of the rule, if only one before the alert has all.
+    fn only_message_with_contents(&self, survey: &Survey, side: Side) -> Result<Range<u64>, &'static str> {
         let mut candidates = Vec::from_iter(
             survey
                 .messages
@@ -143,9 +212,14 @@ impl Transcript {
             let [start, end] = [range.start, range.end].map(|at| (at as usize).min(survey.sent.len()));
             self.contents.are_all_in(&survey.sent[start..end])
         });
-        candidates
-            .pop()
-            .filter(|_| candidates.is_empty() && !survey.is_incomplete)
+        match &candidates[..] {
+            _ if survey.is_incomplete => {
+                Err("bytes before the alert are missing, ambiguous or too many to search")
+            }
+            [] => Err("no message has all contents of the rule as sent"),
+            [only] => Ok(only.clone()),
+            _ => Err("several messages have all contents of the rule"),
+        }
     }
 }
 

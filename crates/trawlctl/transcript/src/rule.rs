@@ -23,7 +23,7 @@ struct Pattern {
 #[derive(Clone, Debug, Default)]
 pub struct Contents {
     patterns: Vec<Pattern>,
-    /// Whether all of them are in the stream as it was sent.
+    /// Whether the rule matches all its contents in the stream as sent.
     pub is_raw: bool,
 }
 
@@ -52,6 +52,10 @@ impl Contents {
         }
     }
 
+    pub fn is_empty(&self) -> bool {
+        self.patterns.is_empty()
+    }
+
     pub fn are_all_in(&self, bytes: &[u8]) -> bool {
         let lower_case = bytes.to_ascii_lowercase();
         self.patterns.iter().all(|pattern| {
@@ -63,7 +67,7 @@ impl Contents {
         })
     }
 
-    /// Where they are in a line, in order and without overlaps. Each line of a content counts by itself.
+    /// Where the contents are in a line, in order and without overlaps. Each line of a content counts by itself.
     pub fn places_in(&self, line: &[u8]) -> Vec<Range<usize>> {
         let (lower_case, mut places) = (line.to_ascii_lowercase(), Vec::new());
         for pattern in &self.patterns {

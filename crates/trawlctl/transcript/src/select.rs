@@ -65,6 +65,7 @@ struct Wanted<'a> {
     time_ns: Option<u64>,
     digest: Option<&'a str>,
     trusts_mark: bool,
+    states_alert: bool,
     stated_flow: Option<FlowPattern>,
 }
 
@@ -80,8 +81,16 @@ impl<'a> Wanted<'a> {
             time_ns: time.and_then(|time| time.as_nanosecond().try_into().ok()),
             digest: event.and_then(|event| event.digest.as_deref()),
             trusts_mark: event.is_none_or(|event| stated.fingerprint == Some(&event.fingerprint)),
+            states_alert: stated.is_alert,
             stated_flow,
         }
+    }
+
+    /// The end of `flow` that the event names as its source. The address of one end may be from an HTTP header.
+    fn sender(&self, flow: FlowKey) -> Option<Endpoint> {
+        let ends = self.stated_flow?.ends;
+        let [source, destination] = ends.map(|end| end.filter(|end| [flow.low, flow.high].contains(end)));
+        source.or(destination.map(|destination| flow.peer(destination)))
     }
 
     /// The end of `flow` that Suricata took for the client.
@@ -234,7 +243,9 @@ impl Transcript {
         let is_only_of_flow =
             seen.number == 1 && wanted.stated_flow.is_some_and(|stated| stated.matches(&flow));
         let is_of_alert = wanted.trusts_mark && (found.rank == Rank::Marked || is_only_of_flow);
-        let alert = AlertMatch::of_file(&comments).filter(|_| is_of_alert);
+        let alert = AlertMatch::of_file(&comments)
+            .or_else(|| wanted.states_alert.then(AlertMatch::default))
+            .filter(|_| is_of_alert);
         let client = alert
             .as_ref()
             .and_then(|alert| wanted.client(alert, flow))
@@ -275,12 +286,14 @@ impl Transcript {
             has_handshake: found.has_syn,
             contents: rule.map(Contents::of_rule).unwrap_or_default(),
             highlight: None,
+            highlight_remark: None,
             alert: None,
             filter,
         };
-        transcript.highlight = alert
-            .as_ref()
-            .and_then(|alert| transcript.find_highlight(capture, alert));
+        if let Some(alert) = &alert {
+            let found = transcript.find_highlight(capture, alert, wanted.sender(flow));
+            (transcript.highlight, transcript.highlight_remark) = (found.highlight, found.remark);
+        }
         Ok(Self { alert, ..transcript })
     }
 }

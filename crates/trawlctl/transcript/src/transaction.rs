@@ -8,14 +8,14 @@ use crate::Transcript;
 use crate::layout::{place_in_text, printable};
 use crate::rule::Contents;
 
-/// What an alert has matched. No text in it can steer a terminal.
+/// What an alert has matched. None of these texts can steer a terminal.
 #[derive(Debug)]
 pub struct Matched {
     pub rule: Option<String>,
     /// The transaction as Suricata decoded it.
     pub fields: Vec<TransactionField>,
     /// What is missing or unknown, each as a sentence without its full stop.
-    pub remarks: Vec<&'static str>,
+    pub remarks: Vec<String>,
 }
 
 #[derive(Debug)]
@@ -28,23 +28,22 @@ pub struct TransactionField {
 }
 
 impl Transcript {
-    /// `None` unless the file states a match, and this is the connection of its alert.
+    /// `None` unless this is the connection of the alert that the file was made for.
     pub fn matched(&self) -> Option<Matched> {
         let (alert, contents, mut fields) = (self.alert.as_ref()?, self.contents.without_zeros(), Vec::new());
         for (name, value) in &alert.transaction {
             flatten(name, value, &contents, &mut fields);
         }
         let remarks = [
-            (alert.rule.is_none(), "Suricata did not log the text of the rule"),
+            (
+                alert.rule.is_none(),
+                "the file does not have the text of the rule",
+            ),
             (alert.rule_truncated, "the text of the rule is cut"),
             (alert.transaction_truncated, "the transaction is shortened"),
             (
                 alert.tx_id.is_some() && fields.is_empty(),
                 "the file does not have the transaction",
-            ),
-            (
-                self.highlight.is_none(),
-                "nothing is highlighted below, because it is not certain which bytes matched",
             ),
         ];
         Some(Matched {
@@ -53,6 +52,8 @@ impl Transcript {
             remarks: remarks
                 .into_iter()
                 .filter_map(|(applies, remark)| applies.then_some(remark))
+                .map(String::from)
+                .chain(self.highlight_remark.clone())
                 .collect(),
         })
     }

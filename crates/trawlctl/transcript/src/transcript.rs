@@ -40,6 +40,8 @@ pub struct Transcript {
     pub(crate) alert: Option<AlertMatch>,
     pub(crate) contents: Contents,
     pub(crate) highlight: Option<Highlight>,
+    /// Why nothing is highlighted, or how the highlight was chosen.
+    pub(crate) highlight_remark: Option<String>,
     pub(crate) filter: Connections,
 }
 

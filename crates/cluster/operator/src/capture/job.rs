@@ -140,7 +140,7 @@ impl JobBuilder<'_> {
         let mut env = match &spec.recording.trigger_packet {
             Some(packet) => Some(vec![EnvVar {
                 name: FLOW_DETAILS_VARIABLE.into(),
-                value: Some(serde_json::to_string(&packet.details)?),
+                value: Some(pod::argument(&serde_json::to_string(&packet.details)?)),
                 value_from: None,
             }]),
             None => None,
@@ -292,6 +292,39 @@ mod tests {
 
     use super::*;
 
+    fn builder<'a>(config: &'a Installation, job: &'a CaptureJob) -> JobBuilder<'a> {
+        JobBuilder {
+            config,
+            job,
+            owner: OwnerReference::default(),
+            uid: "a",
+            name: "b",
+            tap: ObjectIdentity {
+                namespace: "c".into(),
+                name: "d".into(),
+                uid: "e".into(),
+            },
+            hostname: "f",
+            names_pods: false,
+            now: Timestamp::UNIX_EPOCH,
+        }
+    }
+
+    #[test]
+    fn kubernetes_expands_nothing_in_the_rule_of_an_alert() {
+        let config = Installation::from_yaml(&stored::text("b9d0b08/trawl-directory.yaml")).unwrap();
+        let sample = include_str!("../../../../../deploy/samples/capturejob-manual.yaml");
+        let mut job: CaptureJob = serde_saphyr::from_str(sample).unwrap();
+        let time = Timestamp::UNIX_EPOCH;
+        let event = serde_json::json!({"source": "SuricataAlert", "fingerprint": "", "eventTime": time, "observedAt": time,
+            "flow": {"sourceIP": "10.0.0.1", "destinationIP": "10.0.0.2"},
+            "suricata": {"ruleID": 1, "severity": 1, "rule": "$(HOME) $$"}});
+        job.spec.for_event = serde_json::from_value(event).unwrap();
+        let runner = builder(&config, &job).runner().unwrap();
+        let details = runner.env.unwrap().remove(0).value.unwrap();
+        assert!(details.contains(r#""rule":"$$(HOME) $$$$""#), "{details}");
+    }
+
     #[test]
     fn pod_follows_the_platform_settings_and_pod_names() {
         let mut config = Installation::from_yaml(&stored::text("b9d0b08/trawl-directory.yaml")).unwrap();
@@ -300,19 +333,8 @@ mod tests {
         for (se_linux_type, names_pods) in [(None, false), (Some("spc_t"), true)] {
             config.pods.se_linux_type = se_linux_type.map(String::from);
             let builder = JobBuilder {
-                config: &config,
-                job: &job,
-                owner: OwnerReference::default(),
-                uid: "a",
-                name: "b",
-                tap: ObjectIdentity {
-                    namespace: "c".into(),
-                    name: "d".into(),
-                    uid: "e".into(),
-                },
-                hostname: "f",
                 names_pods,
-                now: Timestamp::UNIX_EPOCH,
+                ..builder(&config, &job)
             };
             let template = builder.build().unwrap().spec.unwrap().template;
             pod::assert_platform_settings(&template, se_linux_type);

@@ -4,6 +4,7 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use k8s_openapi::jiff::Timestamp;
+use trawl_api::limits::MAX_RULE_LENGTH;
 use trawl_api::names::REQUESTER_ANNOTATION;
 use trawl_api::{CaptureJob, CaptureJobSpec, FlowSnapshot, GoDuration, TriggerSnapshot};
 use trawl_config::installation::CaptureDefaults;
@@ -74,6 +75,7 @@ fn trigger_packet(event: &TriggerSnapshot, spec: &CaptureJobSpec) -> Option<Trig
     let unverified = alert.and_then(|alert| address(&alert.unverified_ip));
     let protocol = flow.protocol.as_ref().and_then(|name| Protocol::parse(name).ok());
     let ports = ports(flow, protocol);
+    let rule = alert.and_then(|alert| alert.rule.as_ref());
     let filter = |sides: [&str; 2]| {
         let hosts = sides.into_iter().zip(addresses.into_iter().flatten());
         let hosts = hosts
@@ -110,6 +112,9 @@ fn trigger_packet(event: &TriggerSnapshot, spec: &CaptureJobSpec) -> Option<Trig
                 .filter(|address| spec.has_context() && Some(*address) != unverified)
                 .collect(),
             needs_other_flows: alert.and_then(|alert| alert.needs_other_flows),
+            rule: rule.cloned(),
+            // An observation cuts a rule before the first character that exceeds the limit.
+            is_rule_truncated: rule.is_some_and(|text| text.len() + char::MAX.len_utf8() > MAX_RULE_LENGTH),
             is_late: alert.is_some_and(|alert| alert.late == Some(true)),
             flow_start_ns: alert.and_then(|alert| nanoseconds(alert.flow_start.as_ref()?.0)),
             event_ns: nanoseconds(event.event_time.0),
@@ -195,6 +200,15 @@ mod tests {
             (packet.is_late, packet.flow_start_ns),
             (true, Some(1_000_000_000))
         );
+    }
+
+    #[test]
+    fn recording_has_the_rule_and_knows_when_it_is_cut() {
+        let flow = json!({"sourceIP": "10.0.0.1", "destinationIP": "10.0.0.2"});
+        for (rule, is_cut) in [("alert ip".to_owned(), false), ("€".repeat(1365), true)] {
+            let details = packet(flow.clone(), json!({"ruleID": 1, "severity": 1, "rule": rule})).details;
+            assert_eq!((details.rule, details.is_rule_truncated), (Some(rule), is_cut));
+        }
     }
 
     #[test]

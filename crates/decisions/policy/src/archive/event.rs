@@ -10,7 +10,7 @@ use trawl_events::values::Address;
 use super::ArchivedEvent;
 
 impl ArchivedEvent {
-    /// It has what a CaptureJob says of an event, and so no host, pod or text of a rule. `None` if it is invalid.
+    /// The event has no host, pod or text of a rule. `None` if the description is invalid.
     pub fn event(&self, tap: &Tap, node: &str) -> Option<Event> {
         let trigger = &self.trigger;
         let mut flow = match &trigger.flow {

@@ -40,6 +40,21 @@ fn rate_limited_alert_is_archived_under_the_fingerprint_of_jobs() {
 }
 
 #[test]
+fn job_has_the_rule_and_the_archive_does_not_store_it_twice() {
+    let rule = r#"alert tcp any any -> any any (content:"bot_id="; sid:7;)"#;
+    let mut event = alert(0, json!({}));
+    let trawl_events::event::EventKind::Alert { signature, .. } = &mut event.kind else {
+        unreachable!()
+    };
+    signature.rule = Some(rule.into());
+    let mut engine = engine_of(&[archiving("p", json!({"archiveFlows": false}))]);
+    let job = jobs(&mut engine, &event, at(0)).remove(0);
+    assert_eq!(json!(job)["spec"]["trigger"]["suricata"]["rule"], rule);
+    let request = requested(&mut engine_of(&[archiving("p", json!({}))]), &event).remove(0);
+    assert!(!request.description.contains("bot_id"));
+}
+
+#[test]
 fn disarmed_other_and_opted_out_policies_archive_nothing() {
     for spec in [
         json!({"archiveFlows": false}),

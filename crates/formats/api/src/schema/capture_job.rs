@@ -117,6 +117,7 @@ fn trigger(trigger: &mut SchemaNode<'_>) {
         .length(0, 45)
         .rule(Rule::new("isIP(self)", messages::ADDRESS));
     alert.at("message").length(0, 512);
+    alert.at("rule").length(0, limits::MAX_RULE_LENGTH);
     alert.at("vlans").items(0, limits::MAX_VLANS).is_atomic();
     alert.at("vlans.[]").range(0, 4095);
     alert.at("tunnelPort").range(0, 65_535);

@@ -154,6 +154,9 @@ fn suricata(problems: &mut Problems, alert: &SuricataSnapshot) {
     if let Some(message) = &alert.message {
         problems.length("spec.trigger.suricata.message", message, 0, MAX_MESSAGE_BYTES);
     }
+    if let Some(rule) = &alert.rule {
+        problems.length("spec.trigger.suricata.rule", rule, 0, limits::MAX_RULE_LENGTH);
+    }
     problems.entries(
         "spec.trigger.suricata.vlans",
         alert.vlans.len(),

@@ -128,6 +128,58 @@ fn content_of_a_decoded_buffer_is_marked_only_in_the_transaction() {
     assert!(share.value.ends_with('·') && matched.remarks[0].starts_with("nothing is highlighted"));
 }
 
+/// What a capture has of an alert that is not archived.
+fn rule_alone(options: &str) -> Value {
+    json!({"rule": format!("alert tcp any any -> any any ({options} sid:1;)")})
+}
+
+#[test]
+fn rule_alone_finds_its_message_on_the_side_of_the_alert() {
+    let frames = requests(&["/Secret", "/harmless"]);
+    for options in [r#"content:"/Secret";"#, r#"http.uri; content:"/Secret";"#] {
+        assert_eq!(
+            highlighted(&frames, &rule_alone(options)),
+            ["0 >[GET {/Secret} HTTP/1.1]"]
+        );
+    }
+    assert_eq!(
+        highlighted(&frames[..5], &rule_alone(r#"content:"200 OK";"#)),
+        [""; 0]
+    );
+}
+
+#[test]
+fn rule_without_content_marks_the_payload_of_the_trigger_packet() {
+    let frames = exchange(&[(CLIENT, b"one\n"), (SERVER, b"ok\n"), (CLIENT, b"two\n")]);
+    for frames in [&frames[..], &frames[3..]] {
+        assert_eq!(highlighted(frames, &rule_alone("dsize:4;")), ["2 >[two]"]);
+    }
+}
+
+#[test]
+fn transcript_says_why_nothing_is_highlighted() {
+    let frames = requests(&["/a", "/a"]);
+    let of_alert = ["trawl trigger SuricataAlert at 1970-01-01T00:00:01Z".to_owned()];
+    let mut lossy = frames.clone();
+    lossy.remove(3);
+    let content = rule_alone(r#"content:"/a";"#);
+    for (file, why) in [
+        (pcapng(&frames, 6, &of_alert), "the whole text of the rule"),
+        (file(&frames[..3], &rule_alone("flags:A;")), "has no payload"),
+        (file(&frames, &content), "several messages"),
+        (file(&frames, &rule_alone(r#"content:"/b";"#)), "no message"),
+        (file(&frames[3..], &content), "the start of the connection"),
+        (file(&lossy, &content), "are missing"),
+    ] {
+        let found = Transcript::find(&file, &Selection::default()).unwrap();
+        let remark = found.matched().unwrap().remarks.pop().unwrap();
+        assert!(
+            remark.starts_with("nothing is highlighted") && remark.contains(why),
+            "{remark}"
+        );
+    }
+}
+
 #[test]
 fn another_flow_of_the_file_gets_no_match() {
     let mut other = Connection {
