@@ -27,6 +27,18 @@ const HOLD_NS: u64 = 3_000_000_000;
 /// A longer segment has been merged, unless the link has jumbo frames.
 const MAX_UNMERGED_BYTES: u32 = 1600;
 
+/// Whether the checksums of a frame's TCP segment are right. `None` if the frame does not show that.
+///
+/// [`Checksums`] always leaves out a reset with a wrong checksum if its sender has sent a right one.
+#[must_use]
+pub fn is_right(frame: &[u8]) -> Option<bool> {
+    match Segment::read(frame)?.checksum {
+        Checksum::Right => Some(true),
+        Checksum::Wrong => Some(false),
+        Checksum::RightOrUnfinished | Checksum::Unknown => None,
+    }
+}
+
 /// Decides which frames pass, in at most 2 MiB. Each frame keeps its tag `T`.
 #[derive(Debug)]
 pub struct Checksums<T> {

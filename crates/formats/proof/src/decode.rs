@@ -5,6 +5,7 @@ use std::ops::Range;
 
 use trawl_filter::Datagram;
 use trawl_filter::decode::{FragmentPart, Packet, Packets, Payload, is_sliced};
+use trawl_inspection::checksums;
 
 use crate::{Frame, Periods};
 
@@ -15,31 +16,38 @@ pub(crate) const RST: u8 = 0x04;
 pub(crate) const ACK: u8 = 0x10;
 /// A TCP header up to its flags.
 const HEADER_BYTES: usize = 14;
-/// So much of a datagram is reassembled, which leaves room for extension headers.
+/// The reassembled part of a datagram, which leaves room for extension headers.
 const HEAD_BYTES: usize = 128;
 /// Beyond this, the last fragments count as missing, so that scattered fragments cost little time.
 const MAX_MISSING_RANGES: usize = 32;
 /// A missing fragment is taken to be sent within this time of the others.
 pub const FRAGMENT_SPREAD_NS: u64 = 10_000_000;
-/// For so long after a whole datagram, a fragment with its id and bytes is a duplicate.
+/// For this time after a whole datagram, a fragment with its id and bytes is a duplicate.
 const ID_REUSE_NS: u64 = 1_000_000_000;
-/// A host waits so long for a missing fragment.
+/// How long a host waits for a missing fragment.
 const REASSEMBLY_TIMEOUT_NS: u64 = 30 * ID_REUSE_NS;
 
 /// The numbers and flags of a TCP segment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Segment {
     pub stamp_ns: u64,
-    /// 0 or 1.
-    pub(crate) direction: usize,
-    pub(crate) sequence: u32,
-    pub(crate) acknowledgment: Option<u32>,
+    /// 0 if the sender has the lower address and port, or else 1.
+    pub direction: usize,
+    pub sequence: u32,
+    pub acknowledgment: Option<u32>,
     pub(crate) flags: u8,
-    /// The sequence numbers that it takes: its payload, SYN and FIN.
+    /// The sequence numbers that the segment takes: its payload, SYN and FIN.
     pub(crate) length: u32,
+    /// Verified only for a SYN or a reset. A FIN needs no check, because a FIN counts only when it is acknowledged.
+    pub(crate) has_right_checksum: Option<bool>,
 }
 
 impl Segment {
+    /// Reads a packet that is no fragment, and does not verify its checksum.
+    pub fn of(packet: &Packet<'_>, stamp_ns: u64) -> Option<Self> {
+        Self::parse(packet, tcp_of(packet)?, stamp_ns)
+    }
+
     fn parse(packet: &Packet<'_>, tcp: Payload<'_>, stamp_ns: u64) -> Option<Self> {
         let header: &[u8; HEADER_BYTES] = tcp.bytes.first_chunk()?;
         let ([source, destination], flags) = (packet.addresses()?, header[13]);
@@ -52,6 +60,7 @@ impl Segment {
             acknowledgment: (flags & ACK != 0).then(|| word(8)),
             flags,
             length: tcp.length.checked_sub(header_bytes)? as u32 + (flags & (SYN | FIN)).count_ones(),
+            has_right_checksum: None,
         })
     }
 
@@ -59,7 +68,38 @@ impl Segment {
         self.flags & flag != 0
     }
 
-    /// Whether it is the SYN of a client.
+    /// Whether the segment is a SYN or a SYN-ACK.
+    pub fn is_syn(self) -> bool {
+        self.flags & (SYN | RST) == SYN
+    }
+
+    pub fn is_fin(self) -> bool {
+        self.has(FIN)
+    }
+
+    pub fn is_reset(self) -> bool {
+        self.has(RST)
+    }
+
+    /// The number that the segment states for a direction: its sequence number, or its acknowledgment.
+    pub(crate) fn number_of(self, direction: usize) -> Option<u32> {
+        if direction == self.direction {
+            Some(self.sequence)
+        } else {
+            self.acknowledgment
+        }
+    }
+
+    /// Whether a number can be the next one after this SYN. A receiver may discard the data of a SYN.
+    pub(crate) fn is_followed_by(self, number: u32) -> bool {
+        (1..=self.length).contains(&number.wrapping_sub(self.sequence))
+    }
+
+    pub(crate) fn repeats(self, other: Self) -> bool {
+        (self.direction, self.sequence) == (other.direction, other.sequence)
+    }
+
+    /// Whether the segment is the SYN of a client.
     pub fn is_opening(self) -> bool {
         self.flags & (SYN | ACK | RST) == SYN
     }
@@ -143,7 +183,7 @@ fn tcp_of<'a>(packet: &Packet<'a>) -> Option<Payload<'a>> {
 #[derive(Debug, Default)]
 pub struct Decoder {
     datagrams: HashMap<Datagram, Reassembly>,
-    /// Of the datagrams whose id was used again, and of the segments that a mirror has sliced.
+    /// The periods of the datagrams whose id was used again, and of the segments that a mirror has sliced.
     holes: Vec<Range<u64>>,
 }
 
@@ -160,7 +200,10 @@ impl Decoder {
         Packets::of(bytes).filter(Packet::is_ip).find_map(|packet| {
             let Some(part) = packet.fragment_part() else {
                 let tcp = tcp_of(&packet)?;
-                let segment = Segment::parse(&packet, tcp, stamp_ns)?;
+                let mut segment = Segment::parse(&packet, tcp, stamp_ns)?;
+                if segment.has(SYN | RST) {
+                    segment.has_right_checksum = checksums::is_right(bytes);
+                }
                 if tcp.bytes.len() < tcp.length && is_sliced(bytes, wire_length) {
                     self.holes.push(stamp_ns..stamp_ns.saturating_add(1));
                 }

@@ -2,7 +2,7 @@
 //!
 //! A store can forget packets without a trace, and an analyzer can miss the start of a connection or give up on it. So
 //! neither is believed. A connection begins with its SYN and ends with its close, and its numbers must be unbroken between
-//! them. Any other flow has no bounds in its packets, and is whole only for a recorded period.
+//! the two. Any other flow has no bounds in its packets, and is whole only for a recorded period.
 //!
 //! The daemon applies [`prove`] before a file is signed, and a reader applies it again.
 #![forbid(unsafe_code)]
@@ -17,7 +17,7 @@ mod tests;
 use std::ops::Range;
 use std::time::Duration;
 
-pub use connection::{Connection, ConnectionState};
+pub use connection::{Connection, ConnectionState, MAX_WAITING_SYNS, Placement};
 pub use decode::{Decoder, FRAGMENT_SPREAD_NS, Segment};
 pub use periods::Periods;
 use trawl_filter::{Flow, Role, timeouts};
@@ -27,7 +27,7 @@ use trawl_filter::{Flow, Role, timeouts};
 pub struct Frame<'a> {
     pub stamp_ns: u64,
     pub bytes: &'a [u8],
-    /// Its length when it reached the sensor.
+    /// The frame's length when it reached the sensor.
     pub wire_length: u32,
 }
 
@@ -65,7 +65,7 @@ impl FlowKind {
 pub enum FlowEnd {
     /// The frames show the close of the connection.
     Closed,
-    /// No connection is open, and the flow was recorded as silent for longer than an analyzer waits. It can still resume.
+    /// No connection is open, and the flow was recorded as silent for longer than an analyzer waits. The flow can still resume.
     Idle,
     Open,
 }
@@ -89,7 +89,7 @@ impl Proof {
     }
 }
 
-/// Judges the frames of one flow, in the order of their stamps. They may be of several connections with the same ports.
+/// Judges the frames of one flow, in the order of their stamps. The frames may be of several connections with the same ports.
 pub fn prove<'a>(
     kind: FlowKind,
     frames: impl IntoIterator<Item = Frame<'a>>,
@@ -126,7 +126,7 @@ pub fn prove<'a>(
     let is_unreadable = kind == FlowKind::Tcp && has_opening.is_none();
     let end = match connection.state() {
         ConnectionState::Finished => FlowEnd::Closed,
-        // The hosts may have ignored it, which only their next packets would show.
+        // The hosts may have ignored the reset, which only their next packets would show.
         ConnectionState::Reset if silence.is_some() => FlowEnd::Closed,
         ConnectionState::Unestablished if !is_unreadable && silence >= Some(timeouts::CONNECTIONLESS) => {
             FlowEnd::Idle

@@ -1,19 +1,28 @@
-//! The sequence numbers of one direction of a connection. They are counted from its first one, so that they do not wrap.
+//! The sequence numbers of one direction of a connection. Offsets count from the first number seen, and do not wrap.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
 
 /// Numbers that are further ahead than this are taken for those of another connection.
-const WINDOW: i64 = 1 << 24;
+pub(crate) const WINDOW: i64 = 1 << 24;
+/// How far the first number that was seen may be ahead of a SYN that arrives late.
+const MAX_EARLY_BYTES: i64 = 1 << 16;
+/// The holes that [`SequenceSpace::forget_old_holes`] leaves.
+const RECENT_HOLES: usize = 1024;
 
 #[derive(Clone, Debug)]
 pub(crate) struct SequenceSpace {
-    pub first: u32,
+    first: u32,
+    /// The offset of the SYN, which is negative if later segments have overtaken the SYN.
+    start: Option<i64>,
+    /// The lowest offset that was sent before the SYN arrived, or 0.
+    lowest: i64,
     /// All numbers before this one are known to be sent.
     next: i64,
     /// When the sender was last seen with its newest number. Any further data was sent after that.
     current_ns: u64,
-    /// By their ends: the starts of missing numbers, and when they were sent.
+    /// By their ends: the starts of missing numbers, and when those numbers were sent. Holes before offset 0 only
+    /// show whether a late SYN completes the opening.
     holes: BTreeMap<i64, (i64, Range<u64>)>,
     fin: Option<i64>,
     acknowledged: i64,
@@ -23,6 +32,8 @@ impl SequenceSpace {
     pub fn new(first: u32, stamp_ns: u64) -> Self {
         Self {
             first,
+            start: Some(0),
+            lowest: 0,
             next: 0,
             current_ns: stamp_ns,
             holes: BTreeMap::new(),
@@ -31,7 +42,53 @@ impl SequenceSpace {
         }
     }
 
-    pub fn offset(&self, number: u32) -> i64 {
+    /// Begins at a number that is not known to be the first of the direction.
+    pub fn without_syn(first: u32, stamp_ns: u64) -> Self {
+        Self {
+            start: None,
+            holes: BTreeMap::from([(0, (-MAX_EARLY_BYTES, 0..0))]),
+            ..Self::new(first, stamp_ns)
+        }
+    }
+
+    pub fn starts_at(&self, number: u32) -> bool {
+        number == self.first.wrapping_add(self.start.unwrap_or(0) as u32)
+    }
+
+    /// Whether a SYN with this number fits before all that was sent.
+    pub fn may_start_at(&self, number: u32) -> bool {
+        (self.start.unwrap_or(-MAX_EARLY_BYTES)..=self.lowest).contains(&self.offset(number))
+    }
+
+    pub fn start_at(&mut self, number: u32) {
+        self.start = Some(self.offset(number));
+    }
+
+    pub fn precedes_start(&self, number: u32) -> bool {
+        self.start.is_some_and(|start| self.offset(number) < start)
+    }
+
+    /// Whether numbers are missing between a late SYN and the first number that was seen.
+    pub fn lacks_first_numbers(&self) -> bool {
+        let last_early_hole = self.holes.range(..=0).next_back();
+        self.start
+            .zip(last_early_hole)
+            .is_some_and(|(start, (end, _))| *end > start)
+    }
+
+    /// Whether one byte with this number is a keep-alive probe: the receiver has just acknowledged the number, and an
+    /// earlier segment has had it.
+    pub fn is_probed_at(&self, number: u32) -> bool {
+        let (offset, end) = (self.offset(number), self.acknowledged);
+        let fills_hole = self
+            .holes
+            .range(end..)
+            .next()
+            .is_some_and(|(_, (start, _))| *start < end);
+        offset + 1 == end && !fills_hole && !self.precedes_start(number)
+    }
+
+    fn offset(&self, number: u32) -> i64 {
         self.next
             + i64::from(
                 number
@@ -42,7 +99,7 @@ impl SequenceSpace {
     }
 
     pub fn is_plausible(&self, number: u32) -> bool {
-        (0..=self.next + WINDOW).contains(&self.offset(number))
+        (self.start.unwrap_or(0)..=self.next + WINDOW).contains(&self.offset(number))
     }
 
     /// Whether the receiver may accept a reset with this number. Some hosts do not count their FIN.
@@ -74,13 +131,16 @@ impl SequenceSpace {
         self.acknowledged = self.acknowledged.max(self.offset(number));
     }
 
-    /// Takes a segment of the sender. Returns whether it has numbers that were not known to be sent.
+    /// Takes a segment of the sender. Returns whether the segment has numbers that were not known to be sent.
     pub fn send(&mut self, sequence: u32, length: u32, is_fin: bool, stamp_ns: u64) -> bool {
         let (start, known) = (self.offset(sequence), self.next);
         let end = start + i64::from(length);
         self.reach(sequence, stamp_ns);
         if length > 0 {
             self.fill(start..end);
+            if self.start.is_none() && start >= -MAX_EARLY_BYTES {
+                self.lowest = self.lowest.min(start);
+            }
         }
         if end > known {
             (self.next, self.current_ns) = (end, stamp_ns);
@@ -103,9 +163,15 @@ impl SequenceSpace {
         }
     }
 
+    pub fn forget_old_holes(&mut self) {
+        while self.holes.len() > RECENT_HOLES {
+            self.holes.pop_first();
+        }
+    }
+
     pub fn take_holes(&mut self, until_ns: u64) -> impl Iterator<Item = Range<u64>> {
         self.holes
-            .extract_if(.., move |_, (_, period)| period.end <= until_ns)
+            .extract_if(1.., move |_, (_, period)| period.end <= until_ns)
             .map(|(_, (_, period))| period)
     }
 }

@@ -27,6 +27,8 @@ fn script(text: &str) -> Vec<Vec<u8>> {
             .chars()
             .filter_map(|flag| Some(1 << "FSRPA".find(flag)?))
             .sum();
+        // No checksum, as behind a NIC that offloads it.
+        frame[50..52].fill(0);
         frame
     }))
 }
@@ -140,13 +142,185 @@ fn only_an_answered_syn_replaces_an_established_connection() {
     ] {
         let (frames, mut decoder, mut connection) = (script(text), Decoder::default(), Connection::default());
         let found = Vec::from_iter(
-            stamped(&frames).filter_map(|frame| Some(connection.add(decoder.add(frame)?)?.stamp_ns / SECOND)),
+            stamped(&frames)
+                .filter_map(|frame| Some(connection.add(decoder.add(frame)?).begun()?.stamp_ns / SECOND)),
         );
         assert_eq!(
             (&found[..], connection.has_handshake()),
             (starts, has_handshake),
             "{text}"
         );
+    }
+}
+
+/// The connection after these frames, and where it has placed each one.
+fn placed(frames: &[Vec<u8>]) -> (Connection, Vec<Placement>) {
+    let (mut decoder, mut connection) = (Decoder::default(), Connection::default());
+    let places = stamped(frames).map(|frame| connection.add(decoder.add(frame).unwrap()));
+    let places = places.collect();
+    (connection, places)
+}
+
+/// The initial numbers of the client and the server.
+fn initial_numbers(frames: &[Vec<u8>]) -> [Option<u32>; 2] {
+    let (connection, _) = placed(frames);
+    let client = connection.client().unwrap();
+    [client, 1 - client].map(|direction| connection.initial_number(direction))
+}
+
+/// What follows the SYN-ACK of `H`: the server greets, the client asks, and both close.
+const DIALOGUE: &str =
+    ">A 101 501, <A 501 101 7, >A 101 508, >A 101 508 5, <A 508 106 9, >FA 106 517, <FA 517 107, >A 107 518";
+
+/// Moves the frames of one direction back by `places`.
+fn delayed(frames: &[Vec<u8>], like: &[u8], places: usize) -> Vec<Vec<u8>> {
+    let mut numbered = Vec::from_iter(frames.iter().cloned().enumerate());
+    numbered.sort_by_key(|(at, frame)| {
+        2 * at
+            + if frame[26..30] == like[26..30] {
+                2 * places + 1
+            } else {
+                0
+            }
+    });
+    numbered.into_iter().map(|(_, frame)| frame).collect()
+}
+
+#[test]
+fn acknowledgment_chooses_among_syn_acks_in_any_order() {
+    for others in [[77, 400], [900, 600], [900_000_500, 3_400_000_000u32]] {
+        for chosen in 0..3 {
+            let mut answers = Vec::from(others.map(|number| format!("<SA {number} 101")));
+            answers.insert(chosen, "<SA 500 101".into());
+            let frames = script(&format!(">S 100 0, {}, {DIALOGUE}", answers.join(", ")));
+            for (direction, places) in
+                (0..2).flat_map(|direction| (0..frames.len()).map(move |at| (direction, at)))
+            {
+                let frames = delayed(&frames, &frames[direction], places);
+                let (proof, case) = (of_tcp(&frames), format!("{answers:?} {direction} {places}"));
+                assert!(proof.is_unbroken() && proof.end == Closed, "{case}: {proof:?}");
+                assert_eq!(initial_numbers(&frames), [Some(100), Some(500)], "{case}");
+            }
+            assert_eq!(initial_numbers(&frames[1..]), [None, Some(500)]);
+            assert_eq!(of_tcp(&frames[1..]).holes, []);
+        }
+    }
+}
+
+#[test]
+fn flood_of_syn_acks_displaces_neither_the_first_nor_the_last() {
+    let flood = Vec::from_iter((1..=40).map(|number| format!("<SA {} 101", number * 50_000_000))).join(", ");
+    for (before, after, is_kept) in [
+        ("", &flood[..], true),
+        (&flood, "", true),
+        (&flood, &flood, false),
+    ] {
+        let parts = [">S 100 0", before, "<SA 500 101", after, DIALOGUE];
+        let frames = script(&Vec::from_iter(parts.into_iter().filter(|part| !part.is_empty())).join(", "));
+        assert_eq!(
+            within(FlowKind::Tcp, &frames, 999, &[(0, 999)]).is_unbroken(),
+            is_kept
+        );
+        assert_eq!(initial_numbers(&frames)[1], is_kept.then_some(500));
+    }
+}
+
+#[test]
+fn forged_answer_with_data_does_not_outvote_the_client() {
+    let text = format!(">S 100 0, <SA 900000000 101, <A 900000001 101 9, <SA 500 101, {DIALOGUE}");
+    assert_eq!(initial_numbers(&script(&text)), [Some(100), Some(500)]);
+}
+
+#[test]
+fn late_syn_belongs_to_its_connection_in_any_state() {
+    let whole = script(&format!(">S 100 0, <SA 500 101, {DIALOGUE}"));
+    for earlier in [
+        "",
+        ">S 70000000 0, <RA 0 70000001",
+        ">S 70000000 0, <SA 90000000 70000001, >A 70000001 90000001",
+    ] {
+        let earlier = if earlier.is_empty() {
+            vec![]
+        } else {
+            script(earlier)
+        };
+        for place in 1..whole.len() {
+            let mut frames = whole.clone();
+            frames[..=place].rotate_left(1);
+            let proof = of_tcp(&[&earlier[..], &frames].concat());
+            assert!(proof.is_unbroken() && proof.end == Closed, "{place}: {proof:?}");
+        }
+    }
+    for text in [
+        "<RA 0 101, >S 100 0",
+        "<SA 500 101, <RA 501 101, >S 100 0",
+        "<SA 500 101, <A 501 101 5, <RA 506 101, >S 100 0",
+        ">A 106 501 5, >A 101 501 5, <SA 500 101, >S 100 0, >R 111 0",
+    ] {
+        let proof = of_tcp(&script(text));
+        assert!(proof.is_unbroken() && proof.end == Closed, "{text}: {proof:?}");
+    }
+}
+
+#[test]
+fn late_syn_proves_no_opening_that_the_numbers_contradict() {
+    let idle = ["<A 501 106"; 61].join(", ");
+    for text in [
+        "<SA 500 101, <A 501 101 5, >S 90 0",
+        ">A 106 501 5, <SA 500 101, >S 100 0",
+        ">A 106 501 5, >A 96 501 5, <SA 500 106, >S 105 0",
+        &format!(">A 101 501 5, {idle}, >S 100 0, <SA 500 101"),
+    ] {
+        assert_eq!(of_tcp(&script(text)).missing_opening_ns, Some(0), "{text}");
+    }
+}
+
+#[test]
+fn probe_repeats_the_last_acknowledged_number() {
+    for (text, is_probe) in [
+        ("H, >A 100 501 1", true),
+        ("H, >A 101 501 5, <A 501 106, >A 105 501 1", true),
+        ("H, >FA 101 501, <A 501 102, >A 101 501 1", true),
+        ("H, >A 101 501 5, >A 105 501 1", false),
+        ("H, >A 101 501 5, <A 501 106, >A 104 501 1", false),
+        ("H, >A 101 501 5, <A 501 106, >A 105 501 2", false),
+        ("H, >A 101 501 4, <A 501 106, >A 105 501 1", false),
+        ("H, >FA 101 501, <A 501 102, >FA 101 501", false),
+        ("<A 501 106, >A 105 501 1", false),
+    ] {
+        assert_eq!(
+            placed(&script(text)).1.last() == Some(&Placement::Probe),
+            is_probe,
+            "{text}"
+        );
+    }
+}
+
+#[test]
+fn reset_with_a_wrong_checksum_counts_only_where_analyzers_get_it() {
+    use trawl_inspection::checksums::{Checksums, fold, pseudo_header_sum, sum};
+    for (right, end) in [(&[][..], Closed), (&[1], Closed), (&[0, 3], Closed), (&[0], Open)] {
+        let mut frames = script("H, >R 101 0");
+        for (at, frame) in frames.iter_mut().enumerate() {
+            frame[24..26].fill(0);
+            let tcp =
+                fold(u64::from(pseudo_header_sum(&frame[26..34], 6, 20)) + u64::from(sum(&frame[34..])));
+            let [ip, tcp] = [!sum(&frame[14..34]), !tcp ^ u16::from(!right.contains(&at))];
+            frame[24..26].copy_from_slice(&ip.to_be_bytes());
+            frame[50..52].copy_from_slice(&tcp.to_be_bytes());
+        }
+        assert_eq!(of_tcp(&frames).end, end, "{right:?}");
+        let (mut checksums, mut passed) = (Checksums::default(), Vec::new());
+        for (at, bytes) in frames.iter().enumerate() {
+            let frame = trawl_inspection::Frame {
+                bytes,
+                wire_length: 54,
+                stamp_ns: 0,
+            };
+            checksums.push(frame, at, |_, at| passed.push(at));
+        }
+        checksums.expire(u64::MAX, |_, at| passed.push(at));
+        assert_eq!(passed.contains(&3), end == Closed, "{right:?}");
     }
 }
 

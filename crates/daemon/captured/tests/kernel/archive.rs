@@ -30,10 +30,13 @@ impl<'a> Sensor<'a> {
         let mut command = host.daemon_command(arguments);
         command.arg("--archive-dir").arg(directory);
         let daemon = host.start_daemon(command);
+        let attachment = attach(&host.client(), mirror(NEAR)).await;
+        // A UDP flow is whole only after five seconds of recorded silence.
+        tokio::time::sleep(Duration::from_millis(5500)).await;
         Self {
             host,
             daemon,
-            _attachment: attach(&host.client(), mirror(NEAR)).await,
+            _attachment: attachment,
             far: host.sender(FAR),
         }
     }

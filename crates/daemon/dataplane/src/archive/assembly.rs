@@ -10,7 +10,7 @@ use trawl_history::archive::{FlowPart, Gap, StoredEvent, StoredFlow};
 use trawl_history::{Packet, RingAndNic};
 use trawl_proof::{FlowEnd, FlowKind, Periods, prove};
 
-use super::{SAME_STAMP_NS, STAMP_DELAY_NS, gaps, logged_frame, proof_frame};
+use super::{SAME_STAMP_NS, STAMP_DELAY_NS, gaps, logged_frame, proof_frame, start};
 
 /// The least that a snaplen keeps of a frame.
 const COMPARED_BYTES: usize = 64;
@@ -54,7 +54,7 @@ fn flow_kind(parts: &[&FlowPart], packets: &[Packet<'_>]) -> FlowKind {
     flow.map_or(FlowKind::Tcp, |flow| FlowKind::of_protocol(flow.protocol))
 }
 
-/// Whether 0.3.0, which marked no key, has stored a tunnel. It left out the frames that carried IP, and stated no gap.
+/// Whether 0.3.0, which marked no key, has stored a tunnel. That release left out the frames that carried IP, and stated no gap.
 fn is_tunnel_without_payload(parts: &[&FlowPart], packets: &[Packet<'_>]) -> bool {
     !parts.iter().all(|part| part.flow.is_connectionless())
         && innermost_flow(packets).is_some_and(|flow| flow.may_be_tunnel())
@@ -94,7 +94,7 @@ pub(super) fn assemble(flow: &StoredFlow) -> AssembledFlow<'_> {
         .map(|part| part.period.end)
         .min()
         .filter(|_| !flow.is_cut);
-    // An event that was read again after a restart has parts that know nothing of its flow, and they must not lengthen it.
+    // An event that was read again after a restart has parts that know nothing of its flow, and those must not lengthen the flow.
     let until_ns = ended_ns
         .or(parts.iter().map(|part| part.period.end).max())
         .unwrap_or(0);
@@ -122,6 +122,7 @@ pub(super) fn assemble(flow: &StoredFlow) -> AssembledFlow<'_> {
     if is_tunnel_without_payload(&parts, &packets) {
         gaps.push(Gap::new(OmissionCause::NotArchived, window.clone()));
     }
+    gaps.extend(missing_silence(&parts, &packets, &gaps));
     let has_own_packets = has_own_packets(&flow.event, &packets, &gaps);
     gaps.extend(logged_frame::insert(flow, &mut packets, &mut window));
     let end = add_proved_gaps(kind, &packets, has_own_packets, &window, &mut gaps);
@@ -147,7 +148,27 @@ pub(super) fn assemble(flow: &StoredFlow) -> AssembledFlow<'_> {
     }
 }
 
-/// Whether the packets begin with the connection of the event. They may be of a later one if they all follow the event, or
+/// The gap before a connectionless flow, unless a part with the first packet has recorded enough silence before that packet.
+/// A part without a record of its silence had all that can be needed, or is of a release that did not look.
+fn missing_silence(parts: &[&FlowPart], packets: &[Packet<'_>], gaps: &[Gap]) -> Option<Gap> {
+    let first_ns = packets.first()?.stamp_ns;
+    let is_first = |packet: Packet<'_>| packet.stamp_ns == first_ns;
+    let since_ns = |part: &&FlowPart| {
+        let unknown = part
+            .gaps
+            .iter()
+            .find(|gap| gap.cause == OmissionCause::OpeningMissing);
+        unknown.map_or(0, |gap| gap.period.end)
+    };
+    let firsts = parts
+        .iter()
+        .filter(|part| part.records.packets().next().is_some_and(is_first));
+    let since_ns = firsts.map(since_ns).min().filter(|ns| *ns > 0)?;
+    (start::silent_from_ns(packets, &gaps::periods(gaps))? < since_ns)
+        .then(|| Gap::new(OmissionCause::OpeningMissing, 0..first_ns))
+}
+
+/// Whether the packets begin with the connection of the event. The connection may be a later one if all packets follow the event, or
 /// if the start of a flow that was alerted at its timeout lies in a gap.
 fn has_own_packets(event: &StoredEvent, packets: &[Packet<'_>], gaps: &[Gap]) -> bool {
     packets.first().is_some_and(|first| {
@@ -241,7 +262,8 @@ fn remaining_gaps(parts: &[&FlowPart], packets: &[Packet<'_>]) -> Vec<Gap> {
     let mut stated = Vec::from_iter(
         parts
             .iter()
-            .flat_map(|part| part.gaps.iter().map(move |gap| (part, gap))),
+            .flat_map(|part| part.gaps.iter().map(move |gap| (part, gap)))
+            .filter(|(_, gap)| gap.cause != OmissionCause::OpeningMissing),
     );
     stated.sort_by_key(|(_, gap)| gap.period.start);
     let (mut remaining, mut counted_until_ns) = (Vec::new(), 0);

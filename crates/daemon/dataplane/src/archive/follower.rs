@@ -31,8 +31,6 @@ use rules::FlowRules;
 pub(super) use rules::{EvictedRules, MAX_SHARING_AGE_NS};
 use vlans::VlanDirections;
 
-/// The analyzer may have missed the first packets of a flow. Where no SYN shows the start, losses count from so much earlier.
-const UNSEEN_START_NS: u64 = 5_000_000_000;
 /// How long before its event a flow is taken to begin when nothing shows its start.
 const ASSUMED_AGE_NS: u64 = 60_000_000_000;
 
@@ -64,37 +62,39 @@ fn flow_of(flow: &FlowIdentity) -> Flow {
 
 pub(super) struct Follower {
     pub tag: FlowTag,
-    /// With the rule under which it is stored.
+    /// With the rule under which the flow is stored.
     pub terms: ArchiveTerms,
     pub rules: FlowRules,
-    /// What it and the earlier followers of its flow have deposited.
+    /// What this follower and the earlier ones of the flow have deposited.
     total_bytes: u64,
-    /// The limit for its past and its first room.
+    /// The limit for the flow's past and its first room.
     max_bytes: usize,
     flow: FlowIdentity,
     kind: FlowKind,
     key: FlowKey,
     vlans: VlanDirections,
-    /// Until the frames from before it began are all there.
+    /// Present until all frames from before the follower began have arrived.
     past: Option<Box<PendingPast>>,
     /// Where the flow begins, and where its next part does.
     start_ns: u64,
     from_ns: u64,
-    /// How long before its next part the losses of the tap concern it.
+    /// How long before the next part the losses of the tap concern the flow.
     loss_lead_ns: u64,
-    /// The losses of earlier engines, until its next part has counted them.
+    /// For a connectionless flow: the time from which the stores show that the flow had not begun. Taken by the first part.
+    silent_since_ns: Option<u64>,
+    /// The losses of earlier engines, until the next part has counted those losses.
     earlier_losses: Vec<Loss>,
     /// Whether the flow begins in a part of a history on disk that has no encryption.
     has_unauthenticated_past: bool,
     /// For a flow from before a restart: whether its connection was open then.
     resumed: Option<bool>,
-    /// It takes no frame from this time on.
+    /// The follower takes no frame from this time on.
     end_ns: u64,
     /// These three are not deposited yet. The time of an event is not in the future.
     records: Records,
     gaps: Vec<Gap>,
     events: Vec<(u64, ArchiveEvent)>,
-    /// The bytes that it may still take. `None` once a frame had no room.
+    /// The bytes that the follower may still take. `None` once a frame had no room.
     room: Option<usize>,
     /// Between these times, around its first event, the limit has cut nothing.
     uncut_from_ns: u64,
@@ -110,7 +110,7 @@ pub(super) struct Follower {
     last_event: Now,
     pub last_frame: Now,
     deposited_at: Instant,
-    /// Since when it has had something to deposit.
+    /// Since when the follower has had something to deposit.
     waiting_since_ns: Option<u64>,
     has_failed: Arc<AtomicBool>,
 }
@@ -138,6 +138,7 @@ impl Follower {
             start_ns: 0,
             from_ns: 0,
             loss_lead_ns: 0,
+            silent_since_ns: None,
             earlier_losses: Vec::new(),
             has_unauthenticated_past: false,
             resumed: None,
@@ -203,7 +204,7 @@ impl Follower {
         }
     }
 
-    /// From this time on it has the packets of an event, wherever a pending past shows the flow to begin.
+    /// From this time on the follower has the packets of an event, wherever a pending past shows the flow to begin.
     fn covered_from_ns(&self) -> u64 {
         let start_ns = match &self.past {
             Some(past) => self.flow.start_ns.unwrap_or(u64::MAX).min(past.event_ns),
@@ -312,7 +313,7 @@ impl Follower {
         self.end_ns < u64::MAX
     }
 
-    /// Whether only a timeout can give it anything to do.
+    /// Whether only a timeout can give the follower anything to do.
     pub fn is_idle(&self) -> bool {
         self.past.is_none()
             && self.records.bytes() == 0
@@ -329,7 +330,7 @@ impl Follower {
         self.records.bytes() + self.past.as_ref().map_or(0, |past| past.buffered_bytes())
     }
 
-    /// Whether it follows the flow of an event with its tag, with the same limits. Only TCP shows where a new flow begins.
+    /// Whether this follower has the flow of an event with the same tag, and the same limits. Only TCP shows where a new flow begins.
     pub fn is_for(&self, ArchiveEvent { flow, terms, .. }: &ArchiveEvent) -> bool {
         let is_same_flow = flow.start_ns == self.flow.start_ns
             || (self.kind != FlowKind::Tcp
@@ -343,7 +344,7 @@ impl Follower {
         !self.is_ending() && has_its_terms && flow.vlans == self.flow.vlans && is_same_flow
     }
 
-    /// Takes a further event, or returns it if its packets may be missing. An event renews the room for what follows it.
+    /// Takes a further event, or returns the event if its packets may be missing. An event renews the room for later frames.
     pub fn join(&mut self, event: ArchiveEvent, evicted: &EvictedRules, now: Now) -> Option<ArchiveEvent> {
         if let Some(past) = self.past.as_mut().filter(|past| past.awaits_queues()) {
             past.deferred.push(event);

@@ -4,8 +4,8 @@ use std::time::{Duration, Instant};
 
 use proptest::prelude::*;
 use trawl_control::{
-    ArchiveEvent, ArchiveRule, ArchiveTerms, Authentication, CaptureMode, FlowIdentity, OmissionCause,
-    TapIdentity,
+    ArchiveEvent, ArchiveOutcome, ArchiveRule, ArchiveTerms, Authentication, CaptureMode, FlowIdentity,
+    OmissionCause, TapIdentity,
 };
 use trawl_filter::decode;
 use trawl_fixtures::encapsulations::{Conversation, Encapsulation};
@@ -83,6 +83,10 @@ impl Harness {
 
     /// The live frames arrive before the past.
     fn with_live(events: Vec<ArchiveEvent>, past: &[Packet<'_>], live: &Chunk) -> Self {
+        Self::recording_since(0, events, past, live)
+    }
+
+    fn recording_since(from_ns: u64, events: Vec<ArchiveEvent>, past: &[Packet<'_>], live: &Chunk) -> Self {
         let (mut followers, now, count) = (
             Followers::new(1),
             Now {
@@ -98,6 +102,7 @@ impl Harness {
                 id,
                 QueuePast {
                     records: past.into(),
+                    from_ns,
                     ..QueuePast::default()
                 },
                 now,
@@ -221,6 +226,59 @@ fn tunnel_that_0_3_0_stored_states_its_missing_frames() {
     flow.parts.iter_mut().for_each(|part| part.flow = unmarked);
     let stored = assemble(&flow);
     assert_eq!(stored.gaps, [Gap::new(OmissionCause::NotArchived, stored.window)]);
+}
+
+#[test]
+fn silence_before_datagrams_must_exceed_their_longest_pause() {
+    const PROTOCOL: usize = 23;
+    const SECOND: u64 = 1_000_000_000;
+    let mut datagram = [Conversation::IP4.frames(&[]).remove(0)];
+    datagram[0][PROTOCOL] = 17;
+    // The seconds that were recorded before the first datagram, the pause after it, and the end of an outage.
+    for (recorded, pause, link_up, is_whole) in [
+        (4, 0, None, false),
+        (5, 0, None, true),
+        (64, 60, None, false),
+        (65, 60, None, true),
+        (360, 359, None, true),
+        (999, 0, Some(4), false),
+        (999, 0, Some(5), true),
+    ] {
+        let (mut alert, first) = (event(40_000, 1), packets(&datagram)[0]);
+        alert.flow.protocol = 17;
+        let past = [
+            first,
+            Packet {
+                stamp_ns: EVENT_NS + pause * SECOND,
+                ..first
+            },
+        ];
+        let mut harness = Harness::recording_since(
+            EVENT_NS - recorded * SECOND,
+            vec![alert],
+            &past,
+            &Chunk::default(),
+        );
+        let outage = link_up.map(|seconds| Gap::new(OmissionCause::LinkDown, 0..EVENT_NS - seconds * SECOND));
+        harness.tap.outages.extend(outage);
+        let deposits = [harness.pass(1), harness.pass(1000)];
+        // The second datagram comes after the receipt, unless there is no pause.
+        let outcome = deposits[0][0].receipts[0].outcome;
+        assert_eq!(
+            outcome == ArchiveOutcome::Whole,
+            is_whole || pause > 0,
+            "{recorded}"
+        );
+        let parts = Vec::from_iter(deposits.into_iter().flatten().flat_map(|deposit| deposit.parts));
+        let flow = StoredFlow {
+            event: parts[0].events[0].clone(),
+            parts,
+            is_cut: false,
+            authentication: Authentication::NoKey,
+        };
+        let expected = (!is_whole).then(|| Gap::new(OmissionCause::OpeningMissing, 0..EVENT_NS));
+        assert_eq!(assemble(&flow).gaps, Vec::from_iter(expected), "{recorded}");
+    }
 }
 
 #[test]

@@ -328,6 +328,15 @@ impl<'a> Oracle<'a> {
         })
     }
 
+    /// Whether memory may lack the silence that datagrams need before them: their longest pause, and a few seconds.
+    fn may_lack_silence(&self, file: &ExportedFile) -> bool {
+        let pauses = file.frames.windows(2).map(|pair| pair[1].0 - pair[0].0);
+        let from_ns = file.frames[0].0 - pauses.max().unwrap_or(0) - 7 * SECOND;
+        let period = from_ns..self.alert.arrival_ns + SECOND;
+        !self.is_tcp
+            && (from_ns < BOOT_NS || self.scenario.has(&[Churn, FlowFlood, Restart, PowerCut], period))
+    }
+
     fn is_whole(&self, file: &ExportedFile) -> Finding {
         let (manifest, timeout) = (
             &file.manifest,
@@ -349,6 +358,9 @@ impl<'a> Oracle<'a> {
             due.iter().all(|frame| has(file, frame)),
             "all had room, and a frame is missing",
         )?;
+        if states(file, OmissionCause::OpeningMissing) && self.may_lack_silence(file) {
+            return require(manifest.omissions.len() == 1, "all had room, and a gap is stated");
+        }
         require(
             manifest.omissions.is_empty() && manifest.covered_from == manifest.requested_from,
             "all had room, and a gap is stated",

@@ -3,6 +3,7 @@
 use trawl_control::{ArchiveEvent, ArchiveOutcome, MissCause, Receipt};
 use trawl_history::Packet;
 use trawl_history::archive::{FlowPart, Gap, StoredEvent};
+use trawl_proof::FlowKind;
 
 use super::{Follower, TapState};
 use crate::archive::{SAME_STAMP_NS, logged_frame};
@@ -21,6 +22,7 @@ impl Follower {
     ) -> Vec<Receipt> {
         let (mut receipts, mut overflow, mut logged_parts) = (Vec::new(), Vec::<FlowPart>::new(), Vec::new());
         let without_period = || self.empty_part(self.start_ns..self.start_ns);
+        let lacks_opening = self.kind == FlowKind::Tcp && self.connection.has_opening() != Some(true);
         for (event_ns, event) in events {
             let until_event =
                 &packets[..packets.partition_point(|packet| packet.stamp_ns <= event_ns + SAME_STAMP_NS)];
@@ -38,7 +40,9 @@ impl Follower {
             };
             let outcome = match miss {
                 Some(_) if logged.is_none() => ArchiveOutcome::Missing,
-                None if self.incomplete_from_ns > event_ns + SAME_STAMP_NS => ArchiveOutcome::Whole,
+                None if !lacks_opening && self.incomplete_from_ns > event_ns + SAME_STAMP_NS => {
+                    ArchiveOutcome::Whole
+                }
                 _ => ArchiveOutcome::Partial,
             };
             receipts.push(Receipt {
@@ -97,7 +101,7 @@ impl Follower {
                 MissCause::NotRecorded
             });
         }
-        // An outage is rounded outwards, and the analyzer has seen no packet within it either.
+        // An outage is rounded outwards, and the analyzer has seen no packet within the outage either.
         let is_in_gap = gaps
             .iter()
             .any(|gap| gap.interface.is_none() && gap.period.contains(&event_ns));

@@ -12,7 +12,7 @@ use trawl_history::{Packet, RingAndNic, Stage};
 use trawl_proof::{ConnectionState, FlowKind};
 
 use super::{Follower, OpenFlow};
-use crate::archive::{REORDER_NS, SAME_STAMP_NS, gaps, proof_frame};
+use crate::archive::{REORDER_NS, SAME_STAMP_NS, gaps, proof_frame, start};
 use crate::capture::loss_samples::LossSamples;
 use crate::capture::statistics::MeasuredLosses;
 use crate::ring::queue::Frame;
@@ -24,7 +24,7 @@ pub(super) const OPEN_TIMEOUT: Duration = Duration::from_secs(7500);
 const MAX_DELAY: Duration = Duration::from_secs(60);
 /// Frames after a reset may refute the end that is stored, so they wait only this long.
 const MAX_DELAY_AFTER_END: Duration = Duration::from_secs(1);
-/// A flow's first SYN may follow its event by so much, if it was sent again or the clocks differ.
+/// A flow's first SYN may follow its event by this time, if the SYN was sent again or the clocks differ.
 const LATE_OPENING_NS: u64 = 2_000_000_000;
 
 /// What is known of the tap, whatever the flow.
@@ -123,7 +123,7 @@ impl Follower {
         self.end_ns > tap.reached_ns
     }
 
-    /// Whether its connection is open. After a restart, no frame may have shown that yet.
+    /// Whether the flow's connection is open. After a restart, no frame may have shown that yet.
     pub(super) fn is_open(&self) -> bool {
         match self.connection.state() {
             ConnectionState::Unestablished => self.resumed == Some(true),
@@ -188,9 +188,8 @@ impl Follower {
         let mut parts = divide(&self.empty_part(period.clone()), packets, &gaps);
         if self.connection.has_opening() == Some(true) {
             self.loss_lead_ns = 0;
-        } else if self.kind == FlowKind::Tcp {
-            self.incomplete_from_ns = 0;
         }
+        self.note_silence(packets, &gaps, tap, &mut parts[0]);
         let concerned = period.start.saturating_sub(take(&mut self.loss_lead_ns))..period.end;
         let is_shunted = gaps.iter().any(|gap| gap.cause == OmissionCause::Shunted);
         let (mut lost, last) = (tap.losses(&concerned, is_shunted), parts.len() - 1);
@@ -249,7 +248,30 @@ impl Follower {
         }
     }
 
-    /// Follows the state of the connection. Ends the flow, and returns true, when another one takes its ports.
+    /// Stores in the first part of a connectionless flow how far back its silence is known, because later pauses of the flow
+    /// can show that the silence was too short. The gap lies before the part's period, and so is no gap of the part.
+    fn note_silence(&mut self, packets: &[Packet<'_>], gaps: &[Gap], tap: &TapState, first: &mut FlowPart) {
+        let Some(recorded_ns) = self.silent_since_ns.take() else {
+            return;
+        };
+        let outages = tap
+            .outages
+            .iter()
+            .filter(|outage| outage.period.start < self.start_ns);
+        let since_ns = outages
+            .map(|outage| outage.period.end.min(self.start_ns))
+            .fold(recorded_ns, u64::max);
+        if self.start_ns - since_ns < start::MAX_SILENCE_NS {
+            first
+                .gaps
+                .push(Gap::new(OmissionCause::OpeningMissing, 0..since_ns));
+        }
+        if start::silent_from_ns(packets, &gaps::periods(gaps)).is_some_and(|ns| ns < since_ns) {
+            self.incomplete_from_ns = 0;
+        }
+    }
+
+    /// Follows the state of the connection. Ends the flow, and returns true, when another connection takes the ports.
     fn track(&mut self, packets: &[Packet<'_>]) -> bool {
         for packet in packets {
             let segment = self
@@ -257,7 +279,7 @@ impl Follower {
                 .add(proof_frame(packet))
                 .filter(|_| self.kind == FlowKind::Tcp);
             self.first_ns = self.first_ns.min(packet.stamp_ns);
-            let Some(syn) = segment.and_then(|segment| self.connection.add(segment)) else {
+            let Some(syn) = segment.and_then(|segment| self.connection.add(segment).begun()) else {
                 continue;
             };
             let tolerance_ns = match syn.stamp_ns > self.first_ns {

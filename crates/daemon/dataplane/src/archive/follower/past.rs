@@ -10,7 +10,7 @@ use trawl_history::Packet;
 use trawl_history::archive::{Gap, Records};
 use trawl_proof::{Connection, Decoder, FlowKind, Frame, Periods};
 
-use super::{Follower, STAMP_DELAY_NS, UNSEEN_START_NS, flow_of};
+use super::{Follower, STAMP_DELAY_NS, flow_of};
 use crate::archive::assembly::identity;
 use crate::archive::messages::{QueuePast, bytes_of};
 use crate::archive::{REORDER_NS, SAME_STAMP_NS, gaps, limit, proof_frame, start};
@@ -76,7 +76,7 @@ fn in_order<'a>(earlier: impl Iterator<Item = Packet<'a>>, later: &'a Records) -
 
 /// What the frames of a flow show of its numbers.
 struct SequenceFacts {
-    /// Whether they begin with the handshake of their only connection.
+    /// Whether the frames begin with the handshake of their only connection.
     has_handshake: bool,
     has_opening: bool,
     /// The beginning of the first hole in sequence numbers, and in fragments.
@@ -95,7 +95,7 @@ impl SequenceFacts {
                 ..proof_frame(packet)
             };
             if let Some(segment) = decoder.add(frame) {
-                openings.extend(connection.add(segment));
+                openings.extend(connection.add(segment).begun());
                 has_handshake |= connection.has_handshake()
                     && matches!(openings[..], [syn] if syn.stamp_ns <= from_ns + SAME_STAMP_NS);
             }
@@ -108,6 +108,22 @@ impl SequenceFacts {
             fragment_hole_ns: first(decoder.take_holes(u64::MAX)),
         }
     }
+}
+
+/// The time from which the stores would have every frame of a flow, up to its start. A mark of bulk shows earlier frames.
+fn silent_since_ns(memory: &FlowStart, disk: &FoundFlow, start_ns: u64) -> u64 {
+    let on_disk = disk.starts.iter().chain(&disk.whole).cloned();
+    let recorded = Periods::from_iter(on_disk.chain(Some(memory.sure_from_ns..u64::MAX)));
+    let unrecorded = recorded.missing_in(&(0..start_ns));
+    let unknown = unrecorded
+        .iter()
+        .chain(&memory.bulk)
+        .chain(&disk.bulk)
+        .chain(&disk.cuts);
+    unknown
+        .filter(|period| period.start < start_ns)
+        .map(|period| period.end.min(start_ns))
+        .fold(0, u64::max)
 }
 
 impl Follower {
@@ -171,7 +187,7 @@ impl Follower {
         }
     }
 
-    /// The period that it needs from the flow history, which may be empty. `None` unless its past can be finished now
+    /// The period that the follower needs from the flow history, which may be empty. `None` unless the past can be finished now
     /// that all queues have come to this time.
     pub fn wanted_flow_start(&self, reached_ns: u64) -> Option<Range<u64>> {
         let past = self
@@ -182,7 +198,7 @@ impl Follower {
             .then(|| self.from_ns..past.seam_ns())
     }
 
-    /// Copies its frames from the flow history in memory.
+    /// Copies the frames of the flow from the flow history in memory.
     pub fn add_flow_start(&mut self, flows: &FlowsInMemory) {
         let Some(mut past) = self.past.take() else { return };
         let from_ns = self.from_ns;
@@ -205,7 +221,7 @@ impl Follower {
         self.past = Some(past);
     }
 
-    /// What it needs from disk. `None` if memory has the flow from its beginning, or lacks only bulk that no ring has.
+    /// What the follower needs from disk. `None` if memory has the flow from its beginning, or lacks only bulk that no ring has.
     pub fn wanted_from_disk(&self, disk_has_bulk: bool) -> Option<FlowQuery> {
         let past = self.past.as_ref()?;
         let memory = past.memory.as_ref()?;
@@ -217,7 +233,12 @@ impl Follower {
         let start_ns = found_ns.unwrap_or(self.from_ns);
         let numbers = SequenceFacts::of(&packets, start_ns);
         let lacks_opening = found_ns.is_some() && self.kind == FlowKind::Tcp && !numbers.has_opening;
-        let lacks_start = start_ns < self.recorded_from_ns(memory, &numbers, start_ns);
+        let own = &packets[packets.partition_point(|packet| packet.stamp_ns < start_ns)..];
+        let needed_ns = found_ns
+            .filter(|_| self.kind == FlowKind::Connectionless)
+            .and_then(|_| start::silent_from_ns(own, &gaps::periods(&self.gaps)))
+            .map_or(start_ns, |ns| ns.min(start_ns));
+        let lacks_start = needed_ns < self.recorded_from_ns(memory, &numbers, start_ns);
         let lacks_bulk =
             memory.bulk.iter().any(|bulk| bulk.end > start_ns) || numbers.fragment_hole_ns < past.seam_ns();
         (lacks_opening || lacks_start || (lacks_bulk && disk_has_bulk)).then(|| FlowQuery {
@@ -248,7 +269,9 @@ impl Follower {
         let (later, memory) = (take(&mut self.records), past.memory.take().unwrap_or_default());
         let mut packets = self.earlier_packets(&memory.records, &disk, &later);
         if let Some(start_ns) = self.find_start(&in_order(packets.iter().copied(), &later), past.event_ns) {
-            (self.start_ns, self.from_ns, self.loss_lead_ns) = (start_ns, start_ns, UNSEEN_START_NS);
+            (self.start_ns, self.from_ns, self.loss_lead_ns) = (start_ns, start_ns, start::MIN_SILENCE_NS);
+            self.silent_since_ns =
+                (self.kind == FlowKind::Connectionless).then(|| silent_since_ns(&memory, &disk, start_ns));
         }
         packets.retain(|packet| packet.stamp_ns >= self.from_ns);
         // The limit must not pass for a hole in the histories, so this comes first.

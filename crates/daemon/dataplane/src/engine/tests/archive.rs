@@ -4,7 +4,7 @@ mod sensor;
 
 use proptest::prelude::*;
 use trawl_control::ArchiveOutcome::{Missing, Partial, Whole};
-use trawl_control::OmissionCause::{FlowLimit, NotArchived, OnlyFlowStarts, SequenceGap};
+use trawl_control::OmissionCause::{FlowLimit, NotArchived, OnlyFlowStarts, OpeningMissing, SequenceGap};
 use trawl_control::{ArchiveEvent, ArchiveRule, ArchiveTerms, Authentication, FlowIdentity};
 use trawl_filter::Flow;
 use trawl_fixtures::encapsulations::{Conversation, Encapsulation, cases, fragments};
@@ -110,6 +110,30 @@ fn flow_is_whole_across_both_histories_and_queues() {
 }
 
 #[test]
+fn connection_with_a_late_syn_is_whole_from_both_histories() {
+    for (place, is_overwritten) in [(1, false), (4, false), (4, true), (7, true)] {
+        let (sensor, mut frames) = (Sensor::new(), Conversation::IP4.frames(&[]));
+        frames[..=place].rotate_left(1);
+        let stamps = sensor.send(&frames);
+        if is_overwritten {
+            sensor.overwrite_history();
+        }
+        let alert = [event(&frames[0], stamps[place], stamps[7])];
+        assert_eq!(sensor.archive(&alert), Whole, "{place}");
+        sensor.export(&alert[0]).assert_whole(&frames);
+    }
+}
+
+#[test]
+fn datagrams_right_after_the_sensor_starts_may_lack_their_start() {
+    let (sensor, frames) = (Sensor::opened_at(clock::realtime_ns()), datagrams(53, 0..3));
+    let alert = send_alert(&sensor, &frames);
+    assert_eq!(sensor.archive(&alert), Partial);
+    let export = sensor.export(&alert[0]);
+    assert_eq!((export.frames, export.causes), (frames, vec![OpeningMissing]));
+}
+
+#[test]
 fn flows_are_found_in_every_encapsulation_and_without_ports() {
     let mut icmp = datagrams(0, 0..5);
     icmp.iter_mut().for_each(|frame| frame[23] = 1);
@@ -157,12 +181,14 @@ fn fragments_follow_their_flow_in_either_order() {
 #[test]
 fn other_vlans_and_connections_on_the_same_ports_are_left_out() {
     let (sensor, frames) = (Sensor::new(), Conversation::IP4.frames(&[Encapsulation::Vlan]));
-    let changed = |at: usize| {
+    let changed = |places: &[usize]| {
         let mut other = frames.clone();
-        other.iter_mut().for_each(|frame| frame[at] ^= 1);
+        for frame in &mut other {
+            places.iter().for_each(|at| frame[*at] ^= 1);
+        }
         other
     };
-    let (other_vlan, other_connection) = (changed(15), changed(42));
+    let (other_vlan, other_connection) = (changed(&[15]), changed(&[42, 46]));
     sensor.send(&other_connection);
     let mut alert = send_alert(&sensor, &frames[..4]);
     alert[0].flow.vlans = vec![u16::from_be_bytes([frames[0][14], frames[0][15]]) & 0xfff];
@@ -383,7 +409,7 @@ fn backward_clock_step_leaves_an_open_end_and_archiving_goes_on() {
             .thread
             .is_finished()
     });
-    let after = send_alert(&sensor, &datagrams(80, 0..2));
+    let after = send_alert(&sensor, &Conversation::IP4.with_client_port(1).frames(&[]));
     assert_eq!(sensor.archive(&after), Whole);
     let export = sensor.export(&before[0]);
     export.assert_whole(&frames[..5]);

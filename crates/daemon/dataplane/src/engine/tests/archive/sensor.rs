@@ -88,8 +88,12 @@ pub struct Export {
 }
 
 impl Sensor {
-    /// Its complete history has 1 MiB, and its flow history too.
+    /// A sensor that has recorded ten seconds of silence. Its complete history has 1 MiB, and its flow history too.
     pub fn new() -> Self {
+        Self::opened_at(clock::realtime_ns() - 10_000_000_000)
+    }
+
+    pub fn opened_at(opened_ns: u64) -> Self {
         let directory = tempfile::tempdir().unwrap();
         let settings = ArchiveSettings {
             directory: directory.path().into(),
@@ -108,7 +112,7 @@ impl Sensor {
             Arc::new(Queue {
                 frames: Mutex::default(),
                 lost: 0.into(),
-                opened_ns: clock::realtime_ns(),
+                opened_ns,
                 wake,
             })
         });
