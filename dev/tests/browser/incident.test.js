@@ -6,7 +6,7 @@ const fs = require("node:fs");
 const readline = require("node:readline");
 const { after, before, test } = require("node:test");
 const { setTimeout: sleep } = require("node:timers/promises");
-const { as, checkLooks, open, reloadUntil, run, save, section, see, serve, startBrowser, stopAll, trawlctl } = require("./support.js");
+const { as, checkLooks, go, open, reloadUntil, run, save, section, see, serve, startBrowser, stopAll, trawlctl } = require("./support.js");
 
 const { DESK_NETNS, NODE_NETNS, WORK } = process.env;
 const IMPLANT = Buffer.concat([Buffer.from("MZ"), randomBytes(20_000)]);
@@ -108,4 +108,51 @@ test("two commands do the same", async () => {
   assert.match(await trawlctl("capture", "verify", `${WORK}/incident.tar`), /^verified: /m);
   await assert.rejects(trawlctl("capture", "handover", id, "-o", `${WORK}/denied.tar`, ...as("viewer")));
   assert.deepEqual(fs.readdirSync(WORK).filter((name) => name.startsWith("denied.tar")), []);
+});
+
+test("evidence from a timeline row is kept once, under the flow of that row", async (t) => {
+  const page = await open(t, (await serve("--open", id, ...as("analyst"))).link);
+  const before = new Set((await jobs("flow-")).map((job) => job.metadata.name));
+  await openTranscript(t, page, section(page, "Timeline of 192.0.2.11").getByRole("row", { name: /GET cdn-update/ }).first().getByRole("button"), HASH);
+  const [client, transcript] = [await page.locator(".transcript h2 .client").innerText(), page.url()];
+  for (let press = 0; press < 2; press++) {
+    await page.goto(transcript);
+    await page.getByRole("button", { name: "Keep as evidence" }).click();
+    await see(page.locator("main > p"), "Completed");
+  }
+  const kept = (await jobs("flow-")).map((job) => job.metadata.name).filter((name) => !before.has(name));
+  assert.equal(kept.length, 1);
+  assert.equal(await page.getByText("no longer had all").count(), 0);
+  await openTranscript(t, page, page.getByRole("button", { name: "Show the transcript" }), HASH);
+  assert.ok((await trawlctl("capture", "follow", kept[0], ...as("analyst"))).includes(HASH));
+
+  await go(page, "Captures");
+  await page.getByRole("searchbox").fill(client);
+  await page.keyboard.press("Enter");
+  await see(page, "captures have all of these words");
+  await page.getByRole("row", { name: client }).getByRole("link", { name: kept[0] }).click();
+  await page.getByRole("link", { name: "Show the record" }).click();
+  await see(section(page, "Packets"), kept[0]);
+});
+
+test("a cut from the history has what matched, and a worse cut does not displace it", async (t) => {
+  await curl("http://cdn-update.example/?q=minor");
+  let found;
+  for (let tries = 0; !(found = await trawlctl("search", "--rule", "1000109", "--name", "cdn-update.example", "-o", "json", ...as("analyst"))); tries++) {
+    assert.ok(tries < 30, "the request raises no alert");
+    await sleep(2000);
+  }
+  const minor = JSON.parse(found.split("\n")[0]).id;
+  const cut = (name, ...flags) => trawlctl("capture", "create", "--for", minor, "--source", "history", "--name", name, "--wait", ...flags, ...as("analyst"));
+  const [whole, headers] = ["whole", "headers"].map((word) => `${word}-${minor.slice(0, 8)}`);
+  await cut(whole);
+  assert.match(await trawlctl("capture", "follow", whole, ...as("analyst")), /^# rule: .*sid:1000109[^]*^>! GET \/\?q=minor/m);
+  await cut(headers, "--snaplen", "64");
+
+  const page = await open(t, (await serve("--open", minor, ...as("analyst"))).link);
+  await reloadUntil(page, section(page, "Packets").getByRole("row", { name: new RegExp(`${headers}.*Completed`) }));
+  await openTranscript(t, page, page.getByRole("button", { name: "Show the transcript" }), "GET /?q=minor");
+  await see(section(page, "What matched"), "sid:1000109");
+  await trawlctl("capture", "handover", minor, "-o", `${WORK}/minor.tar`, ...as("analyst"));
+  assert.ok((await run("tar", "--wildcards", "-xOf", `${WORK}/minor.tar`, "*/capture.pcapng")).includes("GET /?q=minor"));
 });

@@ -9,6 +9,7 @@ mod legal_hold;
 mod list;
 mod observation_file;
 mod printable;
+mod summary;
 mod watch;
 
 pub use adopt::adopt;
@@ -16,6 +17,7 @@ pub use create::create;
 pub use delete::delete;
 pub use legal_hold::legal_hold;
 pub use list::{list, list_warning, summaries};
+pub use summary::{CaptureSummary, flow_in_context};
 pub use watch::{NO_PACKETS, follow, is_empty, waiting_for, watch};
 
 /// The event that triggered a capture, or that a person requested it for.

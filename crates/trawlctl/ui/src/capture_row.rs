@@ -13,7 +13,9 @@ use trawl_api::{
 use trawl_policy::drill;
 
 use super::watch::{CacheEntry, Preview};
-use trawl_client::capture::{NO_PACKETS, event_of, is_empty, list_warning, waiting_for};
+use trawl_client::capture::{
+    CaptureSummary, NO_PACKETS, event_of, flow_in_context, is_empty, list_warning, waiting_for,
+};
 use trawl_client::search::describe::visible;
 use trawl_client::search::packets::CaptureState;
 
@@ -31,9 +33,7 @@ pub struct CaptureRow {
     pub policy: Option<ImmutablePolicyReference>,
     pub is_drill: bool,
     pub is_temporary: bool,
-    pub is_from_archive: bool,
-    pub has_context: bool,
-    /// Of its event or record.
+    /// The flow that the capture is filed under.
     pub flow: Option<String>,
     pub why: String,
     pub filter: Option<String>,
@@ -42,7 +42,6 @@ pub struct CaptureRow {
     /// The requested window around it, in words.
     pub window: String,
     pub size: Option<u64>,
-    pub has_file: bool,
     pub phase: Option<JobPhase>,
     /// Why it has Failed, or is still Pending.
     pub reason: Option<String>,
@@ -52,50 +51,37 @@ pub struct CaptureRow {
     pub is_empty: bool,
     /// What the switch lost.
     pub mirror: Option<Box<Condition>>,
-    pub origin: Origin,
+    pub summary: CaptureSummary,
     pub state: CaptureState,
     /// All that can be searched for, in lower case.
     search_text: String,
 }
 
-/// What ties a capture to the record that it was made for.
-pub struct Origin {
-    /// The id of the record, for a capture on request.
-    pub observation: Option<String>,
-    /// Of the event, for a capture of a policy.
-    pub fingerprint: Option<String>,
-    pub community_id: Option<String>,
-}
-
-impl Origin {
-    fn of(job: &CaptureJob) -> Self {
-        let trigger = job.spec.trigger.as_ref();
-        Self {
-            observation: job.annotations().get(OBSERVATION_ANNOTATION).cloned(),
-            fingerprint: trigger.map(|trigger| trigger.fingerprint.clone()),
-            community_id: trigger.and_then(|trigger| trigger.flow.as_ref()?.community_id.clone()),
-        }
-    }
-}
-
 impl CacheEntry for CaptureRow {
     type Object = CaptureJob;
 
-    fn new(job: CaptureJob, _previous: Option<&Self>, _now: Timestamp) -> Self {
+    fn new(job: CaptureJob, _previous: Option<&Self>, now: Timestamp) -> Self {
         let (name, why, created) = (job.name_any(), why(&job), created(&job));
         let (requester, is_drill) = (
             job.annotations().get(REQUESTER_ANNOTATION).cloned(),
             drill::is_drill(&job),
         );
-        let (origin, is_temporary, has_context) =
-            (Origin::of(&job), job.is_temporary(), job.spec.has_context());
+        let (summary, is_in_context) = (CaptureSummary::of(&job, now), flow_in_context(&job).is_some());
         let stated_flow = job
             .annotations()
             .get(FLOW_ANNOTATION)
             .map(|flow| visible(flow).replace(" -> ", " → "));
         let (spec, status) = (job.spec, job.status.unwrap_or_default());
         let is_from_archive = spec.is_from_archive();
-        let flow = event_of(&spec).and_then(|event| event.flow.clone());
+        // The event and the filter of such a capture are those of the alert, and not of the kept flow.
+        let event_flow = event_of(&spec)
+            .filter(|_| !is_in_context)
+            .and_then(|event| event.flow.as_ref());
+        let flow = event_flow.and_then(describe_flow).or(stated_flow);
+        let filter = spec
+            .filter
+            .clone()
+            .filter(|text| !text.is_empty() && !is_in_context);
         let policy = spec.policy_ref;
         let failure = status.failure.as_ref().map(|failure| failure.reason.to_string());
         let reason = failure.or_else(|| Some(waiting_for(&status)?.reason.clone()));
@@ -116,7 +102,8 @@ impl CacheEntry for CaptureRow {
         let (time, window) = (
             trigger_time.to_string(),
             match is_from_archive {
-                true if has_context => "its flow and context, from the archive".into(),
+                true if is_in_context => "the context of an alert, from the archive".into(),
+                true if summary.has_context => "its flow and context, from the archive".into(),
                 true => "its flow, from the archive".into(),
                 false => format!("{before}{} after", spec.duration),
             },
@@ -130,9 +117,9 @@ impl CacheEntry for CaptureRow {
             spec.target_node.as_deref(),
             requester.as_deref(),
             policy.as_ref().map(|policy| policy.name.as_str()),
-            spec.filter.as_deref(),
-            flow.as_ref().and_then(|flow| flow.source_ip.as_deref()),
-            flow.as_ref().and_then(|flow| flow.destination_ip.as_deref()),
+            filter.as_deref(),
+            flow.as_deref(),
+            summary.record.as_deref(),
             status.phase.map(JobPhase::as_str),
             reason.as_deref(),
             warning.as_ref().map(|warning| warning.reason.as_str()),
@@ -147,10 +134,9 @@ impl CacheEntry for CaptureRow {
             window,
             resource_version: job.metadata.resource_version,
             tap: spec.tap_ref.name,
-            filter: spec.filter.filter(|text| !text.is_empty()),
+            filter,
             size: status.size_bytes.and_then(|size| size.try_into().ok()),
             phase: status.phase,
-            has_file: status.artifact.is_some(),
             mirror: conditions::find(&status.conditions, ConditionType::MirrorComplete)
                 .cloned()
                 .map(Box::new),
@@ -159,15 +145,13 @@ impl CacheEntry for CaptureRow {
             requester,
             policy,
             is_drill,
-            is_temporary,
-            is_from_archive,
-            has_context,
-            flow: flow.as_ref().and_then(describe_flow).or(stated_flow),
+            is_temporary: summary.is_temporary,
+            flow,
             why,
             reason,
             warning,
             is_empty,
-            origin,
+            summary,
             state: CaptureState::of(&status),
             search_text,
         }
@@ -201,7 +185,7 @@ impl CacheEntry for CaptureRow {
 }
 
 impl CaptureRow {
-    /// Whether it has all of these words, which are in lower case.
+    /// Whether the row has all of these words, which are in lower case.
     pub fn matches(&self, words: &[&str]) -> bool {
         words.iter().all(|word| self.search_text.contains(word))
     }
@@ -241,6 +225,7 @@ pub fn why(job: &CaptureJob) -> String {
     };
     match event_of(&job.spec).map(|trigger| (&trigger.suricata, &trigger.hubble)) {
         _ if drill::is_drill(job) => "Drill".into(),
+        _ if flow_in_context(job).is_some() => "On request, for a record".into(),
         Some((Some(alert), _)) => format!(
             "{prefix}Alert {}: {}",
             alert.rule_id,

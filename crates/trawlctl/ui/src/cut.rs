@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 
 use jiff::Timestamp;
 use kube::api::PostParams;
-use kube::{Api, Client};
+use kube::{Api, Client, ResourceExt};
 use parking_lot::Mutex;
 use trawl_api::CaptureJob;
 use trawl_search::answer::Context;
@@ -14,6 +14,7 @@ use super::cluster::LiveCluster;
 use super::connection::{Connection, NoData};
 use trawl_client::Failure;
 use trawl_client::admission::retrying;
+use trawl_client::capture::CaptureSummary;
 use trawl_client::capture::for_record::{self, Overrides, Plan, Reach};
 use trawl_client::cli::PacketSource;
 use trawl_client::connect::api_failure;
@@ -21,22 +22,44 @@ use trawl_client::connect::api_failure;
 /// Captures whose warnings are kept.
 const MAX_REMEMBERED: usize = 1000;
 
-/// What the newest captures of the button were known to lack at the click. Their jobs do not say that.
+/// What the newest captures of the buttons were known to lack at the click, which their jobs do not say.
 #[derive(Default)]
 pub struct CutWarnings(Mutex<VecDeque<Created>>);
 
 struct Created {
     name: String,
     warnings: Vec<String>,
+    original: Option<Original>,
+}
+
+/// The temporary capture whose packets a new capture is to keep.
+pub struct Original {
+    pub summary: CaptureSummary,
+    /// How the user can still save the packets of the temporary capture.
+    pub advice: String,
+}
+
+impl Created {
+    fn warnings(&self, job: &CaptureJob) -> Vec<String> {
+        let loss = self.original.as_ref().and_then(|Original { summary, advice }| {
+            if CaptureSummary::of(job, Timestamp::now()).has_less_than(summary) {
+                return Some(format!(
+                    "the sensor no longer had all that the transcript showed; {advice}"
+                ));
+            }
+            // A context grows, so its count of packets does not show that one flow has left the flow history.
+            (summary.has_context)
+                .then(|| format!("the context was read again; in case this file lacks a flow, {advice}"))
+        });
+        loss.into_iter().chain(self.warnings.clone()).collect()
+    }
 }
 
 impl CutWarnings {
-    pub fn of(&self, name: &str) -> Vec<String> {
-        let all = self.0.lock();
+    pub fn of(&self, job: &CaptureJob) -> Vec<String> {
+        let (all, name) = (self.0.lock(), job.name_any());
         let created = all.iter().find(|created| created.name == name);
-        created
-            .map(|created| created.warnings.clone())
-            .unwrap_or_default()
+        created.map(|created| created.warnings(job)).unwrap_or_default()
     }
 
     fn remember(&self, created: Created) {
@@ -67,6 +90,16 @@ pub async fn plan(
     for_record::best_plan(context, source, plan, |id| find(cluster, id)).await
 }
 
+pub fn parse_id(text: &str) -> Result<Id, Failure> {
+    text.parse().map_err(|error| Failure::new(format!("id: {error}")))
+}
+
+pub async fn record(cluster: &LiveCluster, id: Id) -> Result<Context, Failure> {
+    find(cluster, id)
+        .await?
+        .ok_or_else(|| trawl_client::search::unknown_id(id))
+}
+
 async fn find(cluster: &LiveCluster, id: Id) -> Result<Option<Context>, Failure> {
     cluster.search(async |client| client.context(id).await).await
 }
@@ -75,45 +108,19 @@ pub async fn may_create(connection: &Connection) -> bool {
     connection.may("create", "capturejobs", None).await
 }
 
-/// Which capture of a record is to be made.
-#[derive(Default)]
-pub struct CaptureOptions {
-    pub source: Option<PacketSource>,
-    pub with_context: bool,
-    pub is_temporary: bool,
-    /// Whether it takes the place of a capture with a file, and so must not have less.
-    pub replaces: bool,
-    /// Shown on its pages, beside what it is known to lack.
-    pub warning: Option<String>,
-}
-
-/// Creates the job, and returns its name.
+/// Creates the job of a plan, and remembers its warnings for its pages.
 pub async fn create(
     cluster: &LiveCluster,
-    id: Id,
-    nonce: u32,
-    options: CaptureOptions,
+    plan: Plan,
+    name: String,
+    original: Option<Original>,
 ) -> Result<String, Failure> {
-    let context = find(cluster, id)
-        .await?
-        .ok_or_else(|| trawl_client::search::unknown_id(id))?;
-    let mut plan = plan(cluster, &context, options.source).await?;
-    if options.replaces && plan.reach != Reach::Whole && !plan.is_known_to_be_archived() {
-        return Err(Failure::new(plan.verdict));
-    }
-    if options.with_context {
-        plan.add_context();
-    }
-    if options.is_temporary {
-        plan.make_temporary();
-    }
-    let prefix = if options.is_temporary { "look" } else { "flow" };
-    let (name, connection) = (job_name(prefix, id, nonce), &cluster.connection);
-    let mut warnings = submit(connection.client(), &connection.namespace, plan, &name).await?;
-    warnings.extend(options.warning);
+    let connection = &cluster.connection;
+    let warnings = submit(connection.client(), &connection.namespace, plan, &name).await?;
     cluster.cut_warnings.remember(Created {
         name: name.clone(),
         warnings,
+        original,
     });
     Ok(name)
 }
@@ -128,7 +135,7 @@ pub fn new_nonce() -> u32 {
     getrandom::u32().unwrap_or_else(|_| Timestamp::now().subsec_nanosecond().unsigned_abs())
 }
 
-/// Creates the job of a plan unless it exists, and returns what it is known to lack.
+/// Creates the job of a plan unless that job exists, and returns what the capture is known to lack.
 pub async fn submit(
     client: Client,
     namespace: &str,
@@ -156,4 +163,35 @@ pub async fn submit(
         Err(error) => return Err(api_failure("no capture was created", namespace, &error)),
     };
     Ok([plan.warnings_beforehand(), afterwards].concat())
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn kept_capture_warns_when_it_has_less_than_the_transcript() {
+        let job = |packets: u64| -> CaptureJob {
+            let spec = json!({"tapRef": {"name": "t"}, "duration": "1s", "maxSize": "1Mi"});
+            let status = json!({"phase": "Completed", "packetCount": packets});
+            serde_json::from_value(json!({"metadata": {"name": "kept"}, "spec": spec, "status": status}))
+                .unwrap()
+        };
+        let warnings = CutWarnings::default();
+        warnings.remember(Created {
+            name: "kept".into(),
+            warnings: Vec::new(),
+            original: Some(Original {
+                summary: CaptureSummary::of(&job(357), Timestamp::now()),
+                advice: "download it".into(),
+            }),
+        });
+        assert!(warnings.of(&job(357)).is_empty());
+        assert_eq!(
+            warnings.of(&job(46)),
+            ["the sensor no longer had all that the transcript showed; download it"]
+        );
+    }
 }

@@ -2,15 +2,11 @@
 
 mod contents;
 mod documents;
-
-use std::sync::Arc;
-use std::time::Duration;
+mod source;
 
 use jiff::Timestamp;
 
-use trawl_api::{CaptureJob, NetworkTap};
-use trawl_client::capture;
-use trawl_client::capture::for_record::{self, Reach};
+use trawl_api::NetworkTap;
 use trawl_client::cli::{ClusterArgs, HandoverArgs};
 use trawl_client::connect::{Cluster, api_failure};
 use trawl_client::download::{PartFile, refuse_existing};
@@ -21,20 +17,13 @@ use trawl_client::search::packets::PacketJudge;
 use trawl_client::search::timeline::RecordTimeline;
 use trawl_client::search::{self, unknown_id};
 use trawl_client::{Failure, output, resource};
-use trawl_search::answer::Context;
 use trawl_search::filter::Id;
 
-use crate::capture_row::CaptureRow;
-use crate::download::{Downloader, has_artifact, is_past_retention};
+use crate::download::Downloader;
 use crate::ledger::Ledger;
 use crate::pages::evidence;
-use crate::record_captures::{Source, best_source, captures_of};
-use crate::watch::{CacheEntry, Listing};
 use crate::{cut, report};
 use contents::Contents;
-
-/// Longer than a capture may wait for its pod.
-const CAPTURE_TIMEOUT: Duration = Duration::from_secs(300);
 
 pub async fn run(cluster_args: &ClusterArgs, args: HandoverArgs) -> Result<(), Failure> {
     refuse_existing("--output", &args.output)?;
@@ -150,87 +139,4 @@ impl Handover<'_> {
             capture: files.file,
         })
     }
-
-    /// An export from the archive, or else the best of the existing captures and a cut from the history; and what it lacks.
-    async fn capture(
-        &self,
-        client: &kube::Client,
-        gateway: &search::Client<'_>,
-        context: &Context,
-        taps: &[NetworkTap],
-        show: output::Show,
-    ) -> Result<(CaptureJob, Vec<String>), Failure> {
-        let namespace = &self.cluster.namespace;
-        let plan = |context: &Context| {
-            for_record::plan(
-                context,
-                for_record::tap_of(context, taps, None)?,
-                Timestamp::now(),
-            )
-        };
-        let plan = for_record::best_plan(context, None, plan, |id| gateway.context(id)).await;
-        let reach = plan.as_ref().ok().map(|plan| plan.reach);
-        // A new export has more of the context than an earlier one.
-        if !plan.as_ref().is_ok_and(for_record::Plan::is_known_to_be_archived)
-            && let Some(name) = existing_capture(client, namespace, context, reach).await?
-        {
-            let mut job = resource::get(client, namespace, &name).await?;
-            if !has_artifact(&job, Timestamp::now()) {
-                job = wait_for_capture(client, namespace, &name, show).await?;
-            }
-            let warning = format!(
-                "the packets are those of the earlier capture {name}, so later ones of the flow are missing"
-            );
-            return Ok((job, vec![warning]));
-        }
-        let (mut plan, name) = (plan?, cut::job_name("handover", self.id, self.nonce));
-        // Without a stored context, the flow history may still have one.
-        plan.add_context();
-        let warnings = cut::submit(client.clone(), namespace, plan, &name).await?;
-        Ok((wait_for_capture(client, namespace, &name, show).await?, warnings))
-    }
-}
-
-/// The name of a capture that is better than a new one with this reach.
-async fn existing_capture(
-    client: &kube::Client,
-    namespace: &str,
-    context: &Context,
-    new: Option<Reach>,
-) -> Result<Option<String>, Failure> {
-    let (mut items, now) = (Vec::new(), Timestamp::now());
-    let add = |job: CaptureJob| {
-        // The flow may have grown since an earlier request, or that had other limits.
-        let is_wanted = job.spec.policy_ref.is_some() || new != Some(Reach::Whole);
-        items.extend(
-            (is_wanted && !is_past_retention(&job, now)).then(|| Arc::new(CaptureRow::new(job, None, now))),
-        );
-    };
-    let listed = resource::for_each(client, namespace, "", add).await;
-    listed.map_err(|error| api_failure("cannot list the captures", namespace, &error))?;
-    let listing = Listing {
-        items,
-        total_while_loading: None,
-    };
-    Ok(
-        match best_source(captures_of(&listing, context), &context.observation, new) {
-            Some(Source::Existing(row)) => Some(row.name.clone()),
-            Some(Source::New) | None => None,
-        },
-    )
-}
-
-async fn wait_for_capture(
-    client: &kube::Client,
-    namespace: &str,
-    name: &str,
-    show: output::Show,
-) -> Result<CaptureJob, Failure> {
-    let followed =
-        tokio::time::timeout(CAPTURE_TIMEOUT, capture::follow(client, namespace, name, show)).await;
-    followed.map_err(|_| {
-        Failure::new(format!("the capture {name} has not ended"))
-            .hint(format!("see why: trawlctl capture describe {name}"))
-    })??;
-    resource::get(client, namespace, name).await
 }

@@ -26,6 +26,7 @@ mod file;
 mod guard;
 pub mod handover;
 mod html;
+mod keep;
 mod ledger;
 mod mute_form;
 mod pages;

@@ -1,154 +1,139 @@
-//! The temporary captures of transcripts: when a new one is made, and how its packets are kept.
+//! Chooses the capture for a transcript, and makes a temporary one if none is good enough.
 
 use jiff::{SignedDuration, Timestamp};
-use kube::Api;
-use kube::api::{Patch, PatchParams};
-use serde_json::json;
-use trawl_api::limits::RETENTION;
-use trawl_api::{CaptureJob, JobPhase};
+use trawl_api::CaptureJob;
 use trawl_artifact::manifest::Manifest;
 use trawl_client::Failure;
-use trawl_client::connect::api_failure;
-use trawl_search::filter::Id;
+use trawl_client::capture::for_record::{Plan, Reach, RecordFlow, Source};
 use trawl_transcript::Transcript;
 
 use crate::capture_row::{CaptureRow, is_in_progress};
 use crate::cluster::LiveCluster;
-use crate::connection::Connection;
-use crate::cut::{self, CaptureOptions};
+use crate::cut;
 use crate::download::{FileState, has_artifact};
 use crate::pages::captures::newest_first;
 use crate::pages::transcript::TranscriptQuery;
+use crate::record_captures::captures_of;
 
 /// A younger file is not fetched anew, although its flow goes on.
 const FRESH_FOR: SignedDuration = SignedDuration::from_secs(10);
-/// A flow without connections counts as ended after so long a silence.
+/// A flow without connections counts as ended after a silence of this length.
 const SILENCE: SignedDuration = SignedDuration::from_secs(60);
 
 const TCP: u8 = 6;
 
-/// The name of the capture for a transcript: one that exists and is current, or else a new one. The one that the query
-/// names is the first choice.
+/// The name of the capture for a transcript: the best one that exists and is current, or else a new one.
 pub async fn capture_for(
     cluster: &LiveCluster,
     query: &TranscriptQuery,
     nonce: u32,
 ) -> Result<String, Failure> {
-    let id = query
-        .captured_record()
-        .parse()
-        .map_err(|error| Failure::new(format!("id: {error}")))?;
-    let existing = Some(query.name.clone())
-        .filter(|name| !name.is_empty())
-        .or_else(|| newest_temporary_capture(cluster, query));
-    let job = match &existing {
-        Some(name) => cluster.job(name).await.ok().flatten(),
-        None => None,
+    // A later click on the same page must get another name.
+    let nonce = nonce.wrapping_add((Timestamp::now().as_second() / FRESH_FOR.as_secs()) as u32);
+    if !query.is_in_context() {
+        return capture_of_flow(cluster, query, nonce).await;
+    }
+    let now = Timestamp::now();
+    if newest(cluster, |row| row.summary.has_whole_flow_of(&query.id, now)).is_none() {
+        return capture_of_context(cluster, query, nonce).await;
+    }
+    let alone = TranscriptQuery {
+        alert: String::new(),
+        ..query.clone()
     };
-    if let (Some(name), Some(job)) = (&existing, &job)
-        && !needs_another(cluster, query, job).await
+    capture_of_flow(cluster, &alone, nonce).await
+}
+
+/// The query names the capture that the record's page has ranked first, if any.
+async fn capture_of_flow(
+    cluster: &LiveCluster,
+    query: &TranscriptQuery,
+    nonce: u32,
+) -> Result<String, Failure> {
+    if is_current(cluster, query, &query.name).await {
+        return Ok(query.name.clone());
+    }
+    let context = match cut::record(cluster, cut::parse_id(&query.id)?).await {
+        Err(_) if !query.name.is_empty() => return Ok(query.name.clone()),
+        found => found?,
+    };
+    let plan = cut::plan(cluster, &context, None).await;
+    let (flow, listing) = (
+        RecordFlow::new(&context, Timestamp::now()),
+        cluster.captures.snapshot(),
+    );
+    let captures = captures_of(&listing, &flow);
+    if let Some(Source::Existing(best)) = flow.best_source(&captures, plan.as_ref().ok()) {
+        // The flow may have grown, but a new capture must not have less of the earlier packets.
+        let is_as_good = |plan: &Plan| {
+            (plan.reach == Reach::Whole || best.is_from_archive && plan.is_known_to_be_archived())
+                && (best.is_temporary || !flow.was_tried(&captures, plan))
+        };
+        if !plan.as_ref().is_ok_and(is_as_good) || is_current(cluster, query, &best.name).await {
+            return Ok(best.name.clone());
+        }
+    }
+    // The page of the earlier capture says what that capture lacks.
+    let earlier = flow.best(&captures).map(|capture| capture.name.clone());
+    let created = async { create(cluster, query, plan?, nonce).await };
+    created.await.or_else(|failure| earlier.ok_or(failure))
+}
+
+/// One export of an alert's context serves all flows in that context.
+async fn capture_of_context(
+    cluster: &LiveCluster,
+    query: &TranscriptQuery,
+    nonce: u32,
+) -> Result<String, Failure> {
+    let now = Timestamp::now();
+    let earlier = newest(cluster, |CaptureRow { summary, .. }| {
+        let is_wanted =
+            |record: &String| *record == query.id || summary.is_temporary && *record == query.alert;
+        summary.has_context && summary.record.as_ref().is_some_and(is_wanted) && summary.is_usable(now)
+    });
+    if let Some(name) = &earlier
+        && is_current(cluster, query, name).await
     {
         return Ok(name.clone());
     }
-    // A later click on the same page must get another name.
-    let period = (Timestamp::now().as_second() / FRESH_FOR.as_secs()) as u32;
-    let replaces = job.is_some_and(|job| has_artifact(&job, Timestamp::now()));
-    let created = cut::create(
-        cluster,
-        id,
-        nonce.wrapping_add(period),
-        CaptureOptions {
-            with_context: !query.alert.is_empty(),
-            is_temporary: true,
-            replaces,
-            ..CaptureOptions::default()
-        },
-    )
-    .await;
-    // The page of the earlier capture says what it lacks.
-    created.or_else(|failure| existing.ok_or(failure))
+    let created = async {
+        let alert = cut::record(cluster, cut::parse_id(&query.alert)?).await?;
+        let plan = cut::plan(cluster, &alert, None).await?;
+        match earlier.is_none() || plan.is_known_to_be_archived() {
+            true => create(cluster, query, plan, nonce).await,
+            false => Err(Failure::new(plan.verdict)),
+        }
+    };
+    created.await.or_else(|failure| earlier.ok_or(failure))
 }
 
-/// Keeps the packets of a temporary capture as evidence, and returns the name of the capture that has them. Only a
-/// retention administrator may keep the file itself, so other users get the packets from the sensor again.
-pub async fn keep_as_evidence(
+async fn create(
     cluster: &LiveCluster,
-    name: &str,
-    id: Id,
+    query: &TranscriptQuery,
+    mut plan: Plan,
     nonce: u32,
 ) -> Result<String, Failure> {
-    let (job, connection) = (cluster.job(name).await.ok().flatten(), &cluster.connection);
-    let stored = job.as_ref().filter(|job| has_artifact(job, Timestamp::now()));
-    let deadline = stored.and_then(|job| job.status.as_ref()?.retention_deadline.as_ref());
-    let advice = deadline.map(|deadline| {
-        format!(
-            "the temporary capture {name} has the packets until {:.0}; download it before that, or have a retention \
-             administrator run: kubectl -n {} patch capturejob {name} --type merge -p '{}'",
-            deadline.0,
-            connection.namespace,
-            longest_retention()
-        )
-    });
-    let with_advice = |failure: Failure| match &advice {
-        Some(advice) => failure.hint(advice),
-        None => failure,
-    };
-    if let Some(job) = stored
-        && (!job.is_temporary() || extend_retention(connection, name).await.map_err(with_advice)?)
-    {
-        return Ok(name.into());
+    if !query.alert.is_empty() {
+        plan.add_context();
     }
-    let with_context = job.as_ref().is_none_or(|job| job.spec.has_context());
-    // The flow history may have moved on, and a full archive evicts contexts first.
-    let warning = (advice.as_ref().filter(|_| with_context))
-        .map(|advice| format!("the context was read again; in case this file lacks a flow, {advice}"));
-    let options = CaptureOptions {
-        with_context,
-        replaces: stored.is_some(),
-        warning,
-        ..CaptureOptions::default()
-    };
-    cut::create(cluster, id, nonce, options)
-        .await
-        .map_err(with_advice)
+    plan.make_temporary();
+    let name = cut::job_name("look", cut::parse_id(query.captured_record())?, nonce);
+    cut::create(cluster, plan, name, None).await
 }
 
-fn longest_retention() -> serde_json::Value {
-    json!({"spec": {"retention": RETENTION.max_text}})
-}
-
-/// Gives a capture the longest retention. Returns `false` if RBAC or the webhook does not allow that.
-async fn extend_retention(connection: &Connection, name: &str) -> Result<bool, Failure> {
-    if !connection.may("patch", "capturejobs", Some(name)).await {
-        return Ok(false);
-    }
-    let jobs = Api::<CaptureJob>::namespaced(connection.client(), &connection.namespace);
-    let patch = Patch::Merge(longest_retention());
-    match jobs.patch(name, &PatchParams::default(), &patch).await {
-        Ok(_) => Ok(true),
-        Err(kube::Error::Api(status)) if matches!(status.code, 400 | 403 | 422) => Ok(false),
-        Err(error) => Err(api_failure(
-            "the capture was not kept",
-            &connection.namespace,
-            &error,
-        )),
-    }
-}
-
-fn newest_temporary_capture(cluster: &LiveCluster, query: &TranscriptQuery) -> Option<String> {
-    let is_usable = |row: &CaptureRow| {
-        row.is_temporary
-            && row.origin.observation.as_deref() == Some(query.captured_record())
-            && (row.has_context || query.captured_record() == query.id)
-            && (is_in_progress(row.phase) || row.phase == Some(JobPhase::Completed) && !row.is_empty)
-    };
+fn newest(cluster: &LiveCluster, wanted: impl Fn(&CaptureRow) -> bool) -> Option<String> {
     let listing = cluster.captures.snapshot().ok()?;
-    newest_first(&listing, is_usable)
-        .first()
-        .map(|row| row.name.clone())
+    newest_first(&listing, wanted).first().map(|row| row.name.clone())
 }
 
-/// Downloads the capture to find out.
+async fn is_current(cluster: &LiveCluster, query: &TranscriptQuery, name: &str) -> bool {
+    match cluster.job(name).await {
+        Ok(Some(job)) => !needs_another(cluster, query, &job).await,
+        _ => false,
+    }
+}
+
+/// Downloads the capture to learn whether its flow may have grown.
 async fn needs_another(cluster: &LiveCluster, query: &TranscriptQuery, job: &CaptureJob) -> bool {
     let now = Timestamp::now();
     let status = job.status.clone().unwrap_or_default();
@@ -169,13 +154,13 @@ async fn needs_another(cluster: &LiveCluster, query: &TranscriptQuery, job: &Cap
         .is_some_and(|manifest| may_have_grown(manifest, query, find))
 }
 
-/// `find` reads the file, and returns `None` if that lacks the flow.
+/// `find` reads the file, and returns `None` if the file lacks the flow.
 fn may_have_grown(
     manifest: &Manifest,
     query: &TranscriptQuery,
     find: impl FnOnce() -> Option<Transcript>,
 ) -> bool {
-    if query.captured_record() != query.id {
+    if query.is_in_context() {
         return manifest.context.as_ref().is_some_and(|context| {
             let is_later = query
                 .time

@@ -5,9 +5,10 @@ use jiff::Timestamp;
 use kube::api::{ObjectMeta, PostParams};
 use kube::{Api, Client, ResourceExt};
 use trawl_api::{CaptureJob, CaptureJobSpec, LocalRef, NetworkTap, RequestType, TargetStatus};
+use trawl_search::answer::Context;
 use trawl_search::filter::Id;
 
-use super::for_record::{self, Overrides, Plan, Reach};
+use super::for_record::{self, Overrides, Plan, Reach, RecordFlow};
 use super::watch::follow;
 use super::{for_pod, observation_file};
 use crate::admission::retrying;
@@ -16,6 +17,9 @@ use crate::connect::{Cluster, api_failure};
 use crate::download::{self, CaptureRef, Destination, TokenSource};
 use crate::resource::{Printable, print_name};
 use crate::{Failure, output, resource, search, trust, warnings};
+
+/// Longest wait for the list of captures, which only serves a hint.
+const LIST_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Creates a capture, follows it with `--wait`, and also downloads it with `--download`.
 pub async fn create(cluster_args: &ClusterArgs, mut args: CreateArgs) -> Result<(), Failure> {
@@ -41,10 +45,11 @@ pub async fn create(cluster_args: &ClusterArgs, mut args: CreateArgs) -> Result<
     let cluster = Cluster::load(cluster_args)?;
     let (client, namespace) = (cluster.client().await?, &cluster.namespace);
     for_pod::resolve(&mut args, &client, namespace).await?;
-    let plan = match args.record {
+    let planned = match args.record {
         Some(id) => Some(plan_for(id, &args, &cluster, &tokens).await?),
         None => None,
     };
+    let (plan, context) = planned.unzip();
     let wanted = match &plan {
         Some(plan) => plan.job.clone(),
         None => job_on_tap(&args, &client, namespace).await?,
@@ -60,6 +65,10 @@ pub async fn create(cluster_args: &ClusterArgs, mut args: CreateArgs) -> Result<
     };
     let job = job.map_err(|error| api_failure("no capture was created", namespace, &error))?;
     output::warn(plan.iter().flat_map(|plan| plan.warnings(&job)));
+    // After the creation, because the history moves on while the captures are listed.
+    if let Some(context) = context.filter(|_| plan.is_some_and(|plan| plan.reach != Reach::Whole)) {
+        output::warn(complete_capture(&context, &client, namespace).await);
+    }
     let name = job.name_any();
     match format {
         None => output::line(&format!("{}/{name} created", CaptureJob::PREFIX))?,
@@ -178,7 +187,7 @@ async fn plan_for(
     args: &CreateArgs,
     cluster: &Cluster,
     tokens: &TokenSource,
-) -> Result<Plan, Failure> {
+) -> Result<(Plan, Context), Failure> {
     let (namespace, source) = (&cluster.namespace, demanded_source(args)?);
     let (context, gateway) = match &args.observations {
         Some(path) => (observation_file::context(path, id)?, None),
@@ -214,8 +223,10 @@ async fn plan_for(
     match plan.reach {
         Reach::Whole => output::note(&plan.verdict),
         Reach::Gone if !args.force && !plan.job.spec.is_from_archive() => {
-            return Err(Failure::new(format!("no capture was created: {}", plan.verdict))
-                .hint("--force captures anyway, for a flow that may still go on; --source archive, without --duration, asks the archive; docs/investigate/history.md says how to keep more"));
+            let hint = complete_capture(&context, &client, namespace).await.unwrap_or_else(|| {
+                "--force captures anyway, for a flow that may still go on; --source archive, without --duration, asks the archive; docs/investigate/history.md says how to keep more".into()
+            });
+            return Err(Failure::new(format!("no capture was created: {}", plan.verdict)).hint(hint));
         }
         Reach::Part | Reach::Gone | Reach::Unknown => {}
     }
@@ -231,7 +242,24 @@ async fn plan_for(
     {
         output::note("If a policy has archived the flow, try --source archive.");
     }
-    Ok(plan)
+    Ok((plan, context))
+}
+
+/// Points to an existing capture that lacks nothing of the record's flow.
+async fn complete_capture(context: &Context, client: &Client, namespace: &str) -> Option<String> {
+    let flow = RecordFlow::new(context, Timestamp::now());
+    let captures = tokio::time::timeout(LIST_TIMEOUT, flow.list(client, namespace))
+        .await
+        .ok()?
+        .ok()?;
+    let name = &flow
+        .best_stored(&captures)
+        .filter(|capture| flow.is_complete(capture))?
+        .name;
+    Some(format!(
+        "the capture {name} already has this flow without a known gap; download it with: \
+         trawlctl -n {namespace} capture download {name} -o FILE"
+    ))
 }
 
 /// The job of a request without `--for`.

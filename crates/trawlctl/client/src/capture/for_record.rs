@@ -6,6 +6,7 @@ mod event;
 mod reach;
 mod related;
 mod size;
+mod sources;
 #[cfg(test)]
 mod tests;
 
@@ -31,6 +32,7 @@ use crate::tap::report_of;
 pub use reach::Reach;
 pub use related::{alerts_of_flow, best_plan};
 use size::FlowSize;
+pub use sources::{RecordFlow, Source};
 
 /// Covers the time until the job is created, and small differences between clocks.
 const MARGIN: SignedDuration = SignedDuration::from_secs(10);
@@ -233,7 +235,12 @@ pub fn plan_with(
 }
 
 impl Plan {
-    /// Whether the job is an export that will find the flow, or a part of it.
+    /// The ID of the record that the job is filed under.
+    fn record(&self) -> Option<&String> {
+        self.job.annotations().get(OBSERVATION_ANNOTATION)
+    }
+
+    /// Whether the job is an export that will find the flow, or a part of the flow.
     pub fn is_known_to_be_archived(&self) -> bool {
         self.job.spec.is_from_archive() && matches!(self.reach, Reach::Whole | Reach::Part)
     }

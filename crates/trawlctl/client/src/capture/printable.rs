@@ -122,6 +122,10 @@ impl Parts for CaptureJob {
         if let Some(id) = self.annotations().get(OBSERVATION_ANNOTATION) {
             description.field("For record", id);
         }
+        description.optional(
+            "Kept flow",
+            super::flow_in_context(self).map(crate::search::describe::visible),
+        );
     }
 
     fn triggered(&self, description: &mut Description) {

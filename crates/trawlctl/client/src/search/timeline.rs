@@ -8,7 +8,6 @@ use std::net::IpAddr;
 use kube::ResourceExt;
 use trawl_events::Observation;
 use trawl_events::details::Details;
-use trawl_events::text::Text;
 use trawl_search::Filter;
 use trawl_search::answer::{Archived, Context, HostPeriod, PacketIndex};
 use trawl_search::join;
@@ -35,8 +34,6 @@ pub struct Row<'a> {
     pub packets: Judgement,
     /// The alert whose export with its context is the best source of the flow.
     pub alert: Option<&'a Observation>,
-    /// Without such an alert, the capture of a policy that has the flow.
-    pub capture: Option<&'a str>,
 }
 
 impl<'a> RecordTimeline<'a> {
@@ -127,15 +124,12 @@ impl<'a> RecordTimeline<'a> {
             .min_by_key(|(found, _)| found.presence)
             .filter(|(found, _)| found.presence <= history.0.presence)
             .unwrap_or(history);
-        let stored = self.packets().get(&record.id).filter(|_| alert.is_none());
-        let capture = stored.and_then(|stored| stored.captures.iter().chain(&stored.joined).next());
         Row {
             entry,
             record,
             is_own,
             packets,
             alert,
-            capture: capture.map(Text::as_str),
         }
     }
 

@@ -55,7 +55,7 @@ impl<'a> Activity<'a> {
             activity.failed_last_hour += usize::from(is_recent && row.phase == Some(JobPhase::Failed));
             activity.in_progress += usize::from(is_in_progress(row.phase));
             // An export or a transcript is of older traffic.
-            let is_of_its_time = !row.is_from_archive && row.origin.observation.is_none();
+            let is_of_its_time = !row.summary.is_from_archive && row.summary.record.is_none();
             if row.mirror.is_some()
                 && is_of_its_time
                 && activity.measured.is_none_or(|known| known.created < row.created)

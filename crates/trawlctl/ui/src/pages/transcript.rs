@@ -124,11 +124,6 @@ pub fn origin(query: &TranscriptQuery) -> Markup {
 
 /// What can be done with a temporary capture. `nonce` is as for [`TranscriptQuery::action_with_capture`].
 pub fn actions(query: &TranscriptQuery, job: &CaptureJob, nonce: u32) -> Markup {
-    let keep = format!(
-        "cut?id={}&nonce={nonce}&name={}",
-        html::encode(query.captured_record()),
-        html::encode(&query.name)
-    );
     let alone = TranscriptQuery {
         name: String::new(),
         alert: String::new(),
@@ -138,9 +133,9 @@ pub fn actions(query: &TranscriptQuery, job: &CaptureJob, nonce: u32) -> Markup 
     };
     html! {
         @if job.is_temporary() && !query.id.is_empty() {
-            form.actions aria-label="Capture" method="post" action=(keep) {
+            form.actions aria-label="Capture" method="post" action=(query.keep_action()) {
                 button { "Keep as evidence" }
-                @if query.captured_record() != query.id {
+                @if query.is_in_context() && job.spec.has_context() {
                     button formaction=(alone.action_with_capture(nonce)) { "Fetch the whole flow" }
                     span.muted { "A context keeps only the start of a large flow." }
                 }
@@ -187,7 +182,9 @@ fn conversation(query: &TranscriptQuery, transcript: &Transcript, page: &Page) -
         (warnings(&transcript.warnings))
         @if let Some(damage) = &transcript.damage { (notice(Level::Bad, "The file was read only in part:", html! { (damage) "." })) }
         @if page.earlier_problems > 0 { (warnings(&[format!("gaps, conflicts or other problems on earlier pages: {}", number(page.earlier_problems))])) }
-        @if let Some(found) = transcript.matched() { (matched::content(&found)) }
+        @if let Some(found) = transcript.matched() { (matched::content(&found)) } @else if !query.message.is_empty() {
+            p.muted { "Nothing is highlighted below, because the capture was not made for this alert and connection. The record has the rule." }
+        }
         section.card.transcript.hex[query.hex] {
             div.toolbar {
                 div {

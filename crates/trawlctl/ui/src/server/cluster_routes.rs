@@ -58,6 +58,7 @@ pub fn cluster_routes(cluster: LiveCluster) -> Router {
         .route("/health", live_route(health_page))
         .route("/transcript", get(transcript::show))
         .route("/follow", post(transcript::follow))
+        .route("/keep", post(transcript::keep))
         .route("/body", get(transcript::save_body))
         .route("/read", action(read_packets))
         .route("/download", action(save_capture))
@@ -190,7 +191,7 @@ async fn capture_page(cluster: AppState, PageQuery { name, .. }: PageQuery) -> P
     let (status, content) = match cluster.job(&name).await {
         Ok(Some(job)) => {
             let (records, file_state) = (cluster.records(&job).await, cluster.file_state(&job));
-            let cut_warnings = cluster.cut_warnings.of(&name);
+            let cut_warnings = cluster.cut_warnings.of(&job);
             (
                 StatusCode::OK,
                 capture::of_job(&job, &cut_warnings, &file_state, &records, Timestamp::now()),

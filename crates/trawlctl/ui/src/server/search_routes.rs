@@ -20,13 +20,12 @@ use trawl_search::{Filter, Request};
 use super::cluster_routes::{AppState, page, to_capture};
 use super::{file_attachment, respond};
 use crate::cluster::LiveCluster;
-use crate::cut::{self, CaptureOptions};
+use crate::cut;
 use crate::handover::Handover;
 use crate::html::{Level, Page, Tab, notice};
 use crate::pages::search::packets::{self, Packets};
 use crate::pages::search::{self, alerts, form, host, record, record_timeline, records};
 use crate::search_form::{Input, SearchForm, SearchPage};
-use crate::temporary_capture;
 use trawl_client::Failure;
 use trawl_client::cli::PacketSource;
 use trawl_client::search::completeness::{self, SearchOutcome};
@@ -51,8 +50,6 @@ struct CutQuery {
     id: String,
     nonce: u32,
     source: Option<PacketSource>,
-    /// The temporary capture whose packets are to be kept.
-    name: Option<String>,
 }
 
 /// The taps and captures in the caches, where they are complete.
@@ -321,22 +318,9 @@ async fn find_record(
 async fn cut(State(cluster): State<AppState>, Query(query): Query<CutQuery>) -> Response {
     cluster.wait_until_loaded().await;
     let created = async {
-        let (id, nonce) = (query.id()?, query.nonce);
-        match &query.name {
-            Some(name) => temporary_capture::keep_as_evidence(&cluster, name, id, nonce).await,
-            None => {
-                cut::create(
-                    &cluster,
-                    id,
-                    nonce,
-                    CaptureOptions {
-                        source: query.source,
-                        ..CaptureOptions::default()
-                    },
-                )
-                .await
-            }
-        }
+        let id = cut::parse_id(&query.id)?;
+        let plan = cut::plan(&cluster, &cut::record(&cluster, id).await?, query.source).await?;
+        cut::create(&cluster, plan, cut::job_name("flow", id, query.nonce), None).await
     };
     match created.await {
         Ok(name) => to_capture(&name),
@@ -347,7 +331,7 @@ async fn cut(State(cluster): State<AppState>, Query(query): Query<CutQuery>) -> 
 /// The browser gets the first byte after the capture in the archive was verified.
 async fn hand_over(State(cluster): State<AppState>, Query(query): Query<CutQuery>) -> Response {
     let archive = async {
-        let (id, installation) = (query.id()?, cluster.connection.reload()?);
+        let (id, installation) = (cut::parse_id(&query.id)?, cluster.connection.reload()?);
         let request = Handover {
             cluster: &installation,
             downloader: &cluster.downloader,
@@ -366,19 +350,13 @@ async fn hand_over(State(cluster): State<AppState>, Query(query): Query<CutQuery
 }
 
 impl CutQuery {
-    fn id(&self) -> Result<Id, Failure> {
-        self.id
-            .parse()
-            .map_err(|error| Failure::new(format!("id: {error}")))
-    }
-
     fn refusal(&self, cluster: &LiveCluster, title: &str, failure: &Failure) -> Response {
         let record = SearchForm::new(SearchPage::Record).with(Input::Id, &self.id);
         let page = page(
             cluster,
             Tab::Captures,
             title,
-            packets::not_created(&record.link(), self.name.as_deref(), failure),
+            packets::not_created(&record.link(), None, failure),
         );
         respond(&page.with_status(StatusCode::UNPROCESSABLE_ENTITY), false)
     }

@@ -124,7 +124,7 @@ async fn packets_that_only_a_temporary_capture_has_can_be_handed_over_and_kept()
     let (transcript, name) = open_connection_transcript(&scene, usize::MAX).await?;
     end_history(&scene).await?;
     let post = async |button: &str| scene.ui.request(Method::POST, button).send().await?.text().await;
-    let keep = address(&scene.ui.page(&transcript).await?, "cut?")?;
+    let keep = address(&scene.ui.page(&transcript).await?, "keep?")?;
     let refusal = post(&keep).await?;
     assert!(
         refusal.contains("has the packets until") && refusal.contains("Open the temporary capture"),
@@ -213,13 +213,90 @@ async fn one_temporary_job_serves_the_timeline_until_it_is_kept() -> Result<()> 
         .shows(&address(&list, "captures?q=")?, 200, &[&job.name_any()])
         .await?;
 
-    let page = click(&scene, &address(&shown, "cut?")?).await?;
+    let page = click(&scene, &address(&shown, "keep?")?).await?;
     let kept = complete(&scene, "flow-").await;
     assert!(!kept.is_temporary() && kept.spec.has_context());
     let advice = format!("the temporary capture {} has the packets until", job.name_any());
     scene
         .shows(&page, 200, &["The context was read again", &advice])
         .await?;
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn flow_is_kept_once_although_the_history_is_not_known_to_be_whole() -> Result<()> {
+    let engine = TestEngine::start();
+    let scene = incident(&engine).await?;
+    // No record says when the flow of this alert began.
+    scene.add(&engine, [alert(3, ago(400))]).await;
+    let transcript = click(&scene, &address(&scene.ui.page(&record(3)).await?, "follow?")?).await?;
+    let look = complete(&scene, "look-").await.name_any();
+    scene.site.status(&look, json!({"packetCount": 20})).await;
+    let keep = address(&scene.shows(&transcript, 200, &[MARK]).await?, "keep?")?;
+    let mut list = scene.ui.live("captures?temporary=true").await?;
+    list.until(&["Completed"], &[]).await?;
+    let page = click(&scene, &keep).await?;
+    let kept = complete(&scene, "flow-").await.name_any();
+    let again = address(&scene.ui.page(&transcript).await?, "keep?")?;
+    assert_eq!(
+        (click(&scene, &again).await?, scene.jobs().await?.len()),
+        (page.clone(), 2)
+    );
+
+    scene.site.status(&kept, json!({"packetCount": 4})).await;
+    let words = ["no longer had all that the transcript showed", &look];
+    scene.ui.live(&page).await?.until(&words, &[]).await?;
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn flow_of_a_timeline_row_is_kept_under_that_flow() -> Result<()> {
+    let engine = TestEngine::start();
+    let scene = incident(&engine).await?;
+    end_history(&scene).await?;
+    let page = scene.ui.page(&record(1)).await?;
+    let row = click(
+        &scene,
+        &address(page.split_once("Timeline of").unwrap().1, "follow?")?,
+    )
+    .await?;
+    complete(&scene, "look-").await;
+    click(
+        &scene,
+        &address(&scene.shows(&row, 200, &[":50000<"]).await?, "keep?")?,
+    )
+    .await?;
+    let kept = complete(&scene, "flow-").await.name_any();
+    let mut list = scene.ui.live("captures?q=50000").await?;
+    list.until(&[&kept, ":50000 → ", "Completed"], &[":44321"])
+        .await?;
+    scene.shows(&record(2), 200, &[&kept]).await?;
+    assert!(!scene.ui.page(&record(1)).await?.contains(&kept));
+    let transcript = click(&scene, &format!("follow?name={kept}")).await?;
+    scene.shows(&transcript, 200, &[MARK, ":50000<"]).await?;
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn later_cut_with_fewer_packets_displaces_no_earlier_one() -> Result<()> {
+    let engine = TestEngine::start();
+    let scene = incident(&engine).await?;
+    let mut names = Vec::new();
+    for (frames, packets) in [(usize::MAX, 357), (2, 46)] {
+        click(&scene, &address(&scene.ui.page(&record(2)).await?, "cut?")?).await?;
+        let name = complete_with(&scene, "flow-", frames).await.name_any();
+        scene.site.status(&name, json!({"packetCount": packets})).await;
+        names.push(name);
+    }
+    end_history(&scene).await?;
+    let page = scene.ui.page(&record(2)).await?;
+    assert!(address(&page, "follow?")?.contains(&names[0]), "{page}");
+    let request = scene.ui.request(Method::POST, &address(&page, "handover?")?);
+    let archive = request.send().await?.text().await?;
+    assert!(
+        archive.contains(MARK) && !archive.contains(&names[1]),
+        "{archive}"
+    );
     Ok(())
 }
 

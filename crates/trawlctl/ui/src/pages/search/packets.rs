@@ -1,16 +1,18 @@
 //! The packets of a record: the captures that exist, and the buttons that get its flow from the archive or the history.
 
+use jiff::Timestamp;
 use maud::{Markup, html};
+use trawl_events::Observation;
 use trawl_search::answer::Context;
 
 use crate::capture_row::CaptureRow;
 use crate::html::{self, Level, badge, capitalized, notice};
 use crate::pages::captures;
 use crate::pages::transcript::{self, TranscriptQuery};
-use crate::record_captures::{Source, best_source, captures_of, decided};
+use crate::record_captures::{captures_of, rows_of};
 use crate::watch::{Listing, Snapshot};
 use trawl_client::Failure;
-use trawl_client::capture::for_record::{Plan, Reach};
+use trawl_client::capture::for_record::{Plan, Reach, RecordFlow, Source};
 use trawl_client::search::packets::{Judgement, Presence};
 
 const FROM_HISTORY: &str = "Cut the packets from the history";
@@ -29,7 +31,8 @@ pub struct Packets<'a> {
 }
 
 impl Packets<'_> {
-    pub fn content(&self, context: &Context) -> Markup {
+    pub fn content(&self, context: &Context, now: Timestamp) -> Markup {
+        let flow = RecordFlow::new(context, now);
         let is_new = |found: &&Judgement| {
             !self
                 .plan
@@ -37,10 +40,10 @@ impl Packets<'_> {
                 .is_ok_and(|plan| plan.verdict.ends_with(&found.reason))
         };
         html! {
-            @if let Some(button) = self.transcript_button(context) { (button) }
+            @if let Some(button) = self.transcript_button(&context.observation, &flow) { (button) }
             @if let Some(found) = self.stored.as_ref().filter(is_new) { p { (presence(found.presence)) " " (capitalized(&found.reason)) "." } }
             @match self.captures {
-                Ok(listing) => (existing(listing, context)),
+                Ok(listing) => (existing(listing, &flow)),
                 Err(why) => (html::placeholder("captures", why)),
             }
             @match self.plan {
@@ -56,21 +59,11 @@ impl Packets<'_> {
         }
     }
 
-    /// Leads to the capture that is most likely to have the whole flow soon, which may be a new one.
-    fn transcript_button(&self, context: &Context) -> Option<Markup> {
-        let record = &context.observation;
-        let rows = self
-            .captures
-            .as_ref()
-            .map(|listing| captures_of(listing, context));
-        let new = self
-            .plan
-            .as_ref()
-            .ok()
-            .filter(|_| self.may_create)
-            .map(|plan| plan.reach);
-        let name = match best_source(rows.unwrap_or_default(), record, new)? {
-            Source::Existing(row) => row.name.as_str(),
+    /// Leads to the best source of the flow, which may be a new capture.
+    fn transcript_button(&self, record: &Observation, flow: &RecordFlow<'_>) -> Option<Markup> {
+        let new = self.plan.as_ref().ok().filter(|_| self.may_create);
+        let name = match flow.best_source(&captures_of(self.captures, flow), new)? {
+            Source::Existing(capture) => capture.name.as_str(),
             Source::New => "",
         };
         let mut query = TranscriptQuery::of_record(name, record)?;
@@ -78,7 +71,7 @@ impl Packets<'_> {
             query.alert.clone_from(&record.id);
         }
         // Only a capture with the whole flow can replace one that exists.
-        let may_capture = name.is_empty() || new == Some(Reach::Whole);
+        let may_capture = name.is_empty() || new.is_some_and(|plan| plan.reach == Reach::Whole);
         Some(html! {
             form.actions aria-label="Transcript" method="post" action=(if may_capture { query.action_with_capture(self.nonce) } else { query.action() }) {
                 button.primary { (transcript::BUTTON) }
@@ -139,8 +132,8 @@ pub fn presence(presence: Presence) -> Markup {
     badge(level, presence.as_str())
 }
 
-fn existing(listing: &Listing<CaptureRow>, context: &Context) -> Markup {
-    let (mut rows, decided) = (captures_of(listing, context), decided(context));
+fn existing(listing: &Listing<CaptureRow>, flow: &RecordFlow<'_>) -> Markup {
+    let (mut rows, decided) = (rows_of(listing, flow), &flow.decided);
     rows.retain(|row| !row.is_temporary);
     html! {
         @if !rows.is_empty() { (captures::table(&rows)) }
@@ -168,14 +161,36 @@ pub fn not_created(record_link: &str, temporary: Option<&str>, failure: &Failure
 
 #[cfg(test)]
 mod tests {
+    use kube::ResourceExt;
     use serde_json::json;
     use trawl_api::names::OBSERVATION_ANNOTATION;
     use trawl_client::capture::for_record::plan;
-    use trawl_fixtures::observations::alert;
-    use trawl_testbed::reports::{ago, context, tap};
+    use trawl_fixtures::observations::{alert, observation};
+    use trawl_testbed::reports::{ago, archive, archived, context, stored_alert, tap};
 
     use super::*;
     use crate::watch::CacheEntry;
+
+    #[test]
+    fn flow_kept_from_a_context_is_listed_and_found_under_its_own_ports() {
+        let of_alert = stored_alert(9, archived("Whole"));
+        let mut plan = plan(&of_alert, &tap(archive(json!({}))), ago(0)).unwrap();
+        let mut kept = observation(2, ago(20), json!({"connection": {}}));
+        (kept["flow"]["source"]["port"], kept["flow"]["community_id"]) = (50_000.into(), "1:other".into());
+        let kept = context(kept, &[]);
+        plan.add_context();
+        let query = TranscriptQuery::of_record("", &kept.observation).unwrap();
+        plan.job.annotations_mut().extend(query.annotations());
+        let row = CaptureRow::new(plan.job, None, ago(0));
+        assert!(row.matches(&["50000"]) && !row.matches(&["44321"]));
+        let listing = Listing {
+            items: [row.into()].into(),
+            total_while_loading: None,
+        };
+        let shown = |context| existing(&listing, &RecordFlow::new(context, ago(0))).0;
+        assert!(shown(&kept).contains(":50000 → "), "{}", shown(&kept));
+        assert!(shown(&of_alert).contains("No capture in the cluster keeps"));
+    }
 
     #[test]
     fn transcript_comes_from_the_capture_that_has_the_flow_soonest() {
@@ -209,7 +224,7 @@ mod tests {
                 nonce: 7,
             };
             let button = packets
-                .transcript_button(&context)
+                .transcript_button(&context.observation, &RecordFlow::new(&context, ago(0)))
                 .map_or("no button".into(), |button| button.0);
             assert!(button.contains(expected), "{phase}: {button}");
         }

@@ -42,7 +42,7 @@ pub fn content(context: &Context, packets: &Packets<'_>, timeline: &Markup, now:
             }
             (section("Flow", flow(record, &period)))
         }
-        (section("Packets", packets.content(context)))
+        (section("Packets", packets.content(context, now)))
         (timeline)
         @if record.flow.is_some() { (section("Related records", related(context, &period))) }
         @if is_event { (section("Decision of the policies", decision(context.decision.as_ref()))) }

@@ -85,7 +85,7 @@ fn transcript_action(row: &Row<'_>, nonce: u32) -> Option<String> {
     let alert = row.alert.map(|alert| alert.id.clone()).unwrap_or_default();
     let query = TranscriptQuery {
         alert,
-        ..TranscriptQuery::of_record(row.capture.unwrap_or_default(), row.record)?
+        ..TranscriptQuery::of_record("", row.record)?
     };
     (row.packets.presence <= Presence::Unknown).then(|| query.action_with_capture(nonce))
 }

@@ -210,7 +210,7 @@ fn offer_names_caveats_and_the_command_for_a_flow_that_may_be_open() {
             may_create: true,
             nonce: 7,
         };
-        packets.content(&context).0
+        packets.content(&context, ago(0)).0
     };
     let (open, ended) = (
         offer(alert(1, ago(5000))),

@@ -3,6 +3,7 @@
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
+use trawl_api::names::{FLOW_ANNOTATION, OBSERVATION_ANNOTATION};
 use trawl_client::Failure;
 use trawl_client::search::describe::visible;
 use trawl_events::Observation;
@@ -13,7 +14,7 @@ use trawl_transcript::{Event, FlowPattern, Format, Selection};
 
 use crate::html::encode;
 
-/// It has all that is needed of a record, so that turning a page is no search.
+/// Has all that is needed of a record, so that turning a page is no search.
 #[derive(Clone, Default, Deserialize, Serialize)]
 #[serde(default)]
 pub struct TranscriptQuery {
@@ -124,6 +125,35 @@ impl TranscriptQuery {
     /// The same, where a capture may be made. All clicks with one `nonce` ask for the same job.
     pub fn action_with_capture(&self, nonce: u32) -> String {
         format!("{}&nonce={nonce}", self.action())
+    }
+
+    /// Where a form posts to keep the flow as evidence.
+    pub fn keep_action(&self) -> String {
+        self.address("keep")
+    }
+
+    /// The annotations that file a capture under this record and its flow.
+    pub fn annotations(&self) -> [(String, String); 2] {
+        let flow = match self.flow.rsplit_once(' ') {
+            Some((start, destination))
+                if self
+                    .flow
+                    .parse()
+                    .is_ok_and(|flow: FlowPattern| !flow.ends.contains(&None)) =>
+            {
+                format!("{start} -> {destination}")
+            }
+            _ => self.flow.clone(),
+        };
+        [
+            (OBSERVATION_ANNOTATION.into(), self.id.clone()),
+            (FLOW_ANNOTATION.into(), flow),
+        ]
+    }
+
+    /// Whether the flow is taken from the context of an alert.
+    pub fn is_in_context(&self) -> bool {
+        self.captured_record() != self.id
     }
 
     /// Where an HTTP body is saved from.

@@ -10,18 +10,21 @@ use maud::{Markup, html};
 use serde::Deserialize;
 use tokio::time::{Instant, sleep};
 use trawl_api::CaptureJob;
+use trawl_client::capture::flow_in_context;
 
 use super::{AppState, page, to_capture};
 use crate::capture_row::is_in_progress;
 use crate::cluster::LiveCluster;
 use crate::download::{FileState, has_artifact};
 use crate::html::{self, Tab};
+use crate::pages::search::packets;
 use crate::pages::transcript::{self, TranscriptQuery};
+use crate::search_form::{Input, SearchForm, SearchPage};
 use crate::server::body::{self, BodyQuery};
 use crate::server::respond;
 use crate::{cut, temporary_capture};
 
-/// How long a page waits for its capture, before it says that it does and reloads.
+/// How long a page waits for its capture, before the page says so and reloads.
 const CAPTURE_WAIT: Duration = Duration::from_secs(3);
 
 #[derive(Deserialize)]
@@ -51,33 +54,40 @@ pub async fn follow(
     Redirect::to(&query.link()).into_response()
 }
 
-pub async fn show(State(cluster): State<AppState>, Query(query): Query<TranscriptQuery>) -> Response {
+pub async fn keep(State(cluster): State<AppState>, Query(query): Query<TranscriptQuery>) -> Response {
+    cluster.wait_until_loaded().await;
+    match crate::keep::keep(&cluster, &query).await {
+        Ok(name) => to_capture(&name),
+        Err(failure) => {
+            let record = SearchForm::new(SearchPage::Record).with(Input::Id, &query.id);
+            let content = packets::not_created(&record.link(), Some(&query.name), &failure);
+            let page = page(&cluster, Tab::Captures, "No capture", content);
+            respond(&page.with_status(StatusCode::UNPROCESSABLE_ENTITY), false)
+        }
+    }
+}
+
+pub async fn show(State(cluster): State<AppState>, Query(mut query): Query<TranscriptQuery>) -> Response {
     cluster.wait_until_loaded().await;
     // The page of the capture says why it cannot be read.
     let Some(job) = ended_job(&cluster, &query.name).await else {
         return to_capture(&query.name);
     };
+    if let Some(flow) = flow_in_context(&job).filter(|_| query.flow.is_empty()) {
+        query.flow = flow.into();
+    }
     let now = Timestamp::now();
     let file_state = file_state(&cluster, &job, now).await;
     if let FileState::Read(view, file) = &file_state {
         let (status, content) = tokio::task::block_in_place(|| {
-            transcript::content(
-                &query,
-                Some(&job),
-                view,
-                &**file,
-                &cluster.cut_warnings.of(&query.name),
-            )
+            transcript::content(&query, Some(&job), view, &**file, &cluster.cut_warnings.of(&job))
         });
         let content = html! { (content) (transcript::actions(&query, &job, cut::new_nonce())) };
         return answer(&cluster, &query, status, content);
     }
     let is_waiting = matches!(file_state, FileState::Reading(_))
         || is_in_progress(job.status.as_ref().and_then(|status| status.phase));
-    let warnings = html::warnings(
-        "The capture may be incomplete.",
-        &cluster.cut_warnings.of(&query.name),
-    );
+    let warnings = html::warnings("The capture may be incomplete.", &cluster.cut_warnings.of(&job));
     let content = html! { (warnings) (transcript::unread(&query, &job, &file_state, now)) };
     (
         is_waiting.then_some([(

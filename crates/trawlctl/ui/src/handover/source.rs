@@ -1,0 +1,181 @@
+//! Chooses or makes the capture of a handover.
+
+use std::time::Duration;
+
+use jiff::Timestamp;
+use trawl_api::{CaptureJob, NetworkTap};
+use trawl_client::capture::for_record::{self, Plan, Reach, RecordFlow, Source};
+use trawl_client::capture::{self, CaptureSummary};
+use trawl_client::{Failure, output, resource, search};
+use trawl_search::answer::Context;
+
+use super::Handover;
+use crate::cut;
+use crate::download::has_artifact;
+
+/// Longer than a capture may wait for its pod.
+const CAPTURE_TIMEOUT: Duration = Duration::from_secs(300);
+
+impl Handover<'_> {
+    /// The capture that has the most of the flow, and warnings about that choice.
+    pub(super) async fn capture(
+        &self,
+        client: &kube::Client,
+        gateway: &search::Client<'_>,
+        context: &Context,
+        taps: &[NetworkTap],
+        show: output::Show,
+    ) -> Result<(CaptureJob, Vec<String>), Failure> {
+        let (namespace, flow) = (
+            &self.cluster.namespace,
+            RecordFlow::new(context, Timestamp::now()),
+        );
+        let listed = flow.list(client, namespace).await;
+        let plan = |context: &Context| {
+            for_record::plan(
+                context,
+                for_record::tap_of(context, taps, None)?,
+                Timestamp::now(),
+            )
+        };
+        let plan = for_record::best_plan(context, None, plan, |id| gateway.context(id)).await;
+        let captures = match listed {
+            Err(_) if plan.as_ref().is_ok_and(Plan::is_known_to_be_archived) => Vec::new(),
+            listed => listed?,
+        };
+        let first = async {
+            if let Some(capture) = existing(&flow, &captures, plan.as_ref().ok()) {
+                return Ok::<_, Failure>((stored_job(client, namespace, &capture.name, show).await?, None));
+            }
+            let (mut plan, name) = (plan?, cut::job_name("handover", self.id, self.nonce));
+            // Without a stored context, the flow history may still have one.
+            plan.add_context();
+            let warnings = cut::submit(client.clone(), namespace, plan, &name).await?;
+            Ok((stored_job(client, namespace, &name, show).await?, Some(warnings)))
+        };
+        // What a capture has is known only once it has ended.
+        let summary = |job: &CaptureJob| CaptureSummary::of(job, Timestamp::now());
+        let (job, planned) = match (first.await, flow.best_stored(&captures)) {
+            (Ok((job, planned)), best) if best.is_none_or(|best| !flow.displaces(best, &summary(&job))) => {
+                (job, planned)
+            }
+            (_, Some(best)) => (resource::get(client, namespace, &best.name).await?, None),
+            (first, None) => first?,
+        };
+        let warnings = warnings(&flow, &captures, &summary(&job), planned);
+        Ok((job, warnings))
+    }
+}
+
+/// The capture to take instead of a new one.
+fn existing<'a>(
+    flow: &RecordFlow<'_>,
+    captures: &'a [CaptureSummary],
+    new: Option<&Plan>,
+) -> Option<&'a CaptureSummary> {
+    // A new export has more of the context than an earlier one.
+    if new.is_some_and(Plan::is_known_to_be_archived) {
+        return None;
+    }
+    // A new cut lasts, and has what the flow has sent since an earlier request.
+    let is_whole = new.is_some_and(|plan| plan.reach == Reach::Whole);
+    let candidates = Vec::from_iter(
+        captures
+            .iter()
+            .filter(|capture| capture.is_of_policy || !is_whole),
+    );
+    match flow.best_source(&candidates, new)? {
+        Source::Existing(capture) => Some(capture),
+        Source::New => None,
+    }
+}
+
+/// `planned` has the warnings of a capture that was made for the handover.
+fn warnings(
+    flow: &RecordFlow<'_>,
+    captures: &[CaptureSummary],
+    used: &CaptureSummary,
+    planned: Option<Vec<String>>,
+) -> Vec<String> {
+    let earlier = (planned.is_none() && !flow.ended_within(used)).then(|| {
+        format!("the packets are those of the earlier capture {}, and no record says that the flow had ended by then", used.name)
+    });
+    let running = flow.running_rival(captures, used).map(|other| {
+        format!("the capture {} was still running, and may have more of the flow; hand over again when it has ended", other.name)
+    });
+    planned
+        .into_iter()
+        .flatten()
+        .chain(earlier)
+        .chain(running)
+        .collect()
+}
+
+/// Waits until the capture has stored its file.
+async fn stored_job(
+    client: &kube::Client,
+    namespace: &str,
+    name: &str,
+    show: output::Show,
+) -> Result<CaptureJob, Failure> {
+    let job = resource::get(client, namespace, name).await?;
+    if has_artifact(&job, Timestamp::now()) {
+        return Ok(job);
+    }
+    let followed =
+        tokio::time::timeout(CAPTURE_TIMEOUT, capture::follow(client, namespace, name, show)).await;
+    followed.map_err(|_| {
+        Failure::new(format!("the capture {name} has not ended"))
+            .hint(format!("see why: trawlctl capture describe {name}"))
+    })??;
+    resource::get(client, namespace, name).await
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+    use trawl_fixtures::observations::{alert, observation};
+    use trawl_testbed::reports::{ago, context, tap};
+
+    use super::*;
+
+    #[test]
+    fn complete_capture_is_handed_over_despite_a_later_cut_and_without_a_warning() {
+        let connection = observation(2, ago(101), json!({"connection": {"duration_seconds": 5.0}}));
+        let context = context(alert(1, ago(100)), &[connection]);
+        let plan = for_record::plan(&context, &tap(json!({"historyFrom": ago(98)})), ago(0)).unwrap();
+        let capture = |name: &str, status| {
+            let mut job = json!(plan.job);
+            (job["metadata"]["name"], job["status"]) = (name.into(), status);
+            if name.starts_with("auto") {
+                (job["spec"]["trigger"], job["spec"]["duration"]) =
+                    (job["spec"]["forEvent"].take(), "10s".into());
+            }
+            CaptureSummary::of(&serde_json::from_value(job).unwrap(), ago(0))
+        };
+        let short = json!({"type": "WindowCovered", "status": "False", "reason": "HistoryTooShort", "message": "",
+            "lastTransitionTime": ago(0)});
+        let captures = [
+            capture(
+                "cut",
+                json!({"phase": "Completed", "captureEndedAt": ago(9), "conditions": [short]}),
+            ),
+            capture("auto-running", json!({"phase": "Capturing"})),
+            capture("auto-whole", json!({"phase": "Completed"})),
+        ];
+        let flow = RecordFlow::new(&context, ago(0));
+        let chosen = |captures| {
+            let used = existing(&flow, captures, Some(&plan)).unwrap();
+            (
+                used.name.as_str(),
+                warnings(&flow, captures, used, None).join("\n"),
+            )
+        };
+        assert_eq!(chosen(&captures), ("auto-whole", String::new()));
+        let (name, warning) = chosen(&captures[..2]);
+        assert!(
+            name == "cut" && warning.starts_with("the capture auto-running was still running"),
+            "{warning}"
+        );
+    }
+}
