@@ -143,7 +143,7 @@ test("a cut from the history has what matched, and a worse cut does not displace
     await sleep(2000);
   }
   const minor = JSON.parse(found.split("\n")[0]).id;
-  const cut = (name, ...flags) => trawlctl("capture", "create", "--for", minor, "--source", "history", "--name", name, "--wait", ...flags, ...as("analyst"));
+  const cut = (name, ...flags) => trawlctl("capture", "create", name, "--for", minor, "--source", "history", "--wait", ...flags, ...as("analyst"));
   const [whole, headers] = ["whole", "headers"].map((word) => `${word}-${minor.slice(0, 8)}`);
   await cut(whole);
   assert.match(await trawlctl("capture", "follow", whole, ...as("analyst")), /^# rule: .*sid:1000109[^]*^>! GET \/\?q=minor/m);
