@@ -74,7 +74,9 @@ impl Flows {
             last_ns: time_ns,
         });
         flow.count.add(bytes);
-        flow.first_ns = flow.first_ns.min(time_ns).or(flow.first_ns).or(time_ns);
+        if time_ns.is_some_and(|time| flow.first_ns.is_none_or(|first| time < first)) {
+            (flow.first_ns, flow.initiator) = (time_ns, from);
+        }
         flow.last_ns = flow.last_ns.max(time_ns);
     }
 

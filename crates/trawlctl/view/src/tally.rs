@@ -39,7 +39,7 @@ pub struct Tally {
     pub directions: Directions,
     pub duplicates: Duplicates,
     pub slicing: Slicing,
-    /// Times of the first and the last packet in the file.
+    /// The earliest and the latest time of a packet. A merged file is not in order.
     pub first_ns: Option<u64>,
     pub last_ns: Option<u64>,
     pub flows: Flows,
@@ -83,8 +83,8 @@ impl Tally {
             None => self.protocols.entry(word.to_owned()).or_default().add(bytes),
         }
         if let Some(time) = packet.time_ns {
-            self.first_ns.get_or_insert(time);
-            self.last_ns = Some(time);
+            self.first_ns = Some(self.first_ns.map_or(time, |first| first.min(time)));
+            self.last_ns = self.last_ns.max(Some(time));
             self.timeline.add(time, bytes);
         }
         if let Some(comment) = &packet.comment
@@ -182,6 +182,24 @@ mod tests {
             (Problem::Malformed, 1),
         ];
         assert_eq!((tally.count.packets, tally.undecoded), (5, expected.into()));
+    }
+
+    #[test]
+    fn unsorted_packets_give_the_earliest_and_the_latest_time() {
+        let (mut tally, frames) = (Tally::default(), Conversation::IP4.frames(&[]));
+        for (frame, time_ns) in [(1, Some(5)), (2, Some(9)), (1, None), (0, Some(2)), (1, Some(3))] {
+            tally.add(&Packet {
+                link_type: link::ETHERNET,
+                wire_length: frames[frame].len() as u32,
+                data: frames[frame].clone(),
+                time_ns,
+                comment: None,
+            });
+        }
+        let flow = tally.flows.largest(1).0.remove(0);
+        assert_eq!([tally.first_ns, tally.last_ns], [Some(2), Some(9)]);
+        assert_eq!([flow.first_ns, flow.last_ns], [Some(2), Some(9)]);
+        assert_eq!(flow.initiator.1, Conversation::IP4.client.port());
     }
 
     #[test]

@@ -38,6 +38,10 @@ impl LogPattern {
             !path.is_dir(),
             "is a directory; name the file of Suricata's eve-log in it"
         );
+        ensure!(
+            !fs::metadata(&path).is_ok_and(|found| !found.is_file()),
+            "is not a regular file, and only files are read; set filetype: regular for Suricata's eve-log"
+        );
         let mut ancestors = path.ancestors().skip(1);
         let base = ancestors
             .find(|ancestor| ancestor.is_dir())

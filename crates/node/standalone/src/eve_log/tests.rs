@@ -266,13 +266,15 @@ fn refusal_to_start_names_its_cause() {
     let machine = Machine::new();
     machine.alert("dated/eve-20261229.json", 9);
     rustix::fs::mkfifoat(rustix::fs::CWD, machine.path("pipe"), rustix::fs::Mode::RWXU).unwrap();
+    let _listener = std::os::unix::net::UnixListener::bind(machine.path("socket")).unwrap();
     for (eve, words) in [
         ("eve.json", "start Suricata first"),
         ("absent/eve-%d.json", "absent does not exist"),
         ("eve.json.gz", "is compressed"),
         ("dated", "is a directory"),
         ("dated/eve.json", "eve-20261229.json does"),
-        ("pipe", "not a regular file"),
+        ("pipe", "only files are read"),
+        ("socket", "only files are read"),
     ] {
         let error = machine.open(eve).err().unwrap().to_string();
         assert!(error.contains(words), "{eve}: {error}");
