@@ -74,7 +74,7 @@ pub async fn run(cluster_args: &ClusterArgs, args: &FollowArgs) -> Result<(), Fa
     problems.extend(transcript.damage.map(|damage| format!("{name}: {damage}")));
     match problems.is_empty() {
         true => Ok(()),
-        false => Err(Failure::new("the output is incomplete or ambiguous").hint(problems.join("\n"))),
+        false => Err(Failure::new("the output may be incomplete or ambiguous").hint(problems.join("\n"))),
     }
 }
 

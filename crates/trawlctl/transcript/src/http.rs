@@ -58,11 +58,7 @@ impl Http {
             Content::Note(Note::Gap(count) | Note::Truncated(count)) => {
                 return side.gap(piece, count, shared, sink);
             }
-            Content::Note(Note::Closed) => {
-                side.begin_pending_body(None, shared, sink)?;
-                let is_whole = matches!(side.body, Some((_, Framing::UntilClose)));
-                side.end_body((!is_whole).then_some(INCOMPLETE), shared, sink)?;
-            }
+            Content::Note(Note::Closed) => side.end(true, shared, sink)?,
             _ => {}
         }
         sink(piece)
@@ -72,15 +68,21 @@ impl Http {
         self.shared.messages
     }
 
-    pub fn finish(mut self, sink: &mut Sink<'_>) -> ControlFlow<()> {
-        self.sides.iter_mut().try_for_each(|side| {
-            side.begin_pending_body(None, &mut self.shared, sink)?;
-            side.end_body(Some(INCOMPLETE), &mut self.shared, sink)
-        })
+    /// `is_reset` says that a valid reset has ended the connection.
+    pub fn finish(mut self, is_reset: bool, sink: &mut Sink<'_>) -> ControlFlow<()> {
+        let mut sides = self.sides.iter_mut();
+        sides.try_for_each(|side| side.end(is_reset, &mut self.shared, sink))
     }
 }
 
 impl Direction {
+    /// Ends the last body. A body without a length is whole only if the file shows the end of the side.
+    fn end(&mut self, is_shown: bool, shared: &mut Shared, sink: &mut Sink<'_>) -> ControlFlow<()> {
+        self.begin_pending_body(None, shared, sink)?;
+        let is_whole = is_shown && matches!(self.body, Some((_, Framing::UntilClose)));
+        self.end_body((!is_whole).then_some(INCOMPLETE), shared, sink)
+    }
+
     fn data(
         &mut self,
         origin: Origin,

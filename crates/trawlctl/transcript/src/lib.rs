@@ -6,7 +6,7 @@
 //! | Module | Step |
 //! |---|---|
 //! | `capture`, `fragments`, `packet` | from a file to whole IP packets, inside their tunnels, without those that a wrong checksum voids |
-//! | `flow`, `connections`, `select` | which packets belong to the conversation |
+//! | `flow`, `connections`, `select` | which packets belong to the conversation, by the model of TCP in `trawl_proof` |
 //! | `tcp`, `byte_map` | from segments to [`Piece`]s in the order of the streams |
 //! | `highlight`, `rule` | marks what the alert has matched |
 //! | `http` | removes chunking and compression |

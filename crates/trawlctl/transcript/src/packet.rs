@@ -2,7 +2,8 @@
 
 use trawl_artifact::trigger_packet::{MatchedBy, digest};
 use trawl_filter::decode::{self, Packets, Payload, unknown_tunnel_port};
-use trawl_filter::{Tcp, mirrored_frame};
+use trawl_filter::mirrored_frame;
+use trawl_proof::Segment;
 use trawl_view::flow::{Endpoint, FlowKey};
 
 pub const ICMP: u8 = 1;
@@ -10,11 +11,6 @@ pub const TCP: u8 = 6;
 pub const UDP: u8 = 17;
 pub const ICMP6: u8 = 58;
 pub const SCTP: u8 = 132;
-
-pub const FIN: u8 = 0x01;
-pub const SYN: u8 = 0x02;
-pub const RST: u8 = 0x04;
-pub const ACK: u8 = 0x10;
 
 /// An Ethernet frame. A reassembled datagram has that of its latest fragment.
 #[derive(Clone, Copy)]
@@ -54,7 +50,7 @@ impl<'a> Packet<'a> {
         })
     }
 
-    /// It or the packet inside it, whichever has a wanted flow.
+    /// This packet or the one inside, whichever has a wanted flow.
     pub fn find(&self, is_wanted: impl Fn(&FlowKey) -> bool) -> Option<Self> {
         match is_wanted(&self.flow) {
             true => Some(*self),
@@ -64,7 +60,7 @@ impl<'a> Packet<'a> {
         }
     }
 
-    /// The packet inside it, if it looks like a tunnel on a port that is not configured.
+    /// The inner packet, if this one looks like a tunnel on a port that is not configured.
     fn inside_unknown_tunnel(&self) -> Option<Self> {
         let port = (self.flow.protocol == UDP).then(|| unknown_tunnel_port(self.frame.bytes))??;
         Self::new(
@@ -75,7 +71,7 @@ impl<'a> Packet<'a> {
         )
     }
 
-    /// Whether an alert with this digest has logged it. Suricata logs a tunnelled packet without its tunnel.
+    /// Whether an alert with this digest has logged this packet. Suricata logs a tunnelled packet without its tunnel.
     pub fn has_digest(&self, wanted: &str) -> bool {
         let frame = mirrored_frame(self.frame.bytes).unwrap_or(self.frame.bytes);
         [frame, self.ip.network(), &self.ip.to_frame()]
@@ -84,20 +80,11 @@ impl<'a> Packet<'a> {
             .any(|bytes| digest(bytes) == wanted)
     }
 
-    pub fn tcp(&self) -> Option<Tcp> {
-        let header: &[u8; 14] = self
-            .ip
-            .payload()
-            .filter(|_| self.flow.protocol == TCP)?
-            .bytes
-            .first_chunk()?;
-        let word = |at: usize| u32::from_be_bytes([0, 1, 2, 3].map(|byte| header[at + byte]));
-        Some(Tcp {
-            sequence: word(4),
-            acknowledgment: word(8),
-            flags: header[13],
-            window: 0,
-        })
+    /// Direction 0 is that of the flow's lower endpoint.
+    pub fn segment(&self) -> Option<Segment> {
+        let mut segment = Segment::of(&self.ip, self.frame.time_ns.unwrap_or(0))?;
+        segment.direction = usize::from(self.sender != self.flow.low);
+        Some(segment)
     }
 
     /// What follows the header of TCP, UDP or ICMP; of other protocols, what follows IP. `None` if the header is unreadable.

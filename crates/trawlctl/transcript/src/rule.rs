@@ -5,10 +5,16 @@ use std::ops::Range;
 use memchr::memmem;
 use trawl_events::references::options;
 
-/// A rule with only these options matches the bytes as they were sent. Any other may select a decoded buffer.
-const RAW_OPTIONS: &str = "byte_extract byte_jump byte_math byte_test classtype content depth detection_filter distance dsize \
-    endswith fast_pattern flags flow flowbits flowint gid isdataat metadata msg nocase offset pcre pkt_data priority rawbytes \
-    reference rev sid startswith stream_size target threshold within";
+/// A rule with only these options matches its contents in the bytes as sent. Any other option may select a decoded buffer.
+const RAW_OPTIONS: &str = "ack alert app-layer-event app-layer-protocol asn1 base64_decode bsize bypass byte_extract byte_jump \
+    byte_math byte_test classtype config content decode-event depth detection_filter distance dsize endswith engine-event \
+    entropy fast_pattern flags flow flow.age flow.bytes flow.bytes_toclient flow.bytes_toserver flow.pkts flow.pkts_toclient \
+    flow.pkts_toserver flow.rate flowbits flowint flowvar fragbits fragoffset ftpbounce geoip gid hostbits id ip_proto ipopts \
+    iprep ipv4-csum isdataat l3_proto lua luajit metadata msg nfq_set_mark noalert nocase offset pcre pkt_data pktvar prefilter \
+    priority rawbytes reference replace requires rev rpc sameip seq sid ssh.protoversion ssh.softwareversion ssl_state \
+    ssl_version startswith stream-event stream_size tag target tcp.ack tcp.flags tcp.mss tcp.seq tcp.window tcp.wscale \
+    tcpv4-csum tcpv6-csum threshold tls.fingerprint tls.issuerdn tls.store tls.subject tls.version tls_store tos ttl vlan.id \
+    vlan.layers window within xbits";
 /// Most places that are marked in one line.
 const MAX_PLACES: usize = 32;
 

@@ -7,11 +7,12 @@ use trawl_artifact::alert_match::{AlertMatch, Direction};
 use trawl_artifact::event_comment::StatedEvent;
 use trawl_artifact::trigger_packet::MatchedBy;
 use trawl_pcapng::ReadError;
+use trawl_proof::{MAX_WAITING_SYNS, Placement, Segment};
 use trawl_view::flow::{Endpoint, FlowKey, Vlans};
 
 use crate::capture::{self, Capture, each_packet, each_packet_counting};
-use crate::connections::Connections;
-use crate::packet::{ACK, FIN, Packet, RST, SYN, TCP, has_ports};
+use crate::connections::{Accepted, Bounds, Connections};
+use crate::packet::{Packet, TCP, has_ports};
 use crate::rule::Contents;
 use crate::{FlowPattern, Transcript, Trigger};
 
@@ -124,16 +125,28 @@ enum Rank {
     Unknown,
 }
 
+/// What a packet adds to its connection.
+#[derive(Clone, Copy)]
+struct RankedPacket {
+    number: u64,
+    time_ns: Option<u64>,
+    rank: Rank,
+    is_marked_by_time: bool,
+}
+
 struct Candidate {
     number: u64,
-    client: Endpoint,
-    has_syn: bool,
-    /// Whether each end has closed, or one has reset the connection.
-    has_closed: [bool; 2],
+    /// Stands in for the client if no SYN shows that.
+    likely_client: Endpoint,
+    bounds: Bounds,
     packets: u64,
     start_ns: Option<u64>,
     rank: Rank,
     trigger: Option<Trigger>,
+    /// The latest SYNs that may still turn out to be of the next connection, and are not counted yet.
+    pending: Vec<(Segment, RankedPacket)>,
+    early_syns: Vec<u64>,
+    next_syns: Vec<u64>,
 }
 
 impl Candidate {
@@ -142,42 +155,67 @@ impl Candidate {
         let is_reply = sender.1 < receiver.1 && (first.flow.protocol == TCP || sender.1 < 1024);
         Self {
             number,
-            client: if is_reply { receiver } else { sender },
-            has_syn: false,
-            has_closed: [false; 2],
+            likely_client: if is_reply { receiver } else { sender },
+            bounds: Bounds::default(),
             packets: 0,
-            start_ns: first.frame.time_ns,
+            start_ns: None,
             rank: Rank::Unknown,
             trigger: None,
+            pending: Vec::new(),
+            early_syns: Vec::new(),
+            next_syns: Vec::new(),
         }
     }
 
-    fn add(&mut self, packet: &Packet<'_>, rank: Rank) {
+    fn add(&mut self, Accepted { packet, tcp }: &Accepted<'_>, rank: Rank, bounds: Bounds) {
+        let ranked = RankedPacket {
+            number: packet.frame.number,
+            time_ns: packet.frame.time_ns,
+            rank,
+            is_marked_by_time: rank == Rank::Marked && packet.frame.mark == Some(MatchedBy::Time),
+        };
+        self.bounds = bounds;
+        let Some((syn, Placement::Pending)) = *tcp else {
+            return self.count(ranked);
+        };
+        if self.pending.len() == MAX_WAITING_SYNS {
+            let (_, displaced) = self.pending.remove(MAX_WAITING_SYNS / 2);
+            self.count(displaced);
+        }
+        self.pending.push((syn, ranked));
+    }
+
+    fn count(&mut self, packet: RankedPacket) {
         self.packets += 1;
-        match packet.tcp().map_or(0, |tcp| tcp.flags) {
-            flags if flags & RST != 0 => self.has_closed = [true; 2],
-            flags => self.has_closed[usize::from(packet.sender == packet.flow.low)] |= flags & FIN != 0,
-        }
-        if let Some(tcp) = packet.tcp().filter(|tcp| tcp.flags & SYN != 0 && !self.has_syn) {
-            self.has_syn = true;
-            self.client = if tcp.flags & ACK == 0 {
-                packet.sender
-            } else {
-                packet.flow.peer(packet.sender)
-            };
-        }
-        if rank < self.rank {
-            self.rank = rank;
-            self.trigger = (rank < Rank::Time(0)).then(|| Trigger {
-                packet: packet.frame.number,
-                is_by_time: rank == Rank::Marked && packet.frame.mark == Some(MatchedBy::Time),
+        self.start_ns = self.start_ns.into_iter().chain(packet.time_ns).min();
+        if packet.rank < self.rank {
+            self.rank = packet.rank;
+            self.trigger = (packet.rank < Rank::Time(0)).then_some(Trigger {
+                packet: packet.number,
+                is_by_time: packet.is_marked_by_time,
             });
         }
     }
 
+    /// Gives the next connection the pending SYNs with which that one has begun.
+    fn hand_over(&mut self, next: &mut Self, is_of_next: impl Fn(Segment) -> bool) {
+        for (_, syn) in self.pending.extract_if(.., |(syn, _)| is_of_next(*syn)) {
+            next.count(syn);
+            next.early_syns.push(syn.number);
+        }
+        self.next_syns.clone_from(&next.early_syns);
+    }
+
+    fn finish(mut self) -> Self {
+        for (_, stray) in std::mem::take(&mut self.pending) {
+            self.count(stray);
+        }
+        self
+    }
+
     fn warnings(&self, flow: FlowKey, has_event: bool, knows_client: bool) -> Vec<String> {
         let mut warnings = Vec::new();
-        if flow.protocol == TCP && !self.has_syn {
+        if flow.protocol == TCP && self.bounds.client.is_none() {
             let guess = if knows_client {
                 ""
             } else {
@@ -212,19 +250,24 @@ impl Transcript {
             candidates
                 .into_iter()
                 .flatten()
+                .map(Candidate::finish)
                 .filter(is_allowed)
                 .min_by_key(|found| found.rank)
         };
         let (mut best, mut current) = (None, None::<Candidate>);
         let mut wrong_checksums = 0;
         let damage = each_packet_counting(capture, Some(flow), &mut wrong_checksums, &mut |packet| {
-            if let Some(packet) = seen.accept(packet) {
-                if let Some(ended) = current.take_if(|current| current.number != seen.number) {
+            if let Some(accepted) = seen.accept(packet) {
+                let ended = current.take_if(|current| current.number != seen.number);
+                let current = current.get_or_insert_with(|| Candidate::new(seen.number, &accepted.packet));
+                if let Some((mut ended, first)) = ended.zip(accepted.tcp.and_then(|(_, place)| place.begun()))
+                {
+                    ended.hand_over(current, |syn| {
+                        syn.stamp_ns >= first.stamp_ns && seen.current.owns(syn)
+                    });
                     best = better([best.take(), Some(ended)]);
                 }
-                current
-                    .get_or_insert_with(|| Candidate::new(seen.number, &packet))
-                    .add(&packet, wanted.rank(&packet));
+                current.add(&accepted, wanted.rank(&accepted.packet), seen.bounds());
             } else if packet.flow == hosts && has_ports(flow.protocol) {
                 without_ports += 1;
             }
@@ -249,7 +292,7 @@ impl Transcript {
         let client = alert
             .as_ref()
             .and_then(|alert| wanted.client(alert, flow))
-            .filter(|_| !found.has_syn);
+            .filter(|_| found.bounds.client.is_none());
         let mut warnings = found.warnings(
             flow,
             selection.event.is_some() || selection.flow.is_none(),
@@ -271,19 +314,23 @@ impl Transcript {
         ] {
             warnings.extend((count > 0).then(|| format!("packets {which} are left out: {count}")));
         }
+        let opener = found.bounds.client.map(|end| [flow.low, flow.high][end]);
         let rule = alert.as_ref().and_then(|alert| alert.rule.as_deref());
         let mut transcript = Self {
             flow,
-            client: client.unwrap_or(found.client),
+            client: opener.or(client).unwrap_or(found.likely_client),
             connection: found.number,
             connections: seen.number,
             packets: found.packets,
             trigger: found.trigger,
             warnings,
             damage: damage.err().map(|error| error.to_string()),
-            is_open: flow.protocol == TCP && found.has_closed != [true; 2],
+            is_open: flow.protocol == TCP && !found.bounds.is_finished && !found.bounds.is_reset,
             start_ns: found.start_ns,
-            has_handshake: found.has_syn,
+            has_handshake: opener.is_some(),
+            bounds: found.bounds,
+            early_syns: found.early_syns,
+            next_syns: found.next_syns,
             contents: rule.map(Contents::of_rule).unwrap_or_default(),
             highlight: None,
             highlight_remark: None,

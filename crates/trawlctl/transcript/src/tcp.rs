@@ -1,4 +1,4 @@
-//! Reassembles both directions of a TCP connection.
+//! Assembles the bytes of both directions of a TCP connection.
 //!
 //! A receiver waits for a hole to be filled, but what a capture has lost never arrives. Acknowledgments do not tell the
 //! two cases apart, because a mirror may deliver one before its data. So each segment is stored when it is read, and
@@ -7,12 +7,11 @@
 use std::collections::VecDeque;
 use std::ops::ControlFlow;
 
-use trawl_filter::Tcp;
 use trawl_filter::decode::Payload;
+use trawl_proof::Segment;
 
 use crate::byte_map::ByteMap;
-use crate::packet::{ACK, FIN, SYN};
-use crate::piece::{Content, Note, Origin, Sink};
+use crate::piece::{Content, Note, Origin, Side, Sink};
 
 const LOOKAHEAD_BYTES: usize = 16 << 20;
 /// Delivered bytes of each side that are kept to compare retransmissions with.
@@ -22,11 +21,11 @@ const OVERHEAD_BYTES: usize = 256;
 /// A segment that is this far ahead of those that its sender sent later is a stray, and not the end of a gap.
 const STRAY_BYTES: i64 = 32 << 20;
 
-#[derive(Default)]
 pub struct Reassembler {
     streams: [Stream; 2],
-    waiting: VecDeque<Segment>,
+    waiting: VecDeque<Waiting>,
     waiting_bytes: usize,
+    latest: Option<Origin>,
 }
 
 /// Offsets are sequence numbers that do not wrap.
@@ -46,9 +45,9 @@ struct Stream {
     is_closed: bool,
 }
 
-struct Segment {
+struct Waiting {
     origin: Origin,
-    flags: u8,
+    is_fin: bool,
     start: i64,
     captured: usize,
     length: usize,
@@ -59,23 +58,41 @@ struct Segment {
 }
 
 impl Reassembler {
+    /// Takes the number of each side's SYN, if the file has that packet.
+    pub fn new(initial_numbers: [Option<u32>; 2]) -> Self {
+        let stream = |syn: Option<u32>| {
+            let after_syn = syn.map(|number| i64::from(number) + 1);
+            Stream {
+                anchor: after_syn,
+                after_syn,
+                ..Stream::default()
+            }
+        };
+        Self {
+            streams: initial_numbers.map(stream),
+            waiting: VecDeque::new(),
+            waiting_bytes: 0,
+            latest: None,
+        }
+    }
+
     /// `problem` is reported after the segment's bytes.
     pub fn push(
         &mut self,
         origin: Origin,
-        tcp: Tcp,
+        tcp: Segment,
         payload: Payload<'_>,
         problem: Option<Note>,
         sink: &mut Sink<'_>,
     ) -> ControlFlow<()> {
         let peer = &mut self.streams[origin.side.peer() as usize];
-        let acknowledges = (tcp.flags & ACK != 0).then(|| peer.acknowledge(tcp.acknowledgment, origin));
+        let acknowledges = tcp.acknowledgment.map(|number| peer.acknowledge(number, origin));
         let (start, note) = self.streams[origin.side as usize].store(origin, tcp, payload);
         let is_aside = matches!(note, Some(Note::Conflict | Note::OutOfPlace));
         self.waiting_bytes += payload.bytes.len() + OVERHEAD_BYTES;
-        self.waiting.push_back(Segment {
+        self.waiting.push_back(Waiting {
             origin,
-            flags: tcp.flags,
+            is_fin: tcp.is_fin(),
             start,
             captured: payload.bytes.len(),
             length: payload.length,
@@ -100,9 +117,9 @@ impl Reassembler {
         sink: &mut Sink<'_>,
     ) -> ControlFlow<()> {
         self.waiting_bytes += bytes.len() + OVERHEAD_BYTES;
-        self.waiting.push_back(Segment {
+        self.waiting.push_back(Waiting {
             origin,
-            flags: 0,
+            is_fin: false,
             start: 0,
             captured: bytes.len(),
             length: 0,
@@ -114,20 +131,20 @@ impl Reassembler {
         self.drain(LOOKAHEAD_BYTES, sink)
     }
 
-    pub fn finish(mut self, sink: &mut Sink<'_>) -> ControlFlow<()> {
+    /// Takes the number that each side had reached according to a valid reset.
+    pub fn finish(mut self, numbers_at_reset: [Option<u32>; 2], sink: &mut Sink<'_>) -> ControlFlow<()> {
         self.drain(0, sink)?;
-        for stream in self.streams.iter().filter(|stream| !stream.is_closed) {
+        for side in [Side::Client, Side::Server] {
+            let stream = &mut self.streams[side as usize];
+            let Some(next) = stream.position().filter(|_| !stream.is_closed) else {
+                continue;
+            };
+            let at_reset = numbers_at_reset[side as usize].map(|number| stream.offset(number));
             // One acknowledged byte may be a FIN that the file lacks.
-            if let Some(((end, by), next)) = stream.acknowledged.zip(stream.position())
-                && end > next + 1
-            {
-                sink(
-                    Origin {
-                        side: by.side.peer(),
-                        ..by
-                    }
-                    .note(Note::Gap(end.abs_diff(next))),
-                )?;
+            let acknowledged = stream.acknowledged.filter(|(end, _)| *end > next + 1);
+            let ends = acknowledged.into_iter().chain(at_reset.zip(self.latest));
+            if let Some((end, by)) = ends.filter(|(end, _)| *end > next).max_by_key(|(end, _)| *end) {
+                sink(Origin { side, ..by }.note(Note::Gap(end.abs_diff(next))))?;
             }
         }
         ControlFlow::Continue(())
@@ -138,11 +155,11 @@ impl Reassembler {
             && let Some(segment) = self.waiting.pop_front()
         {
             self.waiting_bytes -= segment.captured + OVERHEAD_BYTES;
-            let origin = segment.origin;
+            let origin = *self.latest.insert(segment.origin);
             if let Some(end) = segment.acknowledges {
                 self.streams[origin.side.peer() as usize].deliver_contiguous(end, sink)?;
             }
-            if segment.length > 0 || segment.flags & FIN != 0 {
+            if segment.length > 0 || segment.is_fin {
                 self.streams[origin.side as usize].deliver_segment(&segment, sink)?;
             }
             if let Some(note) = segment.note {
@@ -188,25 +205,17 @@ impl Stream {
         end
     }
 
-    /// Returns the offset of the payload, and what to say about it.
-    fn store(&mut self, origin: Origin, tcp: Tcp, payload: Payload<'_>) -> (i64, Option<Note>) {
-        let is_syn = tcp.flags & SYN != 0;
-        let start = self.offset(tcp.sequence.wrapping_add(is_syn.into()));
-        if is_syn && (self.after_syn.is_none() || self.bytes.0.is_empty()) {
-            self.after_syn = Some(start);
-        }
+    /// Returns the offset of the payload, and what to say about the payload.
+    fn store(&mut self, origin: Origin, tcp: Segment, payload: Payload<'_>) -> (i64, Option<Note>) {
+        let start = self.offset(tcp.sequence.wrapping_add(tcp.is_syn().into()));
         self.latest = start;
-        // Windows probes an idle connection with a zero in place of the last acknowledged byte.
-        let is_keepalive = payload.bytes == [0] && self.acknowledged.is_some_and(|(end, _)| end == start + 1);
         let floor = self.next.or(self.after_syn).unwrap_or(i64::MIN);
         let inserted = self.bytes.insert(start, payload.bytes, origin, floor);
-        let note = if let Some(first) = inserted.conflict
-            && !is_keepalive
-        {
+        let note = if let Some(first) = inserted.conflict {
             let contradicted = self.bytes.0.get_mut(&first).expect("it was just compared");
             contradicted.is_contradicted = true;
             Some(Note::Conflict)
-        } else if inserted.is_late && !is_keepalive {
+        } else if inserted.is_late {
             Some(Note::OutOfPlace)
         } else {
             None
@@ -214,9 +223,9 @@ impl Stream {
         (start, note)
     }
 
-    fn deliver_segment(&mut self, segment: &Segment, sink: &mut Sink<'_>) -> ControlFlow<()> {
-        let Segment { origin, start, .. } = *segment;
-        let (captured_end, is_fin) = (start + segment.captured as i64, segment.flags & FIN != 0);
+    fn deliver_segment(&mut self, segment: &Waiting, sink: &mut Sink<'_>) -> ControlFlow<()> {
+        let Waiting { origin, start, .. } = *segment;
+        let (captured_end, end) = (start + segment.captured as i64, start + segment.length as i64);
         if start - self.latest > STRAY_BYTES && self.position().is_some_and(|next| start - next > STRAY_BYTES)
         {
             for (_, chunk) in self.bytes.0.extract_if(start..captured_end, |_, _| true) {
@@ -225,8 +234,10 @@ impl Stream {
             }
         } else {
             self.deliver(captured_end, origin, Note::Gap, sink)?;
-            self.deliver(start + segment.length as i64, origin, Note::Truncated, sink)?;
-            if is_fin && !self.is_closed && self.position() == Some(start + segment.length as i64) {
+            self.deliver(end, origin, Note::Truncated, sink)?;
+            // A FIN that data follows is forged, or the data is.
+            let is_last = self.position() == Some(end) && !self.bytes.0.contains_key(&end);
+            if segment.is_fin && is_last && !self.is_closed {
                 self.is_closed = true;
                 sink(origin.note(Note::Closed))?;
             }
@@ -261,7 +272,7 @@ impl Stream {
         while let Some(next) = self.position().filter(|next| *next < end)
             && let Some(chunk) = self.bytes.0.get(&next)
         {
-            self.next = Some(next + chunk.bytes.len() as i64);
+            (self.next, self.is_closed) = (Some(next + chunk.bytes.len() as i64), false);
             self.history_bytes += chunk.bytes.len() + OVERHEAD_BYTES;
             if chunk.is_contradicted {
                 sink(chunk.origin.note(Note::Contradicted))?;

@@ -5,14 +5,16 @@ use std::ops::ControlFlow;
 use jiff::Timestamp;
 use trawl_artifact::alert_match::AlertMatch;
 use trawl_artifact::verify::timestamp;
+use trawl_filter::decode::Payload;
+use trawl_proof::Placement;
 use trawl_view::flow::{Endpoint, FlowKey, format_endpoint};
 
 use crate::capture::each_packet;
-use crate::connections::Connections;
+use crate::connections::{Accepted, Bounds, Connections};
 use crate::highlight::{Highlight, Marker};
 use crate::http::Http;
 use crate::layout::Layout;
-use crate::packet::{ICMP, ICMP6, Packet, RST, TCP};
+use crate::packet::{ICMP, ICMP6, TCP};
 use crate::piece::Sink;
 use crate::readable::ReadableBodies;
 use crate::rule::Contents;
@@ -23,7 +25,7 @@ use crate::{Capture, Content, Error, Format, Note, Origin, Piece, Row, Side};
 pub struct Transcript {
     pub flow: FlowKey,
     pub(crate) client: Endpoint,
-    /// Which of the `connections` with these addresses and ports it is, from 1.
+    /// Which of the `connections` with these addresses and ports this one is, from 1.
     pub connection: u64,
     pub connections: u64,
     /// A fragmented datagram counts once.
@@ -32,10 +34,15 @@ pub struct Transcript {
     pub warnings: Vec<String>,
     /// Why the file could not be read to its end.
     pub damage: Option<String>,
-    /// Whether it is a TCP connection whose end the file lacks.
+    /// Whether this is a TCP connection whose end the file lacks.
     pub is_open: bool,
     pub(crate) start_ns: Option<u64>,
     pub(crate) has_handshake: bool,
+    pub(crate) bounds: Bounds,
+    /// The packet numbers of SYNs that arrived during the previous connection and are of this one, and of SYNs that arrived
+    /// during this connection and are of the next one.
+    pub(crate) early_syns: Vec<u64>,
+    pub(crate) next_syns: Vec<u64>,
     /// What the file says of its alert, if this is the connection of that alert.
     pub(crate) alert: Option<AlertMatch>,
     pub(crate) contents: Contents,
@@ -48,7 +55,7 @@ pub struct Transcript {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Trigger {
     pub packet: u64,
-    /// Whether it is merely the last packet before the event.
+    /// Whether the packet is merely the last packet before the event.
     pub is_by_time: bool,
 }
 
@@ -124,8 +131,17 @@ impl Transcript {
         Ok(if state.is_break() {
             state
         } else {
-            http.finish(sink)
+            http.finish(self.bounds.is_reset, sink)
         })
+    }
+
+    /// Orders the values of the lower and the higher endpoint by [`Side`].
+    pub(crate) fn by_side<T>(&self, [low, high]: [T; 2]) -> [T; 2] {
+        if self.client == self.flow.low {
+            [low, high]
+        } else {
+            [high, low]
+        }
     }
 
     pub(crate) fn reassemble(
@@ -133,26 +149,28 @@ impl Transcript {
         capture: &dyn Capture,
         sink: &mut Sink<'_>,
     ) -> Result<ControlFlow<()>, Error> {
-        let (mut filter, mut tcp) = (self.filter.clone(), Reassembler::default());
+        let mut filter = self.filter.clone();
+        let mut tcp = Reassembler::new(self.by_side(self.bounds.initial_numbers));
         let (mut left, mut state) = (self.packets, ControlFlow::Continue(()));
         each_packet(capture, &mut |packet| {
-            if let Some(packet) = filter.accept(packet)
-                && filter.number == self.connection
+            let number = packet.frame.number;
+            if let Some(accepted) = filter.accept(packet)
+                && (filter.number == self.connection || self.early_syns.contains(&number))
+                && !self.next_syns.contains(&number)
             {
-                (left, state) = (left - 1, self.add(&packet, filter.is_stray_syn, &mut tcp, sink));
+                (left, state) = (left - 1, self.add(&accepted, &mut tcp, sink));
             }
             if left == 0 { ControlFlow::Break(()) } else { state }
         })?;
-        Ok(if state.is_break() { state } else { tcp.finish(sink) })
+        Ok(if state.is_break() {
+            state
+        } else {
+            tcp.finish(self.by_side(self.bounds.numbers_at_reset), sink)
+        })
     }
 
-    fn add(
-        &self,
-        packet: &Packet<'_>,
-        is_stray_syn: bool,
-        tcp: &mut Reassembler,
-        sink: &mut Sink<'_>,
-    ) -> ControlFlow<()> {
+    fn add(&self, accepted: &Accepted<'_>, tcp: &mut Reassembler, sink: &mut Sink<'_>) -> ControlFlow<()> {
+        let packet = &accepted.packet;
         let origin = Origin {
             side: if packet.sender == self.client {
                 Side::Client
@@ -167,12 +185,28 @@ impl Transcript {
             return sink(origin.with(Content::Note(Note::BadHeader)));
         };
         let problem = packet.frame.has_bad_fragments.then_some(Note::BadFragments);
-        if let Some(header) = packet.tcp() {
-            if is_stray_syn || header.flags & RST != 0 {
-                let note = if is_stray_syn { Note::StraySyn } else { Note::Reset };
-                return tcp.push_aside(origin, note, payload.bytes, sink);
-            }
-            return tcp.push(origin, header, payload, problem, sink);
+        if let Some((segment, placement)) = accepted.tcp {
+            let is_other_syn =
+                segment.is_syn() && self.bounds.initial_numbers[segment.direction] != Some(segment.sequence);
+            let is_stray = placement == Placement::Pending && !self.early_syns.contains(&origin.packet);
+            return match placement {
+                _ if segment.is_reset() => tcp.push_aside(origin, Note::Reset, payload.bytes, sink),
+                // An answer that the client did not take.
+                _ if is_other_syn && !is_stray && payload.length == 0 => ControlFlow::Continue(()),
+                _ if is_other_syn => tcp.push_aside(origin, Note::StraySyn, payload.bytes, sink),
+                Placement::Ignored => ControlFlow::Continue(()),
+                Placement::Probe => tcp.push(
+                    origin,
+                    segment,
+                    Payload {
+                        bytes: &[],
+                        length: 0,
+                    },
+                    problem,
+                    sink,
+                ),
+                _ => tcp.push(origin, segment, payload, problem, sink),
+            };
         }
         sink(origin.with(Content::Datagram))?;
         if let (ICMP | ICMP6, Some(&[type_, code, ..])) =

@@ -67,6 +67,12 @@ async fn names_the_cause_when_bytes_cannot_be_had() {
             "onethree",
             "lacks 3 bytes",
         ),
+        (
+            &["--flow", "192.0.2.7:40001", "--raw", "client"][..],
+            1,
+            "onethree",
+            "the file ends before the client closed",
+        ),
         (&["--body", "2"], 1, "", "the connection has 1"),
         (&["--flow", "udp"], 1, "", "has no packet of the flow udp"),
         (&["--flow", "port 80"], 2, "", "--flow: expected"),

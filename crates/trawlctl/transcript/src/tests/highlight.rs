@@ -128,6 +128,22 @@ fn content_of_a_decoded_buffer_is_marked_only_in_the_transaction() {
     assert!(share.value.ends_with('·') && matched.remarks[0].starts_with("nothing is highlighted"));
 }
 
+#[test]
+fn option_that_selects_no_buffer_keeps_the_highlight() {
+    let frames = exchange(&[(CLIENT, b"secret")]);
+    for option in [
+        "tag:session,10,packets",
+        "xbits:set,a,track ip_src",
+        "tcp.flags:A+",
+        "ttl:>1",
+        "ssl_state:client_hello",
+    ] {
+        let mut alert = alert(&format!(r#"content:"secret"; {option};"#), None, 0);
+        alert["transaction"] = json!({"tls": {"version": "UNDETERMINED"}});
+        assert_eq!(highlighted(&frames, &alert), ["0 >[{secret}]"], "{option}");
+    }
+}
+
 /// What a capture has of an alert that is not archived.
 fn rule_alone(options: &str) -> Value {
     json!({"rule": format!("alert tcp any any -> any any ({options} sid:1;)")})

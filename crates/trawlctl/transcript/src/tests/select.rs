@@ -44,8 +44,14 @@ fn default_is_the_connection_of_the_trigger() {
             },
             TEXT
         ),
-        ">cd|StraySyn"
+        ">cd"
     );
+}
+
+#[test]
+fn syn_of_the_next_connection_is_the_trigger_of_that_connection() {
+    let found = Transcript::find(&file(11), &Selection::default()).unwrap();
+    assert_eq!((found.connection, found.packets), (2, 5));
 }
 
 #[test]
@@ -57,7 +63,7 @@ fn another_alert_never_gets_the_trigger_of_the_file() {
         (2222, "other", 14, None, ">ef"),
         (2222, "other", 15, Some(15), ">e[f]"),
         (2222, "other", 99, Some(15), ">ef"),
-        (2222, "other", 9, None, ">cd|StraySyn"),
+        (2222, "other", 9, None, ">cd"),
         (1111, "other", 4, Some(4), ">[a]b"),
     ] {
         let event = Some(Event {

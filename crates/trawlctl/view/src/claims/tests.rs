@@ -153,6 +153,10 @@ fn reset_reveals_the_missing_request() {
     const FLAGS: usize = 47;
     let mut frames = connection([0, 1, 2, 4]);
     frames[3][FLAGS] = 0x14;
+    // With offload, no checksum is right, and so the reset counts.
+    frames
+        .iter_mut()
+        .for_each(|frame| frame[FLAGS + 3..FLAGS + 5].fill(0));
     assert!(matches!(
         Export::new("TCP", &frames).check()[..],
         [Holes { count: 1, .. }]

@@ -15,7 +15,7 @@ Lines of the client begin with >, lines of the server with <, and notes with #. 
 bytes that are no part of the stream. For an archived alert, lines with = are its transaction as
 Suricata decoded it, a ! marks the request that matched, and ^ points at the content of the rule.
 
-With --raw or --body, the exit code is 1 if bytes are missing or in conflict.
+With --raw or --body, the exit code is 1 if bytes are missing or in conflict, or the file lacks their start or end.
 
 Examples:
   trawlctl capture follow manual-x7k2p
