@@ -52,12 +52,12 @@ use crate::capture::statistics::{self, MeasuredLosses};
 use crate::capture::window::Window;
 use crate::capture::writer::{self, WriterConfig};
 use crate::capture::{CaptureSpec, OnEnd, RunningCapture};
-use crate::clock;
 use crate::disk_history::flow_writer::FlowWriterHandle;
 use crate::feed::sender::Feed;
 use crate::past::PastReader;
 use crate::ring::history::History;
 use crate::ring::{Guard, OpenRings};
+use crate::{clock, threads};
 
 const START_TIMEOUT: Duration = Duration::from_secs(5);
 /// Tolerance for triggers in the future: clocks on one machine do not differ by more.
@@ -365,7 +365,7 @@ impl Engine {
             };
             receiver.send(Command::Capture(Box::new(start), reply.clone()))?;
         }
-        let each = self.receivers.iter().map(|_| replies.recv_timeout(START_TIMEOUT));
+        let each = (0..self.receivers.len()).map(|_| threads::receive(&replies, START_TIMEOUT));
         each.max_by_key(|complete_from| complete_from.as_ref().map_or(u64::MAX, |ns| *ns))
             .unwrap_or(Ok(from_ns))
             .map_err(|_| EngineError::Gone)

@@ -29,4 +29,4 @@ pub use past::PastReader;
 pub use past::frames_on_disk::export;
 pub use ring::OpenError;
 pub use ring::history::History;
-pub use trawl_receive::{clock, cpu, interface, nic, ring, sys};
+pub use trawl_receive::{clock, cpu, interface, nic, ring, sys, threads};

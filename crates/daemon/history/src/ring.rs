@@ -247,11 +247,12 @@ impl DiskRing {
             .wait_while_for(&mut self.state.lock(), |state| !state.is_recovered, timeout);
     }
 
-    /// Waits until the writer has written everything up to a time or has ended, at most for `timeout`.
-    pub fn wait_for(&self, until_ns: u64, timeout: Duration) {
+    /// Waits until the writer has written everything up to a time or has ended. Returns false after `timeout`.
+    pub fn wait_for(&self, until_ns: u64, timeout: Duration) -> bool {
         let is_behind = |state: &mut State| state.writer.is_some() && state.until_ns() < Some(until_ns);
-        self.changed
-            .wait_while_for(&mut self.state.lock(), is_behind, timeout);
+        let mut state = self.state.lock();
+        let waited = self.changed.wait_while_for(&mut state, is_behind, timeout);
+        !waited.timed_out()
     }
 
     /// Whether a [`crate::Writer`] of this ring exists.

@@ -1,6 +1,10 @@
-//! `CLOCK_REALTIME` and `CLOCK_MONOTONIC` in nanoseconds.
+//! `CLOCK_REALTIME` and `CLOCK_MONOTONIC` in nanoseconds. In a simulation, both show its virtual time.
+
+use std::time::Instant;
 
 use rustix::time::{ClockId, clock_gettime};
+
+use crate::threads::with_scheduler;
 
 /// Smaller backward steps of the clock are hidden: stamps stand still until the clock has caught up. A larger step
 /// ends captures and resets the history.
@@ -9,6 +13,9 @@ pub const STEP_NS: u64 = 1_000_000_000;
 pub const EVENT_PRECISION_NS: u64 = 1000;
 
 fn read(clock: ClockId) -> u64 {
+    if let Some(now_ns) = with_scheduler(|scheduler| scheduler.now().0) {
+        return now_ns;
+    }
     let now = clock_gettime(clock);
     now.tv_sec.cast_unsigned() * 1_000_000_000 + now.tv_nsec.cast_unsigned()
 }
@@ -23,6 +30,12 @@ pub fn realtime_ns() -> u64 {
 #[must_use]
 pub fn monotonic_ns() -> u64 {
     read(ClockId::Monotonic)
+}
+
+/// [`Instant::now`], for deadlines that follow the virtual time of a simulation.
+#[must_use]
+pub fn instant() -> Instant {
+    with_scheduler(|scheduler| scheduler.now().1).unwrap_or_else(Instant::now)
 }
 
 /// Offset from monotonic to realtime stamps. Reads the realtime clock between two monotonic readings and takes the

@@ -15,3 +15,4 @@ pub mod nic;
 pub mod ring;
 #[allow(unsafe_code, reason = "system calls that no safe library offers")]
 pub mod sys;
+pub mod threads;

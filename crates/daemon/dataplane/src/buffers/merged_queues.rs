@@ -3,6 +3,7 @@
 use std::time::{Duration, Instant};
 
 use super::merge::{Merge, Run, Slice};
+use crate::clock;
 
 /// Asks a receive thread to send its packets and how far it is. Also wakes it. Returns false when it has ended.
 pub(crate) type RequestProgress = Box<dyn Fn(usize) -> bool + Send>;
@@ -49,7 +50,7 @@ impl<B: Run> MergedQueues<B> {
             merge: Merge::new(queues),
             request,
             asked: vec![false; queues],
-            last_asked: Instant::now(),
+            last_asked: clock::instant(),
             is_urgent: false,
         }
     }
@@ -85,11 +86,11 @@ impl<B: Run> MergedQueues<B> {
         } else {
             REQUEST_INTERVAL
         };
-        let waited = self.last_asked.elapsed();
+        let waited = clock::instant() - self.last_asked;
         if waited < interval {
             return interval - waited;
         }
-        self.last_asked = Instant::now();
+        self.last_asked = clock::instant();
         let lagging: Vec<_> = self.merge.lagging().filter(|queue| !self.asked[*queue]).collect();
         for queue in lagging {
             self.asked[queue] = (self.request)(queue);

@@ -17,8 +17,8 @@ use super::destination::Destination;
 use super::past::Budget;
 use super::{CaptureSpec, RunningCapture};
 use crate::buffers::packet_blocks::PacketSummary;
-use crate::clock;
 use crate::sys::{available_memory, heap};
+use crate::{clock, threads};
 
 /// Reservations stop growing when the process has less memory left, so that they never cause its end.
 const MIN_FREE_BYTES: u64 = 64 << 20;
@@ -86,7 +86,7 @@ impl Reservations {
         start: impl FnOnce(&CaptureSpec, ReservationBuffer) -> Result<RunningCapture, E>,
     ) -> Result<(), E> {
         let mut entries = self.entries.lock();
-        let (is_manual, deadline) = (spec.trigger_ns.is_none(), Instant::now() + limits.lifetime);
+        let (is_manual, deadline) = (spec.trigger_ns.is_none(), clock::instant() + limits.lifetime);
         if let Some(equal) = entries
             .iter_mut()
             .find(|entry| entry.spec.selects_same_packets(spec))
@@ -140,7 +140,7 @@ impl Reservations {
             id,
             reservations: Arc::clone(self),
             claims,
-            deadline: Instant::now() + limits.lifetime,
+            deadline: clock::instant() + limits.lifetime,
             total_bytes: limits.total_bytes,
             is_manual: false,
             is_placed: false,
@@ -323,15 +323,15 @@ impl ReservationBuffer {
 
     /// Waits for the claim, and expires the reservation when its time is over. The error is `Disconnected` then.
     pub fn wait_for_claim(&self, timeout: Duration) -> Result<Destination, RecvTimeoutError> {
-        if Instant::now() >= self.deadline
+        if clock::instant() >= self.deadline
             && self
                 .reservations
-                .remove(|entry| entry.running.id == self.id && Instant::now() >= entry.deadline)
+                .remove(|entry| entry.running.id == self.id && clock::instant() >= entry.deadline)
                 .is_some()
         {
             self.reservations.expired.fetch_add(1, Ordering::Relaxed);
         }
-        self.claims.recv_timeout(timeout)
+        threads::receive(&self.claims, timeout)
     }
 }
 

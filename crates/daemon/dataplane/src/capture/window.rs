@@ -181,7 +181,7 @@ impl Window {
     /// Ends the window at this time. Packets received before it still belong to the capture, wherever they are now.
     /// No effect on a window that has passed, whose file is only not finished yet.
     pub fn cut(&self, reason: StopReason, at_ns: u64, message: Option<String>) {
-        self.cancelled_at.get_or_init(Instant::now);
+        self.cancelled_at.get_or_init(clock::instant);
         if at_ns >= self.end_ns() {
             return;
         }

@@ -18,7 +18,7 @@ use crate::buffers::merge::{Run, Slice};
 use crate::buffers::merged_queues::{MergedQueues, Numbered, QueueMessage, RequestProgress};
 use crate::buffers::packet_blocks::{FULL_BYTES, PacketBlocks, PacketSummary};
 use crate::ring::queue::Losses;
-use crate::{clock, cpu};
+use crate::{clock, cpu, threads};
 
 /// Totals of one receive thread at the end of a capture.
 #[derive(Debug, Default)]
@@ -59,30 +59,28 @@ pub(crate) struct WriterConfig {
 /// Starts the writer thread of a capture. It ends when each receive thread has sent its [`QueueSummary`].
 pub(crate) fn start(job: WriterConfig) -> std::io::Result<Sender<WriterMessage>> {
     let (out, messages) = channel();
-    std::thread::Builder::new()
-        .name("trawl-writer".into())
-        .spawn(move || {
-            init_file_thread();
-            let mut writer = Writer {
-                output: job.output,
-                measured: job.measured,
-                window: job.window,
-                queues: MergedQueues::new(job.queues, job.request),
-                summaries: Vec::with_capacity(job.queues),
-                expected: job.queues,
-                is_full: false,
-                gathered: Vec::new(),
-                cpu: CpuShortage::default(),
-            };
-            writer.run(&messages);
-            let destination = writer.output.take_destination();
-            (job.on_close)();
-            if let Some(destination) = destination {
-                writer.finish(*destination);
-            } else if let Some(event) = &writer.window.event {
-                event.finish(true);
-            }
-        })?;
+    threads::spawn("trawl-writer", move || {
+        init_file_thread();
+        let mut writer = Writer {
+            output: job.output,
+            measured: job.measured,
+            window: job.window,
+            queues: MergedQueues::new(job.queues, job.request),
+            summaries: Vec::with_capacity(job.queues),
+            expected: job.queues,
+            is_full: false,
+            gathered: Vec::new(),
+            cpu: CpuShortage::default(),
+        };
+        writer.run(&messages);
+        let destination = writer.output.take_destination();
+        (job.on_close)();
+        if let Some(destination) = destination {
+            writer.finish(*destination);
+        } else if let Some(event) = &writer.window.event {
+            event.finish(true);
+        }
+    })?;
     Ok(out)
 }
 
@@ -121,7 +119,7 @@ impl Writer {
             self.output.advance(Duration::ZERO);
             self.report();
             let timeout = self.queues.request_missing().min(self.output.idle_timeout());
-            match messages.recv_timeout(timeout) {
+            match threads::receive(messages, timeout) {
                 Ok(message) => self.receive(message),
                 Err(RecvTimeoutError::Timeout) => {}
                 Err(RecvTimeoutError::Disconnected) => {

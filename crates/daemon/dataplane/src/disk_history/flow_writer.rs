@@ -4,7 +4,7 @@ use std::io;
 use std::ops::Range;
 use std::rc::Rc;
 use std::sync::Arc;
-use std::sync::mpsc::{Receiver, Sender, TryRecvError, channel};
+use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
@@ -12,68 +12,50 @@ use trawl_history::{DiskRing, Loss, RecordHeader, RingAndNic, Run, RunLimits, Sh
 
 use super::writer::lower_priority;
 use crate::capture::statistics::MeasuredLosses;
-use crate::clock;
 use crate::ring::flow_history::{FlowHistory, Unwritten};
+use crate::{clock, threads};
 
-/// How often it takes new frames.
-pub(crate) const INTERVAL: Duration = Duration::from_millis(250);
-/// The memory of so many runs is used again.
+/// How often the thread takes new frames.
+const INTERVAL: Duration = Duration::from_millis(250);
+/// Number of recent runs whose memory is used again.
 const REUSED_RUNS: usize = 4;
 
 /// When this is dropped, the thread writes what is complete, and ends.
 pub(crate) struct FlowWriterHandle {
-    /// Takes a sender that is dropped when the thread has caught up.
-    wake: Sender<Sender<()>>,
+    _running: Sender<()>,
     thread: JoinHandle<()>,
 }
 
 impl FlowWriterHandle {
-    pub fn start(
-        flows: Arc<FlowHistory>,
-        ring: Arc<DiskRing>,
-        measured: MeasuredLosses,
-        interval: Duration,
-    ) -> io::Result<Self> {
-        let (wake, woken) = channel();
-        let thread = std::thread::Builder::new()
-            .name("trawl-flows".into())
-            .spawn(move || {
-                lower_priority();
-                let measured = RingAndNic {
-                    ring: measured.ring,
-                    nic: measured.nic,
-                };
-                let limits = RunLimits::new(&ring, 1, u64::MAX);
-                let writer = FlowWriter {
-                    writer: Writer::new(&ring, measured, limits),
-                    limits,
-                    opened_ns: flows.opened_ns(),
-                    flows: &flows,
-                    ring: &ring,
-                    until_ns: None,
-                    latest_runs: Vec::new(),
-                };
-                writer.run(&woken, interval);
-            })?;
-        Ok(Self { wake, thread })
+    pub fn start(flows: Arc<FlowHistory>, ring: Arc<DiskRing>, measured: MeasuredLosses) -> io::Result<Self> {
+        let (running, stopped) = channel();
+        let thread = threads::spawn("trawl-flows", move || {
+            lower_priority();
+            let measured = RingAndNic {
+                ring: measured.ring,
+                nic: measured.nic,
+            };
+            let limits = RunLimits::new(&ring, 1, u64::MAX);
+            let writer = FlowWriter {
+                writer: Writer::new(&ring, measured, limits),
+                limits,
+                opened_ns: flows.opened_ns(),
+                flows: &flows,
+                ring: &ring,
+                until_ns: None,
+                latest_runs: Vec::new(),
+            };
+            writer.run(&stopped);
+        })?;
+        Ok(Self {
+            _running: running,
+            thread,
+        })
     }
 
-    /// Whether it has ended, because the clock was set back.
+    /// Whether the thread has ended, because the clock was set back.
     pub fn has_ended(&self) -> bool {
         self.thread.is_finished()
-    }
-
-    /// Waits until it has taken all frames that are complete.
-    pub fn catch_up(&self) {
-        let (done, wait) = channel();
-        let _ = self.wake.send(done);
-        let _ = wait.recv();
-    }
-
-    /// Waits until it has written them, and has ended.
-    pub fn finish(self) {
-        drop(self.wake);
-        let _ = self.thread.join();
     }
 }
 
@@ -83,24 +65,24 @@ struct FlowWriter<'a> {
     flows: &'a FlowHistory,
     ring: &'a DiskRing,
     opened_ns: u64,
-    /// It has taken the frames before this time. `None` before the first ones.
+    /// The writer has taken the frames before this time. `None` before the first ones.
     until_ns: Option<u64>,
     latest_runs: Vec<Rc<Run>>,
 }
 
 impl FlowWriter<'_> {
-    fn run(mut self, woken: &Receiver<Sender<()>>, interval: Duration) {
-        // Readers of earlier times need not wait for its first block.
+    fn run(mut self, stopped: &Receiver<()>) {
+        // Readers of earlier times need not wait for the first block.
         self.writer.start_at(self.opened_ns);
-        // A disk that never catches up must not keep it writing what has come after its end.
+        // A disk that never catches up must not keep the thread writing what has come after its end.
         let mut end_ns = None;
         while end_ns.is_none() && self.flows.opened_ns() == self.opened_ns {
-            let mut waiting = Vec::from_iter(woken.recv_timeout(interval));
+            let mut timeout = INTERVAL;
             loop {
-                match woken.try_recv() {
-                    Ok(done) => waiting.push(done),
-                    Err(TryRecvError::Disconnected) => end_ns = end_ns.or(Some(clock::realtime_ns())),
-                    Err(TryRecvError::Empty) => {}
+                if threads::receive(stopped, std::mem::take(&mut timeout))
+                    == Err(RecvTimeoutError::Disconnected)
+                {
+                    end_ns.get_or_insert_with(clock::realtime_ns);
                 }
                 let unwritten = self
                     .flows
@@ -110,7 +92,6 @@ impl FlowWriter<'_> {
                     None => break,
                 }
             }
-            drop(waiting);
         }
         self.writer.finish();
     }

@@ -12,6 +12,7 @@ use crate::buffers::lent::Lent;
 use crate::buffers::merged_queues::{Numbered, RequestProgress};
 use crate::capture::statistics::MeasuredLosses;
 use crate::capture::writer::init_file_thread;
+use crate::{clock, threads};
 
 /// When CPUs are short, the thread gets a tenth of the time of a receive thread, a capture or a feed.
 const NICE: i32 = 10;
@@ -38,7 +39,7 @@ impl ToWriter {
         let _ = self.sender.send(Numbered { queue, message });
     }
 
-    /// Whether so many messages wait that no more reports may be sent, as when the disk hangs.
+    /// Whether too many messages wait for another report to be sent, as when the disk hangs.
     pub fn is_stalled(&self) -> bool {
         self.waiting.load(Ordering::Relaxed) > MAX_MESSAGES
     }
@@ -70,22 +71,20 @@ pub(crate) fn start(
         waiting: Arc::clone(&waiting),
         limits,
     };
-    let thread = std::thread::Builder::new()
-        .name("trawl-history".into())
-        .spawn(move || {
-            lower_priority();
-            let MeasuredLosses { ring: of_ring, nic } = measured;
-            let writer = DiskWriter {
-                writer: Writer::new(&ring, RingAndNic { ring: of_ring, nic }, limits),
-                request,
-                has_pending_request: vec![false; limits.queues],
-                asked_at: Instant::now(),
-                pinned: Vec::new(),
-                waiting,
-                deadline: None,
-            };
-            writer.run(&messages);
-        })?;
+    let thread = threads::spawn("trawl-history", move || {
+        lower_priority();
+        let MeasuredLosses { ring: of_ring, nic } = measured;
+        let writer = DiskWriter {
+            writer: Writer::new(&ring, RingAndNic { ring: of_ring, nic }, limits),
+            request,
+            has_pending_request: vec![false; limits.queues],
+            asked_at: clock::instant(),
+            pinned: Vec::new(),
+            waiting,
+            deadline: None,
+        };
+        writer.run(&messages);
+    })?;
     Ok((out, thread))
 }
 
@@ -108,9 +107,9 @@ struct DiskWriter<'a> {
 
 impl DiskWriter<'_> {
     fn run(mut self, messages: &Receiver<Numbered<FromQueue>>) {
-        while self.deadline.is_none_or(|deadline| Instant::now() < deadline) {
+        while self.deadline.is_none_or(|deadline| clock::instant() < deadline) {
             if !self.writer.write_next() {
-                match messages.recv_timeout(self.request_progress()) {
+                match threads::receive(messages, self.request_progress()) {
                     Ok(message) => self.receive(message),
                     Err(RecvTimeoutError::Timeout) => {}
                     Err(RecvTimeoutError::Disconnected) => break,
@@ -133,7 +132,7 @@ impl DiskWriter<'_> {
             FromQueue::Loss(loss) => self.writer.record_loss(loss),
             FromQueue::End(blocks) => {
                 self.pinned.extend(blocks);
-                self.deadline.get_or_insert(Instant::now() + END_TIMEOUT);
+                self.deadline.get_or_insert(clock::instant() + END_TIMEOUT);
             }
         }
     }
@@ -148,10 +147,10 @@ impl DiskWriter<'_> {
         if lagging.is_empty() {
             return END_TIMEOUT;
         }
-        if let Some(rest) = REQUEST_INTERVAL.checked_sub(self.asked_at.elapsed()) {
+        if let Some(rest) = REQUEST_INTERVAL.checked_sub(clock::instant() - self.asked_at) {
             return rest;
         }
-        self.asked_at = Instant::now();
+        self.asked_at = clock::instant();
         for queue in lagging {
             self.has_pending_request[queue] = true;
             (self.request)(queue);

@@ -17,6 +17,7 @@ use crate::capture::past::{Budget, Past, Survey};
 use crate::capture::statistics::DISK_NOTE_BYTES;
 use crate::capture::window::Window;
 use crate::clock::{self, EVENT_PRECISION_NS};
+use crate::threads;
 
 /// Less than a client waits for a reply.
 const SURVEY_TIMEOUT: Duration = Duration::from_secs(20);
@@ -76,9 +77,7 @@ impl Engine {
         drop(reply);
         let (mut survey, mut queues_with_flow) = (Survey::new(&past, budget), 0);
         for _ in self.receivers.iter() {
-            let part = replies
-                .recv_timeout(SURVEY_TIMEOUT)
-                .map_err(|_| EngineError::Gone)?;
+            let part = threads::receive(&replies, SURVEY_TIMEOUT).map_err(|_| EngineError::Gone)?;
             queues_with_flow += u64::from(part.has_flow());
             survey.merge(part);
         }

@@ -13,7 +13,7 @@ use crate::capture::destination::Destination;
 use crate::capture::flow_starts::Collector;
 use crate::capture::{CaptureSpec, RunningCapture};
 use crate::clock;
-use crate::disk_history::flow_writer::{self, FlowWriterHandle};
+use crate::disk_history::flow_writer::FlowWriterHandle;
 use crate::past::PastReader;
 use crate::past::worker::Worker;
 
@@ -47,21 +47,12 @@ impl Engine {
     /// # Errors
     /// A thread could not be created.
     pub fn ensure_flow_writer(&self, ring: &Arc<DiskRing>, is_on: bool) -> Result<(), EngineError> {
-        self.run_flow_writer(ring, is_on, flow_writer::INTERVAL)
-    }
-
-    pub(super) fn run_flow_writer(
-        &self,
-        ring: &Arc<DiskRing>,
-        is_on: bool,
-        interval: Duration,
-    ) -> Result<(), EngineError> {
         self.past.flow_ring.get_or_init(|| Arc::clone(ring));
         let mut running = self.flow_writer.lock();
         running.take_if(|writer| !is_on || writer.has_ended());
         if is_on && running.is_none() && self.past.memory.is_on() && !ring.has_writer() {
             let (flows, ring) = (Arc::clone(&self.past.memory), Arc::clone(ring));
-            *running = Some(FlowWriterHandle::start(flows, ring, self.measured, interval)?);
+            *running = Some(FlowWriterHandle::start(flows, ring, self.measured)?);
         }
         Ok(())
     }

@@ -206,12 +206,7 @@ impl ReceiveLoop {
 
     /// Handles the pending commands, and receives once.
     pub fn step(&mut self) -> StepOutcome {
-        self.step_with_clock(clock::realtime_ns)
-    }
-
-    /// As [`Self::step`], but reads the time from `clock`.
-    pub fn step_with_clock(&mut self, clock: impl Fn() -> u64) -> StepOutcome {
-        let now = clock();
+        let now = clock::realtime_ns();
         self.check_clock_step(now);
         let message = loop {
             match self.commands.try_recv() {
@@ -227,7 +222,7 @@ impl ReceiveLoop {
                 Err(TryRecvError::Disconnected) => break "the interface was closed".into(),
             }
         };
-        self.stop(&message, clock());
+        self.stop(&message, clock::realtime_ns());
         StepOutcome::Stopped
     }
 

@@ -1,47 +1,47 @@
-//! An engine for simulations. Its queues and its archiver run in the caller's thread, by the caller's clock.
+//! An engine for simulations. Its queues and its archiver run in the caller's thread, and its other threads under the
+//! caller's [`crate::threads::Scheduler`].
 
 use std::sync::Arc;
-use std::time::{Duration, Instant};
 
 use trawl_control::ArchiveEvent;
-use trawl_history::DiskRing;
 
-use super::receive_loop::{Command, ReceiveLoop, StepOutcome};
+use super::receive_loop::{ReceiveLoop, StepOutcome};
 use super::{Engine, EngineError};
 use crate::archive::archiver::{ArchiveTarget, Archiver, ArchiverInput};
-use crate::past::PastReader;
+use crate::clock;
 use crate::ring::OpenRings;
 use crate::ring::history::History;
 
-/// Dropping it loses what a killed daemon loses.
+/// Dropping a stepped engine loses what a killed daemon loses.
 pub struct SteppedEngine {
-    engine: Engine,
+    /// A request that waits for the queues needs a thread of its own.
+    pub engine: Arc<Engine>,
     queues: Vec<ReceiveLoop>,
+    target: ArchiveTarget,
     archiver: Option<(Archiver, ArchiverInput)>,
-    wall_ns: u64,
-    at: Instant,
 }
 
 impl SteppedEngine {
     /// # Errors
     /// As [`Engine::start`].
-    pub fn new(opened: OpenRings, history: &History, now_ns: u64) -> Result<Self, EngineError> {
+    pub fn new(opened: OpenRings, history: &History, target: ArchiveTarget) -> Result<Self, EngineError> {
         let (engine, queues) = Engine::without_threads(opened, history)?;
+        engine.past.archive.get_or_init(|| target.clone());
         Ok(Self {
-            engine,
+            engine: engine.into(),
             queues,
+            target,
             archiver: None,
-            wall_ns: now_ns,
-            at: Instant::now(),
         })
     }
 
     /// # Errors
     /// As [`Engine::archive`].
-    pub fn archive(&mut self, target: ArchiveTarget, events: Vec<ArchiveEvent>) -> Result<(), EngineError> {
+    pub fn archive(&mut self, events: Vec<ArchiveEvent>) -> Result<(), EngineError> {
+        let (engine, target) = (&self.engine, self.target.clone());
         let (_, input) = match &mut self.archiver {
             Some(running) => running,
-            none => none.insert(self.engine.connect_archiver(target, self.at, true)?),
+            none => none.insert(engine.connect_archiver(target, clock::instant(), true)?),
         };
         input
             .add_events(events)
@@ -49,61 +49,32 @@ impl SteppedEngine {
             .ok_or(EngineError::ArchiverBusy)
     }
 
-    /// # Errors
-    /// As [`Engine::ensure_flow_writer`].
-    pub fn start_flow_writer(&self, ring: &Arc<DiskRing>) -> Result<(), EngineError> {
-        self.engine.run_flow_writer(ring, true, Duration::MAX)?;
-        self.write_flows();
-        Ok(())
+    /// Lets each queue receive once. Returns whether a queue has more to do.
+    pub fn step_queues(&mut self) -> bool {
+        let mut is_busy = false;
+        self.queues.retain_mut(|queue| {
+            let outcome = queue.step();
+            is_busy |= matches!(outcome, StepOutcome::Busy);
+            !matches!(outcome, StepOutcome::Stopped)
+        });
+        is_busy
     }
 
-    #[must_use]
-    pub fn past(&self) -> Arc<PastReader> {
-        self.engine.past()
+    /// Returns whether the archiver had anything to do.
+    pub fn step_archiver(&mut self) -> bool {
+        let running = self.archiver.as_mut();
+        running.is_some_and(|(archiver, _)| archiver.step(clock::realtime_ns(), clock::instant()))
     }
 
-    fn write_flows(&self) {
-        if let Some(writer) = &*self.engine.flow_writer.lock() {
-            writer.catch_up();
-        }
-    }
-
-    /// Moves the clock forward to this time, and works until nothing is left to do.
-    pub fn advance_to(&mut self, now_ns: u64) {
-        self.at += Duration::from_nanos(now_ns - std::mem::replace(&mut self.wall_ns, now_ns));
-        let mut is_busy = true;
-        while std::mem::take(&mut is_busy) {
-            self.queues.retain_mut(|queue| {
-                let outcome = queue.step_with_clock(|| now_ns);
-                is_busy |= matches!(outcome, StepOutcome::Busy);
-                !matches!(outcome, StepOutcome::Stopped)
-            });
-            while self
-                .archiver
-                .as_mut()
-                .is_some_and(|(archiver, _)| archiver.step(now_ns, self.at))
-            {
-                is_busy = true;
-            }
-        }
-        self.write_flows();
-    }
-
-    /// Ends in order, as [`Engine::stop`] does.
-    pub fn stop(mut self) {
+    /// Ends in order. `settle` takes steps until nothing is left to do.
+    pub fn stop(mut self, settle: impl FnOnce(&mut Self)) {
         if let Some((_, input)) = &self.archiver {
-            input.stop_at(self.wall_ns);
+            input.stop_at(clock::realtime_ns());
         }
-        for receiver in self.engine.receivers.iter() {
-            let _ = receiver.send(Command::Stop(String::new()));
-        }
-        self.engine.past.memory.close(self.wall_ns);
-        self.advance_to(self.wall_ns);
-        if let Some(writer) = self.engine.flow_writer.lock().take() {
-            writer.finish();
-        }
+        self.engine.stop("the daemon has stopped");
+        settle(&mut self);
         if let Some((archiver, _)) = self.archiver {
-            archiver.close(self.wall_ns);
+            archiver.close(clock::realtime_ns());
         }
     }
 }

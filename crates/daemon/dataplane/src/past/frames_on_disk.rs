@@ -23,7 +23,7 @@ use crate::capture::destination::Destination;
 use crate::capture::statistics::DISK_NOTE_BYTES;
 use crate::capture::window::Window;
 use crate::capture::writer::init_file_thread;
-use crate::clock;
+use crate::{clock, threads};
 
 /// How long the end of the window is waited for when the disk does not have it yet.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(8);
@@ -89,24 +89,24 @@ impl Backfill {
         let snapshot = self.snapshot.clone();
         let (period, spec, shared) = (self.period.clone(), spec.clone(), Arc::clone(&window));
         // Two threads, because a read cannot be interrupted.
-        let reading = std::thread::Builder::new().name("trawl-reader".into());
-        reading.spawn(move || {
+        threads::spawn("trawl-reader", move || {
             init_file_thread();
             if let Some(event) = &shared.event {
-                ring.wait_for(period.end.min(event.past.until_ns), WRITE_TIMEOUT);
-                // Restarts the timeout of the writing thread.
-                let _ = out.send(Chunk {
+                let until_ns = period.end.min(event.past.until_ns);
+                threads::wait(WRITE_TIMEOUT, |timeout| ring.wait_for(until_ns, timeout));
+                let empty = Chunk {
                     blocks: Vec::new(),
                     packets: PacketSummary::default(),
                     state: encoder.state(),
-                });
+                };
+                // Restarts the timeout of the writing thread.
+                threads::send(&out, empty);
                 let plan = survey::plan(&ring.snapshot(), period.clone(), &spec, event);
                 encoder.follow(event, &plan);
             }
             read(encoder, &ring, &snapshot, period.end, &out);
         })?;
-        let writing = std::thread::Builder::new().name("trawl-backfill".into());
-        writing.spawn(move || {
+        threads::spawn("trawl-backfill", move || {
             init_file_thread();
             self.write(&chunks, state, &mut destination, &window);
             let _ = claim.send(destination);
@@ -122,22 +122,23 @@ impl Backfill {
         destination: &mut Destination,
         window: &Window,
     ) {
-        let (began, began_ns) = (Instant::now(), clock::realtime_ns());
+        let (began, began_ns) = (clock::instant(), clock::realtime_ns());
         let mut last_read = began;
         let must_stop = |last_read: Instant| {
-            last_read.elapsed() > READ_TIMEOUT
+            let now = clock::instant();
+            now - last_read > READ_TIMEOUT
                 || clock::realtime_ns() > window.end_ns().max(began_ns).saturating_add(OVERTIME_NS)
-                || window.cancelled_at.get().is_some_and(|at| at.elapsed() > CANCEL_TIMEOUT)
+                || window.cancelled_at.get().is_some_and(|at| now - *at > CANCEL_TIMEOUT)
                 // Live packets come first. A reservation that was full before its claim gets time to find more room.
-                || (window.is_reservation_full.load(Ordering::Relaxed) && began.elapsed() > 4 * POLL_INTERVAL)
+                || (window.is_reservation_full.load(Ordering::Relaxed) && now - began > 4 * POLL_INTERVAL)
         };
         destination.write_header();
         while !must_stop(last_read) && destination.file.failure().is_none() {
-            match chunks.recv_timeout(POLL_INTERVAL) {
+            match threads::receive(chunks, POLL_INTERVAL) {
                 Ok(chunk) => {
                     destination.append(&chunk.blocks, chunk.packets);
                     window.progress.publish(destination);
-                    (state, last_read) = (chunk.state, Instant::now());
+                    (state, last_read) = (chunk.state, clock::instant());
                 }
                 Err(RecvTimeoutError::Timeout) => {}
                 Err(RecvTimeoutError::Disconnected) => break,
@@ -172,12 +173,13 @@ fn read(mut encoder: Encoder, ring: &DiskRing, snapshot: &Snapshot, until_ns: u6
         encoder.reader.extend(snapshot, until_ns);
         std::iter::from_fn(|| encoder.next()).all(|chunk| {
             let is_full = chunk.state.is_full;
-            out.send(chunk).is_ok() && !is_full
+            threads::send(out, chunk) && !is_full
         })
     };
     // What is there comes first, since the oldest segment may soon be recycled.
     if send_all(snapshot, until_ns.min(snapshot.until_ns().unwrap_or(0))) {
-        ring.wait_for(until_ns + LOSS_DELAY_NS, WRITE_TIMEOUT);
+        let losses_until_ns = until_ns + LOSS_DELAY_NS;
+        threads::wait(WRITE_TIMEOUT, |timeout| ring.wait_for(losses_until_ns, timeout));
         send_all(&ring.snapshot(), until_ns);
     }
 }

@@ -4,6 +4,7 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
 use std::time::Duration;
 
 use crate::capture::writer::init_file_thread;
+use crate::threads;
 
 #[derive(Debug)]
 pub(crate) struct Worker<T> {
@@ -31,17 +32,15 @@ impl<T: Send + 'static> Worker<T> {
         if self.is_inline {
             return drop(done.send(job()));
         }
-        let _ = std::thread::Builder::new()
-            .name("trawl-past".into())
-            .spawn(move || {
-                init_file_thread();
-                drop(done.send(job()));
-            });
+        let _ = threads::spawn("trawl-past", move || {
+            init_file_thread();
+            drop(done.send(job()));
+        });
     }
 
     /// The result of its job, if that ends within the timeout.
     pub fn take(&mut self, timeout: Duration) -> Option<T> {
-        let result = self.result.as_ref()?.recv_timeout(timeout);
+        let result = threads::receive(self.result.as_ref()?, timeout);
         if !matches!(result, Err(RecvTimeoutError::Timeout)) {
             self.result = None;
         }

@@ -312,11 +312,13 @@ impl FlowHistory {
     /// The chunks that may have frames of a period. Waits up to `timeout` for queues that have not come to its end.
     pub fn snapshot(&self, from_ns: u64, until_ns: u64, timeout: Duration) -> Snapshot {
         let is_behind = |state: &mut State| state.complete_until_ns.iter().any(|ns| *ns < until_ns);
-        let mut state = self.state.lock();
-        let timed_out = self
-            .progressed
-            .wait_while_for(&mut state, is_behind, timeout)
-            .timed_out();
+        let timed_out = !crate::threads::wait(timeout, |timeout| {
+            let waited = self
+                .progressed
+                .wait_while_for(&mut self.state.lock(), is_behind, timeout);
+            !waited.timed_out()
+        });
+        let state = self.state.lock();
         let queues = (0..state.complete_until_ns.len()).map(|queue| {
             state
                 .chunks(queue, from_ns, until_ns)

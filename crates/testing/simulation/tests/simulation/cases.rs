@@ -4,11 +4,13 @@ use pcap_file::pcap::PcapReader;
 use trawl_artifact::archive::Unfollowed;
 use trawl_artifact::omission::OmissionCause;
 
-use crate::conversation::Hosts;
+use crate::capture_oracle::CaptureOracle;
+use crate::conversation::{Hosts, Opening};
 use crate::export::ExportedFile;
 use crate::oracle::Oracle;
 use crate::scenario::{
-    Alert, BOOT_NS, Conversation, Disturbance, MS, Naming, Role, SECOND, Scenario, SentFrame,
+    Alert, BOOT_NS, Capture, CaptureKind, Conversation, Disturbance, MS, Naming, Role, SECOND, Scenario,
+    SentFrame,
 };
 use crate::wire::{ACK, FIN, GRE, ICMP, RST, TCP, Tuple, UDP};
 
@@ -50,6 +52,8 @@ fn alert_on(conversation: Conversation, start: usize, frame: usize) -> Scenario 
         max_flow_bytes: 4 << 20,
         has_disk: false,
         has_context: false,
+        has_history_on_disk: false,
+        captures: vec![],
         conversations: vec![conversation],
         alerts: vec![Alert {
             frame,
@@ -93,14 +97,18 @@ fn exported(
     file
 }
 
-/// A connection of seven frames that has then been idle for 20 seconds.
-fn idle_connection() -> Hosts {
+fn hosts(protocol: u8, start_ns: u64) -> Hosts {
     let tuple = Tuple {
         addresses: [[192, 0, 2, 1].into(), [192, 0, 2, 2].into()],
-        protocol: TCP,
+        protocol,
         ports: Some([40_000, 7000]),
     };
-    let mut hosts = Hosts::new(tuple, BOOT_NS + 100 * SECOND);
+    Hosts::new(tuple, start_ns)
+}
+
+/// A connection of seven frames that has then been idle for 20 seconds.
+fn idle_connection() -> Hosts {
+    let mut hosts = hosts(TCP, BOOT_NS + 100 * SECOND);
     hosts.handshake(0);
     (0..2).for_each(|side| hosts.send_acknowledged(side, 5));
     hosts.now_ns += 20 * SECOND;
@@ -285,6 +293,97 @@ fn sliced_segment_is_not_blamed_on_the_flow_history() {
     hosts.close(0);
     let scenario = disturbed(alert_on(hosts.conversation, 0, 7), Disturbance::FlowFlood, &[6]);
     exported(&scenario, 12, true, &[OmissionCause::SequenceGap]);
+}
+
+#[test]
+fn unusual_openings_and_probes_leave_no_gap() {
+    let answers = [-900_000_000, 900_000_000].map(|distance| {
+        [
+            Opening::SecondAnswer(distance),
+            Opening::AnswersWithoutSyn(distance),
+        ]
+    });
+    for opening in answers
+        .concat()
+        .into_iter()
+        .chain((1..9).map(Opening::LateClient))
+    {
+        let mut hosts = hosts(TCP, BOOT_NS + 100 * SECOND);
+        hosts.open(opening);
+        (0..2).for_each(|side| hosts.send_acknowledged(side, 40));
+        hosts.probe(0);
+        hosts.segment(0, FIN | ACK, 0);
+        hosts.segment(1, ACK, 0);
+        hosts.probe(0);
+        hosts.segment(1, FIN | ACK, 0);
+        hosts.segment_as(0, ACK, 0, Role::Closing);
+        let frames = hosts.conversation.frames.len();
+        let omissions: &[_] = match opening {
+            Opening::AnswersWithoutSyn(_) => &[OmissionCause::OpeningMissing],
+            _ => &[],
+        };
+        exported(
+            &alert_on(hosts.conversation, 0, frames - 10),
+            frames,
+            true,
+            omissions,
+        );
+    }
+}
+
+#[test]
+fn datagrams_that_began_before_the_sensor_state_a_gap() {
+    let mut hosts = hosts(UDP, BOOT_NS - 10 * SECOND);
+    for turn in 0..10 {
+        hosts.send_datagram(turn % 2, 50);
+        hosts.now_ns += 3 * SECOND;
+    }
+    let scenario = alert_on(hosts.conversation, 4, 6);
+    let mut file = exported(&scenario, 6, false, &[OmissionCause::OpeningMissing]);
+    let judge = |file: &ExportedFile, outcome| Oracle::new(&scenario, 0, outcome).judge(Some(file), false);
+    assert!(judge(&file, Some(trawl_control::ArchiveOutcome::Whole)).is_err());
+    file.manifest.omissions.clear();
+    assert!(judge(&file, None).is_err());
+}
+
+#[test]
+fn oracle_finds_each_forgery_of_a_capture() {
+    let mut scenario = alert_on(idle_connection().conversation, 0, 3);
+    scenario.captures.push(Capture {
+        kind: CaptureKind::Manual,
+        asked_ns: BOOT_NS + 110 * SECOND,
+        is_reserved: false,
+        start_ns: BOOT_NS + 110 * SECOND,
+        pre_trigger_ns: 20 * SECOND,
+        duration_ns: SECOND,
+        conversations: Some(vec![0]),
+        has_noise: false,
+        max_size: 1 << 20,
+        snaplen: 0,
+        drops_duplicates: false,
+    });
+    type Forgery = (fn(&mut ExportedFile), &'static str);
+    let forgeries: [Forgery; 6] = [
+        (|file| drop(file.frames.remove(3)), "missing outside"),
+        (|file| file.frames[3].1[36] ^= 1, "not sent"),
+        (|file| file.frames[3] = file.frames[2].clone(), "repeated"),
+        (|file| file.frames.swap(2, 3), "out of order"),
+        (
+            |file| file.manifest.loss_balance.as_mut().unwrap().seen += 1,
+            "does not add up",
+        ),
+        (
+            |file| file.manifest.covered_from += std::time::Duration::from_secs(1),
+            "a gap is stated",
+        ),
+    ];
+    for (forge, finding) in forgeries {
+        let mut report = crate::run::run(&scenario);
+        assert_eq!(report.violations, [""; 0]);
+        forge(&mut report.captures[0]);
+        let judged = CaptureOracle::new(&scenario, &[], 0, false).judge(report.captures.first());
+        assert!(judged.unwrap_err().contains(finding), "{finding}");
+    }
 }
 
 #[test]

@@ -11,6 +11,17 @@ const NO_MTU: usize = 1 << 16;
 /// On both sides of each timeout.
 const PAUSE_SECONDS: [u64; 15] = [1, 1, 3, 3, 12, 40, 59, 75, 200, 299, 400, 599, 690, 1500, 8000];
 
+/// Openings that a sensor sees in another form than SYN, SYN-ACK, ACK.
+#[derive(Clone, Copy, Debug)]
+pub enum Opening {
+    /// A server with SYN cookies answers twice, the second time with a number at this distance. The client takes the first answer.
+    SecondAnswer(i32),
+    /// The same, but the sensor sees neither SYN.
+    AnswersWithoutSyn(i32),
+    /// The client's direction reaches the sensor later by this number of frames, so its SYN follows the server's greeting.
+    LateClient(usize),
+}
+
 pub struct Hosts {
     pub conversation: Conversation,
     pub now_ns: u64,
@@ -20,6 +31,8 @@ pub struct Hosts {
     /// Of the conversation, and of its tunnel.
     mtu: [usize; 2],
     reverses_fragments: bool,
+    /// Whether connections have unusual openings and keep-alive probes.
+    is_unusual: bool,
     connection: Option<usize>,
     next: [u32; 2],
 }
@@ -39,6 +52,7 @@ impl Hosts {
             queues: [0; 3],
             mtu: [NO_MTU; 2],
             reverses_fragments: false,
+            is_unusual: false,
             connection: Some(0),
             next: [1000, 7000],
         }
@@ -143,6 +157,54 @@ impl Hosts {
         self.segment(0, ACK, 0);
     }
 
+    pub fn open(&mut self, opening: Opening) {
+        match opening {
+            Opening::SecondAnswer(distance) | Opening::AnswersWithoutSyn(distance) => {
+                let has_syn = matches!(opening, Opening::SecondAnswer(_));
+                self.next[0] = self.next[0].wrapping_add(1);
+                for distance in [0, distance] {
+                    if has_syn {
+                        self.segment_at(0, -1, SYN, 0, Role::Ordinary);
+                    }
+                    let role = if has_syn {
+                        Role::Ordinary
+                    } else {
+                        Role::AnswerWithoutSyn
+                    };
+                    self.segment_at(1, distance, SYN | ACK, 0, role);
+                }
+                self.next[1] = self.next[1].wrapping_add(1);
+                self.segment(0, ACK, 0);
+            }
+            Opening::LateClient(delay) => {
+                let first = self.conversation.frames.len();
+                self.handshake(0);
+                [1, 0, 1, 0, 1]
+                    .into_iter()
+                    .for_each(|side| self.send_acknowledged(side, 40));
+                let mut frames = Vec::from_iter(self.conversation.frames.drain(first..).enumerate());
+                let stamps = Vec::from_iter(frames.iter().map(|(_, frame)| frame.stamp_ns));
+                frames.sort_by_key(|(place, frame)| {
+                    2 * place + if frame.side == 0 { 2 * delay + 1 } else { 0 }
+                });
+                let restamped = frames
+                    .into_iter()
+                    .zip(stamps)
+                    .map(|((_, frame), stamp_ns)| SentFrame { stamp_ns, ..frame });
+                self.conversation.frames.extend(restamped);
+            }
+        }
+    }
+
+    /// Sends a keep-alive probe with one arbitrary byte, in the place of the sender's last byte or FIN.
+    pub fn probe(&mut self, side: usize) {
+        let numbers = [self.next[side].wrapping_sub(1), self.next[1 - side]];
+        let mut segment = self.conversation.tuple.sent_by(side).tcp(numbers, ACK, 0);
+        segment.push(self.rng.u8(..));
+        self.send(side, &segment, Role::Ordinary);
+        self.segment(1 - side, ACK, 0);
+    }
+
     pub fn close(&mut self, side: usize) {
         self.segment(side, FIN | ACK, 0);
         self.segment(1 - side, FIN | ACK, 0);
@@ -160,11 +222,20 @@ impl Hosts {
         if self.connection == Some(0) && self.one_in(4) {
             self.next[self.rng.usize(..2)] = u32::MAX - self.rng.u32(..900);
         }
-        while self.one_in(6) {
+        while !self.is_unusual && self.one_in(6) {
             self.segment_at(0, 0, SYN, 0, Role::Unanswered);
             self.now_ns += self.rng.u64(1..9) * SECOND;
         }
         match self.rng.u8(..14) {
+            kind if self.is_unusual => {
+                let distance = self.rng.choice([-900_000_000, -500, 500, 900_000_000]).unwrap();
+                let delay = self.rng.usize(1..9);
+                self.open(match kind {
+                    0..4 => Opening::SecondAnswer(distance),
+                    4..8 => Opening::AnswersWithoutSyn(distance),
+                    _ => Opening::LateClient(delay),
+                });
+            }
             0 if self.connection == Some(0) => return self.segment(0, SYN, 0),
             1 if self.connection == Some(0) => {
                 self.segment(0, SYN, 0);
@@ -190,6 +261,7 @@ impl Hosts {
     fn turn(&mut self) {
         let (side, bytes) = (self.rng.usize(..2), self.rng.usize(1..1000));
         match self.rng.u8(..24) {
+            12..18 if self.is_unusual => return self.probe(side),
             0 => {
                 self.conversation.needs_complete_history = true;
                 (0..self.rng.u8(20..100)).for_each(|_| self.send_acknowledged(side, 1400));
@@ -230,6 +302,10 @@ impl Hosts {
             ending @ 2..5 => {
                 self.segment(side, FIN | ACK, 30);
                 self.pause();
+                if self.is_unusual {
+                    self.segment(1 - side, ACK, 0);
+                    self.probe(side);
+                }
                 if ending == 2 {
                     return self.segment_as(1 - side, RST | ACK, 0, Role::Closing);
                 }
@@ -275,7 +351,26 @@ impl Hosts {
     }
 }
 
-pub fn random(number: u8, start_ns: u64, rng: &mut Rng) -> Conversation {
+/// Datagrams of 30 seconds, which the switch mirrors twice.
+pub fn mirrored_twice(number: u8, start_ns: u64, rng: &mut Rng) -> Conversation {
+    let tuple = Tuple {
+        addresses: [0, 1].map(|side| [10, side, 0, number].into()),
+        protocol: UDP,
+        ports: Some([40_000, 7000]),
+    };
+    let mut hosts = Hosts::new(tuple, start_ns);
+    hosts.queues = [number.into(); 3];
+    for turn in 0..10 {
+        hosts.send_datagram(turn % 2, rng.usize(1..200));
+        let mut copy = hosts.conversation.frames.last().unwrap().clone();
+        (copy.stamp_ns, copy.role) = (copy.stamp_ns + 1000, Role::Copy);
+        hosts.conversation.frames.push(copy);
+        hosts.now_ns += 3 * SECOND;
+    }
+    hosts.conversation
+}
+
+pub fn random(number: u8, start_ns: u64, is_unusual: bool, rng: &mut Rng) -> Conversation {
     let is_ip6 = rng.u8(..4) == 0;
     let address = |side: u8| match is_ip6 {
         true => IpAddr::from([0x2001, 0xdb8, side.into(), 0, 0, 0, 0, number.into()]),
@@ -293,6 +388,7 @@ pub fn random(number: u8, start_ns: u64, rng: &mut Rng) -> Conversation {
         },
         start_ns,
     );
+    hosts.is_unusual = is_unusual;
     if hosts.one_in(3) {
         let ports = rng.choice([None, Some([2152; 2]), Some([4789; 2])]).unwrap();
         hosts.conversation.tunnel = Some(Tuple {

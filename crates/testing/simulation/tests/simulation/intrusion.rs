@@ -50,6 +50,8 @@ fn intrusion(disturbances: &[(Disturbance, i64)]) -> Scenario {
         max_flow_bytes: 4 << 20,
         has_disk: true,
         has_context: true,
+        has_history_on_disk: false,
+        captures: vec![],
         conversations,
         alerts: vec![Alert {
             frame: 3,

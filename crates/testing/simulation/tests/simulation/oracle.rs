@@ -16,13 +16,15 @@ use crate::scenario::{
 use crate::sensor::HISTORY_BYTES;
 use crate::wire::TCP;
 
-type Finding = Result<(), &'static str>;
+const MIN_SILENCE_NS: u64 = 5 * SECOND;
 
-fn require(holds: bool, otherwise: &'static str) -> Finding {
+pub type Finding = Result<(), &'static str>;
+
+pub fn require(holds: bool, otherwise: &'static str) -> Finding {
     holds.then_some(()).ok_or(otherwise)
 }
 
-fn ns(time: Timestamp) -> u64 {
+pub fn ns(time: Timestamp) -> u64 {
     time.as_nanosecond() as u64
 }
 
@@ -34,6 +36,11 @@ fn has(file: &ExportedFile, frame: &SentFrame) -> bool {
 
 fn states(file: &ExportedFile, cause: OmissionCause) -> bool {
     file.manifest.omissions.iter().any(|gap| gap.cause == cause)
+}
+
+fn longest_pause_ns(file: &ExportedFile) -> u64 {
+    let pauses = file.frames.windows(2).map(|pair| pair[1].0 - pair[0].0);
+    pauses.max().unwrap_or(0)
 }
 
 pub struct Oracle<'a> {
@@ -72,6 +79,7 @@ impl<'a> Oracle<'a> {
         self.was_sent(file)
             .and_then(|()| self.has_alert(file))
             .and_then(|()| self.states_its_gaps(file))
+            .and_then(|()| self.states_earlier_datagrams(file))
             .and_then(|()| self.states_its_end(file))
             .and_then(|()| require(file.objections.is_empty(), "a reader objects"))
             .and_then(|()| {
@@ -208,6 +216,31 @@ impl<'a> Oracle<'a> {
         )
     }
 
+    /// A connectionless flow needs a recorded silence before its first datagram, which exceeds the flow's longest pause by
+    /// [`MIN_SILENCE_NS`]. So no datagram may be missing in that time without a word.
+    fn states_earlier_datagrams(&self, file: &ExportedFile) -> Finding {
+        let first_ns = file.frames.first().map_or(0, |(stamp_ns, _)| *stamp_ns);
+        let earlier = self
+            .flow
+            .iter()
+            .rfind(|frame| frame.stamp_ns < first_ns && !frame.is_fragment);
+        let Some(earlier) = earlier.filter(|_| !self.is_tcp && self.alert.naming == Naming::Exact) else {
+            return Ok(());
+        };
+        let (manifest, distance_ns) = (&file.manifest, first_ns - earlier.stamp_ns);
+        require(
+            distance_ns > MIN_SILENCE_NS || self.outcome != Some(ArchiveOutcome::Whole),
+            "the outcome is Whole, and an earlier datagram is missing",
+        )?;
+        let states_gap = !manifest.omissions.is_empty()
+            || manifest.covered_from > manifest.requested_from
+            || manifest.loss_balance.unwrap().lost_ring != Some(0);
+        require(
+            states_gap || distance_ns > DATAGRAM_TIMEOUT.min(longest_pause_ns(file) + MIN_SILENCE_NS),
+            "an earlier datagram is missing, and no gap is stated",
+        )
+    }
+
     fn states_its_end(&self, file: &ExportedFile) -> Finding {
         let part = file.manifest.archive.unwrap();
         let is_logged = |frame: &SentFrame| {
@@ -330,8 +363,7 @@ impl<'a> Oracle<'a> {
 
     /// Whether memory may lack the silence that datagrams need before them: their longest pause, and a few seconds.
     fn may_lack_silence(&self, file: &ExportedFile) -> bool {
-        let pauses = file.frames.windows(2).map(|pair| pair[1].0 - pair[0].0);
-        let from_ns = file.frames[0].0 - pauses.max().unwrap_or(0) - 7 * SECOND;
+        let from_ns = file.frames[0].0 - longest_pause_ns(file) - MIN_SILENCE_NS - 2 * SECOND;
         let period = from_ns..self.alert.arrival_ns + SECOND;
         !self.is_tcp
             && (from_ns < BOOT_NS || self.scenario.has(&[Churn, FlowFlood, Restart, PowerCut], period))
@@ -358,7 +390,10 @@ impl<'a> Oracle<'a> {
             due.iter().all(|frame| has(file, frame)),
             "all had room, and a frame is missing",
         )?;
-        if states(file, OmissionCause::OpeningMissing) && self.may_lack_silence(file) {
+        let mut frames = self.conversation.frames.iter();
+        let lacks_syn =
+            self.is_tcp && frames.any(|frame| frame.role == Role::AnswerWithoutSyn && has(file, frame));
+        if states(file, OmissionCause::OpeningMissing) && (lacks_syn || self.may_lack_silence(file)) {
             return require(manifest.omissions.len() == 1, "all had room, and a gap is stated");
         }
         require(

@@ -36,6 +36,8 @@ fn scenario(protocol: u8, start_ns: u64) -> Scenario {
         max_flow_bytes: 4 << 20,
         has_disk: false,
         has_context: false,
+        has_history_on_disk: false,
+        captures: vec![],
         conversations: vec![
             conversation(1, protocol, 1000, start_ns),
             conversation(2, TCP, 5, start_ns + SECOND),

@@ -12,21 +12,29 @@ pub const BOOT_NS: u64 = 1_699_999_000 * SECOND;
 pub const TCP_TIMEOUT: u64 = 600 * SECOND;
 pub const CLOSED_TIMEOUT: u64 = 60 * SECOND;
 pub const DATAGRAM_TIMEOUT: u64 = 300 * SECOND;
+/// How long a reservation waits for its capture.
+pub const RESERVATION_NS: u64 = 20 * SECOND;
+/// All noise is sent to this host.
+pub const NOISE_HOST: [u8; 4] = [192, 0, 2, 1];
 
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub enum Role {
     #[default]
     Ordinary,
-    /// The switch did not mirror it. It has data that the next frame acknowledges.
+    /// The switch did not mirror the frame, which has data that the next frame acknowledges.
     Unmirrored,
-    /// A third party has sent it, and the hosts ignore it.
+    /// A third party has sent the frame, and the hosts ignore it.
     Forged,
     /// A SYN that is sent again. Nothing in the later packets shows it.
     Unanswered,
-    /// It completes the close of its connection.
+    /// The frame completes the close of its connection.
     Closing,
-    /// An analyzer finds no ports in it.
+    /// An analyzer finds no ports in the frame.
     Portless,
+    /// The switch has mirrored the frame before this one a second time.
+    Copy,
+    /// A SYN-ACK whose SYN the switch did not mirror.
+    AnswerWithoutSyn,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -102,6 +110,37 @@ pub enum Disturbance {
     PowerCut,
 }
 
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub enum CaptureKind {
+    /// The past counts back from the request, and the duration counts from the start.
+    Manual,
+    /// The whole window has passed before the request.
+    Period { from_ns: u64 },
+    Event {
+        alert: usize,
+        others_pre_trigger_ns: u64,
+    },
+}
+
+#[derive(Clone, Debug)]
+pub struct Capture {
+    pub kind: CaptureKind,
+    /// When the sensor learns of the capture, and places its reservation if `is_reserved`.
+    pub asked_ns: u64,
+    pub is_reserved: bool,
+    /// When the recorder brings the file.
+    pub start_ns: u64,
+    pub pre_trigger_ns: u64,
+    pub duration_ns: u64,
+    /// The conversations whose hosts the filter names. `None` without a filter.
+    pub conversations: Option<Vec<usize>>,
+    /// Whether the filter matches the noise of disturbances.
+    pub has_noise: bool,
+    pub max_size: u64,
+    pub snaplen: usize,
+    pub drops_duplicates: bool,
+}
+
 #[derive(Clone, Debug)]
 pub struct Scenario {
     pub queues: usize,
@@ -110,6 +149,9 @@ pub struct Scenario {
     pub has_disk: bool,
     /// Whether alerts keep their context, and are also exported with it.
     pub has_context: bool,
+    /// Whether all frames are also written to disk.
+    pub has_history_on_disk: bool,
+    pub captures: Vec<Capture>,
     pub conversations: Vec<Conversation>,
     pub alerts: Vec<Alert>,
     pub disturbances: Vec<(Disturbance, Range<u64>)>,

@@ -5,6 +5,7 @@ use std::fs::{self, File};
 use std::io;
 use std::os::fd::{AsFd, BorrowedFd};
 use std::path::{Path, PathBuf};
+use std::sync::mpsc::channel;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -16,10 +17,12 @@ use trawl_dataplane::ring::history::QueueHistory;
 use trawl_dataplane::ring::queue::{Frame, Losses, ReceivedTotals, Ring};
 use trawl_dataplane::ring::shunt::Shunt;
 use trawl_dataplane::ring::{Guard, OpenRings};
-use trawl_dataplane::{ArchiveTarget, History, PastReader, SteppedEngine};
+use trawl_dataplane::{ArchiveTarget, Engine, History, PastReader, SteppedEngine, threads};
 use trawl_history::archive::{Archive, ArchiveSettings, SteppedArchive, TapKey};
 use trawl_history::{Directory, DiskRing, DiskSpace, FlowStartLimits, RingOwner, Settings};
 
+use crate::scenario::Scenario;
+use crate::scheduler::Scheduler;
 use crate::shunt::SimulatedShunt;
 
 /// Small, so that little traffic overwrites them.
@@ -129,6 +132,7 @@ impl DiskImage {
 }
 
 pub struct Sensor {
+    scheduler: Arc<Scheduler>,
     engine: Option<SteppedEngine>,
     queues: Vec<Arc<Mutex<Queue>>>,
     pub target: ArchiveTarget,
@@ -139,10 +143,14 @@ pub struct Sensor {
     pub at_kill: Option<DiskImage>,
 }
 
-fn flow_ring(path: &Path) -> Arc<DiskRing> {
+fn ring_on_disk(path: &Path, flow_starts: Option<FlowStartLimits>) -> Arc<DiskRing> {
     let settings = Settings {
-        bytes: 128 << 20,
-        flow_starts: Some(FlowStartLimits { daily_bytes: 1 << 40 }),
+        bytes: if flow_starts.is_some() {
+            128 << 20
+        } else {
+            64 << 20
+        },
+        flow_starts,
         ..Settings::smallest([1; 32].into())
     };
     let [interface, namespace, name] = ["test0", "test", "test"].map(String::from);
@@ -153,8 +161,26 @@ fn flow_ring(path: &Path) -> Arc<DiskRing> {
     })
 }
 
+/// Lets the queues, the threads and the archiver work until nothing is left to do at the present time.
+fn settle(engine: &mut SteppedEngine, scheduler: &Scheduler) {
+    let mut is_busy = true;
+    while is_busy {
+        is_busy = engine.step_queues() | scheduler.run_threads(0);
+        while engine.step_archiver() {
+            is_busy = true;
+        }
+    }
+}
+
+impl Drop for Sensor {
+    fn drop(&mut self) {
+        self.engine = None;
+        while !std::thread::panicking() && self.scheduler.run_threads(0) {}
+    }
+}
+
 impl Sensor {
-    pub fn start(queues: usize, has_disk: bool, disk: &DiskImage, now_ns: u64) -> Self {
+    pub fn start(scenario: &Scenario, disk: &DiskImage, now_ns: u64) -> Self {
         let directory = directory();
         for (path, bytes) in &disk.0 {
             let path = directory.path().join(path);
@@ -170,7 +196,19 @@ impl Sensor {
         };
         let archive = Archive::start(settings).unwrap();
         archive.flush(Duration::from_secs(600));
-        Self::on(archive, directory.into(), queues, has_disk, now_ns)
+        let mut sensor = Self::on(archive, directory.into(), scenario.queues, now_ns);
+        let engine = Arc::clone(&sensor.engine.as_ref().unwrap().engine);
+        if scenario.has_disk {
+            let limits = FlowStartLimits { daily_bytes: 1 << 40 };
+            let ring = ring_on_disk(&sensor.path().join("flows"), Some(limits));
+            engine.ensure_flow_writer(&ring, true).unwrap();
+        }
+        if scenario.has_history_on_disk {
+            let ring = ring_on_disk(&sensor.path().join("history"), None);
+            engine.ensure_disk_writer(&ring, true).unwrap();
+        }
+        settle(sensor.engine.as_mut().unwrap(), &sensor.scheduler);
+        sensor
     }
 
     pub fn start_stepped(open: impl FnOnce(&Path) -> SteppedArchive, now_ns: u64) -> Self {
@@ -180,11 +218,9 @@ impl Sensor {
     fn stepped_in(directory: Arc<TempDir>, open: impl FnOnce(&Path) -> SteppedArchive, now_ns: u64) -> Self {
         let mut stepped = open(directory.path());
         stepped.advance(Duration::ZERO, Duration::from_nanos(now_ns));
-        let sensor = Self::on(Arc::clone(&stepped.archive), directory, 1, false, now_ns);
-        Self {
-            stepped: Some((stepped, now_ns)),
-            ..sensor
-        }
+        let mut sensor = Self::on(Arc::clone(&stepped.archive), directory, 1, now_ns);
+        sensor.stepped = Some((stepped, now_ns));
+        sensor
     }
 
     pub fn restart_stepped(
@@ -211,13 +247,8 @@ impl Sensor {
         self.directory.path()
     }
 
-    fn on(
-        archive: Arc<Archive>,
-        directory: Arc<TempDir>,
-        queues: usize,
-        has_disk: bool,
-        now_ns: u64,
-    ) -> Self {
+    fn on(archive: Arc<Archive>, directory: Arc<TempDir>, queues: usize, now_ns: u64) -> Self {
+        let scheduler = Scheduler::start(now_ns);
         let queues = Vec::from_iter((0..queues).map(|_| Arc::default()));
         let ring = |queue: &Arc<Mutex<Queue>>| {
             Box::new(SimulatedRing {
@@ -240,20 +271,16 @@ impl Sensor {
             tap: Self::tap(),
             interface: "test0".into(),
         };
-        let mut engine = SteppedEngine::new(rings, &history, now_ns).unwrap();
-        if has_disk {
-            engine
-                .start_flow_writer(&flow_ring(&directory.path().join("flows")))
-                .unwrap();
-        }
+        let mut engine = SteppedEngine::new(rings, &history, target.clone()).unwrap();
         if target
             .archive
             .resume_state(target.tap)
             .is_some_and(|state| !state.is_empty())
         {
-            engine.archive(target.clone(), vec![]).unwrap();
+            engine.archive(vec![]).unwrap();
         }
         Self {
+            scheduler,
             engine: Some(engine),
             queues,
             target,
@@ -264,7 +291,32 @@ impl Sensor {
     }
 
     pub fn past(&self) -> Option<Arc<PastReader>> {
-        self.engine.as_ref().map(SteppedEngine::past)
+        self.engine.as_ref().map(|stepped| stepped.engine.past())
+    }
+
+    /// Makes a request that waits for the queues. `None` while the daemon does not run.
+    pub fn request<T: Send + 'static>(
+        &mut self,
+        request: impl FnOnce(&Engine) -> T + Send + 'static,
+    ) -> Option<T> {
+        let stepped = self.engine.as_mut()?;
+        let (engine, (reply, replies), first) = (
+            Arc::clone(&stepped.engine),
+            channel(),
+            self.scheduler.next_thread(),
+        );
+        threads::spawn("request", move || drop(reply.send(request(&engine)))).unwrap();
+        // Older threads pause, because the request may wait while it has a lock that those threads need.
+        while stepped.step_queues() | self.scheduler.run_threads(first) {}
+        settle(stepped, &self.scheduler);
+        Some(replies.try_recv().expect("a request waits for time to pass"))
+    }
+
+    /// The memory that reservations take.
+    pub fn reserved_bytes(&self) -> u64 {
+        self.engine
+            .as_ref()
+            .map_or(0, |stepped| stepped.engine.reservation_status().bytes)
     }
 
     pub fn set_overloaded(&self, is_overloaded: bool) {
@@ -282,15 +334,14 @@ impl Sensor {
         }
     }
 
-    /// Takes the events if it runs, and returns the new receipts.
+    /// Takes the events if the daemon runs, and returns the new receipts.
     pub fn advance_to(&mut self, now_ns: u64, events: &mut Vec<ArchiveEvent>) -> Vec<Receipt> {
+        self.scheduler.set_clock(now_ns);
         if let Some(engine) = &mut self.engine {
             if !events.is_empty() {
-                engine
-                    .archive(self.target.clone(), std::mem::take(events))
-                    .unwrap();
+                engine.archive(std::mem::take(events)).unwrap();
             }
-            engine.advance_to(now_ns);
+            settle(engine, &self.scheduler);
         }
         match &mut self.stepped {
             Some((stepped, reached_ns)) => {
@@ -303,7 +354,13 @@ impl Sensor {
     }
 
     pub fn stop(&mut self) {
-        self.engine.take().unwrap().stop();
+        let engine = self.engine.take().unwrap();
+        engine.stop(|engine| settle(engine, &self.scheduler));
+        while self.scheduler.run_threads(0) {}
+        assert!(!self.scheduler.has_threads(), "a thread outlives the engine");
+        if self.stepped.is_none() {
+            self.target.archive.flush(Duration::from_secs(600));
+        }
     }
 
     pub fn kill(&mut self) {

@@ -46,6 +46,8 @@ fn scenario() -> Scenario {
         max_flow_bytes: 4 << 20,
         has_disk: false,
         has_context: false,
+        has_history_on_disk: false,
+        captures: vec![],
         conversations: vec![],
         alerts: vec![],
         disturbances: vec![],
