@@ -19,7 +19,9 @@ fn rate_limited_alert_fires_again_after_overwriting_and_kill() {
     sensor.captures(1);
     sensor.replay("idle-connection.pcap");
     sensor.wait_for(r#""outcome":"RateLimited""#, 1);
-    sensor.wait_for(r#""archived":"Whole""#, 2);
+    // The first alert is on a datagram, which is whole only if the sensor has run for some seconds.
+    sensor.wait_for(r#""archived":""#, 2);
+    sensor.wait_for(r#""archived":"Whole""#, 1);
     sensor.wait_for_problem("LimitReached", "maxCapturesPerHour (1) is reached");
 
     (2..6).for_each(|host| sensor.send_bulk_to(host));
