@@ -1096,6 +1096,31 @@ spec:
                 minLength: 64
                 pattern: ^[a-f0-9]{64}$
                 type: string
+              shortfalls:
+                description: "What the verified artifact lacks. Empty: nothing. Absent: there is no artifact, or release 0.4.0 or earlier verified it."
+                properties:
+                  message:
+                    description: "What the file lacks of any flow. Absent: nothing."
+                    maxLength: 512
+                    type: string
+                    x-kubernetes-validations:
+                    - message: must be at most 512 bytes
+                      rule: size(bytes(self)) <= 512
+                  ofFlow:
+                    description: "The worst class of what the file lacks of the event's flow, or of the requested traffic if there is no event. Other flows and the context do not count. Absent: the manifest shows no shortfall of the flow."
+                    enum:
+                    - Expected
+                    - NotAuthenticated
+                    - EndedAtMaxSize
+                    - FlowNotEnded
+                    - LossesUnknown
+                    - PacketsLost
+                    - SizeLimitReached
+                    - HistoryTooShort
+                    - LinkDown
+                    - CaptureFailed
+                    type: string
+                type: object
               sizeBytes:
                 description: "Size of the artifact in bytes, as read back by the operator. Absent: not read."
                 format: int64

@@ -34,14 +34,20 @@ pub async fn analyze(cluster_args: &ClusterArgs, args: &AnalyzeArgs) -> Result<(
     let site = args.config.as_deref().map(settings::read_site).transpose()?;
 
     let source = Source::open(cluster_args, &args.capture, &args.gateway, args.partial).await?;
-    let (mut origin, mut warnings) = (origin::of(&source), source.warnings());
+    let (mut origin, (mut caveats, head)) = (origin::of(&source), source.read_caveats()?);
     let tap_networks = origin::networks(&source).await.unwrap_or_else(|failure| {
         let warning = format!("the home networks of the tap are unknown: {failure}; give --home-net");
-        warnings.extend(args.home_net.is_empty().then_some(warning));
+        caveats
+            .warnings
+            .extend(args.home_net.is_empty().then_some(warning));
         None
     });
     let networks = Networks::choose(args, tap_networks, site.as_deref(), machine.as_ref());
-    let (pcap, summary) = packets::convert(&source.name, source.content, &networks)?;
+    let (pcap, summary) = packets::convert(
+        &source.name,
+        std::io::Read::chain(&head[..], source.content),
+        &networks,
+    )?;
 
     // Until here no temporary file has a name, so a signal may simply end the process.
     let mut interrupts = Interrupts::listen()?;
@@ -77,9 +83,8 @@ pub async fn analyze(cluster_args: &ClusterArgs, args: &AnalyzeArgs) -> Result<(
         true => eprintln!("{}", visible(&analysis.summary())),
         false => output::line(&visible(&analysis.summary()))?,
     }
-    for warning in warnings.iter().chain(&findings.warnings) {
-        eprintln!("warning: {}", visible(warning));
-    }
+    caveats.warnings.extend(findings.warnings);
+    caveats.lines().for_each(|line| eprintln!("{}", visible(&line)));
     let problems = source.problems.iter().chain(&findings.problems);
     let problems: Vec<String> = problems.map(|problem| visible(problem)).collect();
     match problems.is_empty() {

@@ -39,8 +39,9 @@ pub async fn run(cluster_args: &ClusterArgs, args: &FollowArgs) -> Result<(), Fa
                 .hint(trawl_client::view::GET_AGAIN),
         );
     }
-    warn(&source.warnings());
-    let file = seekable(source.content).map_err(no_temporary_file)?;
+    let (caveats, head) = source.read_caveats()?;
+    caveats.lines().for_each(|line| eprintln!("{}", visible(&line)));
+    let file = seekable(&head, source.content).map_err(no_temporary_file)?;
     let transcript = Transcript::find(&file, &selection).map_err(|error| failure(&name, &error))?;
     warn(&transcript.warnings);
     if transcript.connections > 1 && args.connection.is_none() {
@@ -83,11 +84,12 @@ fn warn(warnings: &[String]) {
 }
 
 /// The file is read more than once, so a pipe is copied.
-fn seekable(mut file: File) -> io::Result<File> {
+fn seekable(head: &[u8], mut file: File) -> io::Result<File> {
     if file.metadata()?.is_file() {
         return Ok(file);
     }
     let mut copy = tempfile::tempfile()?;
+    copy.write_all(head)?;
     io::copy(&mut file, &mut copy)?;
     Ok(copy)
 }

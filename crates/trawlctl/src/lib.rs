@@ -12,7 +12,8 @@ mod filter;
 mod follow;
 mod generate;
 mod keys;
-mod source;
+#[doc(hidden)]
+pub mod source;
 mod store;
 
 use cli::{Cli, Command};

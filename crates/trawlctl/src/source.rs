@@ -2,7 +2,7 @@
 
 use std::fmt::Display;
 use std::fs::File;
-use std::io;
+use std::io::{self, Read};
 use std::os::fd::AsFd;
 use std::path::Path;
 
@@ -14,16 +14,20 @@ use trawl_client::progress::Progress;
 use trawl_client::search::describe::visible;
 use trawl_client::trust::{self, Trust};
 use trawl_client::{Failure, view};
+use trawl_view::{Caveats, header_comments};
+
+/// Enough of a file to hold its section header, even in a compression with large blocks.
+const HEAD_BYTES: u64 = 1 << 20;
 
 pub struct Source {
-    /// For messages.
+    /// The name of the capture in messages.
     pub name: String,
-    /// May be a pipe.
+    /// The capture file, which may be a pipe.
     pub content: File,
     pub manifest: Option<Manifest>,
-    /// Where it was downloaded from.
+    /// The installation that the capture was downloaded from.
     pub installation: Option<Installation>,
-    /// In which a file differs from its manifest.
+    /// The differences between the file and its manifest.
     pub problems: Vec<String>,
 }
 
@@ -42,7 +46,7 @@ impl Source {
         }
     }
 
-    fn new(name: String, content: File) -> Self {
+    pub fn new(name: String, content: File) -> Self {
         Self {
             name,
             content,
@@ -52,9 +56,14 @@ impl Source {
         }
     }
 
-    /// What the file lacks, by its manifest.
-    pub fn warnings(&self) -> Vec<String> {
-        trawl_view::content_warnings(None, self.manifest.as_ref())
+    /// What the file lacks, by its verdict and its manifest. Also returns the bytes that were consumed from `content`
+    /// for the verdict, because a pipe cannot be read again.
+    pub fn read_caveats(&self) -> Result<(Caveats, Vec<u8>), Failure> {
+        let mut head = Vec::new();
+        let read = (&self.content).take(HEAD_BYTES).read_to_end(&mut head);
+        read.map_err(|error| unreadable(&self.name, error))?;
+        let caveats = Caveats::of_comments(&header_comments(&head[..]), self.manifest.as_ref());
+        Ok((caveats, head))
     }
 }
 

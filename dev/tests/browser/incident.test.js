@@ -77,7 +77,9 @@ test("six clicks lead from the message to each step, the hash and a verified arc
   const [download] = await Promise.all([page.waitForEvent("download"), page.getByRole("link", { name: "Save body 1" }).click()]);
   assert.deepEqual(fs.readFileSync(await download.path()), IMPLANT);
   await page.getByRole("link", { name: "Back to the alert" }).click();
-  const archive = await save(page, "Hand over as one archive");
+  await page.getByRole("button", { name: "Hand over as one archive" }).click();
+  await see(page, "The archive is ready");
+  const archive = await save(page, "Save the archive");
 
   assert.equal((await jobs("look-" + id.slice(0, 8))).length, 1);
   await assert.rejects(run("env", "KUBECONFIG=/dev/null", process.env.TRAWLCTL, "capture", "verify", archive), /no trusted key/);

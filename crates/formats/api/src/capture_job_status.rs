@@ -5,6 +5,7 @@ use k8s_openapi::jiff::Timestamp;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use trawl_artifact::outcome::{FailureReason, Outcome, StopReason};
+use trawl_artifact::shortfall::Class;
 
 use crate::common::LocalRef;
 use crate::conditions::{self, ConditionType, Reason};
@@ -82,6 +83,9 @@ pub struct CaptureJobStatus {
     /// Where the verified artifact is. Absent: there is none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub artifact: Option<ArtifactReference>,
+    /// What the verified artifact lacks. Empty: nothing. Absent: there is no artifact, or release 0.4.0 or earlier verified it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub shortfalls: Option<ShortfallSummary>,
     /// When the stored file will be deleted, verified or not: completedAt plus retention, or the end of a legal hold if that is later. Absent: there is no file to delete.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub retention_deadline: Option<Time>,
@@ -145,6 +149,19 @@ pub struct ArtifactReference {
     pub version_id: Option<String>,
     /// When the operator read the object back and verified it.
     pub verified_at: Time,
+}
+
+/// What a verified artifact lacks, including what is no fault.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct ShortfallSummary {
+    /// The worst class of what the file lacks of the event's flow, or of the requested traffic if there is no event.
+    /// Other flows and the context do not count. Absent: the manifest shows no shortfall of the flow.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub of_flow: Option<Class>,
+    /// What the file lacks of any flow. Absent: nothing.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub message: Option<String>,
 }
 
 /// Why there is no complete artifact.

@@ -74,6 +74,7 @@ words! {
     EventCaptured
     /// The file covers the time from the request on without loss. Manual CaptureJob, once its file is verified.
     /// The CaptureJob of a policy has it only if a link was down. With `fromArchive`, the file has the whole flow.
+    /// The message names all that the file lacks, also what is no fault.
     WindowCovered
     /// The device responds and accepts the credential. PortMirror.
     DeviceReachable

@@ -62,7 +62,7 @@ pub struct ArchivePart {
     pub until: Timestamp,
     /// Whether the file has the close of its connection. 0.3.0 also stated this after a timeout.
     pub flow_ended: bool,
-    /// At least so many bytes on the wire were left out for a size limit.
+    /// A lower bound of the bytes on the wire that were left out for a size limit.
     pub cut_bytes: u64,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unfollowed: Option<Unfollowed>,
@@ -90,28 +90,4 @@ pub enum Authentication {
     /// The archive has a key, but some of the flow was stored without it.
     #[serde(other)]
     NotAuthenticated,
-}
-
-impl ArchivePart {
-    /// What the file lacks, as parts of a sentence.
-    pub fn shortfalls(&self) -> impl Iterator<Item = String> + use<> {
-        let cut = (self.cut_bytes > 0).then(|| format!("at least {} bytes were cut", self.cut_bytes));
-        let until = self.until.strftime("%T");
-        let open = match (self.flow_ended, self.unfollowed) {
-            (true, _) | (false, Some(Unfollowed::Idle)) => None,
-            (false, Some(Unfollowed::Unclosed)) => Some(format!(
-                "the flow was not followed after {until} UTC, and the file does not show its end"
-            )),
-            (false, None) => Some(format!(
-                "the flow had not ended at {until} UTC, where the file ends"
-            )),
-        };
-        cut.into_iter().chain(open)
-    }
-
-    /// Part of a sentence, if the archive's key does not vouch for the packets. The file may still be whole.
-    pub fn authentication_warning(&self) -> Option<String> {
-        (self.authentication == Some(Authentication::NotAuthenticated))
-            .then(|| "the flow is not authenticated, because all or part of it was stored without the archive's key".into())
-    }
 }

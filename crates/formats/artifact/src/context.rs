@@ -35,39 +35,12 @@ pub struct ContextGap {
 }
 
 impl ContextPart {
-    /// What it has, as a part of a sentence.
+    /// What the context has, as a part of a sentence.
     pub fn summary(&self) -> String {
         let hosts = Vec::from_iter(self.hosts.iter().map(IpAddr::to_string)).join(" and ");
         format!(
             "{} packets of other flows of {hosts}, without bulk, from {:.0} to {:.0}",
             self.packets, self.from, self.until
         )
-    }
-
-    /// What it lacks, as parts of a sentence.
-    pub fn shortfalls(&self) -> Vec<String> {
-        let kinds = self.gaps.chunk_by(|a, b| (a.host, a.cause) == (b.host, b.cause));
-        let gaps = kinds.map(|gaps| {
-            let lengths = gaps
-                .iter()
-                .map(|gap| gap.until.duration_since(gap.from).as_secs_f64());
-            let why = match gaps[0].cause {
-                OmissionCause::NoRoomForOtherFlows => {
-                    "it serves many hosts, or its flows exceed the size limit"
-                }
-                OmissionCause::Shunted => "the overloaded sensor dropped packets of fast flows",
-                _ => "the sensor has no record of that time",
-            };
-            format!(
-                "the context lacks flows of {} for {:.1} s: {why}",
-                gaps[0].host,
-                lengths.sum::<f64>()
-            )
-        });
-        let early = (self.until < self.requested_until).then(|| {
-            let end = self.requested_until.strftime("%T");
-            format!("the context goes on until {end} UTC; export it again after that")
-        });
-        gaps.chain(early).collect()
     }
 }

@@ -231,7 +231,7 @@ pub struct DiskPart {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct CutOff {
-    /// So much of each flow was stored.
+    /// The number of bytes that were stored of each flow.
     pub flow_bytes: u64,
     /// Frames beyond that.
     pub packets: u64,
@@ -249,32 +249,9 @@ impl DiskPart {
     pub const MIN_ENCRYPTED_FLOW_BYTES: u64 = 1024;
 
     /// The frames that the history left out on purpose. `lostHistory` includes them.
-    pub fn left_out(&self) -> u64 {
+    pub(crate) fn left_out(&self) -> u64 {
         let cut_off = self.cut_off.map_or(0, |cut_off| cut_off.packets);
         cut_off.saturating_add(self.encrypted.unwrap_or(0))
-    }
-
-    /// What it lacks that a count of lost packets does not explain, as parts of a sentence.
-    pub fn shortfalls(&self) -> impl Iterator<Item = String> + use<> {
-        let seconds = self
-            .gaps
-            .iter()
-            .map(|gap| gap.until.duration_since(gap.from).as_secs_f64());
-        let gaps = seconds
-            .reduce(|a, b| a + b)
-            .map(|seconds| format!("the history has no record of {seconds:.1} s of the window"));
-        let cut_off =
-            self.cut_off
-                .filter(|cut_off| cut_off.packets > 0)
-                .map(|CutOff { flow_bytes, packets }| {
-                    format!(
-                        "the history kept only {flow_bytes} bytes of each flow, and cut off {packets} packets"
-                    )
-                });
-        let encrypted = self.encrypted.filter(|packets| *packets > 0).map(|packets| {
-            format!("the history kept only the start of encrypted flows, and cut {packets} packets")
-        });
-        gaps.into_iter().chain(cut_off).chain(encrypted)
     }
 }
 
@@ -302,13 +279,6 @@ pub enum ManifestError {
 }
 
 impl Manifest {
-    /// Part of a sentence, if the archive's key does not vouch for all stored packets. The file may still be whole.
-    pub fn authentication_warning(&self) -> Option<String> {
-        const PAST: &str = "the capture's past is not authenticated, because all or part of it was stored without the archive's key";
-        let of_flow = self.archive.and_then(|part| part.authentication_warning());
-        of_flow.or_else(|| self.unauthenticated.then(|| PAST.into()))
-    }
-
     /// Parses a manifest. Keeps unknown fields. Refuses repeated fields, contradictions, and more than [`MAX_MANIFEST_BYTES`].
     pub fn from_json(bytes: &[u8]) -> Result<Self, ManifestError> {
         let length = bytes.len() as u64;
@@ -363,7 +333,7 @@ impl Manifest {
     }
 
     /// The time of the last packet, if the file has reached its size.
-    pub fn full_at(&self) -> Option<Timestamp> {
+    pub(crate) fn full_at(&self) -> Option<Timestamp> {
         self.last_packet.filter(|_| self.stop_reason == StopReason::Size)
     }
 

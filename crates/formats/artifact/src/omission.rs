@@ -12,7 +12,7 @@ pub struct Omission {
     /// The interface that received nothing.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub interface: Option<String>,
-    /// At least so many packets had no room. The loss balance counts them as filtered.
+    /// A lower bound of the packets that had no room. The loss balance counts them as filtered.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub packets: Option<u64>,
 }
@@ -33,7 +33,7 @@ pub enum OmissionCause {
     ReadTimedOut,
     /// The complete history did not reach that far, so the file has at most the starts of flows and slow flows.
     OnlyFlowStarts,
-    /// The same, but the event's flow lacks nothing.
+    /// Like `OnlyFlowStarts`, but the event's flow lacks nothing.
     OnlyOtherFlowStarts,
     /// The archive's limit for the flow, or the size limit of the file, was reached.
     FlowLimit,
@@ -55,88 +55,17 @@ pub enum OmissionCause {
 }
 
 impl Omission {
-    /// Whether the sensor was blind, or half blind.
-    pub fn is_outage(&self) -> bool {
-        self.cause == OmissionCause::LinkDown || self.is_of_one_direction()
-    }
-
-    /// Whether the complete history did not reach back to this period.
+    /// Whether the packets of this period come from the flow history. Only the oracle of the simulation asks this.
     pub fn is_before_history(&self) -> bool {
         matches!(
             self.cause,
             OmissionCause::OnlyFlowStarts | OmissionCause::OnlyOtherFlowStarts
         )
     }
-
-    /// Whether the other interfaces of the tap may have gone on receiving.
-    pub fn is_of_one_direction(&self) -> bool {
-        matches!(
-            self.cause,
-            OmissionCause::InterfaceDown | OmissionCause::InterfaceSilent
-        )
-    }
 }
 
-/// One part of a sentence for each cause and interface.
-pub fn describe<'a>(omissions: impl IntoIterator<Item = &'a Omission>) -> Vec<String> {
-    let omissions = Vec::from_iter(omissions);
-    let kinds = omissions.chunk_by(|a, b| (a.cause, &a.interface) == (b.cause, &b.interface));
-    kinds.map(describe_kind).collect()
-}
-
-fn describe_kind(periods: &[&Omission]) -> String {
-    let first = periods[0];
-    let seconds: f64 = periods
-        .iter()
-        .map(|period| period.until.duration_since(period.from).as_secs_f64())
-        .sum();
-    let since = first.from.strftime("%T");
-    let time = match periods.len() {
-        1 => format!("{seconds:.1} s from {since} UTC"),
-        count => format!("{seconds:.1} s in {count} periods from {since} UTC"),
-    };
-    let interface = trawl_text::clean(first.interface.as_deref().unwrap_or("an interface"), 32);
-    let packets = periods
-        .iter()
-        .filter_map(|period| period.packets)
-        .fold(0, u64::saturating_add);
-    let left_out = |flows: &str| {
-        let count = if packets > 0 {
-            format!("at least {packets} ")
-        } else {
-            String::new()
-        };
-        format!("{count}older packets of {flows} were left out to fit maxSize or the reservation")
-    };
-    match first.cause {
-        OmissionCause::LinkDown | OmissionCause::InterfaceDown => {
-            format!("the link of {interface} was down for up to {time}")
-        }
-        OmissionCause::InterfaceSilent => format!("{interface} was silent for up to {time}"),
-        OmissionCause::NoRoomForOtherFlows => left_out("other flows"),
-        OmissionCause::NoRoomForEventFlow => left_out("the event's flow"),
-        OmissionCause::ReadTimedOut => format!("the history on disk was too slow to read {time}"),
-        OmissionCause::OnlyFlowStarts => {
-            format!("the history had at most the starts of flows and slow flows for {time}")
-        }
-        OmissionCause::OnlyOtherFlowStarts => {
-            format!("the history lacked the bulk of other flows for {time}")
-        }
-        OmissionCause::FlowLimit => format!("a size limit left out packets of the flow for {time}"),
-        OmissionCause::NotArchived => format!("the archive lacks the flow for {time}"),
-        OmissionCause::NotRecorded => format!("the sensor was stopped or did not store {time}"),
-        OmissionCause::Shunted => format!("the overloaded sensor dropped the bulk of fast flows for {time}"),
-        OmissionCause::SequenceGap => {
-            format!("TCP data or an IP fragment is missing within {time}")
-        }
-        OmissionCause::OpeningMissing => format!(
-            "the file lacks the opening of the connection, and whatever was sent before {} UTC",
-            first.until.strftime("%T")
-        ),
-        OmissionCause::OnlyLoggedPacket => {
-            "the packet of the event is the copy that the alert logged, not one that the sensor captured"
-                .into()
-        }
-        OmissionCause::Unknown => format!("packets are missing for {time}"),
-    }
+trawl_text::wire_names! {
+    OmissionCause:
+    LinkDown InterfaceDown InterfaceSilent NoRoomForOtherFlows NoRoomForEventFlow ReadTimedOut OnlyFlowStarts
+    OnlyOtherFlowStarts FlowLimit NotArchived SequenceGap OpeningMissing OnlyLoggedPacket NotRecorded Shunted Unknown
 }

@@ -15,6 +15,7 @@ pub use judge::{FlowContents, Search, TriggerMatch};
 
 use crate::event_comment::StatedEvent;
 use crate::manifest::Manifest;
+use crate::shortfall::{Class, Shortfalls};
 use crate::trigger_packet::NOT_FOUND;
 use trawl_text::clean;
 
@@ -66,19 +67,47 @@ impl Finding {
     }
 }
 
+impl From<Class> for Finding {
+    /// The finding when a shortfall of this class has taken the packets of the event.
+    fn from(class: Class) -> Self {
+        match class {
+            Class::Expected | Class::NotAuthenticated | Class::FlowNotEnded | Class::LossesUnknown => {
+                Self::NotChecked
+            }
+            Class::EndedAtMaxSize | Class::SizeLimitReached => Self::SizeLimitReached,
+            Class::PacketsLost | Class::LinkDown => Self::PacketsLost,
+            Class::HistoryTooShort => Self::HistoryTooShort,
+            Class::CaptureFailed => Self::CaptureFailed,
+        }
+    }
+}
+
 /// A finding, and its explanation for people.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Eq)]
 pub struct Verdict {
     pub finding: Finding,
-    /// Has no control characters.
+    /// The statement followed by the remarks, without control characters.
     pub message: String,
+    statement: String,
+    remarks: Vec<String>,
+}
+
+impl PartialEq for Verdict {
+    /// Compares only what a file stores.
+    fn eq(&self, other: &Self) -> bool {
+        (self.finding, &self.message) == (other.finding, &other.message)
+    }
 }
 
 impl Verdict {
-    pub fn new(finding: Finding, message: impl AsRef<str>) -> Self {
+    /// A verdict without remarks.
+    pub fn new(finding: Finding, statement: impl AsRef<str>) -> Self {
+        let statement = clean(statement.as_ref(), COMMENT_BYTES);
         Self {
             finding,
-            message: clean(message.as_ref(), COMMENT_BYTES),
+            message: statement.clone(),
+            statement,
+            remarks: Vec::new(),
         }
     }
 
@@ -105,8 +134,15 @@ impl Verdict {
 
     /// Adds a remark, which leaves the finding as it is.
     #[must_use]
-    pub fn with_remark(self, remark: &str) -> Self {
-        Self::new(self.finding, [&self.message, REMARK_SEPARATOR, remark].concat())
+    pub fn with_remark(mut self, remark: &str) -> Self {
+        self.message = clean(&[&self.message, REMARK_SEPARATOR, remark].concat(), COMMENT_BYTES);
+        self.remarks.push(clean(remark, COMMENT_BYTES));
+        self
+    }
+
+    fn with_remarks(self, remarks: impl IntoIterator<Item = impl AsRef<str>>) -> Self {
+        let remarks = remarks.into_iter();
+        remarks.fold(self, |verdict, remark| verdict.with_remark(remark.as_ref()))
     }
 
     /// The comment for the section header. Its length is always the same.
@@ -140,16 +176,26 @@ impl Verdict {
 
     fn from_comment(comment: &str) -> Option<Self> {
         let text = comment.strip_prefix(COMMENT_PREFIX)?.trim_end();
-        let known = text
-            .split_once(": ")
-            .and_then(|(name, message)| Some(Self::new(Finding::from_wire(name)?, message)));
+        let known = text.split_once(": ").and_then(|(name, message)| {
+            let mut parts = message.split(REMARK_SEPARATOR);
+            Some(Self::new(Finding::from_wire(name)?, parts.next()?).with_remarks(parts))
+        });
         // A finding of a later release is shown, but is not taken for a success.
         Some(known.unwrap_or_else(|| Self::new(Finding::NotChecked, text)))
     }
 
     /// Whether the packets of the event are in the file, and the message says more than that.
     pub fn has_remarks(&self) -> bool {
-        self.finding.is_captured() == Some(true) && self.message.contains(REMARK_SEPARATOR)
+        self.finding.is_captured() == Some(true) && !self.remarks.is_empty()
+    }
+
+    /// What to show beside the sentences of `shortfalls`: the verdict of a found event without the remarks that repeat
+    /// those sentences. `None` if no remark is left, or if the verdict is a [warning](Self::warning).
+    pub fn remarks_beside(&self, shortfalls: &Shortfalls) -> Option<String> {
+        let sentences = shortfalls.sentences();
+        let others = self.remarks.iter().filter(|remark| !sentences.contains(remark));
+        let shortened = Self::new(self.finding, &self.statement).with_remarks(others);
+        shortened.has_remarks().then(|| shortened.to_string())
     }
 
     /// What a person must be told. `None` when the packets of the event are in the file.

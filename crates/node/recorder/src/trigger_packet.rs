@@ -9,7 +9,7 @@ use std::fs::File;
 use std::io::{self, BufReader, Seek};
 
 use trawl_artifact::manifest::Manifest;
-use trawl_artifact::omission::OmissionCause;
+use trawl_artifact::shortfall::{Class, Shape};
 use trawl_artifact::trigger_packet::{COMMENT, EVENT_DELAY, MatchedBy, NOT_FOUND, digest};
 use trawl_artifact::verdict::{FlowContents, Search, TriggerMatch, Verdict};
 use trawl_artifact::verify::timestamp;
@@ -45,21 +45,13 @@ pub(crate) fn judge(
         .and_then(|wanted| Ok((wanted, Candidates::find(file, wanted, event_ns)?)));
     let event = timestamp(event_ns).unwrap_or(manifest.started_at);
     // An analyzer on a veth feed stamps late, so the trigger of a very fast flow can be among the packets without room.
-    let has_losses = manifest.lost() != Some(0)
-        || manifest.omissions.iter().any(|omission| {
-            matches!(
-                omission.cause,
-                OmissionCause::NoRoomForEventFlow
-                    | OmissionCause::OnlyFlowStarts
-                    | OmissionCause::NotArchived
-                    | OmissionCause::NotRecorded
-                    | OmissionCause::Shunted
-            ) && omission.until > event - EVENT_DELAY
-        });
-    let has_logged_copy = manifest
-        .omissions
-        .iter()
-        .any(|omission| omission.cause == OmissionCause::OnlyLoggedPacket);
+    let shortfalls = manifest.shortfalls();
+    let around_event =
+        event - EVENT_DELAY..=timestamp(event_ns.saturating_add(SAME_STAMP_NS)).unwrap_or(event);
+    let has_losses = shortfalls.of_flow_during(around_event).iter().any(|found| {
+        found.is_gap() || found.shape() == Shape::Counted || found.class() == Class::LossesUnknown
+    });
+    let has_logged_copy = shortfalls.iter().any(|found| found.shape() == Shape::LoggedCopy);
     let (trigger, mark) = match &candidates {
         Ok((
             _,

@@ -26,7 +26,8 @@ mod status;
 #[cfg(test)]
 mod stored;
 mod stores;
-mod summary;
+#[doc(hidden)]
+pub mod summary;
 mod suricata_monitor;
 mod suricata_settings;
 pub mod views;

@@ -3,8 +3,7 @@
 use std::path::Path;
 
 use trawl_api::CaptureJob;
-use trawl_artifact::context::ContextPart;
-use trawl_artifact::omission;
+use trawl_artifact::shortfall::{Class, Scope, Shortfall};
 use trawl_artifact::verdict::Verdict;
 use trawl_recorder::Recording;
 
@@ -14,33 +13,28 @@ use crate::directory::name;
 pub fn report(job: &CaptureJob, recording: &Recording, file: &Path) -> String {
     let capture = name(job);
     let mut lines = format!("{}: {}", summarize(job, recording), file.display());
-    let outages = omission::describe(
-        recording
-            .manifest
-            .omissions
-            .iter()
-            .filter(|omission| omission.is_outage()),
-    );
-    let verdict = recording.verdict.as_ref();
+    let (shortfalls, verdict) = (recording.manifest.shortfalls(), recording.verdict.as_ref());
+    let is_outage = |found: &Shortfall| found.class() == Class::LinkDown;
+    let outages = shortfalls.filter(is_outage).sentences();
     for warning in verdict.and_then(Verdict::warning).into_iter().chain(outages) {
         tracing::warn!(capture, warning, "a capture may lack the packets of its alert");
         lines += &format!("\n{capture}: warning: {warning}");
     }
-    for warning in archive_warnings(recording) {
+    for warning in shortfalls.filter(is_export_warning).sentences() {
         lines += &format!("\n{capture}: warning: {warning}");
     }
-    if let Some(verdict) = verdict.filter(|verdict| verdict.has_remarks()) {
-        lines += &format!("\n{capture}: note: {verdict}");
+    // A short history or an open flow is common, and the verdict warns if that has cost packets of the alert.
+    let others = shortfalls.filter(|found| !is_outage(found) && !is_export_warning(found));
+    let remarks = verdict.and_then(|verdict| verdict.remarks_beside(&shortfalls));
+    for note in remarks.into_iter().chain(others.sentences()) {
+        lines += &format!("\n{capture}: note: {note}");
     }
     lines
 }
 
-/// Says that a file is not authenticated, and what its context lacks.
-pub fn archive_warnings(Recording { manifest, .. }: &Recording) -> impl Iterator<Item = String> {
-    manifest
-        .authentication_warning()
-        .into_iter()
-        .chain(manifest.context.iter().flat_map(ContextPart::shortfalls))
+/// Whether a shortfall changes the exit code of `export`: the file is not authenticated, or lacks a part of its context.
+pub(crate) fn is_export_warning(found: &Shortfall) -> bool {
+    found.class() == Class::NotAuthenticated || found.scope == Scope::Context
 }
 
 fn summarize(
@@ -76,21 +70,11 @@ fn summarize(
         .duration_since(manifest.covered_from)
         .as_secs_f64();
     let side = if before < 0.0 { "after" } else { "before" };
-    let short = if manifest.covered_from > manifest.requested_from {
-        " (the history reached no further)"
-    } else {
-        ""
-    };
     let lost = manifest
         .lost()
         .map_or_else(|| "unknown".into(), |lost| lost.to_string());
-    let full = match manifest.full_at() {
-        Some(at) if at < alert => ", maxSize was reached before the alert",
-        Some(_) => " until maxSize",
-        None => "",
-    };
     format!(
-        "{state}, from {:.1} s {side} the alert{short}{full}, packets {}, lost {lost}",
+        "{state}, from {:.1} s {side} the alert, packets {}, lost {lost}",
         before.abs(),
         manifest.packet_count
     )

@@ -212,7 +212,7 @@ pub async fn save(
         manifest.sha256
     ))?;
     show(&format!("{}: its manifest", manifest_file.display()))?;
-    crate::verify::warn_of_missing_packets(output, manifest);
+    crate::verify::caveats_of_saved_file(output, manifest).print();
     let save = |annex: Vec<u8>| save_annex(&annex, manifest, &annex_path(output), show);
     if let Some(Err(failure)) = download.annex().await.map(|annex| annex.and_then(save)) {
         eprintln!("warning: the annex was not saved: {failure}");

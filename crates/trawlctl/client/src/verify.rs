@@ -7,9 +7,8 @@ use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 
 use serde_json::json;
-use trawl_api::CaptureJob;
+use trawl_api::{CaptureJob, ConditionType};
 use trawl_artifact::manifest::Manifest;
-use trawl_artifact::verdict::{COMMENT_PREFIX, Verdict};
 use trawl_artifact::verify::{compare, timestamp};
 use trawl_artifact::{Measured, Verifier};
 use trawl_text::clean;
@@ -23,7 +22,7 @@ use crate::trust::Trust;
 use crate::{Failure, output, resource};
 use evidence::Evidence;
 use trawl_view::table::{bytes, or_dash};
-use trawl_view::{LoadedManifest, SignatureCheck, View};
+use trawl_view::{Caveats, LoadedManifest, SignatureCheck, View, header_comments};
 
 /// Measures the file, compares, reports; fails when anything disagrees, or no trusted key has signed it.
 pub async fn run(cluster_args: &ClusterArgs, args: VerifyArgs) -> Result<(), Failure> {
@@ -36,8 +35,13 @@ pub async fn run(cluster_args: &ClusterArgs, args: VerifyArgs) -> Result<(), Fai
         }
         None => None,
     };
-    let measured = tokio::task::block_in_place(|| measure(&evidence));
-    let measured = measured.map_err(|error| unreadable(&args.file, &error))?;
+    let measured = tokio::task::block_in_place(|| {
+        let (capture, size) = evidence.capture()?;
+        let capture = measure(capture, size)?;
+        let archive = evidence.archive()?.map(|archive| measure(archive, size));
+        Ok((capture, archive.transpose()?))
+    });
+    let (measured, archive) = measured.map_err(|error| unreadable(&args.file, &error))?;
     let mut problems = differences(evidence.manifest.as_ref(), job.as_ref(), &measured);
     let advice = match &is_signed {
         Err(failure) if problems.is_empty() => failure.advice(),
@@ -45,15 +49,22 @@ pub async fn run(cluster_args: &ClusterArgs, args: VerifyArgs) -> Result<(), Fai
         _ => None,
     };
     problems.extend(is_signed.as_ref().err().map(ToString::to_string));
-    let warnings = match problems.is_empty() {
-        true => content_warnings(&evidence, job.as_ref(), &measured),
-        false => Vec::new(),
+    let (comments, capture) = (
+        &measured.salvageable.comments,
+        evidence.capture().map(|(file, _)| file),
+    );
+    let caveats = match (&evidence.manifest, &job) {
+        _ if !problems.is_empty() => Caveats::default(),
+        (Some(manifest), _) => caveats_by_manifest(comments, capture, manifest),
+        (None, Some(job)) => caveats_by_status(comments, job),
+        (None, None) => Caveats::of_comments(comments, None),
     };
     let findings = Findings {
         is_signed: is_signed == Ok(true),
         measured,
+        archive,
         problems,
-        warnings,
+        caveats,
     };
     match args.output {
         Some(_) => output::json(&report(&args.file, &evidence, &findings))?,
@@ -64,7 +75,7 @@ pub async fn run(cluster_args: &ClusterArgs, args: VerifyArgs) -> Result<(), Fai
             advice.unwrap_or("trawlctl capture view shows what can be read of it; it also reads pcap files"),
         ));
     }
-    print_warnings(&findings.warnings);
+    findings.caveats.print();
     match (args.output, findings.is_signed) {
         (Some(_), _) => Ok(()),
         (None, true) => {
@@ -77,11 +88,14 @@ pub async fn run(cluster_args: &ClusterArgs, args: VerifyArgs) -> Result<(), Fai
 }
 
 struct Findings {
+    /// The capture, also if it is inside a handover archive.
     measured: Measured,
+    /// Size and hash of the handover archive.
+    archive: Option<Measured>,
     /// Whether a trusted key signed the manifest, which the file may differ from.
     is_signed: bool,
     problems: Vec<String>,
-    warnings: Vec<String>,
+    caveats: Caveats,
 }
 
 /// Whether a trusted key signed the manifest. It is false only with `--no-signature-check`.
@@ -102,64 +116,53 @@ fn failed(path: &Path, problem: &str) -> Failure {
     Failure::new(format!("{} failed verification: {problem}", path.display()))
 }
 
-/// What a file without differences lacks, or does not prove.
-fn content_warnings(evidence: &Evidence, job: Option<&CaptureJob>, measured: &Measured) -> Vec<String> {
-    let file = &measured.salvageable;
-    match (&evidence.manifest, job) {
-        (Some(manifest), _) => {
-            let capture = evidence.capture().map(|(capture, _)| capture);
-            [
-                warnings(&file.comments, manifest),
-                claim_warnings(capture, manifest),
-            ]
-            .concat()
-        }
-        (None, Some(job)) => {
-            let stated = job.status.as_ref().and_then(|status| status.content_warning());
-            let stated =
-                stated.map(|warning| clean(&format!("{}: {}", warning.reason, warning.message), 2048));
-            let remarks = || {
-                let verdict = Verdict::of_file(&file.comments, file.packets, None)?;
-                (job.spec.is_from_archive() && verdict.has_remarks()).then(|| verdict.to_string())
-            };
-            Vec::from_iter(stated.or_else(remarks))
-        }
-        (None, None) => Vec::new(),
+/// What a file with these section comments lacks or does not prove, if the file matches `manifest`.
+pub fn caveats_by_manifest(
+    comments: &[String],
+    capture: io::Result<impl Read>,
+    manifest: &Manifest,
+) -> Caveats {
+    let mut caveats = Caveats::of_comments(comments, Some(manifest));
+    caveats.warnings.extend(claim_warnings(capture, manifest));
+    caveats
+}
+
+/// What a file without a manifest lacks, by its verdict and the status of its job.
+pub fn caveats_by_status(comments: &[String], job: &CaptureJob) -> Caveats {
+    let status = job.status.clone().unwrap_or_default();
+    let condition = status.content_warning();
+    let is_stated_by = |type_: ConditionType| condition.is_some_and(|found| found.type_ == type_.as_str());
+    let mut warnings = Vec::from_iter(condition.map(|found| format!("{}: {}", found.reason, found.message)));
+    if !is_stated_by(ConditionType::EventCaptured) {
+        warnings.extend(Caveats::of_comments(comments, None).warnings);
+    }
+    if !is_stated_by(ConditionType::WindowCovered) {
+        warnings.extend(
+            status
+                .shortfalls
+                .iter()
+                .filter_map(|summary| summary.message.clone()),
+        );
+    }
+    Caveats {
+        warnings: Vec::from_iter(warnings.iter().map(|warning| clean(warning, 2048))),
+        notes: Vec::new(),
     }
 }
 
-fn print_warnings(warnings: &[String]) {
-    for warning in warnings {
-        eprintln!("warning: {warning}");
+/// What a downloaded and verified file lacks of its event or its window.
+pub fn caveats_of_saved_file(path: &Path, manifest: &Manifest) -> Caveats {
+    let comments = File::open(path).map(header_comments);
+    let mut caveats = caveats_by_manifest(
+        comments.as_deref().unwrap_or_default(),
+        File::open(path),
+        manifest,
+    );
+    if let Err(error) = comments {
+        let unread = format!("the file's verdict was not read: {error}; run trawlctl capture view");
+        caveats.warnings.push(unread);
     }
-}
-
-/// Prints what a verified file lacks of its event or its window.
-pub fn warn_of_missing_packets(path: &Path, manifest: &Manifest) {
-    print_warnings(&warnings_of_saved_file(path, manifest));
-}
-
-fn warnings_of_saved_file(path: &Path, manifest: &Manifest) -> Vec<String> {
-    let stated = match header_comments(path) {
-        Ok(comments) => warnings(&comments, manifest),
-        Err(error) => [
-            trawl_view::content_warnings(None, Some(manifest)),
-            vec![format!(
-                "the file's verdict was not read: {error}; run trawlctl capture view"
-            )],
-        ]
-        .concat(),
-    };
-    [stated, claim_warnings(File::open(path), manifest)].concat()
-}
-
-fn header_comments(path: &Path) -> io::Result<Vec<String>> {
-    // The longest section header.
-    const HEADER_BYTES: u64 = 64 << 10;
-    let (mut head, mut verifier) = (Vec::new(), Verifier::new());
-    File::open(path)?.take(HEADER_BYTES).read_to_end(&mut head)?;
-    verifier.push(&head);
-    Ok(verifier.measure().salvageable.comments)
+    caveats
 }
 
 /// Reads a file from the archive again, to check the claims of its manifest against its frames.
@@ -178,17 +181,8 @@ fn claim_warnings(capture: io::Result<impl Read>, manifest: &Manifest) -> Vec<St
     }
 }
 
-fn warnings(comments: &[String], manifest: &Manifest) -> Vec<String> {
-    let verdict = Verdict::of_file(comments, manifest.packet_count, Some(manifest));
-    // A file of the first releases states none, which is no reason to warn.
-    let is_stated = comments.iter().any(|comment| comment.starts_with(COMMENT_PREFIX));
-    let verdict = verdict.filter(|verdict| is_stated || verdict.finding.is_captured().is_some());
-    trawl_view::content_warnings(verdict.as_ref(), Some(manifest))
-}
-
-/// Reads the capture to its end.
-fn measure(evidence: &Evidence) -> io::Result<Measured> {
-    let (mut file, size) = evidence.capture()?;
+/// Reads `file` to its end. `size` is for the progress bar.
+fn measure(mut file: impl Read, size: Option<u64>) -> io::Result<Measured> {
     let progress = Progress::bytes("verifying");
     progress.start(0, size.filter(|size| *size > 0));
     let (mut verifier, mut buffer, mut position) = (Verifier::new(), vec![0; 1 << 20], 0);
@@ -314,14 +308,22 @@ fn text(args: &VerifyArgs, evidence: &Evidence, findings: &Findings) -> String {
         .iter()
         .map(|interface| clean(&or_dash(interface.name.clone()), 256))
         .collect();
+    let size_and_hash = |label: &str, of: &Measured| {
+        let (size, hash) = (format!("{label}size:"), format!("{label}sha256:"));
+        format!(
+            "{size:<15}{} bytes ({})\n{hash:<15}{}",
+            of.size_bytes,
+            bytes(of.size_bytes),
+            of.sha256
+        )
+    };
+    let sizes_and_hashes = match &findings.archive {
+        Some(archive) => [size_and_hash("tar ", archive), size_and_hash("pcapng ", measured)].join("\n"),
+        None => size_and_hash("", measured),
+    };
     [
         format!("file:          {}", path.display()),
-        format!(
-            "size:          {} bytes ({})",
-            measured.size_bytes,
-            bytes(measured.size_bytes)
-        ),
-        format!("sha256:        {}", measured.sha256),
+        sizes_and_hashes,
         format!(
             "packets:       {} ({} cut to snaplen)",
             file.packets, file.truncated_packets
@@ -344,9 +346,10 @@ fn text(args: &VerifyArgs, evidence: &Evidence, findings: &Findings) -> String {
 fn report(path: &Path, evidence: &Evidence, findings: &Findings) -> serde_json::Value {
     let Findings {
         measured,
+        archive,
         is_signed,
         problems,
-        warnings,
+        caveats,
     } = findings;
     let file = &measured.salvageable;
     // With --no-signature-check, a file without problems is neither verified nor wrong.
@@ -363,8 +366,12 @@ fn report(path: &Path, evidence: &Evidence, findings: &Findings) -> serde_json::
         "verified": verified,
         "signatureChecked": is_signed,
         "problems": problems,
-        "warnings": warnings,
+        "warnings": caveats.warnings,
+        "notes": caveats.notes,
     });
+    if let Some(archive) = archive {
+        report["tar"] = json!({"sizeBytes": archive.size_bytes, "sha256": archive.sha256});
+    }
     if let Some([signed, others]) = parts(evidence, findings) {
         (report["signedParts"], report["unsignedParts"]) = (json!(signed), json!(others));
     }
@@ -373,6 +380,8 @@ fn report(path: &Path, evidence: &Evidence, findings: &Findings) -> serde_json::
 
 #[cfg(test)]
 mod tests {
+    use trawl_artifact::verdict::Verdict;
+
     use super::*;
 
     #[test]
@@ -380,7 +389,7 @@ mod tests {
         let mut manifest = trawl_fixtures::capture::manifest("ns", "x", "uid", &[]);
         manifest.outcome = trawl_api::Outcome::Failed;
         let directory = tempfile::tempdir().unwrap();
-        let warnings = warnings_of_saved_file(&directory.path().join("moved.pcapng"), &manifest);
+        let warnings = caveats_of_saved_file(&directory.path().join("moved.pcapng"), &manifest).warnings;
         assert_eq!(warnings.len(), 2, "{warnings:?}");
         assert!(warnings[0].contains("the capture is partial"));
         assert!(warnings[1].contains("verdict was not read"));
@@ -406,7 +415,8 @@ mod tests {
             "trawl trigger flow TCP".into(),
             Verdict::placeholder().to_comment(),
         ];
-        assert_eq!(warnings(&comments[..1], &manifest), [""; 0]);
-        assert!(warnings(&comments, &manifest)[0].starts_with("NotChecked: "));
+        let warnings = |comments| Caveats::of_comments(comments, Some(&manifest)).warnings;
+        assert_eq!(warnings(&comments[..1]), [""; 0]);
+        assert!(warnings(&comments)[0].starts_with("NotChecked: "));
     }
 }

@@ -27,9 +27,7 @@ pub async fn run(cluster_args: &ClusterArgs, args: &ViewArgs) -> Result<(), Fail
         Some(_) => output::json(&view.json(args.flows))?,
         None => output::line(&view.text(args.flows, !io::stdout().is_terminal()))?,
     }
-    for warning in view.warnings() {
-        eprintln!("warning: {warning}");
-    }
+    view.caveats().print();
     check(&view)
 }
 

@@ -1,23 +1,24 @@
 //! `trawlctl capture handover`, and its button: gathers all that is known of one record into one archive.
 
 mod contents;
-mod documents;
+pub(crate) mod documents;
 mod source;
 
 use jiff::Timestamp;
-
-use trawl_api::NetworkTap;
+use kube::ResourceExt;
+use trawl_api::{CaptureJob, NetworkTap};
 use trawl_client::cli::{ClusterArgs, HandoverArgs};
 use trawl_client::connect::{Cluster, api_failure};
 use trawl_client::download::{PartFile, refuse_existing};
 use trawl_client::handover::Part;
 use trawl_client::progress::Progress;
 use trawl_client::search::completeness::{self, SearchOutcome};
-use trawl_client::search::packets::PacketJudge;
+use trawl_client::search::packets::{CaptureState, Captures, PacketJudge};
 use trawl_client::search::timeline::RecordTimeline;
 use trawl_client::search::{self, unknown_id};
 use trawl_client::{Failure, output, resource};
 use trawl_search::filter::Id;
+use trawl_view::Caveats;
 
 use crate::download::Downloader;
 use crate::ledger::Ledger;
@@ -78,7 +79,8 @@ impl Handover<'_> {
         let files = self.downloader.all(cluster, &job, &Progress::hidden()).await?;
         evidence::check(Some(&job), &files.view)?;
         let now = Timestamp::now();
-        warnings.extend(planned.into_iter().chain(files.view.warnings()));
+        let of_file = files.view.caveats();
+        warnings.extend(planned.into_iter().chain(of_file.warnings));
         if job.is_temporary() {
             warnings
                 .push("the capture is a temporary one, so the cluster will soon have no copy of it".into());
@@ -102,10 +104,15 @@ impl Handover<'_> {
                 is_empty: false,
                 now,
             }));
+            let jobs = trawl_client::capture::summaries(&client, &cluster.namespace, "")
+                .await
+                .ok();
+            let state = |job: CaptureJob| (job.name_any(), CaptureState::of(&job.status.unwrap_or_default()));
+            let captures = jobs.map(|jobs| Captures::from_iter(jobs.into_iter().map(state)));
             let judge = PacketJudge {
                 index: timeline.packets(),
                 taps: Some(&taps),
-                captures: None,
+                captures: captures.as_ref(),
                 now,
             };
             documents.push((Part::Timeline, (timeline.text(&judge) + "\n").into()));
@@ -118,10 +125,11 @@ impl Handover<'_> {
             signature.map(|signature| (Part::PublicKey, format!("{}\n", signature.public_key).into())),
         );
         documents.extend(files.annex.map(|annex| (Part::Annex, annex)));
+        let caveats = Caveats { warnings, ..of_file };
         documents.extend([
             (
                 Part::Readme,
-                documents::readme(&context.observation, &warnings).into(),
+                documents::readme(&context.observation, &caveats).into(),
             ),
             (
                 Part::Report,
@@ -130,13 +138,12 @@ impl Handover<'_> {
             (Part::Manifest, files.manifest),
         ]);
         documents.sort_by_key(|(part, _)| *part);
-        warnings
-            .iter()
-            .try_for_each(|warning| show(&format!("warning: {warning}")))?;
+        caveats.lines().try_for_each(|line| show(&line))?;
         Ok(Contents {
             id: *id,
             documents,
             capture: files.file,
+            caveats,
         })
     }
 }

@@ -3,9 +3,10 @@
 use jiff::Timestamp;
 use trawl_artifact::archive::{ArchivePart, Authentication, Unfollowed};
 use trawl_artifact::event_comment::StatedEvent;
+use trawl_artifact::join;
 use trawl_artifact::manifest::{LossBalance, Manifest};
+use trawl_artifact::shortfall::{Class, Scope, Shape, Shortfall};
 use trawl_artifact::verify::timestamp;
-use trawl_artifact::{join, omission};
 use trawl_text::clean;
 
 use crate::table::{bytes, duration_ns, or_dash};
@@ -16,7 +17,7 @@ use crate::{View, link};
 const MAX_VALUE: usize = 2048;
 /// Longest text from the file that is shown, in bytes.
 const MAX_TEXT: usize = 300;
-/// Most joined events, and most periods of omissions, that are listed.
+/// Most joined events, and most gaps, that are listed.
 const MAX_LISTED: usize = 20;
 /// Prefix of the comments that Trawl writes.
 const COMMENT_PREFIX: &str = "trawl ";
@@ -194,15 +195,6 @@ fn with_manifest(fields: &mut Vec<Field>, view: &View, manifest: &Manifest) {
         }
         return authentication(fields, archive);
     }
-    let asked = Timestamp::as_nanosecond(manifest.requested_from);
-    let covered = Timestamp::as_nanosecond(manifest.covered_from);
-    let late = match u64::try_from(covered - asked) {
-        Ok(ns @ 1_000_000..) => format!(
-            "{} later: the history did not reach back further",
-            duration_ns(ns)
-        ),
-        _ => "the same".into(),
-    };
     field(
         fields,
         "Window",
@@ -219,42 +211,27 @@ fn with_manifest(fields: &mut Vec<Field>, view: &View, manifest: &Manifest) {
         ),
     );
     if manifest.covers_nothing() {
-        return field(
-            fields,
-            "",
-            "nothing is covered: the capture window ended before the start of the packet history",
-        );
+        let nothing = "nothing is covered: the capture window ended before the start of the packet history";
+        field(fields, "", nothing);
+    } else {
+        let end = format!("stopped by {}, {}", manifest.stop_reason, manifest.outcome);
+        field(fields, "", format!("{}; {end}", covered(manifest)));
     }
-    field(
-        fields,
-        "",
-        format!("covered from {} ({late})", manifest.covered_from),
-    );
-    let until = manifest.covered_until();
-    let lasted = until.as_nanosecond() - manifest.covered_from.as_nanosecond();
-    field(
-        fields,
-        "",
-        format!(
-            "until {}, {} in all{}; stopped by {}, {}",
-            until,
-            duration_ns(u64::try_from(lasted).unwrap_or(0)),
-            if manifest.omissions.is_empty() {
-                ""
-            } else {
-                ", except what is missing below"
-            },
-            manifest.stop_reason,
-            manifest.outcome
-        ),
-    );
     shortfalls(fields, manifest);
+}
+
+fn covered(manifest: &Manifest) -> String {
+    let (from, until) = (manifest.flow_from(), manifest.covered_until());
+    let length = duration_ns(u64::try_from(until.duration_since(from).as_nanos()).unwrap_or(0));
+    let except = match manifest.shortfalls().iter().any(is_missing) {
+        true => ", except what is missing below",
+        false => "",
+    };
+    format!("covered from {from} until {until}, {length} in all{except}")
 }
 
 /// The window of a file from the archive is its flow's, and the times in the bounds mean nothing.
 fn archived_window(fields: &mut Vec<Field>, manifest: &Manifest, archive: ArchivePart, is_credible: bool) {
-    let (from, until) = (manifest.flow_from(), manifest.covered_until());
-    let between = |from, until: Timestamp| u64::try_from(until.duration_since(from).as_nanos()).unwrap_or(0);
     field(
         fields,
         "Window",
@@ -263,34 +240,8 @@ fn archived_window(fields: &mut Vec<Field>, manifest: &Manifest, archive: Archiv
             manifest.ended_at, manifest.outcome
         ),
     );
-    let except = match manifest.omissions.is_empty() {
-        true => "",
-        false => ", except what is missing below",
-    };
-    field(
-        fields,
-        "",
-        format!(
-            "covered from {from} until {until}, {} in all{except}",
-            duration_ns(between(from, until))
-        ),
-    );
-    for (side, missing) in [
-        ("first", between(manifest.requested_from, manifest.covered_from)),
-        ("last", between(until, archive.until)),
-    ] {
-        if missing >= 1_000_000 {
-            field(
-                fields,
-                "",
-                format!(
-                    "the {side} {} of the flow's window are not covered",
-                    duration_ns(missing)
-                ),
-            );
-        }
-    }
-    if is_credible && until == archive.until {
+    field(fields, "", covered(manifest));
+    if is_credible && manifest.covered_until() == archive.until {
         if archive.flow_ended {
             field(fields, "", "the flow had ended by then");
         } else if archive.unfollowed == Some(Unfollowed::Idle) {
@@ -301,23 +252,23 @@ fn archived_window(fields: &mut Vec<Field>, manifest: &Manifest, archive: Archiv
             );
         }
     }
-    archive
-        .shortfalls()
-        .for_each(|shortfall| field(fields, "", shortfall));
 }
 
 fn authentication(fields: &mut Vec<Field>, archive: ArchivePart) {
     let text = match archive.authentication {
-        Some(Authentication::Authenticated) => Some("the flow is authenticated by the archive's key".into()),
-        Some(Authentication::NoKey) => Some("it has no key, so only checksums protected the flow".into()),
-        Some(Authentication::NotAuthenticated) | None => archive.authentication_warning(),
+        Some(Authentication::Authenticated) => "the flow is authenticated by the archive's key",
+        Some(Authentication::NoKey) => "the archive had no key, so only checksums protected the flow",
+        Some(Authentication::NotAuthenticated) | None => return,
     };
-    if let Some(text) = text {
-        field(fields, "Archive", text);
-    }
+    field(fields, "Archive", text);
 }
 
-/// What the file lacks within the covered time.
+/// Whether the field `Missing` lists a shortfall. The others are in the fields `Context` and `Archive`.
+fn is_missing(found: &Shortfall) -> bool {
+    found.scope != Scope::Context && found.class() != Class::NotAuthenticated
+}
+
+/// Adds what the file lacks, with the exact period of each gap.
 fn shortfalls(fields: &mut Vec<Field>, manifest: &Manifest) {
     if let Some(from) = other_flows_from(manifest) {
         field(
@@ -326,25 +277,34 @@ fn shortfalls(fields: &mut Vec<Field>, manifest: &Manifest) {
             format!("before {from}, the file has only the event's flow"),
         );
     }
-    let periods = manifest.omissions.iter().map(|period| {
-        let what = omission::describe([period]).concat();
-        match period.cause {
-            omission::OmissionCause::OpeningMissing => format!("before {:.3}: {what}", period.until),
-            _ => format!("from {:.3} until {:.3}: {what}", period.from, period.until),
-        }
-    });
-    list(fields, "Missing", periods, "the manifest");
+    let shortfalls = manifest.shortfalls();
+    // The gaps come last, because only their number can exceed the list.
+    let mut missing = Vec::from_iter(shortfalls.iter().filter(|found| is_missing(found)));
+    missing.sort_by_key(|found| found.is_gap());
+    let lines = missing
+        .into_iter()
+        .map(|found| match (&found.period, found.sentence()) {
+            (Some(period), what) if found.is_gap() => {
+                format!("from {:.3} until {:.3}: {what}", period.start, period.end)
+            }
+            (Some(period), what) if found.shape() == Shape::Opening => {
+                format!("before {:.3}: {what}", period.end)
+            }
+            (_, what) => what,
+        });
+    list(fields, "Missing", lines, "the manifest");
+    for sentence in shortfalls
+        .filter(|found| found.class() == Class::NotAuthenticated)
+        .sentences()
+    {
+        field(fields, "Archive", sentence);
+    }
     if let Some(disk) = &manifest.disk {
         let from_disk = format!(
             "{} packets until {}; lost there {}",
             disk.packets, disk.until, disk.lost
         );
         field(fields, "From disk", from_disk);
-        disk.shortfalls()
-            .for_each(|shortfall| field(fields, "", shortfall));
-        for gap in &disk.gaps {
-            field(fields, "", format!("gap from {} until {}", gap.from, gap.until));
-        }
     }
 }
 
@@ -569,8 +529,6 @@ fn balanced(fields: &mut Vec<Field>, b: &LossBalance) {
 
 #[cfg(test)]
 mod tests {
-    use trawl_artifact::omission::{Omission, OmissionCause};
-    use trawl_artifact::verdict::{Finding, Verdict};
     use trawl_pcapng::write::{FileHeader, header};
 
     use super::*;
@@ -621,51 +579,11 @@ mod tests {
             });
             let mut fields = Vec::new();
             with_manifest(&mut fields, &with_comments(&[]), &manifest);
-            let window = fields.last().unwrap().values.join("\n");
+            let window = format!("{fields:?}");
             assert!(window.contains("until 1970-01-01T00:00:07Z"), "{window}");
-            for words in ["first 2.0s", "9 bytes were cut", "had not ended"] {
+            for words in ["first 2.0 s", "9 bytes were cut", "had not ended"] {
                 assert_eq!(window.contains(words), !is_whole, "{window}");
             }
-            assert_eq!(
-                crate::content_warnings(None, Some(&manifest)).len(),
-                if is_whole { 0 } else { 2 }
-            );
         }
-    }
-
-    #[test]
-    fn outage_is_listed_and_warned_of_once() {
-        let mut manifest = trawl_fixtures::capture::manifest("ns", "x", "uid", &[]);
-        manifest.omissions.push(Omission {
-            cause: OmissionCause::LinkDown,
-            from: manifest.covered_from,
-            until: manifest.ended_at,
-            interface: Some("eth1".into()),
-            packets: None,
-        });
-        let mut fields = Vec::new();
-        with_manifest(&mut fields, &with_comments(&[]), &manifest);
-        assert!(fields.last().unwrap().values[0].contains("eth1 was down"));
-        let warnings = crate::content_warnings(None, Some(&manifest));
-        let verdict = Verdict::new(Finding::TriggerPacketFound, format!("found; {}", warnings[0]));
-        assert_eq!(
-            crate::content_warnings(Some(&verdict), Some(&manifest)),
-            [verdict.to_string()]
-        );
-        manifest.truncated = true;
-        assert!(crate::content_warnings(None, Some(&manifest))[0].contains("salvaged"));
-        manifest.outcome = trawl_artifact::outcome::Outcome::Failed;
-        assert!(crate::content_warnings(None, Some(&manifest))[1].contains("is partial"));
-        let [start, end] = ["2026-03-01T12:00:00Z", "2026-03-01T12:10:00Z"];
-        let context = serde_json::json!({"hosts": ["10.0.0.1"], "from": start, "until": start, "requestedUntil": end,
-            "flowFrom": start, "packets": 0});
-        manifest.context = serde_json::from_value(context).unwrap();
-        let warnings = crate::content_warnings(None, Some(&manifest));
-        assert!(
-            warnings
-                .last()
-                .unwrap()
-                .contains("the context goes on until 12:10:00")
-        );
     }
 }

@@ -3,6 +3,7 @@
 //! [`View::read`] reads the file once in bounded memory, hashes it and compares it with its manifest, if there is one.
 #![forbid(unsafe_code)]
 
+mod caveats;
 mod claims;
 mod ether_types;
 mod fields;
@@ -20,10 +21,10 @@ mod verdict;
 mod view;
 mod warnings;
 
+pub use caveats::{Caveats, header_comments};
 pub use ether_types::UnknownEtherTypes;
 pub use fields::{Field, other_flows_from};
 pub use flow_table::FlowTable;
 pub use flows::Count;
 pub use timeline::Slices;
-pub use verdict::content_warnings;
 pub use view::{Compressed, Error, LoadedManifest, SignatureCheck, View};

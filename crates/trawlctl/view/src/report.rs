@@ -34,6 +34,7 @@ pub fn report(view: &View, most: usize) -> Value {
         .into_iter()
         .map(|(word, count)| json!({"protocol": word, "packets": count.packets, "bytes": count.bytes}))
         .collect();
+    let caveats = view.caveats();
     let slices = view.tally.timeline.slices();
     json!({
         "file": view.file,
@@ -48,7 +49,8 @@ pub fn report(view: &View, most: usize) -> Value {
         "signature": view.claim.as_ref().map(|claim| claim.signature.to_string()),
         "annex": view.annex,
         "problems": view.problems,
-        "warnings": view.warnings(),
+        "warnings": caveats.warnings,
+        "notes": caveats.notes,
         "mirrorFaults": view.mirror_json(),
         "verdict": view.verdict().map(|verdict| json!({
             "captured": verdict.finding.is_captured(),

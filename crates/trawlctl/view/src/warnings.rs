@@ -2,16 +2,20 @@
 
 use trawl_filter::decode::Problem;
 
-use crate::View;
+use crate::{Caveats, View};
 
 impl View {
-    /// One sentence for each, without control characters.
-    pub fn warnings(&self) -> Vec<String> {
+    /// What the file lacks by its verdict and its manifest, and the [`Self::file_warnings`].
+    pub fn caveats(&self) -> Caveats {
         let manifest = self.manifest().filter(|_| self.problems.is_empty());
-        crate::content_warnings(self.verdict().as_ref(), manifest)
-            .into_iter()
-            .chain(self.file_warnings())
-            .collect()
+        let mut caveats = Caveats::of(self.verdict().as_ref(), manifest);
+        caveats.warnings.extend(self.file_warnings());
+        caveats
+    }
+
+    /// The warnings among the [`Self::caveats`].
+    pub fn warnings(&self) -> Vec<String> {
+        self.caveats().warnings
     }
 
     /// Where the frames of an archived flow contradict its manifest, or do not prove it.
@@ -19,7 +23,7 @@ impl View {
         self.unproved.iter().map(ToString::to_string).collect()
     }
 
-    /// The warnings without [`crate::content_warnings`].
+    /// The warnings that follow from the frames of the file.
     pub fn file_warnings(&self) -> Vec<String> {
         let mut warnings = self.claim_warnings();
         let untranslated = &self.tally.untranslated;

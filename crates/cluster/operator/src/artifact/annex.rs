@@ -30,14 +30,14 @@ pub async fn write_annex(
 ) -> ObservedCondition {
     let port_mirror = trawl_api::clean(port_mirror, 253);
     let annex = Annex::new(
-        &artifact.sha256,
+        &artifact.manifest.sha256,
         &port_mirror,
         measure(ctx, &port_mirror, artifact).await,
     );
     let key = annex_key(&ctx.config.namespace, uid);
     let problem = match timeout(
         STORE_TIMEOUT,
-        store_once(&ctx.store, &key, &annex, &artifact.sha256),
+        store_once(&ctx.store, &key, &annex, &artifact.manifest.sha256),
     )
     .await
     {
@@ -54,7 +54,7 @@ pub async fn write_annex(
 /// The condition that says the same as the stored annex of the capture `uid`, if it has one.
 pub async fn read_annex(ctx: &Context, uid: &str, artifact: &VerifiedArtifact) -> Option<ObservedCondition> {
     let key = annex_key(&ctx.config.namespace, uid);
-    let annex = timeout(STORE_TIMEOUT, read(&ctx.store, &key, &artifact.sha256)).await;
+    let annex = timeout(STORE_TIMEOUT, read(&ctx.store, &key, &artifact.manifest.sha256)).await;
     Some(condition(&annex.ok()?.ok()?.mirror_loss))
 }
 
@@ -64,6 +64,7 @@ async fn read(store: &Store, key: &str, sha256: &str) -> anyhow::Result<Annex> {
 }
 
 async fn measure(ctx: &Context, port_mirror: &str, artifact: &VerifiedArtifact) -> MirrorLoss {
+    let window = artifact.manifest.flow_from()..artifact.manifest.covered_until();
     let reason = format!("trawl-mirror has published no counters of a PortMirror {port_mirror}");
     let mut loss = MirrorLoss::NotMeasured { reason };
     let poll = async {
@@ -71,8 +72,8 @@ async fn measure(ctx: &Context, port_mirror: &str, artifact: &VerifiedArtifact) 
         while let Some(map) = ctx.api::<ConfigMap>().get_opt(MIRROR_COUNTERS).await.transpose() {
             let json = map.ok().and_then(|map| map.data?.remove(port_mirror));
             if let Some(series) = json.and_then(|json| serde_json::from_str::<Series>(&json).ok()) {
-                loss = series.loss(&artifact.window);
-                if series.extends_beyond(&artifact.window) {
+                loss = series.loss(&window);
+                if series.extends_beyond(&window) {
                     break;
                 }
             }

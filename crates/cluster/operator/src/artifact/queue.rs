@@ -50,7 +50,8 @@ impl VerificationQueue {
         let begun = Instant::now();
         let found = verify(&ctx.store, &ctx.config, expected).await;
         if let ArtifactFact::Verified(artifact) = &found {
-            ctx.metrics.verified(artifact.size_bytes, begun.elapsed());
+            ctx.metrics
+                .verified(artifact.manifest.size_bytes, begun.elapsed());
         }
         if found == ArtifactFact::Absent && !upload_expected {
             self.forget(uid);

@@ -133,7 +133,7 @@ async fn one_gigabyte_is_verified_in_constant_memory() {
     runner.put_if_absent(&about, text.into()).await.unwrap();
     let begun = Instant::now();
     match found(&operator, &job).await {
-        ArtifactFact::Verified(artifact) => assert_eq!(artifact.sha256, claims.sha256),
+        ArtifactFact::Verified(artifact) => assert_eq!(artifact.manifest.sha256, claims.sha256),
         other => panic!("{other:?}"),
     }
     let verified = begun.elapsed();

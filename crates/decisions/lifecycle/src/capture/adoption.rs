@@ -35,8 +35,12 @@ pub(super) fn decide(f: &CaptureFacts<'_>) -> Decision {
 
 fn is_past_deadline(f: &CaptureFacts<'_>, artifact: &VerifiedArtifact) -> bool {
     let held_until = f.legal_hold.as_ref().map(|hold| hold.until);
-    crate::retention::deadline(artifact.run_period.end, f.spec.effective_retention(), held_until)
-        .is_some_and(|end| end <= f.now)
+    crate::retention::deadline(
+        artifact.manifest.ended_at,
+        f.spec.effective_retention(),
+        held_until,
+    )
+    .is_some_and(|end| end <= f.now)
 }
 
 fn refuse(f: &CaptureFacts<'_>, failure: FailureReason, reason: Reason, found: &str) -> Decision {
@@ -78,7 +82,7 @@ mod tests {
             Some(After::VerifyArtifact)
         );
         let mut artifact = fixture::verified(Outcome::Succeeded);
-        artifact.run_period = at(-700)..at(-600);
+        (artifact.manifest.started_at, artifact.manifest.ended_at) = (at(-700), at(-600));
         let status = restored(ArtifactFact::Verified(artifact.into())).status.unwrap();
         assert_eq!(status.phase, Some(JobPhase::Completed));
         assert_eq!(status.requested_at, Some(at(-700).into()));
@@ -88,8 +92,10 @@ mod tests {
     #[test]
     fn refused_adoption_deletes_nothing() {
         let found = || "x".to_owned();
+        let mut expired = fixture::verified(Outcome::Succeeded);
+        expired.manifest.ended_at = at(-9000);
         for artifact in [
-            ArtifactFact::Verified(fixture::verified(Outcome::Succeeded).into()),
+            ArtifactFact::Verified(expired.into()),
             ArtifactFact::Absent,
             ArtifactFact::Incomplete(found()),
             ArtifactFact::Mismatch(found()),

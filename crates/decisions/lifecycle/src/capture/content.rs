@@ -3,18 +3,22 @@
 use std::time::Duration;
 
 use trawl_api::conditions::{ConditionStatus, ConditionType, ObservedCondition, Reason};
-use trawl_api::{FailureReason, GoDuration, Outcome, TriggerSnapshot, limits};
-use trawl_artifact::omission::{self, Omission};
+use trawl_api::{
+    FailureReason, GoDuration, MAX_MESSAGE_BYTES, ShortfallSummary, TriggerSnapshot, clean, limits, sanitize,
+};
+use trawl_artifact::manifest::Manifest;
+use trawl_artifact::shortfall::{Class, Shortfalls};
 use trawl_artifact::verdict::{Finding, Verdict};
 
 use super::archived;
 use super::facts::{CaptureFacts, VerifiedArtifact};
-use super::trigger::{manual_shortfalls, why_not_on_interface};
+use super::trigger::why_not_on_interface;
 
 /// A manual window begins at most this long after the creation time, which is rounded down to whole seconds.
 const MAX_REQUEST_DELAY: Duration = Duration::from_secs(2);
 /// The runner extends a manual window back to its request by at most this long.
 const MAX_LEAD: Duration = Duration::from_secs(120);
+const LACKS_WINDOW: &str = "the file may lack a part of the requested window";
 
 /// The conditions of a capture whose file was verified.
 pub(super) fn of_artifact(
@@ -29,32 +33,60 @@ pub(super) fn of_artifact(
         .map(|trigger| verdict(trigger, artifact))
         .or_else(|| artifact.verdict.clone());
     let is_of_unnamed_event = f.adopts && verdict.is_some() && f.spec.for_event.is_none();
-    let window = match f.spec.trigger.is_none() && !is_of_unnamed_event {
-        _ if f.spec.is_from_archive() || artifact.archive.is_some() => {
-            Some(archived::window_covered(artifact))
-        }
-        true => Some(window_covered(f, artifact)),
-        false => outage(artifact),
+    let (manifest, shortfalls) = (&artifact.manifest, artifact.manifest.shortfalls());
+    let window = if f.spec.is_from_archive() || manifest.archive.is_some() {
+        Some(flow_covered(manifest, &shortfalls))
+    } else if f.spec.trigger.is_none() && !is_of_unnamed_event {
+        Some(window_covered(f, manifest, &shortfalls))
+    } else {
+        // A policy asks for more past than a busy link keeps, so only an outage makes its window a fault.
+        let has_outage = shortfalls.iter().any(|found| found.class() == Class::LinkDown);
+        has_outage.then(|| window_condition(Reason::LinkDown, LACKS_WINDOW, &shortfalls))
     };
     verdict.as_ref().map(event_captured).into_iter().chain(window)
 }
 
-fn outage(artifact: &VerifiedArtifact) -> Option<ObservedCondition> {
-    let parts = omission::describe(artifact.omissions.iter().filter(|omission| omission.is_outage()));
-    (!parts.is_empty()).then(|| window_not_covered(Reason::LinkDown, &parts))
+/// The value of `status.shortfalls`.
+pub(super) fn summary(f: &CaptureFacts<'_>, manifest: &Manifest) -> ShortfallSummary {
+    let event = f.spec.trigger.as_ref().or(f.spec.for_event.as_deref());
+    let flow_start = event.and_then(|event| Some(event.suricata.as_ref()?.flow_start.as_ref()?.0));
+    // Without the start of the flow, only the request says where the file should begin.
+    let is_manual = f.spec.trigger.is_none() && manifest.archive.is_none();
+    let late = late_pod(f, manifest).filter(|_| is_manual && flow_start.is_none());
+    let of_request = late.as_ref().map(|_| Class::HistoryTooShort);
+    let sentences = Vec::from_iter(manifest.shortfalls().sentences().into_iter().chain(late));
+    ShortfallSummary {
+        of_flow: manifest.shortfalls_of_flow(flow_start).worst().max(of_request),
+        message: (!sentences.is_empty()).then(|| clean(&sanitize(&sentences.join("; ")), MAX_MESSAGE_BYTES)),
+    }
 }
 
-fn window_not_covered(reason: Reason, parts: &[String]) -> ObservedCondition {
-    let message = format!(
-        "the file lacks a part of the requested window: {}",
-        parts.join("; ")
-    );
-    ObservedCondition::new(
-        ConditionType::WindowCovered,
-        ConditionStatus::False,
-        reason,
-        message,
-    )
+/// The reason of `WindowCovered` for the worst of these shortfalls. `None` if none is a fault.
+fn fault(shortfalls: &Shortfalls) -> Option<Reason> {
+    match shortfalls.worst()? {
+        Class::Expected | Class::NotAuthenticated | Class::EndedAtMaxSize => None,
+        Class::FlowNotEnded => Some(Reason::FlowNotEnded),
+        Class::LossesUnknown => Some(Reason::NotChecked),
+        Class::PacketsLost => Some(Reason::PacketsLost),
+        Class::SizeLimitReached => Some(Reason::SizeLimitReached),
+        Class::HistoryTooShort => Some(Reason::HistoryTooShort),
+        Class::LinkDown => Some(Reason::LinkDown),
+        Class::CaptureFailed => Some(Reason::CaptureFailed),
+    }
+}
+
+/// The condition `WindowCovered`, whose message is `statement` followed by all shortfalls.
+fn window_condition(reason: Reason, statement: &str, shortfalls: &Shortfalls) -> ObservedCondition {
+    let (status, separator) = match reason {
+        Reason::WindowCovered => (ConditionStatus::True, "; "),
+        Reason::NotChecked => (ConditionStatus::Unknown, ": "),
+        _ => (ConditionStatus::False, ": "),
+    };
+    let message = match shortfalls.is_empty() {
+        true => statement.into(),
+        false => [statement, separator, &shortfalls.sentences().join("; ")].concat(),
+    };
+    ObservedCondition::new(ConditionType::WindowCovered, status, reason, message)
 }
 
 /// The condition of a capture for an event that has failed without a file.
@@ -70,7 +102,7 @@ fn verdict(trigger: &TriggerSnapshot, artifact: &VerifiedArtifact) -> Verdict {
     let stored = artifact
         .verdict
         .clone()
-        .unwrap_or_else(|| match artifact.packet_count {
+        .unwrap_or_else(|| match artifact.manifest.packet_count {
             0 => Verdict::new(Finding::TriggerPacketMissing, "the file is empty"),
             _ => Verdict::new(
                 Finding::NotChecked,
@@ -97,58 +129,61 @@ pub fn event_captured(verdict: &Verdict) -> ObservedCondition {
     ObservedCondition::new(ConditionType::EventCaptured, status, reason, &verdict.message)
 }
 
-fn window_covered(f: &CaptureFacts<'_>, artifact: &VerifiedArtifact) -> ObservedCondition {
+/// `WindowCovered` for a file from the archive, whose window is the flow.
+fn flow_covered(manifest: &Manifest, shortfalls: &Shortfalls) -> ObservedCondition {
+    let (reason, statement) = if let Some(why) = archived::why_not_the_flow(manifest) {
+        (Reason::CaptureFailed, why.into())
+    } else if let Some(reason) = fault(&shortfalls.of_flow()) {
+        (reason, "the file may lack a part of the flow".into())
+    } else if let Some(reason) = fault(shortfalls) {
+        (
+            reason,
+            "the file has the flow, but may lack a part of its context".into(),
+        )
+    } else {
+        (Reason::WindowCovered, archived::coverage(manifest))
+    };
+    window_condition(reason, &statement, shortfalls)
+}
+
+/// `WindowCovered` for a manual capture.
+fn window_covered(f: &CaptureFacts<'_>, manifest: &Manifest, shortfalls: &Shortfalls) -> ObservedCondition {
+    let (reason, statement) = match (late_pod(f, manifest), fault(shortfalls)) {
+        (Some(late), Some(reason)) if shortfalls.worst() >= Some(Class::LinkDown) => (reason, late),
+        (Some(late), _) => (Reason::StartedLate, late),
+        (None, Some(reason)) => (reason, LACKS_WINDOW.into()),
+        (None, None) => (
+            Reason::WindowCovered,
+            format!("the file covers the time from {:.3} on", manifest.flow_from()),
+        ),
+    };
+    window_condition(reason, &statement, shortfalls)
+}
+
+/// Says that the window in the manifest begins later than the job has asked. Only the job knows the time of its request.
+fn late_pod(f: &CaptureFacts<'_>, manifest: &Manifest) -> Option<String> {
     let pre_trigger = f
         .spec
         .pre_trigger
         .as_ref()
         .map_or(Duration::ZERO, GoDuration::get);
-    let since_request = artifact.requested_from.duration_since(f.created_at).as_secs_f64();
-    let skipped = since_request + pre_trigger.as_secs_f64();
-    let late = if f.adopts {
+    if f.adopts {
         // The time of the request is not stored, but the lead reaches its limit only after a late start.
         let limit = MAX_LEAD.min(limits::PRE_TRIGGER.max.saturating_sub(pre_trigger));
-        (!artifact.lead.is_zero() && artifact.lead >= limit)
-            .then(|| "the pod started so late that the beginning is missing".to_owned())
-    } else {
-        (skipped > MAX_REQUEST_DELAY.as_secs_f64())
-            .then(|| format!("the pod started so late that the first {skipped:.0} s are missing"))
-    };
-    let has_gaps = artifact.disk.as_ref().is_some_and(|disk| !disk.gaps.is_empty())
-        || artifact.omissions.iter().any(Omission::is_before_history);
-    let has_failed = artifact.outcome == Outcome::Failed;
-    let causes = [
-        (
-            artifact.omissions.iter().any(Omission::is_outage),
-            Reason::LinkDown,
-        ),
-        (late.is_some(), Reason::StartedLate),
-        (artifact.late_start.is_some() || has_gaps, Reason::HistoryTooShort),
-        (
-            artifact.full_at.is_some_and(|at| at < artifact.run_period.start),
-            Reason::SizeLimitReached,
-        ),
-        (artifact.lost > 0, Reason::PacketsLost),
-        (has_failed, Reason::CaptureFailed),
-    ];
-    let Some((_, reason)) = causes.into_iter().find(|(holds, _)| *holds) else {
-        let message = format!("the file covers the time from {:.3} on", artifact.window.start);
-        return ObservedCondition::new(
-            ConditionType::WindowCovered,
-            ConditionStatus::True,
-            Reason::WindowCovered,
-            message,
-        );
-    };
-    let failed = has_failed.then(|| "the capture failed before its end".to_owned());
-    let parts = Vec::from_iter(late.into_iter().chain(manual_shortfalls(artifact)).chain(failed));
-    window_not_covered(reason, &parts)
+        let lead = Duration::from_millis(manifest.bounds.lead_ms);
+        return (!lead.is_zero() && lead >= limit)
+            .then(|| "the pod started so late that the beginning is missing".into());
+    }
+    let since_request = manifest.requested_from.duration_since(f.created_at).as_secs_f64();
+    let skipped = since_request + pre_trigger.as_secs_f64();
+    (skipped > MAX_REQUEST_DELAY.as_secs_f64())
+        .then(|| format!("the pod started so late that the first {skipped:.0} s are missing"))
 }
 
 #[cfg(test)]
 mod tests {
-    use trawl_api::JobPhase;
     use trawl_api::conditions::find;
+    use trawl_api::{JobPhase, Outcome};
 
     use super::*;
     use crate::capture::ArtifactFact;
@@ -173,7 +208,6 @@ mod tests {
         for (finding, adopts) in Finding::ALL.iter().flat_map(|f| [(*f, false), (*f, true)]) {
             let artifact = VerifiedArtifact {
                 verdict: Some(Verdict::new(finding, "why")),
-                run_period: at(-9)..at(0),
                 ..verified(Outcome::Succeeded)
             };
             let status = match finding {
@@ -195,10 +229,8 @@ mod tests {
     #[test]
     fn file_without_a_verdict_is_never_taken_for_found() {
         for (packet_count, start) in [(7, "Unknown NotChecked"), (0, "False TriggerPacketMissing")] {
-            let artifact = VerifiedArtifact {
-                packet_count,
-                ..verified(Outcome::Succeeded)
-            };
+            let mut artifact = verified(Outcome::Succeeded);
+            artifact.manifest.packet_count = packet_count;
             let (_, text) = decide(Fixture::policy(), artifact, ConditionType::EventCaptured);
             assert!(text.starts_with(start), "{text}");
         }
@@ -214,60 +246,14 @@ mod tests {
     }
 
     #[test]
-    fn starts_of_flows_do_not_cover_a_window() {
-        let artifact = VerifiedArtifact {
-            omissions: vec![Omission {
-                cause: omission::OmissionCause::OnlyFlowStarts,
-                from: at(0),
-                until: at(9),
-                interface: None,
-                packets: None,
-            }],
-            ..verified(Outcome::Succeeded)
-        };
-        let (_, text) = decide(Fixture::new(), artifact, ConditionType::WindowCovered);
-        assert!(
-            text.starts_with("False HistoryTooShort") && text.contains("the starts of flows"),
-            "{text}"
-        );
-    }
-
-    #[test]
-    fn no_capture_covers_the_time_without_a_link() {
-        let outage = Omission {
-            cause: omission::OmissionCause::LinkDown,
-            from: at(5),
-            until: at(20),
-            interface: Some("eth1".into()),
-            packets: None,
-        };
-        for fixture in [Fixture::new(), Fixture::policy()] {
-            let artifact = VerifiedArtifact {
-                omissions: vec![outage.clone()],
-                ..verified(Outcome::Succeeded)
-            };
-            let (_, text) = decide(fixture, artifact, ConditionType::WindowCovered);
-            assert!(
-                text.starts_with("False LinkDown") && text.contains("eth1 was down for up to 15.0 s"),
-                "{text}"
-            );
-        }
-    }
-
-    #[test]
     fn adopted_capture_takes_its_window_from_the_manifest() {
-        for (lead, late_start, start) in [
-            (Duration::from_secs(3), None, "True WindowCovered"),
-            (Duration::from_secs(3), Some(at(-10)), "False HistoryTooShort"),
-            (MAX_LEAD, None, "False StartedLate"),
+        for (lead_ms, covered_from, start) in [
+            (3000, at(-9), "True WindowCovered"),
+            (3000, at(-5), "False HistoryTooShort"),
+            (120_000, at(-9), "False StartedLate"),
         ] {
-            let artifact = VerifiedArtifact {
-                lead,
-                late_start,
-                verdict: None,
-                run_period: at(-9)..at(0),
-                ..verified(Outcome::Succeeded)
-            };
+            let mut artifact = verified(Outcome::Succeeded);
+            (artifact.manifest.bounds.lead_ms, artifact.manifest.covered_from) = (lead_ms, covered_from);
             let fixture = Fixture {
                 adopts: true,
                 ..Fixture::new()
@@ -278,38 +264,48 @@ mod tests {
     }
 
     #[test]
-    fn manual_capture_says_whether_its_window_was_kept() {
-        type Change = fn(&mut VerifiedArtifact);
-        let table: [(Change, &str, &str); 6] = [
-            (|_| {}, "True WindowCovered", "covers"),
-            (|a| a.full_at = Some(at(65)), "True WindowCovered", "covers"),
-            (|a| a.requested_from = at(30), "False StartedLate", "first 30 s"),
-            (
-                |a| a.late_start = Some(at(58)),
-                "False HistoryTooShort",
-                "2.0 s back",
-            ),
-            (
-                |a| a.full_at = Some(at(20)),
-                "False SizeLimitReached",
-                "40.0 s before",
-            ),
-            (|a| a.lost = 3, "False PacketsLost", "3 packets"),
-        ];
-        for (change, start, words) in table {
-            let mut artifact = VerifiedArtifact {
-                requested_from: at(1),
-                run_period: at(60)..at(70),
-                ..verified(Outcome::Succeeded)
-            };
-            change(&mut artifact);
-            let fixture = Fixture {
-                created_at: at(0),
-                ..Fixture::new()
-            };
-            let (phase, text) = decide(fixture, artifact, ConditionType::WindowCovered);
-            assert!(text.starts_with(start) && text.contains(words), "{text}");
-            assert_eq!(phase, JobPhase::Completed);
+    fn manual_capture_says_that_its_pod_started_late() {
+        let fixture = Fixture {
+            created_at: at(-39),
+            ..Fixture::new()
+        };
+        let artifact = ArtifactFact::Verified(verified(Outcome::Succeeded).into());
+        let late = Fixture {
+            created_at: fixture.created_at,
+            artifact,
+            ..Fixture::new()
+        };
+        let summary = late.decide().status.unwrap().shortfalls.unwrap();
+        assert_eq!(summary.of_flow, Some(Class::HistoryTooShort));
+        let (phase, text) = decide(
+            fixture,
+            verified(Outcome::Succeeded),
+            ConditionType::WindowCovered,
+        );
+        assert!(
+            text.starts_with("False StartedLate") && text.contains("first 30 s"),
+            "{text}"
+        );
+        assert_eq!(phase, JobPhase::Completed);
+    }
+
+    #[test]
+    fn short_history_counts_for_a_flow_only_if_that_began_earlier() {
+        for (flow_start, expected) in [(-4, None), (-6, Some(Class::HistoryTooShort))] {
+            let (mut fixture, mut artifact) = (Fixture::policy(), verified(Outcome::Succeeded));
+            let alert = serde_json::json!({"ruleID": 1, "severity": 1, "flowStart": at(flow_start)});
+            let trigger = fixture.spec.trigger.as_mut().unwrap();
+            (trigger.source, trigger.hubble) = (trawl_api::TriggerSource::SuricataAlert, None);
+            trigger.suricata = serde_json::from_value(alert).unwrap();
+            artifact.manifest.covered_from = at(-5);
+            fixture.artifact = ArtifactFact::Verified(artifact.into());
+            let status = fixture.decide().status.unwrap();
+            assert_eq!(find(&status.conditions, ConditionType::WindowCovered), None);
+            let summary = crate::capture_status::operator_part(&status, 9)
+                .shortfalls
+                .unwrap();
+            assert_eq!(summary.of_flow, expected);
+            assert!(summary.message.unwrap().contains("the first 4.0 s"));
         }
     }
 }

@@ -154,7 +154,7 @@ pub(super) fn verified(f: &CaptureFacts<'_>, artifact: &VerifiedArtifact) -> Dec
             "the stored artifact contains no packets",
         );
         status.fail(reason, &format!("no packet was captured: {why}"));
-    } else if let Some(why) = archived::why_not_as_requested(f.spec, artifact) {
+    } else if let Some(why) = archived::why_not_as_requested(f.spec, &artifact.manifest) {
         status.set_condition(
             ConditionType::Downloadable,
             ConditionStatus::False,
@@ -162,7 +162,7 @@ pub(super) fn verified(f: &CaptureFacts<'_>, artifact: &VerifiedArtifact) -> Dec
             why,
         );
         status.fail(FailureReason::CaptureFailed, why);
-    } else if artifact.outcome == Outcome::Succeeded {
+    } else if artifact.manifest.outcome == Outcome::Succeeded {
         status.complete();
     } else {
         let mut cause = failure::cause(f);
@@ -186,12 +186,11 @@ pub(super) fn verified(f: &CaptureFacts<'_>, artifact: &VerifiedArtifact) -> Dec
 
 /// Why the empty capture of an event could not have held its packets.
 fn why_empty(f: &CaptureFacts<'_>, artifact: &VerifiedArtifact) -> Option<(FailureReason, &'static str)> {
-    let trigger = f
-        .spec
-        .trigger
-        .as_ref()
-        .filter(|_| artifact.packet_count == 0 && artifact.outcome == Outcome::Succeeded)?;
-    if artifact.late_start >= trigger.event_time.0.checked_add(f.spec.duration.get()).ok() {
+    let trigger =
+        f.spec.trigger.as_ref().filter(|_| {
+            artifact.manifest.packet_count == 0 && artifact.manifest.outcome == Outcome::Succeeded
+        })?;
+    if artifact.manifest.covers_nothing() {
         return Some((
             FailureReason::CaptureFailed,
             "the capture window ended before the start of the packet history",

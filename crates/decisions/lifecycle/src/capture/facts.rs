@@ -2,15 +2,10 @@
 
 use std::time::Duration;
 
-use std::ops::Range;
-
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use trawl_api::conditions::ObservedCondition;
 use trawl_api::{CaptureJobSpec, CaptureJobStatus, LegalHold, NetworkTapStatus, TapType};
-use trawl_artifact::archive::ArchivePart;
-use trawl_artifact::manifest::DiskPart;
-use trawl_artifact::omission::Omission;
-use trawl_artifact::outcome::Outcome;
+use trawl_artifact::manifest::Manifest;
 use trawl_artifact::verdict::Verdict;
 
 use super::decision::Transition;
@@ -124,41 +119,17 @@ pub enum ArtifactFact {
     Mismatch(String),
 }
 
-/// What the operator measured in the stored object.
+/// A stored capture that the operator has read back.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct VerifiedArtifact {
     pub profile: String,
     pub key: String,
     pub etag: Option<String>,
     pub version_id: Option<String>,
-    pub packet_count: u64,
-    pub size_bytes: u64,
-    pub sha256: String,
-    /// From the manifest; `Failed` is a partial capture.
-    pub outcome: Outcome,
-    /// From the file: whether it holds the packets of its event.
+    /// The manifest that the file matches.
+    pub manifest: Manifest,
+    /// Whether the file holds the packets of its event, as the file states it.
     pub verdict: Option<Verdict>,
-    /// From the manifest: where the window was to begin.
-    pub requested_from: Timestamp,
-    /// From the manifest: how far the window was extended back to its request.
-    pub lead: Duration,
-    /// From the manifest: where the history let the capture begin, when that is later than requested.
-    pub late_start: Option<Timestamp>,
-    /// From the manifest: packets that were lost at any stage.
-    pub lost: u64,
-    /// From the manifest: the part that was read from the history on disk.
-    pub disk: Option<DiskPart>,
-    /// From the manifest: present for a flow from the archive.
-    pub archive: Option<ArchivePart>,
-    pub context: Option<trawl_artifact::context::ContextPart>,
-    /// From the manifest: when a link was down, and what had no room.
-    pub omissions: Vec<Omission>,
-    /// From the manifest: when the file reached its size.
-    pub full_at: Option<Timestamp>,
-    /// From the manifest: the time whose packets the file holds.
-    pub window: Range<Timestamp>,
-    /// From the manifest: when the runner began and ended.
-    pub run_period: Range<Timestamp>,
     /// What the switch lost in the window, if the tap names its PortMirror.
     pub mirror_condition: Option<ObservedCondition>,
 }

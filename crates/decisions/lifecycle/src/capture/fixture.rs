@@ -6,6 +6,7 @@ use trawl_api::{
     ByteSize, CaptureJobSpec, CaptureJobStatus, Duplication, FailureReason, GoDuration, JobPhase, LocalRef,
     NetworkTapStatus, Outcome, RequestType, RunnerResult, TapPhase, TapType, TargetStatus,
 };
+use trawl_artifact::manifest::Manifest;
 
 use super::*;
 use crate::timing::Timing;
@@ -58,23 +59,19 @@ pub(crate) fn verified(outcome: Outcome) -> VerifiedArtifact {
         key: "captures/ns/uid/capture.pcapng".into(),
         etag: None,
         version_id: None,
-        packet_count: 7,
-        size_bytes: 900,
-        sha256: "ab".repeat(32),
-        outcome,
+        manifest: Manifest {
+            packet_count: 7,
+            size_bytes: 900,
+            sha256: "ab".repeat(32),
+            outcome,
+            requested_from: at(-9),
+            covered_from: at(-9),
+            started_at: at(-9),
+            ended_at: at(0),
+            ..trawl_fixtures::capture::manifest("ns", "job", "uid", &[])
+        },
         verdict: None,
-        requested_from: Timestamp::UNIX_EPOCH,
-        lead: std::time::Duration::ZERO,
-        late_start: None,
-        lost: 0,
-        disk: None,
-        archive: None,
-        context: None,
-        full_at: None,
-        window: Timestamp::UNIX_EPOCH..Timestamp::UNIX_EPOCH,
-        run_period: Timestamp::UNIX_EPOCH..Timestamp::UNIX_EPOCH,
         mirror_condition: None,
-        omissions: Vec::new(),
     }
 }
 

@@ -183,7 +183,7 @@ proptest! {
         run(&steps, |before, decision, fixture| {
             let Some(status) = &decision.status else { return };
             if status.phase == Some(JobPhase::Completed) && !is_terminal(before) {
-                let whole = matches!(&fixture.artifact, ArtifactFact::Verified(v) if v.outcome == Outcome::Succeeded);
+                let whole = matches!(&fixture.artifact, ArtifactFact::Verified(v) if v.manifest.outcome == Outcome::Succeeded);
                 assert!(whole && status.artifact.is_some() && status.failure.is_none());
             }
             let downloadable = status.conditions.iter().any(|c| c.type_ == "Downloadable" && c.status == "True");

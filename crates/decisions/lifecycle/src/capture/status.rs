@@ -35,11 +35,11 @@ pub(super) fn is_reported_by_repeated_pod(status: &CaptureJobStatus, artifact: &
         return false;
     };
     match &result.sha256 {
-        Some(hash) => *hash != artifact.sha256,
+        Some(hash) => *hash != artifact.manifest.sha256,
         // The pod that has stored the capture knew its hash.
         None => {
             result.outcome == Outcome::Failed
-                && (status.started_at.as_ref()).is_none_or(|start| start.0 > artifact.run_period.end)
+                && (status.started_at.as_ref()).is_none_or(|start| start.0 > artifact.manifest.ended_at)
         }
     }
 }

@@ -318,7 +318,7 @@ fn partial_artifact_fails_with_the_runners_reason_and_stays_referenced() {
     let mut fixture = Fixture::running();
     fixture.result(Outcome::Failed, Some(FailureReason::InterfaceUnavailable), 11);
     let artifact = verified(Outcome::Failed);
-    fixture.status.runner_result.as_mut().unwrap().sha256 = Some(artifact.sha256.clone());
+    fixture.status.runner_result.as_mut().unwrap().sha256 = Some(artifact.manifest.sha256.clone());
     fixture.artifact = ArtifactFact::Verified(artifact.into());
     let d = fixture.decide();
     assert_eq!(

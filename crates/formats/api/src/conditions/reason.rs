@@ -197,7 +197,7 @@ words! {
     TriggerPacketFound
     /// The alert was raised at the timeout of its flow and has no packet of its own; the flow is in the file. Do: nothing.
     FlowFound
-    /// It is not known whether the packets of the event are in the file. Look: the message says why.
+    /// It is not known whether the file has the packets of the event, or lost packets of its window. Look: the message says why.
     /// Do: look for the flow with `trawlctl capture view`.
     NotChecked
     /// The history did not reach back to the event or the window of a capture, or is shorter than the `preTrigger` of a

@@ -143,6 +143,7 @@ fn status(status: &mut SchemaNode<'_>) {
     artifact.at("etag").length(0, 256);
     artifact.at("versionID").length(0, 1024);
 
+    shared::message(&mut status.at("shortfalls.message"));
     shared::message(&mut status.at("failure.message"));
     status.at("failure.attempts").counter();
 

@@ -4,13 +4,10 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 
-use super::{Finding, REMARK_SEPARATOR, Verdict};
+use super::{Finding, Verdict};
 use crate::manifest::Manifest;
-use crate::omission::{self, Omission, OmissionCause};
-use crate::outcome::Outcome;
+use crate::shortfall::{Class, Shape, Shortfalls, time_between};
 use crate::trigger_packet::EVENT_DELAY;
-
-const UNKNOWN_LOSSES: &str = "the file was salvaged, and its losses are not known";
 
 /// How well a packet of the file fits the event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -87,17 +84,17 @@ impl Search {
 
     /// The same without [its caveats](Verdict::with_caveats), for a caller that knows more than the manifest.
     pub fn judge_content(&self, manifest: &Manifest) -> Verdict {
-        let verdict = match logged_packet(manifest) {
-            Some(_) => self.judge_logged_packet(manifest),
-            None => self.judge_packets(manifest),
+        let verdict = match logged_packet(manifest).is_empty() {
+            true => self.judge_packets(manifest),
+            false => self.judge_logged_packet(manifest),
         };
         match self.failed_interface(manifest) {
-            Some(problem) => verdict.with_failed_interface(&problem),
+            Some((_, problem)) => verdict.with_failed_interface(&problem),
             None => verdict,
         }
     }
 
-    /// No gap or loss can have taken the logged packet. It has exactly the event's time, but may have other addresses.
+    /// No gap or loss can have taken the logged packet. That packet has exactly the event's time, but may have other addresses.
     fn judge_logged_packet(&self, manifest: &Manifest) -> Verdict {
         let is_found = matches!(self.trigger, TriggerMatch::Exact | TriggerMatch::ByStamp)
             || [manifest.first_packet, manifest.last_packet].contains(&Some(self.event));
@@ -123,12 +120,12 @@ impl Search {
                 "only the trigger packet is in the file",
             )
         };
-        let cause = self.missing_beginning(manifest).or_else(|| self.hole(manifest));
-        let cause = cause.map(|(_, cause)| format!("{REMARK_SEPARATOR}{cause}"));
-        Verdict::new(
-            finding,
-            [message, &cause.unwrap_or_default(), &self.remarks(manifest)].concat(),
-        )
+        let cause = self
+            .missing_beginning(manifest)
+            .or_else(|| explain(&self.holes(manifest)));
+        Verdict::new(finding, message)
+            .with_remarks(cause.map(|(_, cause)| cause))
+            .with_remarks(self.remarks(manifest))
     }
 
     fn judge_packets(&self, manifest: &Manifest) -> Verdict {
@@ -141,23 +138,14 @@ impl Search {
             ),
             TriggerMatch::ByTime if self.is_late => self.judge_late_alert(manifest),
             TriggerMatch::ByStamp | TriggerMatch::ByTime => {
-                match (self.ends_early(manifest), manifest.lost().unwrap_or(0)) {
+                let unknown = || unknown_losses(manifest).filter(|_| self.trigger == TriggerMatch::ByTime);
+                match (self.ends_early(manifest), losses(manifest).or_else(unknown)) {
                     (Some(cause), _) => self.missing(manifest, cause),
-                    (None, _) if self.trigger == TriggerMatch::ByTime && manifest.lost().is_none() => {
-                        Verdict::new(
-                            Finding::NotChecked,
-                            format!(
-                                "the flow is in the file, but perhaps not its trigger packet: {UNKNOWN_LOSSES}"
-                            ),
-                        )
-                    }
-                    (None, 0) => found("the last packet of the flow before the event is in the file"),
-                    (None, lost) => Verdict::new(
+                    (None, Some((_, doubt))) => Verdict::new(
                         Finding::NotChecked,
-                        format!(
-                            "the flow is in the file, but its trigger packet may be among the {lost} packets that were lost"
-                        ),
+                        format!("the flow is in the file, but perhaps not its trigger packet: {doubt}"),
                     ),
+                    (None, None) => found("the last packet of the flow before the event is in the file"),
                 }
             }
             _ => self.missing(manifest, self.likely_cause(manifest)),
@@ -176,29 +164,26 @@ impl Search {
             .begins_late(manifest)
             .or_else(|| self.ends_early(manifest))
             .or_else(|| self.flow_start.and(self.flow_precedes_window(manifest)))
-            .or_else(|| self.hole(manifest));
-        match (cause, losses(manifest)) {
+            .or_else(|| explain(&self.holes(manifest)));
+        match (cause, losses(manifest).or_else(|| unknown_losses(manifest))) {
             (Some((finding, cause)), _) => Verdict::new(
                 finding,
                 format!("only a part of the flow is in the file: {cause}"),
             ),
             (None, Some((_, lost))) => not_checked(&lost),
-            _ if manifest.lost().is_none() => not_checked(UNKNOWN_LOSSES),
             _ if self.lacks_analyzed_packets(manifest) => {
                 not_checked("the file lacks the opening of the connection")
             }
             _ if self.flow_start.is_none() => not_checked("the alert does not say when the flow began"),
             _ => Verdict::new(
                 Finding::FlowFound,
-                format!(
-                    "the flow is in the file, and the alert has no packet of its own because it was raised at a timeout{}",
-                    self.remarks(manifest)
-                ),
-            ),
+                "the flow is in the file, and the alert has no packet of its own because it was raised at a timeout",
+            )
+            .with_remarks(self.remarks(manifest)),
         }
     }
 
-    fn missing(&self, manifest: &Manifest, (finding, cause): Cause) -> Verdict {
+    fn missing(&self, manifest: &Manifest, (finding, cause): Explanation) -> Verdict {
         let what = match self.has_flow {
             _ if manifest.packet_count == 0 => "the file is empty",
             Some(false) => "the file has no packet of the event's flow",
@@ -208,7 +193,7 @@ impl Search {
     }
 
     /// Causes that are certain come before those that are only possible.
-    fn likely_cause(&self, manifest: &Manifest) -> Cause {
+    fn likely_cause(&self, manifest: &Manifest) -> Explanation {
         // A made-up packet lacks the tags, flags and length of the real ones, so this is no proof.
         let exclusion = (self.is_excluded && self.has_flow != Some(true)).then(|| {
             let cause = "the filter does not match the addresses and ports of the event; correct the policy's filterTemplate";
@@ -219,35 +204,36 @@ impl Search {
             .or_else(|| self.flow_precedes_window(manifest))
             .or_else(|| self.outage_at_event(manifest))
             .or_else(|| losses(manifest))
-            .or_else(|| self.hole(manifest))
+            .or_else(|| explain(&self.holes(manifest)))
             .or(exclusion)
             .unwrap_or_else(|| self.not_seen(manifest))
     }
 
-    fn begins_late(&self, manifest: &Manifest) -> Option<Cause> {
+    fn begins_late(&self, manifest: &Manifest) -> Option<Explanation> {
         if self.event < manifest.requested_from {
-            let late = seconds(self.event, manifest.requested_from);
+            let late = time_between(self.event, manifest.requested_from);
             let cause = format!(
-                "the capture started late, so its window begins {late:.1} s after the event; request it again"
+                "the capture started late, so its window begins {late} after the event; request it again"
             );
             return Some((Finding::HistoryTooShort, cause));
         }
-        let covered_from = manifest.covered_from;
         let needed_from = match self.flow_start {
             Some(start) if self.is_late => start,
             None if self.is_late => manifest.requested_from,
             _ => self.event.checked_sub(EVENT_DELAY).unwrap_or(self.event),
         };
-        if covered_from <= needed_from.max(manifest.requested_from) {
-            return None;
-        }
-        let reach = match seconds(covered_from, self.event) {
-            before if before > 0.0 => format!("the history reached back only {before:.1} s before the event"),
+        let needed = manifest.shortfalls().of_flow_during(needed_from..=Timestamp::MAX);
+        let start = needed.iter().find(|found| found.shape() == Shape::Start)?;
+        let reach = match start.period.as_ref()?.end {
+            from if from < self.event => format!(
+                "the history reached back only {} before the event",
+                time_between(from, self.event)
+            ),
             _ => "the history no longer reached back to the event".into(),
         };
         let late = self.flow_start.filter(|_| self.is_late).map(|start| {
-            let age = seconds(start, self.event);
-            format!("the alert was raised {age:.1} s after its flow began, and ")
+            let age = time_between(start, self.event);
+            format!("the alert was raised {age} after its flow began, and ")
         });
         let late = late.unwrap_or_default();
         let remedy = match manifest.archive {
@@ -257,52 +243,48 @@ impl Search {
             }
         };
         let cause = format!("{late}{reach}; {remedy}");
-        Some((Finding::HistoryTooShort, cause))
+        Some((start.class().into(), cause))
     }
 
-    /// Why the file does not cover the time just before the event, although it begins earlier.
-    fn ends_early(&self, manifest: &Manifest) -> Option<Cause> {
-        let mut gaps = manifest.disk.iter().flat_map(|disk| &disk.gaps);
+    /// Why the file does not cover the time just before the event, although the file begins earlier.
+    fn ends_early(&self, manifest: &Manifest) -> Option<Explanation> {
+        let shortfalls = manifest.shortfalls().of_flow();
+        // A packet with the stamp of the event shows that the sensor was recording then.
+        let is_stamped = self.trigger == TriggerMatch::ByStamp;
+        // An outage is not certain enough, because its period is longer than the link was down.
+        let unrecorded = shortfalls.filter(|found| {
+            matches!(found.shape(), Shape::Unrecorded | Shape::Thinned) && found.class() != Class::LinkDown
+        });
         let from = self.flow_start.filter(|_| self.is_late).unwrap_or(self.event);
-        if gaps.any(|gap| gap.from <= self.event && from < gap.until) {
-            let cause = "the history on disk has a gap at the time of the event's packets";
-            return Some((Finding::HistoryTooShort, cause.into()));
+        if let Some(class) = unrecorded
+            .of_flow_during(from..=self.event)
+            .worst()
+            .filter(|_| !is_stamped)
+        {
+            let (finding, cause) = explain(&unrecorded.filter(|found| found.class() == class))?;
+            let remedy = if finding == Finding::HistoryTooShort {
+                "; raise --history"
+            } else {
+                ""
+            };
+            return Some((finding, cause + remedy));
         }
-        let thin = manifest.omissions.iter().find(|thin| {
-            thin.cause == OmissionCause::OnlyFlowStarts && thin.from <= self.event && from < thin.until
-        });
-        if let Some(thin) = thin.filter(|_| self.trigger != TriggerMatch::ByStamp) {
-            let cause = format!("{}; raise --history", omission::describe([thin]).concat());
-            return Some((Finding::HistoryTooShort, cause));
-        }
-        let unarchived = manifest.omissions.iter().find(|gap| match gap.cause {
-            OmissionCause::NotArchived => (gap.from..gap.until).contains(&self.event),
-            OmissionCause::NotRecorded | OmissionCause::Shunted => gap.from <= self.event && from < gap.until,
-            _ => false,
-        });
-        if let Some(gap) = unarchived.filter(|_| self.trigger != TriggerMatch::ByStamp) {
-            return Some((Finding::PacketsLost, omission::describe([gap]).concat()));
-        }
-        if let Some(full_at) = manifest.full_at().filter(|at| *at < self.event) {
-            let cause = format!(
-                "maxSize was reached {:.1} s before the event; raise it, narrow the filter, or shorten preTrigger",
-                seconds(full_at, self.event)
-            );
-            return Some((Finding::SizeLimitReached, cause));
-        }
-        // The end of a salvaged file is known only by its last packet.
-        let is_broken_off = manifest.truncated && manifest.last_packet < Some(self.event);
-        let has_failed_before =
-            is_broken_off || manifest.outcome == Outcome::Failed && manifest.ended_at < self.event;
-        // The analyzer stamps the same packet a little later than the file does.
-        (has_failed_before && self.trigger != TriggerMatch::ByStamp).then(|| {
-            let cause = "the capture failed before it reached the event";
-            (Finding::CaptureFailed, cause.into())
-        })
+        let end = shortfalls.iter().find(|found| found.shape() == Shape::End)?;
+        let end_time = Some(end.period.as_ref()?.start).filter(|time| *time < self.event)?;
+        let cause = match end.class() {
+            // The analyzer stamps the same packet a little later than the file does.
+            Class::CaptureFailed if is_stamped => return None,
+            Class::CaptureFailed => "the capture failed before it reached the event".into(),
+            _ => format!(
+                "maxSize was reached {} before the event; raise it, narrow the filter, or shorten preTrigger",
+                time_between(end_time, self.event)
+            ),
+        };
+        Some((end.class().into(), cause))
     }
 
     /// The window of a late alert misses its flow when the alert does not say, or no capture can reach, where that began.
-    fn flow_precedes_window(&self, manifest: &Manifest) -> Option<Cause> {
+    fn flow_precedes_window(&self, manifest: &Manifest) -> Option<Explanation> {
         let cause = "the alert was raised at the timeout of its flow, which may have begun before the window; raise preTrigger";
         let may_precede = self
             .flow_start
@@ -311,7 +293,7 @@ impl Search {
     }
 
     /// The window is whole and nothing was lost.
-    fn not_seen(&self, manifest: &Manifest) -> Cause {
+    fn not_seen(&self, manifest: &Manifest) -> Explanation {
         let seen = manifest.loss_balance.map(|balance| balance.seen);
         let (finding, cause) = match seen {
             Some(0) if manifest.archive.is_some() => (
@@ -344,21 +326,32 @@ impl Search {
 }
 
 /// A finding, and the part of its message that gives the cause.
-pub(super) type Cause = (Finding, String);
+pub(super) type Explanation = (Finding, String);
 
-/// The omission that marks a packet of the file as the alert's copy.
-pub(super) fn logged_packet(manifest: &Manifest) -> Option<&Omission> {
-    let mut omissions = manifest.omissions.iter();
-    omissions
-        .find(|omission| omission.cause == OmissionCause::OnlyLoggedPacket && manifest.flow_packets() > 0)
+/// Names all of these shortfalls, with the finding of the worst. `None` if there are none.
+pub(super) fn explain(shortfalls: &Shortfalls) -> Option<Explanation> {
+    Some((shortfalls.worst()?.into(), shortfalls.sentences().join(", and ")))
 }
 
-fn losses(manifest: &Manifest) -> Option<Cause> {
-    let lost = manifest.lost().filter(|lost| *lost > 0)?;
-    let cause = format!("{lost} packets of the interface were lost in the window; the manifest says where");
-    Some((Finding::PacketsLost, cause))
+/// The shortfall that marks a packet of the file as the alert's copy, if there is one.
+pub(super) fn logged_packet(manifest: &Manifest) -> Shortfalls {
+    manifest
+        .shortfalls()
+        .filter(|found| found.shape() == Shape::LoggedCopy && manifest.flow_packets() > 0)
 }
 
-pub(super) fn seconds(from: Timestamp, until: Timestamp) -> f64 {
-    until.duration_since(from).as_secs_f64()
+fn losses(manifest: &Manifest) -> Option<Explanation> {
+    explain(
+        &manifest
+            .shortfalls()
+            .filter(|found| found.shape() == Shape::Counted),
+    )
+}
+
+fn unknown_losses(manifest: &Manifest) -> Option<Explanation> {
+    explain(
+        &manifest
+            .shortfalls()
+            .filter(|found| found.class() == Class::LossesUnknown),
+    )
 }

@@ -7,11 +7,10 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 
-use super::judge::{Cause, Search, seconds};
-use super::{Finding, REMARK_SEPARATOR, Verdict};
-use crate::archive::ArchivePart;
+use super::judge::{Explanation, Search, explain};
+use super::{Finding, Verdict};
 use crate::manifest::{DiskPart, Manifest};
-use crate::omission::{self, Omission, OmissionCause};
+use crate::shortfall::{Class, Scope, Shape, Shortfall, Shortfalls};
 use crate::trigger_packet::EVENT_DELAY;
 
 /// The link is polled, so an outage may have ended this much earlier than it says.
@@ -25,11 +24,11 @@ impl Search {
         let (contents, remarks) = (self.contents, self.remarks(manifest));
         let beginning = self.missing_beginning(manifest);
         // The rule has matched earlier packets then, and nothing says which.
-        let hole_end = self
-            .holes(manifest)
-            .map(|hole| hole.until)
-            .max()
-            .max(self.hole_on_disk(manifest).map(|(_, until)| until));
+        let holes = self.holes(manifest);
+        let hole_end = holes
+            .iter()
+            .filter_map(|hole| Some(hole.period.as_ref()?.end))
+            .max();
         let is_unknown =
             (beginning.is_some() || contents.last_payload < hole_end) && contents.ends_without_payload;
         let only_headers = "the trigger packet is in the file, but no payload of its flow precedes it";
@@ -38,16 +37,20 @@ impl Search {
                 || self.lacks_analyzed_packets(manifest)
                 || contents.is_reverse_excluded
                 || contents.is_partly_excluded);
-        let (finding, message) = match beginning.or_else(|| self.hole(manifest)) {
-            Some((finding, cause)) if contents.lacks_payload => (finding, format!("{only_headers}; {cause}")),
-            Some((_, cause)) => (
-                if is_unknown {
-                    Finding::NotChecked
-                } else {
-                    Finding::TriggerPacketFound
-                },
-                format!("{how}; the rule may not fire on the file, because {cause}"),
-            ),
+        let mut first_remark = None;
+        let (finding, statement) = match beginning.or_else(|| explain(&holes)) {
+            Some((finding, cause)) if contents.lacks_payload => {
+                first_remark = Some(cause);
+                (finding, only_headers.into())
+            }
+            Some((_, cause)) => {
+                first_remark = Some(format!("the rule may not fire on the file, because {cause}"));
+                let finding = match is_unknown {
+                    true => Finding::NotChecked,
+                    false => Finding::TriggerPacketFound,
+                };
+                (finding, how.into())
+            }
             None if contents.lacks_payload && self.flow_start.is_none() && contents.lacks_handshake => (
                 Finding::NotChecked,
                 format!("{only_headers}, and the alert does not say when the flow began"),
@@ -59,22 +62,20 @@ impl Search {
                 Finding::NotChecked,
                 format!("{how}, but it has no payload, and the packets that matched may be missing"),
             ),
-            None if self.flow_start.is_none() && contents.lacks_handshake => (
-                Finding::TriggerPacketFound,
-                format!("{how}; the connection began before the file"),
-            ),
-            None => (Finding::TriggerPacketFound, how.into()),
+            None => {
+                let began_before = self.flow_start.is_none() && contents.lacks_handshake;
+                first_remark = began_before.then(|| "the connection began before the file".into());
+                (Finding::TriggerPacketFound, how.into())
+            }
         };
-        Verdict::new(finding, message + &remarks)
+        Verdict::new(finding, statement)
+            .with_remarks(first_remark)
+            .with_remarks(remarks)
     }
 
-    /// What else the file lacks, as the end of a message.
-    pub(super) fn remarks(&self, manifest: &Manifest) -> String {
+    /// What the file lacks besides the beginning of the flow or, if it has that, besides the [holes](Self::holes).
+    pub(super) fn remarks(&self, manifest: &Manifest) -> Vec<String> {
         let facts = [
-            (
-                manifest.truncated,
-                "the file was salvaged from an interrupted capture",
-            ),
             (self.contents.is_cut, "packets of the flow are cut short"),
             (
                 self.contents.is_reverse_excluded,
@@ -84,23 +85,20 @@ impl Search {
                 self.contents.is_partly_excluded,
                 "the filter leaves out some packets of the flow",
             ),
-            (has_losses(manifest), "the sensor lost packets in the window"),
         ];
         let facts = facts
             .into_iter()
             .filter(|(holds, _)| *holds)
             .map(|(_, text)| text.to_owned());
-        let is_named = |omission: &Omission| {
-            omission.cause == OmissionCause::OnlyLoggedPacket
-                || self.missing_beginning(manifest).is_none() && self.first_hole(manifest) == Some(omission)
-        };
-        let omissions = omission::describe(manifest.omissions.iter().filter(|omission| !is_named(omission)));
-        let of_archive = manifest.archive.iter().flat_map(ArchivePart::shortfalls);
-        facts
-            .chain(of_archive)
-            .chain(omissions)
-            .map(|text| format!("{REMARK_SEPARATOR}{text}"))
-            .collect()
+        let has_beginning = self.missing_beginning(manifest).is_none();
+        let others = manifest.shortfalls().filter(|found| {
+            let is_caveat = found.class() == Class::NotAuthenticated || found.shape() == Shape::LoggedCopy;
+            let is_named = is_caveat || found.shape() == Shape::Start || has_beginning && self.is_hole(found);
+            // The search knows better than the manifest whether a snaplen or `neverRecord` has touched the flow.
+            let concerns_flow = found.class() != Class::Expected && self.may_concern_flow(found.scope);
+            !is_named && (concerns_flow || found.scope == Scope::OtherFlows)
+        });
+        facts.chain(others.sentences()).collect()
     }
 
     /// Whether the analyzer saw the connection before the first packet of the file. A missing opening alone does not
@@ -109,23 +107,16 @@ impl Search {
         let start = self
             .flow_start
             .and_then(|start| start.checked_add(START_PRECISION).ok());
-        manifest.omissions.iter().any(|omission| {
-            omission.cause == OmissionCause::OpeningMissing
-                && start.is_some_and(|start| start < omission.until)
+        start.is_some_and(|start| {
+            let since_start = manifest.shortfalls().of_flow_during(start..=Timestamp::MAX);
+            since_start.iter().any(|found| found.shape() == Shape::Opening)
         })
     }
 
-    pub(super) fn missing_beginning(&self, manifest: &Manifest) -> Option<Cause> {
-        let start = self.flow_start.filter(|start| *start < manifest.covered_from)?;
-        let missing = seconds(start, manifest.covered_from);
-        let limit = match manifest.covered_from > manifest.requested_from {
-            true => "the history reached no further",
-            false => "the window does not reach that far",
-        };
-        Some((
-            Finding::HistoryTooShort,
-            format!("the flow began {missing:.1} s before the file ({limit})"),
-        ))
+    pub(super) fn missing_beginning(&self, manifest: &Manifest) -> Option<Explanation> {
+        let start = self.flow_start?;
+        let of_flow = manifest.shortfalls_of_flow(Some(start));
+        explain(&of_flow.filter(|found| found.shape() == Shape::Start && found.scope == Scope::EventFlow))
     }
 
     /// The time from which packets of the flow matter.
@@ -135,79 +126,32 @@ impl Search {
             .unwrap_or(self.event)
     }
 
-    fn first_hole<'a>(&self, manifest: &'a Manifest) -> Option<&'a Omission> {
-        self.holes(manifest).next()
+    /// The gaps between the start of the flow and its event.
+    pub(super) fn holes(&self, manifest: &Manifest) -> Shortfalls {
+        manifest.shortfalls().filter(|found| self.is_hole(found))
     }
 
-    fn holes<'a>(&self, manifest: &'a Manifest) -> impl Iterator<Item = &'a Omission> {
-        manifest.omissions.iter().filter(|omission| match omission.cause {
-            // In an archived flow, such a gap can follow the event by hours.
-            OmissionCause::OnlyFlowStarts if manifest.archive.is_some() && omission.from > self.event => {
-                false
+    fn is_hole(&self, found: &Shortfall) -> bool {
+        let Some(period) = found.period.as_ref().filter(|_| found.is_gap()) else {
+            return false;
+        };
+        let overlaps = match found.class() {
+            Class::LinkDown => {
+                let surely_until = period.end.checked_sub(OUTAGE_PRECISION).unwrap_or(period.start);
+                period.start < self.event && self.flow_from() <= surely_until.max(period.start)
             }
-            OmissionCause::NoRoomForEventFlow
-            | OmissionCause::ReadTimedOut
-            | OmissionCause::OnlyFlowStarts => omission.until > self.flow_from(),
-            OmissionCause::FlowLimit
-            | OmissionCause::NotArchived
-            | OmissionCause::NotRecorded
-            | OmissionCause::Shunted
-            | OmissionCause::SequenceGap => omission.from <= self.event && omission.until > self.flow_from(),
-            OmissionCause::LinkDown => {
-                let surely_until = omission
-                    .until
-                    .checked_sub(OUTAGE_PRECISION)
-                    .unwrap_or(omission.from);
-                omission.from < self.event && self.flow_from() <= surely_until.max(omission.from)
-            }
-            _ => false,
-        })
+            _ => period.start <= self.event && self.flow_from() < period.end,
+        };
+        overlaps && found.scope != Scope::OneDirection && self.may_concern_flow(found.scope)
     }
 
-    /// Why packets are missing between the start of the flow and its event.
-    pub(super) fn hole(&self, manifest: &Manifest) -> Option<Cause> {
-        if let Some(hole) = self.first_hole(manifest) {
-            let finding = match hole.cause {
-                OmissionCause::NoRoomForEventFlow | OmissionCause::FlowLimit => Finding::SizeLimitReached,
-                OmissionCause::LinkDown
-                | OmissionCause::NotArchived
-                | OmissionCause::NotRecorded
-                | OmissionCause::Shunted
-                | OmissionCause::SequenceGap => Finding::PacketsLost,
-                _ => Finding::HistoryTooShort,
-            };
-            return Some((finding, omission::describe([hole]).concat()));
+    fn may_concern_flow(&self, scope: Scope) -> bool {
+        match scope {
+            Scope::AllFlows | Scope::EventFlow | Scope::OneDirection => true,
+            Scope::LargeFlows(bytes) => self.contents.wire_bytes >= bytes,
+            Scope::EncryptedFlows => self.may_have_bulk(),
+            Scope::OtherFlows | Scope::Context => false,
         }
-        self.hole_on_disk(manifest)
-            .map(|(cause, _)| (Finding::HistoryTooShort, cause.into()))
-    }
-
-    /// Why the history on disk lacks packets of the flow, and until when.
-    fn hole_on_disk(&self, manifest: &Manifest) -> Option<(&'static str, Timestamp)> {
-        let disk = manifest
-            .disk
-            .as_ref()
-            .filter(|disk| self.flow_from() < disk.until)?;
-        if disk
-            .cut_off
-            .is_some_and(|cut| cut.packets > 0 && self.contents.wire_bytes >= cut.flow_bytes)
-        {
-            return Some((
-                "the flow may have passed the cut-off of the history on disk",
-                disk.until,
-            ));
-        }
-        if disk.encrypted > Some(0) && self.may_have_bulk() {
-            return Some((
-                "the history on disk may have cut encrypted bulk from the flow",
-                disk.until,
-            ));
-        }
-        let gap = disk
-            .gaps
-            .iter()
-            .rfind(|gap| gap.from <= self.event && self.flow_from() < gap.until)?;
-        Some(("the history on disk has a gap within the flow", gap.until))
     }
 
     /// Whether the flow may be large enough to be cut. The file shows its size only with its start and both directions.
@@ -220,24 +164,24 @@ impl Search {
             || contents.is_partly_excluded
     }
 
-    /// The outage of the link at the time of the event.
-    pub(super) fn outage_at_event(&self, manifest: &Manifest) -> Option<Cause> {
-        let mut outages = manifest.omissions.iter().filter(|omission| omission.is_outage());
-        let outage = outages.find(|outage| (outage.from..outage.until).contains(&self.event))?;
-        Some((Finding::PacketsLost, omission::describe([outage]).concat()))
+    /// The outage of a link at the time of the event.
+    pub(super) fn outage_at_event(&self, manifest: &Manifest) -> Option<Explanation> {
+        let at_event = manifest.shortfalls().of_flow_during(self.event..=self.event);
+        explain(&at_event.filter(|found| found.class() == Class::LinkDown))
     }
 
     /// Which interface of several has failed since the flow began.
-    pub(super) fn failed_interface(&self, manifest: &Manifest) -> Option<String> {
-        let outages = manifest
-            .omissions
-            .iter()
-            .filter(|omission| omission.is_of_one_direction() && omission.until > self.flow_from());
-        omission::describe(outages).pop()
+    pub(super) fn failed_interface(&self, manifest: &Manifest) -> Option<Explanation> {
+        let since_start = manifest
+            .shortfalls()
+            .of_flow_during(self.flow_from()..=Timestamp::MAX);
+        explain(&since_start.filter(|found| found.scope == Scope::OneDirection))
     }
 }
 
-/// Whether packets were lost, apart from those that the disk left out on purpose, of which the flow's size says more.
+/// Whether packets of any flow were lost. What the disk left out on purpose does not count, because the size of the flow
+/// says more about that.
 fn has_losses(manifest: &Manifest) -> bool {
-    manifest.lost() > Some(manifest.disk.as_ref().map_or(0, DiskPart::left_out))
+    let is_loss = |found: &Shortfall| found.shape() == Shape::Counted && found.scope == Scope::AllFlows;
+    manifest.shortfalls().iter().any(is_loss)
 }

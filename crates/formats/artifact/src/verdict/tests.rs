@@ -429,7 +429,7 @@ fn verdict_is_unknown_where_the_matching_bytes_may_be_missing() {
     check(
         TriggerMatch::Exact,
         &[
-            (lost_payload, NotChecked, "lost packets"),
+            (lost_payload, NotChecked, "7 packets"),
             (only_the_tail, NotChecked, "before the file"),
         ],
     );
@@ -560,7 +560,7 @@ fn empty_trigger_is_no_evidence_when_packets_were_lost() {
     check(
         TriggerMatch::Exact,
         &[
-            (idle, NotChecked, "lost packets"),
+            (idle, NotChecked, "7 packets"),
             (other_flows_cut_off, TriggerPacketFound, "in the file"),
         ],
     );
@@ -605,4 +605,35 @@ fn flow_history_is_evidence_only_where_it_has_the_whole_flow() {
     for trigger in [TriggerMatch::ByTime, TriggerMatch::Missing] {
         check(trigger, &[(at_the_event, HistoryTooShort, "raise --history")]);
     }
+}
+
+#[test]
+fn verdict_sums_all_gaps_of_its_flow() {
+    let thinned: Change = |search, manifest| {
+        search.flow_start = Some(at(91));
+        for second in [92, 94, 96] {
+            omit(manifest, OnlyFlowStarts, second, second + 1);
+        }
+        omit(manifest, OnlyFlowStarts, 99, 101);
+    };
+    let sum = "for 5.0 s in 4 periods";
+    check(TriggerMatch::Exact, &[(thinned, TriggerPacketFound, sum)]);
+    check(TriggerMatch::ByTime, &[(thinned, HistoryTooShort, sum)]);
+    check(TriggerMatch::Missing, &[(thinned, HistoryTooShort, sum)]);
+}
+
+#[test]
+fn remarks_survive_the_comment_and_are_not_repeated() {
+    let mut manifest = whole();
+    omit(&mut manifest, Shunted, 101, 102);
+    let (shortfalls, found) = (manifest.shortfalls(), Verdict::new(TriggerPacketFound, "found"));
+    let stored = |verdict: Verdict| Verdict::of_file(&[verdict.to_comment()], 1, None).unwrap();
+    let repeating = stored(found.with_remarks(shortfalls.sentences()));
+    assert!(repeating.has_remarks() && repeating.remarks_beside(&shortfalls).is_none());
+    assert_eq!(
+        stored(repeating.with_remark("more"))
+            .remarks_beside(&shortfalls)
+            .unwrap(),
+        "TriggerPacketFound: found; more"
+    );
 }

@@ -10,6 +10,8 @@ use trawl_fixtures::capture::{FIRST_PACKET_NS, manifest};
 use trawl_fixtures::encapsulations::{Conversation, Encapsulation, fragments};
 use trawl_pcapng::write::{self, FileHeader};
 
+use trawl_artifact::omission::OmissionCause;
+
 use super::*;
 use crate::capture_file::measure;
 

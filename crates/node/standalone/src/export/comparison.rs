@@ -4,11 +4,12 @@
 //! to state. Only the packets tell these apart.
 
 use std::io::{BufReader, Read};
+use std::ops::Range;
 
+use jiff::Timestamp;
 use trawl_artifact::archive::Authentication;
 use trawl_artifact::manifest::Manifest;
-use trawl_artifact::omission::{Omission, OmissionCause};
-use trawl_artifact::outcome::Outcome;
+use trawl_artifact::shortfall::{Class, Scope, Shape, Shortfall};
 use trawl_artifact::verify::timestamp;
 use trawl_pcapng::{Packet, PacketReader, ReadError};
 
@@ -44,7 +45,7 @@ fn compare_manifests(new: &Manifest, earlier: &Manifest) -> Comparison {
             .as_ref()
             .is_some_and(|context| context.until >= context.requested_until)
     };
-    let has_failed = |manifest: &Manifest| manifest.outcome == Outcome::Failed;
+    let has_failed = |manifest: &Manifest| manifest.shortfalls().worst() == Some(Class::CaptureFailed);
     if is_authenticated(earlier) && !is_authenticated(new) {
         Comparison::NotAuthenticated
     } else if has_failed(new) && !has_failed(earlier) {
@@ -83,8 +84,23 @@ fn claims(manifest: &Manifest) -> impl PartialEq + use<> {
                     .map(|state| state == Authentication::Authenticated),
             )
         }),
-        Vec::from_iter(manifest.omissions.iter().map(|gap| (gap.cause, gap.from))),
+        Vec::from_iter(
+            gaps(manifest).map(|(gap, period)| (gap.class(), gap.shape(), gap.scope, period.start)),
+        ),
     )
+}
+
+/// The shortfalls within the window of the flow, each with its period.
+fn gaps(manifest: &Manifest) -> impl Iterator<Item = (Shortfall, Range<Timestamp>)> + use<> {
+    let is_inside =
+        |found: &Shortfall| found.is_gap() || matches!(found.shape(), Shape::Opening | Shape::LoggedCopy);
+    let inside = manifest.shortfalls().of_flow().filter(is_inside);
+    Vec::from_iter(
+        inside
+            .iter()
+            .filter_map(|gap| Some((gap.clone(), gap.period.clone()?))),
+    )
+    .into_iter()
 }
 
 /// Whether the earlier manifest is the better account of the same packets, as after the loss of a part without packets.
@@ -93,14 +109,17 @@ fn proves_less(new: &Manifest, earlier: &Manifest) -> bool {
         return authentication(earlier).is_some();
     }
     let until = earlier.requested_until();
-    let is_forgotten = |gap: &Omission| {
-        let is_known = |known: &Omission| known.from <= gap.from && known.until >= gap.until.min(until);
-        gap.cause == OmissionCause::NotArchived && gap.from < until && !earlier.omissions.iter().any(is_known)
+    let known = Vec::from_iter(gaps(earlier).map(|(_, period)| period));
+    let is_forgotten = |(gap, period): (Shortfall, Range<Timestamp>)| {
+        let is_known =
+            |known: &Range<Timestamp>| known.start <= period.start && known.end >= period.end.min(until);
+        let has_left_archive = (gap.scope, gap.shape()) == (Scope::EventFlow, Shape::Unrecorded);
+        has_left_archive && period.start < until && !known.iter().any(is_known)
     };
     let is_final = new
         .archive
         .is_some_and(|part| part.flow_ended || part.unfollowed.is_some());
-    new.requested_until() < until && !is_final || new.omissions.iter().any(is_forgotten)
+    new.requested_until() < until && !is_final || gaps(new).any(is_forgotten)
 }
 
 /// Both files are in the order of their stamps, but simultaneous packets may have changed places.
@@ -131,14 +150,10 @@ pub fn has_all_packets<R: Read>(new: Export<'_, R>, earlier: Export<'_, R>) -> R
 /// Whether a packet is the alert's logged copy, and the new file has what the sensor captured at that time.
 fn is_superseded_copy(packet: &Packet, new: &Manifest, earlier: &Manifest) -> bool {
     let time = packet.time_ns.and_then(timestamp).unwrap_or_default();
-    let is_around = |gap: &Omission| (gap.from..gap.until).contains(&time);
-    earlier
-        .omissions
-        .iter()
-        .any(|gap| gap.cause == OmissionCause::OnlyLoggedPacket && is_around(gap))
+    gaps(earlier).any(|(gap, period)| gap.shape() == Shape::LoggedCopy && period.contains(&time))
         && new.packet_count >= earlier.packet_count
         && (new.covered_from..new.requested_until()).contains(&time)
-        && !new.omissions.iter().any(is_around)
+        && !gaps(new).any(|(_, period)| period.contains(&time))
 }
 
 #[cfg(test)]

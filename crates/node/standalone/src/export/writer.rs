@@ -256,7 +256,7 @@ impl ExportWriter {
             path,
             has_warning: warning.is_some()
                 || new.manifest.flow_packets() == 0
-                || summary::archive_warnings(&new).next().is_some()
+                || new.manifest.shortfalls().iter().any(summary::is_export_warning)
                 || matches!(comparison, Comparison::Worse | Comparison::NotAuthenticated),
             lines,
         }))

@@ -7,6 +7,7 @@ mod documents;
 mod evidence;
 mod flags;
 mod helm;
+mod judge;
 mod kubectl;
 mod length;
 mod links;

@@ -50,7 +50,7 @@ async fn person_gets_the_packets_of_before_and_sees_how_far_back_that_works() ->
     ))
     .await?;
     ensure!(
-        shown.contains("the history reached only") && shown.contains("100 packets until"),
+        shown.contains("the history did not reach back further") && shown.contains("100 packets until"),
         "{shown}"
     );
 

@@ -89,6 +89,14 @@ impl Evidence {
         ))
     }
 
+    /// The bytes of the whole handover archive. `None` for a capture file.
+    pub fn archive(&self) -> io::Result<Option<&File>> {
+        let archive = self
+            .capture_entry()
+            .map(|_| (&self.file).rewind().map(|()| &self.file));
+        archive.transpose()
+    }
+
     /// What to do if the capture differs from its manifest.
     pub fn advice(&self) -> &'static str {
         self.capture_entry().map_or(view::GET_AGAIN, |_| ASK_AGAIN)

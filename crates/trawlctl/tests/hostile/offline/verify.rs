@@ -124,6 +124,40 @@ fn configuration(key: &str) -> Value {
 }
 
 #[tokio::test]
+async fn handover_has_labelled_hashes_of_itself_and_its_capture() {
+    let case = Case::new();
+    let done = case
+        .capture(&["verify", ARCHIVE, "--manifest-key", &case.key])
+        .await;
+    let json = case
+        .capture(&["verify", "-o=json", ARCHIVE, "--manifest-key", &case.key])
+        .await;
+    let json: Value = serde_json::from_str(&json.out).unwrap();
+    for (file, label, reported) in [
+        (ARCHIVE, "tar sha256:    ", &json["tar"]),
+        (FILE, "pcapng sha256: ", &json),
+    ] {
+        let hash = manifest("ns", "x", "uid", &fs::read(case.path(file)).unwrap()).sha256;
+        assert!(done.out.contains(&format!("\n{label}{hash}\n")), "{done:?}");
+        assert_eq!(reported["sha256"], hash);
+    }
+}
+
+#[tokio::test]
+async fn follow_warns_of_a_missing_trigger_packet_without_a_manifest() {
+    use trawl_artifact::verdict::{Finding, Verdict};
+    use trawl_pcapng::write::{FileHeader, header};
+    let case = Case::new();
+    let file = header(&FileHeader {
+        comments: &[Verdict::new(Finding::PacketsLost, "why").to_comment()],
+        ..FileHeader::default()
+    });
+    case.write("bare.pcapng", file);
+    let done = case.capture(&["follow", "bare.pcapng"]).await;
+    assert!(done.err.starts_with("warning: PacketsLost: why\n"), "{done:?}");
+}
+
+#[tokio::test]
 async fn key_that_comes_with_the_evidence_is_not_trusted() {
     let case = Case::new();
     for file in [FILE, ARCHIVE] {

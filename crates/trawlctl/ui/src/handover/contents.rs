@@ -8,11 +8,14 @@ use trawl_client::Failure;
 use trawl_client::download::PartFile;
 use trawl_client::handover::{self, Part};
 use trawl_search::filter::Id;
+use trawl_view::Caveats;
 
 pub struct Contents {
     pub id: Id,
     pub documents: Vec<(Part, Vec<u8>)>,
     pub capture: File,
+    /// What the README says that the handover lacks.
+    pub caveats: Caveats,
 }
 
 /// Keeps the failure of its file, which has advice that an `io::Error` would lose.

@@ -9,6 +9,9 @@ use trawl_client::search::timeline::RecordTimeline;
 use trawl_events::Observation;
 use trawl_events::details::Details;
 use trawl_search::answer::Context;
+use trawl_view::Caveats;
+
+use crate::html::capitalized;
 
 /// The record with those of its flow and of the timeline, and the rules of their alerts.
 pub fn of_records(context: &Context, timeline: Option<&RecordTimeline<'_>>) -> Vec<(Part, Vec<u8>)> {
@@ -41,19 +44,21 @@ fn rule(record: &Observation) -> Option<String> {
     Some(visible(&line) + "\n")
 }
 
-pub fn readme(record: &Observation, warnings: &[String]) -> String {
+/// The end of the README.
+pub fn readme_caveats(caveats: &Caveats) -> String {
+    let paragraph = |line: String| format!("\n{}\n", capitalized(&visible(&line)));
+    caveats.lines().map(paragraph).collect()
+}
+
+pub fn readme(record: &Observation, caveats: &Caveats) -> String {
     let flow = record
         .flow
         .as_ref()
         .map(|flow| visible(&format!(", {flow}")))
         .unwrap_or_default();
-    let warnings = String::from_iter(
-        warnings
-            .iter()
-            .map(|warning| format!("\nWarning: {}\n", visible(warning))),
-    );
+    let caveats = readme_caveats(caveats);
     format!(
-        "{}\nRecord {} at {:.0}{flow}\n\n{}{warnings}",
+        "{}\nRecord {} at {:.0}{flow}\n\n{}{caveats}",
         summary(record),
         visible(&record.id),
         record.event_time,

@@ -7,7 +7,7 @@ use trawl_api::CaptureJob;
 use trawl_artifact::manifest::Manifest;
 use trawl_artifact::verdict::Verdict;
 use trawl_view::table::bytes;
-use trawl_view::{FlowTable, SignatureCheck, View};
+use trawl_view::{Caveats, FlowTable, SignatureCheck, View};
 
 use super::transcript::{TranscriptQuery, flow_form};
 use super::warning::Warning;
@@ -92,11 +92,8 @@ impl Evidence<'_> {
         let manifest = view.manifest().filter(|_| self.check().is_ok());
         // A verdict of missing packets is at the top of the page.
         let remarks = view.verdict().filter(Verdict::has_remarks);
-        let warnings = [
-            trawl_view::content_warnings(remarks.as_ref(), manifest),
-            view.file_warnings(),
-        ]
-        .concat();
+        let Caveats { mut warnings, notes } = Caveats::of(remarks.as_ref(), manifest);
+        warnings.extend(view.file_warnings());
         let name = self
             .has_links
             .then(|| self.job.map(ResourceExt::name_any).unwrap_or_default());
@@ -105,6 +102,7 @@ impl Evidence<'_> {
                 @if let Some(Verification { level, title, explanation }) = self.verification() { (notice(level, title, html! { (explanation) })) }
                 @if let Err(failure) = self.check() { (html::failure(&failure)) }
                 @for warning in warnings { (notice(Level::Warn, "Warning.", html! { (html::capitalized(&warning)) })) }
+                @for note in notes { (notice(Level::Info, "Note.", html! { (html::capitalized(&note)) })) }
             }
             dl.tiles {
                 div.card { dt { "Packets" } dd { (number(view.count().packets)) } }

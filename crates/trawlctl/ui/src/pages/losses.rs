@@ -3,8 +3,8 @@
 use maud::{Markup, html};
 use trawl_api::{CaptureJob, ConditionType, conditions};
 use trawl_artifact::annex::MirrorLoss;
-use trawl_artifact::manifest::{DiskPart, Manifest};
-use trawl_artifact::omission::{self, OmissionCause};
+use trawl_artifact::manifest::Manifest;
+use trawl_artifact::shortfall::{Class, Shape};
 use trawl_view::View;
 
 use crate::html::{self, Level, badge, number};
@@ -18,9 +18,7 @@ pub fn total(manifest: Option<&Manifest>) -> Markup {
         .loss_balance
         .is_some_and(|balance| balance.lost_ring.and(balance.lost_nic).is_some());
     match lost {
-        _ if shortfalls(manifest).next().is_some() => {
-            badge(Level::Warn, html! { "at least " (number(lost)) })
-        }
+        _ if !uncounted(manifest).is_empty() => badge(Level::Warn, html! { "at least " (number(lost)) }),
         0 if !is_measured => badge(Level::Unknown, "0 where measured"),
         _ if !is_measured => badge(Level::Bad, html! { "at least " (number(lost)) }),
         _ => count(Some(lost)),
@@ -41,7 +39,7 @@ pub fn content(view: &View, manifest: Option<&Manifest>, job: Option<&CaptureJob
     let history = Vec::from_iter(
         ["overwritten or unreadable before the capture read them".into()]
             .into_iter()
-            .chain(shortfalls(manifest)),
+            .chain(uncounted(manifest)),
     );
     let lost_history = match history.len() {
         1 => count(Some(balance.lost_history)),
@@ -64,23 +62,13 @@ pub fn content(view: &View, manifest: Option<&Manifest>, job: Option<&CaptureJob
     }
 }
 
-fn shortfalls(manifest: &Manifest) -> impl Iterator<Item = String> {
-    let uncounted = manifest.omissions.iter().filter(|period| {
-        matches!(
-            period.cause,
-            OmissionCause::NotArchived
-                | OmissionCause::NotRecorded
-                | OmissionCause::Shunted
-                | OmissionCause::SequenceGap
-                | OmissionCause::OpeningMissing
-                | OmissionCause::OnlyLoggedPacket
-        )
+/// Describes the losses within the file that the counters of the stages do not explain.
+fn uncounted(manifest: &Manifest) -> Vec<String> {
+    let uncounted = manifest.shortfalls().of_flow().filter(|found| {
+        let is_loss = matches!(found.class(), Class::PacketsLost | Class::HistoryTooShort);
+        is_loss && found.period.is_some() && found.shape() != Shape::Start
     });
-    manifest
-        .disk
-        .iter()
-        .flat_map(DiskPart::shortfalls)
-        .chain(omission::describe(uncounted))
+    uncounted.sentences()
 }
 
 fn count(lost: Option<u64>) -> Markup {

@@ -4,9 +4,8 @@ use std::ops::Range;
 
 use jiff::Timestamp;
 use maud::{Markup, html};
-use trawl_artifact::archive::ArchivePart;
 use trawl_artifact::manifest::Manifest;
-use trawl_artifact::omission::{self, Omission, OmissionCause};
+use trawl_artifact::shortfall::{Class, Shape, Shortfall};
 use trawl_view::table::{duration_ns, si};
 use trawl_view::{Slices, View};
 
@@ -34,7 +33,7 @@ struct Window {
     requested: TimeRange,
     /// The covered time without the gaps in it, in order.
     covered: Vec<TimeRange>,
-    /// The time in which one of several NICs received nothing, or packets had no room. It does not count as covered.
+    /// The time of which the file has only some packets. That time does not count as covered.
     partial: Vec<TimeRange>,
     /// The time of which only the event's flow was requested.
     one_flow: Option<TimeRange>,
@@ -55,28 +54,19 @@ struct Chart<'a> {
 impl Window {
     fn of(manifest: &Manifest) -> Self {
         let between = |from: Timestamp, until: Timestamp| from.as_nanosecond()..until.as_nanosecond();
-        let period = |omission: &Omission| between(omission.from, omission.until);
-        let disk_gaps = manifest
-            .disk
-            .iter()
-            .flat_map(|disk| &disk.gaps)
-            .map(|gap| between(gap.from, gap.until));
-        let (blind, partial): (Vec<_>, Vec<_>) = manifest.omissions.iter().partition(|omission| {
-            matches!(
-                omission.cause,
-                OmissionCause::LinkDown
-                    | OmissionCause::NotArchived
-                    | OmissionCause::NotRecorded
-                    | OmissionCause::OpeningMissing
-                    | OmissionCause::Unknown
-            )
-        });
+        let shortfalls = manifest.shortfalls();
+        let periods = |select: fn(&Shortfall) -> bool| {
+            let selected = shortfalls.iter().filter(move |found| select(found));
+            selected
+                .filter_map(|found| found.period.as_ref())
+                .map(|period| between(period.start, period.end))
+        };
         let whole = between(manifest.covered_from, manifest.covered_until());
-        let gaps = Vec::from_iter(disk_gaps.chain(blind.into_iter().map(period)));
-        let covered = subtract(
-            &whole,
-            gaps.iter().cloned().chain(partial.into_iter().map(period)),
-        );
+        let gaps = Vec::from_iter(periods(|found| {
+            matches!(found.shape(), Shape::Unrecorded | Shape::Opening)
+        }));
+        let partial = periods(|found| found.is_gap() || found.shape() == Shape::LoggedCopy);
+        let covered = subtract(&whole, gaps.iter().cloned().chain(partial));
         Self {
             requested: between(manifest.requested_from, manifest.requested_until()),
             partial: subtract(&whole, gaps.into_iter().chain(covered.iter().cloned())),
@@ -122,7 +112,8 @@ fn duration(ns: i128) -> String {
 
 /// How much of the requested window the file covers.
 pub fn coverage(manifest: Option<&Manifest>) -> Markup {
-    let Some(window) = manifest.map(Window::of) else {
+    let Some((window, shortfalls)) = manifest.map(|manifest| (Window::of(manifest), manifest.shortfalls()))
+    else {
         return badge(Level::Unknown, "not known");
     };
     let covered = window.covered_ns();
@@ -131,33 +122,31 @@ pub fn coverage(manifest: Option<&Manifest>) -> Markup {
     let missing = requested - covered - partial;
     // Ignores less than a millisecond, which is the resolution of a requested window.
     let is_short = missing >= 1_000_000;
-    let has_omissions = manifest.is_some_and(|manifest| !manifest.omissions.is_empty());
-    let archive = manifest.and_then(|manifest| manifest.archive);
-    // Their periods do not say how much is missing.
-    let unmeasured = omission::describe(manifest.iter().flat_map(|manifest| &manifest.omissions).filter(
-        |omission| {
-            matches!(
-                omission.cause,
-                OmissionCause::OpeningMissing | OmissionCause::OnlyLoggedPacket
-            )
-        },
-    ));
-    if covered + partial == 0 && unmeasured.is_empty() {
-        return badge(Level::Bad, "nothing");
-    }
-    let has_known_length = unmeasured.is_empty();
-    let shortfalls = Vec::from_iter(archive.iter().flat_map(ArchivePart::shortfalls).chain(unmeasured));
+    // The periods of these shapes do not say how much is missing.
+    let has_known_length = !shortfalls
+        .iter()
+        .any(|found| matches!(found.shape(), Shape::Opening | Shape::LoggedCopy));
+    let lacks_packets = shortfalls.worst() > Some(Class::NotAuthenticated);
+    let level = if lacks_packets || is_short {
+        Level::Warn
+    } else {
+        Level::Info
+    };
     html! {
-        @if has_known_length && (is_short || has_omissions) {
-            (badge(Level::Warn, html! { (duration(covered)) " of " (duration(requested)) }))
-        } @else if !shortfalls.is_empty() {
-            (badge(Level::Warn, html! { (duration(covered)) " of the flow" }))
+        @if has_known_length && covered + partial == 0 {
+            (badge(Level::Bad, "nothing"))
+        } @else if has_known_length && (is_short || partial > 0) {
+            (badge(level, html! { (duration(covered)) " of " (duration(requested)) }))
+        } @else if lacks_packets {
+            (badge(level, html! { (duration(covered)) ", incomplete" }))
         } @else {
             (badge(Level::Good, html! { "all " (duration(requested)) }))
         }
         @if is_short && has_known_length { small { (duration(missing)) " missing" } }
         @if partial > 0 { small { (duration(partial)) " incomplete" } }
-        @for shortfall in &shortfalls { small { (shortfall) } }
+        @if let [first, others @ ..] = &shortfalls.sentences()[..] {
+            small { (first) @if !others.is_empty() { " (and " (others.len()) " more)" } }
+        }
         @if let Some(part) = &window.one_flow { small { "only the event's flow in the first " (duration(length(part))) } }
     }
 }
@@ -212,7 +201,7 @@ pub fn content(view: &View, manifest: Option<&Manifest>) -> Markup {
         }
         @if let Some(window) = &window {
             small { "Shaded time is not covered: the file says nothing about it." }
-            @if !window.partial.is_empty() { small { "Time in amber is incomplete: one NIC received nothing, or packets were lost or left out for a size limit." } }
+            @if !window.partial.is_empty() { small { "Time in amber is incomplete: the file has only some of its packets." } }
             @if let Some(part) = &window.one_flow { small { "The first " (duration(length(part))) " of the file are tinted: they have only the event's flow." } }
         } @else {
             small { "Without a manifest that the file matches, the requested and the covered window are not known." }
@@ -376,7 +365,9 @@ impl Chart<'_> {
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;
+    use trawl_artifact::archive::ArchivePart;
     use trawl_artifact::manifest::{DiskPart, Gap};
+    use trawl_artifact::omission::{Omission, OmissionCause};
     use trawl_fixtures::capture::{manifest, pcapng};
     use trawl_view::Count;
 
@@ -441,7 +432,7 @@ mod tests {
             (
                 OmissionCause::OpeningMissing,
                 15,
-                "45.0s of the flow",
+                "45.0s, incomplete",
                 "unobserved",
             ),
             (OmissionCause::OnlyLoggedPacket, 60, "the alert logged", "partial"),

@@ -7,9 +7,10 @@ use http::StatusCode;
 use jiff::Timestamp;
 use maud::{Markup, html};
 use trawl_api::CaptureJob;
+use trawl_artifact::verdict::Verdict;
 use trawl_client::Failure;
 use trawl_transcript::{Capture, Error, Line, Note, Page, Row, Side, Transcript};
-use trawl_view::View;
+use trawl_view::{Caveats, View};
 
 use super::capture;
 use super::evidence::{self, Evidence};
@@ -85,10 +86,13 @@ pub fn content(
     let (severe, mild): (Vec<_>, Vec<_>) = Warning::of(job, Some(view))
         .into_iter()
         .partition(|warning| warning.level == Level::Bad);
+    // A verdict of missing packets is among the warnings above.
+    let remarks = view.verdict().filter(Verdict::has_remarks);
+    let caveats = Caveats::of(remarks.as_ref(), view.manifest());
     let doubts = [
         mild.iter().map(Warning::sentence).collect(),
         // A transcript cannot show a lost datagram, or the lost end of a stream.
-        trawl_view::content_warnings(None, view.manifest()),
+        caveats.warnings,
         view.claim_warnings(),
         known.to_vec(),
     ]
@@ -97,6 +101,7 @@ pub fn content(
         p { (origin(query)) @if let Some(found) = evidence.verification() { " · " (badge(found.level, found.title.trim_end_matches('.'))) } }
         @for warning in severe { (warning.notice()) }
         (html::warnings("The capture may be incomplete.", &doubts))
+        @for note in &caveats.notes { p.muted { (capitalized(note)) "." } }
         (content)
     };
     (status, page)

@@ -1,15 +1,18 @@
 //! The routes that search. The ledger records each of their requests to the gateway, so these pages are not live.
 
+use std::fs::File;
 use std::net::IpAddr;
+use std::sync::Arc;
 
-use axum::Router;
 use axum::extract::{Query, State};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{MethodRouter, get, post};
+use axum::{Extension, Router};
 use http::{HeaderMap, StatusCode};
 use jiff::Timestamp;
 use kube::ResourceExt;
 use maud::{Markup, html};
+use parking_lot::Mutex;
 use serde::Deserialize;
 use trawl_api::NetworkTap;
 use trawl_events::details::ObservationType;
@@ -94,6 +97,8 @@ pub fn routes() -> Router<AppState> {
         .route("/record", search_route(SearchPage::Record))
         .route("/cut", post(cut))
         .route("/handover", post(hand_over))
+        .route("/save-handover", post(save_handover))
+        .layer(Extension(ReadyArchive::default()))
 }
 
 /// Refuses a browser's prefetch, because the ledger would record a search that the user did not ask for.
@@ -328,9 +333,16 @@ async fn cut(State(cluster): State<AppState>, Query(query): Query<CutQuery>) -> 
     }
 }
 
-/// The browser gets the first byte after the capture in the archive was verified.
-async fn hand_over(State(cluster): State<AppState>, Query(query): Query<CutQuery>) -> Response {
-    let archive = async {
+/// The newest handover archive with the ID of its record, until the user saves the archive.
+type ReadyArchive = Arc<Mutex<Option<(Id, File)>>>;
+
+/// Prepares the archive, and shows its warnings before the user saves it.
+async fn hand_over(
+    State(cluster): State<AppState>,
+    Extension(ready): Extension<ReadyArchive>,
+    Query(query): Query<CutQuery>,
+) -> Response {
+    let prepared = async {
         let (id, installation) = (cut::parse_id(&query.id)?, cluster.connection.reload()?);
         let request = Handover {
             cluster: &installation,
@@ -339,14 +351,39 @@ async fn hand_over(State(cluster): State<AppState>, Query(query): Query<CutQuery
             id,
             nonce: query.nonce,
         };
-        Ok(file_attachment(
-            &format!("{}.tar", trawl_client::handover::name(id)),
-            request.gather(|_| Ok(())).await?.into_temporary_file()?,
+        let contents = request.gather(|_| Ok(())).await?;
+        let content = crate::pages::handover::content(
+            &contents.caveats,
+            &format!("save-handover?id={id}&nonce={}", query.nonce),
+            &SearchForm::new(SearchPage::Record).with(Input::Id, id).link(),
+        );
+        let archive = contents.into_temporary_file()?;
+        *ready.lock() = Some((id, archive));
+        Ok(respond(
+            &page(&cluster, Tab::Captures, "The archive is ready", content),
+            false,
         ))
     };
-    archive
+    prepared
         .await
         .unwrap_or_else(|failure| query.refusal(&cluster, "No archive", &failure))
+}
+
+async fn save_handover(
+    State(cluster): State<AppState>,
+    Extension(ready): Extension<ReadyArchive>,
+    Query(query): Query<CutQuery>,
+) -> Response {
+    let archive = ready
+        .lock()
+        .take_if(|(id, _)| cut::parse_id(&query.id).is_ok_and(|wanted| wanted == *id));
+    match archive {
+        Some((id, file)) => file_attachment(&format!("{}.tar", trawl_client::handover::name(id)), file),
+        None => {
+            let gone = Failure::new("the archive was already saved, or a later handover has replaced it");
+            query.refusal(&cluster, "No archive", &gone.hint("hand the record over again"))
+        }
+    }
 }
 
 impl CutQuery {

@@ -1,7 +1,9 @@
 use serde_json::json;
 use trawl_api::NetworkTapStatus;
-use trawl_api::conditions::find;
-use trawl_artifact::archive::{Authentication, Unfollowed};
+use trawl_api::conditions::{ConditionType, find};
+use trawl_artifact::archive::{ArchivePart, Authentication, Unfollowed};
+use trawl_artifact::context::{ContextGap, ContextPart};
+use trawl_artifact::omission::{Omission, OmissionCause};
 
 use super::*;
 use crate::capture::decision::Before;
@@ -44,8 +46,8 @@ fn export_needs_its_tap_and_node_but_no_sensor() {
 
 #[test]
 fn only_a_whole_ended_or_idle_flow_covers_its_window() {
-    type Change = fn(&mut VerifiedArtifact);
-    fn unfollow(artifact: &mut VerifiedArtifact, why: Unfollowed) {
+    type Change = fn(&mut Manifest);
+    fn unfollow(artifact: &mut Manifest, why: Unfollowed) {
         let part = artifact.archive.as_mut().unwrap();
         (part.flow_ended, part.unfollowed) = (false, Some(why));
     }
@@ -92,9 +94,9 @@ fn only_a_whole_ended_or_idle_flow_covers_its_window() {
             "9 bytes",
         ),
         (
-            |a| a.late_start = Some(at(0)),
+            |a| a.covered_from = at(-5),
             "Completed False HistoryTooShort",
-            "packets before",
+            "the first 4.0 s",
         ),
         (
             |a| a.omissions.push(gap(OmissionCause::NotArchived)),
@@ -115,18 +117,18 @@ fn only_a_whole_ended_or_idle_flow_covers_its_window() {
         (
             |a| a.outcome = Outcome::Failed,
             "Failed False CaptureFailed",
-            "before its end",
+            "is partial",
         ),
     ];
     for (change, expected, words) in table {
         let (mut fixture, mut artifact) = (export(), verified(Outcome::Succeeded));
-        artifact.archive = Some(ArchivePart {
+        artifact.manifest.archive = Some(ArchivePart {
             until: at(0),
             flow_ended: true,
             authentication: Some(Authentication::NoKey),
             ..ArchivePart::default()
         });
-        change(&mut artifact);
+        change(&mut artifact.manifest);
         fixture.artifact = ArtifactFact::Verified(artifact.into());
         let status = fixture.decide().status.unwrap();
         let found = find(&status.conditions, ConditionType::WindowCovered).unwrap();
@@ -143,8 +145,8 @@ fn export_with_context_needs_both_its_flow_and_its_context() {
     for (of_context, expected) in [(None, "Failed"), (Some(9), "Failed"), (Some(8), "Completed")] {
         let (mut fixture, mut artifact) = (export(), verified(Outcome::Succeeded));
         fixture.spec.with_context = Some(true);
-        (artifact.archive, artifact.packet_count) = (Some(ArchivePart::default()), 9);
-        artifact.context = of_context.map(|packets| ContextPart {
+        (artifact.manifest.archive, artifact.manifest.packet_count) = (Some(ArchivePart::default()), 9);
+        artifact.manifest.context = of_context.map(|packets| ContextPart {
             hosts: Vec::new(),
             from: at(0),
             until: at(1),
@@ -163,30 +165,41 @@ fn export_with_context_needs_both_its_flow_and_its_context() {
 
 #[test]
 fn gap_in_the_context_does_not_read_as_a_gap_in_the_flow() {
-    let mut artifact = verified(Outcome::Succeeded);
-    let archive = ArchivePart {
-        flow_ended: true,
-        ..ArchivePart::default()
-    };
-    (artifact.archive, artifact.packet_count) = (Some(archive), 9);
-    artifact.context = Some(ContextPart {
-        hosts: Vec::new(),
-        from: at(0),
-        until: at(1),
-        requested_until: at(600),
-        flow_from: at(0),
-        packets: 8,
-        gaps: Vec::new(),
-    });
-    let message = window_covered(&artifact).message;
-    assert!(
-        message.contains("has the flow, but may lack a part of its context"),
-        "{message}"
-    );
-    artifact.late_start = Some(at(0));
-    assert!(
-        window_covered(&artifact)
-            .message
-            .contains("may lack a part of the flow")
-    );
+    for (flow_ended, reason, words) in [
+        (
+            true,
+            "PacketsLost",
+            "has the flow, but may lack a part of its context",
+        ),
+        (false, "FlowNotEnded", "may lack a part of the flow"),
+    ] {
+        let (mut fixture, mut artifact) = (export(), verified(Outcome::Succeeded));
+        artifact.manifest.archive = Some(ArchivePart {
+            flow_ended,
+            ..ArchivePart::default()
+        });
+        let gap = ContextGap {
+            host: [10, 0, 0, 1].into(),
+            cause: OmissionCause::Shunted,
+            from: at(0),
+            until: at(1),
+        };
+        artifact.manifest.context = Some(ContextPart {
+            hosts: Vec::new(),
+            from: at(0),
+            until: at(1),
+            requested_until: at(1),
+            flow_from: at(0),
+            packets: 6,
+            gaps: vec![gap],
+        });
+        fixture.artifact = ArtifactFact::Verified(artifact.into());
+        let status = fixture.decide().status.unwrap();
+        let found = find(&status.conditions, ConditionType::WindowCovered).unwrap();
+        assert!(
+            found.reason == reason && found.message.contains(words),
+            "{found:?}"
+        );
+        assert_eq!(status.shortfalls.unwrap().of_flow.is_none(), flow_ended);
+    }
 }

@@ -9,11 +9,11 @@ use trawl_api::{
 };
 
 use super::{capture_phase, ever_created, initial_conditions, is_reported_by_repeated_pod, reported_phase};
+use crate::capture::content;
 use crate::capture::facts::{CaptureFacts, JobFact, TapView, VerifiedArtifact};
 use crate::capture::failure::failed_phase;
 use crate::capture::readiness::{NotReady, readiness};
-use crate::capture::trigger::{manual_shortfalls, shortfalls};
-use crate::capture::{archived, content};
+use crate::capture::trigger::why_not_on_interface;
 use crate::capture_status::{UNVERIFIED, kept_until, retention_deadline};
 
 /// The operator's part of the next status.
@@ -42,6 +42,7 @@ impl<'f, 'a> StatusBuilder<'f, 'a> {
             size_bytes: stored.size_bytes,
             sha256: stored.sha256.clone(),
             artifact: stored.artifact.clone(),
+            shortfalls: stored.shortfalls.clone(),
             retention_deadline: stored.retention_deadline.clone(),
             failure: stored.failure.clone(),
             ..CaptureJobStatus::default()
@@ -166,9 +167,9 @@ impl<'f, 'a> StatusBuilder<'f, 'a> {
 
     /// Refers to the stored artifact, with the operator's own measurements.
     pub fn set_artifact(&mut self, artifact: &VerifiedArtifact) {
-        self.status.packet_count = i64::try_from(artifact.packet_count).ok();
-        self.status.size_bytes = i64::try_from(artifact.size_bytes).ok();
-        self.status.sha256 = Some(artifact.sha256.clone());
+        self.status.packet_count = i64::try_from(artifact.manifest.packet_count).ok();
+        self.status.size_bytes = i64::try_from(artifact.manifest.size_bytes).ok();
+        self.status.sha256 = Some(artifact.manifest.sha256.clone());
         self.status.artifact = Some(ArtifactReference {
             profile: artifact.profile.clone(),
             key: artifact.key.clone(),
@@ -178,32 +179,23 @@ impl<'f, 'a> StatusBuilder<'f, 'a> {
         });
         // A restore must not extend the retention.
         if self.facts.adopts {
-            self.status.requested_at = Some(Time(artifact.run_period.start));
-            self.completed_at = artifact.run_period.end.min(self.facts.now);
+            self.status.requested_at = Some(Time(artifact.manifest.started_at));
+            self.completed_at = artifact.manifest.ended_at.min(self.facts.now);
         }
-        let (packets, bytes) = (artifact.packet_count, artifact.size_bytes);
+        let (packets, bytes) = (artifact.manifest.packet_count, artifact.manifest.size_bytes);
         let mut parts = vec![format!(
             "{packets} packets, {bytes} bytes, read back and re-hashed"
         )];
         if is_reported_by_repeated_pod(self.facts.status, artifact) {
-            let (start, end) = (artifact.run_period.start, artifact.run_period.end);
+            let (start, end) = (artifact.manifest.started_at, artifact.manifest.ended_at);
             parts.push(format!(
                 "runnerResult and the start and end are from a repeated pod, and this capture ran from {start:.0} to {end:.0}"
             ));
         }
-        if artifact.archive.is_some() {
-            parts.extend(archived::shortfalls(artifact));
-        } else if let Some(trigger) = &self.facts.spec.trigger {
-            parts.extend(shortfalls(trigger, artifact));
-        } else if self
-            .facts
-            .spec
-            .pre_trigger
-            .as_ref()
-            .is_some_and(|time| !time.get().is_zero())
-        {
-            parts.extend(manual_shortfalls(artifact));
-        }
+        parts.extend(artifact.manifest.shortfalls().sentences());
+        let trigger = self.facts.spec.trigger.as_ref();
+        parts.extend(trigger.and_then(why_not_on_interface).map(str::to_owned));
+        self.status.shortfalls = Some(content::summary(self.facts, &artifact.manifest));
         self.set_condition(
             ConditionType::ArtifactVerified,
             ConditionStatus::True,

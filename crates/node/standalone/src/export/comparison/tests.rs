@@ -1,10 +1,14 @@
 use jiff::Timestamp;
 use trawl_artifact::archive::{ArchivePart, Unfollowed};
 use trawl_artifact::context::ContextPart;
+use trawl_artifact::omission::Omission;
+use trawl_artifact::omission::OmissionCause::{
+    self, NotArchived, OnlyLoggedPacket, OpeningMissing, SequenceGap,
+};
+use trawl_artifact::outcome::Outcome;
 use trawl_pcapng::write::{FileHeader, header, packet_head, packet_tail};
 
 use super::Comparison::*;
-use super::OmissionCause::{NotArchived, OnlyLoggedPacket, OpeningMissing, SequenceGap};
 use super::*;
 
 struct Flow {

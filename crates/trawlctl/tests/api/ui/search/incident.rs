@@ -117,6 +117,12 @@ async fn flow_is_fetched_anew_until_it_has_ended() -> Result<()> {
     Ok(())
 }
 
+/// Presses the button of the page that says that a handover is ready.
+async fn save_handover(scene: &Scene, page: &str) -> Result<reqwest::Response> {
+    let request = scene.ui.request(Method::POST, &address(page, "save-handover?")?);
+    Ok(request.send().await?.error_for_status()?)
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn packets_that_only_a_temporary_capture_has_can_be_handed_over_and_kept() -> Result<()> {
     let engine = TestEngine::start();
@@ -130,7 +136,9 @@ async fn packets_that_only_a_temporary_capture_has_can_be_handed_over_and_kept()
         refusal.contains("has the packets until") && refusal.contains("Open the temporary capture"),
         "{refusal}"
     );
-    let archive = post(&address(&scene.ui.page(&record(2)).await?, "handover?")?).await?;
+    let ready = post(&address(&scene.ui.page(&record(2)).await?, "handover?")?).await?;
+    assert!(ready.contains("is a temporary one"), "{ready}");
+    let archive = save_handover(&scene, &ready).await?.text().await?;
     assert!(
         archive.contains(MARK) && archive.contains("is a temporary one"),
         "{archive}"
@@ -156,13 +164,15 @@ async fn partial_file_of_a_failed_capture_is_handed_over_when_nothing_else_is_le
     scene.site.fail_with_partial_file(&name, &uid).await;
     end_history(&scene).await?;
     let button = address(&scene.ui.page(&record(2)).await?, "handover?")?;
-    let archive = scene
+    let ready = scene
         .ui
         .request(Method::POST, &button)
         .send()
         .await?
         .text()
         .await?;
+    assert!(ready.contains("The capture is partial"), "{ready}");
+    let archive = save_handover(&scene, &ready).await?.text().await?;
     assert!(
         archive.contains(MARK) && archive.contains(&format!("the earlier capture {name}")),
         "{archive}"
@@ -292,7 +302,8 @@ async fn later_cut_with_fewer_packets_displaces_no_earlier_one() -> Result<()> {
     let page = scene.ui.page(&record(2)).await?;
     assert!(address(&page, "follow?")?.contains(&names[0]), "{page}");
     let request = scene.ui.request(Method::POST, &address(&page, "handover?")?);
-    let archive = request.send().await?.text().await?;
+    let ready = request.send().await?.text().await?;
+    let archive = save_handover(&scene, &ready).await?.text().await?;
     assert!(
         archive.contains(MARK) && !archive.contains(&names[1]),
         "{archive}"
@@ -310,7 +321,9 @@ async fn archive_is_verified_without_a_cluster_and_not_after_a_change() -> Resul
         complete(&scene, "handover-")
     );
     assert!(!job.is_temporary() && job.spec.has_context());
-    let mut archive = response?.error_for_status()?.bytes().await?.to_vec();
+    let ready = response?.error_for_status()?.text().await?;
+    let mut archive = save_handover(&scene, &ready).await?.bytes().await?.to_vec();
+    assert!(save_handover(&scene, &ready).await.is_err(), "it is saved once");
     let path = scene.site.dir.path().join("incident.tar");
     std::fs::write(&path, &archive)?;
     let run = |program: &str, args: &[&str]| {
