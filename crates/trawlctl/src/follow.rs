@@ -3,18 +3,22 @@
 use std::fs::File;
 use std::io::{self, BufWriter, ErrorKind, IsTerminal, Stdout, Write};
 use std::ops::ControlFlow;
+use std::time::Duration;
 
 use trawl_client::cli::{ClusterArgs, FlowSide, FollowArgs};
 use trawl_client::search::describe::visible;
-use trawl_client::{Failure, output};
-use trawl_transcript::{Error, Extract, Format, Selection, Side, Transcript, write_text};
+use trawl_client::{Failure, capture, output, resource};
+use trawl_transcript::{Error, Extract, FlowPattern, Format, Selection, Side, Transcript, write_text};
 
 use crate::source::{Source, no_temporary_file};
+
+/// A download needs only the gateway, so an unreachable API server must not stop the transcript.
+const JOB_TIMEOUT: Duration = Duration::from_secs(5);
 
 pub async fn run(cluster_args: &ClusterArgs, args: &FollowArgs) -> Result<(), Failure> {
     args.tunnel_ports.configure();
     let flow = args.flow.as_deref().map(str::parse).transpose();
-    let selection = Selection {
+    let mut selection = Selection {
         flow: flow.map_err(|error| Failure::usage(format!("--flow: {error}")))?,
         vlans: args.vlan.clone(),
         connection: args.connection,
@@ -38,6 +42,9 @@ pub async fn run(cluster_args: &ClusterArgs, args: &FollowArgs) -> Result<(), Fa
             Failure::new(format!("{name}: {}", visible(&source.problems.join("; "))))
                 .hint(trawl_client::view::GET_AGAIN),
         );
+    }
+    if selection.flow.is_none() {
+        selection.flow = kept_flow(&source).await;
     }
     let (caveats, head) = source.read_caveats()?;
     caveats.lines().for_each(|line| eprintln!("{}", visible(&line)));
@@ -77,6 +84,19 @@ pub async fn run(cluster_args: &ClusterArgs, args: &FollowArgs) -> Result<(), Fa
         true => Ok(()),
         false => Err(Failure::new("the output may be incomplete or ambiguous").hint(problems.join("\n"))),
     }
+}
+
+/// The flow that a downloaded capture is filed under, if that is a flow of its context. Only its job says that.
+async fn kept_flow(source: &Source) -> Option<FlowPattern> {
+    let manifest = source
+        .manifest
+        .as_ref()
+        .filter(|manifest| manifest.context.is_some())?;
+    let cluster = source.installation.as_ref()?.cluster.as_ref()?;
+    let client = cluster.client().await.ok()?;
+    let job = resource::get(&client, &cluster.namespace, &manifest.job.name);
+    let job = tokio::time::timeout(JOB_TIMEOUT, job).await.ok()?.ok()?;
+    capture::flow_in_context(&job)?.parse().ok()
 }
 
 fn warn(warnings: &[String]) {

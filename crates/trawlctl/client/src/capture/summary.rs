@@ -4,6 +4,7 @@ use jiff::Timestamp;
 use kube::ResourceExt;
 use trawl_api::names::{FLOW_ANNOTATION, OBSERVATION_ANNOTATION};
 use trawl_api::{CaptureJob, CaptureJobStatus, ConditionType, JobPhase, Reason, conditions};
+use trawl_artifact::shortfall::Class;
 use trawl_policy::fingerprint;
 
 use super::{event_of, is_empty};
@@ -24,6 +25,8 @@ pub struct CaptureSummary {
     pub(super) is_for_flow_in_context: bool,
     pub(super) file: FileState,
     pub(super) content: Content,
+    /// The worst shortfall of the flow, also if that is no fault.
+    pub(super) class: Option<Class>,
     pub(super) packets: Option<i64>,
     pub(super) has_snaplen: bool,
     /// The start of a policy's window.
@@ -53,7 +56,7 @@ pub(super) enum FileState {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Content {
     Whole,
-    Lacks,
+    Lacks(Class),
     /// The file lacks even the packets of its event.
     MissesEvent,
 }
@@ -61,12 +64,29 @@ pub(super) enum Content {
 impl Content {
     fn of(status: &CaptureJobStatus) -> Self {
         let event = conditions::find(&status.conditions, ConditionType::EventCaptured);
-        match status.content_warning() {
+        match class_of(status) {
             _ if event.is_some_and(|event| event.status == "False") => Self::MissesEvent,
-            Some(warning) if warning.reason != Reason::FlowNotEnded.as_str() => Self::Lacks,
-            _ => Self::Whole,
+            // Only a file from the archive says that its flow goes on, so that must not rank it below other files.
+            None | Some(Class::Expected | Class::NotAuthenticated | Class::FlowNotEnded) => Self::Whole,
+            Some(class) => Self::Lacks(class),
         }
     }
+}
+
+/// The worst shortfall of the job's flow. A job that 0.4.0 has completed has only its conditions to tell that.
+fn class_of(status: &CaptureJobStatus) -> Option<Class> {
+    if let Some(shortfalls) = &status.shortfalls {
+        return shortfalls.of_flow;
+    }
+    Some(match Reason::from_wire(&status.content_warning()?.reason) {
+        Some(Reason::FlowNotEnded) => Class::FlowNotEnded,
+        Some(Reason::NotChecked) => Class::LossesUnknown,
+        Some(Reason::PacketsLost) => Class::PacketsLost,
+        Some(Reason::SizeLimitReached) => Class::SizeLimitReached,
+        Some(Reason::HistoryTooShort | Reason::StartedLate) => Class::HistoryTooShort,
+        Some(Reason::LinkDown) => Class::LinkDown,
+        _ => Class::CaptureFailed,
+    })
 }
 
 impl CaptureSummary {
@@ -101,6 +121,7 @@ impl CaptureSummary {
             is_for_flow_in_context: flow_in_context(job).is_some(),
             file,
             content: Content::of(status),
+            class: class_of(status),
             packets: status.packet_count,
             has_snaplen: spec.snaplen > 0,
             from: triggered.and_then(|time| time.checked_sub(spec.effective_pre_trigger()).ok()),

@@ -8,6 +8,7 @@ use std::cmp::Reverse;
 use jiff::Timestamp;
 use kube::Client;
 use trawl_api::CaptureJob;
+use trawl_artifact::shortfall::Class;
 use trawl_events::details::Details;
 use trawl_policy::fingerprint;
 use trawl_search::answer::{Context, Join};
@@ -158,6 +159,7 @@ impl<'a> RecordFlow<'a> {
             let has_fewer = own_packets(capture).is_some_and(|packets| Some(packets) < most);
             (
                 has_fewer,
+                capture.class,
                 capture.is_temporary,
                 Reverse(capture.packets),
                 Reverse(capture.created),
@@ -178,6 +180,10 @@ impl<'a> RecordFlow<'a> {
     /// context gives way only to a complete file.
     pub fn displaces(&self, earlier: &CaptureSummary, new: &CaptureSummary) -> bool {
         match self.rank(new) {
+            // The policy's snaplen limits an export, although the export's job has none.
+            Some(Rank::Complete) => {
+                new.class == Some(Class::Expected) && earlier.class.is_none() && self.is_complete(earlier)
+            }
             Some(Rank::Incomplete(quality)) if new.has_context && quality.content != Content::MissesEvent => {
                 self.is_complete(earlier)
             }
@@ -265,6 +271,7 @@ impl<'a> RecordFlow<'a> {
             content: capture.content,
             is_of_other_event: self.is_event && named != self.fingerprints.first(),
             is_limited: capture.has_snaplen
+                || self.has_end && capture.class == Some(Class::FlowNotEnded)
                 || capture
                     .from
                     .is_some_and(|from| shift(self.span.first, TOLERANCE) < from)

@@ -36,7 +36,12 @@ fn with(mut job: Value, path: &[&str], value: impl Into<Value>) -> Value {
     job
 }
 
-/// With a condition as every release writes it.
+/// With the worst shortfall of its flow.
+fn judged(job: Value, class: Option<Class>) -> Value {
+    with(job, &["status", "shortfalls"], json!({"ofFlow": class}))
+}
+
+/// With a condition, which is all that 0.4.0 says of a shortfall.
 fn failing(job: Value, type_: &str, reason: &str) -> Value {
     let condition = json!({"type": type_, "status": "False", "reason": reason, "message": "", "lastTransitionTime": ago(0)});
     with(job, &["status", "conditions"], vec![condition])
@@ -148,6 +153,26 @@ fn each_capture_wins_over_all_that_have_less() {
 }
 
 #[test]
+fn class_of_the_flow_decides_before_conditions_and_counts() {
+    let more = |job| with(job, &["status", "packetCount"], 9000);
+    let ranked = [
+        // Only the seconds before the flow are missing.
+        judged(failing(cut("whole"), "WindowCovered", "HistoryTooShort"), None),
+        judged(more(cut("not followed to its end")), Some(Class::FlowNotEnded)),
+        judged(more(of_policy("full")), Some(Class::EndedAtMaxSize)),
+        failing(cut("lossy, of 0.4.0"), "WindowCovered", "PacketsLost"),
+        judged(more(of_policy("late")), Some(Class::HistoryTooShort)),
+        failing(more(of_policy("outage, of 0.4.0")), "WindowCovered", "LinkDown"),
+    ];
+    for pair in ranked.windows(2) {
+        assert_eq!(
+            best(&incident(), &[&pair[1], &pair[0]], Reach::Gone),
+            pair[0]["metadata"]["name"]
+        );
+    }
+}
+
+#[test]
 fn new_capture_is_made_only_where_it_may_have_more() {
     let running = |job| with(job, &["status", "phase"], "Capturing");
     let misses = failing(of_policy("old"), "EventCaptured", "FilterExcludesFlow");
@@ -203,6 +228,10 @@ fn export_with_a_context_gives_way_only_to_a_complete_capture() {
     );
     assert!(flow.displaces(&summary(&whole), &export(short("new"))));
     assert!(!flow.displaces(&summary(&whole), &export(cut("new"))));
+    assert!(flow.displaces(
+        &summary(&whole),
+        &export(judged(cut("snaplen"), Some(Class::Expected)))
+    ));
     assert!(!flow.displaces(&summary(&brief), &export(short("new"))));
     assert!(flow.displaces(&summary(&brief), &summary(&short("new"))));
 }
