@@ -14,7 +14,7 @@ mod tests;
 use std::hash::{BuildHasher, RandomState};
 use std::mem::take;
 use std::net::IpAddr;
-use std::sync::LazyLock;
+use std::sync::OnceLock;
 
 use crate::decode::Packets;
 use crate::{CachedVerdicts, Conversation, ConversationHash, Flow, Segment};
@@ -29,7 +29,7 @@ const STEP_SETS: usize = 512;
 /// Fixed, so that a flow keeps its analyzer thread when the daemon restarts.
 const ROUTE_SEED: [u64; 2] = [0x9e37_79b9_7f4a_7c15, 0xbf58_476d_1ce4_e5b9];
 /// Secret, so that a sender cannot choose addresses that collide.
-static SEED: LazyLock<[u64; 2]> = LazyLock::new(secret_seed);
+static SEED: OnceLock<[u64; 2]> = OnceLock::new();
 /// A probe of a scan is shorter, so its answer also lies before this offset.
 const PROBE_BYTES: u32 = 128;
 const FIN: u8 = 0x01;
@@ -176,7 +176,7 @@ impl FlowTable {
         let max_sets = (bytes / size_of::<FlowSet>()).max(MIN_SETS);
         let used_sets = max_sets >> (max_sets / MIN_SETS).ilog2();
         Self {
-            seed: *SEED,
+            seed: seed(),
             options: TrackingOptions::default(),
             sets: vec![FlowSet::default(); used_sets],
             used_sets,
@@ -385,9 +385,19 @@ pub fn flow_hash(Flow { protocol, endpoints }: &Flow) -> u64 {
     }
     let portless = (!conversation.has_ports()).then_some(*protocol);
     conversation
-        .hash(*SEED)
+        .hash(seed())
         .value
-        .wrapping_add(kind_hash(&conversation, portless, *SEED))
+        .wrapping_add(kind_hash(&conversation, portless, seed()))
+}
+
+fn seed() -> [u64; 2] {
+    *SEED.get_or_init(secret_seed)
+}
+
+/// Gives up the secret seed of this process, so that the same flows displace each other in each run of a simulation.
+/// Has no effect once a flow was hashed.
+pub fn use_fixed_seed() {
+    SEED.get_or_init(|| ROUTE_SEED);
 }
 
 pub(crate) fn secret_seed() -> [u64; 2] {

@@ -339,8 +339,8 @@ impl<'a> CaptureOracle<'a> {
         let is_in_memory =
             bytes(&mut of_past) < HISTORY_BYTES / 2 && !scenario.has(&[Restart, PowerCut], past);
         let near_window = window.start - 2 * SECOND..window.end + 5 * SECOND;
-        // A burst takes no virtual time, so the disk's writer cannot ask the other queues for their progress often enough.
-        let outruns_disk = scenario.queues > 1 && scenario.has(&[Bulk, FlowFlood], near_window.clone());
+        // A burst takes no virtual time, and overwrites the small history faster than the disk takes the frames.
+        let outruns_disk = scenario.has(&[Bulk, FlowFlood], near_window.clone());
         window.start > BOOT_NS + 2 * SECOND
             && (is_in_memory || (scenario.has_history_on_disk && !outruns_disk))
             && !scenario.has(&[Restart, PowerCut], near_window)

@@ -344,9 +344,19 @@ impl<'a> Oracle<'a> {
             && bytes < HISTORY_BYTES / 2
             && !scenario.has(losses, past.start - 60 * SECOND..u64::MAX)
             && !scenario.has(&[FlowFlood], past.clone())
+            && !self.has_churn_like_flood(&past)
             && (self.is_found_on_disk() || !scenario.has(&[Churn], past.clone()))
             && !(self.conversation.needs_complete_history
                 && (scenario.has(&[Bulk, Churn, Restart, Overload], past) || self.has_overwritten_fragment()))
+    }
+
+    /// Whether three churns run at once, which overwrites the flow history between two writes to the disk.
+    fn has_churn_like_flood(&self, past: &Range<u64>) -> bool {
+        let all = self.scenario.disturbances.iter();
+        let churns =
+            all.filter(|(kind, period)| *kind == Churn && period.start < past.end && past.start < period.end);
+        let running_at = |ns: u64| churns.clone().filter(|(_, period)| period.contains(&ns)).count();
+        churns.clone().any(|(_, period)| running_at(period.start) >= 3)
     }
 
     /// Whether the whole history was overwritten between two fragments. One that overtook its first is gone then.

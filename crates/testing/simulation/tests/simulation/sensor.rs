@@ -248,6 +248,7 @@ impl Sensor {
     }
 
     fn on(archive: Arc<Archive>, directory: Arc<TempDir>, queues: usize, now_ns: u64) -> Self {
+        trawl_filter::flow_table::use_fixed_seed();
         let scheduler = Scheduler::start(now_ns);
         let queues = Vec::from_iter((0..queues).map(|_| Arc::default()));
         let ring = |queue: &Arc<Mutex<Queue>>| {
