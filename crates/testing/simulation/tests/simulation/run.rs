@@ -185,7 +185,7 @@ pub fn run(scenario: &Scenario) -> Report {
             ),
             Step::Noise(frame) => sensor.offer(frame.queue, ns, frame.bytes.clone(), false),
             Step::Reserve(number) => {
-                reserved.extend(reserve(scenario, number, &mut sensor, ns).then_some(number))
+                reserved.extend(reserve(scenario, number, &mut sensor, ns).then_some(number));
             }
             Step::Capture(number) => {
                 let Some(capture) = PendingCapture::start(scenario, number, &mut sensor, ns) else {
