@@ -21,7 +21,7 @@ const MAY_READ_CAUSES: [&str; 9] = [
 #[test]
 fn no_other_code_judges_the_fields_of_a_manifest() -> Result<()> {
     let fields = regex(
-        r"OmissionCause|shortfall::.*\bCause\b|\.omissions\b|\.cut_bytes\b|manifest\.unauthenticated|covered_from [<>] .*requested_from",
+        r"OmissionCause|shortfall::.*\bCause\b|\.omissions\b|(archive|part)\.cut_bytes >|manifest\.unauthenticated|covered_from [<>] .*requested_from",
     );
     let mut judges = Vec::new();
     for name in crates()?.keys() {

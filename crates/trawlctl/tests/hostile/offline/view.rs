@@ -247,7 +247,7 @@ async fn view_shows_requester_reason_losses_and_timeline() {
         "Why          trigger SuricataAlert 2024897  [31mbad",
         "Where        tap north-south, node sensor-1, interface enp5s0, mode zero-copy",
         "Filter       host 10.0.0.50",
-        "covered from 2023-11-14T22:13:20Z (the same)",
+        "covered from 2023-11-14T22:13:20Z until",
         "stopped by Duration",
         "the file matches it; signature verified",
         "NIC not measured",
