@@ -178,6 +178,10 @@ fn ring_of_an_unknown_version_is_refused_by_name() {
         !output.status.success() && stderr.contains("has format version 3") && !stderr.contains("delete"),
         "{stderr}"
     );
+    assert!(
+        stderr.contains("trawl-standalone export -o DIR --filter"),
+        "{stderr}"
+    );
 }
 
 /// A daemon without a tap needs no privileges.

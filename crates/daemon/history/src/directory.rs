@@ -156,6 +156,16 @@ impl Directory {
             .cloned()
     }
 
+    /// The rings that a tap has left, each with the interfaces that the tap had then. Touches no file.
+    #[must_use]
+    pub fn rings_of(&self, namespace: &str, name: &str) -> Vec<(String, Arc<DiskRing>)> {
+        let of_tap = |ring: Arc<DiskRing>| {
+            let owner = ring.owner.lock().clone()?;
+            (owner.namespace == namespace && owner.name == name).then_some((owner.interface, ring))
+        };
+        self.rings().into_iter().filter_map(of_tap).collect()
+    }
+
     fn ring_in(&self, directory: PathBuf) -> Arc<DiskRing> {
         let new = |directory: &PathBuf| Arc::new(DiskRing::new(directory.clone(), self.settings.clone()));
         Arc::clone(self.rings.lock().entry(directory).or_insert_with_key(new))
@@ -251,7 +261,9 @@ impl StoredRing {
     pub fn snapshot(&self, keys: &[EncryptionKey], known: &Snapshot) -> io::Result<Snapshot> {
         if check_version(&self.directory, FLOW_STARTS_VERSION)? == FLOW_STARTS_VERSION {
             return Err(io::Error::other(
-                "the ring has format version 3, so it is a flow history, which only captures and the contexts of alerts read",
+                "the ring has format version 3, so it is a flow history; fetch its packets with \
+                 `trawl-standalone export -o DIR --filter EXPR --since TIME`, or on a cluster with \
+                 `trawlctl capture create --tap TAP --filter EXPR --from TIME --to TIME`",
             ));
         }
         let load = |name: SegmentName| {

@@ -70,7 +70,14 @@ fn creation(rules: &Rules, request: &Request, new: &CaptureJobSpec, findings: &m
     capture_settings::retention(rules, new.effective_retention(), findings);
     capture_settings::tap(request.tap, findings);
     capture_settings::snaplen("spec.snaplen", new.snaplen, findings);
-    if !new.is_from_archive() {
+    if let Some(start) = new.effective_start_time() {
+        if start.0 > request.now {
+            findings.problem(
+                "spec.startTime",
+                "is in the future; name a past time, or leave the field out to begin now",
+            );
+        }
+    } else if !new.is_from_archive() {
         capture_settings::pre_trigger("spec.preTrigger", new.effective_pre_trigger(), findings);
     }
 }
@@ -145,6 +152,7 @@ fn changed(new: &CaptureJobSpec, old: &CaptureJobSpec) -> Vec<&'static str> {
             "preTrigger",
             new.effective_pre_trigger() != old.effective_pre_trigger(),
         ),
+        ("startTime", new.start_time != old.start_time),
         ("policyRef", new.policy_ref != old.policy_ref),
         ("trigger", new.trigger != old.trigger),
         ("forEvent", new.for_event != old.for_event),

@@ -59,6 +59,7 @@ pub(super) fn build(wanted: &WantedCapture<'_>) -> Result<CaptureJob, Failure> {
         retention: policy.spec.retention.clone(),
         policy_ref: Some(policy.reference.clone()),
         trigger: Some(trigger_snapshot(event)),
+        start_time: None,
         for_event: None,
         from_archive: None,
         with_context: None,

@@ -72,10 +72,18 @@ pub struct CaptureJobSpec {
     /// Maximum size of the file as a quantity of whole bytes, 1Mi to 1Gi. The file never exceeds it, and its last
     /// packet is whole. Immutable.
     pub max_size: ByteSize,
-    /// How much earlier traffic the capture includes, 0s to 24h. The time counts back from the event, or from the
-    /// request when requestType is Manual. The packet history of the node limits it. Absent: 0s. Immutable.
+    /// How much earlier traffic the capture includes, 0s to 30d. The time counts back from the event, or from startTime or
+    /// the request when requestType is Manual. The histories and the archive of the node limit it. Absent: 0s. Immutable.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pre_trigger: Option<GoDuration>,
+    /// A past time from which duration and preTrigger count, so that the capture is of a stored period; RFC 3339. It has no
+    /// effect with fromArchive, or when requestType is Policy. Absent: the time of the request. Immutable.
+    #[serde(
+        default,
+        skip_serializing_if = "Option::is_none",
+        serialize_with = "optional_with_fraction"
+    )]
+    pub start_time: Option<Time>,
     /// How much earlier traffic the capture includes of other flows than the event's, 0s to 24h. The event worker sets it
     /// when it extends preTrigger to the start of the event's flow. It has no effect when requestType is Manual. Absent: the
     /// same as preTrigger. Immutable.

@@ -50,13 +50,19 @@ pub const WINDOW: DurationRange = DurationRange {
     max_text: "15m",
     examples: "30s, 1m or 15m",
 };
-/// How far a capture reaches back.
+/// How far the capture of an event reaches back.
 pub const PRE_TRIGGER: DurationRange = DurationRange {
     min: Duration::ZERO,
     min_text: "0s",
     max: MINUTE.saturating_mul(24 * 60),
     max_text: "24h",
     examples: "0s, 30s or 10m",
+};
+/// How far a CaptureJob reaches back: as far as the archive keeps flows.
+pub const JOB_PRE_TRIGGER: DurationRange = DurationRange {
+    max: RETENTION.max,
+    max_text: RETENTION.max_text,
+    ..PRE_TRIGGER
 };
 /// How far the capture of a policy reaches back unless the policy says otherwise.
 pub const DEFAULT_PRE_TRIGGER: &str = "10s";

@@ -110,6 +110,9 @@ pub struct RecordingSpec {
     /// for its whole duration after its start.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub asked_ns: Option<u64>,
+    /// The past time from which the window of a manual capture counts, in nanoseconds since the epoch. It replaces `asked_ns`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub start_ns: Option<u64>,
     #[serde(default)]
     pub pre_trigger_ms: u64,
     /// Description of the event, for the comments of the capture file.

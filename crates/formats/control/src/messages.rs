@@ -236,7 +236,7 @@ pub struct Capture {
     /// `duration_ms` after it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub trigger_ns: Option<u64>,
-    /// How long before the trigger the capture should begin, in milliseconds, 0 to 24 h. `Started` reports how much of
+    /// How long before the trigger the capture should begin, in milliseconds, 0 to 30 days. `Started` reports how much of
     /// it is covered.
     #[serde(default)]
     pub pre_trigger_ms: u64,
@@ -274,7 +274,7 @@ pub enum Reply {
     Detached,
     Status(DaemonStatus),
     FilterAccepted,
-    /// Every few seconds while a capture with a priority waits for a slot.
+    /// Every few seconds while a capture with a priority waits for a slot, or reads the disk for a tap that is not attached.
     Waiting,
     Started(Started),
     /// About once a second.
@@ -326,7 +326,9 @@ impl CaptureMode {
 #[serde(rename_all = "camelCase")]
 pub struct Started {
     pub interface: String,
-    pub mode: CaptureMode,
+    /// Absent for the stored packets of a tap that is not attached.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub mode: Option<CaptureMode>,
     /// When the capture was started, in nanoseconds since the epoch, as all times here.
     pub started_at_ns: u64,
     /// Requested start of the window.
@@ -345,6 +347,13 @@ pub struct Started {
     /// The filter in effect; absent when everything is captured.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub filter: Option<EffectiveFilter>,
+}
+
+impl Started {
+    /// The name of the mode in manifests.
+    pub fn mode_name(&self) -> &'static str {
+        self.mode.map_or("unknown", CaptureMode::as_str)
+    }
 }
 
 /// A filter as captured applies it: with VLAN tags, fragments, extension headers, ERSPAN and tunnels added.

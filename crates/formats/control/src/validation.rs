@@ -10,13 +10,13 @@ const MAX_SIZE: u64 = 1 << 30;
 const MIN_SNAPLEN: u32 = 64;
 const MAX_SNAPLEN: u32 = 262_144;
 /// Longest time before its trigger that a capture may begin, in milliseconds.
-pub const MAX_PRE_TRIGGER_MS: u64 = 24 * 3_600_000;
+pub const MAX_PRE_TRIGGER_MS: u64 = 30 * 24 * 3_600_000;
 const MAX_COMMENTS: usize = 16;
 /// Largest history of one attachment, in bytes.
 pub const MAX_HISTORY_BYTES: u64 = 4 << 30;
 const MAX_LINGER_MS: u64 = 3_600_000;
 /// How long a history may be asked to keep packets, in milliseconds.
-pub const HISTORY_MS: std::ops::RangeInclusive<u64> = 1_000..=MAX_PRE_TRIGGER_MS;
+pub const HISTORY_MS: std::ops::RangeInclusive<u64> = 1_000..=24 * 3_600_000;
 /// Most interfaces of one attachment.
 pub const MAX_INTERFACES: usize = 8;
 /// How far in the future a trigger may be, in nanoseconds: the clocks of two machines differ.

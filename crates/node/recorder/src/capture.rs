@@ -213,7 +213,7 @@ async fn wait_for_start(
                 recorder.has_first_answer.send_replace(true);
                 if !std::mem::replace(&mut is_waiting, true) {
                     tracing::warn!(
-                        "the capture waits, because trawl-captured runs as many captures as it can"
+                        "the capture waits, because trawl-captured runs as many captures as it can, or is still reading the disk"
                     );
                 }
             }
@@ -228,7 +228,7 @@ async fn wait_for_start(
             Ok(Some(Reply::Started(started))) => {
                 progress(ProgressBody::Started(CaptureStarted {
                     interface: started.interface.clone(),
-                    mode: started.mode.as_str().into(),
+                    mode: started.mode_name().into(),
                     started_at: timestamp(started.started_at_ns).unwrap_or_else(jiff::Timestamp::now),
                 }));
                 return Ok(started);

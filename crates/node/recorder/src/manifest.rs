@@ -46,7 +46,7 @@ pub(crate) fn build(
         tap: spec.tap.clone(),
         node: spec.node.clone(),
         interface: started.interface.clone(),
-        mode: started.mode.as_str().into(),
+        mode: started.mode_name().into(),
         filter: spec.filter.clone().filter(|text| !text.is_empty()),
         expansion: started.filter.as_ref().map(expansion),
         snaplen: spec.snaplen,

@@ -74,8 +74,8 @@ pub fn request(spec: &RecordingSpec, now_ns: u64) -> Capture {
         duration_ms: spec.duration_ms,
         max_size_bytes: spec.max_size_bytes,
         snaplen: spec.snaplen,
-        // The clock that stamped the event may be ahead of this one.
-        trigger_ns: spec.trigger_ns.map(|event| event.min(now_ns)),
+        // The clock that stamped the event or the period may be ahead of this machine's clock.
+        trigger_ns: spec.trigger_ns.or(spec.start_ns).map(|time| time.min(now_ns)),
         pre_trigger_ms: shortened_ms.unwrap_or(spec.pre_trigger_ms + lead_ms(spec, now_ns)),
         comments: comments
             .iter()
@@ -171,6 +171,15 @@ mod tests {
             spec.trigger_ns = Some(event);
             assert_eq!(request(&spec, 1_000).trigger_ns, Some(wanted));
         }
+    }
+
+    #[test]
+    fn past_period_has_no_lead_and_no_verdict() {
+        let mut spec = spec();
+        spec.start_ns = Some(500);
+        let request = request(&spec, 1_000);
+        assert_eq!((request.trigger_ns, request.pre_trigger_ms), (Some(500), 0));
+        assert_eq!(request.comments.len(), 3, "{:?}", request.comments);
     }
 
     #[test]

@@ -82,7 +82,7 @@ impl CacheEntry for CaptureRow {
             .filter
             .clone()
             .filter(|text| !text.is_empty() && !is_in_context);
-        let policy = spec.policy_ref;
+        let policy = spec.policy_ref.clone();
         let failure = status.failure.as_ref().map(|failure| failure.reason.to_string());
         let reason = failure.or_else(|| Some(waiting_for(&status)?.reason.clone()));
         let warning = list_warning(&status).cloned().map(Box::new);
@@ -93,6 +93,7 @@ impl CacheEntry for CaptureRow {
             .as_ref()
             .or(spec.for_event.as_deref().filter(|_| is_from_archive))
             .map(|trigger| &trigger.event_time)
+            .or(spec.effective_start_time())
             .or(status.requested_at.as_ref());
         let trigger_time = moment.map_or(created, |time| time.0);
         let before = spec

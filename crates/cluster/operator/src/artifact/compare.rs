@@ -32,6 +32,9 @@ fn differs_from_request(expected: &ExpectedArtifact<'_>, manifest: &Manifest) ->
     let node = spec.target_node.as_ref();
     // Names are unique, so that no two jobs own one capture.
     let name = &expected.job.metadata.name;
+    // A runner of an earlier release ignores startTime, and captures the present.
+    let start = spec.effective_start_time();
+    let is_of_period = start.is_none_or(|start| manifest.requested_from <= start.0);
     let fields = [
         ("job.name", name.as_ref() == Some(&manifest.job.name)),
         (
@@ -43,6 +46,7 @@ fn differs_from_request(expected: &ExpectedArtifact<'_>, manifest: &Manifest) ->
             bounds.max_size_bytes == spec.max_size.bytes(),
         ),
         ("bounds.preTriggerMs", bounds.pre_trigger_ms == pre_trigger),
+        ("requestedFrom", is_of_period),
         ("snaplen", i64::from(manifest.snaplen) == i64::from(spec.snaplen)),
         ("filter", manifest.filter.as_deref() == filter),
         ("tap.name", manifest.tap.name == spec.tap_ref.name),

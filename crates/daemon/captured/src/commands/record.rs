@@ -149,7 +149,7 @@ fn check(args: &RecordArgs) -> anyhow::Result<()> {
         let flag = match refused.field.as_deref() {
             Some("durationMs") => "--duration must be 1ms to 1h",
             Some("maxSizeBytes") => "--max-size must be 1Mi to 1Gi",
-            Some("preTriggerMs") => "--pre must be at most 24h",
+            Some("preTriggerMs") => "--pre must be at most 30d",
             _ => "--snaplen must be 0 for whole packets, or 64 to 262144",
         };
         WrongUsage(flag)
@@ -188,7 +188,7 @@ fn request(args: &RecordArgs, tap: TapIdentity) -> Capture {
         checksum: ChecksumAlgorithm::Crc32,
         event: None,
         tunnel_port: None,
-        flow_starts: false,
+        flow_starts: true,
         priority: None,
     }
 }

@@ -138,7 +138,7 @@ pub(crate) async fn export(
         let exported = export_flow(&flow, context.as_ref(), &spec, File::from(output.take()), now_ns);
         let started = Started {
             interface: flow.event.interface.split('+').next().unwrap_or_default().into(),
-            mode: flow.event.mode,
+            mode: Some(flow.event.mode),
             started_at_ns: exported.ended.started_at_ns,
             requested_from_ns: exported.requested_from_ns,
             covered_from_ns: exported.covered_from_ns,

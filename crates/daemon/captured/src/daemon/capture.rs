@@ -115,7 +115,7 @@ pub(crate) async fn serve(
     let first_notes = notes();
     let started = Reply::Started(Started {
         interface: attachment.interfaces.first().to_string(),
-        mode: attachment.engine.mode(),
+        mode: Some(attachment.engine.mode()),
         started_at_ns: running.started_at_ns,
         requested_from_ns: running.requested_from_ns,
         covered_from_ns: running.covered_from_ns,

@@ -121,7 +121,7 @@ fn wrong_arguments_are_explained_and_leave_no_file() {
         ),
         (&["-o", "f", "--max-size", "10"], "--max-size must be 1Mi to 1Gi"),
         (&["-o", "f", "--snaplen", "3"], "--snaplen must be"),
-        (&["-o", "f", "--pre", "25h"], "--pre must be at most 24h"),
+        (&["-o", "f", "--pre", "31d"], "--pre must be at most 30d"),
         (&["-o", "f", "--interface", NEAR], "an interface is named twice"),
         (&["-o", "no/such/dir/f"], "cannot create"),
     ];

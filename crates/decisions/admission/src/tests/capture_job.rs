@@ -228,10 +228,21 @@ fn other_words_for_the_same_value_are_no_change() {
 }
 
 #[test]
+fn period_may_be_weeks_ago_but_not_in_the_future() {
+    for (start, expected) in [
+        ("2001-01-01T00:00:00.5Z", &[][..]),
+        ("9000-01-01T00:00:00Z", &["spec.startTime"]),
+    ] {
+        let request = manual(json!({"startTime": start, "preTrigger": "21d"}));
+        assert_eq!(fields(&judged(&rules(), &request)), expected);
+    }
+}
+
+#[test]
 fn all_problems_are_told_at_once() {
     let mut request = manual(json!({
         "targetNode": null, "filter": "host nowhere.example", "duration": "2h", "snaplen": 63, "maxSize": "2Gi",
-        "preTrigger": "25h", "retention": "31d",
+        "preTrigger": "31d", "retention": "31d",
     }));
     request.namespace = "elsewhere".into();
     request.caller.username = "grace".into();

@@ -169,7 +169,7 @@ fn late_pod(f: &CaptureFacts<'_>, manifest: &Manifest) -> Option<String> {
         .map_or(Duration::ZERO, GoDuration::get);
     if f.adopts {
         // The time of the request is not stored, but the lead reaches its limit only after a late start.
-        let limit = MAX_LEAD.min(limits::PRE_TRIGGER.max.saturating_sub(pre_trigger));
+        let limit = MAX_LEAD.min(limits::JOB_PRE_TRIGGER.max.saturating_sub(pre_trigger));
         let lead = Duration::from_millis(manifest.bounds.lead_ms);
         return (!lead.is_zero() && lead >= limit)
             .then(|| "the pod started so late that the beginning is missing".into());

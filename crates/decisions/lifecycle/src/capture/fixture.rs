@@ -87,6 +87,7 @@ impl Fixture {
             snaplen: 0,
             max_size: ByteSize::parse("1Mi").unwrap(),
             pre_trigger: None,
+            start_time: None,
             retention: Some(GoDuration::parse("1h").unwrap()),
             policy_ref: None,
             trigger: None,

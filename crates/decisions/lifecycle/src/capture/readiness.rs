@@ -57,8 +57,10 @@ pub(super) fn readiness<'f>(f: &'f CaptureFacts<'_>, node: &str) -> Result<&'f T
             format!("NetworkTap {name} is being deleted"),
         ));
     }
-    // The archive is read without interface and sensor.
-    if f.spec.is_from_archive() {
+    // The archive and a period that has ended are read without interface and sensor.
+    let end =
+        (f.spec.effective_start_time()).and_then(|start| start.0.checked_add(f.spec.duration.get()).ok());
+    if f.spec.is_from_archive() || end.is_some_and(|end| end <= f.now) {
         return eligible_node(f, node).map(|()| tap);
     }
     // A selected node without the sensor label must not stop captures on the others.
@@ -105,6 +107,7 @@ fn target(f: &CaptureFacts<'_>, tap: &TapView<'_>, node: &str) -> Result<(), Not
     }
     let has_past = f.spec.trigger.is_some()
         || f.spec.for_event.is_some()
+        || f.spec.start_time.is_some()
         || f.spec
             .pre_trigger
             .as_ref()
@@ -138,6 +141,19 @@ mod tests {
 
     use crate::capture::decision::Before;
     use crate::capture::fixture::{Fixture, at};
+
+    #[test]
+    fn period_that_has_ended_needs_no_interface() {
+        for (start, starts) in [(at(-86_400), true), (at(0), false)] {
+            let mut fixture = Fixture::new();
+            fixture.spec.start_time = from_value(json!(start)).unwrap();
+            let status = &mut fixture.tap.as_mut().unwrap().status;
+            status.targets[0].problems =
+                from_value(json!([{"kind": "NoInterface", "since": at(0)}])).unwrap();
+            let is_created = matches!(fixture.decide().before, Some(Before::Create { job: true, .. }));
+            assert_eq!(is_created, starts, "{start}");
+        }
+    }
 
     #[test]
     fn only_the_past_is_captured_without_a_link() {

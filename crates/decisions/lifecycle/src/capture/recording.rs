@@ -34,6 +34,7 @@ pub fn recording(job: &CaptureJob, tap: ObjectIdentity, defaults: CaptureDefault
         snaplen: u32::try_from(spec.snaplen).unwrap_or(0),
         trigger_ns: event.and_then(|event| nanoseconds(event.event_time.0)),
         asked_ns: None,
+        start_ns: spec.effective_start_time().and_then(|time| nanoseconds(time.0)),
         pre_trigger_ms: spec.pre_trigger.as_ref().map_or(0, GoDuration::as_millis),
         trigger: trigger::origin_line(job)
             .into_iter()
@@ -48,13 +49,14 @@ pub fn recording(job: &CaptureJob, tap: ObjectIdentity, defaults: CaptureDefault
     }
 }
 
-/// Time from which packets belong to a manual request, in nanoseconds since the epoch. `None` for the job of an event.
+/// Time from which packets belong to a manual request, in nanoseconds since the epoch. `None` for the job of an event
+/// or of a past period.
 ///
 /// The creation time has whole seconds, rounded down, and no packet from before the request may be in the file.
 pub fn manual_request_ns(job: &CaptureJob, now: Timestamp) -> Option<u64> {
     let created = job.metadata.creation_timestamp.as_ref();
     let requested = created.map_or(now, |created| now.min(created.0 + Duration::from_secs(1)));
-    nanoseconds(requested).filter(|_| job.spec.trigger.is_none())
+    nanoseconds(requested).filter(|_| job.spec.trigger.is_none() && job.spec.effective_start_time().is_none())
 }
 
 fn nanoseconds(time: Timestamp) -> Option<u64> {

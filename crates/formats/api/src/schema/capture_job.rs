@@ -14,7 +14,8 @@ pub fn overlay(root: &mut SchemaNode<'_>) {
     shared::snaplen(&mut spec.at("snaplen"));
     shared::max_size(&mut spec.at("maxSize"));
     spec.at("preTrigger").default("0s");
-    shared::duration(&mut spec.at("preTrigger"), limits::PRE_TRIGGER);
+    shared::duration(&mut spec.at("preTrigger"), limits::JOB_PRE_TRIGGER);
+    shared::time(&mut spec.at("startTime"));
     shared::duration(&mut spec.at("otherFlowsPreTrigger"), limits::PRE_TRIGGER);
     spec.at("retention").default("30d");
     shared::duration(&mut spec.at("retention"), limits::RETENTION);
@@ -55,6 +56,7 @@ fn immutable(spec: &mut SchemaNode<'_>) {
         ".filter",
         ".filterTunnels",
         ".snaplen",
+        ".startTime",
         ".policyRef",
         ".trigger",
         ".forEvent",
@@ -69,7 +71,7 @@ fn immutable(spec: &mut SchemaNode<'_>) {
             cel::unchanged(field.trim_start_matches('.')),
         );
     }
-    for field in [".duration", ".preTrigger", ".otherFlowsPreTrigger"] {
+    for field in [".duration", ".otherFlowsPreTrigger"] {
         shared::immutable(
             spec,
             Kind::CaptureJob,
@@ -77,6 +79,14 @@ fn immutable(spec: &mut SchemaNode<'_>) {
             cel::unchanged_by(field.trim_start_matches('.'), cel::short_duration),
         );
     }
+    let [in_go_form, in_days] =
+        [cel::short_duration, cel::days].map(|value| cel::unchanged_by("preTrigger", value));
+    shared::immutable(
+        spec,
+        Kind::CaptureJob,
+        ".preTrigger",
+        format!("({in_go_form}) && ({in_days})"),
+    );
     shared::immutable(
         spec,
         Kind::CaptureJob,

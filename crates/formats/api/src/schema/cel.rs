@@ -23,7 +23,12 @@ pub fn within(field: &str, range: DurationRange) -> String {
     )
 }
 
-/// The value of a duration field whose range admits no day but `0d`; nothing for text that is no duration, which has
+/// The number of a duration field that is written in whole days, and otherwise 0.
+pub fn days(field: &str) -> String {
+    format!("({field}.matches(r'^[0-9]{{1,5}}d$') ? int({field}.substring(0, {field}.size() - 1)) : 0)")
+}
+
+/// The value of a duration field in Go's form. Whole days count as 0s, and so does text that is no duration, which has
 /// its own refusal.
 pub fn short_duration(field: &str) -> String {
     format!(

@@ -25,7 +25,15 @@ impl CaptureJobSpec {
         problems.duration("spec.duration", &self.duration, limits::CAPTURE_DURATION);
         problems.snaplen("spec.snaplen", self.snaplen);
         problems.max_size("spec.maxSize", &self.max_size);
-        problems.optional_duration("spec.preTrigger", self.pre_trigger.as_ref(), limits::PRE_TRIGGER);
+        problems.optional_duration(
+            "spec.preTrigger",
+            self.pre_trigger.as_ref(),
+            limits::JOB_PRE_TRIGGER,
+        );
+        if let Some(start) = &self.start_time {
+            let holds = (0..FIRST_SECOND_OF_9999).contains(&start.0.as_second());
+            problems.require(holds, "spec.startTime", messages::TIME);
+        }
         problems.optional_duration(
             "spec.otherFlowsPreTrigger",
             self.other_flows_pre_trigger.as_ref(),
@@ -105,6 +113,31 @@ impl CaptureJobSpec {
     /// How far before the event the capture begins; the default where the spec says nothing.
     pub fn effective_pre_trigger(&self) -> Duration {
         self.pre_trigger.as_ref().map_or(Duration::ZERO, GoDuration::get)
+    }
+
+    /// `startTime`, unless it has no effect.
+    pub fn effective_start_time(&self) -> Option<&Time> {
+        (self.start_time.as_ref()).filter(|_| self.trigger.is_none() && !self.is_from_archive())
+    }
+
+    /// Makes the capture begin at `from` and last for `length`, rounded down to milliseconds. `duration` gets as much of the
+    /// length as it can hold, because `duration` also bounds the time for reading.
+    ///
+    /// # Errors
+    /// The length is out of bounds.
+    pub fn set_period(&mut self, from: Time, length: Duration) -> Result<(), &'static str> {
+        const REFUSAL: &str = "the period must be 1s to 30d long";
+        if !(limits::CAPTURE_DURATION.min..=limits::JOB_PRE_TRIGGER.max).contains(&length) {
+            return Err(REFUSAL);
+        }
+        let length = Duration::from_millis(length.as_millis() as u64);
+        let duration = length.min(limits::CAPTURE_DURATION.max);
+        let before = length.saturating_sub(duration);
+        let field =
+            |time: Duration| GoDuration::from_input(&format!("{}ms", time.as_millis())).map_err(|_| REFUSAL);
+        self.start_time = Some(Time(from.0.checked_add(before).map_err(|_| REFUSAL)?));
+        (self.duration, self.pre_trigger) = (field(duration)?, Some(field(before)?));
+        Ok(())
     }
 }
 

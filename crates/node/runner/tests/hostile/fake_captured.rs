@@ -132,7 +132,7 @@ async fn play(
         never_record: vec![],
         unauthenticated: false,
         interface: "mirror0".into(),
-        mode: CaptureMode::Copy,
+        mode: Some(CaptureMode::Copy),
         started_at_ns: FIRST_NS,
         requested_from_ns: FIRST_NS,
         covered_from_ns: FIRST_NS,

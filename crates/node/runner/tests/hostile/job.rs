@@ -53,6 +53,7 @@ impl TestJob {
             trigger_ns: None,
             trigger: vec![],
             asked_ns: None,
+            start_ns: None,
             pre_trigger_ms: 0,
             requester: Some("alice".into()),
             trigger_packet: None,

@@ -38,6 +38,7 @@ pub fn build(
         snaplen: 0,
         max_size: ByteSize::from_bytes(MAX_BYTES),
         pre_trigger: None,
+        start_time: None,
         other_flows_pre_trigger: None,
         retention: alert.retention.clone(),
         policy_ref: None,

@@ -111,7 +111,7 @@ impl PendingCapture {
             never_record: vec![],
             unauthenticated: false,
             interface: "test0".into(),
-            mode: CaptureMode::Copy,
+            mode: Some(CaptureMode::Copy),
             started_at_ns: self.running.started_at_ns,
             requested_from_ns: self.running.requested_from_ns,
             covered_from_ns: self.running.covered_from_ns,

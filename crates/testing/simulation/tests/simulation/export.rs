@@ -222,7 +222,7 @@ pub fn export(
         never_record: vec![],
         unauthenticated: false,
         interface: spec.interface,
-        mode: stored.event.mode,
+        mode: Some(stored.event.mode),
         started_at_ns: now_ns,
         requested_from_ns: flow.requested_from_ns,
         covered_from_ns: flow.covered_from_ns,

@@ -28,7 +28,11 @@ async fn person_gets_the_packets_of_before_and_sees_how_far_back_that_works() ->
     let cluster = Cluster::from_env().await?;
     let tap = TestTap::start(&cluster, "with-history").await?;
     let began = Timestamp::now();
-    tap.send(0..100, QUIET_PORT).await?;
+    tap.send(0..50, QUIET_PORT).await?;
+    tokio::time::sleep(Duration::from_millis(200)).await;
+    let middle = Timestamp::now();
+    tokio::time::sleep(Duration::from_millis(200)).await;
+    tap.send(50..100, QUIET_PORT).await?;
     displace_memory(&tap)?;
     let create = format!(
         "capture create past --tap with-history --from -10m --duration 1s --filter 'udp port {QUIET_PORT}' --wait"
@@ -53,6 +57,15 @@ async fn person_gets_the_packets_of_before_and_sees_how_far_back_that_works() ->
         shown.contains("the history did not reach back further") && shown.contains("100 packets until"),
         "{shown}"
     );
+
+    let create = format!(
+        "capture create period --tap with-history --from -21d --to {middle} --filter 'udp port {QUIET_PORT}' --wait"
+    );
+    shell(&format!("{TRAWLCTL} {create}")).await?;
+    let period = objects::jobs(&cluster.client).get("period").await?;
+    let numbers = capture_files::numbers(&completed_file(&period)?)?.numbers;
+    ensure!(numbers.iter().copied().eq(0..50), "{numbers:?}");
+    objects::delete_job(&cluster.client, &period).await?;
 
     ensure!(
         tap.metric("history_seconds").await? >= began.duration_until(Timestamp::now()).as_secs_f64() - 5.0

@@ -2,6 +2,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use jiff::Timestamp;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::api::{ObjectMeta, PostParams};
 use kube::{Api, Client, ResourceExt};
 use trawl_api::{CaptureJob, CaptureJobSpec, LocalRef, NetworkTap, RequestType, TargetStatus};
@@ -55,7 +56,7 @@ pub async fn create(cluster_args: &ClusterArgs, mut args: CreateArgs) -> Result<
         None => job_on_tap(&args, &client, namespace).await?,
     };
     let (wait, format) = (args.wait, args.output);
-    let wanted = with_bounds(wanted, args);
+    let wanted = with_bounds(wanted, args)?;
     let jobs: Api<CaptureJob> = Api::namespaced(client.clone(), namespace);
     let creation = retrying(async || jobs.create(&PostParams::default(), &wanted).await);
     let job = match plan {
@@ -64,6 +65,12 @@ pub async fn create(cluster_args: &ClusterArgs, mut args: CreateArgs) -> Result<
         None => creation.await,
     };
     let job = job.map_err(|error| api_failure("no capture was created", namespace, &error))?;
+    if wanted.spec.start_time.is_some() && job.spec.start_time.is_none() {
+        let name = job.name_any();
+        let problem =
+            format!("the installation is too old for --to, so the capture {name} does not have that period");
+        return Err(Failure::new(problem).hint("upgrade Trawl, or use --from without --to"));
+    }
     output::warn(plan.iter().flat_map(|plan| plan.warnings(&job)));
     // After the creation, because the history moves on while the captures are listed.
     if let Some(context) = context.filter(|_| plan.is_some_and(|plan| plan.reach != Reach::Whole)) {
@@ -280,7 +287,8 @@ async fn job_on_tap(args: &CreateArgs, client: &Client, namespace: &str) -> Resu
         duration: args.duration.clone(),
         snaplen: 0,
         max_size: max_size.clone(),
-        pre_trigger: args.from.clone(),
+        pre_trigger: args.from.as_ref().map(|from| from.age.clone()),
+        start_time: None,
         retention: None,
         policy_ref: None,
         trigger: None,
@@ -301,7 +309,7 @@ async fn job_on_tap(args: &CreateArgs, client: &Client, namespace: &str) -> Resu
 }
 
 /// Applies the flags that hold with and without `--for`.
-fn with_bounds(mut job: CaptureJob, args: CreateArgs) -> CaptureJob {
+fn with_bounds(mut job: CaptureJob, args: CreateArgs) -> Result<CaptureJob, Failure> {
     if args.name.is_some() {
         (job.metadata.name, job.metadata.generate_name) = (args.name, None);
     }
@@ -312,7 +320,13 @@ fn with_bounds(mut job: CaptureJob, args: CreateArgs) -> CaptureJob {
         retention: args.retention,
         ..job.spec
     };
-    job
+    if let Some((from, to)) = args.from.zip(args.to) {
+        let length = Duration::try_from(from.time.duration_until(to.time))
+            .map_err(|_| Failure::usage("--to must be later than --from"))?;
+        (job.spec.set_period(Time(from.time), length))
+            .map_err(|problem| Failure::usage(format!("--from and --to: {problem}")))?;
+    }
+    Ok(job)
 }
 
 /// The node of a tap that reports exactly one.
@@ -364,6 +378,37 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+
+    #[test]
+    fn from_and_to_give_exactly_that_window() {
+        use clap::{Args, FromArgMatches};
+        let spec = |flags: &str| {
+            let words = ["create", "--tap=t"].into_iter().chain(flags.split(' '));
+            let matches = CreateArgs::augment_args(clap::Command::new("create")).try_get_matches_from(words);
+            let args = CreateArgs::from_arg_matches(&matches.ok()?).unwrap();
+            let spec =
+                json!({"tapRef": {"name": "t"}, "targetNode": "n", "duration": "1s", "maxSize": "1Mi"});
+            let job = CaptureJob::new("j", serde_json::from_value(spec).unwrap());
+            Some(with_bounds(job, args).ok()?.spec)
+        };
+        let from = "2020-03-01T12:00:00.25Z";
+        for to in ["2020-03-01T12:00:01.5Z", "2020-03-22T13:14:15.999Z"] {
+            let spec = spec(&format!("--from={from} --to={to}")).unwrap();
+            assert_eq!(spec.validate(), []);
+            let start = spec.start_time.as_ref().unwrap().0;
+            let window = [start - spec.effective_pre_trigger(), start + spec.duration.get()];
+            assert_eq!(window.map(|time| time.to_string()), [from, to]);
+        }
+        assert!(spec("--from=-31d --to=-1d").is_some());
+        for bad in [
+            "--from=-1m --to=-2m",
+            "--from=-32d --to=-1d",
+            "--to=-1m",
+            "--from=-2m --to=-1m --duration=5s",
+        ] {
+            assert!(spec(bad).is_none(), "{bad}");
+        }
+    }
 
     #[test]
     fn ignores_stale_nodes_unless_all_are_stale() {

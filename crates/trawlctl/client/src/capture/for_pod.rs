@@ -83,7 +83,7 @@ fn apply(
     let begin = args
         .from
         .as_ref()
-        .and_then(|time| now.checked_sub(time.get()).ok());
+        .and_then(|time| now.checked_sub(time.age.get()).ok());
     let started = status
         .start_time
         .filter(|started| begin.is_some_and(|begin| begin < started.0));

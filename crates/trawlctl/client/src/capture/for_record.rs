@@ -206,6 +206,7 @@ pub fn plan_with(
         policy_ref: None,
         trigger: None,
         deduplication_key: None,
+        start_time: None,
         for_event: None,
         from_archive: None,
         with_context: None,

@@ -102,6 +102,7 @@ impl Parts for CaptureJob {
         match spec.is_from_archive() {
             true => description.field("Window", "the flow of the event, from the archive"),
             false => description
+                .optional("Start time", spec.effective_start_time().map(|time| time.0))
                 .field("Duration", &spec.duration)
                 .optional("Pre-trigger", spec.pre_trigger.clone()),
         };

@@ -12,8 +12,8 @@ use trawl_events::pod::Pod;
 use trawl_search::filter::Id;
 
 use super::{
-    AnalyzeArgs, HandoverArgs, ListArgs, NameArgs, ObjectFormat, ReportArgs, ReportFormat, TunnelPortArgs,
-    duration, size, time_ago,
+    AnalyzeArgs, HandoverArgs, ListArgs, NameArgs, ObjectFormat, PastTime, ReportArgs, ReportFormat,
+    TunnelPortArgs, duration, past_time, size,
 };
 use crate::trust::KeyArgument;
 
@@ -283,10 +283,14 @@ pub struct CreateArgs {
     /// retention.ceiling, which is 30d unless it was lowered
     #[arg(long, value_name = "TIME", value_parser = duration)]
     pub retention: Option<GoDuration>,
-    /// Start the capture at a past time, such as -10m or 2026-03-01T12:00:00Z, as far as the node's packet history reaches; at
-    /// most 24h ago
-    #[arg(long, value_name = "TIME", value_parser = time_ago, allow_hyphen_values = true)]
-    pub from: Option<GoDuration>,
+    /// Start the capture at a past time, such as -10m or 2026-03-01T12:00:00Z, with what the node's histories and archive
+    /// have; at most 30d before its end
+    #[arg(long, value_name = "TIME", value_parser = past_time, allow_hyphen_values = true)]
+    pub from: Option<PastTime>,
+    /// With --from: end the capture at this past time, instead of --duration after the request
+    #[arg(long, value_name = "TIME", value_parser = past_time, allow_hyphen_values = true)]
+    #[arg(requires = "from", conflicts_with_all = ["duration", "record"])]
+    pub to: Option<PastTime>,
     /// Wait until the capture ends, as trawlctl capture watch does
     #[arg(long)]
     pub wait: bool,

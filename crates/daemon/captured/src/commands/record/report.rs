@@ -127,6 +127,10 @@ fn omission_line(omission: &Omission) -> String {
     let time = format_seconds(omission.until_ns.saturating_sub(omission.from_ns));
     let what = match (omission.cause, &omission.interface) {
         (OmissionCause::Shunted, _) => "THE OVERLOADED SENSOR DROPPED THE BULK OF FAST FLOWS".into(),
+        (OmissionCause::OnlyFlowStarts, _) => {
+            "THE HISTORY HAD ONLY THE STARTS OF FLOWS AND SLOW FLOWS".into()
+        }
+        (OmissionCause::NotRecorded, _) => "NOTHING WAS RECORDED".into(),
         (_, Some(interface)) => format!("{interface} WAS DOWN OR SILENT"),
         (_, None) => "PACKETS MAY BE MISSING".into(),
     };

@@ -65,7 +65,7 @@ pub fn judge(
     if last < limit {
         return verdict(
             Reach::Gone,
-            format!("a capture reaches at most 24h back, and {ended}"),
+            format!("a flow is taken from the history at most 24h back, and {ended}"),
         );
     }
     let Some(report) = report_of(tap, node) else {
