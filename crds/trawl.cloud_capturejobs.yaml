@@ -414,12 +414,12 @@ spec:
                 type: object
               preTrigger:
                 default: 0s
-                description: "How much earlier traffic the capture includes, 0s to 24h. The time counts back from the event, or from the request when requestType is Manual. The packet history of the node limits it. Absent: 0s. Immutable."
+                description: "How much earlier traffic the capture includes, 0s to 30d. The time counts back from the event, or from startTime or the request when requestType is Manual. The histories and the archive of the node limit it. Absent: 0s. Immutable."
                 maxLength: 32
                 type: string
                 x-kubernetes-validations:
-                - message: must be a duration from 0s to 24h, such as 0s, 30s or 10m
-                  rule: "self.matches(r'^([0-9]{1,5}d|0|(([0-9]{1,10}(\\.[0-9]{0,9})?|\\.[0-9]{1,9})(ns|us|µs|μs|ms|s|m|h))+)$') && (self.endsWith('d') ? int(self.substring(0, self.size() - 1)) >= 0 && int(self.substring(0, self.size() - 1)) <= 1 : duration(self) >= duration('0s') && duration(self) <= duration('86400s'))"
+                - message: must be a duration from 0s to 30d, such as 0s, 30s or 10m
+                  rule: "self.matches(r'^([0-9]{1,5}d|0|(([0-9]{1,10}(\\.[0-9]{0,9})?|\\.[0-9]{1,9})(ns|us|µs|μs|ms|s|m|h))+)$') && (self.endsWith('d') ? int(self.substring(0, self.size() - 1)) >= 0 && int(self.substring(0, self.size() - 1)) <= 30 : duration(self) >= duration('0s') && duration(self) <= duration('2592000s'))"
               requestType:
                 default: Manual
                 description: "Who requested the capture. Manual, the default: a person. Policy: a CapturePolicy, through the event worker; only the event worker may set this value. Immutable."
@@ -445,6 +445,15 @@ spec:
                 x-kubernetes-validations:
                 - message: must be 0, which keeps whole packets, or a number of bytes from 64 to 262144
                   rule: self == 0 || self >= 64
+              startTime:
+                description: "A past time from which duration and preTrigger count, so that the capture is of a stored period; RFC 3339. It has no effect with fromArchive, or when requestType is Policy. Absent: the time of the request. Immutable."
+                format: date-time
+                type: string
+                x-kubernetes-validations:
+                - message: must be a time in RFC 3339 form from 1970 to 9998, such as 2026-08-29T19:30:20Z
+                  rule: >-
+                    self >= timestamp('1970-01-01T00:00:00Z') && self <
+                    timestamp('9999-01-01T00:00:00Z')
               tapRef:
                 description: The NetworkTap to capture from. Immutable.
                 properties:
@@ -777,6 +786,11 @@ spec:
               rule: >-
                 has(self.snaplen) == has(oldSelf.snaplen) && (!has(self.snaplen) ||
                 self.snaplen == oldSelf.snaplen)
+            - fieldPath: .startTime
+              message: "is immutable: leave it as it was and create another CaptureJob"
+              rule: >-
+                has(self.startTime) == has(oldSelf.startTime) && (!has(self.startTime) ||
+                self.startTime == oldSelf.startTime)
             - fieldPath: .policyRef
               message: "is immutable: leave it as it was and create another CaptureJob"
               rule: >-
@@ -810,12 +824,12 @@ spec:
             - fieldPath: .duration
               message: "is immutable: leave it as it was and create another CaptureJob"
               rule: "has(self.duration) == has(oldSelf.duration) && (!has(self.duration) || (self.duration.matches(r'^([0-9]{1,5}d|0|(([0-9]{1,10}(\\.[0-9]{0,9})?|\\.[0-9]{1,9})(ns|us|µs|μs|ms|s|m|h))+)$') && !self.duration.endsWith('d') ? duration(self.duration) : duration('0s')) == (oldSelf.duration.matches(r'^([0-9]{1,5}d|0|(([0-9]{1,10}(\\.[0-9]{0,9})?|\\.[0-9]{1,9})(ns|us|µs|μs|ms|s|m|h))+)$') && !oldSelf.duration.endsWith('d') ? duration(oldSelf.duration) : duration('0s')))"
-            - fieldPath: .preTrigger
-              message: "is immutable: leave it as it was and create another CaptureJob"
-              rule: "has(self.preTrigger) == has(oldSelf.preTrigger) && (!has(self.preTrigger) || (self.preTrigger.matches(r'^([0-9]{1,5}d|0|(([0-9]{1,10}(\\.[0-9]{0,9})?|\\.[0-9]{1,9})(ns|us|µs|μs|ms|s|m|h))+)$') && !self.preTrigger.endsWith('d') ? duration(self.preTrigger) : duration('0s')) == (oldSelf.preTrigger.matches(r'^([0-9]{1,5}d|0|(([0-9]{1,10}(\\.[0-9]{0,9})?|\\.[0-9]{1,9})(ns|us|µs|μs|ms|s|m|h))+)$') && !oldSelf.preTrigger.endsWith('d') ? duration(oldSelf.preTrigger) : duration('0s')))"
             - fieldPath: .otherFlowsPreTrigger
               message: "is immutable: leave it as it was and create another CaptureJob"
               rule: "has(self.otherFlowsPreTrigger) == has(oldSelf.otherFlowsPreTrigger) && (!has(self.otherFlowsPreTrigger) || (self.otherFlowsPreTrigger.matches(r'^([0-9]{1,5}d|0|(([0-9]{1,10}(\\.[0-9]{0,9})?|\\.[0-9]{1,9})(ns|us|µs|μs|ms|s|m|h))+)$') && !self.otherFlowsPreTrigger.endsWith('d') ? duration(self.otherFlowsPreTrigger) : duration('0s')) == (oldSelf.otherFlowsPreTrigger.matches(r'^([0-9]{1,5}d|0|(([0-9]{1,10}(\\.[0-9]{0,9})?|\\.[0-9]{1,9})(ns|us|µs|μs|ms|s|m|h))+)$') && !oldSelf.otherFlowsPreTrigger.endsWith('d') ? duration(oldSelf.otherFlowsPreTrigger) : duration('0s')))"
+            - fieldPath: .preTrigger
+              message: "is immutable: leave it as it was and create another CaptureJob"
+              rule: "(has(self.preTrigger) == has(oldSelf.preTrigger) && (!has(self.preTrigger) || (self.preTrigger.matches(r'^([0-9]{1,5}d|0|(([0-9]{1,10}(\\.[0-9]{0,9})?|\\.[0-9]{1,9})(ns|us|µs|μs|ms|s|m|h))+)$') && !self.preTrigger.endsWith('d') ? duration(self.preTrigger) : duration('0s')) == (oldSelf.preTrigger.matches(r'^([0-9]{1,5}d|0|(([0-9]{1,10}(\\.[0-9]{0,9})?|\\.[0-9]{1,9})(ns|us|µs|μs|ms|s|m|h))+)$') && !oldSelf.preTrigger.endsWith('d') ? duration(oldSelf.preTrigger) : duration('0s')))) && (has(self.preTrigger) == has(oldSelf.preTrigger) && (!has(self.preTrigger) || (self.preTrigger.matches(r'^[0-9]{1,5}d$') ? int(self.preTrigger.substring(0, self.preTrigger.size() - 1)) : 0) == (oldSelf.preTrigger.matches(r'^[0-9]{1,5}d$') ? int(oldSelf.preTrigger.substring(0, oldSelf.preTrigger.size() - 1)) : 0)))"
             - fieldPath: .maxSize
               message: "is immutable: leave it as it was and create another CaptureJob"
               rule: >-

@@ -272,7 +272,7 @@ fn bounds_are_met_at_and_not_beyond_their_edges() {
         ("snaplen", json!(-1), json!(0)),
         ("maxSize", json!("1023Ki"), json!("1Mi")),
         ("maxSize", json!(1_073_741_825), json!("1Gi")),
-        ("preTrigger", json!("24h0.1s"), json!("24h")),
+        ("preTrigger", json!("720h0.1s"), json!("30d")),
         ("retention", json!("59m59s"), json!("1h")),
         ("retention", json!("720h0m1s"), json!("30d")),
         (
