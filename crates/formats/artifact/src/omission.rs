@@ -41,7 +41,7 @@ pub enum OmissionCause {
     NotArchived,
     /// Sequence numbers or fragment offsets show data that the file lacks.
     SequenceGap,
-    /// The file lacks the opening of its connection. Nothing shows when that was, so the period begins at the epoch.
+    /// The file does not show the start of its flow. Nothing says when the flow began, so the period begins at the epoch.
     OpeningMissing,
     /// The sensor did not have the packet of the event, so the file has the copy that the alert logged.
     OnlyLoggedPacket,

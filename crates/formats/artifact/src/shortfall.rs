@@ -27,7 +27,7 @@ pub struct Shortfall {
     pub period: Option<Range<Timestamp>>,
     /// A lower bound of the missing packets, if any were counted.
     pub packets: Option<u64>,
-    /// What the sentence names besides time and packets, such as an interface, a host or a filter.
+    /// What the sentence names besides time and packets, such as an interface or a host.
     detail: String,
 }
 

@@ -96,7 +96,7 @@ fn inject(cause: Cause, capture: &mut Capture) -> &'static str {
         Cause::NeverRecorded => {
             let period = json!([{"filter": "port 104", "from": at(0), "until": at(60)}]);
             m.never_record = serde_json::from_value(period).unwrap();
-            "never records packets that match: port 104"
+            "never records packets that match its neverRecord filter"
         }
         Cause::Snaplen => {
             capture.cut_packets();
@@ -124,7 +124,7 @@ fn omit(manifest: &mut Manifest, cause: OmissionCause) -> &'static str {
         OmissionCause::FlowLimit => "size limit left out packets",
         OmissionCause::NotArchived => "archive lacks the flow for 4.0 s",
         OmissionCause::SequenceGap => "is missing within 4.0 s",
-        OmissionCause::OpeningMissing => "lacks the opening",
+        OmissionCause::OpeningMissing => "does not show the start",
         OmissionCause::OnlyLoggedPacket => "copy that the alert logged",
         OmissionCause::NotRecorded => "did not store 4.0 s",
         OmissionCause::Shunted => "dropped the bulk of fast flows",

@@ -111,7 +111,7 @@ pub enum Shape {
     LeftOut,
     /// A counter says how many packets are missing, but not which.
     Counted,
-    /// The opening of the connection is missing. Only the end of the period is known.
+    /// The file does not show the start of the flow. Only the end of the period is known.
     Opening,
     /// A packet in the period is the copy that the alert logged.
     LoggedCopy,

@@ -41,10 +41,9 @@ impl Manifest {
                 .naming("the capture's past");
         }
         for excluded in &self.never_record {
-            let added = found.add(Cause::NeverRecorded, Scope::AllFlows);
-            added
-                .during(excluded.from..excluded.until)
-                .naming(&excluded.filter);
+            found
+                .add(Cause::NeverRecorded, Scope::AllFlows)
+                .during(excluded.from..excluded.until);
         }
         if self.truncated_packets > 0 {
             found.add(Cause::Snaplen, Scope::AllFlows).packets = Some(self.truncated_packets);

@@ -63,7 +63,8 @@ pub(super) fn describe(group: &[&Shortfall]) -> String {
                 "{detail} is not authenticated, because all or part of it was stored without the archive's key"
             )
         }
-        Cause::NeverRecorded => format!("the tap never records packets that match: {detail}"),
+        // Notifications send these sentences out of the installation, so the sentence does not quote the filter.
+        Cause::NeverRecorded => "the tap never records packets that match its neverRecord filter".into(),
         Cause::Snaplen => format!("{packets} packets are cut short by a snaplen"),
     }
 }
@@ -127,7 +128,7 @@ impl Totals {
             O::Shunted => format!("the overloaded sensor dropped the bulk of fast flows for {time}"),
             O::SequenceGap => format!("TCP data or an IP fragment is missing within {time}"),
             O::OpeningMissing => format!(
-                "the file lacks the opening of the connection, and whatever was sent before {} UTC",
+                "the file does not show the start of the flow, and lacks whatever was sent before {} UTC",
                 self.until
             ),
             O::OnlyLoggedPacket => {

@@ -119,3 +119,20 @@ fn class_of_a_later_release_is_the_worst() {
         Class::CaptureFailed
     );
 }
+
+#[test]
+fn no_sentence_quotes_the_filter_of_never_record() {
+    let excluded = |filter: &str| crate::manifest::ExcludedPeriod {
+        filter: filter.into(),
+        from: at(100),
+        until: at(200),
+    };
+    let manifest = Manifest {
+        never_record: vec![excluded("net 10.7.0.0/16"), excluded("port 104")],
+        ..whole()
+    };
+    assert_eq!(
+        manifest.shortfalls().sentences(),
+        ["the tap never records packets that match its neverRecord filter"]
+    );
+}

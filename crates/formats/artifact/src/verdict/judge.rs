@@ -172,7 +172,7 @@ impl Search {
             ),
             (None, Some((_, lost))) => not_checked(&lost),
             _ if self.lacks_analyzed_packets(manifest) => {
-                not_checked("the file lacks the opening of the connection")
+                not_checked("the file does not show the start of the flow")
             }
             _ if self.flow_start.is_none() => not_checked("the alert does not say when the flow began"),
             _ => Verdict::new(

@@ -131,7 +131,7 @@ fn second_half_of_a_connection_must_state_its_missing_opening() {
     let text = view.text(1, true);
     assert_eq!(view.unproved, []);
     assert!(
-        text.contains("lacks the opening") && !text.contains("1970-"),
+        text.contains("does not show the start") && !text.contains("1970-"),
         "{text}"
     );
 }

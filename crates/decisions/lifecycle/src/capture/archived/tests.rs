@@ -75,7 +75,7 @@ fn only_a_whole_ended_or_idle_flow_covers_its_window() {
         (
             |a| a.omissions.push(gap(OmissionCause::OpeningMissing)),
             "Completed False HistoryTooShort",
-            "opening",
+            "the start of the flow",
         ),
         (
             |a| a.omissions.push(gap(OmissionCause::OnlyLoggedPacket)),

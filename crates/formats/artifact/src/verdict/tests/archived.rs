@@ -78,12 +78,12 @@ fn missing_opening_is_a_remark_unless_the_analyzer_saw_more() {
             (
                 |s, m| empty_segment(s, m, 100),
                 TriggerPacketFound,
-                "; the file lacks the opening",
+                "; the file does not show the start",
             ),
             (
                 |s, m| empty_segment(s, m, 91),
                 NotChecked,
-                "; the file lacks the opening",
+                "; the file does not show the start",
             ),
         ],
     );
@@ -91,7 +91,10 @@ fn missing_opening_is_a_remark_unless_the_analyzer_saw_more() {
         empty_segment(s, m, 91);
         make_late(s, m);
     };
-    check(TriggerMatch::ByTime, &[(late, NotChecked, "lacks the opening")]);
+    check(
+        TriggerMatch::ByTime,
+        &[(late, NotChecked, "does not show the start")],
+    );
 }
 
 #[test]
