@@ -10,7 +10,7 @@ use crate::context::Context;
 use crate::error::{Error, Step};
 
 /// Top-level status fields that the operator owns.
-const OPERATOR_FIELDS: [&str; 13] = [
+const OPERATOR_FIELDS: [&str; 14] = [
     "observedGeneration",
     "phase",
     "resolvedTapUID",
@@ -21,6 +21,7 @@ const OPERATOR_FIELDS: [&str; 13] = [
     "sizeBytes",
     "sha256",
     "artifact",
+    "shortfalls",
     "retentionDeadline",
     "failure",
     "conditions",
