@@ -82,6 +82,13 @@ impl Sender {
         self.space.as_ref().is_none_or(|space| space.is_plausible(number))
     }
 
+    /// Whether the sender's FIN or reset comes before this number.
+    fn has_ended_before(&self, number: u32) -> bool {
+        self.space
+            .as_ref()
+            .is_some_and(|space| (space.ends_with_fin() || self.reset.is_some()) && space.is_ahead(number))
+    }
+
     fn may_start_at(&self, number: u32) -> bool {
         self.space
             .as_ref()
@@ -302,7 +309,9 @@ impl Connection {
         if segment.is_opening() && segment.direction != syn.direction {
             return follows(syn, segment) && !self.owns_syn(segment);
         }
-        follows(segment, syn) && (segment.has(SYN) || !self.senders[syn.direction].is_plausible(syn.sequence))
+        let sender = &self.senders[syn.direction];
+        let has_other_numbers = !sender.is_plausible(syn.sequence) || sender.has_ended_before(syn.sequence);
+        follows(segment, syn) && (segment.has(SYN) || has_other_numbers)
     }
 
     /// The sender and the receiver of a segment.

@@ -107,8 +107,18 @@ impl SequenceSpace {
         self.is_plausible(number) && self.offset(number) >= self.acknowledged - i64::from(self.fin.is_some())
     }
 
+    /// Whether no segment has had or acknowledged this number, or a later one.
+    pub fn is_ahead(&self, number: u32) -> bool {
+        self.offset(number) >= self.next
+    }
+
+    /// Whether the newest number is that of a FIN.
+    pub fn ends_with_fin(&self) -> bool {
+        self.fin == Some(self.next)
+    }
+
     pub fn is_finished(&self) -> bool {
-        self.fin == Some(self.next) && self.acknowledged == self.next
+        self.ends_with_fin() && self.acknowledged == self.next
     }
 
     /// Notes that all numbers before this one were sent by this time.

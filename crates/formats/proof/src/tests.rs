@@ -138,6 +138,11 @@ fn only_an_answered_syn_replaces_an_established_connection() {
         ("H, >S 7 0, >A 8 9001", &[0, 3], false),
         ("H, >S 7 0, <A 501 101, >A 101 501 5, <A 501 8", &[0], true),
         ("H, >A 101 501 5, >S 105 0, <A 501 106", &[0], true),
+        ("H, >FA 101 501, >S 700 0, >A 701 9001", &[0, 4], false),
+        ("H, <FA 501 101, <SA 600 701, <A 601 701 5", &[0, 4], false),
+        ("H, >R 101 0, >S 700 0, >A 701 9001", &[0, 4], false),
+        ("H, >FA 101 501, >S 101 0, <A 501 102", &[0], true),
+        ("H, >S 700 0, >A 701 501 5", &[0], true),
         (">A 101 501", &[], false),
     ] {
         let (frames, mut decoder, mut connection) = (script(text), Decoder::default(), Connection::default());
