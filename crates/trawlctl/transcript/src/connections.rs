@@ -31,6 +31,8 @@ pub struct Bounds {
     pub initial_numbers: [Option<u32>; 2],
     pub is_attempt: bool,
     pub is_finished: bool,
+    /// Whether each end has sent a valid reset.
+    pub has_reset: [bool; 2],
     pub is_reset: bool,
     pub numbers_at_reset: [Option<u32>; 2],
 }
@@ -74,6 +76,11 @@ impl Connections {
             initial_numbers: [0, 1].map(|end| connection.initial_number(end)),
             is_attempt: connection.is_attempt(),
             is_finished: state == ConnectionState::Finished,
+            has_reset: [0, 1].map(|end| {
+                connection
+                    .numbers_at_reset(end)
+                    .any(|(_, reset)| reset.direction == end)
+            }),
             is_reset: state == ConnectionState::Reset,
             numbers_at_reset: [0, 1].map(|end| Some(connection.numbers_at_reset(end).last()?.0)),
         }

@@ -68,10 +68,10 @@ impl Http {
         self.shared.messages
     }
 
-    /// `is_reset` says that a valid reset has ended the connection.
-    pub fn finish(mut self, is_reset: bool, sink: &mut Sink<'_>) -> ControlFlow<()> {
-        let mut sides = self.sides.iter_mut();
-        sides.try_for_each(|side| side.end(is_reset, &mut self.shared, sink))
+    /// Takes whether each side has sent a valid reset. The receiver's reset aborts a body, and so does not complete one.
+    pub fn finish(mut self, has_reset: [bool; 2], sink: &mut Sink<'_>) -> ControlFlow<()> {
+        let mut sides = self.sides.iter_mut().zip(has_reset);
+        sides.try_for_each(|(side, has_reset)| side.end(has_reset, &mut self.shared, sink))
     }
 }
 

@@ -235,8 +235,10 @@ impl Stream {
         } else {
             self.deliver(captured_end, origin, Note::Gap, sink)?;
             self.deliver(end, origin, Note::Truncated, sink)?;
-            // A FIN that data follows is forged, or the data is.
-            let is_last = self.position() == Some(end) && !self.bytes.0.contains_key(&end);
+            // A FIN that data follows is forged, or the data is. An acknowledgment shows such data too.
+            let is_last = self.position() == Some(end)
+                && !self.bytes.0.contains_key(&end)
+                && self.acknowledged.is_none_or(|(highest, _)| highest <= end + 1);
             if segment.is_fin && is_last && !self.is_closed {
                 self.is_closed = true;
                 sink(origin.note(Note::Closed))?;

@@ -131,7 +131,7 @@ impl Transcript {
         Ok(if state.is_break() {
             state
         } else {
-            http.finish(self.bounds.is_reset, sink)
+            http.finish(self.by_side(self.bounds.has_reset), sink)
         })
     }
 

@@ -2,13 +2,14 @@
 //! which each byte is the first that was sent for its place.
 #![no_main]
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
 
 use libfuzzer_sys::fuzz_target;
 use trawl_pcapng::write::{self, FileHeader};
 use trawl_transcript::{Content, Error, Format, Note, Row, Selection, Transcript};
 
+const FIN: u8 = 0x01;
 const SYN: u8 = 0x02;
 const RST: u8 = 0x04;
 const FIRST_SEQUENCE: u32 = u32::MAX - 100;
@@ -83,6 +84,7 @@ fn reassemble(mut bytes: &[u8]) {
         ..FileHeader::default()
     });
     let (mut file, mut ends, mut sent) = (header, [0; 2], BTreeMap::new());
+    let mut fins = BTreeSet::new();
     append(&mut file, 0, -1, SYN, &[]);
     append(&mut file, 1, -1, SYN, &[]);
     while let [flags, distance, length, rest @ ..] = bytes {
@@ -91,6 +93,11 @@ fn reassemble(mut bytes: &[u8]) {
         let side = usize::from(flags >> 7);
         let start = ends[side] + i32::from(*distance as i8);
         ends[side] = start + payload.len() as i32;
+        // One byte in the place of a FIN can be a keep-alive probe, which is no part of the stream.
+        if payload.len() == 1 && fins.contains(&(side, start)) {
+            continue;
+        }
+        fins.extend((flags & FIN != 0).then_some((side, ends[side])));
         append(&mut file, side as u8, start, flags & !SYN, payload);
         for (at, byte) in (start..)
             .zip(payload)

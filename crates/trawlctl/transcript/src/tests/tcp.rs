@@ -241,6 +241,26 @@ fn only_a_valid_reset_or_a_last_fin_ends_a_side_and_its_body() {
 }
 
 #[test]
+fn body_without_a_length_is_incomplete_when_its_receiver_aborts() {
+    let (mut connection, mut frames) = open();
+    frames.push(connection.send(SERVER, "A", b"HTTP/1.0 200 OK\r\n\r\nbody"));
+    frames.push(connection.send(CLIENT, "RA", b""));
+    assert_extracts(&frames, Extract::Body(1), "body", "lacks its end");
+}
+
+#[test]
+fn fin_ends_nothing_when_later_bytes_are_acknowledged() {
+    let (mut connection, mut frames) = open();
+    let text = "HTTP/1.0 200 OK\r\n\r\nbody";
+    frames.push(connection.send(SERVER, "A", text.as_bytes()));
+    frames.push(connection.ahead(SERVER, 0, "FA", b""));
+    connection.send(SERVER, "A", b"lost");
+    frames.push(connection.send(CLIENT, "A", b""));
+    assert_extracts(&frames, OF_SERVER, text, "lacks 4 bytes");
+    assert_extracts(&frames, Extract::Body(1), "body", "lacks 4 bytes");
+}
+
+#[test]
 fn times_count_from_the_earliest_packet() {
     let mut file = pcapng(&dialogue(), 0, &[]);
     let second = |number: u32| (number * 1_000_000_000).to_le_bytes();
