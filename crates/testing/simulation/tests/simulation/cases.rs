@@ -332,6 +332,31 @@ fn unusual_openings_and_probes_leave_no_gap() {
 }
 
 #[test]
+fn late_syn_is_read_from_the_flow_history_on_disk() {
+    for delay in [1, 4] {
+        let mut hosts = hosts(TCP, BOOT_NS + 100 * SECOND);
+        hosts.open(Opening::LateClient(delay));
+        let resumed = hosts.conversation.frames.len();
+        hosts.now_ns += 20 * SECOND;
+        hosts.send_acknowledged(0, 5);
+        hosts.close(0);
+        let frames = hosts.conversation.frames.len();
+        let scenario = alert_on(hosts.conversation, 0, resumed);
+        let mut scenario = disturbed(scenario, Disturbance::Restart, &[resumed - 1]);
+        for (has_disk, expected) in [(false, frames - resumed), (true, frames)] {
+            scenario.has_disk = has_disk;
+            let report = crate::run::run(&scenario);
+            assert_eq!(report.violations, [""; 0]);
+            let file = &report.files[0];
+            let mut omissions = file.manifest.omissions.iter();
+            let lacks_opening = omissions.any(|gap| gap.cause == OmissionCause::OpeningMissing);
+            assert_eq!(file.frames.len(), expected, "{delay}");
+            assert!(!(has_disk && lacks_opening), "{delay}");
+        }
+    }
+}
+
+#[test]
 fn datagrams_that_began_before_the_sensor_state_a_gap() {
     let mut hosts = hosts(UDP, BOOT_NS - 10 * SECOND);
     for turn in 0..10 {
