@@ -241,12 +241,12 @@ async fn flow_is_kept_once_although_the_history_is_not_known_to_be_whole() -> Re
     scene.add(&engine, [alert(3, ago(400))]).await;
     let transcript = click(&scene, &address(&scene.ui.page(&record(3)).await?, "follow?")?).await?;
     let look = complete(&scene, "look-").await.name_any();
-    scene.site.status(&look, json!({"packetCount": 20})).await;
+    scene.site.status(&look, json!({"packetCount": 16})).await;
     let keep = address(&scene.shows(&transcript, 200, &[MARK]).await?, "keep?")?;
     let mut list = scene.ui.live("captures?temporary=true").await?;
     list.until(&["Completed"], &[]).await?;
     let page = click(&scene, &keep).await?;
-    let kept = complete(&scene, "flow-").await.name_any();
+    let kept = complete_with(&scene, "flow-", 2).await.name_any();
     let again = address(&scene.ui.page(&transcript).await?, "keep?")?;
     assert_eq!(
         (click(&scene, &again).await?, scene.jobs().await?.len()),
@@ -292,7 +292,7 @@ async fn later_cut_with_fewer_packets_displaces_no_earlier_one() -> Result<()> {
     let engine = TestEngine::start();
     let scene = incident(&engine).await?;
     let mut names = Vec::new();
-    for (frames, packets) in [(usize::MAX, 357), (2, 46)] {
+    for (frames, packets) in [(usize::MAX, 16), (2, 4)] {
         click(&scene, &address(&scene.ui.page(&record(2)).await?, "cut?")?).await?;
         let name = complete_with(&scene, "flow-", frames).await.name_any();
         scene.site.status(&name, json!({"packetCount": packets})).await;
