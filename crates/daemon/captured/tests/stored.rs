@@ -2,7 +2,6 @@
 //! The files are in `testing/fixtures/stored`.
 
 use std::fs::{self, File};
-use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 use std::time::Duration;
@@ -77,11 +76,10 @@ impl History {
             Reader::new(trawl_filter::compile(filter).unwrap(), from_ns),
             Vec::new(),
         );
-        reader.extend(&snapshot, snapshot.until_ns().unwrap());
+        reader.walk.extend(&snapshot, snapshot.until_ns().unwrap());
         while reader.step(&mut |packet| {
             assert_eq!(packet.wire_length as usize, packet.bytes.len());
             packets.push((Duration::from_nanos(packet.stamp_ns), packet.bytes.to_vec()));
-            ControlFlow::Continue(())
         }) {}
         packets
     }

@@ -10,14 +10,15 @@ mod assembly;
 mod context;
 mod disk_queries;
 mod export;
+mod flow_search;
 mod follower;
 mod followers;
 pub(crate) mod frame_index;
-pub(crate) mod gaps;
-pub(crate) mod limit;
+mod limit;
 mod logged_frame;
 mod look_back;
 pub(crate) mod messages;
+mod namer;
 mod pace;
 mod resolve;
 mod resume;
@@ -26,11 +27,8 @@ mod start;
 #[cfg(test)]
 mod tests;
 
-pub use archiver::ArchiveTarget;
-pub(crate) use assembly::identity;
 pub use context::export::{ExportedContext, read_context};
-pub(crate) use export::omissions;
-pub use export::{ExportedFlow, export_flow};
+pub use export::export_flow;
 
 /// Two stamps of one packet, ours and that of an analyzer with a socket of its own, differ by less than this.
 const SAME_STAMP_NS: u64 = 100_000;

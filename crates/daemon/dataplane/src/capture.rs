@@ -1,10 +1,12 @@
 //! Captures: what is captured, the part in each receive thread ([`sink`]), and the thread that writes the file
 //! ([`writer`]).
 
+pub(crate) mod backfill;
 pub(crate) mod balance;
 pub(crate) mod cpu_wait;
 pub(crate) mod destination;
 mod direct_writer;
+pub(crate) mod encoder;
 pub(crate) mod event;
 pub(crate) mod flow_starts;
 pub(crate) mod loss_samples;
@@ -64,7 +66,7 @@ pub struct CaptureSpec {
     pub checksum: ChecksumAlgorithm,
     /// The event whose packets never give way to older ones.
     pub event: Option<EventSpec>,
-    /// Whether the file may begin with packets from the flow history.
+    /// Whether the file may have packets from the flow history and the archive.
     pub flow_starts: bool,
 }
 
@@ -83,6 +85,12 @@ impl CaptureSpec {
             && limits(self) == limits(other)
             && self.filter == other.filter
             && self.event == other.event
+    }
+
+    /// Whether the capture takes every packet that any store has. Other captures keep their room for the event or the present.
+    pub(crate) fn reads_all_stores(&self) -> bool {
+        let is_specific = self.trigger_ns.is_some() || self.filter != Filter::Everything;
+        self.flow_starts && self.event.is_none() && is_specific
     }
 
     /// The most bytes that are kept of a frame.

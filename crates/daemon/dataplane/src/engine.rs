@@ -54,7 +54,7 @@ use crate::capture::writer::{self, WriterConfig};
 use crate::capture::{CaptureSpec, OnEnd, RunningCapture};
 use crate::disk_history::flow_writer::FlowWriterHandle;
 use crate::feed::sender::Feed;
-use crate::past::PastReader;
+use crate::past::Past;
 use crate::ring::history::History;
 use crate::ring::{Guard, OpenRings};
 use crate::{clock, threads};
@@ -121,7 +121,7 @@ pub struct Engine {
     event_captures: Mutex<Vec<Arc<Window>>>,
     reservations: Arc<Reservations>,
     exclusion: Mutex<Option<exclusion::AppliedExclusion>>,
-    past: Arc<PastReader>,
+    past: Arc<Past>,
     flow_writer: Mutex<Option<FlowWriterHandle>>,
     mirror: Arc<Mutex<MirrorFacts>>,
     feeds: Mutex<Vec<Arc<Feed>>>,
@@ -186,7 +186,7 @@ impl Engine {
             event_captures: Mutex::default(),
             reservations: Arc::default(),
             exclusion: Mutex::default(),
-            past: Arc::new(PastReader::new(Arc::clone(&history.flows))),
+            past: Arc::new(Past::new(Arc::clone(&history.flows))),
             flow_writer: Mutex::default(),
             mirror: Arc::default(),
             feeds: Mutex::default(),

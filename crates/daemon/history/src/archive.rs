@@ -43,7 +43,7 @@ pub use fairness::weight;
 pub use flow_part::{FlowKey, FlowPart, Gap, Records, StoredEvent};
 pub use group::TapKey;
 use group::TapRule;
-pub use lookup::{LookupError, StoredContext, StoredFlow};
+pub use lookup::{LookupError, StoredBlock, StoredContext, StoredFlow};
 use segment::FlowSegment;
 use state_file::SavedState;
 pub use stepped::SteppedArchive;

@@ -18,24 +18,9 @@ pub struct Packet<'a> {
     pub bytes: &'a [u8],
 }
 
-/// The packets of a block, in the order of their stamps.
-pub(crate) fn packets<'a>(
-    contents: &Contents,
-    bytes: &'a [u8],
-) -> impl Iterator<Item = Packet<'a>> + use<'a> {
-    records(contents, bytes).filter_map(|(packet, marks_bulk)| (!marks_bulk).then_some(packet))
-}
-
-/// The same with the marks of bulk, and for each whether it is one.
-pub(crate) fn records<'a>(
-    contents: &Contents,
-    bytes: &'a [u8],
-) -> impl Iterator<Item = (Packet<'a>, bool)> + use<'a> {
-    let (version_1, sections) = bytes.split_at(if contents.extension.has_sections {
-        0
-    } else {
-        bytes.len()
-    });
+/// The records of a block in the order of their stamps, each with whether it only marks bulk.
+pub(crate) fn records(has_sections: bool, bytes: &[u8]) -> impl Iterator<Item = (Packet<'_>, bool)> {
+    let (version_1, sections) = bytes.split_at(if has_sections { 0 } else { bytes.len() });
     Version1Packets(version_1)
         .map(|packet| (packet, false))
         .chain(MergedSections::new(sections))

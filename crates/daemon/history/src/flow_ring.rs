@@ -66,7 +66,7 @@ impl DiskRing {
         self.state.lock().shortfall = Some((cause, now_ns));
     }
 
-    /// Puts the damage that a scan has met into the status.
+    /// Puts the damage that a reader has met into the status.
     pub fn note_damage(&self) {
         self.note_shortfall(Shortfall::Damage, self.snapshot().until_ns().unwrap_or(0));
     }

@@ -1,8 +1,8 @@
 //! The packet history on disk: a ring of segments for each tap, with an index by time and flow.
 //!
 //! A [`Writer`] packs the [`Run`]s of all queues into blocks, and appends them to the newest segment of a [`DiskRing`]. Each block says which
-//! period it covers, what was lost, and in a Bloom filter which addresses, ports and protocols it has. A [`Reader`]
-//! reads a [`Snapshot`] of the ring, and skips the segments and blocks that its filter cannot match.
+//! period it covers, what was lost, and in a Bloom filter which addresses, ports and protocols it has. A [`Walk`]
+//! reads a [`Snapshot`] of the ring, and skips the segments and blocks whose index shows no wanted frame.
 //! The [`archive`] keeps the flows of alerts in the same segments.
 //! `docs/contributing/daemon/history.md` describes the files. Times are nanoseconds since the epoch.
 #![forbid(unsafe_code)]
@@ -25,7 +25,6 @@ mod reader;
 mod record;
 mod ring;
 mod run;
-mod scan;
 mod segment;
 mod snapshot;
 mod spool;
@@ -42,11 +41,10 @@ pub use flow_ring::Shortfall;
 pub use huge_pages::HugePages;
 pub use loss::{Loss, Stage};
 pub use pages::PAGE;
-pub use reader::{Interest, Progress, Reader, RingAndNic, Totals};
+pub use reader::{Keys, Progress, Reader, RingAndNic, Step, Totals, Walk};
 pub use record::RecordHeader;
 pub use ring::{DiskRing, FlowStartLimits, Settings};
 pub use run::{Cut, Run, SharedBytes};
-pub use scan::{Keys, Scan, Selector};
 pub use segment::Segment;
 pub use snapshot::Snapshot;
 pub use spool::{Spool, Spooled};

@@ -24,6 +24,11 @@ pub struct Loss {
 }
 
 impl Loss {
+    #[must_use]
+    pub fn period(&self) -> Range<u64> {
+        self.from_ns..self.until_ns.saturating_add(1)
+    }
+
     /// Only losses of one kind are merged: an unknown count would erase a known one.
     fn kind(&self) -> (Stage, bool) {
         (self.stage, self.packets.is_some())

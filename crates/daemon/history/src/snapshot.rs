@@ -6,6 +6,7 @@ use std::sync::Arc;
 use trawl_control::Period;
 
 use crate::LOSS_DELAY_NS;
+use crate::loss::Loss;
 use crate::segment::Segment;
 
 /// Does not keep the segments from being recycled.
@@ -44,6 +45,17 @@ impl Snapshot {
     #[must_use]
     pub fn covered_from_ns(&self, window: Range<u64>) -> Option<u64> {
         self.pieces(window).first().map(|piece| piece.period.start)
+    }
+
+    /// The parts of a window that the segments span.
+    pub fn spans(&self, window: Range<u64>) -> impl Iterator<Item = Range<u64>> {
+        self.pieces(window).into_iter().map(|piece| piece.period)
+    }
+
+    /// The losses that may concern a window.
+    pub fn losses(&self, window: &Range<u64>) -> impl Iterator<Item = &Loss> {
+        self.segments()
+            .flat_map(|segment| segment.summary.contents.losses.within(window))
     }
 
     /// The time without a gap that ends with the block that was written last.

@@ -10,7 +10,7 @@ mod read_ahead;
 mod stored;
 mod version;
 
-use std::ops::{ControlFlow, Range};
+use std::ops::Range;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -104,14 +104,13 @@ fn read(ring: &DiskRing, filter: &str, window: Range<u64>) -> (Vec<u64>, Totals)
         Reader::new(trawl_filter::compile(filter).unwrap(), from_ns),
         vec![],
     );
-    reader.extend(&snapshot, until_ns);
+    reader.walk.extend(&snapshot, until_ns);
     while reader.step(&mut |packet| {
         let number = u64::from_be_bytes(packet.bytes[42..50].try_into().unwrap());
         assert_eq!(packet.bytes, frame(number));
         numbers.push(number);
-        ControlFlow::Continue(())
     }) {}
-    (numbers, reader.progress().clone().totals(&snapshot, until_ns))
+    (numbers, reader.totals(&snapshot, until_ns))
 }
 
 fn lost_ring(totals: &Totals) -> Option<u64> {

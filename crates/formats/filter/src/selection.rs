@@ -54,6 +54,20 @@ impl Selection {
         matches
     }
 
+    /// False if [`Self::keeps`] would neither keep this frame nor learn from it, whichever frames come first.
+    #[inline]
+    #[must_use]
+    pub fn may_keep(&self, frame: &[u8], wire_length: u32) -> bool {
+        self.filter.matches(frame, wire_length)
+            || self.filter.program().is_some_and(|program| {
+                is_fragment(
+                    frame,
+                    program.skipped_layers().tunnels,
+                    program.tunnel_port.as_slice(),
+                )
+            })
+    }
+
     /// Whether a later fragment may be kept that the filter does not match.
     #[must_use]
     pub fn follows_fragments(&self) -> bool {

@@ -21,7 +21,32 @@ impl FromIterator<Range<u64>> for Periods {
     }
 }
 
+impl From<Range<u64>> for Periods {
+    fn from(period: Range<u64>) -> Self {
+        Self::from_iter(Some(period))
+    }
+}
+
+impl Extend<Range<u64>> for Periods {
+    fn extend<I: IntoIterator<Item = Range<u64>>>(&mut self, periods: I) {
+        periods.into_iter().for_each(|period| self.insert(period));
+    }
+}
+
 impl Periods {
+    /// Adds a period, and joins it with the periods that it overlaps or touches.
+    pub fn insert(&mut self, mut period: Range<u64>) {
+        if period.is_empty() {
+            return;
+        }
+        let first = self.0.partition_point(|known| known.end < period.start);
+        let end = self.0.partition_point(|known| known.start <= period.end);
+        for known in self.0.drain(first..end) {
+            period = known.start.min(period.start)..known.end.max(period.end);
+        }
+        self.0.insert(first, period);
+    }
+
     /// The parts of a window that lie outside of them.
     pub fn missing_in(&self, window: &Range<u64>) -> Vec<Range<u64>> {
         let (mut missing, mut from_ns) = (Vec::new(), window.start);
@@ -67,4 +92,13 @@ impl Periods {
     pub fn overlaps(&self, window: &Range<u64>) -> bool {
         !window.is_empty() && self.missing_in(window).first() != Some(window)
     }
+}
+
+#[test]
+fn inserting_gives_the_same_periods_as_collecting() {
+    let all = [20..30, 5..5, 40..50, 0..10, 10..12, 60..70, 25..40, 62..65];
+    let mut inserted = Periods::default();
+    inserted.extend(all.clone());
+    assert_eq!(inserted.0, [0..12, 20..50, 60..70]);
+    assert_eq!(inserted.0, Periods::from_iter(all).0);
 }

@@ -13,7 +13,7 @@ use trawl_control::{
     TapIdentity,
 };
 use trawl_dataplane::ring::RingOptions;
-use trawl_dataplane::{ArchiveTarget, PastReader, clock};
+use trawl_dataplane::{ArchiveTarget, Past, clock};
 use trawl_history::RingOwner;
 use trawl_history::archive::Archive;
 
@@ -265,13 +265,13 @@ impl Registry {
     }
 
     /// Gives the reader of a tap's past, for the interfaces that it had then. Does not block.
-    pub fn past(&self, tap: &TapIdentity) -> impl FnOnce(&str) -> Option<Arc<PastReader>> + use<> {
+    pub fn past(&self, tap: &TapIdentity) -> impl FnOnce(&str) -> Option<Arc<Past>> + use<> {
         let attached = self.find(tap).map(|attachment| attachment.engine.past());
         let (directory, tap) = (self.flows.directory(false), tap.clone());
         move |interfaces| {
             attached.or_else(|| {
                 let ring = directory?.existing_ring(&ring_owner(&tap, interfaces))?;
-                Some(Arc::new(PastReader::of_flow_ring(ring)))
+                Some(Arc::new(Past::of_stores(Some(ring), None, None)))
             })
         }
     }

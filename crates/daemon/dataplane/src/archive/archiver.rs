@@ -8,8 +8,9 @@ use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 use trawl_control::{ArchiveEvent, CaptureMode, Omission, OmissionCause};
-use trawl_history::archive::{Archive, Deposit, Gap, TapKey};
+use trawl_history::archive::{Deposit, Gap};
 
+use super::REORDER_NS;
 use super::context::Contexts;
 use super::disk_queries::DiskQueries;
 use super::follower::{Follower, MAX_SHARING_AGE_NS, Now, TapState};
@@ -18,11 +19,11 @@ use super::messages::{SharedState, ToArchiver, ToSink, bytes_of};
 use super::resolve::{self, Resolver};
 use super::resume::{ResumeFile, ResumeState};
 use super::sink::ArchiveSink;
-use super::{REORDER_NS, gaps};
 use crate::capture::loss_samples::LossSamples;
 use crate::capture::statistics::MeasuredLosses;
 use crate::clock;
-use crate::past::PastReader;
+use crate::gaps;
+use crate::past::{ArchiveTarget, Past};
 use crate::ring::queue::Losses;
 
 /// A little less than the interval at which the queues report.
@@ -33,22 +34,13 @@ pub(super) const DROPS_JOINED_NS: u64 = 1_000_000_000;
 /// How long the last events wait for each of two passes over the disk.
 const CLOSE_WAIT: Duration = Duration::from_millis(1500);
 
-/// Where the flows of a tap are archived.
-#[derive(Clone, Debug)]
-pub struct ArchiveTarget {
-    pub archive: Arc<Archive>,
-    pub tap: TapKey,
-    /// The names of its interfaces, for exported files.
-    pub interface: String,
-}
-
 /// What an archiver needs of its engine.
 pub(crate) struct ArchiverConfig {
     pub target: ArchiveTarget,
     pub mode: CaptureMode,
     pub measured: MeasuredLosses,
     pub queues: usize,
-    pub past: Arc<PastReader>,
+    pub past: Arc<Past>,
     /// Whether it runs in a simulation, which reads the disk without threads.
     pub is_stepped: bool,
     /// Passes an order to every queue.

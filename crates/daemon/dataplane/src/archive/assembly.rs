@@ -1,7 +1,6 @@
 //! Joins the stored parts of a flow. A time counts as complete only if a part that was read says so, and thus a part that
 //! has expired, given way or been damaged is a gap without any record of its own.
 
-use std::collections::HashMap;
 use std::ops::Range;
 
 use trawl_control::{OmissionCause, Unfollowed};
@@ -10,10 +9,9 @@ use trawl_history::archive::{FlowPart, Gap, StoredEvent, StoredFlow};
 use trawl_history::{Packet, RingAndNic};
 use trawl_proof::{FlowEnd, FlowKind, Periods, prove};
 
-use super::{SAME_STAMP_NS, STAMP_DELAY_NS, gaps, logged_frame, proof_frame, start};
-
-/// The least that a snaplen keeps of a frame.
-const COMPARED_BYTES: usize = 64;
+use super::{SAME_STAMP_NS, STAMP_DELAY_NS, logged_frame, proof_frame, start};
+use crate::gaps;
+use crate::past::distinct;
 
 pub(super) struct AssembledFlow<'a> {
     pub window: Range<u64>,
@@ -211,45 +209,13 @@ fn add_proved_gaps(
     proof.end
 }
 
-/// What two copies of a frame have in common, whatever their snaplen.
-pub(crate) fn identity(packet: Packet<'_>) -> (u64, u32, &[u8]) {
-    (
-        packet.stamp_ns,
-        packet.wire_length,
-        &packet.bytes[..packet.bytes.len().min(COMPARED_BYTES)],
-    )
-}
-
 /// The packets of all parts. A packet that several parts have is taken once, from the part that kept most of it.
 pub(super) fn distinct_packets<'a>(parts: &[&'a FlowPart]) -> Vec<Packet<'a>> {
     let numbered = parts
         .iter()
         .enumerate()
         .flat_map(|(number, part)| part.records.packets().map(move |packet| (number, packet)));
-    let (mut all, mut distinct) = (Vec::from_iter(numbered), Vec::new());
-    all.sort_by_key(|(_, packet)| packet.stamp_ns);
-    for simultaneous in all.chunk_by(|(_, one), (_, other)| one.stamp_ns == other.stamp_ns) {
-        if let [(_, only)] = simultaneous {
-            distinct.push(*only);
-            continue;
-        }
-        // The wire itself may have carried a frame twice.
-        let (mut repeats, mut places) = (HashMap::new(), HashMap::new());
-        for (part, packet) in simultaneous {
-            let identity = identity(*packet);
-            let repeat = *repeats
-                .entry((part, identity))
-                .and_modify(|count| *count += 1)
-                .or_insert(0usize);
-            let place = *places.entry((identity, repeat)).or_insert(distinct.len());
-            match distinct.get_mut(place) {
-                Some(known) if known.bytes.len() < packet.bytes.len() => *known = *packet,
-                Some(_) => {}
-                None => distinct.push(*packet),
-            }
-        }
-    }
-    distinct
+    distinct(numbered).into_iter().map(|(_, packet)| packet).collect()
 }
 
 /// The gaps of the parts that no other part fills. Counts stay only where they cannot be too high.

@@ -21,8 +21,8 @@ use trawl_history::archive::{Deposit, FlowKey};
 
 use super::follower::TapState;
 use crate::overload::ShuntPeriods;
-use crate::past::PastReader;
-use crate::past::worker::Worker;
+use crate::past::Past;
+use crate::worker::Worker;
 use collector::Excerpt;
 use plan::SubjectPlan;
 use rounds::{Rounds, Safety};
@@ -66,7 +66,7 @@ type Pass = (Vec<(PlanKey, Excerpt)>, u64);
 
 /// The contexts that a tap has yet to store.
 pub(super) struct Contexts {
-    past: Arc<PastReader>,
+    past: Arc<Past>,
     plans: BTreeMap<PlanKey, SubjectPlan>,
     worker: Worker<Pass>,
     rounds: Rounds,
@@ -75,7 +75,7 @@ pub(super) struct Contexts {
 }
 
 impl Contexts {
-    pub fn new(past: Arc<PastReader>, is_stepped: bool) -> Self {
+    pub fn new(past: Arc<Past>, is_stepped: bool) -> Self {
         Self {
             past,
             plans: BTreeMap::new(),

@@ -9,9 +9,9 @@ use super::follower::{Follower, Now};
 use super::followers::Followers;
 use super::messages::FollowerId;
 use super::pace::ReadPace;
-use crate::past::PastReader;
-use crate::past::flows_on_disk::{FlowQuery, FoundFlow, PassLimits};
-use crate::past::worker::Worker;
+use crate::archive::flow_search::{FlowQuery, FoundFlow, PassLimits, search};
+use crate::past::Past;
+use crate::worker::Worker;
 
 const MAX_PASS_FLOWS: usize = 1024;
 const PASS_TIME: Duration = Duration::from_secs(9);
@@ -27,7 +27,7 @@ const MAX_WAITING_BYTES: usize = 32 << 20;
 type Answers = (Vec<(FollowerId, FoundFlow)>, u64);
 
 pub(super) struct DiskQueries {
-    past: Arc<PastReader>,
+    past: Arc<Past>,
     worker: Worker<Answers>,
     /// Since when each waits, and its query until a pass has taken it.
     waiting: BTreeMap<FollowerId, (Instant, Option<FlowQuery>)>,
@@ -38,7 +38,7 @@ pub(super) struct DiskQueries {
 }
 
 impl DiskQueries {
-    pub fn new(past: Arc<PastReader>, is_stepped: bool) -> Self {
+    pub fn new(past: Arc<Past>, is_stepped: bool) -> Self {
         Self {
             past,
             worker: Worker::new(is_stepped),
@@ -117,7 +117,7 @@ impl DiskQueries {
         let past = Arc::clone(&self.past);
         self.began_at = Some(now);
         self.worker.start(move || {
-            let (found, optional_bytes) = past.read_flows(&queries, limits);
+            let (found, optional_bytes) = search(&past, &queries, limits);
             (ids.into_iter().zip(found).collect(), optional_bytes)
         });
     }

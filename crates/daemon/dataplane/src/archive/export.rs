@@ -2,36 +2,24 @@
 
 use std::fs::File;
 
-use trawl_control::{ArchivePart, Authentication, Ended, Omission, OmissionCause, StopReason, Unfollowed};
+use trawl_control::{ArchivePart, Authentication, OmissionCause, StopReason, Unfollowed};
 use trawl_filter::{Fragment, Selection};
 use trawl_history::Packet;
-use trawl_history::archive::{Gap, StoredFlow};
+use trawl_history::archive::StoredFlow;
 use trawl_pcapng::write;
 
 use super::assembly::{AssembledFlow, assemble, has_close};
-use super::{ExportedContext, gaps, limit};
+use super::{ExportedContext, limit};
 use crate::buffers::packet_blocks::PacketSummary;
 use crate::capture::CaptureSpec;
+use crate::capture::backfill::Exported;
 use crate::capture::balance::Counts;
 use crate::capture::destination::{CaptureTimes, Destination};
-use crate::capture::recent_frames::RecentFrames;
-use crate::capture::statistics::MeasuredLosses;
+use crate::capture::encoder::PacketEncoder;
 use crate::capture::window::Ending;
+use crate::gaps;
 
-/// Memory for finding duplicates.
-const RECENT_BYTES: usize = 256 << 10;
 const PACKETS_PER_WRITE: usize = 1024;
-/// Beyond this, the gaps that are closest to each other become one.
-const MAX_GAPS: usize = 32;
-
-/// A finished file.
-#[derive(Clone, Debug)]
-pub struct ExportedFlow {
-    /// The start of the flow, and the time from which the file has packets of it.
-    pub requested_from_ns: u64,
-    pub covered_from_ns: u64,
-    pub ended: Ended,
-}
 
 /// Ignores the times of `spec`. `now_ns` becomes the start and the end of the capture's run.
 #[must_use]
@@ -41,7 +29,7 @@ pub fn export_flow(
     spec: &CaptureSpec,
     file: File,
     now_ns: u64,
-) -> ExportedFlow {
+) -> Exported {
     let AssembledFlow {
         window,
         mut packets,
@@ -61,15 +49,7 @@ pub fn export_flow(
         .filter(|_| context.is_none())
         .unwrap_or(window.start);
 
-    let mut destination = Destination::new(
-        spec,
-        file,
-        MeasuredLosses {
-            ring: true,
-            nic: true,
-        },
-        Box::new(drop),
-    );
+    let mut destination = Destination::without_engine(spec, file);
     let frames = packets.len() as u64;
     let duplicates = select(&mut packets, spec);
     let size = |packet: &Packet<'_>| write::packet_length(packet.bytes.len(), None);
@@ -135,8 +115,8 @@ pub fn export_flow(
     ended.notes.context = part;
     let mut stated = Vec::from_iter(gaps.extract_if(.., |gap| gap.cause == OmissionCause::OpeningMissing));
     stated.extend(gaps::within(&gaps, &(flow_from_ns..u64::MAX)));
-    ended.notes.omissions = omissions(stated);
-    ExportedFlow {
+    ended.notes.omissions = gaps::omissions(stated);
+    Exported {
         requested_from_ns,
         covered_from_ns,
         ended,
@@ -167,9 +147,9 @@ fn write_packets(flow: &[Packet<'_>], context: &[Packet<'_>], destination: &mut 
     }
 }
 
-/// Applies the filter and the snaplen. Returns the number of duplicates, if they are dropped.
+/// Applies the filter, drops duplicates, and applies the snaplen. Returns the number of duplicates, if they are dropped.
 fn select(packets: &mut Vec<Packet<'_>>, spec: &CaptureSpec) -> Option<u64> {
-    // A frame that the policy's snaplen has cut may lack the headers that the filter tests, and may differ further on.
+    // A frame that the policy's snaplen has cut may lack the headers that the filter tests.
     let is_cut = |packet: &Packet<'_>| packet.bytes.len() < packet.wire_length as usize;
     let mut selection = Selection::from(spec.filter.clone());
     packets.retain(|packet| {
@@ -178,15 +158,12 @@ fn select(packets: &mut Vec<Packet<'_>>, spec: &CaptureSpec) -> Option<u64> {
             || is_later_fragment(packet)
             || (is_cut(packet) && lacks_headers())
     });
-    let duplicates = spec.drop_duplicates.then(|| {
-        let (mut recent, matched) = (RecentFrames::new(RECENT_BYTES), packets.len());
-        packets.retain(|packet| is_cut(packet) || !recent.is_duplicate(&packet.into()));
-        (matched - packets.len()) as u64
-    });
-    for packet in packets {
-        packet.bytes = &packet.bytes[..packet.bytes.len().min(spec.max_kept())];
-    }
-    duplicates
+    let mut encoder = PacketEncoder::new(spec, 0);
+    *packets = packets
+        .iter()
+        .filter_map(|packet| encoder.admit(packet))
+        .collect();
+    encoder.duplicates()
 }
 
 /// The archive has matched such a frame to its flow. A filter cannot, if it is of a tunnel and precedes its first fragment.
@@ -194,15 +171,4 @@ fn is_later_fragment(packet: &Packet<'_>) -> bool {
     let mut is_later = false;
     Fragment::visit(packet.bytes, |fragment| is_later |= !fragment.is_first);
     is_later
-}
-
-pub(crate) fn omissions(gaps: Vec<Gap>) -> Vec<Omission> {
-    let omission = |gap: Gap| Omission {
-        cause: gap.cause,
-        from_ns: gap.period.start,
-        until_ns: gap.period.end,
-        interface: gap.interface,
-        packets: Some(gap.packets).filter(|count| *count > 0),
-    };
-    gaps::at_most(gaps, MAX_GAPS).into_iter().map(omission).collect()
 }

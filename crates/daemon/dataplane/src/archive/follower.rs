@@ -19,9 +19,10 @@ use trawl_history::{Loss, Packet};
 use trawl_proof::{Connection, Decoder, FlowKind};
 
 use super::archiver::DROPS_JOINED_NS;
-use super::frame_index::FlowTag;
 use super::messages::{FollowerId, WantedPast};
-use super::{SAME_STAMP_NS, STAMP_DELAY_NS, gaps, limit};
+use super::{SAME_STAMP_NS, STAMP_DELAY_NS, limit};
+use crate::flow_tag::FlowTag;
+use crate::gaps;
 use crate::ring::queue::Frame;
 pub(super) use parts::TapState;
 pub(super) use parts::divide;

@@ -9,10 +9,10 @@ use trawl_control::{ArchiveEvent, ArchiveRule};
 use trawl_history::archive::{Deposit, Gap, weight};
 
 use super::follower::{EvictedRules, Follower, Now, OpenFlow, TapState, hash_of};
-use super::frame_index::{FlowTag, TagMap};
 use super::messages::{FollowerId, QueuePast, ToSink, WantedPast};
+use crate::archive::flow_search::{FlowQuery, FoundFlow};
+use crate::flow_tag::{FlowTag, TagMap};
 use crate::past::flows_in_memory::FlowsInMemory;
-use crate::past::flows_on_disk::{FlowQuery, FoundFlow};
 use crate::ring::flow_history::{Chunk, FlowHistory};
 
 const MAX_FOLLOWERS: usize = 32_768;

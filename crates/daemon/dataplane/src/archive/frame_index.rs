@@ -2,12 +2,12 @@
 
 mod layers;
 
-use std::collections::{HashMap, VecDeque};
-use std::hash::{BuildHasherDefault, Hasher};
+use std::collections::VecDeque;
 use std::ops::Range;
 
 use trawl_filter::Datagram;
 
+use crate::flow_tag::{FlowTag, TagFilter};
 use crate::ring::history::{Position, QueueHistory};
 use crate::ring::queue::Frame;
 
@@ -15,68 +15,6 @@ const PAGE_FRAMES: usize = 1024;
 /// It has an entry for so many bytes of the history, up to [`MAX_FRAMES`].
 const BYTES_PER_FRAME: u64 = 128;
 const MAX_FRAMES: u64 = 4 << 20;
-
-/// The upper 48 bits of a flow's hash.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub(crate) struct FlowTag(u64);
-
-impl FlowTag {
-    #[inline]
-    pub fn of(hash: u64) -> Self {
-        Self(hash & !0xffff)
-    }
-
-    pub fn bits(self) -> u64 {
-        self.0
-    }
-}
-
-/// Tags are secret hashes already.
-#[derive(Default)]
-pub(crate) struct TagHasher(u64);
-
-impl Hasher for TagHasher {
-    #[inline]
-    fn write(&mut self, bytes: &[u8]) {
-        self.0 = u64::from_ne_bytes(bytes.try_into().unwrap_or_default());
-    }
-
-    #[inline]
-    fn finish(&self) -> u64 {
-        self.0 ^ self.0 >> 16
-    }
-}
-
-pub(crate) type TagMap<V> = HashMap<FlowTag, V, BuildHasherDefault<TagHasher>>;
-
-/// Rejects most hashes that are not among some tags, several times faster than a map.
-#[derive(Debug)]
-pub(crate) struct TagFilter([u64; Self::WORDS]);
-
-impl TagFilter {
-    const WORDS: usize = 64;
-    const EMPTY: Self = Self([0; Self::WORDS]);
-
-    pub fn of<V>(map: &TagMap<V>) -> Self {
-        let mut filter = Self::EMPTY;
-        map.keys().for_each(|tag| filter.insert(tag.0));
-        filter
-    }
-
-    #[inline]
-    fn insert(&mut self, hash: u64) {
-        self.0[(hash >> 58) as usize] |= 1 << (hash >> 52 & 63);
-    }
-
-    #[inline]
-    pub fn may_have(&self, hash: u64) -> bool {
-        self.0[(hash >> 58) as usize] & 1 << (hash >> 52 & 63) != 0
-    }
-
-    fn intersects(&self, other: &Self) -> bool {
-        self.0.iter().zip(&other.0).any(|(own, other)| own & other != 0)
-    }
-}
 
 #[derive(Debug)]
 struct Page {
@@ -135,7 +73,7 @@ impl FrameIndex {
         }
         if let Some(page) = self.pages.back_mut() {
             page.entries
-                .push(FlowTag::of(hash).0 | u64::from(wire_length.min(0xffff)));
+                .push(FlowTag::of(hash).bits() | u64::from(wire_length.min(0xffff)));
             page.records.push(record);
             page.tags.insert(hash);
         }

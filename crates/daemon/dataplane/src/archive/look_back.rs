@@ -6,10 +6,11 @@ use std::sync::Arc;
 use trawl_control::OmissionCause;
 use trawl_history::archive::Gap;
 
-use super::frame_index::{FlowTag, FrameIndex, TagFilter, TagMap};
+use super::frame_index::FrameIndex;
 use super::limit;
 use super::messages::{FollowerId, QueuePast, SharedState, WantedPast};
 use crate::clock::EVENT_PRECISION_NS;
+use crate::flow_tag::{FlowTag, TagFilter, TagMap};
 use crate::ring::history::{Position, QueueHistory};
 
 /// The work of one step: entries of the index, and frames to copy.

@@ -7,8 +7,8 @@ use trawl_control::validation::TOP_PRIORITY;
 use trawl_control::{ArchiveEvent, Omission};
 use trawl_history::archive::{Gap, Records};
 
-use super::frame_index::FlowTag;
 use crate::capture::loss_samples::{LossSample, LossSamples};
+use crate::flow_tag::FlowTag;
 use crate::ring::flow_history::Chunk;
 
 /// The number of a follower. Later ones have higher numbers.

@@ -4,9 +4,9 @@ use std::time::{Duration, Instant};
 
 use serde::{Deserialize, Serialize};
 
-use super::archiver::ArchiveTarget;
 use super::context::plan::SubjectPlan;
 use super::follower::OpenFlow;
+use crate::past::ArchiveTarget;
 
 /// A kill loses the flows that have begun within this time.
 const MIN_INTERVAL: Duration = Duration::from_secs(2);

@@ -9,10 +9,11 @@ use std::sync::mpsc::Sender;
 use trawl_control::OmissionCause;
 use trawl_history::archive::Gap;
 
-use super::frame_index::{FlowTag, FrameIndex, TagMap};
+use super::frame_index::FrameIndex;
 use super::look_back::LookBack;
 use super::messages::{FollowerId, SharedState, ToArchiver, ToSink};
 use crate::capture::loss_samples::{LossSample, LossSamples};
+use crate::flow_tag::{FlowTag, TagMap};
 use crate::ring::flow_history::{Chunk, Record};
 use crate::ring::history::QueueHistory;
 

@@ -15,10 +15,10 @@ use trawl_history::archive::{Deposit, FlowKey, Gap, StoredFlow};
 use super::assembly::assemble;
 use super::follower::{Now, TapState, hash_of};
 use super::followers::Followers;
-use super::frame_index::FlowTag;
 use super::limit;
 use super::messages::{QueuePast, ToSink};
 use crate::capture::statistics::MeasuredLosses;
+use crate::flow_tag::FlowTag;
 use crate::ring::flow_history::{Chunk, FlowHistory, Record};
 use crate::ring::queue::Frame;
 

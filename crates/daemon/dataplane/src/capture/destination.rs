@@ -5,11 +5,10 @@ use std::mem::take;
 use std::time::{Duration, Instant};
 
 use trawl_control::{CaptureNotes, Ended, StopReason};
-use trawl_history::Totals;
 use trawl_pcapng::write::WrittenPacket;
 
-use super::balance::Counts;
-use super::flow_starts::FlowStarts;
+use super::balance::{Counts, PastPart};
+use super::encoder::Encoded;
 use super::output_file::OutputFile;
 use super::statistics::{self, MeasuredLosses};
 use super::window::Ending;
@@ -20,12 +19,6 @@ use crate::buffers::packet_blocks::PacketSummary;
 const WORTHWHILE_BYTES: usize = 1 << 20;
 /// How long gathered packets wait for more.
 const MAX_GATHERING: Duration = Duration::from_millis(50);
-
-/// What was counted of the part from disk.
-pub(crate) struct DiskTotals {
-    pub totals: Totals,
-    pub duplicates: Option<u64>,
-}
 
 /// When a capture began.
 #[derive(Clone, Copy, Debug)]
@@ -51,9 +44,10 @@ pub(crate) struct Destination {
     /// Statistics of those that are gathered for a direct write, and when that is due.
     gathered: PacketSummary,
     flush_at: Option<Instant>,
-    pub disk: Option<DiskTotals>,
-    /// Its blocks are written with the header.
-    flow_starts: Option<FlowStarts>,
+    /// The parts before the history in memory, the oldest first.
+    pub past: Vec<PastPart>,
+    /// The packets that are written with the header.
+    first: Encoded,
     on_end: OnEnd,
 }
 
@@ -71,10 +65,19 @@ impl Destination {
             packets: PacketSummary::default(),
             gathered: PacketSummary::default(),
             flush_at: None,
-            disk: None,
-            flow_starts: None,
+            past: Vec::new(),
+            first: Encoded::default(),
             on_end,
         }
+    }
+
+    /// The file of an export, whose losses are those that the stores have recorded.
+    pub fn without_engine(spec: &CaptureSpec, file: File) -> Self {
+        let measured = MeasuredLosses {
+            ring: true,
+            nic: true,
+        };
+        Self::new(spec, file, measured, Box::new(drop))
     }
 
     /// The bytes that are left for packets.
@@ -82,16 +85,16 @@ impl Destination {
         self.room
     }
 
-    /// Makes room for the statistics of a part from disk. Returns the bytes that are left for packets.
-    pub fn reserve_disk_note(&mut self) -> u64 {
+    /// Makes room for the statistics of a part from disk.
+    pub fn reserve_disk_note(&mut self) {
         self.room = self.room.saturating_sub(statistics::DISK_NOTE_BYTES as u64);
-        self.room
     }
 
     /// Makes these the first packets of the file.
-    pub fn begin_with(&mut self, part: FlowStarts) {
-        self.room = self.room.saturating_sub(part.blocks.len() as u64);
-        self.flow_starts = Some(part);
+    pub fn begin_with(&mut self, first: Encoded, part: PastPart) {
+        self.room = self.room.saturating_sub(first.blocks.len() as u64);
+        self.first = first;
+        self.past.push(part);
     }
 
     pub fn write_header(&mut self) {
@@ -99,10 +102,9 @@ impl Destination {
             return;
         };
         self.file.append(&header);
-        if let Some(part) = &mut self.flow_starts
-            && self.file.append(&take(&mut part.blocks))
-        {
-            self.packets.add(part.packets);
+        let first = take(&mut self.first);
+        if !first.blocks.is_empty() && self.file.append(&first.blocks) {
+            self.packets.add(first.packets);
         }
     }
 
@@ -200,23 +202,17 @@ impl Destination {
                 message: None,
             };
         }
-        if let Some(disk) = &mut self.disk {
-            let earlier = self.flow_starts.as_ref().map_or(0, |part| part.packets.packets);
-            let has_memory_part =
-                ending.at_ns > from_ns || self.packets.packets > earlier + disk.totals.part.packets;
-            let later = if has_memory_part { counts } else { Counts::none() };
-            disk.totals.part.has_uncounted_losses = disk.totals.is_lower_bound(later.lost_before_receiving());
-            counts = later.with_disk(disk);
-            from_ns = disk.totals.from_ns;
+        let from_past = self.past.iter().map(|part| part.written).reduce(|a, b| a + b);
+        if ending.at_ns <= from_ns && from_past >= Some(self.packets.packets) {
+            counts = counts.emptied(self.past.iter().any(|part| part.disk.is_some()));
         }
-        if let Some(part) = &self.flow_starts {
-            counts = counts.with_flow_starts(part);
-            from_ns = part.from_ns;
+        for part in self.past.iter_mut().rev() {
+            (counts, from_ns) = (counts.with_past(part), part.from_ns);
         }
         counts.is_full = (counts.is_full || self.full_at_ns.is_some()) && self.file.failure().is_none();
         let balance = counts.balance(self.packets.packets);
         debug_assert!(balance.adds_up(), "{balance:?}");
-        let disk = self.disk.map(|disk| disk.totals.part);
+        let disk = self.past.pop().and_then(|part| Some(part.disk?.part));
         let window = from_ns..ending.at_ns.max(from_ns);
         let closing = statistics::block(self.measured, window, &balance, disk.as_ref(), clock_source);
         self.file.append(&closing);

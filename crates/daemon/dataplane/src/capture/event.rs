@@ -7,7 +7,7 @@ use trawl_control::validation::MAX_JOINED;
 use trawl_control::{CaptureNotes, Coverage, Join, StopReason};
 use trawl_filter::Filter;
 
-use super::past::{Budget, Omitted, Past, PastFilter, Plan};
+use super::past::{Budget, EventPast, Omitted, PastFilter, Plan};
 use super::window::Window;
 use crate::clock;
 
@@ -58,7 +58,7 @@ struct State {
 #[derive(Debug)]
 pub(crate) struct EventCapture {
     pub name: String,
-    pub past: Past,
+    pub past: EventPast,
     /// For the part in memory.
     plan: Plan,
     pub disk_budget: Budget,
@@ -68,7 +68,7 @@ pub(crate) struct EventCapture {
 
 impl EventCapture {
     /// `budget` is for the whole past, and `plan` for its part in memory.
-    pub fn new(name: String, past: Past, budget: Budget, plan: Plan, queues: usize) -> Self {
+    pub fn new(name: String, past: EventPast, budget: Budget, plan: Plan, queues: usize) -> Self {
         Self {
             name,
             past,

@@ -1,33 +1,30 @@
-//! The part of a capture that comes from the flow history, and what the file lacks in that time.
+//! The few packets that an event or the present takes from the flow history and the archive, and what the file lacks in that time.
 
 #[cfg(test)]
 mod tests;
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
-use std::ops::Range;
+use std::hash::{BuildHasher, RandomState};
+use std::ops::{ControlFlow, Range};
 
 use trawl_control::{Omission, OmissionCause};
-use trawl_filter::IndexKey;
-use trawl_filter::Selection;
-use trawl_history::{Keys, Packet, Selector};
+use trawl_filter::{Selection, mirrored_frame};
+use trawl_history::archive::Gap;
+use trawl_history::{Keys, Packet};
 use trawl_pcapng::write;
 use trawl_proof::Periods;
 
 use super::CaptureSpec;
-use super::past::{EventFlow, Past};
-use super::recent_frames::RecentFrames;
-use crate::buffers::packet_blocks::PacketSummary;
-use crate::past::starts::StartsRead;
+use super::balance::PastPart;
+use super::encoder::{Encoded, PacketEncoder};
+use super::past::{EventFlow, EventPast};
+use crate::gaps;
+use crate::past::{Recorded, Selector};
 use crate::ring::flow_history::whole_second;
-use crate::ring::queue::Frame;
 
 /// The part waits in memory for its file.
 const MAX_BYTES: u64 = 4 << 20;
-/// Memory for finding duplicates.
-const RECENT_BYTES: usize = 256 << 10;
-/// Of one cause. The last one includes all later ones.
-const MAX_OMISSIONS: usize = 16;
 
 /// What the part may take of the room of a file.
 pub(crate) fn room_within(room: u64) -> u64 {
@@ -35,46 +32,37 @@ pub(crate) fn room_within(room: u64) -> u64 {
 }
 
 /// The first packets of a file.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(crate) struct FlowStarts {
-    pub from_ns: u64,
-    pub blocks: Vec<u8>,
-    pub packets: PacketSummary,
-    pub duplicates: u64,
+    pub encoded: Encoded,
+    pub part: PastPart,
     pub omissions: Vec<Omission>,
+    pub is_unauthenticated: bool,
 }
 
-/// A matching frame. They are ordered as in the file.
+/// A matching frame. Frames are ordered as in the file.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct CollectedFrame {
     stamp_ns: u64,
     /// Keeps frames with equal stamps in the order of their queue.
     number: u64,
-    queue: Option<u32>,
+    queue: Option<u16>,
     wire_length: u32,
     bytes: Vec<u8>,
-    is_archived: bool,
+    /// A hash of the whole frame, by which duplicates are found after the snaplen has cut `bytes`.
+    digest: Option<[u8; 8]>,
 }
 
 impl CollectedFrame {
-    /// Whether another store, or another rule's part of the archive, has given the same frame with at least as many bytes.
-    fn is_replaced_by(&self, other: &Self) -> bool {
-        let rank = |frame: &Self| (frame.bytes.len(), !frame.is_archived);
-        (self.is_archived || other.is_archived)
-            && (self.stamp_ns, self.wire_length) == (other.stamp_ns, other.wire_length)
-            && rank(other) > rank(self)
-            && other.bytes.starts_with(&self.bytes)
-    }
-
     fn size(&self) -> u64 {
-        write::packet_length(self.bytes.len(), self.queue) as u64
+        write::packet_length(self.bytes.len(), self.queue.map(u32::from)) as u64
     }
 }
 
 /// Collects matching frames within a size. The event's flow keeps its oldest frames, and other flows their newest.
 pub(crate) struct Collector<'a> {
     spec: &'a CaptureSpec,
-    past: Option<&'a Past>,
+    past: Option<&'a EventPast>,
     selection: Selection,
     flow: Option<EventFlow>,
     period: Range<u64>,
@@ -85,14 +73,13 @@ pub(crate) struct Collector<'a> {
     count: u64,
     /// Frames of other flows are kept from this time on.
     others_from_ns: u64,
-    /// The stamp of the oldest frame that it has taken from the archive.
-    archived_from_ns: u64,
+    hasher: RandomState,
     /// When the event's flow lacks frames.
     hole: Option<Range<u64>>,
 }
 
 impl<'a> Collector<'a> {
-    pub fn new(spec: &'a CaptureSpec, past: Option<&'a Past>, period: Range<u64>, room: u64) -> Self {
+    pub fn new(spec: &'a CaptureSpec, past: Option<&'a EventPast>, period: Range<u64>, room: u64) -> Self {
         Self {
             spec,
             past,
@@ -105,27 +92,28 @@ impl<'a> Collector<'a> {
             others: BinaryHeap::new(),
             bytes: 0,
             count: 0,
-            archived_from_ns: u64::MAX,
+            hasher: RandomState::new(),
             hole: None,
         }
     }
 
-    fn insert(&mut self, frame: &Frame<'_>, is_own: bool, queue: Option<u32>, is_archived: bool) {
-        let stamp_ns = frame.stamp_ns;
+    fn insert(&mut self, packet: &Packet<'_>, is_own: bool) {
+        let (stamp_ns, length) = (packet.stamp_ns, packet.bytes.len());
         if !self.period.contains(&stamp_ns) || (!is_own && stamp_ns < self.others_from_ns) {
             return;
         }
         self.count += 1;
-        if is_archived {
-            self.archived_from_ns = self.archived_from_ns.min(stamp_ns);
-        }
+        let needs_digest = self.spec.drop_duplicates
+            && length > self.spec.max_kept()
+            && length >= packet.wire_length as usize;
+        let compared = needs_digest.then(|| mirrored_frame(packet.bytes).unwrap_or(packet.bytes));
         let kept = CollectedFrame {
             stamp_ns,
             number: self.count,
-            queue,
-            wire_length: frame.wire_length,
-            bytes: frame.bytes[..frame.bytes.len().min(self.spec.max_kept())].into(),
-            is_archived,
+            queue: packet.queue,
+            wire_length: packet.wire_length,
+            bytes: packet.bytes[..length.min(self.spec.max_kept())].into(),
+            digest: compared.map(|bytes| self.hasher.hash_one(bytes).to_ne_bytes()),
         };
         self.bytes += kept.size();
         if is_own {
@@ -134,21 +122,6 @@ impl<'a> Collector<'a> {
             self.others.push(Reverse(kept));
         }
         self.shrink();
-    }
-
-    /// Returns whether it has kept the frame.
-    pub fn add_archived(&mut self, packet: &Packet<'_>) -> bool {
-        let count = self.count;
-        self.offer(packet, true);
-        self.count > count
-    }
-
-    fn offer(&mut self, packet: &Packet<'_>, is_archived: bool) {
-        let frame = Frame::from(packet);
-        if self.selection.keeps(frame.bytes, frame.wire_length) {
-            let is_own = self.flow.as_mut().is_some_and(|flow| flow.has(&frame));
-            self.insert(&frame, is_own, packet.queue.map(u32::from), is_archived);
-        }
     }
 
     fn shrink(&mut self) {
@@ -175,107 +148,64 @@ impl<'a> Collector<'a> {
         }
     }
 
-    fn omissions(&self, period: &Range<u64>, offered: &StartsRead) -> Vec<Omission> {
-        let unrecorded = offered.without_history();
-        let (recorded, unrecorded) = (unrecorded.missing_in(period), unrecorded.within(period));
-        let mut causes = vec![(OmissionCause::OnlyFlowStarts, recorded)];
-        if let Some(past) = self.past {
-            let unsure = Periods::from_iter(
-                offered
-                    .covered
-                    .missing_in(period)
-                    .into_iter()
-                    .chain(self.hole.clone()),
-            );
-            let asked_from_ns = past.others_from_ns.max(period.start);
-            let others_from_ns = self.others_from_ns.clamp(period.start, period.end);
-            let sure = unsure
-                .missing_in(period)
-                .into_iter()
-                .chain(unrecorded.iter().cloned());
-            causes = vec![
-                (
-                    OmissionCause::OnlyFlowStarts,
-                    Periods::from_iter(sure).missing_in(period),
-                ),
-                (
-                    OmissionCause::NoRoomForOtherFlows,
-                    Vec::from_iter(Some(asked_from_ns..others_from_ns)),
-                ),
-                (
-                    OmissionCause::OnlyOtherFlowStarts,
-                    unsure.missing_in(&(others_from_ns..period.end)),
-                ),
-            ];
-        }
-        causes.push((OmissionCause::NotRecorded, unrecorded));
-        let mut omissions = Vec::new();
-        for (cause, periods) in causes {
-            let until_ns = periods.last().map_or(0, |last| last.end);
-            let stated = periods.into_iter().filter(|period| !period.is_empty());
-            omissions.extend((1..=MAX_OMISSIONS).zip(stated).map(|(count, period)| Omission {
-                cause,
-                from_ns: period.start,
-                until_ns: if count == MAX_OMISSIONS {
-                    until_ns
-                } else {
-                    period.end
-                },
-                interface: None,
-                packets: None,
-            }));
-        }
-        omissions
+    fn gaps(&self, period: &Range<u64>, recorded: &Recorded) -> Vec<Gap> {
+        let Some(past) = self.past else {
+            return recorded.gaps(period, &period.clone().into());
+        };
+        let mut gaps = recorded.gaps(period, &Periods::from_iter(self.hole.clone()));
+        let others_from_ns = self.others_from_ns.clamp(period.start, period.end);
+        let with_whole_flow = gaps::periods(&gaps).missing_in(&(others_from_ns..period.end));
+        gaps.extend(gaps::explain(
+            with_whole_flow,
+            &[],
+            OmissionCause::OnlyOtherFlowStarts,
+        ));
+        let without_room = past.others_from_ns.max(period.start)..others_from_ns;
+        gaps.push(Gap::new(OmissionCause::NoRoomForOtherFlows, without_room));
+        gaps
     }
 
     /// `None` when no frame matches.
-    pub fn finish(self, offered: &StartsRead) -> Option<FlowStarts> {
-        let from_ns = match self.past {
-            Some(_) => self.period.start,
-            None => self.period.start.max(self.others_from_ns),
+    pub fn finish(self, recorded: &Recorded) -> Option<FlowStarts> {
+        let stored_from_ns = recorded.stored.span().map(|span| span.start);
+        let oldest_ns = stored_from_ns
+            .into_iter()
+            .chain(recorded.archived_from_ns)
+            .min()?;
+        let from_ns = if self.past.is_some() {
+            self.period.start
+        } else {
+            self.others_from_ns
         };
-        let from_ns = from_ns.max(offered.from_ns.min(self.archived_from_ns));
-        if from_ns >= self.period.end {
-            return None;
-        }
-        let mut part = FlowStarts {
-            from_ns,
-            omissions: self.omissions(&(from_ns..self.period.end), offered),
-            ..FlowStarts::default()
-        };
+        let period = Some(from_ns.max(oldest_ns)..self.period.end).filter(|period| !period.is_empty())?;
+        let omissions = gaps::omissions(self.gaps(&period, recorded));
         let mut frames = self.own.into_vec();
         frames.extend(self.others.into_iter().map(|Reverse(kept)| kept));
-        frames.retain(|kept| kept.stamp_ns >= from_ns);
+        frames.retain(|kept| kept.stamp_ns >= period.start);
         frames.sort_unstable();
-        let mut recent = self.spec.drop_duplicates.then(|| RecentFrames::new(RECENT_BYTES));
-        let distinct = frames
-            .chunk_by(|one, other| one.stamp_ns == other.stamp_ns)
-            .flat_map(|same| {
-                let has_archived = same.iter().any(|frame| frame.is_archived);
-                same.iter().filter(move |frame| {
-                    !has_archived || !same.iter().any(|other| frame.is_replaced_by(other))
-                })
-            });
-        for kept in distinct {
-            let packet = Packet {
+        let mut encoder = PacketEncoder::new(self.spec, self.room);
+        for kept in &frames {
+            let packet = |bytes| Packet {
                 stamp_ns: kept.stamp_ns,
                 wire_length: kept.wire_length,
-                queue: kept.queue.map(|queue| queue as u16),
-                bytes: &kept.bytes,
+                queue: kept.queue,
+                bytes,
             };
-            let is_cut = kept.bytes.len() < kept.wire_length as usize;
-            // Frames that snaplen has cut may differ further on.
-            if !is_cut
-                && recent
-                    .as_mut()
-                    .is_some_and(|recent| recent.is_duplicate(&Frame::from(&packet)))
+            if !kept
+                .digest
+                .as_ref()
+                .is_some_and(|digest| encoder.is_duplicate(&packet(&digest[..])))
             {
-                part.duplicates += 1;
-                continue;
+                // The collector has kept only what has room.
+                let _ = encoder.push(&packet(&kept.bytes));
             }
-            part.packets.encode(&packet, &mut part.blocks);
         }
-        (part.packets.packets > 0).then_some(part)
+        (encoder.written > 0).then(|| FlowStarts {
+            part: encoder.part(period.start),
+            encoded: encoder.encoded,
+            omissions,
+            is_unauthenticated: recorded.unauthenticated.overlaps(&period),
+        })
     }
 }
 
@@ -283,21 +213,31 @@ impl Selector for Collector<'_> {
     fn may_match(&self, period: &Range<u64>, keys: Keys<'_>) -> bool {
         self.past.is_some_and(|past| keys.may_match(&past.flow))
             || (period.end > self.others_from_ns && keys.may_match(&self.spec.filter))
-            || (self.selection.follows_fragments() && keys.has(IndexKey::Fragment))
+            || (self.selection.follows_fragments() && keys.has_fragments())
     }
 
-    fn add(&mut self, packet: &Packet<'_>, marks_bulk: bool) {
-        let frame = Frame::from(packet);
-        if marks_bulk {
-            // Other VLANs and the later fragments of other flows share the mark of the event's flow.
-            if self
-                .past
-                .is_some_and(|past| past.flow.matches(frame.bytes, frame.wire_length))
-            {
-                self.add_hole(frame.stamp_ns..whole_second(frame.stamp_ns).end);
-            }
-        } else {
-            self.offer(packet, false);
+    fn may_want(&self, packet: &Packet<'_>) -> bool {
+        let may_keep = |selection: &Selection| selection.may_keep(packet.bytes, packet.wire_length);
+        may_keep(&self.selection)
+            && (packet.stamp_ns >= self.others_from_ns
+                || self.flow.as_ref().is_some_and(|flow| may_keep(&flow.selection)))
+    }
+
+    fn add(&mut self, packet: &Packet<'_>) -> ControlFlow<()> {
+        if self.selection.keeps(packet.bytes, packet.wire_length) {
+            let is_own = self.flow.as_mut().is_some_and(|flow| flow.has(&packet.into()));
+            self.insert(packet, is_own);
+        }
+        ControlFlow::Continue(())
+    }
+
+    fn add_mark(&mut self, mark: &Packet<'_>) {
+        // Other VLANs and the later fragments of other flows share the mark of the event's flow.
+        if self
+            .past
+            .is_some_and(|past| past.flow.matches(mark.bytes, mark.wire_length))
+        {
+            self.add_hole(mark.stamp_ns..whole_second(mark.stamp_ns).end);
         }
     }
 }

@@ -8,11 +8,13 @@
 mod tests;
 
 use std::collections::VecDeque;
+use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
 use trawl_control::{Omission, OmissionCause};
 use trawl_filter::{Filter, Selection, decode};
+use trawl_history::Keys;
 
 use crate::ring::queue::Frame;
 
@@ -23,7 +25,7 @@ const START_SHARE: u64 = 8;
 
 /// The packets from before an event that its capture asks for.
 #[derive(Clone, Debug)]
-pub(crate) struct Past {
+pub(crate) struct EventPast {
     /// Matches the event's flow.
     pub flow: Filter,
     pub vlans: Vec<u16>,
@@ -32,15 +34,29 @@ pub(crate) struct Past {
     pub until_ns: u64,
 }
 
+impl EventPast {
+    /// Whether a block on disk matters to a reader that discards the event's flow and the other flows before these times.
+    pub fn needs_block(
+        &self,
+        period: &Range<u64>,
+        keys: Keys<'_>,
+        flow_from_ns: u64,
+        others_from_ns: u64,
+    ) -> bool {
+        period.end > others_from_ns
+            || (period.end > flow_from_ns && (keys.may_match(&self.flow) || keys.has_fragments()))
+    }
+}
+
 /// Tells the frames of the event's flow from others.
 #[derive(Debug)]
 pub(super) struct EventFlow {
-    selection: Selection,
+    pub selection: Selection,
     vlans: Vec<u16>,
 }
 
 impl EventFlow {
-    pub fn of(past: &Past) -> Self {
+    pub fn of(past: &EventPast) -> Self {
         Self {
             selection: past.flow.clone().into(),
             vlans: past.vlans.clone(),
@@ -156,7 +172,7 @@ pub(crate) struct Survey {
 }
 
 impl Survey {
-    pub fn new(past: &Past, budget: Budget) -> Self {
+    pub fn new(past: &EventPast, budget: Budget) -> Self {
         Self {
             event_flow: EventFlow::of(past),
             others_from_ns: past.others_from_ns,
@@ -237,7 +253,7 @@ impl Survey {
 pub(crate) struct Quota {
     /// All from this time on. 0 when the whole past fits.
     pub from_ns: u64,
-    /// Of the earlier ones, each reader keeps the first so many bytes.
+    /// Of the earlier ones, each reader keeps this many bytes from the start.
     earlier_bytes: u64,
 }
 
@@ -320,7 +336,7 @@ impl Allowance {
         false
     }
 
-    /// The time before which it takes no further packet.
+    /// The time before which the reader takes no further packet.
     fn resumes_at_ns(&self) -> u64 {
         if self.is_spent { self.quota.from_ns } else { 0 }
     }
@@ -331,17 +347,17 @@ impl Allowance {
 pub(crate) struct PastFilter {
     event_flow: EventFlow,
     others_from_ns: u64,
-    /// From this time on it keeps every frame.
+    /// From this time on, every frame is kept.
     open_from_ns: u64,
     flow: Allowance,
     others: Allowance,
     omitted: Arc<Omitted>,
-    /// The frames that it has not kept.
+    /// The number of frames that were not kept.
     pub rejected: u64,
 }
 
 impl PastFilter {
-    pub fn new(past: &Past, plan: &Plan, omitted: Arc<Omitted>) -> Self {
+    pub fn new(past: &EventPast, plan: &Plan, omitted: Arc<Omitted>) -> Self {
         let [flow, others] = [plan.flow, plan.others].map(|quota| Allowance {
             quota,
             is_spent: false,
@@ -392,7 +408,7 @@ impl PastFilter {
         }
     }
 
-    /// The time before which it keeps no further frame of the event's flow.
+    /// The time before which the filter keeps no further frame of the event's flow.
     pub fn flow_resumes_at_ns(&self) -> u64 {
         self.flow.resumes_at_ns()
     }

@@ -82,9 +82,10 @@ pub(crate) struct Window {
     ending: Mutex<Option<Ending>>,
     pub progress: Progress,
     pub event: Option<EventCapture>,
-    /// What packets from the flow history may take of the room, and what the file lacks in their time.
+    /// What packets from the flow history may take of the room, unless the capture reads all stores.
     pub flow_starts_room: u64,
-    pub flow_starts_omissions: OnceLock<Vec<Omission>>,
+    /// What the file lacks of the time before the complete histories.
+    pub earlier_omissions: Mutex<Vec<Omission>>,
     /// See [`CaptureNotes::unauthenticated`].
     pub unauthenticated: AtomicBool,
 }
@@ -109,7 +110,7 @@ impl Window {
             progress: Progress::default(),
             event: None,
             flow_starts_room: 0,
-            flow_starts_omissions: OnceLock::new(),
+            earlier_omissions: Mutex::default(),
             unauthenticated: AtomicBool::new(false),
         }
     }
@@ -161,8 +162,7 @@ impl Window {
 
     pub fn notes(&self) -> CaptureNotes {
         let mut notes = self.event.as_ref().map(EventCapture::notes).unwrap_or_default();
-        let earlier = self.flow_starts_omissions.get().into_iter().flatten();
-        notes.omissions.splice(..0, earlier.cloned());
+        notes.omissions.splice(..0, self.earlier_omissions.lock().clone());
         notes.unauthenticated = self.unauthenticated.load(Ordering::Relaxed);
         notes
     }

@@ -18,7 +18,8 @@ use crate::buffers::merge::{Run, Slice};
 use crate::buffers::merged_queues::{MergedQueues, Numbered, QueueMessage, RequestProgress};
 use crate::buffers::packet_blocks::{FULL_BYTES, PacketBlocks, PacketSummary};
 use crate::ring::queue::Losses;
-use crate::{clock, cpu, threads};
+use crate::worker::init_file_thread;
+use crate::{clock, threads};
 
 /// Totals of one receive thread at the end of a capture.
 #[derive(Debug, Default)]
@@ -82,18 +83,6 @@ pub(crate) fn start(job: WriterConfig) -> std::io::Result<Sender<WriterMessage>>
         }
     })?;
     Ok(out)
-}
-
-/// Moves a thread that only handles files off the CPUs of receive threads, and drops its capabilities, which cannot fail.
-pub(crate) fn init_file_thread() {
-    cpu::avoid_dedicated_cpus();
-    let none = rustix::thread::CapabilitySet::empty();
-    let sets = rustix::thread::CapabilitySets {
-        effective: none,
-        permitted: none,
-        inheritable: none,
-    };
-    let _ = rustix::thread::set_capabilities(None, sets);
 }
 
 type PacketSlice = Slice<Lent<PacketBlocks>>;

@@ -11,7 +11,7 @@ use trawl_history::{DiskRing, Loss, RingAndNic, Run, RunLimits, SharedBytes, Wri
 use crate::buffers::lent::Lent;
 use crate::buffers::merged_queues::{Numbered, RequestProgress};
 use crate::capture::statistics::MeasuredLosses;
-use crate::capture::writer::init_file_thread;
+use crate::worker::init_file_thread;
 use crate::{clock, threads};
 
 /// When CPUs are short, the thread gets a tenth of the time of a receive thread, a capture or a feed.

@@ -7,7 +7,8 @@ use trawl_control::{ArchiveEvent, Omission};
 
 use super::receive_loop::Command;
 use super::{Engine, EngineError};
-use crate::archive::archiver::{ArchiveTarget, Archiver, ArchiverConfig, ArchiverHandle, ArchiverInput};
+use crate::archive::archiver::{Archiver, ArchiverConfig, ArchiverHandle, ArchiverInput};
+use crate::past::ArchiveTarget;
 
 impl Engine {
     /// Archives the flows of valid events. Never blocks; the archive issues a receipt for each.

@@ -7,6 +7,7 @@ use trawl_history::{DiskRing, RunLimits};
 
 use super::receive_loop::Command;
 use super::{Engine, EngineError};
+use crate::capture::backfill::Backfill;
 use crate::capture::destination::Destination;
 use crate::capture::reservation::Claim;
 use crate::capture::{CaptureSpec, RunningCapture};
@@ -64,7 +65,7 @@ impl Engine {
         })
     }
 
-    /// Gives a reservation its file, after writing into it what the flow history and the disk have of the time before it.
+    /// Gives a reservation its file, after writing into that file what the stores have of the time before the reservation.
     pub(super) fn claim(
         &self,
         Claim { mut running, file }: Claim,
@@ -72,18 +73,26 @@ impl Engine {
         mut destination: Destination,
     ) -> Result<RunningCapture, EngineError> {
         let missing = running.requested_from_ns..running.covered_from_ns;
-        let backfill = self.past.plan_backfill(missing);
+        let of_all_stores = (spec.reads_all_stores() && !missing.is_empty()).then(|| {
+            let (wanted, spec) = (missing.clone(), spec.clone());
+            self.read_disks(move |past, deadline| {
+                Backfill::of_all_stores(past, wanted, &spec, Some(deadline))
+            })
+        });
+        // While a disk hangs, the capture still gets what memory has of the flow history.
+        let is_planned = matches!(of_all_stores, Some(Some(_)));
+        let backfill = of_all_stores
+            .flatten()
+            .unwrap_or_else(|| Backfill::of_history(&self.past, missing));
         if let Some(backfill) = &backfill {
             running.covered_from_ns = backfill.period.start;
-            running
-                .window
-                .unauthenticated
-                .fetch_or(backfill.is_unauthenticated(), Ordering::Relaxed);
         }
-        self.add_flow_starts(&mut running, spec, &mut destination);
+        if !is_planned {
+            self.add_flow_starts(&mut running, spec, &mut destination);
+        }
         match backfill {
             Some(backfill) => {
-                backfill.start(spec, destination, Arc::clone(&running.window), file)?;
+                backfill.start(self.past(), spec, destination, Arc::clone(&running.window), file)?;
             }
             None => {
                 if let Some(event) = &running.window.event {

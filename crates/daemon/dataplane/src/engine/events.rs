@@ -13,7 +13,7 @@ use super::{Engine, EngineError};
 use crate::capture::CaptureSpec;
 use crate::capture::event::{EventCapture, EventSpec};
 use crate::capture::output::Output;
-use crate::capture::past::{Budget, Past, Survey};
+use crate::capture::past::{Budget, EventPast, Survey};
 use crate::capture::statistics::DISK_NOTE_BYTES;
 use crate::capture::window::Window;
 use crate::clock::{self, EVENT_PRECISION_NS};
@@ -38,7 +38,7 @@ impl Engine {
         output: &mut Output,
     ) -> Result<EventCapture, EngineError> {
         let from_ns = trigger_ns.saturating_sub(spec.pre_trigger_ns);
-        let past = Past {
+        let past = EventPast {
             flow: event.flow.clone(),
             vlans: event.vlans.clone(),
             others_from_ns: trigger_ns.saturating_sub(event.others_pre_trigger_ns),

@@ -5,7 +5,6 @@ use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use trawl_history::DiskRing;
-use trawl_proof::Periods;
 
 use super::receiver::{ReceiverHandle, refresh};
 use super::{Engine, EngineError};
@@ -14,10 +13,10 @@ use crate::capture::flow_starts::Collector;
 use crate::capture::{CaptureSpec, RunningCapture};
 use crate::clock;
 use crate::disk_history::flow_writer::FlowWriterHandle;
-use crate::past::PastReader;
-use crate::past::worker::Worker;
+use crate::past::{Limits, Past, Stores};
+use crate::worker::Worker;
 
-/// How long a capture reads the disk, and how long it waits for one that hangs. Its newer packets wait in memory meanwhile.
+/// How long a capture reads the disk, and how long it waits for a disk that hangs. The newer packets wait in memory meanwhile.
 const READ_TIME: Duration = Duration::from_secs(3);
 const READ_TIMEOUT: Duration = Duration::from_secs(6);
 /// More than the age of a queue's report.
@@ -35,9 +34,9 @@ impl Engine {
         }
     }
 
-    /// The reader of its past.
+    /// The reader of the tap's past.
     #[must_use]
-    pub fn past(&self) -> Arc<PastReader> {
+    pub fn past(&self) -> Arc<Past> {
         Arc::clone(&self.past)
     }
 
@@ -57,7 +56,7 @@ impl Engine {
         Ok(())
     }
 
-    /// Whether a capture that starts now may need the flow history. It leaves out up to a quarter of the complete one.
+    /// Whether a capture that starts now may need the flow history. A capture leaves out up to a quarter of the complete one.
     pub(super) fn may_need_flow_starts(&self, spec: &CaptureSpec) -> bool {
         let now = clock::realtime_ns();
         let from_ns = spec.trigger_ns.unwrap_or(now).saturating_sub(spec.pre_trigger_ns);
@@ -69,7 +68,22 @@ impl Engine {
                 false => history.complete_from_ns > from_ns && self.past.has_flows_on_disk(),
             }
         };
-        spec.flow_starts && self.past.memory.is_on() && self.receivers.iter().any(is_short)
+        let has_stores = self.past.memory.is_on() || spec.reads_all_stores();
+        spec.flow_starts && has_stores && self.receivers.iter().any(is_short)
+    }
+
+    /// Runs a job that reads the disks until its deadline. `None` if a disk hangs.
+    pub(super) fn read_disks<T: Send + 'static>(
+        &self,
+        job: impl FnOnce(&Past, Instant) -> T + Send + 'static,
+    ) -> Option<T> {
+        refresh(&self.receivers);
+        let mut worker = Worker::new(false);
+        if Arc::strong_count(&self.past.disk_readers) <= MAX_DISK_READERS {
+            let (past, counted) = (self.past(), Arc::clone(&self.past.disk_readers));
+            worker.start(move || (job(&past, Instant::now() + READ_TIME), counted).0);
+        }
+        worker.take(READ_TIMEOUT)
     }
 
     /// Puts what the flow history and the archive have of the time before a capture at the beginning of its file.
@@ -87,33 +101,28 @@ impl Engine {
             return;
         }
         refresh(&self.receivers);
-        let (reader, spec, window_ref) = (self.past(), spec.clone(), Arc::clone(window));
-        let read = move |deadline: Option<Instant>| {
-            let past = window_ref.event.as_ref().map(|event| &event.past);
-            let mut collector = Collector::new(&spec, past, period.clone(), window_ref.flow_starts_room);
-            let offered = reader.read_starts(&period, &mut collector, deadline);
-            let is_archive_authenticated = deadline.is_none_or(|deadline| {
-                let unrecorded = Periods::from_iter(offered.without_history().within(&period));
-                reader.read_archived(&unrecorded, deadline, |packet| collector.add_archived(packet))
-            });
-            let part = collector.finish(&offered)?;
-            let has_plain_starts = offered.unauthenticated.overlaps(&(part.from_ns..period.end));
-            Some((part, has_plain_starts || !is_archive_authenticated))
+        let (spec, shared) = (spec.clone(), Arc::clone(window));
+        let read = move |past: &Past, deadline| {
+            let event = shared.event.as_ref().map(|event| &event.past);
+            let mut collector = Collector::new(&spec, event, period.clone(), shared.flow_starts_room);
+            let limits = Limits::until(Some(deadline));
+            let recorded = past.read(period, Stores::FlowHistoryOrArchive, &mut collector, limits);
+            collector.finish(&recorded)
         };
-        let mut worker = Worker::new(false);
-        if self.past.has_flows_on_disk() && Arc::strong_count(&self.past.disk_readers) <= MAX_DISK_READERS {
-            let (read, counted) = (read.clone(), Arc::clone(&self.past.disk_readers));
-            worker.start(move || (read(Some(Instant::now() + READ_TIME)), counted).0);
-        }
-        if let Some((part, is_unauthenticated)) = worker.take(READ_TIMEOUT).unwrap_or_else(|| read(None)) {
-            running.covered_from_ns = part.from_ns;
-            window
-                .flow_starts_omissions
-                .get_or_init(|| part.omissions.clone());
+        let with_disks = self
+            .past
+            .has_flows_on_disk()
+            .then(|| self.read_disks(read.clone()));
+        if let Some(starts) = with_disks
+            .flatten()
+            .unwrap_or_else(|| read(&self.past, Instant::now()))
+        {
+            running.covered_from_ns = starts.part.from_ns;
+            *window.earlier_omissions.lock() = starts.omissions;
             window
                 .unauthenticated
-                .fetch_or(is_unauthenticated, Ordering::Relaxed);
-            destination.begin_with(part);
+                .fetch_or(starts.is_unauthenticated, Ordering::Relaxed);
+            destination.begin_with(starts.encoded, starts.part);
         }
     }
 }

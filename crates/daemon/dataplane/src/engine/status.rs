@@ -12,7 +12,7 @@ use trawl_control::{
 use super::Engine;
 use super::totals::{self, QueueTotals};
 use super::traffic_sample;
-use crate::archive::{gaps, omissions};
+use crate::gaps::{self, omissions};
 
 impl Engine {
     /// The capture mode.

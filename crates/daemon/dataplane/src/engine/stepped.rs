@@ -7,8 +7,9 @@ use trawl_control::ArchiveEvent;
 
 use super::receive_loop::{ReceiveLoop, StepOutcome};
 use super::{Engine, EngineError};
-use crate::archive::archiver::{ArchiveTarget, Archiver, ArchiverInput};
+use crate::archive::archiver::{Archiver, ArchiverInput};
 use crate::clock;
+use crate::past::ArchiveTarget;
 use crate::ring::OpenRings;
 use crate::ring::history::History;
 

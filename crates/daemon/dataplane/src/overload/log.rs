@@ -5,8 +5,8 @@ use std::ops::Range;
 use trawl_control::OmissionCause;
 use trawl_history::archive::Gap;
 
-use crate::archive::frame_index::{FlowTag, TagMap};
-use crate::archive::gaps;
+use crate::flow_tag::{FlowTag, TagMap};
+use crate::gaps;
 
 pub(super) const MAX_FLOWS: usize = 16_384;
 const MAX_PERIODS: usize = 32;

@@ -9,7 +9,7 @@ use trawl_filter::flow_table::{Allowance, TrackedFrame};
 use super::Priority;
 use super::log::ShuntLog;
 use super::pressure::Pressure;
-use crate::archive::frame_index::{FlowTag, TagMap};
+use crate::flow_tag::{FlowTag, TagMap};
 use crate::ring::flow_history::whole_second;
 use crate::ring::shunt::{Fill, ShuntSlot};
 

@@ -7,7 +7,7 @@ use super::log::{MAX_FLOWS, ShuntLog};
 use super::pressure::AnalyzerPressure;
 use super::shunter::GRACE_NS;
 use super::*;
-use crate::archive::frame_index::FlowTag;
+use crate::flow_tag::FlowTag;
 use crate::ring::shunt::Fill;
 
 const SECOND: u64 = 1_000_000_000;

@@ -1,9 +1,9 @@
-//! Takes from the flow history in memory what it has of some flows, in one pass.
+//! Looks many flows up by their hashes in the flow history in memory, in one pass and without waiting.
 
 use std::cell::OnceCell;
 use std::ops::Range;
 
-use crate::archive::frame_index::{FlowTag, TagFilter, TagMap};
+use crate::flow_tag::{FlowTag, TagFilter, TagMap};
 use crate::ring::flow_history::{FlowHistory, PinnedChunks, Record, whole_second};
 
 /// A queue, and the time from which a flow lacks frames there until the end of the second.

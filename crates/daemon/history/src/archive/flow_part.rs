@@ -1,5 +1,6 @@
 //! A part of a flow, and its form in a block. Any change of these types needs a new format version.
 
+use std::collections::BTreeSet;
 use std::io;
 use std::net::IpAddr;
 use std::ops::Range;
@@ -13,6 +14,9 @@ use crate::{Packet, RecordHeader};
 
 /// The expiry that marks an entry with the claims on the part before it.
 const CLAIMS: u64 = 0;
+/// A block is indexed by the times of its events. The index names the days of packets that are further from their event.
+pub(super) const EVENT_REACH_NS: u64 = 20 * 60 * crate::SECOND_NS;
+const DAY_NS: u64 = 86_400 * crate::SECOND_NS;
 
 /// Frames, one behind the other.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -141,6 +145,12 @@ pub(super) fn event_key(fingerprint: &str) -> u64 {
     u64::from_le_bytes(digest(fingerprint.as_bytes()))
 }
 
+/// The index keys of the days that a period touches.
+pub(super) fn day_keys(period: &Range<u64>) -> impl Iterator<Item = u64> + use<> {
+    (period.start / DAY_NS..period.end.div_ceil(DAY_NS))
+        .map(|day| (day + 1).wrapping_mul(0x9e37_79b9_7f4a_7c15))
+}
+
 /// An event, and how its flow was received.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StoredEvent {
@@ -232,10 +242,14 @@ impl FlowPart {
     }
 
     pub(super) fn index_keys(&self) -> impl Iterator<Item = u64> {
+        let stamps = self.records.packets().map(|packet| packet.stamp_ns);
+        let distant = stamps.filter(|ns| ns.abs_diff(self.event_ns) >= EVENT_REACH_NS);
+        let days = BTreeSet::from_iter(distant.flat_map(|ns| day_keys(&(ns..ns.saturating_add(1)))));
         self.events
             .iter()
             .map(|event| event_key(&event.fingerprint))
             .chain([self.flow.index_key()])
+            .chain(days)
     }
 
     /// Appends it to a block, with the second of the retention clock at which it expires.

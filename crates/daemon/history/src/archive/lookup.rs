@@ -4,11 +4,11 @@ use std::cmp::Reverse;
 use std::fmt;
 use std::ops::Range;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use trawl_control::{ArchiveLossCause, ArchivePage, ArchiveRule, Authentication, ListArchive, ListedEvent};
 
-use super::flow_part::event_key;
+use super::flow_part::{EVENT_REACH_NS, day_keys, event_key};
 use super::segment::{FlowSegment, events_in, read_block};
 use super::{Archive, FlowKey, FlowPart, State, StoredEvent, TapKey};
 use crate::block::{Contents, IndexEntry};
@@ -19,8 +19,6 @@ const OPEN_TIMEOUT: Duration = Duration::from_secs(15);
 const MAX_FLOW_BYTES: usize = 64 << 20;
 const MAX_FLOW_BLOCKS: usize = 2048;
 const MAX_CONTEXT_BYTES: usize = 8 << 20;
-/// A block is indexed by the times of its events, and has packets from about so long before and after them.
-const EVENT_REACH_NS: u64 = 20 * 60 * crate::SECOND_NS;
 /// A page ends when so much was read, or when its events have so many bytes.
 const PAGE_READ_BYTES: u64 = 64 << 20;
 const PAGE_BYTES: usize = 256 << 10;
@@ -68,17 +66,20 @@ impl fmt::Display for LookupError {
 }
 
 /// A block that may have what is searched for.
-struct Candidate {
+#[derive(Debug)]
+pub struct StoredBlock {
     segment: Arc<FlowSegment>,
     entry: Arc<IndexEntry>,
 }
 
-impl Candidate {
-    fn is_authenticated(&self) -> bool {
+impl StoredBlock {
+    /// Whether the key vouches for the parts of this block.
+    #[must_use]
+    pub fn is_authenticated(&self) -> bool {
         self.segment.authenticates(&self.entry.header)
     }
 
-    /// Its place among all blocks.
+    /// The block's place among all blocks.
     fn cursor(&self) -> u64 {
         self.segment.file.sequence() << 32 | self.entry.offset
     }
@@ -96,7 +97,7 @@ impl Search<'_> {
         &mut self,
         segment: &Arc<FlowSegment>,
         is_wanted: impl Fn(&Contents) -> bool,
-    ) -> Vec<Candidate> {
+    ) -> Vec<StoredBlock> {
         self.unreadable += u64::from(!segment.is_readable);
         if !segment.may_have(&is_wanted) {
             return Vec::new();
@@ -122,21 +123,21 @@ impl Search<'_> {
             .into_iter()
             .filter(|entry| is_wanted(&entry.header.contents));
         wanted
-            .map(|entry| Candidate {
+            .map(|entry| StoredBlock {
                 segment: Arc::clone(segment),
                 entry,
             })
             .collect()
     }
 
-    fn with_key(&mut self, segments: &[Arc<FlowSegment>], key: u64) -> Vec<Candidate> {
+    fn with_key(&mut self, segments: &[Arc<FlowSegment>], key: u64) -> Vec<StoredBlock> {
         segments
             .iter()
             .flat_map(|segment| self.candidates(segment, |contents| contents.keys.contains(key)))
             .collect()
     }
 
-    fn read(&mut self, Candidate { segment, entry }: &Candidate) -> Vec<FlowPart> {
+    fn read(&mut self, StoredBlock { segment, entry }: &StoredBlock) -> Vec<FlowPart> {
         let file = segment.file.open(false).ok();
         file.and_then(|file| read_block(&file, entry, self.now))
             .unwrap_or_else(|| {
@@ -238,7 +239,7 @@ impl Archive {
         }
         let is_cut = blocks.len() > MAX_FLOW_BLOCKS || unread.next().is_some();
         // Blocks without a part of the flow can still crowd out those with one.
-        is_authenticated &= !is_cut || blocks.iter().all(Candidate::is_authenticated);
+        is_authenticated &= !is_cut || blocks.iter().all(StoredBlock::is_authenticated);
         Ok(StoredFlow {
             event,
             parts,
@@ -298,44 +299,48 @@ impl Archive {
         state.is_open && state.segments.values().any(|segment| segment.group.tap == tap)
     }
 
-    /// Passes on the parts that overlap a period, the newest events first, until the deadline, each with whether the key
-    /// authenticated it. It leaves out the frames that alerts have logged. Blocks, also while the archive opens.
-    pub fn scan(
+    /// The blocks that may have frames of a period, those with the nearest and newest events first. Reads indexes while
+    /// `is_in_time`, and waits up to `open_timeout` for an archive that is opening. Blocks.
+    pub fn blocks_of(
         &self,
         tap: TapKey,
         period: &Range<u64>,
-        deadline: Instant,
-        mut each: impl FnMut(&FlowPart, bool),
-    ) {
-        // The archive opens about a second after a start. A longer wait would leave no time to read it, while the newer
-        // packets of the capture wait in memory.
-        let open_timeout = deadline.saturating_duration_since(Instant::now()) / 3;
+        open_timeout: Duration,
+        is_in_time: impl Fn() -> bool,
+    ) -> Vec<StoredBlock> {
         let Ok((mut search, mut segments)) = self.search(tap, open_timeout) else {
-            return;
+            return Vec::new();
         };
         let may_have = |contents: &Contents| {
-            contents.from_ns < period.end.saturating_add(EVENT_REACH_NS)
-                && contents.until_ns.saturating_add(EVENT_REACH_NS) > period.start
+            let is_near = contents.from_ns < period.end.saturating_add(EVENT_REACH_NS)
+                && contents.until_ns.saturating_add(EVENT_REACH_NS) > period.start;
+            is_near || day_keys(period).any(|key| contents.keys.contains(key))
         };
         let distance_ns = |contents: &Contents| {
             (contents.from_ns.saturating_sub(period.end)).max(period.start.saturating_sub(contents.until_ns))
         };
         segments.sort_by_key(|segment| Reverse(segment.file.period().end));
-        let in_time = segments.iter().take_while(|_| Instant::now() < deadline);
+        let in_time = segments.iter().take_while(|_| is_in_time());
         let mut blocks = Vec::from_iter(in_time.flat_map(|segment| search.candidates(segment, may_have)));
         blocks.sort_by_key(|block| {
             let contents = &block.entry.header.contents;
             (distance_ns(contents), Reverse(contents.until_ns))
         });
-        for block in blocks.iter().take_while(|_| Instant::now() < deadline) {
-            let parts = search.read(block);
-            let overlapping = parts
-                .iter()
-                .filter(|part| part.period.start < period.end && part.period.end > period.start);
-            overlapping
-                .filter(|part| part.flow != part.flow.logged())
-                .for_each(|part| each(part, block.is_authenticated()));
-        }
+        blocks
+    }
+
+    /// The parts of a block, without the frames that alerts have logged. Blocks.
+    #[must_use]
+    pub fn parts_of(&self, block: &StoredBlock) -> Vec<FlowPart> {
+        let now = self.state.lock().saved.clock.now();
+        let mut search = Search {
+            archive: self,
+            now,
+            unreadable: 0,
+        };
+        let mut parts = search.read(block);
+        parts.retain(|part| part.flow != part.flow.logged());
+        parts
     }
 
     /// Reads the next page of events. Blocks.

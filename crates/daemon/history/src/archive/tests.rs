@@ -669,11 +669,7 @@ fn scan_waits_a_while_for_an_archive_that_is_opening() {
     node.store(SEVERE, 1..2, 60);
     drop(node.writer);
     let archive = Archive::new(node.settings);
-    let parts_within = |time: Duration| {
-        let mut parts = 0;
-        archive.scan(key(), &(0..u64::MAX), Instant::now() + time, |_, _| parts += 1);
-        parts
-    };
+    let parts_within = |time| archive.blocks_of(key(), &(0..u64::MAX), time, || true).len();
     assert_eq!(parts_within(Duration::from_millis(10)), 0);
     std::thread::scope(|scope| {
         let scan = scope.spawn(|| parts_within(Duration::from_secs(60)));

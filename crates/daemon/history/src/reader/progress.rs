@@ -1,4 +1,4 @@
-//! The counts of a reader, and the balance of its window.
+//! The counts of a walk, and the balance of its window.
 
 use std::ops::Range;
 
@@ -11,21 +11,21 @@ use crate::snapshot::Snapshot;
 /// The slowest NIC has reported the losses of a window so long after its end.
 const LATEST_LOSS_NS: u64 = 6 * crate::SECOND_NS;
 
-/// What a reader has found so far.
-#[derive(Clone, Debug)]
+/// What a walk has found so far.
+#[derive(Clone, Debug, Default)]
 pub struct Progress {
-    from_ns: u64,
-    /// The time up to which it has read.
+    /// The time up to which the walk has come.
     pub until_ns: u64,
+    pub read_bytes: u64,
+    /// Whether a file that still exists could not be read.
+    pub has_met_damage: bool,
     pub(super) frames: u64,
-    pub(super) matched: u64,
     pub(super) unreadable: u64,
-    pub(super) read_bytes: u64,
     cut_off: u64,
     encrypted: Option<u64>,
     cut_off_bytes: Option<u64>,
-    measures_ring: bool,
-    measures_nic: bool,
+    /// Whether the losses of each stage were not measured at some time.
+    unmeasured: RingAndNic<bool>,
     gaps: Vec<Period>,
 }
 
@@ -48,11 +48,9 @@ impl RingAndNic<Option<u64>> {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Totals {
     pub from_ns: u64,
-    /// Frames that the disk has, and those that matched.
+    /// Frames that the disk has.
     pub frames: u64,
-    pub matched: u64,
     losses: RingAndNic<CountedLosses>,
-    /// Its `packets` start as `matched`. The caller subtracts those that it does not write.
     pub part: DiskPart,
 }
 
@@ -141,23 +139,6 @@ impl Totals {
 }
 
 impl Progress {
-    pub(super) fn new(from_ns: u64) -> Self {
-        Self {
-            from_ns,
-            until_ns: from_ns,
-            frames: 0,
-            matched: 0,
-            unreadable: 0,
-            read_bytes: 0,
-            cut_off: 0,
-            encrypted: None,
-            cut_off_bytes: None,
-            measures_ring: true,
-            measures_nic: true,
-            gaps: Vec::new(),
-        }
-    }
-
     /// Moves on to the end of a period that a block or segment covers.
     pub(super) fn cover(&mut self, contents: &Contents, period: Range<u64>) {
         self.skip_to(period.start);
@@ -168,8 +149,8 @@ impl Progress {
             .into_iter()
             .flatten()
             .min();
-        self.measures_ring &= contents.measures_ring;
-        self.measures_nic &= contents.measures_nic;
+        self.unmeasured.ring |= !contents.measures_ring;
+        self.unmeasured.nic |= !contents.measures_nic;
     }
 
     fn skip_to(&mut self, until_ns: u64) {
@@ -185,25 +166,28 @@ impl Progress {
         });
     }
 
-    /// The balance of the window that ends at this time. What was not read until then is a gap.
+    /// The balance of a window from which `packets` were taken. What the walk has not covered of the window is a gap.
     #[must_use]
-    pub fn totals(mut self, snapshot: &Snapshot, until_ns: u64) -> Totals {
+    pub fn totals(mut self, snapshot: &Snapshot, window: Range<u64>, packets: u64) -> Totals {
+        let (from_ns, until_ns) = (window.start, window.end);
         self.skip_to(until_ns);
-        let window = self.from_ns..until_ns;
+        self.gaps.retain_mut(|gap| {
+            (gap.from_ns, gap.until_ns) = (gap.from_ns.max(from_ns), gap.until_ns.min(until_ns));
+            gap.from_ns < gap.until_ns
+        });
         let is_complete = self.gaps.is_empty() && snapshot.has_losses_until(until_ns);
         let lost =
             |stage, is_measured| CountedLosses::new(snapshot, &window, stage, is_measured && is_complete);
         let mut totals = Totals {
-            from_ns: self.from_ns,
+            from_ns,
             frames: self.frames,
-            matched: self.matched,
             losses: RingAndNic {
-                ring: lost(Stage::ReceiveRing, self.measures_ring),
-                nic: lost(Stage::Nic, self.measures_nic),
+                ring: lost(Stage::ReceiveRing, !self.unmeasured.ring),
+                nic: lost(Stage::Nic, !self.unmeasured.nic),
             },
             part: DiskPart {
                 until_ns,
-                packets: self.matched,
+                packets,
                 lost: self.unreadable + lost(Stage::Disk, true).packets,
                 cut_off: self.cut_off,
                 cut_off_bytes: self.cut_off_bytes,

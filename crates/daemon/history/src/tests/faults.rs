@@ -185,10 +185,9 @@ fn segment_that_is_being_read_is_not_overwritten() {
     record(&ring, 0..3000);
     let (snapshot, mut read) = (ring.snapshot(), 0);
     let mut reader = Reader::new(trawl_filter::Filter::Everything, START_NS);
-    reader.extend(&snapshot, stamp(3000));
+    reader.walk.extend(&snapshot, stamp(3000));
     let mut count = |_: &Packet<'_>| {
         read += 1;
-        ControlFlow::Continue(())
     };
     reader.step(&mut count);
     record(&ring, 3000..80_000);

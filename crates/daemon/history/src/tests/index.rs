@@ -32,15 +32,11 @@ fn write_and_find(frames: &[Vec<u8>], step: usize) -> (Vec<Vec<u8>>, Totals) {
         Reader::new(inside("host 192.0.2.1 and tcp port 7000"), stamp(0)),
         vec![],
     );
-    reader.extend(&ring.snapshot(), until_ns);
+    reader.walk.extend(&ring.snapshot(), until_ns);
     while reader.step(&mut |packet| {
         found.push(packet.bytes.to_vec());
-        ControlFlow::Continue(())
     }) {}
-    (
-        found,
-        reader.progress().clone().totals(&ring.snapshot(), until_ns),
-    )
+    (found, reader.totals(&ring.snapshot(), until_ns))
 }
 
 #[test]
@@ -74,19 +70,6 @@ fn index_of_an_earlier_release_hides_nothing_from_tunnel_filters() {
     }
 }
 
-/// Counts the frames of the flow with the source port 10,050.
-struct OneFlow(usize);
-
-impl Selector for OneFlow {
-    fn may_match(&self, _: &Range<u64>, keys: Keys<'_>) -> bool {
-        keys.has(IndexKey::Port(10_050)) || keys.hides_tunnels()
-    }
-
-    fn add(&mut self, packet: &Packet<'_>, _: bool) {
-        self.0 += usize::from(packet.bytes[34..36] == 10_050_u16.to_be_bytes());
-    }
-}
-
 #[test]
 fn flow_history_keeps_its_newest_indexes_in_memory() {
     let mut host = Host::new();
@@ -96,10 +79,17 @@ fn flow_history_keeps_its_newest_indexes_in_memory() {
     });
     record(&ring, 0..20_000);
     let search = || {
-        let (mut flow, deadline) = (OneFlow(0), std::time::Instant::now() + Duration::from_secs(600));
-        let scan = ring.snapshot().scan(stamp(0)..stamp(20_000), &mut flow, deadline);
-        assert_eq!(flow.0, 100);
-        (scan.read_bytes, ring.status(stamp(20_000)).index_bytes)
+        let (mut walk, mut frames) = (Walk::new(stamp(0), false), 0);
+        walk.extend(&ring.snapshot(), stamp(20_000));
+        while let Some(step) = walk.step(&|_, keys| keys.has(IndexKey::Port(10_050)) || keys.hides_tunnels())
+        {
+            let records = step.records();
+            frames += records
+                .filter(|(packet, _)| packet.bytes[34..36] == 10_050_u16.to_be_bytes())
+                .count();
+        }
+        assert_eq!(frames, 100);
+        (walk.progress.read_bytes, ring.status(stamp(20_000)).index_bytes)
     };
     let (read_bytes, memory_bytes) = search();
     ring.state.lock().limit_cached_indexes(memory_bytes / 2);

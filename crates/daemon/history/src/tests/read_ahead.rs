@@ -19,11 +19,10 @@ fn damage_in_a_batch_loses_only_the_damaged_blocks() {
     record_quiet(&ring);
     let snapshot = ring.snapshot();
     let mut reader = Reader::new(trawl_filter::Filter::Everything, START_NS);
-    reader.extend(&snapshot, stamp(200_000));
+    reader.walk.extend(&snapshot, stamp(200_000));
     let mut seconds = Vec::new();
     let mut note = |packet: &Packet<'_>| {
         seconds.push((packet.stamp_ns - START_NS) / SECOND_NS);
-        ControlFlow::Continue(())
     };
     // The first step reads the index. Each block is a page of header and a page of packets.
     reader.step(&mut note);
@@ -32,25 +31,8 @@ fn damage_in_a_batch_loses_only_the_damaged_blocks() {
     file.set_len(180 * 4096).unwrap();
     while reader.step(&mut note) {}
     assert!(seconds.into_iter().eq((0..10).chain(11..90)));
-    let totals = reader.progress().clone().totals(&snapshot, stamp(200_000));
+    let totals = reader.totals(&snapshot, stamp(200_000));
     assert_eq!(totals.part.lost, 11);
-}
-
-#[test]
-fn window_that_was_ended_leaves_no_blocks_for_the_next() {
-    let mut host = Host::new();
-    let ring = host.start(settings());
-    record(&ring, 0..6000);
-    let mut reader = Reader::new(trawl_filter::Filter::Everything, START_NS);
-    reader.extend(&ring.snapshot(), stamp(3000));
-    while reader.step(&mut |_| ControlFlow::Break(())) {}
-    reader.extend(&ring.snapshot(), stamp(6000));
-    let mut stamps = Vec::new();
-    while reader.step(&mut |packet| {
-        stamps.push(packet.stamp_ns);
-        ControlFlow::Continue(())
-    }) {}
-    assert!(stamps.into_iter().eq((3000..6000).map(stamp)));
 }
 
 #[test]
@@ -60,7 +42,7 @@ fn more_readers_than_threads_miss_no_packet() {
     record(&ring, 0..6000);
     let mut readers = [(); 12].map(|()| {
         let mut reader = Reader::new(trawl_filter::Filter::Everything, START_NS);
-        reader.extend(&ring.snapshot(), stamp(6000));
+        reader.walk.extend(&ring.snapshot(), stamp(6000));
         (reader, Vec::new())
     });
     // They take turns, and the threads of those that leave go to the others in the middle of a segment.
@@ -69,7 +51,6 @@ fn more_readers_than_threads_miss_no_packet() {
             for _ in 0..steps {
                 reader.step(&mut |packet| {
                     stamps.push(packet.stamp_ns);
-                    ControlFlow::Continue(())
                 });
             }
         }

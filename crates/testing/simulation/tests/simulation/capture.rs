@@ -64,6 +64,8 @@ pub struct PendingCapture {
     pub number: usize,
     /// Whether the capture continues a reservation.
     pub has_claimed: bool,
+    /// What the stores had at the start, if the capture is to get all of that.
+    pub stored: Vec<(u64, Vec<u8>)>,
     recording: RecordingSpec,
     running: RunningCapture,
     ends: Receiver<Ended>,
@@ -83,9 +85,16 @@ impl PendingCapture {
             let running = engine.capture(spec, file, Box::new(move |summary| drop(end.send(summary))));
             (running.unwrap(), engine.reservation_status().claimed > claimed)
         })?;
+        let capture = &scenario.captures[number];
+        let stored = match capture.kind {
+            CaptureKind::Event { .. } => vec![],
+            CaptureKind::Manual if capture.conversations.is_none() => vec![],
+            _ => sensor.stored_frames(&(running.requested_from_ns..running.started_at_ns)),
+        };
         Some(Self {
             number,
             has_claimed,
+            stored,
             recording,
             running,
             ends,

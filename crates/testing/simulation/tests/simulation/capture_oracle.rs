@@ -38,6 +38,8 @@ pub struct CaptureOracle<'a> {
     others_from_ns: u64,
     /// When the sensor began to read its past.
     began_ns: u64,
+    /// The sorted frames that the stores had, and that the file must have if they are wanted.
+    pub stored: Vec<(u64, Vec<u8>)>,
 }
 
 impl<'a> CaptureOracle<'a> {
@@ -74,6 +76,7 @@ impl<'a> CaptureOracle<'a> {
             offered: offered.collect(),
             window: first_ns - capture.pre_trigger_ns..last_ns + capture.duration_ns,
             others_from_ns: first_ns - others_ns,
+            stored: vec![],
             began_ns: if has_claimed {
                 capture.asked_ns
             } else {
@@ -151,6 +154,7 @@ impl<'a> CaptureOracle<'a> {
         self.has_its_window(file)
             .and_then(|()| self.was_sent(file))
             .and_then(|()| self.states_its_gaps(file))
+            .and_then(|()| self.has_what_was_stored(file))
             .and_then(|()| self.counts_its_frames(file))
             .and_then(|()| require(file.objections.is_empty(), "a reader objects"))
             .and_then(|()| {
@@ -248,10 +252,7 @@ impl<'a> CaptureOracle<'a> {
             .frames
             .binary_search_by_key(&original_ns, |(stamp_ns, _)| *stamp_ns)
             .is_ok();
-        // TOLERANCE: `capture/flow_starts.rs` cuts to the snaplen before it drops duplicates, and so keeps the long ones.
-        let is_cut_first =
-            self.kept(frame).len() < frame.bytes.len() && Some(frame.stamp_ns) < flow_history_until_ns;
-        has_original && !is_at_seam && !is_cut_first
+        has_original && !is_at_seam
     }
 
     /// Whether the manifest names a period that explains why the file lacks this frame.
@@ -298,6 +299,22 @@ impl<'a> CaptureOracle<'a> {
         require(
             unstated.len() as u64 - lost_in_ring <= balance.lost_history + balance.lost_writer,
             "a frame is missing outside of every stated gap and counted loss",
+        )
+    }
+
+    fn has_what_was_stored(&self, file: &ExportedFile) -> Finding {
+        let end_ns = match file.manifest.stop_reason {
+            StopReason::Duration => u64::MAX,
+            StopReason::Size => file.manifest.last_packet.map_or(0, ns),
+            _ => 0,
+        };
+        let is_stored = |offered: &&Offered<'_>| {
+            let frame = (offered.frame.stamp_ns, offered.frame.bytes.clone());
+            frame.0 < end_ns && self.stored.binary_search(&frame).is_ok()
+        };
+        require(
+            !self.missing(file).iter().any(is_stored),
+            "a frame that a store has is missing",
         )
     }
 

@@ -138,8 +138,9 @@ fn noise(scenario: &Scenario) -> Vec<SentFrame> {
 impl Report {
     /// Judges the captures of a daemon that has stopped, or has had the time to finish them.
     fn add_captures(&mut self, scenario: &Scenario, noise: &[SentFrame], captures: &mut Vec<PendingCapture>) {
-        for capture in captures.drain(..) {
-            let oracle = CaptureOracle::new(scenario, noise, capture.number, capture.has_claimed);
+        for mut capture in captures.drain(..) {
+            let mut oracle = CaptureOracle::new(scenario, noise, capture.number, capture.has_claimed);
+            oracle.stored = std::mem::take(&mut capture.stored);
             let file = capture.finish();
             self.violations.extend(oracle.judge(file.as_ref()).err());
             self.kinds.extend(file.iter().flat_map(|file| oracle.kinds(file)));

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::fs::{self, File};
 use std::io;
+use std::ops::Range;
 use std::os::fd::{AsFd, BorrowedFd};
 use std::path::{Path, PathBuf};
 use std::sync::mpsc::channel;
@@ -17,9 +18,9 @@ use trawl_dataplane::ring::history::QueueHistory;
 use trawl_dataplane::ring::queue::{Frame, Losses, ReceivedTotals, Ring};
 use trawl_dataplane::ring::shunt::Shunt;
 use trawl_dataplane::ring::{Guard, OpenRings};
-use trawl_dataplane::{ArchiveTarget, Engine, History, PastReader, SteppedEngine, threads};
+use trawl_dataplane::{ArchiveTarget, Engine, History, Past, SteppedEngine, threads};
 use trawl_history::archive::{Archive, ArchiveSettings, SteppedArchive, TapKey};
-use trawl_history::{Directory, DiskRing, DiskSpace, FlowStartLimits, RingOwner, Settings};
+use trawl_history::{Directory, DiskRing, DiskSpace, FlowStartLimits, RingOwner, Settings, Walk};
 
 use crate::scenario::Scenario;
 use crate::scheduler::Scheduler;
@@ -136,6 +137,8 @@ pub struct Sensor {
     engine: Option<SteppedEngine>,
     queues: Vec<Arc<Mutex<Queue>>>,
     pub target: ArchiveTarget,
+    flow_history: Arc<FlowHistory>,
+    rings_on_disk: Vec<Arc<DiskRing>>,
     /// With the time that it has reached. Otherwise the archive has a thread, and the real clock.
     stepped: Option<(SteppedArchive, u64)>,
     directory: Arc<TempDir>,
@@ -202,10 +205,12 @@ impl Sensor {
             let limits = FlowStartLimits { daily_bytes: 1 << 40 };
             let ring = ring_on_disk(&sensor.path().join("flows"), Some(limits));
             engine.ensure_flow_writer(&ring, true).unwrap();
+            sensor.rings_on_disk.push(ring);
         }
         if scenario.has_history_on_disk {
             let ring = ring_on_disk(&sensor.path().join("history"), None);
             engine.ensure_disk_writer(&ring, true).unwrap();
+            sensor.rings_on_disk.push(ring);
         }
         settle(sensor.engine.as_mut().unwrap(), &sensor.scheduler);
         sensor
@@ -285,14 +290,46 @@ impl Sensor {
             engine: Some(engine),
             queues,
             target,
+            flow_history: history.flows,
+            rings_on_disk: vec![],
             stepped: None,
             directory,
             at_kill: None,
         }
     }
 
-    pub fn past(&self) -> Option<Arc<PastReader>> {
+    pub fn past(&self) -> Option<Arc<Past>> {
         self.engine.as_ref().map(|stepped| stepped.engine.past())
+    }
+
+    /// The frames of a period that the flow history, the history on disk or the archive has. Each store is listed by itself.
+    pub fn stored_frames(&self, period: &Range<u64>) -> Vec<(u64, Vec<u8>)> {
+        let mut frames = Vec::new();
+        let mut add = |stamp_ns, bytes: &[u8]| {
+            frames.extend(period.contains(&stamp_ns).then(|| (stamp_ns, bytes.into())));
+        };
+        for (_, chunk) in self.flow_history.pin(period.start, period.end).chunks {
+            let records = chunk.records().filter(|record| !record.marks_bulk);
+            records.for_each(|record| add(record.frame.stamp_ns, record.frame.bytes));
+        }
+        for ring in &self.rings_on_disk {
+            let mut walk = Walk::new(period.start, false);
+            walk.extend(&ring.snapshot(), period.end);
+            while let Some(step) = walk.step(&|_, _| true) {
+                let records = step.records().filter(|(_, marks_bulk)| !marks_bulk);
+                records.for_each(|(packet, _)| add(packet.stamp_ns, packet.bytes));
+            }
+        }
+        let archive = &self.target.archive;
+        for block in archive.blocks_of(self.target.tap, &(0..u64::MAX), Duration::ZERO, || true) {
+            for part in archive.parts_of(&block) {
+                part.records
+                    .packets()
+                    .for_each(|packet| add(packet.stamp_ns, packet.bytes));
+            }
+        }
+        frames.sort();
+        frames
     }
 
     /// Makes a request that waits for the queues. `None` while the daemon does not run.

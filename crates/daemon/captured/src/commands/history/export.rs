@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use anyhow::{Context, bail};
 use trawl_control::{Checksum, ChecksumAlgorithm, Ended, StopReason};
-use trawl_dataplane::CaptureSpec;
+use trawl_dataplane::{CaptureSpec, Past};
 use trawl_serve::signals::ShutdownSignals;
 
 use super::query::{ProgressLine, Query};
@@ -72,13 +72,15 @@ fn export(args: &ExportArgs, query: &Query, file: File, is_stopped: &AtomicBool)
         flow_starts: false,
     };
     let mut line = ProgressLine::new(query.window.clone());
-    trawl_dataplane::export(&query.snapshot, query.window.clone(), &spec, file, |reached_ns| {
+    let past = Past::of_snapshot(query.snapshot.clone());
+    trawl_dataplane::export(&past, query.window.clone(), &spec, file, |reached_ns| {
         line.update(reached_ns);
         match is_stopped.load(Ordering::Relaxed) {
             true => ControlFlow::Break(()),
             false => ControlFlow::Continue(()),
         }
     })
+    .ended
 }
 
 fn summary(args: &ExportArgs, query: &Query, ended: &Ended) -> String {

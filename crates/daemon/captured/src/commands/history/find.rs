@@ -3,7 +3,6 @@
 use std::collections::HashMap;
 use std::fmt::Write;
 use std::net::SocketAddr;
-use std::ops::ControlFlow;
 use std::process::ExitCode;
 
 use serde::Serialize;
@@ -96,19 +95,15 @@ fn find(query: Query, limit: usize) -> Report {
         Reader::new(query.filter, query.window.start),
         FlowTable::default(),
     );
-    reader.extend(&query.snapshot, query.window.end);
+    reader.walk.extend(&query.snapshot, query.window.end);
     let mut line = ProgressLine::new(query.window.clone());
     let mut add = |packet: &Packet<'_>| {
         table.add(packet);
-        ControlFlow::Continue(())
     };
     while reader.step(&mut add) {
-        line.update(reader.progress().until_ns);
+        line.update(reader.walk.progress.until_ns);
     }
-    let totals = reader
-        .progress()
-        .clone()
-        .totals(&query.snapshot, query.window.end);
+    let totals = reader.totals(&query.snapshot, query.window.end);
     let lost = totals.lost_before_receiving(RingAndNic::ZERO);
     let mut flows: Vec<_> = table.flows.into_iter().collect();
     flows.sort_by_key(|(flow, totals)| (std::cmp::Reverse(totals.bytes), *flow));

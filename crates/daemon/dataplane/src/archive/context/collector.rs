@@ -9,24 +9,24 @@ mod tests;
 use std::collections::{HashMap, HashSet};
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::net::IpAddr;
-use std::ops::Range;
+use std::ops::{ControlFlow, Range};
 use std::time::Instant;
 
 use trawl_control::OmissionCause;
 use trawl_filter::{Endpoint, Flow, IndexKey};
 use trawl_history::archive::{Gap, Records};
-use trawl_history::{Keys, Packet, Selector};
+use trawl_history::{Keys, Packet};
 
 use super::plan::{MAX_SERVER_FLOWS, Request, Side};
 use crate::archive::REORDER_NS;
+use crate::archive::namer::FlowNamer;
+use crate::gaps;
 use crate::host_filter::HostFilter;
-use crate::past::PastReader;
-use crate::past::namer::FlowNamer;
-use crate::past::starts::StartsRead;
+use crate::past::{Limits, Past, Recorded, Selector, Stores};
 
 /// A host with more clients on one port is a server.
 const MAX_CLIENTS: usize = 4;
-/// So many ports of a host are watched for that.
+/// The most ports of a host whose clients are counted.
 const MAX_PORTS: usize = 1024;
 /// About the memory of a watched port, or of a counted flow.
 const ENTRY_BYTES: usize = 128;
@@ -146,8 +146,8 @@ impl Collected {
         }
     }
 
-    /// `None` if it had no room in this pass.
-    fn finish(mut self, offered: &StartsRead) -> Option<Excerpt> {
+    /// `None` if the context had no room in this pass.
+    fn finish(mut self, recorded: &Recorded) -> Option<Excerpt> {
         if self.is_deferred {
             return None;
         }
@@ -155,17 +155,16 @@ impl Collected {
         self.shrink();
         let (kept, mut records) = (self.kept, self.own);
         self.served.packets().for_each(|packet| records.push(&packet));
-        let unrecorded = offered.covered.missing_in(&kept).into_iter();
-        let mut gaps = Vec::from_iter(unrecorded.map(|period| Gap::new(OmissionCause::NotRecorded, period)));
+        let mut gaps = gaps::explain(recorded.starts.missing_in(&kept), &[], OmissionCause::NotRecorded);
         if self.request.is_server {
             gaps.push(Gap::new(OmissionCause::NoRoomForOtherFlows, kept.clone()));
         }
         Some(Excerpt {
-            is_unauthenticated: offered.unauthenticated.overlaps(&self.request.period),
+            is_unauthenticated: recorded.unauthenticated.overlaps(&self.request.period),
             request: self.request,
             records,
             initiated_flows: self.initiated_flows.keys().map(hash_flow).collect(),
-            has_timed_out: kept.start < offered.unread_until_ns,
+            has_timed_out: kept.start < recorded.unread_until_ns,
             kept,
             gaps,
         })
@@ -225,7 +224,7 @@ struct Collector {
     places: HashMap<IpAddr, Vec<usize>>,
     hosts: HostFilter,
     namer: FlowNamer,
-    /// The stamp of the last fragment that it has taken.
+    /// The stamp of the last fragment that was taken.
     fragment_ns: u64,
     bytes: usize,
 }
@@ -255,19 +254,15 @@ impl Selector for Collector {
             || keys.hides_tunnels()
     }
 
-    fn add(&mut self, packet: &Packet<'_>, marks_bulk: bool) {
-        if !self.hosts.may_match(packet.bytes) {
-            return;
-        }
-        // The ends of a tunnel would bring all flows inside it.
-        let Some(flow) = self
-            .namer
-            .flows(packet.bytes)
-            .last()
-            .copied()
-            .filter(|_| !marks_bulk)
-        else {
-            return;
+    fn may_want(&self, packet: &Packet<'_>) -> bool {
+        self.hosts.may_match(packet.bytes)
+    }
+
+    fn add(&mut self, packet: &Packet<'_>) -> ControlFlow<()> {
+        // Only the innermost flow counts, because the ends of a tunnel would bring all flows inside the tunnel.
+        let flows = self.may_want(packet).then(|| self.namer.flows(packet.bytes));
+        let Some(&flow) = flows.and_then(<[Flow]>::last) else {
+            return ControlFlow::Continue(());
         };
         for [own, peer] in ends_by_host(flow) {
             for &place in self.places.get(&own.address).into_iter().flatten() {
@@ -296,6 +291,7 @@ impl Selector for Collector {
                 ..Collected::new(largest.request.clone())
             };
         }
+        ControlFlow::Continue(())
     }
 }
 
@@ -326,23 +322,14 @@ pub(super) fn initiated_flows<'a>(host: IpAddr, packets: impl Iterator<Item = Pa
 }
 
 /// Returns an excerpt for each request that had room in this pass, and the bytes that were read. Blocks.
-pub(super) fn read(
-    past: &PastReader,
-    requests: Vec<Request>,
-    deadline: Instant,
-) -> (Vec<Option<Excerpt>>, u64) {
+pub(super) fn read(past: &Past, requests: Vec<Request>, deadline: Instant) -> (Vec<Option<Excerpt>>, u64) {
     let (mut from_ns, mut until_ns) = (u64::MAX, 0);
     for Request { period, .. } in &requests {
         (from_ns, until_ns) = (from_ns.min(period.start), until_ns.max(period.end));
     }
     let mut collector = Collector::new(requests);
-    let offered = past.read_starts(&(from_ns..until_ns), &mut collector, Some(deadline));
-    (
-        collector
-            .all
-            .into_iter()
-            .map(|one| one.finish(&offered))
-            .collect(),
-        offered.read_bytes,
-    )
+    let limits = Limits::until(Some(deadline));
+    let recorded = past.read(from_ns..until_ns, Stores::FlowHistory, &mut collector, limits);
+    let excerpts = collector.all.into_iter().map(|one| one.finish(&recorded));
+    (excerpts.collect(), recorded.read_bytes)
 }

@@ -13,9 +13,9 @@ use trawl_proof::Periods;
 
 use super::plan::{REACH_NS, SubjectPlan};
 use super::{Subject, collector};
-use crate::archive::assembly::{distinct_packets, identity};
-use crate::archive::gaps;
-use crate::past::PastReader;
+use crate::archive::assembly::distinct_packets;
+use crate::gaps;
+use crate::past::{Past, identity};
 
 /// Less than a client waits for an export.
 const READ_TIME: Duration = Duration::from_secs(10);
@@ -46,7 +46,7 @@ pub fn read_context(
     archive: &Archive,
     tap: TapKey,
     ContextRequest { hosts, time_ns }: &ContextRequest,
-    past: Option<&PastReader>,
+    past: Option<&Past>,
     now_ns: u64,
 ) -> Result<ExportedContext, LookupError> {
     let from_ns = time_ns.saturating_sub(REACH_NS);
@@ -176,22 +176,15 @@ impl ExportedContext {
         let without_room = stated(OmissionCause::NoRoomForOtherFlows);
         let without_room = Periods::from_iter(without_room.chain([0..kept.start, kept.end..u64::MAX]));
         let shunted = Periods::from_iter(stated(OmissionCause::Shunted));
-        let missing = complete.missing_in(&self.window);
-        let with_room = without_room.cut_from(missing.iter().cloned());
-        let overlaps = |periods: &Periods, others: &[Range<u64>]| {
-            Vec::from_iter(others.iter().flat_map(|period| periods.within(period)))
-        };
         let causes = [
-            (
-                OmissionCause::NoRoomForOtherFlows,
-                overlaps(&without_room, &missing),
-            ),
-            (OmissionCause::Shunted, overlaps(&shunted, &with_room)),
-            (OmissionCause::NotRecorded, shunted.cut_from(with_room)),
+            (OmissionCause::NoRoomForOtherFlows, &without_room),
+            (OmissionCause::Shunted, &shunted),
         ];
-        let gaps = causes
-            .into_iter()
-            .flat_map(|(cause, periods)| periods.into_iter().map(move |period| Gap::new(cause, period)));
-        gaps::at_most(gaps.collect(), MAX_GAPS)
+        let gaps = gaps::explain(
+            complete.missing_in(&self.window),
+            &causes,
+            OmissionCause::NotRecorded,
+        );
+        gaps::at_most(gaps, MAX_GAPS)
     }
 }

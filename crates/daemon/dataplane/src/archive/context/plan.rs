@@ -10,7 +10,7 @@ use trawl_proof::Periods;
 use super::collector::{Excerpt, FlowHash, initiated_flows};
 use super::{PlanKey, Subject};
 use crate::archive::follower::divide;
-use crate::archive::gaps;
+use crate::gaps;
 
 const MINUTE_NS: u64 = 60_000_000_000;
 /// How far a context reaches to each side of its event.

@@ -8,7 +8,7 @@ use super::PlanKey;
 use super::collector::Excerpt;
 use super::plan::{Request, SubjectPlan};
 use crate::archive::pace::ReadPace;
-use crate::past::PastReader;
+use crate::past::Past;
 
 /// At this interval, each frame is read about twice.
 const MAX_INTERVAL: Duration = Duration::from_secs(600);
@@ -28,7 +28,7 @@ pub(super) struct Safety {
 }
 
 impl Safety {
-    pub fn of(past: &PastReader, reached_ns: u64) -> Self {
+    pub fn of(past: &Past, reached_ns: u64) -> Self {
         let on_disk = past.flow_ring.get().and_then(|ring| {
             Some((
                 past.on_disk_from_ns(reached_ns)?,

@@ -12,9 +12,10 @@ use trawl_history::{Packet, RingAndNic, Stage};
 use trawl_proof::{ConnectionState, FlowKind};
 
 use super::{Follower, OpenFlow};
-use crate::archive::{REORDER_NS, SAME_STAMP_NS, gaps, proof_frame, start};
+use crate::archive::{REORDER_NS, SAME_STAMP_NS, proof_frame, start};
 use crate::capture::loss_samples::LossSamples;
 use crate::capture::statistics::MeasuredLosses;
+use crate::gaps;
 use crate::ring::queue::Frame;
 
 /// How long a silent connection is followed while it is open: a little longer than hosts wait with a keep-alive.

@@ -1,7 +1,6 @@
 //! Puts together the past of a flow: first from the complete history of each queue, then from the flow history in memory, and
 //! from disk if these do not reach its beginning.
 
-use std::collections::HashSet;
 use std::mem::take;
 use std::ops::Range;
 
@@ -11,12 +10,13 @@ use trawl_history::archive::{Gap, Records};
 use trawl_proof::{Connection, Decoder, FlowKind, Frame, Periods};
 
 use super::{Follower, STAMP_DELAY_NS, flow_of};
-use crate::archive::assembly::identity;
+use crate::archive::flow_search::{FlowQuery, FoundFlow};
 use crate::archive::messages::{QueuePast, bytes_of};
-use crate::archive::{REORDER_NS, SAME_STAMP_NS, gaps, limit, proof_frame, start};
+use crate::archive::{REORDER_NS, SAME_STAMP_NS, limit, proof_frame, start};
 use crate::clock::EVENT_PRECISION_NS;
+use crate::gaps;
+use crate::past::distinct;
 use crate::past::flows_in_memory::FlowsInMemory;
-use crate::past::flows_on_disk::{FlowQuery, FoundFlow};
 use crate::ring::flow_history::whole_second;
 
 /// What the flow history may add when the later frames have taken all the room. The start of a flow is smaller.
@@ -112,8 +112,12 @@ impl SequenceFacts {
 
 /// The time from which the stores would have every frame of a flow, up to its start. A mark of bulk shows earlier frames.
 fn silent_since_ns(memory: &FlowStart, disk: &FoundFlow, start_ns: u64) -> u64 {
-    let on_disk = disk.starts.iter().chain(&disk.whole).cloned();
-    let recorded = Periods::from_iter(on_disk.chain(Some(memory.sure_from_ns..u64::MAX)));
+    let recorded = Periods::from_iter(
+        disk.recorded
+            .starts
+            .iter()
+            .chain(Some(memory.sure_from_ns..u64::MAX)),
+    );
     let unrecorded = recorded.missing_in(&(0..start_ns));
     let unknown = unrecorded
         .iter()
@@ -303,8 +307,8 @@ impl Follower {
         self.gaps.retain(|gap| gap.period.end > self.from_ns);
         self.note_cuts(past.event_ns);
         self.records = packets[..].into();
-        self.has_unauthenticated_past = self.from_ns < disk.unauthenticated_until_ns;
-        self.earlier_losses = disk.losses;
+        self.has_unauthenticated_past = disk.recorded.unauthenticated.overlaps(&(self.from_ns..u64::MAX));
+        self.earlier_losses = disk.recorded.losses;
     }
 
     /// The frames from before the complete history, each once and in order.
@@ -312,28 +316,21 @@ impl Follower {
         &mut self,
         memory: &'a Records,
         disk: &'a FoundFlow,
-        later: &Records,
+        later: &'a Records,
     ) -> Vec<Packet<'a>> {
         let cuts = self
             .gaps
             .iter()
             .filter(|gap| gap.cause == OmissionCause::FlowLimit);
         let (mut packets, counted) = (Vec::from_iter(memory.packets()), gaps::periods(cuts));
-        for records in disk.records.iter().filter(|records| records.bytes() > 0) {
-            let known: HashSet<_> = packets
-                .iter()
-                .copied()
-                .chain(later.packets())
-                .map(identity)
-                .collect();
-            let new = records.packets().filter(|packet| {
-                !known.contains(&identity(*packet))
-                    && !counted.overlaps(&(packet.stamp_ns..packet.stamp_ns + 1))
-            });
-            let new = Vec::from_iter(new);
-            new.iter()
-                .for_each(|packet| self.vlans.observe(packet.bytes, &self.flow.vlans));
-            packets.extend(new);
+        if disk.records.bytes() > 0 {
+            let known = memory.packets().chain(later.packets()).map(|packet| (0, packet));
+            for (source, packet) in distinct(known.chain(disk.records.packets().map(|packet| (1, packet)))) {
+                if source == 1 && !counted.contains(packet.stamp_ns) {
+                    self.vlans.observe(packet.bytes, &self.flow.vlans);
+                    packets.push(packet);
+                }
+            }
         }
         packets.retain(|packet| self.has(packet));
         packets.sort_by_key(|packet| packet.stamp_ns);
@@ -349,36 +346,34 @@ impl Follower {
         packets: &[Packet<'_>],
         later: &Records,
     ) -> Vec<Gap> {
-        let whole = Periods::from_iter(disk.whole.iter().cloned());
-        let mut thin = Vec::from_iter(memory.bulk.iter().chain(&disk.bulk).cloned());
-        let mut unrecorded = Vec::new();
+        let mut bulk = Periods::from_iter(memory.bulk.iter().chain(&disk.bulk).cloned());
+        let (wanted, mut memory_from_ns) = (self.from_ns..u64::MAX, self.from_ns);
         if self.from_ns < past.seam_ns() {
             let numbers = SequenceFacts::of(packets, self.from_ns);
-            let in_memory = (disk.bytes() > 0)
+            let in_memory = (disk.records.bytes() > 0)
                 .then(|| SequenceFacts::of(&in_order(memory.records.packets(), later), self.from_ns));
-            let before_memory = self.from_ns
-                ..self.recorded_from_ns(memory, in_memory.as_ref().unwrap_or(&numbers), self.from_ns);
-            let stored = Periods::from_iter(disk.starts.iter().chain(&disk.whole).cloned());
-            unrecorded = stored.missing_in(&before_memory);
-            // Before the oldest record, the histories are merely too short.
-            if self.resumed.is_none()
-                && unrecorded
-                    .first()
-                    .is_some_and(|first| first.start == self.from_ns)
-            {
-                thin.push(unrecorded.remove(0));
-            }
+            memory_from_ns =
+                self.recorded_from_ns(memory, in_memory.as_ref().unwrap_or(&numbers), self.from_ns);
             if numbers.fragment_hole_ns < past.seam_ns() {
                 // Later fragments share the allowance of their two hosts, so no mark says that this flow lacks some.
-                thin.push(self.from_ns..past.seam_ns());
+                bulk.insert(self.from_ns..past.seam_ns());
             }
         }
-        let of_cause =
-            |cause, periods: Vec<Range<u64>>| periods.into_iter().map(move |period| Gap::new(cause, period));
-        of_cause(OmissionCause::OnlyFlowStarts, whole.cut_from(thin))
-            .chain(of_cause(OmissionCause::NotRecorded, unrecorded))
-            .chain(of_cause(OmissionCause::FlowLimit, disk.cuts.clone()))
-            .collect()
+        let mut recorded = disk.recorded.clone();
+        recorded.starts.insert(memory_from_ns..u64::MAX);
+        recorded.stored.clone_from(&recorded.starts);
+        // Before the oldest record, the histories are merely too short.
+        let first = recorded.starts.missing_in(&wanted).into_iter().next();
+        recorded
+            .stored
+            .extend(first.filter(|first| self.resumed.is_none() && first.start == self.from_ns));
+        let mut gaps = recorded.gaps(&wanted, &bulk);
+        gaps.extend(
+            disk.cuts
+                .iter()
+                .map(|cut| Gap::new(OmissionCause::FlowLimit, cut.clone())),
+        );
+        gaps
     }
 
     /// Where the flow begins, behind earlier connections. `None` for a follower that continues another one.

@@ -35,7 +35,7 @@ impl FrameIndex {
 
     fn add_outer(&mut self, number: u64, tag: FlowTag) {
         if let Some((page, place)) = self.locate(number) {
-            let (page, entry) = (&mut self.pages[page], tag.0 | place as u64);
+            let (page, entry) = (&mut self.pages[page], tag.bits() | place as u64);
             // Nearly always the frame is the newest.
             let first = page
                 .outer
@@ -44,7 +44,7 @@ impl FrameIndex {
                 .map_or(0, |last| last + 1);
             if !page.outer[first..].contains(&entry) {
                 page.outer.insert(first, entry);
-                page.tags.insert(tag.0);
+                page.tags.insert(tag.bits());
             }
         }
     }
@@ -103,7 +103,7 @@ impl FrameIndex {
         if let Some(((page, place), (innermost, outer))) = self.locate(number).zip(hashes.split_first()) {
             let page = &mut self.pages[page];
             page.tags.insert(*innermost);
-            page.entries[place] = FlowTag::of(*innermost).0 | page.entries[place] & 0xffff;
+            page.entries[place] = FlowTag::of(*innermost).bits() | page.entries[place] & 0xffff;
             outer
                 .iter()
                 .for_each(|hash| self.add_outer(number, FlowTag::of(*hash)));

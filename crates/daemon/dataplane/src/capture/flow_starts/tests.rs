@@ -6,8 +6,10 @@ use trawl_filter::Filter;
 use trawl_pcapng::write::WrittenPacket;
 
 use super::*;
-use crate::past::starts::read_memory;
+use crate::past::Limits;
+use crate::past::reading::Reading;
 use crate::ring::flow_history::{Chunk, Record, Snapshot};
+use crate::ring::queue::Frame;
 
 const SECOND_NS: u64 = 1_000_000_000;
 
@@ -59,7 +61,7 @@ fn read(snapshot: &Snapshot, is_event: bool, packets: u64) -> Option<(Vec<u64>, 
         event: None,
         flow_starts: true,
     };
-    let past = Past {
+    let past = EventPast {
         flow: trawl_filter::compile("ether[0] = 1").unwrap(),
         vlans: vec![],
         others_from_ns: 20 * SECOND_NS,
@@ -71,9 +73,17 @@ fn read(snapshot: &Snapshot, is_event: bool, packets: u64) -> Option<(Vec<u64>, 
         10 * SECOND_NS..30 * SECOND_NS,
         packets * 250,
     );
-    let offered = read_memory(snapshot, &Periods::default(), &mut collector);
-    let part = collector.finish(&offered)?;
-    let seconds = WrittenPacket::each(&part.blocks).map(|packet| packet.timestamp_ns / SECOND_NS);
+    let reading = Reading {
+        wants_only_starts: true,
+        memory: Some(Snapshot {
+            queues: snapshot.queues.clone(),
+            ..*snapshot
+        }),
+        ..Reading::default()
+    };
+    let (recorded, _) = reading.read(10 * SECOND_NS..30 * SECOND_NS, &mut collector, Limits::default());
+    let part = collector.finish(&recorded)?;
+    let seconds = WrittenPacket::each(&part.encoded.blocks).map(|packet| packet.timestamp_ns / SECOND_NS);
     let stated = part
         .omissions
         .iter()
@@ -116,7 +126,7 @@ fn other_flows_give_way_first_and_then_the_end_of_the_own() {
         Some((vec![11, 22, 23, 24], stated))
     );
     let (seconds, stated) = read(&snapshot(&queues, 0), true, 2).unwrap();
-    assert_eq!((seconds, stated[0]), (vec![11, 23], (OnlyFlowStarts, 24, 30)));
+    assert_eq!((seconds, stated[1]), (vec![11, 23], (OnlyFlowStarts, 24, 30)));
 }
 
 #[test]

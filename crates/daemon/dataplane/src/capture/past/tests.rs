@@ -19,7 +19,7 @@ fn frame(index: usize, is_of_flow: bool) -> Frame<'static> {
 /// Which packets are kept when two queues survey those from `surveyed_from` on.
 fn kept(packets: &[Packet], others_from_ns: u64, surveyed_from: usize) -> (Vec<bool>, Vec<Omission>) {
     let flow = trawl_filter::compile("ether[0] = 1").unwrap();
-    let past = Past {
+    let past = EventPast {
         flow,
         vlans: Vec::new(),
         others_from_ns,
@@ -58,7 +58,7 @@ fn oversized_flow_keeps_its_start_and_its_end() {
 
 #[test]
 fn reader_that_is_out_of_time_skips_to_the_surveyed_part() {
-    let past = Past {
+    let past = EventPast {
         flow: Filter::Everything,
         vlans: Vec::new(),
         others_from_ns: 90,
@@ -85,7 +85,7 @@ fn reader_that_is_out_of_time_skips_to_the_surveyed_part() {
 
 #[test]
 fn same_addresses_in_another_vlan_give_way_to_the_flow() {
-    let past = Past {
+    let past = EventPast {
         flow: Filter::Everything,
         vlans: vec![10],
         others_from_ns: 0,

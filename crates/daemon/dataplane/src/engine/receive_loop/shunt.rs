@@ -3,8 +3,8 @@
 use trawl_filter::{Conversation, Flow};
 
 use super::ReceiveLoop;
-use crate::archive::frame_index::FlowTag;
 use crate::archive::messages::ToSink;
+use crate::flow_tag::FlowTag;
 use crate::ring::flow_history::whole_second;
 use crate::ring::queue::Frame;
 

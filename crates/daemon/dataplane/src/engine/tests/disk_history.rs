@@ -1,7 +1,5 @@
 //! The history on disk, written from blocks that are so small that many records are divided or padded.
 
-use std::ops::ControlFlow;
-
 use trawl_history::{Directory, Reader, RingOwner, Settings};
 
 use super::*;
@@ -43,7 +41,7 @@ fn record(queues: usize, history_frames: u64, max_rate: Option<u64>) -> (Vec<Rea
     let status = ring.status(0);
     assert_eq!(status.packets + status.lost, FRAMES * queues as u64);
     let (mut reader, mut packets) = (Reader::new(filter("udp port 53"), wires[0].stamp(0)), Vec::new());
-    reader.extend(&ring.snapshot(), u64::MAX);
+    reader.walk.extend(&ring.snapshot(), u64::MAX);
     while reader.step(&mut |packet| {
         let read = Read {
             stamp_ns: packet.stamp_ns,
@@ -55,7 +53,6 @@ fn record(queues: usize, history_frames: u64, max_rate: Option<u64>) -> (Vec<Rea
             (wires[0].stamp(read.number()), &wire::bytes_of(read.number()))
         );
         packets.push(read);
-        ControlFlow::Continue(())
     }) {}
     (packets, status.lost)
 }

@@ -29,12 +29,31 @@ fn scan_has_flows_from_before_the_key_and_says_which() {
     let mut node = Node::new();
     node.store_without_key(part(1, 60));
     node.store(SEVERE, 2..3, 60);
-    let mut found = Vec::new();
-    node.archive
-        .scan(key(), &(0..9), Instant::now() + HOUR, |part, is_authenticated| {
-            found.push((part.event_ns, is_authenticated));
-        });
+    let blocks = node.archive.blocks_of(key(), &(0..9), HOUR, || true);
+    let found = blocks
+        .iter()
+        .map(|block| (node.archive.parts_of(block)[0].event_ns, block.is_authenticated()));
+    let found = Vec::from_iter(found);
     assert_eq!(found, [(2, true), (1, false)]);
+}
+
+#[test]
+fn packet_far_from_its_event_is_found_by_its_day() {
+    const DAY_NS: u64 = 86_400_000_000_000;
+    let (mut node, mut long) = (Node::new(), part(1, 60));
+    long.records.push(&Packet {
+        stamp_ns: 5 * DAY_NS + 7,
+        wire_length: 1,
+        queue: None,
+        bytes: &[0],
+    });
+    node.store_without_key(long);
+    let blocks = |day: u64| {
+        node.archive
+            .blocks_of(key(), &(day * DAY_NS..day * DAY_NS + 9), HOUR, || true)
+            .len()
+    };
+    assert_eq!([4, 5, 6].map(blocks), [0, 1, 0]);
 }
 
 #[test]

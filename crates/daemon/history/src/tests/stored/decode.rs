@@ -53,7 +53,7 @@ fn add_segment(lines: &mut Vec<String>, segment: &Segment, is_archive: bool) {
                 lines.extend(part.records.packets().map(|packet| packet_line(packet, false)));
             }
         } else {
-            let records = block::records(&header.contents, payload);
+            let records = block::records(header.contents.extension.has_sections, payload);
             lines.extend(records.map(|(packet, marks_bulk)| packet_line(packet, marks_bulk)));
         }
     }

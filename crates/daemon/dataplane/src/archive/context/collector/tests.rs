@@ -14,7 +14,7 @@ fn add_datagram(collector: &mut Collector, stamp_ns: u64, from: (Ipv4Addr, u16),
         queue: None,
         bytes: &bytes,
     };
-    collector.add(&packet, false);
+    let _ = collector.add(&packet);
 }
 
 const RESOLVER: Ipv4Addr = Ipv4Addr::new(10, 0, 0, 53);
@@ -38,12 +38,7 @@ fn read_resolver_with_ports(request: Request, ports: u16) -> Excerpt {
             (upstream, 53),
         );
     }
-    collector
-        .all
-        .pop()
-        .unwrap()
-        .finish(&StartsRead::default())
-        .unwrap()
+    collector.all.pop().unwrap().finish(&Recorded::default()).unwrap()
 }
 
 fn resolver_plan(event_ns: u64) -> SubjectPlan {

@@ -11,7 +11,7 @@ use trawl_history::archive::{Archive, ArchiveSettings, StoredFlow};
 use super::*;
 use crate::ring::history::QueueHistory;
 use crate::ring::queue::{Frame, Losses, ReceivedTotals, Ring};
-use crate::{ArchiveTarget, ExportedFlow, export_flow};
+use crate::{ArchiveTarget, Exported, export_flow};
 
 #[derive(Debug)]
 pub struct Queue {
@@ -80,7 +80,7 @@ pub struct Sensor {
 }
 
 pub struct Export {
-    pub flow: ExportedFlow,
+    pub flow: Exported,
     pub frames: Vec<Vec<u8>>,
     pub causes: Vec<OmissionCause>,
     pub has_ended: bool,

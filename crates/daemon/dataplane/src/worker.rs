@@ -3,8 +3,19 @@
 use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
 use std::time::Duration;
 
-use crate::capture::writer::init_file_thread;
-use crate::threads;
+use crate::{cpu, threads};
+
+/// Moves a thread that only handles files off the CPUs of receive threads, and drops its capabilities, which cannot fail.
+pub(crate) fn init_file_thread() {
+    cpu::avoid_dedicated_cpus();
+    let none = rustix::thread::CapabilitySet::empty();
+    let sets = rustix::thread::CapabilitySets {
+        effective: none,
+        permitted: none,
+        inheritable: none,
+    };
+    let _ = rustix::thread::set_capabilities(None, sets);
+}
 
 #[derive(Debug)]
 pub(crate) struct Worker<T> {
@@ -38,7 +49,7 @@ impl<T: Send + 'static> Worker<T> {
         });
     }
 
-    /// The result of its job, if that ends within the timeout.
+    /// The result of the job, if the job ends within the timeout.
     pub fn take(&mut self, timeout: Duration) -> Option<T> {
         let result = threads::receive(self.result.as_ref()?, timeout);
         if !matches!(result, Err(RecvTimeoutError::Timeout)) {

@@ -1,35 +1,28 @@
-//! Collects the frames of many flows from one scan, in bounded memory.
+//! Collects the frames of many flows from one read, in bounded memory.
 
-use std::ops::Range;
+use std::ops::{ControlFlow, Range};
 
 use trawl_filter::IndexKey;
 use trawl_filter::flow_table::flow_hash;
-use trawl_history::archive::Records;
-use trawl_history::{Keys, Packet, Selector};
+use trawl_history::{Keys, Packet};
 
-use super::FlowQuery;
-use crate::archive::frame_index::{FlowTag, TagMap};
+use super::{FlowQuery, FoundFlow};
+use crate::archive::namer::FlowNamer;
 use crate::archive::{REORDER_NS, limit};
+use crate::flow_tag::{FlowTag, TagMap};
 use crate::host_filter::HostFilter;
-use crate::past::namer::FlowNamer;
+use crate::past::{Recorded, Selector};
 use crate::ring::flow_history::whole_second;
 
 /// Beyond this, the largest flows keep only their starts and the frames around their events.
 const MAX_BYTES: usize = 16 << 20;
 const MIN_FLOW_BYTES: usize = 16 << 10;
 
-#[derive(Default)]
-pub(super) struct Collected {
-    pub records: Records,
-    pub bulk: Vec<Range<u64>>,
-    pub cuts: Vec<Range<u64>>,
-}
-
 struct WantedFlow<'a> {
     query: &'a FlowQuery,
     period: Range<u64>,
-    collected: Collected,
-    /// The flows inside it, if it is a tunnel.
+    found: &'a mut FoundFlow,
+    /// The flows inside this flow, if this flow is a tunnel.
     inner: TagMap<()>,
 }
 
@@ -46,8 +39,10 @@ impl WantedFlow<'_> {
     }
 
     fn add_bulk(&mut self, ns: u64) {
-        let bulk = &mut self.collected.bulk;
+        let bulk = &mut self.found.bulk;
         match bulk.last_mut() {
+            // Memory has the later marks, and knows their queues.
+            _ if ns >= self.query.starts_until_ns => {}
             Some(last) if (last.start..=last.end).contains(&ns) => {
                 last.end = last.end.max(whole_second(ns).end);
             }
@@ -55,9 +50,9 @@ impl WantedFlow<'_> {
         }
     }
 
-    /// Returns the bytes that it has freed.
+    /// Returns the bytes that were freed.
     fn shrink(&mut self, max_bytes: usize) -> usize {
-        let Collected { records, cuts, .. } = &mut self.collected;
+        let FoundFlow { records, cuts, .. } = &mut *self.found;
         let (mut packets, before) = (records.sorted(), records.bytes());
         let gaps = limit::apply(&mut packets, self.query.event_ns, max_bytes, |packet| {
             packet.bytes.len()
@@ -76,18 +71,18 @@ pub(super) struct FlowCollector<'a> {
     /// Has one host of each flow.
     hosts: HostFilter,
     namer: FlowNamer,
-    /// The stamp of the last fragment that it has taken.
+    /// The stamp of the last fragment that was taken.
     fragment_ns: u64,
     bytes: usize,
     max_flow_bytes: usize,
 }
 
 impl<'a> FlowCollector<'a> {
-    pub fn new(wanted: impl Iterator<Item = (&'a FlowQuery, Range<u64>)>) -> Self {
-        let flows = Vec::from_iter(wanted.map(|(query, period)| WantedFlow {
+    pub fn new(wanted: Vec<(&'a FlowQuery, Range<u64>, &'a mut FoundFlow)>) -> Self {
+        let flows = Vec::from_iter(wanted.into_iter().map(|(query, period, found)| WantedFlow {
             query,
             period,
-            collected: Collected::default(),
+            found,
             inner: TagMap::default(),
         }));
         let mut places = TagMap::<Vec<usize>>::default();
@@ -103,30 +98,23 @@ impl<'a> FlowCollector<'a> {
             .filter_map(|wanted| wanted.query.flow.endpoints.into_iter().max_by_key(|end| end.port));
         Self {
             hosts: HostFilter::of(clients.map(|end| end.address)),
+            bytes: flows.iter().map(|flow| flow.found.records.bytes()).sum(),
             flows,
             places,
             tunnels: Vec::new(),
             namer: FlowNamer::default(),
             fragment_ns: 0,
-            bytes: 0,
             max_flow_bytes: MAX_BYTES,
         }
     }
 
-    /// In the order in which they were wanted.
-    pub fn finish(self) -> impl Iterator<Item = Collected> {
-        self.flows.into_iter().map(|flow| flow.collected)
-    }
-}
-
-impl Selector for FlowCollector<'_> {
-    fn may_match(&self, period: &Range<u64>, keys: Keys<'_>) -> bool {
-        self.flows.iter().any(|flow| flow.may_match(period, keys))
-            || (self.fragment_ns + REORDER_NS >= period.start && keys.has(IndexKey::Fragment))
-            || keys.hides_tunnels()
+    pub fn finish(self, recorded: &Recorded) {
+        for flow in self.flows {
+            flow.found.recorded.add(recorded, &flow.period);
+        }
     }
 
-    fn add(&mut self, packet: &Packet<'_>, marks_bulk: bool) {
+    fn add_record(&mut self, packet: &Packet<'_>, marks_bulk: bool) {
         let may_concern_tunnel = marks_bulk && !self.tunnels.is_empty();
         if !may_concern_tunnel && !self.hosts.may_match(packet.bytes) {
             return;
@@ -154,7 +142,7 @@ impl Selector for FlowCollector<'_> {
                     continue;
                 }
                 let (records, kept) = (
-                    &mut flow.collected.records,
+                    &mut flow.found.records,
                     packet.bytes.len().min(flow.query.snaplen),
                 );
                 let before = records.bytes();
@@ -183,8 +171,29 @@ impl Selector for FlowCollector<'_> {
             let large = self
                 .flows
                 .iter_mut()
-                .filter(|flow| flow.collected.records.bytes() > self.max_flow_bytes);
+                .filter(|flow| flow.found.records.bytes() > self.max_flow_bytes);
             self.bytes -= large.map(|flow| flow.shrink(self.max_flow_bytes)).sum::<usize>();
         }
+    }
+}
+
+impl Selector for FlowCollector<'_> {
+    fn may_match(&self, period: &Range<u64>, keys: Keys<'_>) -> bool {
+        self.flows.iter().any(|flow| flow.may_match(period, keys))
+            || (self.fragment_ns + REORDER_NS >= period.start && keys.has(IndexKey::Fragment))
+            || keys.hides_tunnels()
+    }
+
+    fn may_want(&self, packet: &Packet<'_>) -> bool {
+        self.hosts.may_match(packet.bytes)
+    }
+
+    fn add(&mut self, packet: &Packet<'_>) -> ControlFlow<()> {
+        self.add_record(packet, false);
+        ControlFlow::Continue(())
+    }
+
+    fn add_mark(&mut self, mark: &Packet<'_>) {
+        self.add_record(mark, true);
     }
 }
