@@ -2,6 +2,7 @@
 
 use std::ffi::OsString;
 use std::path::PathBuf;
+use std::sync::LazyLock;
 use std::time::Duration;
 
 use clap::CommandFactory;
@@ -147,7 +148,7 @@ pub struct StatusArgs {
     pub json: bool,
 }
 
-/// Writes the archived flows of alerts into the output directory, as signed files
+/// Writes the archived flows of alerts, or the stored packets of a period, into the output directory as signed files
 #[derive(Debug, clap::Parser)]
 #[command(
     name = "export",
@@ -155,13 +156,15 @@ pub struct StatusArgs {
     after_help = "\
 Each alert gives alert-ID.pcapng with a signed manifest, which is deleted after the retention of
 its policy. No file is ever replaced: a flow that has grown since gives alert-ID.2.pcapng, and so on.
+With --filter, the packets of a period give period-TIME.pcapng, which is deleted after 30 days.
 
 Examples:
   trawl-standalone export -o captures --since 3d --list
   trawl-standalone export -o captures --for 5f0c9a7e1b2d4c6e8a0b1c2d3e4f5a6b
+  trawl-standalone export -o captures --filter 'host 192.0.2.12' --since 6h --until 5h
 
-Exit codes: 0 done, 1 failed, 2 wrong usage, 3 no such alert, 4 some alerts failed, have a warning
-or are unreadable."
+Exit codes: 0 done, 1 failed, 2 wrong usage, 3 no such alert or packet, 4 a file has a warning, or
+some alerts failed or are unreadable."
 )]
 pub struct ExportArgs {
     /// The output directory of the trawl-standalone that has archived the flows
@@ -173,6 +176,14 @@ pub struct ExportArgs {
     /// Selects all alerts from this time on: an age such as 2h or 3d, or a time such as 2026-08-29T19:30:00Z
     #[arg(long, value_name = "TIME", group = "alerts", value_parser = past_time)]
     pub since: Option<Timestamp>,
+    /// Selects packets instead of alerts: all that the histories and the archive have from --since on, and that match this
+    /// filter, also inside tunnels. The file ends at 1Gi
+    #[arg(long, value_name = "EXPR", value_parser = filter, conflicts_with_all = ["id", "context", "list"])]
+    pub filter: Option<String>,
+    /// With --filter: the end of the period, in the same forms as --since [default: now]
+    #[arg(long, value_name = "TIME", requires = "filter", value_parser = past_time)]
+    #[arg(default_value = "0s", hide_default_value = true, conflicts_with_all = ["id", "context", "list"])]
+    pub until: Timestamp,
     /// Adds the starts of the other flows of the alert's hosts, from ten minutes before it to ten minutes after it.
     /// The file is then alert-ID-context.pcapng
     #[arg(long, conflicts_with = "list")]
@@ -197,7 +208,9 @@ pub fn alert_id(text: &str) -> Result<String, &'static str> {
 }
 
 fn past_time(text: &str) -> Result<Timestamp, &'static str> {
-    let now = Timestamp::now();
+    // One instant for all flags, so that `--since 30d` is not longer than the longest period.
+    static NOW: LazyLock<Timestamp> = LazyLock::new(Timestamp::now);
+    let now = *NOW;
     let time = match parse_duration(text) {
         Ok(age) => now.checked_sub(age),
         Err(_) => text.parse(),
@@ -205,6 +218,14 @@ fn past_time(text: &str) -> Result<Timestamp, &'static str> {
     time.ok()
         .filter(|time| *time <= now)
         .ok_or("must be an age such as 2h or 3d, or a past time with its zone, such as 2026-08-29T19:30:00Z")
+}
+
+fn filter(text: &str) -> Result<String, String> {
+    let compiled = trawl_filter::compile_with(text, &trawl_filter::Options::default());
+    for warning in compiled.map_err(|error| error.to_string())?.warnings {
+        eprintln!("warning: --filter: {warning}");
+    }
+    Ok(text.into())
 }
 
 fn max_silence(text: &str) -> Result<Duration, String> {

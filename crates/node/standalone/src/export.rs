@@ -1,8 +1,9 @@
-//! `trawl-standalone export`: writes archived flows into the output directory as signed files.
+//! `trawl-standalone export`: writes archived flows or the packets of a period into the output directory as signed files.
 
 mod comparison;
 mod job;
 mod listing;
+mod period;
 mod writer;
 
 use std::fs;
@@ -27,16 +28,24 @@ use listing::Listing;
 pub use listing::archive_status;
 use writer::ExportWriter;
 
+const EXIT_USAGE: u8 = 2;
 const EXIT_NOT_FOUND: u8 = 3;
 const EXIT_INCOMPLETE: u8 = 4;
 const DENIED: &str = "it belongs to another user; run this with sudo";
 
-/// Exports or lists the selected alerts. Call it before the process has a second thread.
+/// Exports a period, or exports or lists the selected alerts. Call this before the process has a second thread.
 ///
 /// # Errors
 /// The directory or the archive cannot be used, or no alert could be exported.
 pub async fn export(args: ExportArgs) -> anyhow::Result<ExitCode> {
     args.logs.init();
+    let period = match period::job(&args) {
+        Ok(period) => period,
+        Err(error) => {
+            eprintln!("error: {error}");
+            return Ok(EXIT_USAGE.into());
+        }
+    };
     let mut signals = ShutdownSignals::new()?;
     let of_output = || format!("--output {}", args.output.display());
     let owner = owner_of(&args.output).with_context(of_output)?;
@@ -56,8 +65,14 @@ pub async fn export(args: ExportArgs) -> anyhow::Result<ExitCode> {
         let started = OwnDaemon::start(&args.output.join(STATE), archive, &source.tunnel_ports).await?;
         source.socket = daemon.insert(started).client.socket().into();
     }
+    let exported = async {
+        match period {
+            Some(job) => period::export(job, source, &args).await,
+            None => export_alerts(source, &args).await,
+        }
+    };
     let result = tokio::select! {
-        result = export_from(source, &args) => result,
+        result = exported => result,
         () = signals.recv() => Err(anyhow::anyhow!("interrupted; repeat the command to export the rest")),
     };
     if let Some(daemon) = daemon {
@@ -108,7 +123,7 @@ async fn is_own_daemon_running(socket: &Path) -> bool {
         && !is_absent(&Client::new(socket)).await
 }
 
-async fn export_from(source: ArchiveSource, args: &ExportArgs) -> anyhow::Result<ExitCode> {
+async fn export_alerts(source: ArchiveSource, args: &ExportArgs) -> anyhow::Result<ExitCode> {
     let daemon = Client::new(&source.socket);
     daemon.status().await.context("the archive is unavailable")?;
     let (taps, mut listing, mut counts) = (Vec::from_iter(source.taps().cloned()), Listing::default(), None);

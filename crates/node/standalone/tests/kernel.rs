@@ -31,6 +31,8 @@ mod notifications;
 mod own_suricata;
 #[path = "kernel/passive_tap.rs"]
 mod passive_tap;
+#[path = "kernel/period.rs"]
+mod period;
 #[path = "kernel/rotation.rs"]
 mod rotation;
 #[path = "kernel/verdicts.rs"]

@@ -3,6 +3,7 @@
 pub(crate) mod output;
 pub(crate) mod request;
 mod slots;
+mod stored;
 
 use std::fs::File;
 use std::pin::pin;
@@ -99,7 +100,15 @@ pub(crate) async fn serve(
         return Ok(());
     };
     let request = &compiled.request;
-    let (attachment, kept_open) = registry.available(&request.tap).await?;
+    let (attachment, kept_open) = match (
+        registry.available(&request.tap).await,
+        stored::ended_period(request),
+    ) {
+        (Err(_), Some(window)) => {
+            return stored::serve(connection, registry, compiled, window, output, permit).await;
+        }
+        (available, _) => available?,
+    };
     if !send_reply(connection, &Reply::FilterAccepted).await {
         return Ok(());
     }

@@ -14,8 +14,8 @@ use trawl_control::{
 };
 use trawl_dataplane::ring::RingOptions;
 use trawl_dataplane::{ArchiveTarget, Past, clock};
-use trawl_history::RingOwner;
 use trawl_history::archive::Archive;
+use trawl_history::{Directory, RingOwner};
 
 use crate::attachment::history_limits::HistoryLimits;
 use crate::attachment::interfaces::Interfaces;
@@ -274,6 +274,11 @@ impl Registry {
                 Some(Arc::new(Past::of_stores(Some(ring), None, None)))
             })
         }
+    }
+
+    /// The open directories of the flow histories and of the histories on disk. Does not block.
+    pub fn ring_directories(&self) -> [Option<Arc<Directory>>; 2] {
+        [self.flows.directory(false), self.history.directory()]
     }
 
     pub fn archive_target(&self, attachment: &Attachment) -> ArchiveTarget {

@@ -29,7 +29,7 @@ use crate::{clock, gaps, threads};
 
 /// A disk that returns no block for this long is given up.
 const READ_TIMEOUT: Duration = Duration::from_secs(12);
-/// How long after its end a capture may still read. Clients wait for a minute.
+/// How long a capture may still read after its end, or after its duration has passed since its start. Clients wait for a minute.
 const OVERTIME_NS: u64 = 45_000_000_000;
 /// How long a cancelled capture may still read. A daemon that stops waits for 10 s.
 const CANCEL_TIMEOUT: Duration = Duration::from_secs(3);
@@ -136,6 +136,7 @@ impl Backfill {
             .any(|plain| gaps::overlap(&plain, &self.period).is_some());
         window.unauthenticated.fetch_or(is_plain, Ordering::Relaxed);
 
+        let duration_ns = spec.duration_ns;
         let (room, (out, chunks)) = (self.reserve_note(&mut destination), sync_channel(2));
         let (backfill, spec, shared, stores) =
             (self.clone(), spec.clone(), Arc::clone(&window), Arc::clone(&past));
@@ -167,7 +168,7 @@ impl Backfill {
         })?;
         threads::spawn("trawl-backfill", move || {
             init_file_thread();
-            self.write(&past, &chunks, &mut destination, &window);
+            self.write(&past, &chunks, &mut destination, &window, duration_ns);
             let _ = claim.send(destination);
         })?;
         Ok(())
@@ -180,13 +181,16 @@ impl Backfill {
         chunks: &Receiver<Chunk>,
         destination: &mut Destination,
         window: &Window,
+        duration_ns: u64,
     ) {
-        let (began, began_ns) = (clock::instant(), clock::realtime_ns());
+        let began = clock::instant();
+        let read_ns = if self.reads_all_stores { duration_ns } else { 0 };
+        let due_ns = clock::realtime_ns().saturating_add(read_ns);
         let mut last_read = began;
         let must_stop = |last_read: Instant| {
             let now = clock::instant();
             now - last_read > READ_TIMEOUT
-                || clock::realtime_ns() > window.end_ns().max(began_ns).saturating_add(OVERTIME_NS)
+                || clock::realtime_ns() > window.end_ns().max(due_ns).saturating_add(OVERTIME_NS)
                 || window.cancelled_at.get().is_some_and(|at| now - *at > CANCEL_TIMEOUT)
                 // Live packets come first. A reservation that was full before its claim gets time to find more room.
                 || (window.is_reservation_full.load(Ordering::Relaxed) && now - began > 4 * POLL_INTERVAL)

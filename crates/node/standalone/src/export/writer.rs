@@ -1,4 +1,4 @@
-//! Records, signs and stores the files of many alerts.
+//! Records, signs and stores the files of many alerts, or of a period.
 
 use std::fmt;
 use std::fs::File;
@@ -10,14 +10,16 @@ use anyhow::{Context as _, ensure};
 use jiff::Timestamp;
 use tokio::sync::{Semaphore, watch};
 use tokio::task::JoinSet;
+use trawl_api::CaptureJob;
 use trawl_artifact::manifest::Manifest;
 use trawl_artifact::signature::SigningKey;
 use trawl_artifact::verdict::{Finding, Verdict};
 use trawl_clock::ClockFile;
 use trawl_config::installation::CaptureDefaults;
+use trawl_config::pods::ObjectIdentity;
 use trawl_control::Client;
 use trawl_lifecycle::capture::recording;
-use trawl_recorder::Recorder;
+use trawl_recorder::{Recorder, Recording};
 
 use super::comparison::{Comparison, Export, compare, has_all_packets};
 use super::job;
@@ -181,15 +183,33 @@ impl ExportWriter {
         Ok(results)
     }
 
-    /// `None` if the tap's filter has left nothing to write.
-    async fn write(&self, alert: &ListedAlert) -> anyhow::Result<Option<ExportedFile>> {
-        let _slot = self.slots.acquire().await?;
-        let job = job::build(alert, &self.source, self.with_context, Timestamp::now())?;
+    /// Records the period of a job. Also returns the path of its signed file, unless no packet has matched.
+    pub async fn write_period(
+        &self,
+        job: &CaptureJob,
+        tap: &ObjectIdentity,
+    ) -> anyhow::Result<(Recording, Option<PathBuf>)> {
+        self.exports.begin_batch()?;
+        let mut new = self.record(job, tap).await?;
+        let mut path = None;
+        if new.manifest.packet_count > 0 {
+            self.key.sign(&mut new.manifest)?;
+            path = Some(
+                self.exports
+                    .add_to_batch(job, self.numbers.next(job), &new.manifest)?,
+            );
+        }
+        let mut renamed = self.exports.commit_batch()?;
+        Ok((new, path.map(|path| renamed.remove(&path).unwrap_or(path))))
+    }
+
+    /// Fills the staged file of a job.
+    async fn record(&self, job: &CaptureJob, tap: &ObjectIdentity) -> anyhow::Result<Recording> {
         let defaults = CaptureDefaults {
             drop_duplicates: self.source.drop_duplicates,
             ..CaptureDefaults::default()
         };
-        let spec = recording(&job, alert.tap.clone(), defaults);
+        let spec = recording(job, tap.clone(), defaults);
         let recorder = Recorder {
             socket: self.source.socket.clone(),
             start_budget: START_TIMEOUT,
@@ -198,11 +218,21 @@ impl ExportWriter {
         if let Err(cause) = self.disk.size_limit(spec.max_size_bytes) {
             anyhow::bail!("{cause}, or write to another disk with --to");
         }
-        let (staged, no_sigterm) = (self.exports.staged_file(&job), watch::Sender::default());
-        let mut new = self
+        let (staged, no_sigterm) = (self.exports.staged_file(job), watch::Sender::default());
+        Ok(self
             .disk
             .record(&recorder, &spec, &staged, no_sigterm.subscribe())
-            .await?;
+            .await?)
+    }
+
+    /// `None` if the tap's filter has left nothing to write.
+    async fn write(&self, alert: &ListedAlert) -> anyhow::Result<Option<ExportedFile>> {
+        let _slot = self.slots.acquire().await?;
+        let job = job::build(alert, &self.source, self.with_context, Timestamp::now())?;
+        let (mut new, staged) = (
+            self.record(&job, &alert.tap).await?,
+            self.exports.staged_file(&job),
+        );
         let warning = new
             .problem
             .clone()

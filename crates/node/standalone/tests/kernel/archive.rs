@@ -34,14 +34,15 @@ impl Machine {
         fs::read_to_string(self.path("log")).unwrap()
     }
 
-    /// Fails unless the command has this exit code and prints these words. Returns all that it printed.
+    /// Fails unless the command has this exit code and prints these words. Returns all that it printed. A `~` stands
+    /// for a space within an argument.
     #[track_caller]
     pub(super) fn export(&self, arguments: &str, code: i32, words: &str) -> String {
         let mut command = self.namespace.command(PROGRAM);
         command
             .env("XDG_STATE_HOME", self.path("state"))
             .args(["export", "-o", NEAR])
-            .args(arguments.split_whitespace());
+            .args(arguments.split_whitespace().map(|word| word.replace('~', " ")));
         let output = command.current_dir(self.root.path()).output().unwrap();
         let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
         assert!(

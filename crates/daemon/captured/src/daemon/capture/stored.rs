@@ -1,0 +1,137 @@
+//! Serves the capture of a period that has ended, for a tap that cannot receive: its packets come from the disk alone.
+
+use std::fs::File;
+use std::ops::{ControlFlow, Range};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use tokio::time::{Instant, interval_at, sleep};
+use trawl_control::{Capture, Connection, ErrorCode, ErrorReply, PeerFd, Reply, Started, TapIdentity};
+use trawl_dataplane::{ArchiveTarget, Past, clock};
+use trawl_history::archive::Archive;
+use trawl_history::{Directory, DiskRing};
+
+use super::WAITING_INTERVAL;
+use super::request::CompiledRequest;
+use super::slots::Slot;
+use crate::daemon::registry::Registry;
+use crate::daemon::reply::send_reply;
+use crate::filter;
+
+/// How long a daemon that has just started may take to open its archive. Less than a client waits for a reply.
+const OPEN_TIMEOUT: Duration = Duration::from_secs(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+
+/// The window of a request that asks all stores for a period that has ended.
+pub(super) fn ended_period(request: &Capture) -> Option<Range<u64>> {
+    let trigger_ns = (request.trigger_ns).filter(|_| request.flow_starts && request.event.is_none())?;
+    let until_ns = trigger_ns + request.duration_ms * 1_000_000;
+    (until_ns <= clock::realtime_ns())
+        .then(|| trigger_ns.saturating_sub(request.pre_trigger_ms * 1_000_000)..until_ns)
+}
+
+/// Writes the file, and then sends the replies of a capture, because only then is the covered time known.
+pub(super) async fn serve(
+    connection: &mut Connection,
+    registry: &Registry,
+    compiled: CompiledRequest,
+    window: Range<u64>,
+    output: PeerFd,
+    slot: Arc<Slot>,
+) -> Result<(), ErrorReply> {
+    let tap = compiled.request.tap.clone();
+    wait_for_archive(&registry.archive, &tap).await?;
+    if !send_reply(connection, &Reply::FilterAccepted).await {
+        return Ok(());
+    }
+    let (directories, archive) = (registry.ring_directories(), Arc::clone(&registry.archive));
+    let is_cancelled = Arc::new(AtomicBool::new(false));
+    let (must_stop, period) = (Arc::clone(&is_cancelled), window.clone());
+    let mut writing = tokio::task::spawn_blocking(move || {
+        let _slot = slot;
+        let (interface, past) = stores_of(&compiled.request.tap, &period, &directories, archive);
+        let progress = |_| match must_stop.load(Ordering::Relaxed) {
+            true => ControlFlow::Break(()),
+            false => ControlFlow::Continue(()),
+        };
+        let spec = compiled.spec_on(interface.clone(), None);
+        let exported = trawl_dataplane::export(&past, period, &spec, File::from(output.take()), progress);
+        (exported, interface, compiled.filter)
+    });
+    let mut ticks = interval_at(Instant::now() + WAITING_INTERVAL, WAITING_INTERVAL);
+    let written = loop {
+        let is_wanted = tokio::select! {
+            written = &mut writing => break written,
+            _ = connection.receive_body(), if !is_cancelled.load(Ordering::Relaxed) => false,
+            _ = ticks.tick() => send_reply(connection, &Reply::Waiting).await,
+        };
+        is_cancelled.fetch_or(!is_wanted, Ordering::Relaxed);
+    };
+    let (exported, interface, filter) = written.map_err(|_| {
+        ErrorReply::new(
+            ErrorCode::Internal,
+            "reading the stored packets failed unexpectedly",
+        )
+    })?;
+    let mut ended = exported.ended;
+    ended.notes.never_record = registry.exclusions.within(&tap, &window);
+    let started = Started {
+        interface: interface.split('+').next().unwrap_or_default().into(),
+        mode: None,
+        started_at_ns: ended.started_at_ns,
+        requested_from_ns: exported.requested_from_ns,
+        covered_from_ns: exported.covered_from_ns,
+        omissions: ended.notes.omissions.clone(),
+        never_record: ended.notes.never_record.clone(),
+        unauthenticated: ended.notes.unauthenticated,
+        filter: filter::effective(filter),
+    };
+    tracing::info!(tap = %tap.name, packets = ended.packets, bytes = ended.bytes, "exported a stored period");
+    if send_reply(connection, &Reply::Started(started)).await {
+        send_reply(connection, &Reply::Ended(ended)).await;
+    }
+    Ok(())
+}
+
+/// An archive that is still being opened would pass for an empty one.
+async fn wait_for_archive(archive: &Archive, tap: &TapIdentity) -> Result<(), ErrorReply> {
+    let deadline = Instant::now() + OPEN_TIMEOUT;
+    while Instant::now() < deadline {
+        let status = archive.status(tap.into());
+        if status.is_open || status.is_off || status.problem.is_some() {
+            return Ok(());
+        }
+        sleep(POLL_INTERVAL).await;
+    }
+    let message = "the files of the archive are still being read; try again later";
+    Err(ErrorReply::new(ErrorCode::NotArchived, message))
+}
+
+/// The interfaces that a tap had in a period, and its stores. `directories` has the flow histories and the histories. Blocks.
+fn stores_of(
+    tap: &TapIdentity,
+    period: &Range<u64>,
+    directories: &[Option<Arc<Directory>>; 2],
+    archive: Arc<Archive>,
+) -> (String, Past) {
+    let rings = directories.each_ref().map(|directory| {
+        let of_tap = |directory: &Arc<Directory>| directory.rings_of(&tap.namespace, &tap.name);
+        directory.as_ref().map(of_tap).unwrap_or_default()
+    });
+    let covered_from_ns = |ring: &DiskRing| ring.recovered_snapshot().covered_from_ns(period.clone());
+    let earliest = (rings.iter().flatten()).min_by_key(|(_, ring)| covered_from_ns(ring).unwrap_or(u64::MAX));
+    let interface = earliest.map_or("unknown", |(interface, _)| interface).to_owned();
+    let [flow_ring, history_ring] = rings.map(|rings| {
+        rings
+            .into_iter()
+            .find(|(own, _)| *own == interface)
+            .map(|(_, ring)| ring)
+    });
+    let target = ArchiveTarget {
+        archive,
+        tap: tap.into(),
+        interface: interface.clone(),
+    };
+    (interface, Past::of_stores(flow_ring, history_ring, Some(target)))
+}
