@@ -22,21 +22,13 @@ use crate::ring::queue::Frame;
 
 /// Where a feed sends frames. Used by one thread.
 pub trait FeedOutput: Send {
-    /// Sends packets in order. Never waits for the reader: what it has no room for is dropped.
+    /// Sends packets in order. Never waits for the reader: what the reader has no room for is dropped.
     fn send(&mut self, packets: &[BatchedPacket<'_>]) -> SendReport;
 
-    /// Returns the current problem. Called about once a second while there is nothing to send, so that a missing
-    /// reader is noticed before the next frame arrives.
-    fn check(&mut self) -> Option<String> {
-        None
-    }
-
-    /// Called as [`Self::check`] is. An output that buffers frames can send them here.
+    /// Called about once a second while there is nothing to send, so that a missing reader is noticed before the next frame
+    /// arrives. An output that buffers frames can send them here.
     fn idle(&mut self) -> SendReport {
-        SendReport {
-            problem: self.check(),
-            ..SendReport::default()
-        }
+        SendReport::default()
     }
 }
 
@@ -45,7 +37,7 @@ pub trait FeedOutput: Send {
 pub struct SendReport {
     /// Frames that were sent.
     pub packets: u64,
-    /// Their bytes.
+    /// The bytes of the frames that were sent.
     pub bytes: u64,
     /// Frames that were dropped, mostly because the reader had no room.
     pub dropped: u64,

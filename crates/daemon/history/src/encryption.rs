@@ -110,10 +110,14 @@ pub fn cipher_cpu_time() -> Duration {
 
 /// Adds the work to [`cipher_cpu_time`].
 pub(crate) fn timed<T>(work: impl FnOnce() -> T) -> T {
-    let now = || Duration::try_from(clock_gettime(ClockId::ThreadCPUTime)).unwrap_or_default();
-    let (began, result) = (now(), work());
-    CIPHER_NS.fetch_add(now().saturating_sub(began).as_nanos() as u64, Ordering::Relaxed);
+    let (began, result) = (thread_cpu_time(), work());
+    let spent = thread_cpu_time().saturating_sub(began);
+    CIPHER_NS.fetch_add(spent.as_nanos() as u64, Ordering::Relaxed);
     result
+}
+
+pub(crate) fn thread_cpu_time() -> Duration {
+    Duration::try_from(clock_gettime(ClockId::ThreadCPUTime)).unwrap_or_default()
 }
 
 pub(crate) fn random<const N: usize>() -> io::Result<[u8; N]> {

@@ -1,4 +1,4 @@
-//! Size and type of a file system, and creation of private files.
+//! Size and type of a file system, and creation and removal of files.
 
 use std::fs::File;
 use std::io;
@@ -29,13 +29,13 @@ impl DiskSpace {
 #[derive(Clone, Copy, Debug)]
 pub struct FileSystem {
     pub bytes: u64,
-    /// Without those that are reserved for root.
+    /// Without the bytes that are reserved for root.
     pub free_bytes: u64,
     pub is_in_memory: bool,
 }
 
 impl FileSystem {
-    /// That of an existing path.
+    /// The file system of an existing path.
     ///
     /// # Errors
     /// Those of the system.
@@ -54,6 +54,13 @@ impl FileSystem {
             total_bytes: self.bytes,
             free_bytes: self.free_bytes,
         }
+    }
+}
+
+pub(crate) fn remove_if_present(path: &Path) -> io::Result<()> {
+    match std::fs::remove_file(path) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+        removed => removed,
     }
 }
 

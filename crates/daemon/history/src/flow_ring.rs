@@ -16,7 +16,7 @@ const DAY_SECONDS: u64 = 86_400;
 const SAVED_SHARE: u64 = 4;
 /// A writer at its limit pauses until it has saved for so long, so that whole conversations follow.
 const PAUSE_SECONDS: u64 = 600;
-/// A gap is reported for so long.
+/// How long a gap is reported.
 const GAP_SHOWN_FOR_NS: u64 = 2 * PAUSE_SECONDS * SECOND_NS;
 /// A ring deletes whole segments, and traffic may rise, so this much at its old end is not safe.
 const EVICTION_MARGIN_NS: u64 = 180 * SECOND_NS;
@@ -24,10 +24,10 @@ const EVICTION_MARGIN_NS: u64 = 180 * SECOND_NS;
 /// Why frames of the flow history did not reach the disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Shortfall {
-    /// They left the memory first.
+    /// The frames left the memory first.
     Overrun,
     DailyLimit,
-    /// They did, but cannot be read.
+    /// The frames reached the disk, but cannot be read.
     Damage,
 }
 
@@ -71,7 +71,7 @@ impl DiskRing {
         self.note_shortfall(Shortfall::Damage, self.snapshot().until_ns().unwrap_or(0));
     }
 
-    /// What it leaves free: as the plan of the disk says, and as its settings say before there is a plan.
+    /// What the ring leaves free: as the plan of the disk says, and as the settings say before there is a plan.
     pub(crate) fn keep_free_bytes(&self) -> u64 {
         self.state
             .lock()

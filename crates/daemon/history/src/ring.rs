@@ -18,7 +18,7 @@ use crate::segment::{Segment, SegmentName};
 use crate::snapshot::Snapshot;
 use crate::{ArchiveKey, SECOND_NS};
 
-/// A writer writes a block every second. After this long without one it is not recording.
+/// A writer writes a block every second. A writer that has written no block for this time is not recording.
 const STALL_NS: u64 = 10 * SECOND_NS;
 const RECOVERY_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -56,7 +56,7 @@ pub struct FlowStartLimits {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct WriterStart {
     pub at: Instant,
-    /// It stores nothing from before this time.
+    /// The writer stores nothing from before this time.
     pub from_ns: u64,
 }
 
@@ -121,7 +121,7 @@ impl Settings {
 #[derive(Debug)]
 pub struct DiskRing {
     pub(crate) directory: PathBuf,
-    /// `None` while its file is damaged, until its tap is attached again.
+    /// `None` while the file of the owner is damaged, until the tap is attached again.
     pub(crate) owner: Mutex<Option<RingOwner>>,
     pub(crate) settings: Settings,
     /// Never locked during I/O.
@@ -142,7 +142,7 @@ pub(crate) struct State {
     /// Replaces [`Settings::keep_free_bytes`], once the plan of the disk has set it.
     pub keep_free_bytes: Option<u64>,
     pub is_recovered: bool,
-    /// When its tap was last attached. The writer begins a moment later.
+    /// When the tap was last attached. The writer begins a moment later.
     pub attached_at: Option<Instant>,
     pub writer: Option<WriterStart>,
     pub packets: u64,
@@ -155,7 +155,7 @@ pub(crate) struct State {
     /// Whether a segment has given way before its age.
     pub has_evicted: bool,
     pub daily_writes: DailyWrites,
-    /// The last one, with its time.
+    /// The last shortfall, with its time.
     pub shortfall: Option<(Shortfall, u64)>,
 }
 
@@ -388,15 +388,8 @@ impl DiskRing {
 
     /// Reads the segments whose key has returned, and forgets those without a key whose files were deleted.
     fn retry_without_key(&self) {
-        let state = self.state.lock();
-        let waiting = Vec::from_iter(
-            state
-                .segments
-                .iter()
-                .filter(|segment| segment.lacks_key())
-                .cloned(),
-        );
-        drop(state);
+        let mut waiting = self.state.lock().segments.clone();
+        waiting.retain(|segment| segment.lacks_key());
         let keys = self.settings.keys();
         for old in waiting {
             let loaded = match old.path.try_exists() {
@@ -405,10 +398,8 @@ impl DiskRing {
                 _ => continue,
             };
             let segments = &mut self.state.lock().segments;
-            match (
-                segments.iter().position(|segment| segment.name == old.name),
-                loaded,
-            ) {
+            let place = segments.iter().position(|segment| segment.name == old.name);
+            match (place, loaded) {
                 (Some(place), Some(loaded)) => segments[place] = Arc::new(loaded),
                 (Some(place), None) => drop(segments.remove(place)),
                 (None, _) => {}
@@ -429,12 +420,8 @@ impl DiskRing {
 
     /// Forgets the segments whose files were deleted by others.
     pub(crate) fn forget_deleted(&self) {
-        let deleted: Vec<_> = self
-            .snapshot()
-            .segments
-            .into_iter()
-            .filter(|segment| !segment.path.exists())
-            .collect();
+        let mut deleted = self.snapshot().segments;
+        deleted.retain(|segment| !segment.path.exists());
         self.state
             .lock()
             .segments

@@ -36,14 +36,14 @@ const FINISH_TIMEOUT: Duration = Duration::from_secs(5);
 pub struct RunLimits {
     pub queues: usize,
     block_bytes: usize,
-    /// A run is passed on when it has so many [`Run::bytes`].
+    /// A run is passed on when its [`Run::bytes`] reach this limit.
     pub bytes: usize,
-    /// A queue pauses while the writer has runs with so much [`Run::memory`].
+    /// A queue pauses while the [`Run::memory`] of its runs at the writer reaches this limit.
     pub memory: usize,
 }
 
 impl RunLimits {
-    /// The limits for each of so many queues. Frames wait in the history in memory, so a block is a small part of that.
+    /// The limits for each of `queues` queues. Frames wait in the history in memory, so a block is a small part of that.
     #[must_use]
     pub fn new(ring: &DiskRing, queues: usize, history_bytes: u64) -> Self {
         let share = (history_bytes / 16) as usize;
@@ -60,7 +60,7 @@ impl RunLimits {
     }
 }
 
-/// The only writer of a ring. Its calls block while the disk or a budget makes it wait. It drops each `R` when it is written.
+/// The only writer of a ring. Its calls block while the disk or a budget makes the writer wait. Each `R` is dropped once written.
 pub struct Writer<'a, R = Box<Run>> {
     ring: &'a DiskRing,
     appender: Appender<'a>,
@@ -77,7 +77,7 @@ pub struct Writer<'a, R = Box<Run>> {
 }
 
 impl<'a, R: Deref<Target = Run>> Writer<'a, R> {
-    /// Waits for the writer before it. `measured` says which losses are counted.
+    /// Waits for the previous writer. `measured` says which losses are counted.
     #[must_use]
     pub fn new(ring: &'a DiskRing, measured: RingAndNic<bool>, limits: RunLimits) -> Self {
         let (settings, files) = (&ring.settings, ring.files.lock());
@@ -223,7 +223,7 @@ impl<'a, R: Deref<Target = Run>> Writer<'a, R> {
         } else if is_due || bytes >= full / 4 * 3 || (has_frames && self.lacks_room()) {
             self.end_block(limit_ns);
         } else if self.queues.iter().any(is_stuck) {
-            // All of its frames have one stamp, and it cannot send a later one before they are gone.
+            // All frames of the queue have one stamp, and the queue cannot send a later stamp before those frames are gone.
             self.end_block(complete_ns + 1);
         } else {
             return false;
@@ -338,13 +338,9 @@ impl<R> Drop for Writer<'_, R> {
 }
 
 fn loss_of(run: &Run, frames: Range<usize>) -> Option<Loss> {
-    (!frames.is_empty()).then(|| {
-        lost_on_disk(
-            run.stamp_ns(frames.start),
-            run.stamp_ns(frames.end - 1),
-            frames.len() as u64,
-        )
-    })
+    let last = frames.clone().next_back()?;
+    let (from_ns, until_ns) = (run.stamp_ns(frames.start), run.stamp_ns(last));
+    Some(lost_on_disk(from_ns, until_ns, frames.len() as u64))
 }
 
 fn lost_on_disk(from_ns: u64, until_ns: u64, packets: u64) -> Loss {

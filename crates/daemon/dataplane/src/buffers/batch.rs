@@ -20,7 +20,7 @@ pub struct Packet {
     pub unfinished_checksum: bool,
     /// Offset of the captured bytes in [`Batch::copied`].
     pub offset: usize,
-    /// What the flow table knows of it.
+    /// What the flow table knows of the packet.
     pub mark: FlowMark,
 }
 

@@ -2,7 +2,7 @@
 
 use std::cmp::Reverse;
 use std::collections::{BinaryHeap, VecDeque};
-use std::ops::Range;
+use std::ops::{Deref, Range};
 use std::rc::Rc;
 
 use crate::clock::STEP_NS;
@@ -14,6 +14,16 @@ pub(crate) trait Run {
 
     /// Stamp of the packet with this index, in nanoseconds since the epoch.
     fn stamp_ns(&self, packet: usize) -> u64;
+}
+
+impl<P: Deref<Target: Run>> Run for P {
+    fn packets(&self) -> usize {
+        (**self).packets()
+    }
+
+    fn stamp_ns(&self, packet: usize) -> u64 {
+        (**self).stamp_ns(packet)
+    }
 }
 
 /// Consecutive packets of a run. The run is dropped with its last slice.
@@ -77,7 +87,7 @@ impl<R: Run> Merge<R> {
         self.complete(queue, last_ns);
     }
 
-    /// Notes that a queue will send no packet with an earlier stamp; `u64::MAX`: that it will send none at all.
+    /// Notes that a queue will send no packet with an earlier stamp; `u64::MAX`: that the queue will send none at all.
     pub fn complete(&mut self, queue: usize, until_ns: u64) {
         let known_ns = &mut self.queues[queue].complete_until_ns;
         *known_ns = until_ns.max(*known_ns);
@@ -176,7 +186,7 @@ mod tests {
     /// Queue, number in the queue, and stamp of each packet.
     type Packets = Vec<(usize, usize, u64)>;
 
-    impl Run for Packets {
+    impl Run for [(usize, usize, u64)] {
         fn packets(&self) -> usize {
             self.len()
         }

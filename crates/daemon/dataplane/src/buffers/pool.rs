@@ -13,14 +13,15 @@ use super::returns::Returns;
 /// Empty buffers that a receive thread keeps for reuse. As many as a writer that is behind has in use: new ones cost
 /// page faults when there is least time for them.
 const MAX_SPARE: usize = MAX_PENDING_BYTES / FULL_BYTES;
-/// The same for all receive threads of an interface together.
+/// The spare buffers of all receive threads of an interface together.
 const MAX_SPARE_OF_ALL: usize = 64;
 /// Runs for the history on disk are larger, and fewer are on their way.
 const MAX_SPARE_RUNS: usize = 4;
 
 /// Limit for copied bytes on their way to the writer of one capture, for all receive threads together.
 const MAX_PENDING_BYTES: usize = 8 << 20;
-/// Readers that get all of it. More share what these would have, so that a stalled disk cannot exhaust the memory.
+/// The number of readers that get all of [`MAX_PENDING_BYTES`]. More readers share that sum, so that a stalled disk cannot
+/// exhaust the memory.
 const FULL_SHARES: usize = 2;
 
 /// Buffers that a capture or feed returns.
@@ -103,7 +104,12 @@ impl BufferPool {
 
     /// Lends filled buffers to the writer or sender of the capture or feed with this id.
     pub fn lend<B: Default + Into<Buffers>>(&self, reader: u64, buffers: B) -> Lent<B> {
-        Lent::new(buffers, reader, Arc::clone(&self.returns))
+        let returns = Arc::clone(&self.returns);
+        Lent {
+            buffers,
+            reader,
+            returns,
+        }
     }
 
     /// Returns empty blocks for a capture.

@@ -19,15 +19,12 @@ pub(crate) struct Returns {
 impl Returns {
     pub fn channel(wake: Arc<OwnedFd>) -> (Arc<Self>, Receiver<ReturnedBuffers>) {
         let (sender, receiver) = channel();
-        let is_awaited = AtomicBool::new(false);
-        (
-            Arc::new(Self {
-                sender,
-                wake,
-                is_awaited,
-            }),
-            receiver,
-        )
+        let returns = Self {
+            sender,
+            wake,
+            is_awaited: AtomicBool::new(false),
+        };
+        (Arc::new(returns), receiver)
     }
 
     pub fn send(&self, buffers: ReturnedBuffers) {
@@ -38,9 +35,9 @@ impl Returns {
         }
     }
 
-    /// Lets the next buffers wake the thread. It must check for earlier ones after this, and before it sleeps.
+    /// Lets the next buffers wake the thread. The thread must check for earlier buffers between this call and its sleep.
     pub fn wake_on_next(&self) {
-        // Unlike a store, a swap makes all that was sent before it visible.
+        // Unlike a store, a swap makes all that was sent before the swap visible.
         self.is_awaited.swap(true, Ordering::AcqRel);
     }
 }

@@ -3,16 +3,14 @@
 use std::ops::Range;
 
 use trawl_control::{DiskPart, LossBalance};
+use trawl_history::RingAndNic;
 use trawl_pcapng::write::{self, InterfaceStatistics};
 
-/// Which loss counters are measured. Fixed when a capture starts, because it determines the length of the block.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct MeasuredLosses {
-    pub ring: bool,
-    pub nic: bool,
-}
+/// Which loss counters are measured. Fixed when a capture starts, because the choice determines the length of the block.
+pub(crate) type MeasuredLosses = RingAndNic<bool>;
 
-/// Builds the block. Its length depends only on `measured` and on whether there is a part from disk, since its room is reserved when the capture starts.
+/// Builds the block. The length depends only on `measured` and on whether there is a part from disk, since the room for the
+/// block is reserved when the capture starts.
 pub(crate) fn block(
     measured: MeasuredLosses,
     window_ns: Range<u64>,

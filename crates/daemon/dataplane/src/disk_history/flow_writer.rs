@@ -8,7 +8,7 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
-use trawl_history::{DiskRing, Loss, RecordHeader, RingAndNic, Run, RunLimits, Shortfall, Stage, Writer};
+use trawl_history::{DiskRing, Loss, RecordHeader, Run, RunLimits, Shortfall, Stage, Writer};
 
 use super::writer::lower_priority;
 use crate::capture::statistics::MeasuredLosses;
@@ -20,7 +20,7 @@ const INTERVAL: Duration = Duration::from_millis(250);
 /// Number of recent runs whose memory is used again.
 const REUSED_RUNS: usize = 4;
 
-/// When this is dropped, the thread writes what is complete, and ends.
+/// When the handle is dropped, the thread writes what is complete, and ends.
 pub(crate) struct FlowWriterHandle {
     _running: Sender<()>,
     thread: JoinHandle<()>,
@@ -31,10 +31,6 @@ impl FlowWriterHandle {
         let (running, stopped) = channel();
         let thread = threads::spawn("trawl-flows", move || {
             lower_priority();
-            let measured = RingAndNic {
-                ring: measured.ring,
-                nic: measured.nic,
-            };
             let limits = RunLimits::new(&ring, 1, u64::MAX);
             let writer = FlowWriter {
                 writer: Writer::new(&ring, measured, limits),
@@ -135,7 +131,7 @@ impl FlowWriter<'_> {
                 run.add_flow_start(&record.frame.packet(usize::MAX), record.marks_bulk);
             }
         }
-        // The disk may hang, and must not keep the flow history from freeing them.
+        // The disk may hang, and must not keep the flow history from freeing the chunks.
         drop(chunks);
         for mut run in runs {
             run.end_piece();
@@ -149,7 +145,7 @@ impl FlowWriter<'_> {
         while self.writer.write_next() {}
     }
 
-    /// Returns an empty run. It reuses the memory of a run that is on the disk, if there is one.
+    /// Returns an empty run. Reuses the memory of a run that is on the disk, if there is one.
     fn reuse_run(&mut self) -> Run {
         let mut written = self.latest_runs.extract_if(.., |run| Rc::strong_count(run) == 1);
         let mut run = written.next().and_then(Rc::into_inner).unwrap_or_default();

@@ -6,7 +6,7 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
-use trawl_history::{DiskRing, Loss, RingAndNic, Run, RunLimits, SharedBytes, Writer};
+use trawl_history::{DiskRing, Loss, Run, RunLimits, SharedBytes, Writer};
 
 use crate::buffers::lent::Lent;
 use crate::buffers::merged_queues::{Numbered, RequestProgress};
@@ -46,18 +46,18 @@ impl ToWriter {
 }
 
 pub(crate) enum FromQueue {
-    /// The first message: the time from which on it sends every frame.
+    /// The first message: the time from which on the queue sends every frame.
     Start(u64),
     Run(Lent<Run>),
     /// No later frame has an earlier stamp.
     CompleteUntil(u64),
     Loss(Loss),
     /// The last message: the link is down, the interface was closed, or the clock was set back. The history may be
-    /// discarded then, so it pins the blocks that are still to be written.
+    /// discarded then, so the message pins the blocks that are still to be written.
     End(Vec<SharedBytes>),
 }
 
-/// Starts the thread. It ends with the receive threads.
+/// Starts the thread, which ends with the receive threads.
 pub(crate) fn start(
     ring: Arc<DiskRing>,
     measured: MeasuredLosses,
@@ -73,9 +73,8 @@ pub(crate) fn start(
     };
     let thread = threads::spawn("trawl-history", move || {
         lower_priority();
-        let MeasuredLosses { ring: of_ring, nic } = measured;
         let writer = DiskWriter {
-            writer: Writer::new(&ring, RingAndNic { ring: of_ring, nic }, limits),
+            writer: Writer::new(&ring, measured, limits),
             request,
             has_pending_request: vec![false; limits.queues],
             asked_at: clock::instant(),

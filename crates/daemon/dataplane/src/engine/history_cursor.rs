@@ -21,18 +21,18 @@ pub(crate) struct HistoryCursor {
     /// The capture alone.
     pub captures: CaptureSet,
     pub at: Position,
-    /// It has reached a frame of its window, so no later frame lies before the window.
+    /// The cursor has reached a frame of its window, so no later frame lies before the window.
     entered_window: bool,
-    /// It is paused until its writer has room.
+    /// The cursor is paused until its writer has room.
     waits_for_writer: bool,
-    /// While it is paused: the writer must go on once all queues have filled so many blocks.
+    /// While the cursor is paused: the writer must go on once all queues have filled so many blocks.
     flush_at: Option<u64>,
     /// Number of the first frame behind its window, once that has arrived.
     window_end: Option<u64>,
     /// The share of the history that may be filled before its next frame is recycled.
     reserve: f64,
     has_starved_writer: bool,
-    /// Stamp of the last frame that it has read.
+    /// Stamp of the last frame that the cursor has read.
     pub reached_ns: u64,
 }
 
@@ -53,12 +53,12 @@ impl HistoryCursor {
         }
     }
 
-    /// Creates the cursor of a capture that was live up to the frame with this number.
-    pub fn resume_at(selection: Selection, sink: CaptureSink, number: u64) -> Self {
+    /// Creates the cursor of a capture that was live until its writer fell behind.
+    pub fn resume(blocked: BlockedCapture) -> Self {
         Self {
             entered_window: true,
             waits_for_writer: true,
-            ..Self::new(selection, sink, Position::of(number))
+            ..Self::new(blocked.selection, blocked.sink, Position::of(blocked.number))
         }
     }
 
@@ -103,16 +103,11 @@ impl HistoryCursor {
             true
         });
         self.count_lost(from, from + visited.overrun);
-        if let Some(BlockedCapture {
-            selection,
-            sink,
-            number,
-        }) = self.captures.take_blocked()
-        {
-            self.captures.add(selection, sink);
+        if let Some(blocked) = self.captures.take_blocked() {
+            self.captures.add(blocked.selection, blocked.sink);
             self.waits_for_writer = true;
             self.flush_at = None;
-            self.at = Position::of(number);
+            self.at = Position::of(blocked.number);
         } else {
             self.reached_ns = reached_ns;
         }
@@ -131,28 +126,28 @@ impl HistoryCursor {
         self.captures.overrun(until.saturating_sub(from));
     }
 
-    /// Whether it has reached this position.
+    /// Whether the cursor has reached this position.
     pub fn is_at(&self, end: Position) -> bool {
         self.at.number == end.number
     }
 
-    /// Whether it has frames to read and its writer has room.
+    /// Whether the cursor has frames to read and its writer has room.
     pub fn can_advance(&self, end: Position) -> bool {
         !self.waits_for_writer && !self.is_at(end)
     }
 
-    /// Whether it is paused until its writer has room.
+    /// Whether the cursor is paused until its writer has room.
     pub fn waits_for_writer(&self) -> bool {
         self.waits_for_writer
     }
 
-    /// Whether it has nearly used up the history while it is paused for a writer that is short of CPU.
+    /// Whether the cursor has nearly used up the history while it is paused for a writer that is short of CPU.
     pub fn is_starved(&self) -> bool {
         self.waits_for_writer && self.reserve < LAST_RESERVE && self.has_starved_writer
     }
 
-    /// Whether it is paused and frames that it needs will be recycled soon, by any queue. Its writer must go on then, and has
-    /// time for it until this is true again.
+    /// Whether the cursor is paused and frames that it needs will be recycled soon, by any queue. Its writer must go on
+    /// then, and has time for it until this is true again.
     pub fn must_flush(&mut self, history: &QueueHistory) -> bool {
         if !self.waits_for_writer {
             return false;
@@ -166,7 +161,7 @@ impl HistoryCursor {
         is_urgent
     }
 
-    /// Whether it has reached a frame of its window.
+    /// Whether the cursor has reached a frame of its window.
     pub fn has_entered_window(&self) -> bool {
         self.entered_window
     }

@@ -294,14 +294,12 @@ impl ReceiveLoop {
                 totals.bytes.fetch_add(arrived.bytes, Ordering::Relaxed);
                 if self.has_problem {
                     self.report_problem(None);
-                    self.has_problem = false;
                 }
                 arrived
             }
             Ok(none) => none,
             Err(e) => {
                 self.report_problem(Some(e.to_string()));
-                self.has_problem = true;
                 self.rest();
                 ReceivedTotals::default()
             }

@@ -7,10 +7,9 @@ use std::sync::atomic::Ordering;
 use super::sender::Feed;
 use crate::buffers::batch::Batch;
 use crate::buffers::lent::Lent;
-use crate::buffers::merge::Run;
 
-/// A batch whose copied bytes count for its feed until the sender drops it. The receive thread could not subtract them
-/// in time: while its queue is silent it sleeps.
+/// A batch whose copied bytes count for its feed until the sender drops the batch. The receive thread could not subtract the
+/// bytes in time: that thread sleeps while its queue is silent.
 #[derive(Debug)]
 pub(crate) struct PendingBatch {
     batch: Lent<Batch>,
@@ -38,15 +37,5 @@ impl Deref for PendingBatch {
 
     fn deref(&self) -> &Batch {
         &self.batch
-    }
-}
-
-impl Run for PendingBatch {
-    fn packets(&self) -> usize {
-        self.batch.packets()
-    }
-
-    fn stamp_ns(&self, packet: usize) -> u64 {
-        self.batch.stamp_ns(packet)
     }
 }

@@ -12,7 +12,7 @@ use crate::ring::queue::Frame;
 
 /// Takes the frames that an analyzer is to get.
 pub(super) trait Destination {
-    /// Whether it gives up a frame with this mark at once, and counts that.
+    /// Whether the destination gives up a frame with this mark at once. Counts such a frame.
     fn sheds(&mut self, _mark: FlowMark) -> bool {
         false
     }
@@ -26,7 +26,7 @@ pub(super) struct Preparation {
     selector: Selector,
     finisher: Finisher,
     /// What became of the frames that no destination has got.
-    pub left_out: SendReport,
+    left_out: SendReport,
 }
 
 /// The steps for a selected frame.
@@ -74,16 +74,26 @@ impl Preparation {
         }
     }
 
+    /// Completes the report of an output with the frames that were left out since the last call.
+    #[inline]
+    pub fn report(&mut self, sent: SendReport) -> SendReport {
+        SendReport {
+            packets: sent.packets,
+            bytes: sent.bytes,
+            dropped: sent.dropped,
+            problem: sent.problem,
+            ..std::mem::take(&mut self.left_out)
+        }
+    }
+
     /// Ends the waits that are overdue, and adds what the steps have left out to `left_out`.
     pub fn expire(&mut self, now_ns: u64, destination: &mut impl Destination) {
-        let Finisher {
-            pipeline, selection, ..
-        } = &mut self.finisher;
+        let pipeline = &mut self.finisher.pipeline;
         pipeline.expire(now_ns, &mut |frame, mark| destination.take(frame, mark));
         let (counts, left_out) = (pipeline.take_counts(now_ns), &mut self.left_out);
         left_out.tzsp_errors += self.selector.take_tzsp_errors(now_ns) + counts.tunnel_errors;
         left_out.wrong_checksums += counts.wrong_checksums;
-        match selection.cut_encrypted {
+        match self.finisher.selection.cut_encrypted {
             true => left_out.encrypted += counts.cut,
             false => left_out.cut_off += counts.cut,
         }
@@ -165,20 +175,10 @@ impl<O: FeedOutput> FeedOutput for Selected<O> {
             true => self.output.idle(),
             false => self.output.send(&prepared),
         };
-        SendReport {
-            packets: sent.packets,
-            bytes: sent.bytes,
-            dropped: sent.dropped,
-            problem: sent.problem,
-            ..std::mem::take(&mut self.preparation.left_out)
-        }
+        self.preparation.report(sent)
     }
 
     fn idle(&mut self) -> SendReport {
         self.send(&[])
-    }
-
-    fn check(&mut self) -> Option<String> {
-        self.output.check()
     }
 }

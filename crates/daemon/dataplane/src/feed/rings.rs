@@ -46,7 +46,7 @@ impl RingOutput {
         self.writer.producer.gauge()
     }
 
-    /// Copies a frame into its ring. Readers see it after the next [`Self::publish`].
+    /// Copies a frame into its ring. Readers see the frame after the next [`Self::publish`].
     #[inline]
     pub fn offer(&mut self, frame: &Frame<'_>, mark: FlowMark) {
         self.preparation.offer(frame, mark, &mut self.writer);
@@ -56,24 +56,15 @@ impl RingOutput {
     #[inline]
     pub fn publish(&mut self) -> SendReport {
         self.writer.producer.publish();
-        let written = std::mem::take(&mut self.writer.report);
-        SendReport {
-            packets: written.packets,
-            bytes: written.bytes,
-            dropped: written.dropped,
-            ..std::mem::take(&mut self.preparation.left_out)
-        }
+        self.preparation.report(std::mem::take(&mut self.writer.report))
     }
 
     /// Gives up the waits for fragments and confirmations that are overdue.
     pub(crate) fn expire(&mut self, now_ns: u64) {
         self.preparation.expire(now_ns, &mut self.writer);
-        let RingWriter {
-            producer,
-            router,
-            report,
-        } = &mut self.writer;
-        router.expire(now_ns, &mut deliver_to(producer, report, Priority::Essential));
+        let writer = &mut self.writer;
+        let mut deliver = deliver_to(&mut writer.producer, &mut writer.report, Priority::Essential);
+        writer.router.expire(now_ns, &mut deliver);
     }
 }
 

@@ -16,7 +16,7 @@ use crate::cpu;
 
 /// Interval at which the output is checked while no frames arrive.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
-/// Frames after which an output gets them.
+/// The number of frames that a sender collects for one call of its output.
 const MAX_FRAMES: usize = 512;
 
 pub(crate) type BatchMessage = Numbered<QueueMessage<PendingBatch>>;
@@ -47,10 +47,9 @@ pub(crate) struct Feed {
     packets: AtomicU64,
     bytes: AtomicU64,
     dropped: AtomicU64,
-    /// Each is absent unless the selection has its option.
-    filtered: Option<AtomicU64>,
-    cut_off: Option<AtomicU64>,
-    encrypted: Option<AtomicU64>,
+    filtered: AtomicU64,
+    cut_off: AtomicU64,
+    encrypted: AtomicU64,
     tzsp_errors: AtomicU64,
     wrong_checksums: AtomicU64,
     pub rings: Option<Gauge>,
@@ -65,9 +64,6 @@ impl Feed {
         Arc::new(Self {
             name,
             selection: selection.clone(),
-            filtered: selection.filter.as_ref().map(|_| AtomicU64::new(0)),
-            cut_off: selection.cut_off_bytes.map(|_| AtomicU64::new(0)),
-            encrypted: selection.cut_encrypted.then(AtomicU64::default),
             rings,
             problems: Mutex::new(vec![None; senders]),
             ..Self::default()
@@ -97,9 +93,9 @@ impl Feed {
             bytes: load(&self.bytes),
             dropped: load(&self.dropped),
             problem,
-            filtered: self.filtered.as_ref().map(load),
-            cut_off: self.cut_off.as_ref().map(load),
-            encrypted: self.encrypted.as_ref().map(load),
+            filtered: self.selection.filter.as_ref().map(|_| load(&self.filtered)),
+            cut_off: self.selection.cut_off_bytes.map(|_| load(&self.cut_off)),
+            encrypted: self.selection.cut_encrypted.then(|| load(&self.encrypted)),
             tzsp_errors: Some(load(&self.tzsp_errors)).filter(|errors| *errors > 0),
             wrong_checksums: Some(load(&self.wrong_checksums)).filter(|count| *count > 0),
             rings: self.rings.as_ref().and_then(|gauge| gauge.status(packets)),
@@ -109,16 +105,16 @@ impl Feed {
     #[inline]
     pub(super) fn add(&self, sent: &SendReport) {
         for (counter, count) in [
-            (Some(&self.packets), sent.packets),
-            (Some(&self.bytes), sent.bytes),
-            (Some(&self.dropped), sent.dropped),
-            (self.filtered.as_ref(), sent.filtered),
-            (self.cut_off.as_ref(), sent.cut_off),
-            (self.encrypted.as_ref(), sent.encrypted),
-            (Some(&self.tzsp_errors), sent.tzsp_errors),
-            (Some(&self.wrong_checksums), sent.wrong_checksums),
+            (&self.packets, sent.packets),
+            (&self.bytes, sent.bytes),
+            (&self.dropped, sent.dropped),
+            (&self.filtered, sent.filtered),
+            (&self.cut_off, sent.cut_off),
+            (&self.encrypted, sent.encrypted),
+            (&self.tzsp_errors, sent.tzsp_errors),
+            (&self.wrong_checksums, sent.wrong_checksums),
         ] {
-            if let (Some(counter), 1..) = (counter, count) {
+            if count > 0 {
                 counter.fetch_add(count, Ordering::Relaxed);
             }
         }
@@ -162,7 +158,7 @@ impl FeedSender {
         }
     }
 
-    /// Sends the next frames, if no queue can send earlier ones. Drops them when the feed is over.
+    /// Sends the next frames, if no queue can send earlier ones. Drops the frames when the feed is over.
     fn send_next(&mut self) -> bool {
         let (mut slices, mut count) = (Vec::new(), 0);
         while count < MAX_FRAMES
@@ -181,13 +177,13 @@ impl FeedSender {
 }
 
 impl Drop for FeedSender {
-    /// Also after a panic.
+    /// Ends the feed, also after a panic.
     fn drop(&mut self) {
         self.feed.end();
     }
 }
 
-/// Starts a sender thread for some receive queues. It ends and drops its output when their threads have dropped the
+/// Starts a sender thread for some receive queues. The sender ends and drops its output when the receive threads have dropped the
 /// channel.
 pub(crate) fn start(
     feed: Arc<Feed>,

@@ -249,9 +249,12 @@ impl FeedOutput for Veth {
         sent
     }
 
-    fn check(&mut self) -> Option<String> {
+    fn idle(&mut self) -> SendReport {
         self.problem = self.link_problem();
-        self.problem.clone()
+        SendReport {
+            problem: self.problem.clone(),
+            ..SendReport::default()
+        }
     }
 }
 
@@ -268,7 +271,7 @@ fn is_full(e: &io::Error) -> bool {
 
 impl Drop for Link {
     fn drop(&mut self) {
-        // An error means that it is gone already, or that the next start of the daemon deletes it.
+        // An error means that the pair is gone already, or that the next start of the daemon deletes the pair.
         let _ = pair::delete(self.netlink.get_mut(), self.index);
     }
 }

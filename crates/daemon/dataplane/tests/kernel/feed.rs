@@ -285,7 +285,7 @@ fn a_feed_does_not_keep_its_namespace_alive() {
     blocking::until_true("the end here is gone", || {
         !network.shell("ls /sys/class/net").contains(end.as_str())
     });
-    let problem = veth.check();
+    let problem = veth.idle().problem;
     assert!(problem.as_ref().unwrap().contains("mon0 is gone"), "{problem:?}");
 }
 

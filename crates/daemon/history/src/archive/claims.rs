@@ -15,7 +15,7 @@ pub(super) const POOL: ArchiveRule = ArchiveRule {
     id: u32::MAX,
 };
 
-/// A rule that needs a part. It is a stored format.
+/// A rule that needs a part. A claim is a stored format.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Claim {
     pub rule: ArchiveRule,
@@ -24,7 +24,7 @@ pub struct Claim {
 }
 
 impl FlowPart {
-    /// Adds the rules that do not claim it yet.
+    /// Adds the rules that do not claim the part yet.
     pub fn add_claims(&mut self, rules: impl IntoIterator<Item = ArchiveRule>) {
         for rule in rules {
             if self.claims.iter().all(|claim| claim.rule != rule) {
@@ -64,13 +64,7 @@ impl Heirs {
     pub fn choose(&mut self, part: &FlowPart) -> Option<ArchiveRule> {
         let (tap, key) = (self.evicted.tap, part.flow.index_key());
         let may_inherit = |rule: &ArchiveRule| {
-            let lost_until_ns = self.evicted_until_ns.get(
-                &Group {
-                    rule: *rule,
-                    ..self.evicted
-                }
-                .day(),
-            );
+            let lost_until_ns = self.evicted_until_ns.get(&self.evicted.with_rule(*rule).day());
             (rule.severity < self.evicted.rule.severity || self.usage.bytes((tap, *rule)) < self.share_bytes)
                 && lost_until_ns.is_none_or(|ns| *ns <= part.event_ns)
         };

@@ -50,6 +50,11 @@ impl Group {
         }
     }
 
+    /// The group of another rule with the same tap and deadline.
+    pub fn with_rule(self, rule: ArchiveRule) -> Self {
+        Self { rule, ..self }
+    }
+
     pub fn tap_rule(self) -> TapRule {
         (self.tap, self.rule)
     }
@@ -65,13 +70,13 @@ impl Group {
             && (self.deadline..=latest).contains(&other.deadline)
     }
 
-    /// The earliest second at which it can have been written.
+    /// The earliest second at which the group can have been written.
     pub fn begun_at(self) -> u64 {
         self.deadline
             .saturating_sub(self.retention_seconds + span(self.retention_seconds))
     }
 
-    /// For how long it is written.
+    /// For how long the group is written.
     pub fn span_ns(self) -> u64 {
         span(self.retention_seconds) * crate::SECOND_NS
     }

@@ -32,10 +32,10 @@ const NO_TAP: TapKey = TapKey(0);
 pub(super) struct FlowSegment {
     pub group: Group,
     pub file: Segment,
-    /// False when it has another key, or reading it failed.
+    /// False when the file has another key, or could not be read.
     pub is_readable: bool,
     pub memory_bytes: u64,
-    /// The index keys of its blocks, while it takes more.
+    /// The index keys of the blocks, while the segment takes more blocks.
     open_keys: Option<Vec<u64>>,
 }
 
@@ -47,7 +47,7 @@ pub(super) struct Block {
 }
 
 impl Block {
-    /// Takes parts, with the seconds at which they expire, until it is full or the kind of their source changes. `None` when
+    /// Takes parts, with the seconds at which they expire, until the block is full or the kind of source changes. `None` when
     /// none is left.
     pub fn fill<'a>(
         parts: &mut Peekable<impl Iterator<Item = (u64, &'a FlowPart)>>,
@@ -95,7 +95,7 @@ impl Block {
         }))
     }
 
-    /// The room that it takes in a file.
+    /// The room that the block takes in a file.
     pub fn bytes(&self) -> io::Result<u64> {
         block_bytes(&self.header)
     }
@@ -178,14 +178,9 @@ impl FlowSegment {
         let directory = archive.join(group.to_string());
         let read = Segment::load(&directory, name, keys).and_then(|segment| Self::check(group, segment));
         read.unwrap_or_else(|_| {
-            let unreadable = Self::new(group, Segment::unreadable(&directory, name, keys), None);
-            (
-                Self {
-                    is_readable: false,
-                    ..unreadable
-                },
-                Vec::new(),
-            )
+            let mut unreadable = Self::new(group, Segment::unreadable(&directory, name, keys), None);
+            unreadable.is_readable = false;
+            (unreadable, Vec::new())
         })
     }
 
@@ -260,7 +255,7 @@ impl FlowSegment {
         ))
     }
 
-    /// Writes index and summary. If that fails, it keeps its index in memory.
+    /// Writes index and summary. If that fails, the segment keeps its index in memory.
     pub fn sealed(&self) -> Self {
         let keys = Bloom::of(self.open_keys.as_deref().unwrap_or_default());
         let sealed = self.file.open(true).and_then(|file| {
@@ -296,24 +291,17 @@ impl FlowSegment {
         &self,
         is_wanted: impl Fn(&Contents) -> bool,
     ) -> impl Iterator<Item = (BlockHeader, Vec<(u64, FlowPart)>)> {
-        let file = self
-            .may_have(&is_wanted)
-            .then(|| self.file.open(false).ok())
-            .flatten();
-        let index = file
-            .as_ref()
-            .and_then(|file| self.file.read_index(file).ok())
-            .unwrap_or_default();
-        let mut buffer = Pages::default();
-        let wanted = index
-            .into_iter()
-            .filter(move |entry| is_wanted(&entry.header.contents));
+        let open = || {
+            let file = self.file.open(false).ok()?;
+            Some((self.file.read_index(&file).ok()?, file))
+        };
+        let (index, file) = self.may_have(&is_wanted).then(open).flatten().unzip();
+        let (entries, mut buffer) = (index.into_iter().flatten(), Pages::default());
+        let wanted = entries.filter(move |entry| is_wanted(&entry.header.contents));
         wanted.filter_map(move |entry| {
-            let block = file
-                .as_ref()?
-                .read(Kind::Packets, entry.offset, entry.header.length, &mut buffer)
-                .ok()??;
-            Some((entry.header.clone(), FlowPart::decode_all(block)?))
+            let file = file.as_ref()?;
+            let block = file.read(Kind::Packets, entry.offset, entry.header.length, &mut buffer);
+            Some((entry.header.clone(), FlowPart::decode_all(block.ok()??)?))
         })
     }
 

@@ -1,4 +1,4 @@
-//! The only thread that changes the files of the archive. It needs no orderly end: each start reads the open segments.
+//! The only thread that changes the files of the archive. The thread needs no orderly end: each start reads the open segments.
 
 mod directory;
 mod eviction;
@@ -26,7 +26,7 @@ use crate::segment::{SUMMARY_BYTES, SegmentName};
 use space::Space;
 
 const IDLE_INTERVAL: Duration = Duration::from_secs(1);
-/// For so many seconds a failed write is reported.
+/// How long a failed write is reported.
 const FAILURE_SECONDS: u64 = 60;
 
 type MeasureDisk = dyn Fn(&Path) -> io::Result<FileSystem> + Send;
@@ -49,15 +49,15 @@ pub(super) struct Writer {
     key_ids: Vec<u64>,
     /// An archive that was never used stays empty.
     is_used: bool,
-    /// The room that it has had. To use it again is no growth.
+    /// The room that the archive has had. To use that room again is no growth.
     held_bytes: u64,
-    /// The last eviction has freed nothing that it can use, as when root has filled the blocks that ext4 keeps for root.
+    /// The last eviction has freed nothing that the archive can use, as when root has filled the blocks that ext4 keeps for root.
     eviction_frees_nothing: bool,
-    /// What it has evicted for room that another program has taken, less what it has stored since. It fades with time.
+    /// The bytes evicted for room that another program has taken, less the bytes stored since. The count fades with time.
     ceded_bytes: u64,
-    /// What the state file has, unless it is due.
+    /// What the state file has, unless a save is due.
     saved: Option<SavedState>,
-    /// These two have seconds of the retention clock.
+    /// `checked_at` and `failure` have seconds of the retention clock.
     checked_at: u64,
     failure: Option<(u64, String)>,
     buffer: Pages,
@@ -121,13 +121,8 @@ impl Writer {
         drop(state);
 
         let (outcome, problem) = self.work(&deposits, passed, wall).unwrap_or_else(|error| {
-            (
-                WriteOutcome::Failed,
-                Some(format!(
-                    "cannot use {}: {error}",
-                    archive.settings.directory.display()
-                )),
-            )
+            let problem = format!("cannot use {}: {error}", archive.settings.directory.display());
+            (WriteOutcome::Failed, Some(problem))
         });
 
         let mut state = archive.state.lock();

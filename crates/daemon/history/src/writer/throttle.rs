@@ -2,17 +2,16 @@
 
 use std::time::{Duration, Instant};
 
-use rustix::time::{ClockId, clock_gettime};
-
+use crate::encryption::thread_cpu_time;
 use crate::ring::Settings;
 
-/// Budget that was not used is saved for so long.
+/// How long unused budget is saved.
 const BURST: Duration = Duration::from_secs(1);
 
 pub(super) struct Throttle {
     max_rate: Option<u64>,
     max_cpu_percent: u32,
-    /// The budgets are used up until then.
+    /// The time until which the budgets are used up.
     spent_until: Instant,
     cpu_time: Duration,
 }
@@ -39,10 +38,4 @@ impl Throttle {
         self.spent_until = self.spent_until.max(saved_since) + for_cpu.max(for_disk.unwrap_or_default());
         std::thread::sleep(self.spent_until.saturating_duration_since(now));
     }
-}
-
-fn thread_cpu_time() -> Duration {
-    clock_gettime(ClockId::ThreadCPUTime)
-        .try_into()
-        .unwrap_or_default()
 }

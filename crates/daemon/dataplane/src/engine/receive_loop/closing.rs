@@ -57,13 +57,8 @@ impl ReceiveLoop {
     fn complete_flows(&mut self, until_ns: u64, now: u64) {
         self.flows.complete_until(until_ns);
         if let Some(sink) = &mut self.archive {
-            sink.report(
-                until_ns,
-                LossSample {
-                    at_ns: now,
-                    losses: self.samples.now(),
-                },
-            );
+            let losses = self.samples.now();
+            sink.report(until_ns, LossSample { at_ns: now, losses });
         }
     }
 
@@ -92,7 +87,7 @@ impl ReceiveLoop {
         }
         self.sample(now);
         self.samples.send_final(now);
-        // On a quiet link nothing else tells its writer that time passes.
+        // On a quiet link nothing else tells the writer of the disk that time passes.
         self.requests.extend(self.disk.as_ref().map(|disk| disk.id));
         let traffic = self.traffic.sample(&mut self.history);
         self.totals.report().traffic = traffic;
@@ -148,7 +143,8 @@ impl ReceiveLoop {
     }
 
     /// Sets or clears the problem in the status of this queue.
-    pub(super) fn report_problem(&self, problem: Option<String>) {
+    pub(super) fn report_problem(&mut self, problem: Option<String>) {
+        self.has_problem = problem.is_some();
         self.totals.report().problem = problem;
     }
 

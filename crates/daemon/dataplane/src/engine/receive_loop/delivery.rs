@@ -4,7 +4,6 @@ use trawl_filter::flow_table::{FlowMark, TrackingOptions};
 
 use super::ReceiveLoop;
 use crate::buffers::pool::BufferPool;
-use crate::engine::capture_set::BlockedCapture;
 use crate::engine::history_cursor::HistoryCursor;
 use crate::feed::direct::DirectFeed;
 use crate::feed::sink::FeedSink;
@@ -91,14 +90,8 @@ impl ReceiveLoop {
                 .for_each(|feed| feed.publish(visited.overrun));
         }
         // A capture whose writer is behind continues from the history when the writer has room again.
-        while let Some(BlockedCapture {
-            selection,
-            sink,
-            number,
-        }) = captures.take_blocked()
-        {
-            self.cursors
-                .push(HistoryCursor::resume_at(selection, sink, number));
+        while let Some(blocked) = captures.take_blocked() {
+            self.cursors.push(HistoryCursor::resume(blocked));
         }
     }
 }

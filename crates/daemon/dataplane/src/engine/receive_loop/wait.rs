@@ -35,7 +35,7 @@ impl ReceiveLoop {
         self.ring.batch_delay()
     }
 
-    /// Must be called before the thread sleeps. Returns for how long it may.
+    /// Must be called before the thread sleeps. Returns for how long the thread may sleep.
     pub fn prepare_wait(&mut self, now: u64) -> Duration {
         let waits_for_disk = self.disk.as_ref().is_some_and(|disk| !disk.has_room());
         if waits_for_disk || self.cursors.iter().any(HistoryCursor::waits_for_writer) {
@@ -102,7 +102,6 @@ impl ReceiveLoop {
             && e != rustix::io::Errno::NETDOWN
         {
             self.report_problem(Some(format!("receive socket error: {e}")));
-            self.has_problem = true;
         }
         self.rest();
     }

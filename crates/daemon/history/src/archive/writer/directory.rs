@@ -16,6 +16,7 @@ use crate::archive::group::Group;
 use crate::archive::losses::EventRange;
 use crate::archive::segment::{FlowSegment, events_in};
 use crate::archive::state_file::SavedState;
+use crate::file_system::remove_if_present;
 use crate::segment::SegmentName;
 
 /// Seconds between two searches for files that another program has deleted or truncated.
@@ -82,7 +83,7 @@ impl Writer {
             let names = SegmentName::list(&path.join(group.to_string())).unwrap_or_else(|error| {
                 tracing::error!(%group, %error, "cannot read a directory of the archive; its flows will not expire");
                 let events = EventRange { period: 0..wall.as_nanos() as u64, count: 0 };
-                self.archive.state.lock().saved.losses.add(group, ArchiveLossCause::Damaged, events);
+                self.note_damage(group, events);
                 Vec::new()
             });
             for name in names {
@@ -114,14 +115,14 @@ impl Writer {
         let (segment, damage) =
             FlowSegment::load(&settings.directory, group, name, &settings.key.for_reading());
         for events in damage {
-            self.archive
-                .state
-                .lock()
-                .saved
-                .losses
-                .add(group, ArchiveLossCause::Damaged, events);
+            self.note_damage(group, events);
         }
         self.publish(segment)
+    }
+
+    fn note_damage(&self, group: Group, events: EventRange) {
+        let losses = &mut self.archive.state.lock().saved.losses;
+        losses.add(group, ArchiveLossCause::Damaged, events);
     }
 
     pub(super) fn segments_where(&self, is_wanted: impl Fn(&FlowSegment) -> bool) -> Vec<Arc<FlowSegment>> {
@@ -137,11 +138,8 @@ impl Writer {
 
     /// Reports the files that were deleted or truncated, and keeps what is left of them.
     fn check_files(&self) {
-        for segment in self
-            .segments_where(|_| true)
-            .iter()
-            .filter(|segment| !has_its_length(segment))
-        {
+        let segments = self.segments_where(|_| true);
+        for segment in segments.iter().filter(|segment| !has_its_length(segment)) {
             let mut events = events_in(&segment.file.summary.contents);
             self.archive.state.lock().segments.remove(&segment.file.name);
             if segment.file.path.exists() {
@@ -149,12 +147,7 @@ impl Writer {
                     .count
                     .saturating_sub(self.load(segment.group, segment.file.name).events());
             }
-            self.archive
-                .state
-                .lock()
-                .saved
-                .losses
-                .add(segment.group, ArchiveLossCause::Damaged, events);
+            self.note_damage(segment.group, events);
         }
     }
 
@@ -191,12 +184,7 @@ impl Writer {
     pub(super) fn delete(&self, segment: &FlowSegment) -> io::Result<()> {
         // In this order, a reader does not take the missing file for damage.
         self.archive.state.lock().segments.remove(&segment.file.name);
-        if let Err(error) = fs::remove_file(&segment.file.path)
-            && error.kind() != io::ErrorKind::NotFound
-        {
-            self.publish(segment.clone());
-            return Err(error);
-        }
+        remove_if_present(&segment.file.path).inspect_err(|_| drop(self.publish(segment.clone())))?;
         // Fails until the last segment of the group is gone.
         let _ = segment.file.path.parent().map(fs::remove_dir);
         Ok(())

@@ -14,7 +14,7 @@ use crate::archive::segment::{Block, FlowSegment, may_claim_earlier};
 use crate::archive::{Claim, FlowPart};
 use crate::block::Contents;
 
-/// So much of a segment waits in memory for its move.
+/// The most bytes of a segment that wait in memory for its move.
 const MOVED_BYTES: usize = 4 << 20;
 
 /// Parts with the seconds at which they expire, by their new rule.
@@ -89,25 +89,17 @@ impl Writer {
     }
 
     fn note_losses(&self, segment: &FlowSegment, lost: Lost) {
-        let (mut state, period) = (self.archive.state.lock(), segment.file.period());
+        let mut state = self.archive.state.lock();
         for (rule, count) in lost {
-            let (group, events) = (
-                Group {
-                    rule,
-                    ..segment.group
-                },
-                EventRange {
-                    period: period.clone(),
-                    count,
-                },
-            );
+            let (group, period) = (segment.group.with_rule(rule), segment.file.period());
             let until_ns = state.evicted_until_ns.entry(group.tap_rule()).or_default();
             *until_ns = period.end.max(*until_ns);
+            let events = EventRange { period, count };
             state.saved.losses.add(group, ArchiveLossCause::Evicted, events);
         }
     }
 
-    /// Finds the heir of each claimed part. If it `may_write`, it returns only the last few of those parts.
+    /// Finds the heir of each claimed part. With `may_write`, returns only the last few of those parts.
     fn move_claimed(
         &mut self,
         segment: &FlowSegment,
@@ -177,15 +169,10 @@ impl Writer {
 
     fn write_moved(&mut self, from: Group, moving: Moving, space: &Space) -> io::Result<()> {
         for (rule, entries) in moving {
-            let (mut entries, mut last_file) = (
-                entries
-                    .iter()
-                    .map(|(expires_at, part)| (*expires_at, part))
-                    .peekable(),
-                None,
-            );
+            let entries = entries.iter().map(|(expires_at, part)| (*expires_at, part));
+            let (mut entries, mut last_file) = (entries.peekable(), None);
             while let Some(block) = Block::fill(&mut entries, from.tap)? {
-                last_file = Some(self.append(Group { rule, ..from }, block, space)?);
+                last_file = Some(self.append(from.with_rule(rule), block, space)?);
             }
             last_file.map_or(Ok(()), |file| file.file.sync_data())?;
         }

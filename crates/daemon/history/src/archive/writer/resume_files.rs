@@ -1,4 +1,4 @@
-//! The file `TAP.resume` has what the archiver of a tap needs to go on after a restart. The key protects it like a block.
+//! The file `TAP.resume` has what the archiver of a tap needs to go on after a restart. The key protects the file like a block.
 
 use std::fs::{self, File};
 use std::io;
@@ -11,10 +11,11 @@ use super::Writer;
 use crate::EncryptionKey;
 use crate::archive::{ResumeState, TapKey};
 use crate::envelope::{self, EnvelopeFile, Kind};
+use crate::file_system::remove_if_present;
 use crate::pages::Pages;
 
 const EXTENSION: &str = "resume";
-/// A running archiver renews its state much sooner. An older one is of a tap that is gone.
+/// A running archiver renews its state much sooner. An older state is of a tap that is gone.
 const MAX_AGE: Duration = Duration::from_secs(24 * 3600);
 
 impl Writer {
@@ -31,14 +32,10 @@ impl Writer {
             else {
                 continue;
             };
-            let age = path
-                .metadata()
-                .and_then(|found| found.modified())
-                .ok()
-                .and_then(|at| at.elapsed().ok());
+            let age = || path.metadata().ok()?.modified().ok()?.elapsed().ok();
             let Some(bytes) = self
                 .read_resume_file(tap, &path)
-                .or_else(|| (age > Some(MAX_AGE)).then(Vec::new))
+                .or_else(|| (age() > Some(MAX_AGE)).then(Vec::new))
             else {
                 tracing::warn!(file = %path.display(), "cannot read which flows were open; they are not followed further");
                 continue;
@@ -103,10 +100,7 @@ impl Writer {
         let settings = &self.archive.settings;
         let path = settings.directory.join(format!("{:016x}.{EXTENSION}", tap.0));
         if bytes.is_empty() {
-            return fs::remove_file(path).or_else(|error| match error.kind() {
-                io::ErrorKind::NotFound => Ok(()),
-                _ => Err(error),
-            });
+            return remove_if_present(&path);
         }
         let key = settings.key.for_writing()?;
         self.release_room(bytes.len() as u64);
