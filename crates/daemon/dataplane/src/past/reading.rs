@@ -84,11 +84,10 @@ impl Reading<'_> {
         limits: Limits,
     ) -> (Recorded, bool) {
         let mut archived = Periods::from(period.clone());
-        let sure_from_ns = Cell::new(
-            self.memory
-                .as_ref()
-                .map_or(u64::MAX, |memory| memory.sure_from_ns),
-        );
+        let mut sure_from_ns = self
+            .memory
+            .as_ref()
+            .map_or(u64::MAX, |memory| memory.sure_from_ns);
         let in_memory = self
             .memory
             .as_ref()
@@ -97,7 +96,7 @@ impl Reading<'_> {
         let mut on_disk = period.clone();
         if self.wants_only_starts {
             period.start = whole_second(period.start).start;
-            on_disk = period.start..sure_from_ns.get().min(period.end).max(period.start);
+            on_disk = period.start..sure_from_ns.min(period.end).max(period.start);
         }
         let spans = self.flow_ring.spans(on_disk.clone());
         let starts_on_disk = Periods::from_iter(unstored(&self.flow_ring, &on_disk).cut_from(spans));
@@ -129,7 +128,8 @@ impl Reading<'_> {
             history.awaited = self.awaited;
             let of_disk = slice.start..slice.end.min(on_disk.end);
             let mut flow_ring = RingSource::new(FLOW_RING, &self.flow_ring, &of_disk, limits);
-            let mut queues = self.queues(&sure_from_ns);
+            let after_loss_ns = Cell::new(sure_from_ns);
+            let mut queues = self.queues(&after_loss_ns);
             let mut archive = self.archive.map(|target| ArchiveSource {
                 target,
                 periods: archived.within(&slice).into_iter().collect(),
@@ -146,6 +146,10 @@ impl Reading<'_> {
             sources.extend(queues.iter_mut().map(|queue| queue as &mut dyn Source));
             sources.extend(archive.as_mut().map(|archive| archive as &mut dyn Source));
             let flow = merge.run(&mut sources);
+            // An older slice does not need the chunks that the memory has given up since the newest slice was read.
+            if merge.period.end > sure_from_ns {
+                sure_from_ns = after_loss_ns.get();
+            }
             history.finish(&mut merge.recorded);
             has_met_damage |= flow_ring.finish(&mut merge.recorded);
             if flow.is_break() {
@@ -166,7 +170,7 @@ impl Reading<'_> {
             .filter(|loss| self.wants_only_starts && loss.packets.is_some());
         let starts = Periods::from_iter(counted.map(Loss::period))
             .cut_from(recorded.starts.iter().map(from_whole_second));
-        let sure_in_memory = sure_from_ns.get().max(from_whole_second(period).start)..u64::MAX;
+        let sure_in_memory = sure_from_ns.max(from_whole_second(period).start)..u64::MAX;
         recorded.starts = starts
             .into_iter()
             .chain(recorded.whole.iter())

@@ -14,6 +14,8 @@ use trawl_history::{
 };
 
 use super::*;
+use crate::ring::flow_history::{self, Chunk, Record};
+use crate::ring::queue::Frame;
 use crate::{CaptureSpec, Exported, export};
 
 const START_NS: u64 = 1_800_000_000_000_000_000;
@@ -284,6 +286,62 @@ fn period_that_no_store_has_is_not_covered() {
     let (exported, numbers) = fetch(&stores().1, 0..1000, &spec(), 9000);
     assert_eq!((exported.covered_from_ns, numbers), (stamp(1000), vec![]));
     assert_eq!(exported.ended.balance.lost_ring, None);
+}
+
+/// Gives up a chunk of the memory after the first step of a read.
+struct Evictor(Option<Arc<Chunk>>);
+
+impl Selector for Evictor {
+    fn may_match(&self, _: &Range<u64>, _: Keys<'_>) -> bool {
+        true
+    }
+
+    fn add(&mut self, _: &Packet<'_>) -> ControlFlow<()> {
+        ControlFlow::Continue(())
+    }
+
+    fn go_on(&mut self, _: &Recorded) -> ControlFlow<()> {
+        self.0 = None;
+        ControlFlow::Continue(())
+    }
+}
+
+#[test]
+fn chunk_that_is_given_up_after_it_was_read_leaves_no_gap() {
+    let directory = tempfile::tempdir().unwrap();
+    let flows = ring(
+        directory.path(),
+        true,
+        std::slice::from_ref(&(5000..6000)),
+        |_| true,
+    );
+    let [older, newer] = [6000, 7500].map(|number| {
+        let mut chunk = Chunk::default();
+        chunk.push(&Record {
+            hash: 0,
+            frame: Frame {
+                bytes: &frame(number),
+                wire_length: FRAME_BYTES as u32,
+                stamp_ns: stamp(number),
+                unfinished_checksum: false,
+            },
+            marks_bulk: false,
+        });
+        Arc::new(chunk)
+    });
+    let reading = reading::Reading {
+        wants_only_starts: true,
+        memory: Some(flow_history::Snapshot {
+            queues: vec![vec![Arc::downgrade(&older), Arc::downgrade(&newer)]],
+            from_ns: stamp(6000),
+            sure_from_ns: stamp(6000),
+        }),
+        flow_ring: flows.recovered_snapshot(),
+        ..Default::default()
+    };
+    let period = stamp(5000)..stamp(9000);
+    let (recorded, _) = reading.read(period.clone(), &mut Evictor(Some(older)), Limits::default());
+    assert_eq!(recorded.starts.missing_in(&period), []);
 }
 
 #[test]
