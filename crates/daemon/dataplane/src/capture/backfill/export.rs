@@ -2,6 +2,7 @@
 
 use std::fs::File;
 use std::ops::{ControlFlow, Range};
+use std::time::{Duration, Instant};
 
 use trawl_control::{Ended, StopReason};
 
@@ -13,6 +14,9 @@ use crate::capture::destination::{CaptureTimes, Destination};
 use crate::capture::window::Ending;
 use crate::gaps;
 use crate::past::Past;
+
+/// Bounds the search for the first stored frame, which `progress` cannot cancel.
+const SEARCH_TIME: Duration = Duration::from_secs(20);
 
 /// A finished file.
 #[derive(Clone, Debug)]
@@ -36,7 +40,7 @@ pub fn export(
         .get()
         .inspect(|ring| drop(ring.recovered_snapshot()));
     let backfill = match spec.flow_starts {
-        true => Backfill::of_all_stores(past, window.clone(), spec, None),
+        true => Backfill::of_all_stores(past, window.clone(), spec, Some(Instant::now() + SEARCH_TIME)),
         false => Backfill::of_history(past, window.clone()),
     };
     let mut backfill = backfill.unwrap_or_else(|| Backfill {
