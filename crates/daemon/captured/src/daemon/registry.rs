@@ -281,6 +281,12 @@ impl Registry {
         [self.flows.directory(false), self.history.directory()]
     }
 
+    /// Why [`Self::ring_directories`] lacks a directory that may have packets.
+    pub fn ring_problem(&self) -> Option<String> {
+        let of_history = || self.history.status_without_ring()?.problem;
+        self.flows.problem().or_else(of_history)
+    }
+
     pub fn archive_target(&self, attachment: &Attachment) -> ArchiveTarget {
         ArchiveTarget {
             archive: Arc::clone(&self.archive),

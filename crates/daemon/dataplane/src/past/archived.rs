@@ -43,7 +43,7 @@ impl Source for ArchiveSource<'_> {
             .map(|deadline| deadline.saturating_duration_since(Instant::now()) / 2);
         let limits = Limits::until(time.map(|time| Instant::now() + time));
         let blocks = self.blocks.get_or_insert_with(|| {
-            let open_timeout = time.map_or(OPEN_TIMEOUT, |time| time * 2 / 3);
+            let open_timeout = time.unwrap_or(OPEN_TIMEOUT);
             let blocks = archive.blocks_of(self.target.tap, &wanted, open_timeout, || !limits.is_late());
             blocks.into_iter().map(|block| (block, 0..u64::MAX)).collect()
         });

@@ -17,6 +17,14 @@ impl Machine {
         running
     }
 
+    fn daemon_without_tap(&self) -> Running {
+        let (daemon, _) = self.service();
+        blocking::until_true("the daemon", || {
+            std::os::unix::net::UnixStream::connect(self.path("captured.sock")).is_ok()
+        });
+        daemon
+    }
+
     /// Exports a period that reaches before all stores. Checks the file's signature, and returns its frames' numbers.
     fn fetch(&self, arguments: &str) -> Vec<u64> {
         let printed = self.export(arguments, 4, "warning: the history did not reach back further");
@@ -118,10 +126,7 @@ fn archived_bulk_and_flow_starts_are_in_one_file_once() {
     running.terminate();
     daemon.terminate();
 
-    let (_daemon, _) = machine.service();
-    blocking::until_true("the daemon", || {
-        std::os::unix::net::UnixStream::connect(machine.path("captured.sock")).is_ok()
-    });
+    let _daemon = machine.daemon_without_tap();
     let printed = machine.export("--filter udp --since 1h", 4, "at most the starts of flows");
     let file = machine.files("", ".pcapng").remove(0);
     assert_eq!(
@@ -129,6 +134,20 @@ fn archived_bulk_and_flow_starts_are_in_one_file_once() {
         Vec::from_iter(0..BULK + 10),
         "{printed}"
     );
+}
+
+#[test]
+fn unreadable_store_does_not_pass_for_an_empty_one() {
+    let machine = Machine::with_policy(EXAMPLE);
+    let (daemon, mut service) = machine.service();
+    machine.start_storing(&mut service).terminate();
+    daemon.terminate();
+    let flows = machine.path("archive/flows");
+    fs::remove_dir_all(&flows).unwrap();
+    fs::write(&flows, "").unwrap();
+
+    let _daemon = machine.daemon_without_tap();
+    machine.export("--filter udp --since 1h", 1, "a store could not be searched");
 }
 
 #[test]

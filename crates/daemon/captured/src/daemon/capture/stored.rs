@@ -2,11 +2,13 @@
 
 use std::fs::File;
 use std::ops::{ControlFlow, Range};
+use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use tokio::time::{Instant, interval_at, sleep};
+use tokio::sync::{Notify, Semaphore};
+use tokio::time::{Instant, interval_at, sleep, timeout};
 use trawl_control::{Capture, Connection, ErrorCode, ErrorReply, PeerFd, Reply, Started, TapIdentity};
 use trawl_dataplane::{ArchiveTarget, Past, clock};
 use trawl_history::archive::Archive;
@@ -22,6 +24,12 @@ use crate::filter;
 /// How long a daemon that has just started may take to open its archive. Less than a client waits for a reply.
 const OPEN_TIMEOUT: Duration = Duration::from_secs(20);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
+/// A disk that returns no block for this long is given up.
+const STALL_TIMEOUT: Duration = Duration::from_secs(60);
+/// A read of a hanging disk cannot be interrupted, and keeps its slot. This limit leaves the other slots to live captures.
+const MAX_READERS: usize = 16;
+
+static READERS: Semaphore = Semaphore::const_new(MAX_READERS);
 
 /// The window of a request that asks all stores for a period that has ended.
 pub(super) fn ended_period(request: &Capture) -> Option<Range<u64>> {
@@ -41,19 +49,29 @@ pub(super) async fn serve(
     slot: Arc<Slot>,
 ) -> Result<(), ErrorReply> {
     let tap = compiled.request.tap.clone();
-    wait_for_archive(&registry.archive, &tap).await?;
+    let reader = READERS.try_acquire().map_err(|_| {
+        let message =
+            format!("{MAX_READERS} periods are being read, which is the limit; try again when one has ended");
+        ErrorReply::new(ErrorCode::TooManyCaptures, message)
+    })?;
+    let archive_problem = wait_for_archive(&registry.archive, &tap).await?;
     if !send_reply(connection, &Reply::FilterAccepted).await {
         return Ok(());
     }
     let (directories, archive) = (registry.ring_directories(), Arc::clone(&registry.archive));
     let is_cancelled = Arc::new(AtomicBool::new(false));
     let (must_stop, period) = (Arc::clone(&is_cancelled), window.clone());
+    let steps = Arc::new(Notify::new());
+    let mut stall = pin!(stall(Arc::clone(&steps)));
     let mut writing = tokio::task::spawn_blocking(move || {
-        let _slot = slot;
+        let _permits = (slot, reader);
         let (interface, past) = stores_of(&compiled.request.tap, &period, &directories, archive);
-        let progress = |_| match must_stop.load(Ordering::Relaxed) {
-            true => ControlFlow::Break(()),
-            false => ControlFlow::Continue(()),
+        let progress = |_| {
+            steps.notify_one();
+            match must_stop.load(Ordering::Relaxed) {
+                true => ControlFlow::Break(()),
+                false => ControlFlow::Continue(()),
+            }
         };
         let spec = compiled.spec_on(interface.clone(), None);
         let exported = trawl_dataplane::export(&past, period, &spec, File::from(output.take()), progress);
@@ -63,6 +81,10 @@ pub(super) async fn serve(
     let written = loop {
         let is_wanted = tokio::select! {
             written = &mut writing => break written,
+            error = &mut stall => {
+                is_cancelled.store(true, Ordering::Relaxed);
+                return Err(error);
+            }
             _ = connection.receive_body(), if !is_cancelled.load(Ordering::Relaxed) => false,
             _ = ticks.tick() => send_reply(connection, &Reply::Waiting).await,
         };
@@ -75,6 +97,13 @@ pub(super) async fn serve(
         )
     })?;
     let mut ended = exported.ended;
+    if let Some(problem) = archive_problem
+        .or_else(|| registry.ring_problem())
+        .filter(|_| ended.packets == 0)
+    {
+        let message = format!("no packet was found, but a store could not be searched: {problem}");
+        return Err(ErrorReply::new(ErrorCode::NotArchived, message));
+    }
     ended.notes.never_record = registry.exclusions.within(&tap, &window);
     let started = Started {
         interface: interface.split('+').next().unwrap_or_default().into(),
@@ -94,13 +123,26 @@ pub(super) async fn serve(
     Ok(())
 }
 
-/// An archive that is still being opened would pass for an empty one.
-async fn wait_for_archive(archive: &Archive, tap: &TapIdentity) -> Result<(), ErrorReply> {
+/// Returns when the read has taken no step for [`STALL_TIMEOUT`].
+async fn stall(steps: Arc<Notify>) -> ErrorReply {
+    while timeout(STALL_TIMEOUT, steps.notified()).await.is_ok() {}
+    let message = format!(
+        "the disk has not answered for {} s; check the disk of the sensor",
+        STALL_TIMEOUT.as_secs()
+    );
+    ErrorReply::new(ErrorCode::OutputFailed, message)
+}
+
+/// An archive that is still being opened would pass for an empty one. Returns the problem of an archive that cannot be opened.
+async fn wait_for_archive(archive: &Archive, tap: &TapIdentity) -> Result<Option<String>, ErrorReply> {
     let deadline = Instant::now() + OPEN_TIMEOUT;
     while Instant::now() < deadline {
         let status = archive.status(tap.into());
-        if status.is_open || status.is_off || status.problem.is_some() {
-            return Ok(());
+        if status.is_open || status.is_off {
+            return Ok(None);
+        }
+        if status.problem.is_some() {
+            return Ok(status.problem);
         }
         sleep(POLL_INTERVAL).await;
     }
@@ -134,4 +176,21 @@ fn stores_of(
         interface: interface.clone(),
     };
     (interface, Past::of_stores(flow_ring, history_ring, Some(target)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn slow_read_goes_on_and_a_hanging_one_is_given_up() {
+        let steps = Arc::new(Notify::new());
+        let mut stall = pin!(stall(Arc::clone(&steps)));
+        for _ in 0..10 {
+            assert!(timeout(STALL_TIMEOUT / 2, &mut stall).await.is_err());
+            steps.notify_one();
+        }
+        let error = timeout(2 * STALL_TIMEOUT, stall).await.unwrap();
+        assert!(error.message.contains("has not answered"), "{error:?}");
+    }
 }
