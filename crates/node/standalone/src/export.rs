@@ -8,7 +8,7 @@ mod writer;
 
 use std::fs;
 use std::io::ErrorKind;
-use std::os::unix::fs::{DirBuilderExt, MetadataExt, lchown};
+use std::os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt, lchown};
 use std::path::Path;
 use std::process::ExitCode;
 
@@ -56,12 +56,16 @@ pub async fn export(args: ExportArgs) -> anyhow::Result<ExitCode> {
         .and_then(|()| ArchiveSource::load(&args.output))
         .with_context(of_output)?;
     trawl_filter::decode::configure_ports(&source.tunnel_ports);
-    let mut daemon = None;
+    let (mut daemon, mut _turn) = (None, None);
     if let Some(socket) = &args.socket {
         source.socket.clone_from(socket);
     } else if let Some(archive) = source.own_archive.take()
         && !is_own_daemon_running(&source.socket).await
     {
+        _turn = tokio::select! {
+            turn = wait_for_turn(&args.output) => Some(turn.with_context(of_output)?),
+            () = signals.recv() => bail!("interrupted while another export was running"),
+        };
         let started = OwnDaemon::start(&args.output.join(STATE), archive, &source.tunnel_ports).await?;
         source.socket = daemon.insert(started).client.socket().into();
     }
@@ -79,6 +83,23 @@ pub async fn export(args: ExportArgs) -> anyhow::Result<ExitCode> {
         daemon.stop().await;
     }
     result
+}
+
+/// Only one daemon can open the stores, so the exports that start their own take turns. The turn lasts while the file is open.
+async fn wait_for_turn(output: &Path) -> std::io::Result<fs::File> {
+    let mut options = fs::File::options();
+    let lock = options
+        .append(true)
+        .create(true)
+        .mode(0o600)
+        .open(output.join(STATE).join("export.lock"))?;
+    while let Err(error) = lock.try_lock() {
+        match error {
+            fs::TryLockError::WouldBlock => tokio::time::sleep(writer::LOCK_RETRY).await,
+            fs::TryLockError::Error(error) => return Err(error),
+        }
+    }
+    Ok(lock)
 }
 
 fn owner_of(output: &Path) -> anyhow::Result<(Uid, Gid)> {

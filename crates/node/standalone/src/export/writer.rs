@@ -32,7 +32,7 @@ use crate::{ExportArgs, print, summary};
 /// The files that share one sync.
 const BATCH_FILES: usize = 256;
 const PARALLEL_FILES: usize = 4;
-const LOCK_RETRY: Duration = Duration::from_millis(100);
+pub(super) const LOCK_RETRY: Duration = Duration::from_millis(100);
 
 #[derive(Default)]
 pub struct ExportCounts {
@@ -253,7 +253,14 @@ impl ExportWriter {
                 .context("cannot compare it with the earlier file")?,
             None => (Comparison::Better, true),
         };
-        let mut path = earlier.map(|(file, _)| file).unwrap_or_default();
+        let mut path = PathBuf::new();
+        if let Some((file, manifest)) = earlier {
+            path = file;
+            // The report describes the file that is kept.
+            if !is_new {
+                new.manifest = manifest;
+            }
+        }
         let lines = match comparison {
             _ if is_new => {
                 self.key.sign(&mut new.manifest)?;

@@ -70,10 +70,10 @@ fn packets_without_an_alert_are_fetched_after_a_restart() {
     time_between_frames();
     check();
     running.terminate();
-    check();
+    std::thread::scope(|scope| [scope.spawn(check), scope.spawn(check)].map(drop));
     let _running = machine.start(&mut machine.with_own_daemon());
     check();
-    assert_eq!(machine.files("", ".pcapng").len(), 6);
+    assert_eq!(machine.files("", ".pcapng").len(), 8);
 
     let source: Value =
         serde_json::from_slice(&fs::read(machine.path(NEAR).join(".state/source.json")).unwrap()).unwrap();

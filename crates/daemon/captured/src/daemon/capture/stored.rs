@@ -9,7 +9,9 @@ use std::time::Duration;
 
 use tokio::sync::{Notify, Semaphore};
 use tokio::time::{Instant, interval_at, sleep, timeout};
-use trawl_control::{Capture, Connection, ErrorCode, ErrorReply, PeerFd, Reply, Started, TapIdentity};
+use trawl_control::{
+    Capture, Connection, ErrorCode, ErrorReply, PeerFd, Reply, Started, StopReason, TapIdentity,
+};
 use trawl_dataplane::{ArchiveTarget, Past, clock};
 use trawl_history::archive::Archive;
 use trawl_history::{Directory, DiskRing};
@@ -59,6 +61,7 @@ pub(super) async fn serve(
         return Ok(());
     }
     let (directories, archive) = (registry.ring_directories(), Arc::clone(&registry.archive));
+    let problem = archive_problem.or_else(|| registry.ring_problem());
     let is_cancelled = Arc::new(AtomicBool::new(false));
     let (must_stop, period) = (Arc::clone(&is_cancelled), window.clone());
     let steps = Arc::new(Notify::new());
@@ -97,12 +100,9 @@ pub(super) async fn serve(
         )
     })?;
     let mut ended = exported.ended;
-    if let Some(problem) = archive_problem
-        .or_else(|| registry.ring_problem())
-        .filter(|_| ended.packets == 0)
-    {
-        let message = format!("no packet was found, but a store could not be searched: {problem}");
-        return Err(ErrorReply::new(ErrorCode::NotArchived, message));
+    if let Some(problem) = problem.filter(|_| ended.stop_reason == StopReason::Duration) {
+        ended.stop_reason = StopReason::Error;
+        ended.message = Some(format!("a store could not be searched: {problem}"));
     }
     ended.notes.never_record = registry.exclusions.within(&tap, &window);
     let started = Started {
