@@ -48,13 +48,13 @@ use segment::FlowSegment;
 use state_file::SavedState;
 pub use stepped::SteppedArchive;
 
-/// A writer that has made no progress for so long is reported.
+/// Time without progress after which the writer is reported as stalled.
 const STALL: Duration = Duration::from_secs(5);
-/// For so long a full backlog is reported. Only the parts with an event have a receipt that says so.
+/// How long a full backlog is reported. Only the parts with an event have a receipt that says so.
 const OVERFLOW_SHOWN_FOR: Duration = Duration::from_secs(60);
 /// Of a tap whose client does not collect them.
 const MAX_RECEIPTS: usize = 32_768;
-/// Sensors repeat what the search engine needs. Without that for so long, the plan leaves the engine out.
+/// How long the plan keeps room for the search engine after a sensor has last asked for that room.
 const ENGINE_DEMAND_LIFETIME: Duration = Duration::from_secs(300);
 
 /// Where the archive is, and its limits.

@@ -14,7 +14,7 @@ use crate::ring::DiskRing;
 const DAY_SECONDS: u64 = 86_400;
 /// A busy hour may write what this share of a day has saved.
 const SAVED_SHARE: u64 = 4;
-/// A writer at its limit pauses until it has saved for so long, so that whole conversations follow.
+/// How long a writer at its limit saves its allowance, so that whole conversations follow the pause.
 const PAUSE_SECONDS: u64 = 600;
 /// How long a gap is reported.
 const GAP_SHOWN_FOR_NS: u64 = 2 * PAUSE_SECONDS * SECOND_NS;

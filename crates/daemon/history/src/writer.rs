@@ -28,7 +28,7 @@ const MAX_BLOCK_BYTES: usize = 3 << 20;
 const LATE_NS: u64 = SECOND_NS / 4;
 /// A longer jump between two times is a step of the clock, and the time between them is not covered.
 const MAX_JUMP_NS: u64 = 60 * SECOND_NS;
-/// The next writer waits for this one, so a slow disk gets only so long for the rest.
+/// How long a writer that ends may take for its last blocks. The next writer waits meanwhile.
 const FINISH_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// What a queue and the writer agree on.

@@ -6,7 +6,7 @@ use trawl_api::{CaptureJob, JobPhase};
 use crate::directory::name;
 
 const SUFFIX: &str = "-continued";
-/// A fault that ends every capture at once leaves only so many further files.
+/// Maximum number of follow-up captures, so that a lasting fault cannot create files without end.
 const MAX_CONTINUATIONS: usize = 4;
 
 /// The job that records the rest of the window. It begins at the alert, and so states the gap of the restart.

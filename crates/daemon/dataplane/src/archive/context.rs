@@ -1,6 +1,6 @@
 //! The context of an alert: the starts of the other flows of its hosts, from ten minutes before it to ten minutes after it.
 //!
-//! It is stored for each host and period, so many alerts share it. The flow history has the frames meanwhile, so nothing is
+//! A context is stored for each host and period, and alerts share it. The flow history has the frames meanwhile, so nothing is
 //! followed live. A [`plan`] says what to read next, and [`rounds`] when. The [`collector`] reads it, and the [`export`] joins
 //! what is stored with what the flow history still has.
 
@@ -27,7 +27,7 @@ use collector::Excerpt;
 use plan::SubjectPlan;
 use rounds::{Rounds, Safety};
 
-/// Further hosts get no stored context while so many wait for theirs.
+/// Maximum number of hosts that wait for their context. Further hosts get no stored context.
 const MAX_SUBJECTS: usize = 8192;
 const PASS_TIME: Duration = Duration::from_secs(120);
 const PASS_INTERVAL: Duration = Duration::from_secs(1);

@@ -12,7 +12,7 @@ use crate::ring::history::{Position, QueueHistory};
 use crate::ring::queue::Frame;
 
 const PAGE_FRAMES: usize = 1024;
-/// It has an entry for so many bytes of the history, up to [`MAX_FRAMES`].
+/// Bytes of the history for each entry of the index, up to [`MAX_FRAMES`].
 const BYTES_PER_FRAME: u64 = 128;
 const MAX_FRAMES: u64 = 4 << 20;
 

@@ -24,7 +24,7 @@ use crate::{clock, threads};
 const MIN_FREE_BYTES: u64 = 64 << 20;
 /// Free memory is read whenever the reservations have grown by this much.
 const MEMORY_CHECK_BYTES: u64 = 4 << 20;
-/// A reservation that has taken so much memory gives it back to the kernel when it ends.
+/// A reservation of at least this size returns its memory to the kernel at its end.
 const RELEASED_BYTES: u64 = 1 << 20;
 
 /// The bounds of a reservation.

@@ -25,7 +25,7 @@ pub(crate) struct HistoryCursor {
     entered_window: bool,
     /// The cursor is paused until its writer has room.
     waits_for_writer: bool,
-    /// While the cursor is paused: the writer must go on once all queues have filled so many blocks.
+    /// While the cursor is paused: the number of filled blocks, of all queues, at which the writer must go on.
     flush_at: Option<u64>,
     /// Number of the first frame behind its window, once that has arrived.
     window_end: Option<u64>,

@@ -49,7 +49,7 @@ const MIN_CATCH_UP: u64 = 512;
 /// A survey copies nothing, so it advances this many times as fast as a cursor.
 const SURVEY_SPEED: u64 = 4;
 
-/// A poll that returns so many frames has found a backlog. The history on disk then waits.
+/// Number of frames in one poll that counts as a backlog. The history on disk then waits.
 const BACKLOG_FRAMES: u64 = 64;
 
 pub(crate) enum Command {

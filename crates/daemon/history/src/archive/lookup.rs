@@ -15,11 +15,11 @@ use crate::block::{Contents, IndexEntry};
 
 /// How long a request waits for the files to be read after a start.
 const OPEN_TIMEOUT: Duration = Duration::from_secs(15);
-/// A flow with many events can be of any size. So much of it is read, from at most so many blocks.
+/// The most bytes and blocks that are read of one flow. A flow with many events can be of any size.
 const MAX_FLOW_BYTES: usize = 64 << 20;
 const MAX_FLOW_BLOCKS: usize = 2048;
 const MAX_CONTEXT_BYTES: usize = 8 << 20;
-/// A page ends when so much was read, or when its events have so many bytes.
+/// The most bytes that are read for one page, and the most bytes of the page's events.
 const PAGE_READ_BYTES: u64 = 64 << 20;
 const PAGE_BYTES: usize = 256 << 10;
 

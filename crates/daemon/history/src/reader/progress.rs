@@ -8,7 +8,7 @@ use crate::block::{Contents, optional_sum};
 use crate::loss::Stage;
 use crate::snapshot::Snapshot;
 
-/// The slowest NIC has reported the losses of a window so long after its end.
+/// Time after the end of a window by which the slowest NIC has reported the window's losses.
 const LATEST_LOSS_NS: u64 = 6 * crate::SECOND_NS;
 
 /// What a walk has found so far.

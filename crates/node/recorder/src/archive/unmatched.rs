@@ -9,7 +9,7 @@ use jiff::Timestamp;
 use trawl_artifact::archive::ArchiveRequest;
 use trawl_control::{ArchiveOutcome, MissCause, Receipt};
 
-/// It is a fault when half of so many packets fit no frame.
+/// Number of recent trigger packets to remember. If half of that number match no captured frame, a fault is reported.
 const WINDOW: usize = 32;
 
 /// The times of the last packets that raised events, each with whether it fitted no frame.

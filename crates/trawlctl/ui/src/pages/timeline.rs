@@ -194,7 +194,9 @@ pub fn content(view: &View, manifest: Option<&Manifest>) -> Markup {
         (chart(whole).figure())
         @if let Some(zoom) = zoom { h3 { "From the first packet to the last" } (chart(zoom).figure()) }
         @if untimed > 0 { p { (badge(Level::Warn, html! { (number(untimed)) " packets have no usable time, and are not drawn." })) } }
-        @if manifest.is_some_and(|manifest| manifest.archive.is_some()) {
+        @if manifest.is_some_and(|manifest| manifest.context.is_some()) {
+            small { "The file is from the archive. It has the event's flow and its context." }
+        } @else if manifest.is_some_and(|manifest| manifest.archive.is_some()) {
             small { "The file is from the archive. It has only the event's flow, and its window is the time of that flow." }
         } @else if let Some(lead) = manifest.map(|manifest| manifest.bounds.lead_ms).filter(|lead| *lead > 0) {
             small { "The window is " (duration(i128::from(lead) * 1_000_000)) " longer than its bounds: the delay between request and start, or between packet and event." }

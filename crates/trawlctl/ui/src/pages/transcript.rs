@@ -22,7 +22,7 @@ use crate::search_form::{Input, SearchForm, SearchPage};
 pub use query::TranscriptQuery;
 
 pub const BUTTON: &str = "Show the transcript";
-/// The browser scrolls to a highlight that is below so many rows.
+/// Number of rows that fit on a screen. The browser scrolls to a highlight below those rows.
 const ROWS_ON_SCREEN: usize = 30;
 
 /// Stands in place of the transcript until the file of the job is read.

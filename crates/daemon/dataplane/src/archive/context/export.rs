@@ -21,7 +21,7 @@ use crate::past::{Past, identity};
 const READ_TIME: Duration = Duration::from_secs(10);
 /// The queues have passed on their frames after this time.
 const FLUSH_NS: u64 = 500_000_000;
-/// So long after its event, the archive has stored all that it will of a context.
+/// Time after an event by which the archive has finished storing the event's context.
 const STORED_AFTER_NS: u64 = 3 * REACH_NS;
 /// For each host. Beyond this, the gaps that are closest to each other become one.
 const MAX_GAPS: usize = 16;

@@ -17,13 +17,13 @@ const MINUTE_NS: u64 = 60_000_000_000;
 pub(super) const REACH_NS: u64 = 10 * MINUTE_NS;
 /// The bytes for each side.
 const SIDE_BYTES: usize = 2 << 20;
-/// A server may begin its flows for others, so it keeps only so many on each side.
+/// Maximum number of a server's own flows on each side of an event. A server may begin flows on behalf of others.
 pub(super) const MAX_SERVER_FLOWS: usize = 64;
 /// An export reads this much of a side first, which is enough for a busy host.
 const NEAR_NS: u64 = 2 * MINUTE_NS;
 /// Events of one subject that are this close share their bytes.
 const SHARED_NS: u64 = MINUTE_NS;
-/// A subject has at most so many groups of events. An old log can bring any number.
+/// Maximum number of groups of events for one subject. An old log can bring any number.
 const MAX_GROUPS: usize = 64;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
