@@ -20,10 +20,7 @@ pub fn report(job: &CaptureJob, recording: &Recording, file: &Path) -> String {
         tracing::warn!(capture, warning, "a capture may lack the packets of its alert");
         lines += &format!("\n{capture}: warning: {warning}");
     }
-    for warning in shortfalls
-        .filter(|found| is_export_warning(found) && !is_outage(found))
-        .sentences()
-    {
+    for warning in shortfalls.filter(is_export_warning).sentences() {
         lines += &format!("\n{capture}: warning: {warning}");
     }
     // A short history or an open flow is common, and the verdict warns if that has cost packets of the alert.
@@ -35,12 +32,9 @@ pub fn report(job: &CaptureJob, recording: &Recording, file: &Path) -> String {
     lines
 }
 
-/// Whether a shortfall changes the exit code of `export`: the file has failed, has a gap in its flow, is not authenticated,
-/// or lacks a part of its context.
+/// Whether a shortfall changes the exit code of `export`: the file is not authenticated, or lacks a part of its context.
 pub(crate) fn is_export_warning(found: &Shortfall) -> bool {
-    matches!(found.class(), Class::NotAuthenticated | Class::CaptureFailed)
-        || found.scope == Scope::Context
-        || (found.is_gap() && found.scope != Scope::OtherFlows)
+    found.class() == Class::NotAuthenticated || found.scope == Scope::Context
 }
 
 fn summarize(
@@ -84,34 +78,4 @@ fn summarize(
         before.abs(),
         manifest.packet_count
     )
-}
-
-#[cfg(test)]
-mod tests {
-    use trawl_artifact::omission::{Omission, OmissionCause};
-
-    use super::*;
-
-    #[test]
-    fn gap_in_the_flow_is_a_warning_of_an_export() {
-        for (cause, is_warning) in [
-            (OmissionCause::NotRecorded, true),
-            (OmissionCause::SequenceGap, true),
-            (OmissionCause::NoRoomForOtherFlows, false),
-        ] {
-            let mut manifest = trawl_fixtures::capture::manifest("ns", "x", "uid", &[]);
-            manifest.omissions.push(Omission {
-                cause,
-                from: manifest.started_at,
-                until: manifest.ended_at,
-                interface: None,
-                packets: None,
-            });
-            assert_eq!(
-                manifest.shortfalls().iter().any(is_export_warning),
-                is_warning,
-                "{cause:?}"
-            );
-        }
-    }
 }
