@@ -1,6 +1,7 @@
 //! The packaged policies leave no payload in clear text, and a lost key deletes nothing.
 
 use std::os::unix::fs::PermissionsExt;
+use std::time::{Duration, SystemTime};
 
 use super::*;
 
@@ -17,6 +18,17 @@ impl Machine {
             self.status_text().contains("flow history on disk: back to")
         });
         running
+    }
+
+    /// Waits for a block that is written well after now. A daemon that stops waits only 3 s for its writer, which has a low
+    /// priority.
+    fn wait_for_flow_history_on_disk(&self) {
+        let due = SystemTime::now() + Duration::from_secs(3);
+        let is_written = |path: &String| fs::metadata(path).unwrap().modified().unwrap() > due;
+        blocking::until_true("a later block of the flow history", || {
+            let mut rings = self.files(".state/archive/flows", "").into_iter();
+            rings.any(|ring| self.files(&ring, ".segment").iter().any(is_written))
+        });
     }
 
     /// Searches the output directory, the logs and the temporary files.
@@ -40,6 +52,7 @@ impl Machine {
         let end = frame.len();
         frame[end - PASSWORD.len()..].copy_from_slice(PASSWORD.as_bytes());
         machine.namespace.sender(FAR).send(&frame).unwrap();
+        machine.wait_for_flow_history_on_disk();
         running.terminate();
         assert_eq!(machine.files_with_password(), [""; 0], "without an alert");
 
