@@ -34,7 +34,7 @@ pub struct Conversation<'a> {
     /// Whether it is a single, whole packet of TCP or UDP, and so has no other addresses and ports.
     pub is_plain: bool,
     /// Whether an IP packet surrounds the innermost one.
-    pub(crate) is_tunneled: bool,
+    pub is_tunneled: bool,
 }
 
 /// The part of a flow that a frame carries.
@@ -197,6 +197,30 @@ impl<'a> Conversation<'a> {
     #[inline]
     pub fn ip_addresses(&self) -> Option<[IpAddr; 2]> {
         Some([ip_address(self.addresses[0])?, ip_address(self.addresses[1])?])
+    }
+
+    /// The ports of the source and of the destination. Zero where there are none.
+    #[must_use]
+    #[inline]
+    pub fn ports(&self) -> [u16; 2] {
+        self.ports
+    }
+
+    /// Whether the frame does more than ask for a connection, grant one or refuse one. A flow is answered once each side
+    /// has sent such a frame, so the replies to a scan or to forged SYNs answer nothing.
+    #[must_use]
+    #[inline]
+    pub fn speaks(&self) -> bool {
+        const SYN_OR_RST: u8 = 0x06;
+        let tcp = self.segment.and_then(|segment| segment.tcp);
+        tcp.is_none_or(|tcp| tcp.flags & SYN_OR_RST == 0)
+    }
+
+    /// 0 or 1, and the other number for the frames that go the other way.
+    #[must_use]
+    #[inline]
+    pub fn side(&self) -> usize {
+        usize::from((self.addresses[0], self.ports[0]) > (self.addresses[1], self.ports[1]))
     }
 
     /// Hashes the addresses, ports and protocol.

@@ -279,6 +279,7 @@ impl FlowTable {
         if let Some(stream) = self.streams.as_flattened_mut().get_mut(place) {
             stream.add(packet, &counted, &mut mark);
             mark.is_beyond_allowance = counted.allowance != Allowance::Within
+                && !counted.lacks_own_allowance
                 && (mark.payload_offset > 0 || packet.segment.is_none());
         }
         let keys_age = entry.renew_keys(number, mark.is_encrypted_bulk);

@@ -2,7 +2,7 @@
 //!
 //! Each direction has an allowance that refills with time, and all of its frames are charged. So a transfer has none left
 //! until it pauses, while a slow flow always has some. A dialogue is too fast for that and still small, so each of its turns
-//! gets a new allowance.
+//! gets a new allowance. So does a new connection on the same ports, unless several before it have had no such turn.
 
 use super::{ACK, Allowance, FIN, FlowPacket, RST, SYN};
 use crate::timeouts;
@@ -41,6 +41,11 @@ const IS_BULK: u8 = 2;
 /// For each direction: it has sent the last TCP payload.
 const HAS_TURN: [u8; 2] = [4, 8];
 const IS_RESET: u8 = 16;
+/// The upper bits of the flags count the SYNs that have renewed the allowance since the last turn or pause.
+const RENEWAL: u8 = 32;
+const NO_RENEWAL_LEFT: u8 = 7 * RENEWAL;
+/// A pause that ends a series of renewals.
+const RENEWAL_PAUSE_TICKS: u32 = 10 * TICKS_PER_SECOND;
 
 /// The size of a token bucket, and how fast it refills.
 struct Bucket {
@@ -76,6 +81,8 @@ pub(super) struct CountedFrame {
     pub offset: u32,
     pub allowance: Allowance,
     pub is_new_flow: bool,
+    /// The connection shares the allowance of the earlier ones on its ports, and would still be within one of its own.
+    pub lacks_own_allowance: bool,
     /// The queue has had no frame of the other direction, as on a network TAP.
     pub is_one_way: bool,
 }
@@ -121,11 +128,7 @@ impl Entry {
         let is_one_way = self.directions[1 - direction] == DirectionState::Absent;
         let is_new_flow = self.hash != packet.hash || (flags & SYN != 0 && (flags & ACK == 0 || is_one_way));
         if is_new_flow {
-            *self = Self {
-                hash: packet.hash,
-                last_tick: packet.tick,
-                ..Self::default()
-            };
+            self.begin(packet);
         }
         if packet.tick != self.last_tick {
             self.advance_to(packet.tick);
@@ -146,7 +149,9 @@ impl Entry {
         if offset < DIALOGUE_BYTES && tcp.is_some() && !is_empty {
             self.take_turn(direction);
         }
-        let allowance = if self.charge(direction, is_empty.into(), packet.wire_length) || closes {
+        let may_renew = self.flags < NO_RENEWAL_LEFT;
+        let is_within = self.charge(direction, is_empty.into(), packet.wire_length) || (closes && may_renew);
+        let allowance = if is_within {
             Allowance::Within
         } else if self.flags & IS_BULK == 0 {
             self.flags |= IS_BULK;
@@ -158,8 +163,35 @@ impl Entry {
             offset,
             allowance,
             is_new_flow,
+            lacks_own_allowance: !may_renew && offset < BUCKETS[0].bytes as u32,
             is_one_way: is_one_way || is_new_flow,
         }
+    }
+
+    /// Begins another flow, or the next connection on the same ports.
+    #[inline]
+    fn begin(&mut self, packet: &FlowPacket) {
+        let new = Self {
+            hash: packet.hash,
+            last_tick: packet.tick,
+            ..Self::default()
+        };
+        *self = if self.hash != packet.hash || packet.tick.wrapping_sub(self.last_tick) > RENEWAL_PAUSE_TICKS
+        {
+            new
+        } else if self.flags < NO_RENEWAL_LEFT {
+            Self {
+                flags: (self.flags & NO_RENEWAL_LEFT) + RENEWAL,
+                ..new
+            }
+        } else {
+            Self {
+                flags: self.flags & (NO_RENEWAL_LEFT | IS_BULK),
+                last_tick: self.last_tick,
+                spent: self.spent,
+                ..new
+            }
+        };
     }
 
     /// Renews the allowances for the data of this direction and its acknowledgments, if it answers the other.
@@ -168,6 +200,7 @@ impl Entry {
         let other = 1 - direction;
         if self.flags & HAS_TURN[other] != 0 {
             (self.spent[direction][0], self.spent[other][1]) = (-TURN_CREDIT, 0);
+            self.flags &= !NO_RENEWAL_LEFT;
         }
         self.flags = self.flags & !HAS_TURN[other] | HAS_TURN[direction];
     }

@@ -113,6 +113,62 @@ fn slow_flow_is_always_within_and_a_pause_refills() {
 }
 
 #[test]
+fn no_series_of_flags_renews_the_allowance_for_ever() {
+    let series: [&[u8]; 6] = [
+        &[SYN],
+        &[SYN | ACK],
+        &[SYN | FIN],
+        &[SYN, RST],
+        &[SYN, ACK, FIN],
+        &[FIN, RST],
+    ];
+    for flags in series {
+        let table = &mut FlowTable::new(1 << 16);
+        let frames = (0..10_000).zip(flags.iter().cycle());
+        let kept = frames.filter(|(ms, flags)| send(table, *ms, 1, false, **flags, 1400).allowance != Beyond);
+        assert!(kept.count() < 100, "{flags:?}");
+    }
+}
+
+#[test]
+fn each_dialogue_on_a_reused_port_has_its_own_allowance() {
+    let table = &mut FlowTable::new(1 << 16);
+    let dialogue = [
+        (false, SYN, 0),
+        (true, SYN | ACK, 0),
+        (false, ACK, 9000),
+        (true, ACK, 9000),
+        (false, FIN, 0),
+        (true, FIN, 0),
+    ];
+    for (ms, (is_reply, flags, payload)) in (0..600).zip(dialogue.iter().cycle()) {
+        assert_eq!(
+            send(table, ms, 1, *is_reply, *flags, *payload).allowance,
+            Within,
+            "{ms}"
+        );
+    }
+}
+
+#[test]
+fn feeds_get_the_start_of_each_connection_on_a_queue_with_one_direction() {
+    let table = &mut FlowTable::new(1 << 16);
+    table.prepare(TrackingOptions {
+        streams: true,
+        ..TrackingOptions::default()
+    });
+    let connection = [(SYN, 0), (ACK, 4000), (ACK, 4000), (FIN, 0)];
+    for (ms, (flags, payload)) in (0..600).zip(connection.iter().cycle()) {
+        assert!(
+            !send(table, ms, 1, false, *flags, *payload)
+                .mark
+                .is_beyond_allowance,
+            "{ms}"
+        );
+    }
+}
+
+#[test]
 fn each_second_of_bulk_has_one_first_frame_beyond() {
     let table = &mut FlowTable::new(1 << 16);
     let first = (0..3000).filter(|ms| send(table, *ms, 1, false, 0, 1400).allowance == FirstBeyond);
