@@ -58,9 +58,9 @@ spec:
                   maxLength: 64
                   type: string
                   x-kubernetes-validations:
-                  - message: "must be one of these kinds: BroadcastsOnly, MostlyBroadcasts, OneDirection, FramesCut, FramesDoubled, PacketLoss, AnalyzerWarning, PartlyUndecodable"
+                  - message: "must be one of these kinds: BroadcastsOnly, MostlyBroadcasts, OneDirection, FramesCut, FramesDoubled, PacketLoss, AnalyzerWarning, PartlyUndecodable, HistoryThinned"
                     rule: >-
-                      self.matches(r'^(BroadcastsOnly|MostlyBroadcasts|OneDirection|FramesCut|FramesDoubled|PacketLoss|AnalyzerWarning|PartlyUndecodable)$')
+                      self.matches(r'^(BroadcastsOnly|MostlyBroadcasts|OneDirection|FramesCut|FramesDoubled|PacketLoss|AnalyzerWarning|PartlyUndecodable|HistoryThinned)$')
                 maxItems: 32
                 type: array
                 x-kubernetes-list-type: set
@@ -1383,6 +1383,9 @@ spec:
                               format: int64
                               minimum: 0
                               type: integer
+                            gaveWay:
+                              description: "Which flows have given way to the limit on writes in the last 20 minutes; at most 256 characters. Absent: none."
+                              type: string
                             limitBytes:
                               description: Maximum disk space that it may use, in bytes.
                               format: int64

@@ -9,6 +9,7 @@ mod direct_writer;
 pub(crate) mod encoder;
 pub(crate) mod event;
 pub(crate) mod flow_starts;
+mod flusher;
 pub(crate) mod loss_samples;
 pub(crate) mod output;
 pub(crate) mod output_file;

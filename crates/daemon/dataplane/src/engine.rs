@@ -226,7 +226,8 @@ impl Engine {
         file: File,
         on_end: OnEnd,
     ) -> Result<RunningCapture, EngineError> {
-        let destination = Destination::new(&spec, file, self.measured, on_end);
+        let mut destination = Destination::new(&spec, file, self.measured, on_end);
+        destination.file.keep_flushed();
         let header_bytes = destination.header.as_ref().map_or(0, Vec::len);
         if header_bytes <= MAX_HEADER_BYTES
             && let Some(reservation) = self.reservations.claim(&spec)

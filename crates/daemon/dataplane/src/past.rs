@@ -103,6 +103,9 @@ pub(crate) trait Selector {
     /// A mark of bulk has only headers, and says that the flow history lacks frames of its flow until the end of that second.
     fn add_mark(&mut self, _: &Packet<'_>) {}
 
+    /// Called for each block of the flow history on disk in which flows gave way. The keys name hosts of those flows.
+    fn note_gave_way(&mut self, _: &Range<u64>, _: Keys<'_>) {}
+
     /// Called after each block that was read. `Break` cancels the read.
     fn go_on(&mut self, _: &Recorded) -> ControlFlow<()> {
         ControlFlow::Continue(())

@@ -34,7 +34,7 @@ use trawl_control::{
 use trawl_disk::{Demand, Plan, WriteRate};
 
 use crate::segment::SegmentName;
-use crate::{ArchiveKey, DiskSpace, FileSystem};
+use crate::{ArchiveKey, DAMAGE_SHOWN_FOR, DiskSpace, FileSystem};
 use backlog::Backlog;
 pub use backlog::Deposit;
 pub use claims::Claim;
@@ -131,6 +131,8 @@ struct State {
     context_dropped_at: Option<Instant>,
     problem: Option<String>,
     resume_states: HashMap<TapKey, ResumeState>,
+    /// When each resume state was found to be damaged.
+    damaged_resume_states: HashMap<TapKey, Instant>,
 }
 
 /// What the archiver of a tap leaves for the next one.
@@ -230,8 +232,8 @@ impl Archive {
         let mut state = self.state.lock();
         state.backlog.extend(deposits);
         while let Some(dropped) = state.backlog.pop_excess() {
-            let is_context = dropped.terms.rule == ArchiveRule::CONTEXT;
-            if !state.offer_to_next_rule(dropped) && !is_context {
+            let is_minor_context = dropped.terms.rule == ArchiveRule::MINOR_CONTEXT;
+            if !state.offer_to_next_rule(dropped) && !is_minor_context {
                 state.overflowed_at = Some(Instant::now());
             }
         }
@@ -330,6 +332,12 @@ impl Archive {
                 "{unreadable} files in {directory} cannot be read; check the disk, and restart trawl-captured"
             )
         });
+        let mut damaged = [tap, tap.urgent()]
+            .into_iter()
+            .filter_map(|key| state.damaged_resume_states.get(&key));
+        let forgotten = (key.is_none() && damaged.any(|at| at.elapsed() < DAMAGE_SHOWN_FOR)).then(|| {
+            format!("a .resume file in {directory} was damaged, so the flows and contexts that were open at the last stop end there; check the disk")
+        });
         let cause = if key.is_some() {
             ArchiveCause::KeyMissing
         } else if stalled.is_some() || unreadable.is_some() {
@@ -343,6 +351,7 @@ impl Archive {
             unreadable,
             state.problem.clone(),
             dropped,
+            forgotten,
         ]
         .into_iter()
         .flatten()

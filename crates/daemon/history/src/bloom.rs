@@ -24,6 +24,13 @@ fn port_marker_keys(port: u16) -> Range<u64> {
     first..first + 16
 }
 
+/// The hashes by which a block says that flows of this host gave way, or with `None` those of any host. There are several,
+/// so that they are not all there by chance in one of many blocks.
+pub(crate) fn gave_way_hashes(host: Option<IpAddr>) -> impl Iterator<Item = u64> {
+    let of_host = host.map_or(0, |host| hash(IndexKey::Address(host.to_canonical())));
+    (7 << 32..7 << 32 | 4).map(move |key| mix(of_host ^ key))
+}
+
 /// The bits of a key, which are all in one word of the filter.
 struct KeyBits {
     word: usize,

@@ -2,73 +2,93 @@
 //! wear of that disk, and it is judged by how far it reaches.
 
 use std::fs;
+use std::net::IpAddr;
 use std::time::Duration;
 
 use trawl_control::FlowsOnDiskStatus;
 use trawl_filter::timeouts;
 
-use crate::SECOND_NS;
 use crate::file_system::FileSystem;
 use crate::ring::DiskRing;
+use crate::sieve::{Budget, Sieve};
+use crate::{PAGE, SECOND_NS};
 
-const DAY_SECONDS: u64 = 86_400;
-/// A busy hour may write what this share of a day has saved.
-const SAVED_SHARE: u64 = 4;
-/// How long a writer at its limit saves its allowance, so that whole conversations follow the pause.
-const PAUSE_SECONDS: u64 = 600;
+const DAY: Duration = Duration::from_secs(86_400);
+/// A burst may write this fraction of the ring, or of a day's bytes if that is less. No flood can then erase the ring.
+const BURST_SHARE: u64 = 4;
 /// How long a gap is reported.
-const GAP_SHOWN_FOR_NS: u64 = 2 * PAUSE_SECONDS * SECOND_NS;
+const GAP_SHOWN_FOR_NS: u64 = 1200 * SECOND_NS;
 /// A ring deletes whole segments, and traffic may rise, so this much at its old end is not safe.
 const EVICTION_MARGIN_NS: u64 = 180 * SECOND_NS;
 
-/// Why frames of the flow history did not reach the disk.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Shortfall {
-    /// The frames left the memory first.
-    Overrun,
-    DailyLimit,
-    /// The frames reached the disk, but cannot be read.
-    Damage,
+/// When each kind of flows last gave way to the limit on writes.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct GaveWay {
+    pub unanswered_ns: Option<u64>,
+    pub answered_ns: Option<u64>,
+    /// The host that lost most bytes when flows last gave way, if the flows were not of too many hosts.
+    pub loudest: Option<IpAddr>,
 }
 
-/// A token bucket of bytes, by the clock of the packets.
-#[derive(Debug, Default)]
-pub(crate) struct DailyWrites {
-    spent_bytes: u64,
-    at_ns: u64,
-    is_paused: bool,
+fn is_recent(ns: Option<u64>, now_ns: u64) -> bool {
+    ns.is_some_and(|ns| now_ns.abs_diff(ns) < GAP_SHOWN_FOR_NS)
 }
 
-impl DailyWrites {
-    fn take(&mut self, bytes: u64, daily_bytes: u64, now_ns: u64) -> bool {
-        let passed_ns = now_ns.saturating_sub(std::mem::replace(&mut self.at_ns, now_ns));
-        let regained = u128::from(passed_ns) * u128::from(daily_bytes) / u128::from(DAY_SECONDS * SECOND_NS);
-        self.spent_bytes = self
-            .spent_bytes
-            .saturating_sub(regained.try_into().unwrap_or(u64::MAX));
-        let reserve = u64::from(self.is_paused) * (daily_bytes / DAY_SECONDS * PAUSE_SECONDS);
-        self.is_paused = self.spent_bytes + bytes + reserve > daily_bytes / SAVED_SHARE;
-        if !self.is_paused {
-            self.spent_bytes += bytes;
-        }
-        !self.is_paused
+impl GaveWay {
+    fn describe(self, now_ns: u64) -> Option<String> {
+        let flows = match [self.unanswered_ns, self.answered_ns].map(|ns| is_recent(ns, now_ns)) {
+            [false, false] => return None,
+            [true, false] => "unanswered flows",
+            [false, true] => "flows of the loudest hosts",
+            [true, true] => "unanswered flows and flows of the loudest hosts",
+        };
+        let loudest = self
+            .loudest
+            .map_or_else(String::new, |host| format!(", lately most of {host}"));
+        Some(format!(
+            "the flow history on disk is at its limit on writes, so {flows} give way{loudest}"
+        ))
     }
 }
 
 impl DiskRing {
-    /// Counts bytes against the daily limit. Returns false if they must not be written.
-    pub fn take_daily_bytes(&self, bytes: u64, now_ns: u64) -> bool {
-        let limit = self.settings.flow_starts.map(|flows| flows.daily_bytes);
-        limit.is_none_or(|limit| self.state.lock().daily_writes.take(bytes, limit, now_ns))
+    /// A sieve for the limit on writes, charged with what the segments have taken by this time.
+    #[must_use]
+    pub fn sieve(&self, now_ns: u64) -> Sieve {
+        let daily_bytes = self
+            .settings
+            .flow_starts
+            .map_or(u64::MAX, |flows| flows.daily_bytes);
+        let (bytes, mut sieve) = (
+            daily_bytes.min(self.settings.bytes) / BURST_SHARE,
+            Sieve::default(),
+        );
+        sieve.budget = Budget {
+            bytes,
+            refill_time: DAY.mul_f64(bytes as f64 / daily_bytes.max(1) as f64),
+        };
+        for segment in self.snapshot().segments() {
+            let (summary, period) = (&segment.summary, segment.period());
+            // The sieve counts neither the header of a block nor its padding.
+            let frame_bytes = summary.end.saturating_sub(summary.blocks * 2 * PAGE as u64);
+            let age_ns = now_ns.saturating_sub(period.start.midpoint(period.end));
+            sieve.charge_earlier(frame_bytes, Duration::from_nanos(age_ns));
+        }
+        sieve
     }
 
-    pub fn note_shortfall(&self, cause: Shortfall, now_ns: u64) {
-        self.state.lock().shortfall = Some((cause, now_ns));
+    pub fn note_gave_way(&self, new: GaveWay) {
+        let known = &mut self.state.lock().gave_way;
+        *known = GaveWay {
+            unanswered_ns: new.unanswered_ns.or(known.unanswered_ns),
+            answered_ns: new.answered_ns.or(known.answered_ns),
+            loudest: new.loudest,
+        };
     }
 
-    /// Puts the damage that a reader has met into the status.
-    pub fn note_damage(&self) {
-        self.note_shortfall(Shortfall::Damage, self.snapshot().until_ns().unwrap_or(0));
+    /// Notes that frames have left the memory before the writer took them.
+    pub fn note_overrun(&self, now_ns: u64) {
+        self.state.lock().overrun_ns = Some(now_ns);
     }
 
     /// What the ring leaves free: as the plan of the disk says, and as the settings say before there is a plan.
@@ -116,14 +136,9 @@ impl DiskRing {
         let status = self.status(now_ns);
         let oldest_ns = self.snapshot().covered_from_ns(0..now_ns);
         let state = self.state.lock();
-        let shortfall = state
-            .shortfall
-            .filter(|(_, ns)| now_ns.abs_diff(*ns) < GAP_SHOWN_FOR_NS);
-        let gap = shortfall.map(|(cause, _)| match cause {
-            Shortfall::Overrun => "it has a recent gap, because the disk was too slow or the flow history in memory too small",
-            Shortfall::Damage => "a part of it is damaged; check the disk",
-            Shortfall::DailyLimit => "it pauses at its limit of bytes written a day; raise --flow-history-daily-writes if the disk allows that",
-        });
+        let gap = is_recent(state.overrun_ns, now_ns).then_some(
+            "it has a recent gap, because the disk was too slow or the flow history in memory too small",
+        );
         let reach = Duration::from_nanos(now_ns - oldest_ns.unwrap_or(now_ns));
         let short = if self.settings.max_age < timeouts::CONNECTION {
             Some("raise --disk-history-age")
@@ -142,25 +157,7 @@ impl DiskRing {
             from_ns: oldest_ns.filter(|_| status.is_recording),
             is_encrypted: true,
             problem: problem.map(|problem| format!("the flow history on disk: {problem}")),
+            gave_way: state.gave_way.describe(now_ns),
         }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn busy_link_writes_its_daily_bytes_in_long_runs() {
-        const DAILY: u64 = 86_400_000;
-        let mut writes = DailyWrites::default();
-        let seconds = 0..3 * DAY_SECONDS;
-        let allowed = Vec::from_iter(seconds.map(|second| writes.take(4000, DAILY, second * SECOND_NS)));
-        let (first_day, later) = allowed.split_at(DAY_SECONDS as usize);
-        assert!(first_day[..7000].iter().all(|is_allowed| *is_allowed));
-        let bytes = later.iter().filter(|is_allowed| **is_allowed).count() as u64 * 4000;
-        assert!(bytes.abs_diff(2 * DAILY) < DAILY / 100, "{bytes}");
-        let runs = Vec::from_iter(later.chunk_by(|a, b| a == b));
-        assert!(runs[1..runs.len() - 1].iter().all(|run| run.len() > 190));
     }
 }

@@ -26,6 +26,7 @@ mod record;
 mod ring;
 mod run;
 mod segment;
+pub mod sieve;
 mod snapshot;
 mod spool;
 #[cfg(test)]
@@ -37,7 +38,7 @@ pub use block::Packet;
 pub use directory::{Directory, RingOwner, StoredRing};
 pub use encryption::{EncryptionKey, cipher_cpu_time};
 pub use file_system::{DiskSpace, FileSystem};
-pub use flow_ring::Shortfall;
+pub use flow_ring::GaveWay;
 pub use huge_pages::HugePages;
 pub use loss::{Loss, Stage};
 pub use pages::PAGE;
@@ -51,5 +52,7 @@ pub use spool::{Spool, Spooled};
 pub use writer::{RunLimits, Writer};
 
 const SECOND_NS: u64 = 1_000_000_000;
+/// How long the status has damage that no list of losses records.
+const DAMAGE_SHOWN_FOR: std::time::Duration = std::time::Duration::from_secs(3600);
 /// How long after a window a block may still report its losses: their counters are read five times a second.
 pub const LOSS_DELAY_NS: u64 = SECOND_NS / 2;

@@ -12,11 +12,11 @@ use trawl_control::DiskHistoryStatus;
 
 use crate::directory::{FLOW_STARTS_VERSION, FORMAT_VERSION, RingOwner, check_version};
 use crate::encryption::EncryptionKey;
-use crate::flow_ring::{DailyWrites, Shortfall};
+use crate::flow_ring::GaveWay;
 use crate::outages::Outages;
 use crate::segment::{Segment, SegmentName};
 use crate::snapshot::Snapshot;
-use crate::{ArchiveKey, SECOND_NS};
+use crate::{ArchiveKey, DAMAGE_SHOWN_FOR, SECOND_NS};
 
 /// A writer writes a block every second. A writer that has written no block for this time is not recording.
 const STALL_NS: u64 = 10 * SECOND_NS;
@@ -154,9 +154,11 @@ pub(crate) struct State {
     pub outages: Outages,
     /// Whether a segment has given way before its age.
     pub has_evicted: bool,
-    pub daily_writes: DailyWrites,
-    /// The last shortfall, with its time.
-    pub shortfall: Option<(Shortfall, u64)>,
+    pub gave_way: GaveWay,
+    /// When frames of the flow history last left the memory before they were written.
+    pub overrun_ns: Option<u64>,
+    /// When a start or a reader last found a damaged file.
+    damaged_at: Option<Instant>,
 }
 
 impl State {
@@ -300,6 +302,11 @@ impl DiskRing {
             format!(
                 "its newest packets are more than {seconds} s old: the link is down, the disk of {} is slow or hangs, or the limit for rate or CPU is too low", self.directory.display())
         });
+        let damaged = state.damaged_at.filter(|at| at.elapsed() < DAMAGE_SHOWN_FOR);
+        let damaged = damaged.map(|_| {
+            let directory = self.directory.display();
+            format!("a file in {directory} is damaged, so some packets are lost; check the disk")
+        });
         DiskHistoryStatus {
             bytes: state.bytes(),
             budget_bytes: self.settings.bytes,
@@ -316,8 +323,14 @@ impl DiskRing {
                 .write_problem
                 .clone()
                 .or(stalled)
+                .or(damaged)
                 .or(state.space_problem.clone()),
         }
+    }
+
+    /// Puts the damage that a start or a reader has met into the status.
+    pub fn note_damage(&self) {
+        self.state.lock().damaged_at = Some(Instant::now());
     }
 
     /// Why the key cannot be read, or how many segments have another one.
@@ -357,7 +370,7 @@ impl DiskRing {
         let (names, keys) = (SegmentName::list(&self.directory)?, self.settings.keys());
         let load = |name: &SegmentName| match name.is_planted_among(&names) {
             true => Some(Segment::unreadable(&self.directory, *name, &keys)),
-            false => self.load(*name, &keys),
+            false => self.load(*name, &keys, Some(name) == names.last()),
         };
         let segments = names.iter().filter_map(load).map(Arc::new).collect();
         let mut state = self.state.lock();
@@ -367,9 +380,21 @@ impl DiskRing {
         Ok(())
     }
 
-    /// Reads and seals a segment, or deletes it if it is empty.
-    fn load(&self, name: SegmentName, keys: &[EncryptionKey]) -> Option<Segment> {
-        match Segment::load(&self.directory, name, keys) {
+    /// Reads and seals a segment, or deletes it if it is empty. Unless a writer `may_have_left_it_open`, both are damage.
+    fn load(
+        &self,
+        name: SegmentName,
+        keys: &[EncryptionKey],
+        may_have_left_it_open: bool,
+    ) -> Option<Segment> {
+        let loaded = Segment::load(&self.directory, name, keys);
+        // A segment without encryption cannot be sealed, so it stays as its writer left it.
+        let is_cut = |segment: &&Segment| segment.is_empty() || (!segment.is_sealed && name.key_id.is_some());
+        if let Some(cut) = loaded.iter().find(is_cut).filter(|_| !may_have_left_it_open) {
+            tracing::warn!(file = %cut.path.display(), "a segment has lost its end");
+            self.note_damage();
+        }
+        match loaded {
             Ok(segment) if segment.is_empty() => {
                 let _ = fs::remove_file(segment.path);
                 None
@@ -380,6 +405,7 @@ impl DiskRing {
                 let segment = Segment::unreadable(&self.directory, name, keys);
                 if !segment.lacks_key() {
                     tracing::warn!(file = %segment.path.display(), %error, "cannot read a segment");
+                    self.note_damage();
                 }
                 Some(segment)
             }
@@ -394,7 +420,7 @@ impl DiskRing {
         for old in waiting {
             let loaded = match old.path.try_exists() {
                 Ok(false) => None,
-                _ if old.name.key_among(&keys).is_some() => self.load(old.name, &keys),
+                _ if old.name.key_among(&keys).is_some() => self.load(old.name, &keys, true),
                 _ => continue,
             };
             let segments = &mut self.state.lock().segments;

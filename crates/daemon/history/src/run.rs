@@ -3,6 +3,7 @@
 //! The receive thread hashes the keys of the index, while each frame is in its cache. The writer divides runs among blocks,
 //! and encrypts them.
 
+use std::net::IpAddr;
 use std::ops::Range;
 use std::sync::{Arc, Weak};
 
@@ -128,6 +129,16 @@ impl Run {
         };
         self.copied.extend(&header.to_bytes());
         self.copy(frame);
+    }
+
+    /// Names one host of each flow whose frames the run cuts, in the index of each of its blocks. `None` stands for any host.
+    /// Must be called before the first frame is added.
+    pub fn name_cut_hosts(&mut self, hosts: impl Iterator<Item = Option<IpAddr>>) {
+        self.keys.extend(hosts.flat_map(bloom::gave_way_hashes));
+        self.flows.push(IndexedFlow {
+            frames: 0..u16::MAX,
+            keys: 0..self.keys.len() as u32,
+        });
     }
 
     /// Counts a frame that is not stored.

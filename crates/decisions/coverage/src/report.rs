@@ -31,8 +31,11 @@ pub fn of_report(report: &TargetStatus) -> Vec<Problem> {
         .disk_history
         .as_ref()
         .and_then(|disk| disk.problem.as_deref());
-    let of_flows = || report.flow_history.as_ref()?.disk.as_ref()?.problem.as_deref();
-    problems.extend(storage::of_history(of_history.or_else(of_flows)));
+    let flows = report.flow_history.as_ref().and_then(|flows| flows.disk.as_ref());
+    problems.extend(storage::of_history(
+        of_history.or_else(|| flows?.problem.as_deref()),
+        flows.and_then(|disk| disk.gave_way.as_deref()),
+    ));
     let of_exclusion = report.exclusion.as_ref().and_then(|own| own.problem.as_deref());
     problems.extend(storage::of_exclusion(of_exclusion));
     problems.extend(report.archive.iter().flat_map(storage::of_archive));

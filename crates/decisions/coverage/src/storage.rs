@@ -12,9 +12,11 @@ const MAX_DELAY: SignedDuration = SignedDuration::from_secs(15);
 /// An older loss of observations is no problem, although its count stays until the sensor restarts.
 const RECENT: SignedDuration = SignedDuration::from_hours(24);
 
-/// Takes what the daemon says of its history on disk.
-pub fn of_history(problem: Option<&str>) -> Option<Problem> {
-    problem.map(|problem| Problem::new(Kind::HistoryFailing, problem))
+/// Takes what the daemon says of its histories on disk.
+pub fn of_history(problem: Option<&str>, gave_way: Option<&str>) -> Vec<Problem> {
+    let failing = problem.map(|problem| Problem::new(Kind::HistoryFailing, problem));
+    let thinned = gave_way.map(|flows| Problem::new(Kind::HistoryThinned, flows));
+    failing.into_iter().chain(thinned).collect()
 }
 
 pub fn of_exclusion(problem: Option<&str>) -> Option<Problem> {

@@ -157,7 +157,7 @@ pub const EVE_TYPES: &str = "alert anomaly arp bittorrent_dht dcerpc dhcp dnp3 d
 pub const MIN_CUT_OFF: u64 = 1 << 10;
 
 /// The kinds of problems that a tap can accept. Each can be normal for a site.
-pub const ACCEPTABLE_PROBLEMS: &str = "BroadcastsOnly MostlyBroadcasts OneDirection FramesCut FramesDoubled PacketLoss AnalyzerWarning PartlyUndecodable";
+pub const ACCEPTABLE_PROBLEMS: &str = "BroadcastsOnly MostlyBroadcasts OneDirection FramesCut FramesDoubled PacketLoss AnalyzerWarning PartlyUndecodable HistoryThinned";
 /// Whether `kind` is one of [`ACCEPTABLE_PROBLEMS`].
 pub fn is_acceptable_problem(kind: &str) -> bool {
     ACCEPTABLE_PROBLEMS.split(' ').any(|name| name == kind)

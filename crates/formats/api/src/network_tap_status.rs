@@ -198,6 +198,9 @@ pub struct FlowHistoryDisk {
     /// Absent: there is no problem.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub problem: Option<String>,
+    /// Which flows have given way to the limit on writes in the last 20 minutes; at most 256 characters. Absent: none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub gave_way: Option<String>,
 }
 
 /// The packet history of one tap on the disk of a node.

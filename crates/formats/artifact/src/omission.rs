@@ -49,6 +49,10 @@ pub enum OmissionCause {
     NotRecorded,
     /// The sensor was overloaded, so the kernel dropped the bulk of fast flows.
     Shunted,
+    /// The flow history on disk was at its limit, and left out unanswered flows or flows of the loudest hosts.
+    GaveWay,
+    /// The full archive has evicted this part of a context.
+    Evicted,
     /// A cause of a later version.
     #[serde(other)]
     Unknown,
@@ -67,5 +71,6 @@ impl Omission {
 trawl_text::wire_names! {
     OmissionCause:
     LinkDown InterfaceDown InterfaceSilent NoRoomForOtherFlows NoRoomForEventFlow ReadTimedOut OnlyFlowStarts
-    OnlyOtherFlowStarts FlowLimit NotArchived SequenceGap OpeningMissing OnlyLoggedPacket NotRecorded Shunted Unknown
+    OnlyOtherFlowStarts FlowLimit NotArchived SequenceGap OpeningMissing OnlyLoggedPacket NotRecorded Shunted GaveWay
+    Evicted Unknown
 }

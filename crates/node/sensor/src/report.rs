@@ -227,6 +227,7 @@ fn flow_history(attachment: &AttachmentStatus) -> Option<FlowHistory> {
             .problem
             .as_deref()
             .map(|problem| trawl_api::clean(problem, 256)),
+        gave_way: disk.gave_way.as_deref().map(|flows| trawl_api::clean(flows, 256)),
     });
     let (from_ns, open_flows_from_ns) = match attachment.flow_history() {
         Some(flows) => (flows.from_ns, flows.open_flows_from_ns),

@@ -138,7 +138,7 @@ impl Captured {
         self.facts
             .send_replace(status.map(|own| self.facts_of(own, now)).unwrap_or_default());
         let Some(own) = status else { return problems };
-        problems.extend(storage::of_history(own.disk_problem()));
+        problems.extend(storage::of_history(own.disk_problem(), own.gave_way()));
         let of_exclusion = own.exclusion.as_ref().and_then(|own| own.problem.as_deref());
         problems.extend(storage::of_exclusion(of_exclusion));
         if let Some(misses) = archive {

@@ -72,6 +72,10 @@ fn inject(kind: Kind, f: &mut Facts) {
             f.report["diskHistory"] =
                 json!({"bytes": 1, "limitBytes": 2, "lostPackets": 0, "problem": "full"});
         }
+        Kind::HistoryThinned => {
+            let disk = json!({"bytes": 1, "limitBytes": 2, "gaveWay": "unanswered flows give way"});
+            f.report["flowHistory"] = json!({"from": f.now, "openFlowsFrom": f.now, "disk": disk});
+        }
         Kind::NeverRecordUnclear => {
             f.report["exclusion"] = json!({"testedPackets": 1, "excludedPackets": 1, "undecodedPackets": 0, "problem": "no brackets"});
         }

@@ -72,6 +72,7 @@ impl Attachment {
                 from_ns: None,
                 expected_reach_seconds: None,
                 problem: None,
+                gave_way: None,
                 ..left
             });
         }

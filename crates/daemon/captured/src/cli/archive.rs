@@ -35,8 +35,9 @@ pub(crate) struct ArchiveArgs {
     /// file system. It has the directory and the key of the archive, and the age limit of --disk-history-age.
     #[arg(long, env = "TRAWL_FLOW_HISTORY_DISK", value_name = "SIZE", default_value = "20%", value_parser = parse_flow_size)]
     pub flow_history_disk: DiskSpace,
-    /// How much each such flow history may write a day: 64Mi or more, or a share of the file system.
-    #[arg(long, env = "TRAWL_FLOW_HISTORY_DAILY_WRITES", value_name = "SIZE", default_value = "100%", value_parser = parse_flow_size)]
+    /// How much each such flow history may write a day: 64Mi or more, or a share of the file system. Near this
+    /// limit, unanswered flows and those of the loudest hosts give way.
+    #[arg(long, env = "TRAWL_FLOW_HISTORY_DAILY_WRITES", value_name = "SIZE", default_value = "50%", value_parser = parse_flow_size)]
     pub flow_history_daily_writes: DiskSpace,
 }
 

@@ -88,6 +88,7 @@ pub(crate) async fn describe_context(
             archive,
             (&tap).into(),
             &context,
+            context.time_ns,
             past.as_deref(),
             clock::realtime_ns(),
         )
@@ -132,7 +133,16 @@ pub(crate) async fn export(
         let (tap, now_ns) = ((&compiled.request.tap).into(), clock::realtime_ns());
         let flow = archive.flow_of(tap, &fingerprint)?;
         let past = past(&flow.event.interface);
-        let context = context.map(|context| read_context(archive, tap, &context, past.as_deref(), now_ns));
+        let context = context.map(|context| {
+            read_context(
+                archive,
+                tap,
+                &context,
+                flow.event.flow_from_ns,
+                past.as_deref(),
+                now_ns,
+            )
+        });
         let context = context.transpose()?;
         let spec = compiled.spec_on(flow.event.interface.clone(), None);
         let exported = export_flow(&flow, context.as_ref(), &spec, File::from(output.take()), now_ns);

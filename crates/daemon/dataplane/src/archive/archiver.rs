@@ -17,7 +17,7 @@ use super::follower::{Follower, MAX_SHARING_AGE_NS, Now, TapState};
 use super::followers::Followers;
 use super::messages::{SharedState, ToArchiver, ToSink, bytes_of};
 use super::resolve::{self, Resolver};
-use super::resume::{ResumeFile, ResumeState};
+use super::resume::{ResumeFiles, ResumeState};
 use super::sink::ArchiveSink;
 use crate::capture::loss_samples::LossSamples;
 use crate::capture::statistics::MeasuredLosses;
@@ -100,7 +100,8 @@ pub(crate) struct Archiver {
     followers: Followers,
     disk: DiskQueries,
     contexts: Contexts,
-    resume_file: ResumeFile,
+    /// `None` until the state of the last archiver is loaded. That state stays as it is meanwhile.
+    resume_files: Option<ResumeFiles>,
     /// Events that wait until the flow history has their frames.
     unresolved: Vec<ArchiveEvent>,
     /// For each queue.
@@ -134,7 +135,7 @@ impl Archiver {
             followers: Followers::new(config.queues),
             disk: DiskQueries::new(Arc::clone(&config.past), config.is_stepped),
             contexts: Contexts::new(Arc::clone(&config.past), config.is_stepped),
-            resume_file: ResumeFile::default(),
+            resume_files: None,
             unresolved: Vec::new(),
             reached_ns: vec![0; config.queues],
             stop_ns: u64::MAX,
@@ -200,11 +201,16 @@ impl Archiver {
             flows,
             contexts: self.contexts.plans(),
         };
-        self.resume_file.save(&self.config.target, state, true, now.at);
+        if let Some(files) = &mut self.resume_files {
+            files.save_last(&self.config.target.archive, state, now.at);
+        }
     }
 
     fn handle(&mut self, message: ToArchiver, now: Now) {
-        if let Some(state) = self.resume_file.load(&self.config.target, now.at) {
+        if self.resume_files.is_none()
+            && let Some((files, state)) = ResumeFiles::load(&self.config.target, now.at)
+        {
+            self.resume_files = Some(files);
             self.followers.resume(state.flows, now);
             self.contexts.resume(state.contexts);
         }
@@ -298,12 +304,8 @@ impl Archiver {
         if !deposits.is_empty() {
             archive.deposit(deposits);
         }
-        if self.resume_file.is_due(now.at) {
-            let state = ResumeState {
-                flows: self.followers.open_flows(),
-                contexts: self.contexts.plans(),
-            };
-            self.resume_file.save(&self.config.target, state, false, now.at);
+        if let Some(files) = &mut self.resume_files {
+            files.save_due(archive, &self.followers, &self.contexts, now.at);
         }
     }
 }

@@ -2,13 +2,15 @@
 //!
 //! A context is stored for each host and period, and alerts share it. The flow history has the frames meanwhile, so nothing is
 //! followed live. A [`plan`] says what to read next, and [`rounds`] when. The [`collector`] reads it, and the [`export`] joins
-//! what is stored with what the flow history still has.
+//! what is stored with what the flow history still has. The [`sample`] decides which flows have room.
 
 mod collector;
 pub(super) mod export;
 pub(super) mod plan;
 mod rounds;
+mod sample;
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::ops::Range;
@@ -16,7 +18,8 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use serde::{Deserialize, Serialize};
-use trawl_control::{ArchiveEvent, ArchiveRule, ArchiveTerms, context_time_ns};
+use trawl_control::validation::TOP_PRIORITY;
+use trawl_control::{ArchiveEvent, ArchiveTerms, context_time_ns};
 use trawl_history::archive::{Deposit, FlowKey};
 
 use super::follower::TapState;
@@ -24,10 +27,11 @@ use crate::overload::ShuntPeriods;
 use crate::past::Past;
 use crate::worker::Worker;
 use collector::Excerpt;
-use plan::SubjectPlan;
+use plan::{PlannedEvent, SubjectPlan};
 use rounds::{Rounds, Safety};
 
-/// Maximum number of hosts that wait for their context. Further hosts get no stored context.
+/// Maximum number of hosts that wait for their context. Further hosts get no stored context. Half of the places
+/// are only for severe alerts.
 const MAX_SUBJECTS: usize = 8192;
 const PASS_TIME: Duration = Duration::from_secs(120);
 const PASS_INTERVAL: Duration = Duration::from_secs(1);
@@ -98,6 +102,11 @@ impl Contexts {
         let pair = (event.context.between_hosts && unknown == [false; 2])
             .then(|| Subject::between(addresses[0], addresses[1]));
         let time_ns = context_time_ns(event.time_ns.min(now_ns), event.is_late, event.flow.start_ns);
+        let planned = PlannedEvent {
+            time_ns,
+            flow_from_ns: event.flow.start_ns.unwrap_or(time_ns),
+            is_severe: event.terms.rule.severity == TOP_PRIORITY,
+        };
         let ArchiveTerms {
             retention_seconds,
             snaplen,
@@ -105,14 +114,19 @@ impl Contexts {
         } = event.terms;
         let subjects = hosts.map(|side| Subject::of_host(addresses[side])).chain(pair);
         let keys = subjects.map(|subject| (subject, retention_seconds, snaplen));
-        keys.filter(|key| !self.add_to_plan(*key, time_ns)).count() == 0
+        keys.filter(|key| !self.add_to_plan(*key, planned)).count() == 0
     }
 
-    fn add_to_plan(&mut self, key: PlanKey, time_ns: u64) -> bool {
+    fn add_to_plan(&mut self, key: PlanKey, event: PlannedEvent) -> bool {
         let (subject, retention_seconds, snaplen) = key;
         let new = || SubjectPlan::new(subject, retention_seconds, snaplen);
-        (self.plans.len() < MAX_SUBJECTS || self.plans.contains_key(&key))
-            && self.plans.entry(key).or_insert_with(new).add_event(time_ns)
+        let most = if event.is_severe {
+            MAX_SUBJECTS
+        } else {
+            MAX_SUBJECTS / 2
+        };
+        (self.plans.len() < most || self.plans.contains_key(&key))
+            && self.plans.entry(key).or_insert_with(new).add_event(event)
     }
 
     pub fn resume(&mut self, plans: Vec<SubjectPlan>) {
@@ -128,6 +142,14 @@ impl Contexts {
             .filter(|plan| !plan.is_done())
             .cloned()
             .collect()
+    }
+
+    /// At most `count` plans with work left: those of severe alerts, the newest first.
+    pub fn urgent_plans(&self, count: usize) -> Vec<SubjectPlan> {
+        let mut severe = Vec::from_iter(self.plans.values().filter(|plan| plan.is_severe()));
+        severe.sort_by_cached_key(|plan| Reverse(plan.newest_event_ns()));
+        let unfinished = severe.into_iter().filter(|plan| !plan.is_done());
+        unfinished.take(count).cloned().collect()
     }
 
     /// Returns the deposits of a finished pass, and starts the next one if `may_read`.
@@ -167,16 +189,16 @@ impl Contexts {
         let excerpts = self.rounds.finish_pass(excerpts, bytes, now);
         let gaps = [&tap.outages, self.shunts.all()].concat();
         let deposit = |(key, excerpt): (PlanKey, Excerpt)| {
-            let (_, retention_seconds, snaplen) = key;
+            let ((_, retention_seconds, snaplen), plan) = (key, self.plans.get_mut(&key)?);
             Some(Deposit {
                 tap: tap.key,
                 terms: ArchiveTerms {
-                    rule: ArchiveRule::CONTEXT,
+                    rule: plan.rule(),
                     retention_seconds,
                     snaplen,
                     max_flow_bytes: 0,
                 },
-                parts: self.plans.get_mut(&key)?.add_excerpt(excerpt, &gaps),
+                parts: plan.add_excerpt(excerpt, &gaps),
                 receipts: Vec::new(),
                 has_failed: Arc::default(),
             })
@@ -202,9 +224,17 @@ mod tests {
                 0,
             )
         };
-        assert!((0..MAX_SUBJECTS).all(|host| contexts.add_to_plan(key(host), 0)));
-        assert!(!contexts.add_to_plan(key(MAX_SUBJECTS), 0));
-        let hourly = (1..).take_while(|hour| contexts.add_to_plan(key(0), hour * 3_600_000_000_000));
+        let (severe, half) = (PlannedEvent::at(0), MAX_SUBJECTS / 2);
+        let minor = PlannedEvent {
+            is_severe: false,
+            ..severe
+        };
+        assert!((0..half).all(|host| contexts.add_to_plan(key(host), minor)));
+        assert!(!contexts.add_to_plan(key(half), minor));
+        assert!((half..MAX_SUBJECTS).all(|host| contexts.add_to_plan(key(host), severe)));
+        assert!(!contexts.add_to_plan(key(MAX_SUBJECTS), severe));
+        let hourly =
+            (1..).take_while(|hour| contexts.add_to_plan(key(0), PlannedEvent::at(hour * 3_600_000_000_000)));
         assert_eq!(hourly.take(100).count(), 63);
     }
 
@@ -214,7 +244,7 @@ mod tests {
             Contexts::new(Arc::default(), true),
             SubjectPlan::new(Subject::of_host([10, 0, 0, 1].into()), 60, 0),
         );
-        plan.add_event(1_800_000_000_000_000_000);
+        plan.add_event(PlannedEvent::at(1_800_000_000_000_000_000));
         contexts.resume(vec![plan]);
         let [namespace, name, uid] = ["n", "t", "u"].map(String::from);
         let tap = TapState {

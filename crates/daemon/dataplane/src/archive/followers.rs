@@ -123,6 +123,22 @@ impl Followers {
             .collect()
     }
 
+    /// At most `count` open flows: the newest of each rule, and fewer of a rule the lower its severity is.
+    pub fn urgent_flows(&self, count: usize) -> Vec<OpenFlow> {
+        let (mut counts, mut urgent) = (HashMap::<ArchiveRule, u64>::new(), Vec::new());
+        for follower in self.all.values().rev() {
+            let rule = follower.terms.rule;
+            let of_rule = counts.entry(rule).or_default();
+            let rank = weight(rule, *of_rule + 1);
+            if let Some(open) = (rank <= count as u64).then(|| follower.open_flow()).flatten() {
+                *of_rule += 1;
+                urgent.push((rank, open));
+            }
+        }
+        urgent.sort_by_key(|(rank, _)| *rank);
+        urgent.into_iter().take(count).map(|(_, open)| open).collect()
+    }
+
     /// Lets the next event of each flow look back for the live frames that were dropped since this time.
     pub fn note_drop(&mut self, from_ns: u64) {
         (self.dropped_ns, self.dropped_for) = (from_ns, self.newest);

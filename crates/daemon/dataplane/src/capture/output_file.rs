@@ -9,6 +9,7 @@ use trawl_control::{Checksum, ChecksumAlgorithm};
 
 use super::cpu_wait;
 use super::direct_writer::{self, DirectWriter, LastPage, MAX_FILLER};
+use super::flusher::Flusher;
 use super::preallocation::Preallocation;
 use super::write_choice::{TimedWrite, WriteChoice, WriteMethod};
 
@@ -27,6 +28,7 @@ pub(crate) struct OutputFile {
     pub is_lagging: bool,
     /// Present while the file is written directly.
     direct: Option<DirectWriter>,
+    flusher: Option<Flusher>,
 }
 
 impl OutputFile {
@@ -43,7 +45,13 @@ impl OutputFile {
             choice: Some(WriteChoice::default()),
             is_lagging: false,
             direct: None,
+            flusher: None,
         }
+    }
+
+    /// Flushes the file to its disk every second from now on.
+    pub fn keep_flushed(&mut self) {
+        self.flusher = Flusher::start(&self.file);
     }
 
     /// Bytes in the file.
@@ -178,6 +186,9 @@ impl OutputFile {
             self.fail_with(&e);
             let _ = self.file.set_len(self.written);
             return false;
+        }
+        if let Some(error) = self.flusher.as_ref().and_then(Flusher::failure) {
+            self.fail(format!("flushing the output failed: {error}"));
         }
         self.checksum = checksum;
         self.written += bytes.len() as u64;

@@ -8,8 +8,9 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
-use trawl_history::{DiskRing, Loss, RecordHeader, Run, RunLimits, Shortfall, Stage, Writer};
+use trawl_history::{Cut, DiskRing, Loss, Run, RunLimits, Stage, Writer};
 
+use super::flow_sieve::FlowSieve;
 use super::writer::lower_priority;
 use crate::capture::statistics::MeasuredLosses;
 use crate::ring::flow_history::{FlowHistory, Unwritten};
@@ -34,6 +35,8 @@ impl FlowWriterHandle {
             let limits = RunLimits::new(&ring, 1, u64::MAX);
             let writer = FlowWriter {
                 writer: Writer::new(&ring, measured, limits),
+                // The writer has read the segments of earlier processes.
+                sieve: FlowSieve::new(ring.sieve(clock::realtime_ns())),
                 limits,
                 opened_ns: flows.opened_ns(),
                 flows: &flows,
@@ -57,6 +60,7 @@ impl FlowWriterHandle {
 
 struct FlowWriter<'a> {
     writer: Writer<'a, Rc<Run>>,
+    sieve: FlowSieve,
     limits: RunLimits,
     flows: &'a FlowHistory,
     ring: &'a DiskRing,
@@ -80,9 +84,14 @@ impl FlowWriter<'_> {
                 {
                     end_ns.get_or_insert_with(clock::realtime_ns);
                 }
-                let unwritten = self
-                    .flows
-                    .take_unwritten(self.opened_ns, self.until_ns.unwrap_or(0));
+                let delay_ns = if end_ns.is_some() {
+                    0
+                } else {
+                    self.sieve.delay_ns()
+                };
+                let unwritten =
+                    self.flows
+                        .take_unwritten(self.opened_ns, self.until_ns.unwrap_or(0), delay_ns);
                 match unwritten.filter(|next| end_ns.is_none_or(|ns| next.period.start < ns)) {
                     Some(unwritten) => self.write(unwritten),
                     None => break,
@@ -102,33 +111,33 @@ impl FlowWriter<'_> {
     ) {
         match self.until_ns.replace(period.end) {
             None => self.writer.start_at(period.start),
-            Some(until_ns) if until_ns < period.start => {
-                self.skip(until_ns..period.start, Shortfall::Overrun);
-            }
+            Some(until_ns) if until_ns < period.start => self.skip(until_ns..period.start),
             Some(_) => {}
         }
         losses.into_iter().for_each(|loss| self.writer.record_loss(loss));
         let records = chunks.iter().flat_map(|chunk| chunk.records());
         let mut records = Vec::from_iter(records.filter(|record| period.contains(&record.frame.stamp_ns)));
-        let bytes = records
-            .iter()
-            .map(|record| (record.frame.bytes.len() + RecordHeader::BYTES) as u64)
-            .sum();
-        if !self.ring.take_daily_bytes(bytes, period.end) {
-            records.clear();
-            self.skip(period.clone(), Shortfall::DailyLimit);
-        }
         records.sort_by_key(|record| record.frame.stamp_ns);
+        let refused = self.sieve.judge(&records, &period, self.flows);
+        if !refused.is_empty() {
+            self.ring.note_gave_way(refused.summary);
+        }
         let mut runs = Vec::<Run>::new();
         for record in records {
             if runs
                 .last()
                 .is_none_or(|run| run.bytes() >= self.limits.bytes || run.frames() >= Run::FULL_FRAMES)
             {
-                runs.push(self.reuse_run());
+                let mut run = self.reuse_run();
+                if !refused.is_empty() {
+                    run.name_cut_hosts(refused.hosts());
+                }
+                runs.push(run);
             }
-            if let Some(run) = runs.last_mut() {
-                run.add_flow_start(&record.frame.packet(usize::MAX), record.marks_bulk);
+            match runs.last_mut() {
+                Some(run) if refused.has(&record) => run.add_cut(record.frame.stamp_ns, Cut::BeyondCutOff),
+                Some(run) => run.add_flow_start(&record.frame.packet(usize::MAX), record.marks_bulk),
+                None => {}
             }
         }
         // The disk may hang, and must not keep the flow history from freeing the chunks.
@@ -153,8 +162,8 @@ impl FlowWriter<'_> {
         run
     }
 
-    fn skip(&mut self, period: Range<u64>, cause: Shortfall) {
-        self.ring.note_shortfall(cause, period.end);
+    fn skip(&mut self, period: Range<u64>) {
+        self.ring.note_overrun(period.end);
         self.writer.record_loss(Loss {
             stage: Stage::Disk,
             from_ns: period.start,

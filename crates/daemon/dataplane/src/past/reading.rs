@@ -171,6 +171,8 @@ impl Reading<'_> {
         let starts = Periods::from_iter(counted.map(Loss::period))
             .cut_from(recorded.starts.iter().map(from_whole_second));
         let sure_in_memory = sure_from_ns.max(from_whole_second(period).start)..u64::MAX;
+        let unthinned = Periods::from_iter(recorded.whole.iter().chain([sure_in_memory.clone()]));
+        recorded.gave_way = unthinned.cut_from(recorded.gave_way.iter()).into_iter().collect();
         recorded.starts = starts
             .into_iter()
             .chain(recorded.whole.iter())

@@ -17,6 +17,8 @@ pub(crate) struct Recorded {
     /// At least every frame within the allowance of its flow was offered, and every mark of bulk. A read of only the starts
     /// of flows leaves out the periods of counted losses.
     pub starts: Periods,
+    /// The exceptions within `starts`: the flow history on disk left out some flows in these periods.
+    pub gave_way: Periods,
     /// A history has recorded these periods, and its frames were offered.
     pub stored: Periods,
     /// The frames of these periods may be from files that the key does not vouch for.
@@ -40,14 +42,21 @@ impl Recorded {
     pub fn gaps(&self, wanted: &Range<u64>, bulk: &Periods) -> Vec<Gap> {
         let complete = Periods::from_iter(self.whole.iter().chain(bulk.cut_from(self.starts.iter())));
         let thinned = (OmissionCause::OnlyFlowStarts, &self.stored);
-        gaps::explain(
+        let mut gaps = gaps::explain(
             complete.missing_in(wanted),
             &[thinned],
             OmissionCause::NotRecorded,
-        )
+        );
+        gaps.extend(self.gave_way_within(wanted));
+        gaps
     }
 
-    /// Adds what another read says of a period.
+    pub fn gave_way_within(&self, wanted: &Range<u64>) -> impl Iterator<Item = Gap> + use<> {
+        let periods = self.whole.cut_from(self.gave_way.within(wanted)).into_iter();
+        periods.map(|period| Gap::new(OmissionCause::GaveWay, period))
+    }
+
+    /// Adds what another read says of a period, apart from the flows that gave way.
     pub fn add(&mut self, other: &Self, period: &Range<u64>) {
         self.whole.extend(other.whole.within(period));
         self.starts.extend(other.starts.within(period));

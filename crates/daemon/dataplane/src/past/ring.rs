@@ -102,9 +102,13 @@ impl Source for RingSource<'_> {
         let lacks_nothing = !step.is_cut && stored.first() == Some(&period);
         recorded.stored.extend(stored.iter().cloned());
         match (step.is_cut, has_all_frames) {
-            (true, _) => {}
+            (true, true) => {}
             (false, true) => recorded.whole.extend(stored),
-            (false, false) => recorded.starts.extend(stored),
+            (_, false) => recorded.starts.extend(stored),
+        }
+        if let Some(keys) = step.keys().filter(|_| step.is_cut && !has_all_frames) {
+            recorded.gave_way.insert(period.clone());
+            merge.selector.note_gave_way(&period, keys);
         }
         self.unmeasured
             .ring

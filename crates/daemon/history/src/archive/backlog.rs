@@ -5,6 +5,7 @@ use std::ops::Bound;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
+use trawl_control::validation::TOP_PRIORITY;
 use trawl_control::{ArchiveRule, ArchiveTerms, Receipt};
 
 use super::claims::POOL;
@@ -81,9 +82,8 @@ impl Backlog {
     pub fn extend(&mut self, deposits: Vec<Deposit>) {
         let mut small = BTreeMap::<QueueKey, usize>::new();
         for deposit in &deposits {
-            let is_poolable = deposit.receipts.is_empty()
-                && !deposit.has_new_rule()
-                && deposit.terms.rule != ArchiveRule::CONTEXT;
+            let is_poolable =
+                deposit.receipts.is_empty() && !deposit.has_new_rule() && !deposit.terms.rule.is_context();
             let frames = deposit.parts.iter().map(|part| part.records.bytes()).sum();
             *small.entry(deposit.key()).or_default() += if is_poolable { frames } else { PAGE };
         }
@@ -149,11 +149,22 @@ impl Backlog {
         if self.bytes <= MAX_BYTES {
             return None;
         }
+        // The contexts of severe alerts count less than the flows of those alerts, and more than noise.
+        let counted = |rule| match rule {
+            ArchiveRule::CONTEXT => ArchiveRule { severity: 2, ..rule },
+            _ => rule,
+        };
         let shares = self
             .queues
             .iter()
-            .map(|(&key @ ((_, rule), _), queue)| (key, rule, queue.bytes as u64));
+            .map(|(&key @ ((_, rule), _), queue)| (key, counted(rule), queue.bytes as u64));
         self.pop(noisiest(shares)?, VecDeque::pop_back)
+    }
+
+    /// Whether flows or contexts of severe alerts wait.
+    pub fn has_severe(&self) -> bool {
+        let mut rules = self.queues.keys().map(|((_, rule), _)| *rule);
+        rules.any(|rule| rule.severity == TOP_PRIORITY || rule == ArchiveRule::CONTEXT)
     }
 
     /// Takes the oldest deposits of the next rule.

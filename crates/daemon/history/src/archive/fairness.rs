@@ -12,6 +12,8 @@ const SEVERITY_FACTOR: u64 = 8;
 const QUIET_FRACTION: u64 = 8;
 /// The minimum share of a rule is this fraction of the archive, while all such shares fit into half of it.
 const SHARE_FRACTION: u64 = 32;
+/// The contexts of severe alerts have this fraction of the archive, divided among the taps.
+const CONTEXT_FRACTION: u64 = 4;
 
 /// What an amount counts for when rules of different severities are compared.
 #[must_use]
@@ -27,7 +29,7 @@ pub(super) fn noisiest<K>(shares: impl Iterator<Item = (K, ArchiveRule, u64)> + 
         *severities.entry(rule.severity).or_default() += weight(rule, bytes);
     }
     shares
-        .max_by_key(|(_, rule, bytes)| (*rule == ArchiveRule::CONTEXT, severities[&rule.severity], *bytes))
+        .max_by_key(|(_, rule, bytes)| (rule.is_context(), severities[&rule.severity], *bytes))
         .map(|(key, ..)| key)
 }
 
@@ -57,9 +59,26 @@ impl Usage {
         self.rules.get(&rule).copied().unwrap_or(0)
     }
 
-    /// Whether it is a context, or beyond its minimum share.
+    /// Whether a rule is beyond its minimum share.
     pub fn is_noise(&self, rule: TapRule, archive_bytes: u64) -> bool {
-        rule.1 == ArchiveRule::CONTEXT || self.bytes(rule) > self.minimum_share(archive_bytes)
+        self.bytes(rule) > self.shares(archive_bytes)(rule.1)
+    }
+
+    /// Returns the minimum share of any rule, also of the one for the contexts of severe alerts.
+    fn shares(&self, archive_bytes: u64) -> impl Fn(ArchiveRule) -> u64 + use<> {
+        let taps = self
+            .rules
+            .keys()
+            .filter(|(_, rule)| *rule == ArchiveRule::CONTEXT);
+        let of_contexts = archive_bytes / CONTEXT_FRACTION / taps.count().max(1) as u64;
+        let of_others = self.minimum_share(archive_bytes);
+        move |rule| {
+            if rule == ArchiveRule::CONTEXT {
+                of_contexts
+            } else {
+                of_others
+            }
+        }
     }
 
     /// What each rule keeps in an archive of this size, however much the others write.
@@ -99,13 +118,13 @@ impl Usage {
     }
 
     fn loser(&self, new: TapRule, size_bytes: u64, limit_bytes: u64) -> Option<TapRule> {
-        let (share, full_share) = (self.minimum_share(limit_bytes), self.minimum_share(size_bytes));
-        let is_new_quiet = self.bytes(new) <= share;
+        let (share, full_share) = (self.shares(limit_bytes), self.shares(size_bytes));
+        let is_new_quiet = self.bytes(new) <= share(new.1);
         let rules = self.rules.iter().map(|(key, bytes)| (*key, key.1, *bytes));
         let beyond_share = rules.clone().filter_map(|(key, rule, bytes)| {
             // Only a rule within its share takes room from a more severe one, and only from a noisy one.
-            let may_lose = rule.severity >= new.1.severity || (is_new_quiet && bytes > full_share);
-            let kept = if rule == ArchiveRule::CONTEXT { 0 } else { share };
+            let may_lose = rule.severity >= new.1.severity || (is_new_quiet && bytes > full_share(rule));
+            let kept = share(rule);
             (may_lose && bytes > kept).then(|| (key, rule, bytes - kept))
         });
         let less_severe = rules.filter(|(_, rule, _)| rule.severity > new.1.severity);
@@ -124,7 +143,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn smallest_context_gives_way_before_the_largest_rule() {
+    fn contexts_beyond_their_share_give_way_before_the_largest_rule() {
         let scan = ArchiveRule { severity: 4, id: 1 };
         assert_eq!(
             noisiest([(1, scan, 1 << 30), (2, ArchiveRule::CONTEXT, 1)].into_iter()),

@@ -23,6 +23,14 @@ impl From<&TapIdentity> for TapKey {
     }
 }
 
+impl TapKey {
+    /// The key of the tap's second resume state, which has only what is most urgent.
+    #[must_use]
+    pub fn urgent(self) -> Self {
+        Self(!self.0)
+    }
+}
+
 /// What gets a fair share of the archive.
 pub(super) type TapRule = (TapKey, ArchiveRule);
 

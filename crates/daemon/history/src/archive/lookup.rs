@@ -6,7 +6,7 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
-use trawl_control::{ArchiveLossCause, ArchivePage, ArchiveRule, Authentication, ListArchive, ListedEvent};
+use trawl_control::{ArchiveLossCause, ArchivePage, Authentication, ListArchive, ListedEvent};
 
 use super::flow_part::{EVENT_REACH_NS, day_keys, event_key};
 use super::segment::{FlowSegment, events_in, read_block};
@@ -42,6 +42,8 @@ pub struct StoredContext {
     pub parts: Vec<FlowPart>,
     /// False if a part was stored without encryption.
     pub is_authenticated: bool,
+    /// The periods in which evicted parts began, of any context of the tap.
+    pub evicted: Vec<Range<u64>>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -263,7 +265,7 @@ impl Archive {
         near_ns: u64,
     ) -> Result<StoredContext, LookupError> {
         let (mut search, mut segments) = self.search(tap, OPEN_TIMEOUT)?;
-        segments.retain(|segment| segment.group.rule == ArchiveRule::CONTEXT);
+        segments.retain(|segment| segment.group.rule.is_context());
         let may_have = |contents: &Contents| {
             contents.from_ns < period.end
                 && contents.until_ns > period.start
@@ -289,6 +291,7 @@ impl Archive {
         Ok(StoredContext {
             parts,
             is_authenticated,
+            evicted: self.state.lock().saved.losses.evicted_contexts(tap),
         })
     }
 

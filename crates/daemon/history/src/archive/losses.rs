@@ -25,15 +25,17 @@ struct GroupLoss {
     loss: ArchiveLoss,
 }
 
+impl GroupLoss {
+    fn is_evicted_context(&self) -> bool {
+        self.loss.cause == ArchiveLossCause::Evicted && self.loss.rule.is_some_and(ArchiveRule::is_context)
+    }
+}
+
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Losses(Vec<GroupLoss>);
 
 impl Losses {
     pub fn add(&mut self, group: Group, cause: ArchiveLossCause, events: EventRange) {
-        // The export of a context states what it lacks.
-        if group.rule == ArchiveRule::CONTEXT {
-            return;
-        }
         let (Group { tap, deadline, .. }, rule) = (group, (group.rule != POOL).then_some(group.rule));
         let period = Period {
             from_ns: events.period.start,
@@ -77,18 +79,32 @@ impl Losses {
         evicted.filter_map(until_ns).collect()
     }
 
+    /// The periods in which the evicted parts of a tap's contexts began.
+    pub fn evicted_contexts(&self, tap: TapKey) -> Vec<Range<u64>> {
+        let own = self
+            .0
+            .iter()
+            .filter(|known| known.tap == tap && known.is_evicted_context());
+        own.map(|known| known.loss.period.from_ns..known.loss.period.until_ns)
+            .collect()
+    }
+
     pub fn expire(&mut self, now: u64) {
         self.0.retain(|known| known.deadline > now);
     }
 
     /// One for each cause and rule, the newest first. The last ones sum up the rules that have no room.
+    /// Evicted contexts are not listed, because each export of a context names them.
     pub fn of(&self, tap: TapKey) -> Vec<ArchiveLoss> {
         const CAUSES: usize = 2;
         let mut own = Vec::from_iter(
             self.0
                 .iter()
-                .filter(|known| known.tap == tap)
-                .map(|known| known.loss),
+                .filter(|known| known.tap == tap && !known.is_evicted_context())
+                .map(|known| ArchiveLoss {
+                    rule: known.loss.rule.filter(|rule| !rule.is_context()),
+                    ..known.loss
+                }),
         );
         own.sort_by_key(|loss| Reverse(loss.period.until_ns));
         let mut listed: Vec<ArchiveLoss> = Vec::new();

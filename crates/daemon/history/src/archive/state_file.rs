@@ -18,6 +18,9 @@ const FORMAT_VERSION: u64 = 1;
 pub(super) struct SavedState {
     pub clock: RetentionClock,
     pub losses: Losses,
+    /// Each segment with a lower number has had a block on the disk, so it is damaged if it is empty.
+    #[serde(default, rename = "writtenSequence")]
+    pub written_sequence: u64,
 }
 
 impl SavedState {

@@ -1,4 +1,6 @@
 mod authentication;
+mod contexts;
+mod damage_at_start;
 mod eviction;
 mod large_flows;
 
@@ -284,8 +286,15 @@ fn flow_is_not_confirmed_unless_it_is_flushed() {
     let mut node = Node::new();
     node.store(SEVERE, 1..2, 60);
     let segment = node.segments().remove(0);
-    fs::write(&segment, []).unwrap();
-    node.restart();
+    for open in node.archive.state.lock().segments.values_mut() {
+        let empty = FlowSegment::create(
+            &node.settings.directory,
+            open.group,
+            open.file.name,
+            [1; 32].into(),
+        );
+        *open = Arc::new(empty.unwrap());
+    }
     // This device takes every write, and refuses a flush.
     fs::remove_file(&segment).unwrap();
     std::os::unix::fs::symlink("/dev/null", &segment).unwrap();

@@ -12,9 +12,10 @@ use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
 use trawl_clock::ClockFile;
-use trawl_control::ArchiveRule;
+use trawl_control::ArchiveLossCause;
 
 use super::group::Group;
+use super::losses::EventRange;
 use super::segment::{Block, FlowSegment};
 use super::state_file::SavedState;
 use super::{Archive, Deposit};
@@ -112,8 +113,8 @@ impl Writer {
         }
         state.rate.pass(passed);
         let deposits = state.backlog.take_turn();
-        if state.backlog.bytes() == 0 {
-            // A state is saved after the parts that it continues.
+        if !state.backlog.has_severe() {
+            // A state is saved after the severe parts that it continues. It does not wait for a storm of others.
             for own in state.resume_states.values_mut() {
                 own.is_due |= std::mem::take(&mut own.is_new);
             }
@@ -167,7 +168,7 @@ impl Writer {
         };
         // A full archive works as it should when it refuses contexts, or leaves a flow to another of its rules.
         let is_harmless =
-            |deposit: &Deposit| deposit.terms.rule == ArchiveRule::CONTEXT || deposit.next_rule().is_some();
+            |deposit: &Deposit| deposit.terms.rule.is_context() || deposit.next_rule().is_some();
         let written = written.or_else(|error| match error.kind() {
             io::ErrorKind::StorageFull if deposits.iter().all(is_harmless) => Ok(()),
             _ => Err(error),
@@ -228,21 +229,38 @@ impl Writer {
         let mut last_file = None;
         while let Some(block) = Block::fill(&mut parts, first.tap)? {
             let bytes = block.bytes()?;
-            self.make_room(group, bytes, space)?;
+            self.make_room(group, bytes, space)
+                .inspect_err(|_| self.note_refused_contexts(group, deposits))?;
             self.archive.state.lock().rate.add(bytes);
             last_file = Some(self.append(group, block, space)?);
             self.ceded_bytes = self.ceded_bytes.saturating_sub(bytes);
         }
         // The others were flushed when they were sealed.
-        last_file.map_or(Ok(()), |file| file.file.sync_data())
+        last_file.map_or(Ok(()), |file| file.file.sync_data())?;
+        self.archive.state.lock().saved.written_sequence = self.next_sequence;
+        Ok(())
+    }
+
+    /// Notes contexts that find no room as evicted, because no receipt tells of them.
+    fn note_refused_contexts(&self, group: Group, deposits: &[Deposit]) {
+        let parts = deposits.iter().flat_map(|deposit| &deposit.parts);
+        for part in parts.filter(|_| group.rule.is_context()) {
+            let period = part.event_ns..part.event_ns + 1;
+            let losses = &mut self.archive.state.lock().saved.losses;
+            losses.add(group, ArchiveLossCause::Evicted, EventRange { period, count: 0 });
+        }
     }
 
     /// Writes a block, and returns its file, which is not flushed.
     fn append(&mut self, group: Group, block: Block, space: &Space) -> io::Result<EnvelopeFile> {
         self.release_room(block.bytes()?);
         let (segment, file) = self.segment_for(group, &block, space.segment_bytes())?;
-        let longer = segment.append(&file, block, &mut self.buffer)?;
-        self.publish(longer);
+        let longer = segment.append(&file, block, &mut self.buffer);
+        if longer.is_err() && segment.file.is_empty() {
+            // A later start would take the empty file for damage.
+            let _ = self.delete(&segment);
+        }
+        self.publish(longer?);
         Ok(file)
     }
 

@@ -1,6 +1,7 @@
 //! Goes through the blocks of a ring in the order of time, and skips those whose index shows no wanted frame.
 
 use std::collections::VecDeque;
+use std::net::IpAddr;
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -41,6 +42,13 @@ impl Keys<'_> {
         self.may_match(selection.filter()) || (selection.follows_fragments() && self.has_fragments())
     }
 
+    /// Whether a flow between these hosts may be among those that gave way in a block of the flow history.
+    #[must_use]
+    pub fn names_cut_host(self, hosts: [IpAddr; 2]) -> bool {
+        let is_named = |host| bloom::gave_way_hashes(host).all(|hash| self.0.keys.contains(hash));
+        is_named(None) || hosts.map(Some).into_iter().any(is_named)
+    }
+
     /// Whether the index lacks the keys inside some tunnels, because another release or daemon wrote it.
     #[must_use]
     pub fn hides_tunnels(self) -> bool {
@@ -77,6 +85,8 @@ pub struct Step<'a> {
     pub measured: RingAndNic<bool>,
     /// Whether the step has used the disk.
     pub has_read: bool,
+    /// The block of the step. `None` for a segment.
+    entry: Option<Arc<IndexEntry>>,
     has_sections: bool,
     bytes: &'a [u8],
     frames: &'a mut u64,
@@ -92,10 +102,24 @@ impl<'a> Step<'a> {
                 nic: contents.measures_nic,
             },
             has_read: read.is_some(),
+            entry: None,
             has_sections: contents.extension.has_sections,
             bytes: read.unwrap_or_default(),
             frames,
         }
+    }
+
+    fn of_block(self, entry: &Arc<IndexEntry>) -> Self {
+        Self {
+            entry: Some(Arc::clone(entry)),
+            ..self
+        }
+    }
+
+    /// The index of the step's block. Each block of the flow history in which flows gave way is a step of its own.
+    #[must_use]
+    pub fn keys(&self) -> Option<Keys<'_>> {
+        Some(Keys(&self.entry.as_ref()?.header.contents))
     }
 
     /// The records in the order of their stamps, each with whether it only marks bulk.
@@ -160,7 +184,8 @@ impl Walk {
         let Some(mut open) = self.current.take() else {
             let piece = self.pieces.pop_front()?;
             let (summary, period) = (&piece.segment.summary, piece.period.clone());
-            if !summary.has_gaps && self.can_skip(&summary.contents, &period, may_match) {
+            let is_thinned = summary.contents.cut_off > 0 && summary.contents.cut_off_bytes.is_none();
+            if !summary.has_gaps && !is_thinned && self.can_skip(&summary.contents, &period, may_match) {
                 return Some(self.skip(&summary.contents, period));
             }
             self.current = self.open(&piece).filter(|open| open.next_ns().is_some());
@@ -179,7 +204,7 @@ impl Walk {
         let mut period = overlap(contents, &piece.period);
         // A block that was not requested may be needed: no thread was spare, or a fragment has matched since.
         if !is_requested && self.can_skip(contents, &period, may_match) {
-            return Some(self.skip(contents, period));
+            return Some(self.skip(contents, period).of_block(&entry));
         }
         let ahead = is_requested.then(|| self.read_ahead.next_block()).flatten();
         // A batch fails as a whole, so each of its blocks gets a read of its own before it counts as lost.
@@ -195,12 +220,7 @@ impl Walk {
             progress.has_met_damage |= piece.segment.path.exists();
             period = 0..0;
         }
-        Some(Step::new(
-            contents,
-            period,
-            bytes.or(Some(&[])),
-            &mut progress.frames,
-        ))
+        Some(Step::new(contents, period, bytes.or(Some(&[])), &mut progress.frames).of_block(&entry))
     }
 
     fn open(&mut self, piece: &Piece) -> Option<OpenPiece> {

@@ -299,3 +299,21 @@ fn outages_outlive_the_process() {
     ring.add_outages((100..1000).step_by(2).map(|at| down(at, at + 1)));
     assert_eq!(ring.outages(&ALL).len(), 32);
 }
+
+#[test]
+fn start_reports_a_cut_segment_unless_it_is_the_newest() {
+    for (place, bytes, is_damage) in [(0, 0, true), (0, 20_000, true), (1, 0, false), (1, 20_000, false)] {
+        let mut host = Host::new();
+        let ring = host.start(settings());
+        record(&ring, 0..100);
+        record(&ring, 200..300);
+        let file = File::options().write(true).open(&files(&ring)[place]);
+        file.unwrap().set_len(bytes).unwrap();
+        let problem = host.start(settings()).status(stamp(300)).problem;
+        assert_eq!(
+            problem.is_some_and(|text| text.contains("damaged")),
+            is_damage,
+            "{place} {bytes}"
+        );
+    }
+}

@@ -1,10 +1,11 @@
 //! The flow history: second copies of the frames that start a flow or belong to a slow one. They are a small part of the
 //! bytes, so they stay long after the complete history has been overwritten.
 //!
-//! Each queue fills chunks, and the oldest chunk of any queue gives way. Its queue then keeps the frames of the flows that
-//! are still open, in a quarter of the memory. The memory is only borrowed: the history shrinks when the process needs it.
+//! Each queue fills chunks, and the oldest chunk of any queue gives way. Its queue then keeps a part of those frames in
+//! the [`long_tier`], a quarter of the memory. The memory is only borrowed: the history shrinks when the process needs it.
 
 mod chunk;
+mod long_tier;
 mod retained;
 #[cfg(test)]
 mod tests;
@@ -17,9 +18,10 @@ use std::time::Duration;
 use parking_lot::{Condvar, Mutex};
 use trawl_control::FlowHistoryStatus;
 use trawl_history::Loss;
+use trawl_history::sieve::Answers;
 
 pub use chunk::{Chunk, Record, whole_second};
-use retained::RetainedFlows;
+use long_tier::{LongTier, Terms};
 pub use unwritten::Unwritten;
 
 use crate::sys::{available_memory, heap};
@@ -29,6 +31,10 @@ const KEPT_FREE: u64 = 256 << 20;
 const OPEN_FLOWS_SHARE: u64 = 4;
 /// Chunks that are reduced at a time. After the budget has shrunk, all of them would hold up the receive thread.
 const MAX_REDUCED: usize = 4;
+/// Chunks of each queue that are searched for answers at a time.
+const MAX_OBSERVED: usize = 8;
+/// A context reaches this far back, and a late alert nearly as far.
+const WANTED_REACH_NS: u64 = 660_000_000_000;
 const MAX_LOSSES: usize = 4096;
 /// The budget shrinks by this while the history continues on disk, because the disk's writer and readers need memory too.
 const DISK_BUFFER_BYTES: u64 = 128 << 20;
@@ -41,13 +47,14 @@ pub struct FlowHistory {
     max_age: Option<Duration>,
     state: Mutex<State>,
     progressed: Condvar,
-    retained: Mutex<RetainedFlows>,
+    long_tier: Mutex<LongTier>,
 }
 
 #[derive(Debug, Default)]
 struct State {
     /// `max_bytes`, or less while memory is short.
     budget_bytes: u64,
+    continues_on_disk: bool,
     all_flows: Tier,
     open_flows: Tier,
     /// For each queue, the time until which it has added its frames.
@@ -56,6 +63,8 @@ struct State {
     sure_from_ns: u64,
     /// Frames from before this time may be missing that no loss counter shows.
     overrun_ns: u64,
+    /// Before this time, a flow in the long tier may lack frames without a mark.
+    broken_ns: u64,
     /// No loss counter has risen since this time.
     lossless_from_ns: u64,
     /// The newest losses that the disk has not taken, and the end of older ones that were forgotten.
@@ -145,6 +154,28 @@ impl State {
             .filter(move |chunk| chunk.last_ns >= from_ns && chunk.first_ns < until_ns)
     }
 
+    /// The terms on which a chunk passes into the long tier.
+    fn terms_for(&self, chunk: &Chunk) -> Terms {
+        let newest_ns = self.complete_until_ns.iter().copied().max().unwrap_or(0);
+        Terms {
+            tier_bytes: self.budget_bytes / OPEN_FLOWS_SHARE,
+            tier_from_ns: self.open_flows.from_ns,
+            takes_ended_flows: !self.continues_on_disk && newest_ns < chunk.last_ns + WANTED_REACH_NS,
+        }
+    }
+
+    /// The next chunks of each queue that may have answers to the frames before a time, and that the long tier has not seen.
+    fn unobserved(&self, long_tier: &LongTier, until_ns: u64) -> Vec<(usize, Arc<Chunk>)> {
+        let mut unobserved = Vec::new();
+        for (queue, chunks) in self.all_flows.queues.iter().enumerate() {
+            let first = chunks.partition_point(|chunk| chunk.last_ns <= long_tier.observed_ns(queue));
+            let later = chunks.range(first..).take(MAX_OBSERVED);
+            let near = later.take_while(|chunk| chunk.first_ns < until_ns + Answers::DELAY_NS);
+            unobserved.extend(near.map(|chunk| (queue, Arc::clone(chunk))));
+        }
+        unobserved
+    }
+
     fn evict(&mut self, oldest_ns: u64) {
         let open_bytes = self.budget_bytes / OPEN_FLOWS_SHARE;
         while let Some((queue, chunk)) = self.all_flows.evict(self.budget_bytes - open_bytes, oldest_ns) {
@@ -166,7 +197,7 @@ impl FlowHistory {
                 ..State::default()
             }),
             progressed: Condvar::new(),
-            retained: Mutex::new(RetainedFlows::new(max_bytes)),
+            long_tier: Mutex::new(LongTier::new(max_bytes)),
         }
     }
 
@@ -207,26 +238,35 @@ impl FlowHistory {
         self.progressed.notify_all();
     }
 
-    /// Reduces the next chunks of a queue that have given way to the frames of the flows that are open, or were.
+    /// Reduces the next chunks of a queue that have given way to the frames that the long tier keeps.
     /// Returns an empty chunk, in the memory of one of them if possible, since that is much cheaper than allocating.
     pub fn retain_open_flows(&self, queue: usize, is_open: impl Fn(u64) -> bool) -> Chunk {
         let mut spare = None;
-        let is_done = |chunk: &Arc<Chunk>| chunk.has_only_open_flows;
+        let is_done = |chunk: &Arc<Chunk>| chunk.is_reduced;
         for _ in 0..MAX_REDUCED {
             let state = self.state.lock();
             let chunks = &state.open_flows.queues[queue];
             let Some(whole) = chunks.get(chunks.partition_point(is_done)).cloned() else {
                 break;
             };
-            let from_ns = state.open_flows.from_ns;
-            drop(state);
-            let Some(mut retained) = self.retained.try_lock() else {
+            let Some(mut long_tier) = self.long_tier.try_lock() else {
                 break;
             };
-            retained.forget_before(from_ns);
-            let part = whole.of_open_flows(|hash| retained.keeps(hash, whole.last_ns, &is_open));
-            drop(retained);
-            let tier = &mut self.state.lock().open_flows;
+            let terms = state.terms_for(&whole);
+            let later = long_tier
+                .needs_answers(terms)
+                .then(|| state.unobserved(&long_tier, whole.last_ns));
+            drop(state);
+            if let Some(later) = later {
+                long_tier.observe(queue, &whole, &later);
+            }
+            let (part, has_broken_flow) = long_tier.reduce(&whole, terms, &is_open);
+            drop(long_tier);
+            let state = &mut *self.state.lock();
+            if has_broken_flow {
+                state.broken_ns = state.broken_ns.max(whole.last_ns + 1);
+            }
+            let tier = &mut state.open_flows;
             let chunks = &mut tier.queues[queue];
             let place = chunks.partition_point(is_done);
             // Another queue may have evicted it meanwhile.
@@ -276,10 +316,10 @@ impl FlowHistory {
             state.lossless_from_ns,
             state.forgotten_losses_ns,
         ) = (0, 0, 0);
-        state.opened_ns = now_ns;
+        (state.opened_ns, state.broken_ns) = (now_ns, 0);
         state.losses.clear();
         drop(state);
-        *self.retained.lock() = RetainedFlows::new(self.max_bytes);
+        *self.long_tier.lock() = LongTier::new(self.max_bytes);
     }
 
     /// Adapts its size to the memory that is free beyond `reserved_bytes`. While it `continues_on_disk`, the buffers for
@@ -301,6 +341,7 @@ impl FlowHistory {
         let buffer_bytes = u64::from(continues_on_disk) * DISK_BUFFER_BYTES.min(self.max_bytes / 2);
         let mut state = self.state.lock();
         let before = state.used_bytes();
+        state.continues_on_disk = continues_on_disk;
         state.budget_bytes = before
             .saturating_add(free_bytes)
             .saturating_sub(kept_free)
@@ -351,7 +392,12 @@ impl FlowHistory {
         PinnedChunks {
             chunks: (0..state.complete_until_ns.len()).flat_map(of_queue).collect(),
             sure_from_ns: state.sure_from_ns.max(least_ns),
-            unbroken_from_ns: state.open_flows.from_ns.max(state.overrun_ns).max(least_ns),
+            unbroken_from_ns: state
+                .open_flows
+                .from_ns
+                .max(state.overrun_ns)
+                .max(state.broken_ns)
+                .max(least_ns),
         }
     }
 

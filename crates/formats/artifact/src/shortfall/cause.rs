@@ -156,7 +156,7 @@ pub(super) fn of_omission(cause: OmissionCause) -> (Class, Shape, Scope) {
         O::InterfaceDown | O::InterfaceSilent => (C::LinkDown, S::Thinned, OneDirection),
         O::NoRoomForOtherFlows => (C::SizeLimitReached, S::LeftOut, OtherFlows),
         O::NoRoomForEventFlow | O::FlowLimit => (C::SizeLimitReached, S::LeftOut, EventFlow),
-        O::ReadTimedOut | O::OnlyFlowStarts => (C::HistoryTooShort, S::Thinned, AllFlows),
+        O::ReadTimedOut | O::OnlyFlowStarts | O::GaveWay => (C::HistoryTooShort, S::Thinned, AllFlows),
         O::OnlyOtherFlowStarts => (C::Expected, S::Thinned, OtherFlows),
         O::NotArchived => (C::PacketsLost, S::Unrecorded, EventFlow),
         O::SequenceGap => (C::PacketsLost, S::LeftOut, EventFlow),
@@ -164,5 +164,6 @@ pub(super) fn of_omission(cause: OmissionCause) -> (Class, Shape, Scope) {
         O::OnlyLoggedPacket => (C::PacketsLost, S::LoggedCopy, EventFlow),
         O::NotRecorded | O::Unknown => (C::PacketsLost, S::Unrecorded, AllFlows),
         O::Shunted => (C::PacketsLost, S::Thinned, AllFlows),
+        O::Evicted => (C::SizeLimitReached, S::LeftOut, OtherFlows),
     }
 }

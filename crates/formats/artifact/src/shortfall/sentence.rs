@@ -5,6 +5,9 @@ use jiff::{SignedDuration, Timestamp};
 use super::{Cause, Shortfall};
 use crate::omission::OmissionCause;
 
+const GAVE_WAY: &str = "unanswered flows or those of the loudest hosts gave way in the flow history";
+const EVICTED: &str = "the full archive has evicted the stored contexts";
+
 /// Describes shortfalls with the same cause and detail. `group` is not empty.
 pub(super) fn describe(group: &[&Shortfall]) -> String {
     let Shortfall { cause, detail, .. } = group[0];
@@ -21,10 +24,12 @@ pub(super) fn describe(group: &[&Shortfall]) -> String {
         Cause::ContextGap(cause) => {
             let why = match cause {
                 OmissionCause::NoRoomForOtherFlows => {
-                    "it serves many hosts, or its flows exceed the size limit".into()
+                    "it serves many hosts, or its probes or flows exceed their room".into()
                 }
                 OmissionCause::Shunted => "the overloaded sensor dropped packets of fast flows".into(),
                 OmissionCause::NotRecorded => "the sensor has no record of that time".into(),
+                OmissionCause::GaveWay => GAVE_WAY.into(),
+                OmissionCause::Evicted => EVICTED.into(),
                 other => totals.omitted(other, "an interface"),
             };
             format!("the context lacks flows of {detail} for {length}: {why}")
@@ -126,6 +131,8 @@ impl Totals {
             O::NotArchived => format!("the archive lacks the flow for {time}"),
             O::NotRecorded => format!("the sensor was stopped or did not store {time}"),
             O::Shunted => format!("the overloaded sensor dropped the bulk of fast flows for {time}"),
+            O::GaveWay => format!("{GAVE_WAY} for {time}"),
+            O::Evicted => format!("{EVICTED} for {time}"),
             O::SequenceGap => format!("TCP data or an IP fragment is missing within {time}"),
             O::OpeningMissing => format!(
                 "the file does not show the start of the flow, and lacks whatever was sent before {} UTC",

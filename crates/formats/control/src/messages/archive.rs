@@ -128,8 +128,15 @@ pub struct ArchiveRule {
 }
 
 impl ArchiveRule {
-    /// Stands for the contexts of all rules. No event has its severity.
+    /// Stands for the contexts of all severe alerts. No event has the severity 5.
     pub const CONTEXT: Self = Self { severity: 5, id: 0 };
+    /// Stands for the contexts of other alerts, which must not take the room of [`Self::CONTEXT`].
+    pub const MINOR_CONTEXT: Self = Self { severity: 5, id: 1 };
+
+    #[must_use]
+    pub fn is_context(self) -> bool {
+        self.severity == Self::CONTEXT.severity
+    }
 }
 
 /// What the archive has of an event. It is issued when those packets are on disk.
@@ -363,6 +370,7 @@ impl fmt::Display for ArchiveLoss {
             count => write!(f, "the packets of {count} events of ")?,
         }
         match self.rule {
+            Some(rule) if rule.is_context() => f.write_str("contexts")?,
             Some(ArchiveRule { id: 0, .. }) => f.write_str("dropped flows")?,
             Some(ArchiveRule { id, severity }) => write!(f, "rule {id} (severity {severity})")?,
             None => f.write_str("several rules")?,

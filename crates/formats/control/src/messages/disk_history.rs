@@ -51,6 +51,9 @@ pub struct FlowsOnDiskStatus {
     pub is_encrypted: bool,
     /// Why it is not recording, has a recent gap, or reaches less far than an analyzer's timeout.
     pub problem: Option<String>,
+    /// Which flows have lately given way to the limit on writes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub gave_way: Option<String>,
 }
 
 /// From the first time until before the second.

@@ -137,6 +137,10 @@ pub enum OmissionCause {
     NotRecorded,
     /// The sensor was overloaded, so the kernel dropped the bulk of fast flows.
     Shunted,
+    /// The flow history on disk was at its limit, and left out unanswered flows or flows of the loudest hosts.
+    GaveWay,
+    /// The full archive has evicted this part of a context.
+    Evicted,
     /// A cause of a later version.
     #[serde(other)]
     Unknown,

@@ -201,6 +201,12 @@ impl AttachmentStatus {
         of_history.or_else(|| self.flows_on_disk.as_ref()?.problem.as_deref())
     }
 
+    /// Which flows have lately given way in the flow history on disk.
+    #[must_use]
+    pub fn gave_way(&self) -> Option<&str> {
+        self.flows_on_disk.as_ref()?.gave_way.as_deref()
+    }
+
     /// Name and index of each interface, beginning with that of `source`.
     pub fn links(&self) -> impl Iterator<Item = (&str, u32)> {
         let first = (self.source.spec().interface.as_str(), self.ifindex);

@@ -47,7 +47,10 @@ pub(super) fn add_all(checks: &mut Vec<Check>, facts: &Facts, monitors: &mut Lin
         let problems = monitors
             .observe(attachment, facts.now)
             .into_iter()
-            .chain(storage::of_history(attachment.disk_problem()));
+            .chain(storage::of_history(
+                attachment.disk_problem(),
+                attachment.gave_way(),
+            ));
         // The status of the tap has the same warnings, and only it knows whether broadcasts raise alerts or are accepted.
         let is_certain = |problem: &Problem| {
             problem.degrades() && !matches!(problem.kind, Kind::BroadcastsOnly | Kind::PartlyUndecodable)

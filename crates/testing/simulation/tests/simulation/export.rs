@@ -206,6 +206,7 @@ pub fn export(
             &target.archive,
             target.tap,
             &wanted,
+            stored.event.flow_from_ns,
             sensor.past().as_deref(),
             now_ns,
         )

@@ -180,13 +180,13 @@ fn early_export_has_the_past_and_says_that_more_follows() {
 }
 
 #[test]
-fn without_the_disk_a_context_states_what_it_lacks() {
+fn without_the_disk_a_context_keeps_its_steps_and_states_what_it_may_lack() {
     let scenario = Scenario {
         has_disk: false,
         ..intrusion(&[(Churn, -300), (Churn, -280)])
     };
     let (context, whole) = exported(&scenario);
-    assert_eq!(whole, [0, 2, 3]);
+    assert_eq!(whole, [0, 1, 2, 3]);
     assert!(context.shortfalls().concat().contains("no record of that time"));
 }
 

@@ -3,6 +3,7 @@
 //! `generate` makes a `scenario` from a seed, `run` plays the scenario to the `sensor`, and `oracle` and `capture_oracle` judge
 //! each file. Only `sensor`, `capture` and `export` use the logic of the product.
 
+mod adversary;
 mod capture;
 mod capture_oracle;
 mod cases;

@@ -138,7 +138,7 @@ pub struct Sensor {
     queues: Vec<Arc<Mutex<Queue>>>,
     pub target: ArchiveTarget,
     flow_history: Arc<FlowHistory>,
-    rings_on_disk: Vec<Arc<DiskRing>>,
+    pub rings_on_disk: Vec<Arc<DiskRing>>,
     /// With the time that it has reached. Otherwise the archive has a thread, and the real clock.
     stepped: Option<(SteppedArchive, u64)>,
     directory: Arc<TempDir>,
@@ -146,13 +146,26 @@ pub struct Sensor {
     pub at_kill: Option<DiskImage>,
 }
 
-fn ring_on_disk(path: &Path, flow_starts: Option<FlowStartLimits>) -> Arc<DiskRing> {
+/// The sizes of the archive and of the flow history.
+#[derive(Clone, Copy)]
+pub struct Sizes {
+    pub archive_bytes: u64,
+    pub flow_memory_bytes: u64,
+    pub flow_ring_bytes: u64,
+    pub daily_bytes: u64,
+}
+
+/// Nothing gives way on a disk with these sizes.
+const AMPLE: Sizes = Sizes {
+    archive_bytes: 1 << 30,
+    flow_memory_bytes: FLOW_HISTORY_BYTES as u64,
+    flow_ring_bytes: 128 << 20,
+    daily_bytes: 1 << 40,
+};
+
+fn ring_on_disk(path: &Path, bytes: u64, flow_starts: Option<FlowStartLimits>) -> Arc<DiskRing> {
     let settings = Settings {
-        bytes: if flow_starts.is_some() {
-            128 << 20
-        } else {
-            64 << 20
-        },
+        bytes,
         flow_starts,
         ..Settings::smallest([1; 32].into())
     };
@@ -184,6 +197,10 @@ impl Drop for Sensor {
 
 impl Sensor {
     pub fn start(scenario: &Scenario, disk: &DiskImage, now_ns: u64) -> Self {
+        Self::start_with(AMPLE, scenario, disk, now_ns)
+    }
+
+    pub fn start_with(sizes: Sizes, scenario: &Scenario, disk: &DiskImage, now_ns: u64) -> Self {
         let directory = directory();
         for (path, bytes) in &disk.0 {
             let path = directory.path().join(path);
@@ -192,23 +209,25 @@ impl Sensor {
         }
         let settings = ArchiveSettings {
             directory: directory.path().into(),
-            size: DiskSpace::Bytes(1 << 30),
+            size: DiskSpace::Bytes(sizes.archive_bytes),
             keep_free: Some(DiskSpace::Bytes(0)),
             history_keep_free: None,
             key: [1; 32].into(),
         };
         let archive = Archive::start(settings).unwrap();
         archive.flush(Duration::from_secs(600));
-        let mut sensor = Self::on(archive, directory.into(), scenario.queues, now_ns);
+        let mut sensor = Self::on(archive, directory.into(), sizes, scenario.queues, now_ns);
         let engine = Arc::clone(&sensor.engine.as_ref().unwrap().engine);
         if scenario.has_disk {
-            let limits = FlowStartLimits { daily_bytes: 1 << 40 };
-            let ring = ring_on_disk(&sensor.path().join("flows"), Some(limits));
+            let limits = FlowStartLimits {
+                daily_bytes: sizes.daily_bytes,
+            };
+            let ring = ring_on_disk(&sensor.path().join("flows"), sizes.flow_ring_bytes, Some(limits));
             engine.ensure_flow_writer(&ring, true).unwrap();
             sensor.rings_on_disk.push(ring);
         }
         if scenario.has_history_on_disk {
-            let ring = ring_on_disk(&sensor.path().join("history"), None);
+            let ring = ring_on_disk(&sensor.path().join("history"), Settings::MIN_BYTES, None);
             engine.ensure_disk_writer(&ring, true).unwrap();
             sensor.rings_on_disk.push(ring);
         }
@@ -223,7 +242,7 @@ impl Sensor {
     fn stepped_in(directory: Arc<TempDir>, open: impl FnOnce(&Path) -> SteppedArchive, now_ns: u64) -> Self {
         let mut stepped = open(directory.path());
         stepped.advance(Duration::ZERO, Duration::from_nanos(now_ns));
-        let mut sensor = Self::on(Arc::clone(&stepped.archive), directory, 1, now_ns);
+        let mut sensor = Self::on(Arc::clone(&stepped.archive), directory, AMPLE, 1, now_ns);
         sensor.stepped = Some((stepped, now_ns));
         sensor
     }
@@ -252,7 +271,7 @@ impl Sensor {
         self.directory.path()
     }
 
-    fn on(archive: Arc<Archive>, directory: Arc<TempDir>, queues: usize, now_ns: u64) -> Self {
+    fn on(archive: Arc<Archive>, directory: Arc<TempDir>, sizes: Sizes, queues: usize, now_ns: u64) -> Self {
         trawl_filter::flow_table::use_fixed_seed();
         let scheduler = Scheduler::start(now_ns);
         let queues = Vec::from_iter((0..queues).map(|_| Arc::default()));
@@ -271,18 +290,14 @@ impl Sensor {
             guard: Guard::of([]),
         };
         let mut history = History::of_blocks(HISTORY_BYTES >> 13, 1 << 13).unwrap();
-        history.flows = Arc::new(FlowHistory::new(FLOW_HISTORY_BYTES as u64, None));
+        history.flows = Arc::new(FlowHistory::new(sizes.flow_memory_bytes, None));
         let target = ArchiveTarget {
             archive,
             tap: Self::tap(),
             interface: "test0".into(),
         };
         let mut engine = SteppedEngine::new(rings, &history, target.clone()).unwrap();
-        if target
-            .archive
-            .resume_state(target.tap)
-            .is_some_and(|state| !state.is_empty())
-        {
+        if target.has_resume_state() {
             engine.archive(vec![]).unwrap();
         }
         Self {

@@ -11,7 +11,7 @@ use trawl_history::archive::{Archive, FlowPart, Gap, LookupError, TapKey};
 use trawl_pcapng::write;
 use trawl_proof::Periods;
 
-use super::plan::{REACH_NS, SubjectPlan};
+use super::plan::{PlannedEvent, REACH_NS, SubjectPlan};
 use super::{Subject, collector};
 use crate::archive::assembly::distinct_packets;
 use crate::gaps;
@@ -34,11 +34,14 @@ pub struct ExportedContext {
     window: Range<u64>,
     /// Those of each host, and then those between both.
     parts: Vec<Vec<FlowPart>>,
+    /// For each host, the times at which the archive has evicted contexts, and has none of this host.
+    evicted: Vec<Periods>,
     pub(in crate::archive) is_authenticated: bool,
     is_unstored: bool,
 }
 
-/// `past` is `None` if the tap is not attached and has no flow history on disk. Blocks.
+/// `flow_from_ns` is where the event's flow begins. `past` is `None` if the tap is not attached and has no flow history
+/// on disk. Blocks.
 ///
 /// # Errors
 /// The archive is not open.
@@ -46,6 +49,7 @@ pub fn read_context(
     archive: &Archive,
     tap: TapKey,
     ContextRequest { hosts, time_ns }: &ContextRequest,
+    flow_from_ns: u64,
     past: Option<&Past>,
     now_ns: u64,
 ) -> Result<ExportedContext, LookupError> {
@@ -61,6 +65,12 @@ pub fn read_context(
             .map(|[one, other]| Subject::between(*one, *other)),
     );
     let (mut parts, mut plans, mut is_authenticated) = (Vec::new(), Vec::new(), true);
+    let mut evicted = Vec::new();
+    let event = PlannedEvent {
+        time_ns: *time_ns,
+        flow_from_ns,
+        is_severe: true,
+    };
     for subject in subjects {
         // A part is indexed by its beginning, and is a little longer than one side at most.
         let stored = archive.context_of(
@@ -70,7 +80,13 @@ pub fn read_context(
             *time_ns,
         )?;
         is_authenticated &= stored.is_authenticated;
-        plans.push(SubjectPlan::beside(subject, *time_ns, &stored.parts));
+        plans.push(SubjectPlan::beside(subject, event, &stored.parts));
+        let kept = Periods::from_iter(stored.parts.iter().map(|part| part.period.clone()));
+        let gone = stored
+            .evicted
+            .iter()
+            .map(|begun| begun.start..begun.end + 2 * REACH_NS);
+        evicted.push(Periods::from_iter(kept.cut_from(gone)));
         parts.push(stored.parts);
     }
     plans.truncate(hosts.len());
@@ -102,6 +118,7 @@ pub fn read_context(
         event_ns: *time_ns,
         window,
         parts,
+        evicted,
         is_authenticated,
         is_unstored,
     })
@@ -142,8 +159,8 @@ impl ExportedContext {
         }
         packets.retain(|packet| kept.contains(&packet.stamp_ns));
         packets.sort_by_key(|packet| packet.stamp_ns);
-        let gaps = self.hosts.iter().zip(&self.parts).flat_map(|(host, parts)| {
-            self.gaps(parts, &kept).into_iter().map(|gap| ContextGap {
+        let gaps = self.hosts.iter().enumerate().flat_map(|(place, host)| {
+            self.gaps(place, &kept).into_iter().map(|gap| ContextGap {
                 host: *host,
                 cause: gap.cause,
                 from_ns: gap.period.start,
@@ -162,8 +179,9 @@ impl ExportedContext {
         (packets, part)
     }
 
-    /// A time counts as complete only if a part says so.
-    fn gaps(&self, parts: &[FlowPart], kept: &Range<u64>) -> Vec<Gap> {
+    /// The gaps of the host at this place. A time counts as complete only if a part says so.
+    fn gaps(&self, place: usize, kept: &Range<u64>) -> Vec<Gap> {
+        let parts = &self.parts[place];
         let complete = parts
             .iter()
             .flat_map(|part| gaps::periods(&part.gaps).missing_in(&part.period));
@@ -176,9 +194,12 @@ impl ExportedContext {
         let without_room = stated(OmissionCause::NoRoomForOtherFlows);
         let without_room = Periods::from_iter(without_room.chain([0..kept.start, kept.end..u64::MAX]));
         let shunted = Periods::from_iter(stated(OmissionCause::Shunted));
+        let gave_way = Periods::from_iter(stated(OmissionCause::GaveWay));
         let causes = [
             (OmissionCause::NoRoomForOtherFlows, &without_room),
             (OmissionCause::Shunted, &shunted),
+            (OmissionCause::GaveWay, &gave_way),
+            (OmissionCause::Evicted, &self.evicted[place]),
         ];
         let gaps = gaps::explain(
             complete.missing_in(&self.window),

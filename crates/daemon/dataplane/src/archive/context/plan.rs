@@ -3,11 +3,11 @@
 use std::ops::Range;
 
 use serde::{Deserialize, Serialize};
-use trawl_control::OmissionCause;
+use trawl_control::{ArchiveRule, OmissionCause};
 use trawl_history::archive::{FlowPart, Gap};
 use trawl_proof::Periods;
 
-use super::collector::{Excerpt, FlowHash, initiated_flows};
+use super::collector::Excerpt;
 use super::{PlanKey, Subject};
 use crate::archive::follower::divide;
 use crate::gaps;
@@ -17,14 +17,18 @@ const MINUTE_NS: u64 = 60_000_000_000;
 pub(super) const REACH_NS: u64 = 10 * MINUTE_NS;
 /// The bytes for each side.
 const SIDE_BYTES: usize = 2 << 20;
-/// Maximum number of a server's own flows on each side of an event. A server may begin flows on behalf of others.
-pub(super) const MAX_SERVER_FLOWS: usize = 64;
+/// The most flows that a server keeps of one service, in the read next to the event and in all further ones of that side.
+const MAX_SERVICE_FLOWS: u64 = 64;
+/// A side is full when fewer bytes are left.
+const MIN_ROOM: usize = 4 << 10;
 /// An export reads this much of a side first, which is enough for a busy host.
 const NEAR_NS: u64 = 2 * MINUTE_NS;
 /// Events of one subject that are this close share their bytes.
 const SHARED_NS: u64 = MINUTE_NS;
 /// Maximum number of groups of events for one subject. An old log can bring any number.
 const MAX_GROUPS: usize = 64;
+/// Maximum number of a subject's alerts for which the requests before their flows are kept.
+const MAX_FLOW_STARTS: usize = 16;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Side {
@@ -40,17 +44,30 @@ pub(super) struct Request {
     /// The time of the event, and on which side of it the period lies.
     pub event_ns: u64,
     pub side: Side,
+    /// The bytes that the side has left.
     pub room: usize,
-    /// The flows that the host has begun nearer to the event.
-    pub initiated_flows: Vec<FlowHash>,
+    /// Where the side ends, away from the event.
+    pub far_end_ns: u64,
+    /// When the flows of the subject's alerts began, in ascending order.
+    pub flow_starts_ns: Vec<u64>,
     pub snaplen: usize,
     pub is_server: bool,
 }
 
 impl Request {
-    /// The further flows that it may keep if the host is a server.
-    pub fn server_flows_left(&self) -> usize {
-        MAX_SERVER_FLOWS.saturating_sub(self.initiated_flows.len())
+    /// The bytes that this period may take. A period leaves half of the room to those that are further from the event.
+    pub fn own_room(&self) -> usize {
+        let is_last = (self.period.start..=self.period.end).contains(&self.far_end_ns);
+        if is_last { self.room } else { self.room / 2 }
+    }
+
+    /// The most flows of one service that a server keeps of this period.
+    pub fn max_service_flows(&self) -> usize {
+        let length_ns = match self.distance_ns() {
+            0 => REACH_NS,
+            _ => (self.period.end - self.period.start).min(REACH_NS),
+        };
+        (MAX_SERVICE_FLOWS * length_ns).div_ceil(REACH_NS) as usize
     }
 
     fn until(mut self, reached_ns: u64) -> Option<Self> {
@@ -72,13 +89,25 @@ struct EventGroup {
     last_ns: u64,
     /// The bytes that are left before, and after.
     room: [usize; 2],
-    /// The flows that the host has begun in what was read before, and after. They are dropped when their side is read.
-    #[serde(default, skip_serializing_if = "are_empty")]
-    initiated_flows: [Vec<FlowHash>; 2],
 }
 
-fn are_empty(sides: &[Vec<FlowHash>; 2]) -> bool {
-    sides.iter().all(Vec::is_empty)
+#[derive(Clone, Copy, Debug)]
+pub(super) struct PlannedEvent {
+    /// The middle of its context.
+    pub time_ns: u64,
+    pub flow_from_ns: u64,
+    pub is_severe: bool,
+}
+
+#[cfg(test)]
+impl PlannedEvent {
+    pub fn at(time_ns: u64) -> Self {
+        Self {
+            time_ns,
+            flow_from_ns: time_ns,
+            is_severe: true,
+        }
+    }
 }
 
 impl EventGroup {
@@ -101,6 +130,12 @@ pub(in crate::archive) struct SubjectPlan {
     /// The periods that were read.
     read: Vec<Range<u64>>,
     is_server: bool,
+    /// When the flows of its newest alerts began, in ascending order.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    flow_starts_ns: Vec<u64>,
+    /// Whether none of its alerts is severe.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    is_minor: bool,
 }
 
 impl SubjectPlan {
@@ -112,28 +147,21 @@ impl SubjectPlan {
             groups: Vec::new(),
             read: Vec::new(),
             is_server: false,
+            flow_starts_ns: Vec::new(),
+            is_minor: true,
         }
     }
 
     /// The plan for what these stored parts lack of the context of one event.
-    pub(super) fn beside(subject: Subject, event_ns: u64, parts: &[FlowPart]) -> Self {
-        let mut plan = Self::new(subject, 0, 0);
-        plan.add_event(event_ns);
-        let packets = || parts.iter().flat_map(|part| part.records.packets());
-        for packet in packets().filter(|packet| packet.stamp_ns.abs_diff(event_ns) <= REACH_NS) {
+    pub(super) fn beside(subject: Subject, event: PlannedEvent, parts: &[FlowPart]) -> Self {
+        let (mut plan, event_ns) = (Self::new(subject, 0, 0), event.time_ns);
+        plan.add_event(event);
+        let packets = parts.iter().flat_map(|part| part.records.packets());
+        for packet in packets.filter(|packet| packet.stamp_ns.abs_diff(event_ns) <= REACH_NS) {
             let room = &mut plan.groups[0].room[usize::from(packet.stamp_ns >= event_ns)];
             *room = room.saturating_sub(packet.bytes.len());
         }
         plan.read = parts.iter().map(|part| part.period.clone()).collect();
-        // Counts only the stored flows between the event and the next period, because nearer flows come first.
-        for next in Vec::from_iter(plan.requests(0)) {
-            let nearer = match next.side {
-                Side::Before => next.period.end..event_ns,
-                Side::After => event_ns..next.period.start,
-            };
-            let stored = packets().filter(|packet| nearer.contains(&packet.stamp_ns));
-            plan.groups[0].initiated_flows[next.side as usize] = initiated_flows(subject.host, stored);
-        }
         plan
     }
 
@@ -141,9 +169,32 @@ impl SubjectPlan {
         (self.subject, self.retention_seconds, self.snaplen)
     }
 
+    pub(super) fn is_severe(&self) -> bool {
+        !self.is_minor
+    }
+
+    /// The rule under which its parts are stored.
+    pub(super) fn rule(&self) -> ArchiveRule {
+        if self.is_minor {
+            ArchiveRule::MINOR_CONTEXT
+        } else {
+            ArchiveRule::CONTEXT
+        }
+    }
+
+    pub(super) fn newest_event_ns(&self) -> u64 {
+        self.groups.iter().map(|group| group.last_ns).max().unwrap_or(0)
+    }
+
     /// Returns `false` if it has too many events already.
-    pub(super) fn add_event(&mut self, ns: u64) -> bool {
-        let is_full = self.groups.len() >= MAX_GROUPS;
+    pub(super) fn add_event(&mut self, event: PlannedEvent) -> bool {
+        let (ns, is_full) = (event.time_ns, self.groups.len() >= MAX_GROUPS);
+        self.is_minor &= !event.is_severe;
+        if let Err(place) = self.flow_starts_ns.binary_search(&event.flow_from_ns) {
+            self.flow_starts_ns.insert(place, event.flow_from_ns);
+            self.flow_starts_ns
+                .drain(..self.flow_starts_ns.len().saturating_sub(MAX_FLOW_STARTS));
+        }
         match self
             .groups
             .iter_mut()
@@ -155,7 +206,6 @@ impl SubjectPlan {
                 first_ns: ns,
                 last_ns: ns,
                 room: [SIDE_BYTES; 2],
-                initiated_flows: Default::default(),
             }),
         }
         true
@@ -169,7 +219,8 @@ impl SubjectPlan {
     /// event ends there.
     fn request(&self, group: &EventGroup, side: Side, near_ns: u64) -> Option<Request> {
         let (event_ns, room) = (group.first_ns, group.room[side as usize]);
-        let missing = self.read_periods().missing_in(&group.window(side));
+        let window = group.window(side);
+        let missing = self.read_periods().missing_in(&window);
         let (near_from_ns, near_until_ns) = (event_ns.saturating_sub(near_ns), event_ns + near_ns);
         let period = match side {
             Side::Before => missing.last().map(|period| match period.end > near_from_ns {
@@ -183,11 +234,15 @@ impl SubjectPlan {
         };
         Some(Request {
             subject: self.subject,
-            period: period.filter(|_| room > 0)?,
+            period: period.filter(|_| room >= MIN_ROOM)?,
             event_ns,
             side,
             room,
-            initiated_flows: group.initiated_flows[side as usize].clone(),
+            far_end_ns: match side {
+                Side::Before => window.start,
+                Side::After => window.end,
+            },
+            flow_starts_ns: self.flow_starts_ns.clone(),
             snaplen: if self.snaplen == 0 {
                 usize::MAX
             } else {
@@ -275,29 +330,20 @@ impl SubjectPlan {
             excerpt.gaps,
         );
         self.is_server |= excerpt.request.is_server;
-        let read = Periods::from_iter(self.read.drain(..).chain([excerpt.kept.clone()]));
+        let read = Periods::from_iter(self.read.drain(..).chain([period.clone()]));
         self.read = read.iter().collect();
         if let Some(group) = self.groups.iter_mut().find(|group| group.first_ns == event_ns) {
-            let bytes = packets.iter().map(|packet| packet.bytes.len()).sum();
-            let (is_cut, window) = (excerpt.kept != period, group.window(side));
-            let known = &mut group.initiated_flows[side as usize];
-            if is_cut || read.missing_in(&window).is_empty() {
-                *known = Vec::new();
-            } else {
-                known.extend(excerpt.initiated_flows);
-                known.truncate(MAX_SERVER_FLOWS);
-            }
-            let room = &mut group.room[side as usize];
-            *room = if is_cut { 0 } else { room.saturating_sub(bytes) };
-            if *room == 0 {
-                period = match side {
-                    Side::Before => window.start..period.end,
-                    Side::After => period.start..window.end,
+            let (window, room) = (group.window(side), &mut group.room[side as usize]);
+            *room = room.saturating_sub(packets.iter().map(|packet| packet.bytes.len()).sum());
+            if *room < MIN_ROOM {
+                let rest = match side {
+                    Side::Before => window.start..period.start,
+                    Side::After => period.end..window.end,
                 };
+                period = period.start.min(rest.start)..period.end.max(rest.end);
+                gaps.push(Gap::new(OmissionCause::NoRoomForOtherFlows, rest));
             }
         }
-        let cut = Periods::from_iter([excerpt.kept]).missing_in(&period).into_iter();
-        gaps.extend(cut.map(|period| Gap::new(OmissionCause::NoRoomForOtherFlows, period)));
         gaps.extend(gaps::within(outages, &period));
         let empty = FlowPart {
             flow: self.subject.key(),

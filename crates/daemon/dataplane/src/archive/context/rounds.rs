@@ -131,6 +131,7 @@ mod tests {
     use trawl_history::archive::Records;
 
     use super::super::Subject;
+    use super::super::plan::PlannedEvent;
     use super::*;
 
     const SECOND: u64 = 1_000_000_000;
@@ -138,10 +139,8 @@ mod tests {
 
     fn empty_excerpt(request: Request, has_timed_out: bool) -> Excerpt {
         Excerpt {
-            kept: request.period.clone(),
             request,
             records: Records::default(),
-            initiated_flows: Vec::new(),
             gaps: Vec::new(),
             has_timed_out,
             is_unauthenticated: false,
@@ -158,7 +157,7 @@ mod tests {
             if second < 1800 && second % 10 == 0 {
                 let mut plan =
                     SubjectPlan::new(Subject::of_host([10, 0, 0, (second / 10) as u8].into()), 60, 0);
-                plan.add_event(reached_ns);
+                plan.add_event(PlannedEvent::at(reached_ns));
                 plans.insert(plan.key(), plan);
             }
             let safety = Safety {
@@ -206,7 +205,7 @@ mod tests {
     #[test]
     fn unread_period_is_tried_again_while_passes_finish_something() {
         let mut plan = SubjectPlan::new(Subject::of_host([10, 0, 0, 1].into()), 60, 0);
-        plan.add_event(DAY * SECOND);
+        plan.add_event(PlannedEvent::at(DAY * SECOND));
         let stored = |timeouts: [bool; 2]| {
             let requests = plan.due(2 * DAY * SECOND, 0).into_iter().zip(timeouts);
             let excerpts = requests.map(|(request, is_late)| (plan.key(), empty_excerpt(request, is_late)));

@@ -10,6 +10,7 @@ use super::{FlowQuery, FoundFlow};
 use crate::archive::namer::FlowNamer;
 use crate::archive::{REORDER_NS, limit};
 use crate::flow_tag::{FlowTag, TagMap};
+use crate::gaps;
 use crate::host_filter::HostFilter;
 use crate::past::{Recorded, Selector};
 use crate::ring::flow_history::whole_second;
@@ -195,5 +196,13 @@ impl Selector for FlowCollector<'_> {
 
     fn add_mark(&mut self, mark: &Packet<'_>) {
         self.add_record(mark, true);
+    }
+
+    fn note_gave_way(&mut self, period: &Range<u64>, keys: Keys<'_>) {
+        for flow in &mut self.flows {
+            let own = gaps::overlap(period, &flow.period);
+            let own = own.filter(|_| keys.names_cut_host(flow.query.addresses()));
+            flow.found.recorded.gave_way.extend(own);
+        }
     }
 }

@@ -5,6 +5,7 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use trawl_control::validation::TOP_PRIORITY;
 use trawl_control::{CaptureMode, OmissionCause};
 use trawl_filter::timeouts;
 use trawl_history::archive::{Deposit, FlowPart, Gap, TapKey};
@@ -25,6 +26,9 @@ pub(super) const OPEN_TIMEOUT: Duration = Duration::from_secs(7500);
 const MAX_DELAY: Duration = Duration::from_secs(60);
 /// Frames after a reset may refute the end that is stored, so they wait only this long.
 const MAX_DELAY_AFTER_END: Duration = Duration::from_secs(1);
+/// After a kill, the flow history on disk has a slow flow but not a fast one. So this many bytes of a severe flow wait only
+/// for [`MAX_DELAY_AFTER_END`].
+const SEVERE_WAITING_BYTES: usize = 8 << 10;
 /// A flow's first SYN may follow its event by this time, if the SYN was sent again or the clocks differ.
 const LATE_OPENING_NS: u64 = 2_000_000_000;
 
@@ -111,7 +115,9 @@ impl Follower {
         if !self.is_idle() {
             self.waiting_since_ns.get_or_insert(tap.reached_ns);
         }
-        let has_waited = (self.has_stated_end && now - self.deposited_at >= MAX_DELAY_AFTER_END)
+        let is_pressing = self.has_stated_end
+            || (self.terms.rule.severity == TOP_PRIORITY && self.records.bytes() >= SEVERE_WAITING_BYTES);
+        let has_waited = (is_pressing && now - self.deposited_at >= MAX_DELAY_AFTER_END)
             || self.records.bytes() >= FlowPart::FULL_BYTES
             || self
                 .waiting_since_ns

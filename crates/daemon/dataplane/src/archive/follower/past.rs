@@ -112,12 +112,8 @@ impl SequenceFacts {
 
 /// The time from which the stores would have every frame of a flow, up to its start. A mark of bulk shows earlier frames.
 fn silent_since_ns(memory: &FlowStart, disk: &FoundFlow, start_ns: u64) -> u64 {
-    let recorded = Periods::from_iter(
-        disk.recorded
-            .starts
-            .iter()
-            .chain(Some(memory.sure_from_ns..u64::MAX)),
-    );
+    let on_disk = disk.recorded.gave_way.cut_from(disk.recorded.starts.iter());
+    let recorded = Periods::from_iter(on_disk.into_iter().chain(Some(memory.sure_from_ns..u64::MAX)));
     let unrecorded = recorded.missing_in(&(0..start_ns));
     let unknown = unrecorded
         .iter()
@@ -361,6 +357,11 @@ impl Follower {
         }
         let mut recorded = disk.recorded.clone();
         recorded.starts.insert(memory_from_ns..u64::MAX);
+        recorded.gave_way = recorded
+            .gave_way
+            .within(&(0..memory_from_ns))
+            .into_iter()
+            .collect();
         recorded.stored.clone_from(&recorded.starts);
         // Before the oldest record, the histories are merely too short.
         let first = recorded.starts.missing_in(&wanted).into_iter().next();

@@ -29,6 +29,17 @@ pub(in crate::archive) struct OpenFlow {
 }
 
 impl OpenFlow {
+    /// What two saved states of one follower have in common.
+    pub fn identity(&self) -> (FlowKey, u32, u32, u32) {
+        let terms = self.terms;
+        (
+            self.key,
+            terms.retention_seconds,
+            terms.snaplen,
+            terms.max_flow_bytes,
+        )
+    }
+
     /// Leaves out what changes with each packet. A follower that resumes from an earlier time only stores some packets twice.
     pub fn without_progress(self) -> Self {
         Self {

@@ -12,6 +12,7 @@ use super::Writer;
 use super::space::SEAL_BYTES;
 use crate::Directory;
 use crate::archive::clock::RetentionClock;
+use crate::archive::flow_part::EVENT_REACH_NS;
 use crate::archive::group::Group;
 use crate::archive::losses::EventRange;
 use crate::archive::segment::{FlowSegment, events_in};
@@ -87,11 +88,29 @@ impl Writer {
                 Vec::new()
             });
             for name in names {
-                self.load(group, name);
+                let segment = self.load(group, name);
+                if segment.is_readable && segment.file.bytes == 0 {
+                    self.remove_empty(&segment, wall);
+                }
                 self.next_sequence = self.next_sequence.max(name.sequence + 1);
             }
         }
+        let written_sequence = self.archive.state.lock().saved.written_sequence;
+        self.next_sequence = self.next_sequence.max(written_sequence);
         self.load_resume_states()
+    }
+
+    /// Deletes an empty file. It is damage, unless the last daemon ended between its creation and its first block.
+    fn remove_empty(&self, segment: &FlowSegment, wall: Duration) {
+        if segment.file.sequence() < self.archive.state.lock().saved.written_sequence {
+            tracing::warn!(file = %segment.file.path.display(), "a segment has lost its content");
+            let age = Duration::from_secs(self.now().saturating_sub(segment.group.begun_at()));
+            let from_ns = (wall.saturating_sub(age).as_nanos() as u64).saturating_sub(EVENT_REACH_NS);
+            let until_ns = from_ns + EVENT_REACH_NS + segment.group.span_ns();
+            let period = from_ns..until_ns.min(wall.as_nanos() as u64);
+            self.note_damage(segment.group, EventRange { period, count: 0 });
+        }
+        let _ = self.delete(segment);
     }
 
     /// Reads the files of a key that has appeared or returned.
@@ -194,7 +213,8 @@ impl Writer {
     pub(super) fn save(&mut self) -> io::Result<()> {
         let state = self.archive.state.lock();
         let is_current = |saved: &SavedState| {
-            saved.losses == state.saved.losses && saved.clock.now() + SAVE_INTERVAL > state.saved.clock.now()
+            (&saved.losses, saved.written_sequence) == (&state.saved.losses, state.saved.written_sequence)
+                && saved.clock.now() + SAVE_INTERVAL > state.saved.clock.now()
         };
         if self.lock.is_none() || self.next_sequence == 0 || self.saved.as_ref().is_some_and(is_current) {
             return Ok(());

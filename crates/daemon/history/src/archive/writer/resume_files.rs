@@ -38,6 +38,8 @@ impl Writer {
                 .or_else(|| (age() > Some(MAX_AGE)).then(Vec::new))
             else {
                 tracing::warn!(file = %path.display(), "cannot read which flows were open; they are not followed further");
+                let mut state = self.archive.state.lock();
+                state.damaged_resume_states.insert(tap, Instant::now());
                 continue;
             };
             let state = ResumeState {
@@ -45,12 +47,9 @@ impl Writer {
                 is_due: bytes.is_empty(),
                 ..ResumeState::new(bytes)
             };
-            self.archive
-                .state
-                .lock()
-                .resume_states
-                .entry(tap)
-                .or_insert(state);
+            let mut all = self.archive.state.lock();
+            all.damaged_resume_states.remove(&tap);
+            all.resume_states.entry(tap).or_insert(state);
         }
         Ok(())
     }
@@ -69,12 +68,8 @@ impl Writer {
             self.segments_where(|segment| segment.file.name.key_id.is_some())
                 .is_empty()
         };
-        let encrypted = self
-            .archive
-            .settings
-            .key
-            .current()
-            .and_then(|key| read(Some(&key)));
+        let keys = self.archive.settings.key.for_reading();
+        let encrypted = keys.iter().find_map(|key| read(Some(key)));
         encrypted.or_else(|| read(None).filter(|_| may_be_plain()))
     }
 

@@ -36,6 +36,21 @@ pub struct Record<'a> {
     pub marks_bulk: bool,
 }
 
+impl Record<'_> {
+    /// The mark that stands for this frame, and for the later ones of its flow in the same second.
+    #[must_use]
+    pub fn as_mark(mut self) -> Self {
+        self.frame.bytes = &self.frame.bytes[..self.frame.bytes.len().min(BULK_HEAD_BYTES)];
+        self.marks_bulk = true;
+        self
+    }
+
+    /// The memory that the record takes in a chunk.
+    pub(super) fn size(&self) -> u64 {
+        (self.frame.bytes.len() + HEADER_BYTES + size_of::<u64>() + size_of::<u32>()) as u64
+    }
+}
+
 #[derive(Debug, Default)]
 pub struct Chunk {
     bytes: Vec<u8>,
@@ -47,7 +62,7 @@ pub struct Chunk {
     outer_hashes: Vec<(usize, u64)>,
     pub first_ns: u64,
     pub last_ns: u64,
-    pub has_only_open_flows: bool,
+    pub(super) is_reduced: bool,
 }
 
 impl Chunk {
@@ -182,15 +197,16 @@ impl Chunk {
         })
     }
 
-    pub(super) fn of_open_flows(&self, mut is_open: impl FnMut(u64) -> bool) -> Self {
+    /// A chunk for the long tier, with what `keep` makes of each record.
+    pub(super) fn reduced<'a>(&'a self, mut keep: impl FnMut(Record<'a>) -> Option<Record<'a>>) -> Self {
         let mut part = Self {
-            has_only_open_flows: true,
+            is_reduced: true,
             ..Self::default()
         };
         for (place, record) in self
             .records()
             .enumerate()
-            .filter(|(_, record)| is_open(record.hash))
+            .filter_map(|(place, record)| Some((place, keep(record)?)))
         {
             part.push(&record);
             self.outer_hashes(place)

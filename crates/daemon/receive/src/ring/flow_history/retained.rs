@@ -1,7 +1,7 @@
-//! The flows of which the history has kept frames because they were open.
+//! The flows of which the history has kept frames in its long tier.
 //!
 //! If it dropped their later frames, what is left would look like a flow that was silent. So a flow that is kept once is
-//! kept until its frames are gone. Two Bloom filters take turns, and a false positive only keeps more.
+//! kept or marked until its frames are gone. Two Bloom filters take turns, and a false positive only keeps more.
 
 /// Bytes of the history for each word of a filter. That gives the smallest open flow 16 bits.
 const BYTES_PER_WORD: u64 = 4096;
@@ -31,19 +31,27 @@ impl RetainedFlows {
         }
     }
 
-    /// Whether a frame is kept.
-    pub fn keeps(&mut self, hash: u64, stamp_ns: u64, is_open: impl FnOnce(u64) -> bool) -> bool {
+    /// The word of a flow in each filter, and its bits there.
+    fn place(&self, hash: u64) -> (usize, u64) {
         let word = ((u128::from(hash) * self.newer.words.len() as u128) >> 64) as usize;
-        let bits = 1 << (hash & 63) | 1 << (hash >> 6 & 63) | 1 << (hash >> 12 & 63);
-        let is_kept = [&self.older, &self.newer]
+        (
+            word,
+            1 << (hash & 63) | 1 << (hash >> 6 & 63) | 1 << (hash >> 12 & 63),
+        )
+    }
+
+    pub fn has(&self, hash: u64) -> bool {
+        let (word, bits) = self.place(hash);
+        [&self.older, &self.newer]
             .iter()
             .any(|known| known.words[word] & bits == bits)
-            || is_open(hash);
-        if is_kept {
-            self.newer.words[word] |= bits;
-            self.newer.last_ns = self.newer.last_ns.max(stamp_ns);
-        }
-        is_kept
+    }
+
+    /// Notes that a frame of a flow is kept.
+    pub fn insert(&mut self, hash: u64, stamp_ns: u64) {
+        let (word, bits) = self.place(hash);
+        self.newer.words[word] |= bits;
+        self.newer.last_ns = self.newer.last_ns.max(stamp_ns);
     }
 
     /// May forget the flows that have no frame since this time.

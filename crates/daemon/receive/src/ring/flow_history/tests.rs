@@ -1,11 +1,20 @@
+use super::retained::RetainedFlows;
 use super::*;
 use crate::ring::queue::Frame;
 
 const BUDGET: u64 = 1 << 20;
 const OPEN_FLOW: u64 = 7;
+const STEP_NS: u64 = 10_000_000_000;
+
+/// A history that continues on disk, so that its long tier takes only open flows.
+fn history(max_age: Option<Duration>) -> FlowHistory {
+    let history = FlowHistory::new(BUDGET, max_age);
+    history.state.lock().continues_on_disk = true;
+    history
+}
 
 /// Adds a chunk of ten frames for each of these stamps. Its first frame belongs to the open flow.
-fn fill(history: &FlowHistory, queue: usize, stamps: std::ops::Range<u64>) {
+fn fill(history: &FlowHistory, queue: usize, stamps: impl Iterator<Item = u64>) {
     for stamp_ns in stamps {
         let mut chunk = Chunk::default();
         for hash in OPEN_FLOW..OPEN_FLOW + 10 {
@@ -26,6 +35,11 @@ fn fill(history: &FlowHistory, queue: usize, stamps: std::ops::Range<u64>) {
     }
 }
 
+/// Stamps that are so far apart that the sieve lets the open flow pass.
+fn slowly(steps: std::ops::Range<u64>) -> impl Iterator<Item = u64> {
+    steps.map(|step| step * STEP_NS)
+}
+
 fn stamps(history: &FlowHistory, hash: u64) -> Vec<u64> {
     let mut stamps = Vec::new();
     for chunk in history.snapshot(0, u64::MAX, Duration::ZERO).queues.concat() {
@@ -35,7 +49,7 @@ fn stamps(history: &FlowHistory, hash: u64) -> Vec<u64> {
             .records()
             .filter(|record| record.hash == hash)
         {
-            assert_eq!(record.frame.bytes, [hash as u8; 1000]);
+            assert!(record.marks_bulk || record.frame.bytes == [hash as u8; 1000]);
             stamps.push(record.frame.stamp_ns);
         }
     }
@@ -44,7 +58,7 @@ fn stamps(history: &FlowHistory, hash: u64) -> Vec<u64> {
 
 #[test]
 fn chunk_in_reused_memory_has_only_its_own_frames() {
-    let history = FlowHistory::new(BUDGET, None);
+    let history = history(None);
     let (queue, mut chunk, mut reused) = (history.add_queue(1), Chunk::default(), 0);
     for stamp_ns in 1..5000 {
         let hash = OPEN_FLOW + stamp_ns % 100;
@@ -74,9 +88,10 @@ fn chunk_in_reused_memory_has_only_its_own_frames() {
 
 #[test]
 fn open_flows_stay_longest_and_the_status_says_how_long() {
-    let history = FlowHistory::new(BUDGET, None);
-    fill(&history, history.add_queue(1), 1..1000);
+    let history = history(None);
+    fill(&history, history.add_queue(1), slowly(1..1000));
     let status = history.status().unwrap();
+    let [first, first_open] = [status.from_ns, status.open_flows_from_ns].map(|ns| ns.div_ceil(STEP_NS));
     assert!(
         (BUDGET / 10 * 9..=BUDGET).contains(&status.used_bytes),
         "{status:?}"
@@ -84,26 +99,43 @@ fn open_flows_stay_longest_and_the_status_says_how_long() {
     assert!(
         stamps(&history, OPEN_FLOW + 1)
             .into_iter()
-            .eq(status.from_ns..1000)
+            .eq(slowly(first..1000))
     );
     assert!(
         stamps(&history, OPEN_FLOW)
             .into_iter()
-            .eq(status.open_flows_from_ns..1000)
+            .eq(slowly(first_open..1000))
     );
-    assert!(
-        1000 - status.open_flows_from_ns > 3 * (1000 - status.from_ns),
-        "{status:?}"
-    );
+    assert!(1000 - first_open > 3 * (1000 - first), "{status:?}");
+}
+
+#[test]
+fn kept_flow_that_turns_loud_gets_marks_and_then_breaks_the_claim_of_the_long_tier() {
+    let history = history(None);
+    let queue = history.add_queue(1);
+    let unbroken_from_ns = || history.pin(0, 1).unbroken_from_ns;
+    let is_marked = || {
+        let mut chunks = history.pin(0, u64::MAX).chunks.into_iter();
+        chunks.any(|(_, chunk)| chunk.records().any(|record| record.marks_bulk))
+    };
+    let mut stamp_ns = 1;
+    while !is_marked() {
+        assert!(stamp_ns < 200 && unbroken_from_ns() == 1);
+        fill(&history, queue, stamp_ns..stamp_ns + 1);
+        stamp_ns += 1;
+    }
+    fill(&history, queue, stamp_ns..1000);
+    assert_eq!(stamps(&history, OPEN_FLOW)[0], 1);
+    assert_eq!(unbroken_from_ns(), history.status().unwrap().from_ns);
 }
 
 #[test]
 fn busy_queue_takes_the_memory_of_a_silent_one() {
     let history = FlowHistory::new(BUDGET, None);
     let [silent, busy] = [1, 1].map(|opened_ns| history.add_queue(opened_ns));
-    fill(&history, silent, 1..100);
-    fill(&history, busy, 100..1000);
-    assert!(stamps(&history, OPEN_FLOW)[0] > 100);
+    fill(&history, silent, slowly(1..100));
+    fill(&history, busy, slowly(100..1000));
+    assert!(stamps(&history, OPEN_FLOW)[0] > 100 * STEP_NS);
     assert!(history.status().unwrap().used_bytes <= BUDGET);
 }
 
@@ -165,12 +197,13 @@ fn period_is_not_sure_before_a_loss_or_while_a_queue_lags() {
 #[test]
 fn flow_that_was_open_is_retained_until_its_frames_are_gone() {
     let mut retained = RetainedFlows::new(BUDGET);
-    assert!(!retained.keeps(OPEN_FLOW, 1, |_| false) && retained.keeps(OPEN_FLOW, 10, |_| true));
+    assert!(!retained.has(OPEN_FLOW));
+    retained.insert(OPEN_FLOW, 10);
     (5..=10).for_each(|ns| retained.forget_before(ns));
-    assert!(retained.keeps(OPEN_FLOW, 20, |_| false));
+    assert!(retained.has(OPEN_FLOW));
     for ns in [30, 40] {
-        retained.keeps(u64::MAX, ns, |_| true);
+        retained.insert(u64::MAX, ns);
         retained.forget_before(ns);
     }
-    assert!(!retained.keeps(OPEN_FLOW, 50, |_| false));
+    assert!(!retained.has(OPEN_FLOW));
 }

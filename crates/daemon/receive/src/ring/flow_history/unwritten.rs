@@ -25,13 +25,25 @@ impl FlowHistory {
         self.state.lock().opened_ns
     }
 
+    /// The time until which all queues have added their frames.
+    pub fn complete_until_ns(&self) -> u64 {
+        self.state
+            .lock()
+            .complete_until_ns
+            .iter()
+            .copied()
+            .min()
+            .unwrap_or(0)
+    }
+
     /// Notes that the queues receive nothing from this time on.
     pub fn close(&self, ns: u64) {
         self.state.lock().closed_ns.get_or_insert(ns);
     }
 
     /// The frames from a time on. `None` until all queues have come further, or if [`Self::opened_ns`] has changed.
-    pub fn take_unwritten(&self, opened_ns: u64, from_ns: u64) -> Option<Unwritten> {
+    /// Leaves the frames of the last `delay_ns` for later, as far as they are in no danger of giving way.
+    pub fn take_unwritten(&self, opened_ns: u64, from_ns: u64, delay_ns: u64) -> Option<Unwritten> {
         let state = &mut *self.state.lock();
         let whole_from_ns = state
             .all_flows
@@ -42,7 +54,7 @@ impl FlowHistory {
         let complete_ns = state
             .complete_until_ns
             .iter()
-            .copied()
+            .map(|ns| ns - delay_ns.min(ns.saturating_sub(state.all_flows.from_ns) / 4))
             .chain(state.closed_ns)
             .min()?;
         if complete_ns <= from_ns || state.opened_ns != opened_ns {

@@ -77,7 +77,7 @@ fn start(network: &BenchNetwork, arguments: &Arguments) -> Outcome<Daemon> {
     let gib = 2 * arguments.evidence.stored;
     let sizes = [
         format!("--flow-history-disk={gib}Gi"),
-        format!("--flow-history-daily-writes={}Gi", 8 * gib),
+        format!("--flow-history-daily-writes={}Gi", 16_384 * gib),
     ];
     let mut daemon = serve(network, &arguments.captured, &sizes)?;
     daemon.attach_with(network, Listen::Mirror, Some(true))?;

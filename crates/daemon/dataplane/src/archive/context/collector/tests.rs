@@ -1,117 +1,214 @@
 use std::net::Ipv4Addr;
 
 use super::super::Subject;
-use super::super::plan::SubjectPlan;
+use super::super::plan::{PlannedEvent, SubjectPlan};
 use super::*;
 
-fn add_datagram(collector: &mut Collector, stamp_ns: u64, from: (Ipv4Addr, u16), to: (Ipv4Addr, u16)) {
-    let headers = [8, 0, 0x45, 0, 0, 28, 0, 0, 0, 0, 64, 17, 0, 0];
-    let ports = [from.1, to.1, 8, 0].map(u16::to_be_bytes).concat();
-    let bytes = [&[2; 12][..], &headers, &from.0.octets(), &to.0.octets(), &ports].concat();
-    let packet = Packet {
-        stamp_ns,
-        wire_length: 42,
-        queue: None,
-        bytes: &bytes,
-    };
-    let _ = collector.add(&packet);
+const HOST: Ipv4Addr = Ipv4Addr::new(10, 0, 0, 53);
+const SECOND_NS: u64 = 1_000_000_000;
+const EVENT_NS: u64 = 1000 * SECOND_NS;
+const SYN: u8 = 0x02;
+const RST: u8 = 0x04;
+const ACK: u8 = 0x10;
+
+type End = (Ipv4Addr, u16);
+
+fn stranger(number: u32) -> Ipv4Addr {
+    (0x6440_0000 + number).into()
 }
 
-const RESOLVER: Ipv4Addr = Ipv4Addr::new(10, 0, 0, 53);
+/// One read of one side of an event.
+struct Read(Collector);
 
-/// What is kept of a resolver that is asked, and asks upstream, once in each nanosecond.
-fn read_resolver(request: Request) -> Excerpt {
-    read_resolver_with_ports(request, u16::MAX)
+impl Read {
+    /// The whole side before the event, or the one after it.
+    fn of(event: PlannedEvent, is_before: bool) -> Self {
+        let mut plan = SubjectPlan::new(Subject::of_host(HOST.into()), 60, 0);
+        plan.add_event(event);
+        let mut due = plan.due(u64::MAX, 0);
+        due.retain(|request| is_before == (request.period.start < event.time_ns));
+        Self(Collector::new(due))
+    }
+
+    fn after() -> Self {
+        Self::of(PlannedEvent::at(EVENT_NS), false)
+    }
+
+    fn send(&mut self, stamp_ns: u64, from: End, to: End, flags: u8, payload: u16) {
+        let [high, low] = (40 + payload).to_be_bytes();
+        let ip = [8, 0, 0x45, 0, high, low, 0, 0, 0, 0, 64, 6, 0, 0];
+        let ports = [from.1, to.1].map(u16::to_be_bytes).concat();
+        let tcp = [
+            &ports[..],
+            &[0; 8],
+            &[0x50, flags],
+            &vec![0; 6 + usize::from(payload)],
+        ]
+        .concat();
+        let bytes = [&[2; 12][..], &ip, &from.0.octets(), &to.0.octets(), &tcp].concat();
+        let _ = self.0.add(&Packet {
+            stamp_ns,
+            wire_length: bytes.len() as u32,
+            queue: None,
+            bytes: &bytes,
+        });
+    }
+
+    /// Four frames, which all have this stamp.
+    fn connect(&mut self, stamp_ns: u64, client: End, server: End, payload: u16) {
+        self.send(stamp_ns, client, server, SYN, 0);
+        self.send(stamp_ns, server, client, SYN | ACK, 0);
+        self.send(stamp_ns, client, server, ACK, payload);
+        self.send(stamp_ns, server, client, ACK, payload);
+    }
+
+    fn finish(mut self) -> Excerpt {
+        let recorded = Recorded {
+            starts: (0..u64::MAX).into(),
+            ..Recorded::default()
+        };
+        Excerpt::of(self.0.all.pop().unwrap().unwrap(), &recorded)
+    }
 }
 
-/// The resolver asks upstream from so many ports in turn.
-fn read_resolver_with_ports(request: Request, ports: u16) -> Excerpt {
-    let upstream = Ipv4Addr::new(192, 0, 2, 1);
-    let mut collector = Collector::new(vec![request.clone()]);
-    for ns in request.period.start..request.period.end.min(500) {
-        let client = Ipv4Addr::new(10, 0, 1, ns as u8);
-        add_datagram(&mut collector, ns, (client, 50_000), (RESOLVER, 53));
-        add_datagram(
-            &mut collector,
-            ns,
-            (RESOLVER, 40_000 + ns as u16 % ports),
-            (upstream, 53),
+fn frames_at(excerpt: &Excerpt, ns: u64) -> usize {
+    excerpt
+        .records
+        .packets()
+        .filter(|packet| packet.stamp_ns == ns)
+        .count()
+}
+
+/// Sends 40,000 of the noise, with three steps of an intrusion before, amid and after it. All steps must be kept.
+#[track_caller]
+fn check_steps(noise: impl Fn(&mut Read, u64, u32)) -> Excerpt {
+    let (mut read, mut steps) = (Read::after(), Vec::new());
+    for number in 0..40_000 {
+        let ns = EVENT_NS + 10 * u64::from(number);
+        noise(&mut read, ns, number);
+        if number % 19_999 == 0 {
+            let port = 41_000 + number as u16 / 100;
+            read.connect(ns + 1, ([203, 0, 113, 77].into(), port), (HOST, 22), 3000);
+            read.connect(ns + 2, (HOST, port), ([203, 0, 113, 50].into(), 50_050), 3000);
+            read.connect(ns + 3, (HOST, port), ([203, 0, 113, 50].into(), 443), 3000);
+            steps.extend(ns + 1..=ns + 3);
+        }
+        assert!(read.0.bytes < 5 << 20);
+    }
+    let excerpt = read.finish();
+    assert_eq!(
+        Vec::from_iter(steps.iter().map(|ns| frames_at(&excerpt, *ns))),
+        [4; 9]
+    );
+    assert_eq!(excerpt.gaps[0].cause, OmissionCause::NoRoomForOtherFlows);
+    assert!(excerpt.records.bytes() <= 2 << 20);
+    excerpt
+}
+
+#[test]
+fn probes_make_no_server_and_are_sampled() {
+    let scans = [
+        check_steps(|read, ns, number| read.send(ns, (stranger(number), 50_000), (HOST, 23), SYN, 0)),
+        check_steps(|read, ns, number| {
+            read.send(ns, (stranger(number), 50_000), (HOST, 22), SYN, 0);
+            read.send(ns, (HOST, 22), (stranger(number), 50_000), SYN | ACK, 0);
+        }),
+        check_steps(|read, ns, number| {
+            read.send(ns, (HOST, 61_000), (stranger(0), number as u16), ACK, 0);
+            read.send(ns, (stranger(0), number as u16), (HOST, 61_000), RST, 0);
+        }),
+    ];
+    for excerpt in scans {
+        assert!(!excerpt.request.is_server);
+        assert!((80 << 10..256 << 10).contains(&excerpt.records.bytes()));
+    }
+}
+
+#[test]
+fn tiny_answered_flows_take_no_room_from_the_steps() {
+    let port = |number: u32| 1024 + number as u16;
+    let intruder = Ipv4Addr::new(203, 0, 113, 77);
+    check_steps(|read, ns, n| read.connect(ns, (stranger(n), 50_000), (HOST, 80), 1));
+    check_steps(|read, ns, n| read.connect(ns, (stranger(n % 8), port(n)), (HOST, 22), 1));
+    check_steps(|read, ns, n| read.connect(ns, (intruder, port(n)), (HOST, 80), 1));
+    check_steps(|read, ns, n| read.connect(ns, (HOST, 61_000), (stranger(n), 445), 1));
+    check_steps(|read, ns, n| read.connect(ns, (HOST, 61_000), (stranger(0), port(n)), 1));
+}
+
+#[test]
+fn context_with_room_has_everything_and_no_gap() {
+    let mut read = Read::after();
+    for number in 0..200 {
+        read.connect(
+            EVENT_NS + number,
+            (HOST, 40_000 + number as u16),
+            (stranger(1), 443),
+            2000,
+        );
+        read.send(
+            EVENT_NS + number,
+            (stranger(number as u32), 50_000),
+            (HOST, 23),
+            SYN,
+            0,
         );
     }
-    collector.all.pop().unwrap().finish(&Recorded::default()).unwrap()
-}
-
-fn resolver_plan(event_ns: u64) -> SubjectPlan {
-    let mut plan = SubjectPlan::new(Subject::of_host(RESOLVER.into()), 60, 0);
-    plan.add_event(event_ns);
-    plan
-}
-
-fn stamps(excerpt: &Excerpt) -> Vec<u64> {
-    excerpt.records.packets().map(|packet| packet.stamp_ns).collect()
+    let excerpt = read.finish();
+    assert_eq!((excerpt.records.packets().count(), excerpt.gaps), (1000, vec![]));
 }
 
 #[test]
-fn server_keeps_its_nearest_flows_once_for_a_side_that_is_read_in_parts() {
-    let (mut plan, mut kept) = (resolver_plan(0), Vec::new());
-    for until_ns in (50..=500).step_by(50) {
-        let Some(request) = plan.nearest(until_ns) else {
-            break;
-        };
-        let excerpt = read_resolver(request);
-        kept.extend(stamps(&excerpt));
-        plan.add_excerpt(excerpt, &[]);
-    }
-    assert_eq!(kept, Vec::from_iter(0..64));
-}
-
-#[test]
-fn flow_of_a_server_that_spans_several_reads_counts_once() {
-    let (mut plan, mut kept) = (resolver_plan(0), 0);
-    for until_ns in (50..=500).step_by(50) {
-        let excerpt = read_resolver_with_ports(plan.nearest(until_ns).unwrap(), 40);
-        kept += stamps(&excerpt).len();
-        plan.add_excerpt(excerpt, &[]);
-    }
-    assert_eq!(kept, 500);
-}
-
-#[test]
-fn export_counts_the_stored_flows_of_a_server_that_are_nearer_than_what_it_reads() {
-    let mut plan = resolver_plan(0);
-    let stored = plan.add_excerpt(read_resolver(plan.nearest(50).unwrap()), &[]);
-    let exported = |event_ns, reached_ns| {
-        let plan = SubjectPlan::beside(Subject::of_host(RESOLVER.into()), event_ns, &stored);
-        stamps(&read_resolver(plan.nearest(reached_ns).unwrap()))
+fn proxy_keeps_the_requests_just_before_the_flow_of_the_alert() {
+    let event = PlannedEvent {
+        flow_from_ns: EVENT_NS - 5000,
+        ..PlannedEvent::at(EVENT_NS)
     };
-    assert_eq!(exported(0, 500), Vec::from_iter(50..64));
-    assert_eq!(exported(300, 300), Vec::from_iter(236..300));
+    let mut read = Read::of(event, true);
+    for number in 1..=10_000 {
+        let ns = EVENT_NS - 10_001 + u64::from(number);
+        read.connect(ns, (stranger(number), 50_000), (HOST, 3128), 100);
+    }
+    let excerpt = read.finish();
+    let kept = (1..=10_000).filter(|age_ns| frames_at(&excerpt, EVENT_NS - age_ns) == 4);
+    assert_eq!(Vec::from_iter(kept), Vec::from_iter((1..=64).chain(5000..5016)));
 }
 
 #[test]
-fn ports_that_a_scan_touches_count_as_memory() {
-    let hosts = Vec::from_iter((1..=120).map(|number| Ipv4Addr::new(10, 0, 0, number)));
-    let requests = hosts.iter().map(|host| Request {
-        subject: Subject::of_host((*host).into()),
-        period: 0..10,
-        event_ns: 0,
-        side: Side::After,
-        room: 2 << 20,
-        initiated_flows: Vec::new(),
-        snaplen: 64,
-        is_server: false,
-    });
-    let mut collector = Collector::new(requests.collect());
-    for host in hosts {
-        for port in 1..=1000 {
-            add_datagram(
-                &mut collector,
-                1,
-                (Ipv4Addr::new(192, 0, 2, 1), 60_000),
-                (host, port),
+fn side_that_is_read_in_parts_keeps_few_flows_of_a_server_and_room_for_its_end() {
+    let (mut plan, mut flows) = (SubjectPlan::new(Subject::of_host(HOST.into()), 60, 0), Vec::new());
+    plan.add_event(PlannedEvent::at(0));
+    for minute in 0..10 {
+        let from_ns = minute * 60 * SECOND_NS;
+        let mut read = Read(Collector::new(plan.due(from_ns + 60 * SECOND_NS, u64::MAX)));
+        for number in 0..500 {
+            read.connect(
+                from_ns + u64::from(number),
+                (stranger(number), 50_000),
+                (HOST, 53),
+                100,
             );
         }
+        let excerpt = read.finish();
+        flows.push(excerpt.records.packets().count() / 4);
+        plan.add_excerpt(excerpt, &[]);
     }
-    let ports: usize = collector.all.iter().map(|one| one.clients.len()).sum();
-    assert!((10_000..MAX_BYTES / ENTRY_BYTES).contains(&ports), "{ports}");
+    assert_eq!(flows, [64, 7, 7, 7, 7, 7, 7, 7, 7, 7]);
+    assert!(plan.is_done());
+}
+
+#[test]
+fn largest_contexts_wait_while_the_memory_is_full() {
+    let hosts = Vec::from_iter((0..120).map(stranger));
+    let requests = hosts.iter().flat_map(|host| {
+        let mut plan = SubjectPlan::new(Subject::of_host((*host).into()), 60, 0);
+        plan.add_event(PlannedEvent::at(0));
+        plan.due(u64::MAX, 0)
+    });
+    let mut read = Read(Collector::new(requests.collect()));
+    for host in hosts {
+        (1..=1000).for_each(|port| read.send(1, (HOST, 60_000), (host, port), SYN, 0));
+    }
+    let samples = || read.0.all.iter().flatten();
+    assert!((10..120).contains(&samples().count()));
+    assert!(samples().map(Sample::memory_bytes).sum::<usize>() <= MAX_BYTES);
 }

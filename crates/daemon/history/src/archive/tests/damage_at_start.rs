@@ -1,0 +1,86 @@
+//! Files that were damaged while no daemon ran.
+
+use super::*;
+
+fn truncate(file: &Path, bytes: u64) {
+    File::options()
+        .write(true)
+        .open(file)
+        .unwrap()
+        .set_len(bytes)
+        .unwrap();
+}
+
+#[test]
+fn emptied_segment_is_a_loss_even_if_it_is_the_newest() {
+    for rule in [SEVERE, ArchiveRule::CONTEXT] {
+        let mut node = Node::new();
+        node.store(rule, 1..2, 300);
+        truncate(&node.segments()[0], 0);
+        for _ in 0..2 {
+            node.restart();
+            let [loss] = node.status().losses[..] else {
+                panic!("{rule:?}")
+            };
+            assert_eq!(loss.cause, ArchiveLossCause::Damaged);
+        }
+    }
+}
+
+#[test]
+fn segment_that_a_kill_left_without_a_block_is_no_damage() {
+    let mut node = Node::new();
+    node.store(SEVERE, 1..2, 300);
+    let (earlier, state) = (node.segments(), node.settings.directory.join("archive.json"));
+    let saved = fs::read(&state).unwrap();
+    node.store(MINOR, 2..3, 300);
+    truncate(
+        node.segments()
+            .iter()
+            .find(|file| !earlier.contains(file))
+            .unwrap(),
+        0,
+    );
+    fs::write(state, saved).unwrap();
+    for number in 3..5 {
+        node.restart();
+        node.store(
+            ArchiveRule {
+                severity: 2,
+                id: number,
+            },
+            3..4,
+            300,
+        );
+        assert_eq!((node.status().losses, node.status().problem), (vec![], None));
+    }
+}
+
+#[test]
+fn cut_resume_file_is_a_problem() {
+    for tap in [key(), key().urgent()] {
+        let mut node = Node::new();
+        node.archive.set_resume_state(tap, vec![1; 500]);
+        node.store(SEVERE, 1..2, 300);
+        node.restart();
+        assert_eq!(node.status().problem, None);
+        truncate(
+            &node.settings.directory.join(format!("{:016x}.resume", tap.0)),
+            100,
+        );
+        node.restart();
+        assert!(node.problem().contains(".resume file"));
+    }
+}
+
+#[test]
+fn resume_state_does_not_wait_for_a_storm_of_minor_flows() {
+    let mut node = Node::new();
+    node.archive
+        .deposit((0..200).map(|number| deposit(MINOR, number, 100_000)).collect());
+    node.archive.set_resume_state(key(), vec![1; 500]);
+    node.pass(Duration::ZERO);
+    assert!(node.archive.backlog_bytes() > 0);
+    node.restart();
+    assert_eq!(node.archive.resume_state(key()).unwrap().len(), 500);
+}
