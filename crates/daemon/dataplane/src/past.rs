@@ -58,7 +58,7 @@ pub struct Past {
 pub(crate) enum Stores {
     /// The flow history in memory and on disk.
     FlowHistory,
-    /// The same, and the archive where the flow history has recorded nothing.
+    /// The same, and the archive where the flow history has recorded nothing, or has left out flows.
     FlowHistoryOrArchive,
     HistoryOnDisk,
     /// The history on disk and the flow history on disk.

@@ -131,6 +131,8 @@ struct State {
     context_dropped_at: Option<Instant>,
     problem: Option<String>,
     resume_states: HashMap<TapKey, ResumeState>,
+    /// When `archive.json` was found to be damaged.
+    saved_damaged_at: Option<Instant>,
     /// When each resume state was found to be damaged.
     damaged_resume_states: HashMap<TapKey, Instant>,
 }
@@ -338,6 +340,14 @@ impl Archive {
         let forgotten = (key.is_none() && damaged.any(|at| at.elapsed() < DAMAGE_SHOWN_FOR)).then(|| {
             format!("a .resume file in {directory} was damaged, so the flows and contexts that were open at the last stop end there; check the disk")
         });
+        let unlisted = state
+            .saved_damaged_at
+            .filter(|at| at.elapsed() < DAMAGE_SHOWN_FOR);
+        let unlisted = unlisted.map(|_| {
+            format!(
+                "archive.json in {directory} was damaged, so earlier losses are not listed; check the disk"
+            )
+        });
         let cause = if key.is_some() {
             ArchiveCause::KeyMissing
         } else if stalled.is_some() || unreadable.is_some() {
@@ -352,6 +362,7 @@ impl Archive {
             state.problem.clone(),
             dropped,
             forgotten,
+            unlisted,
         ]
         .into_iter()
         .flatten()

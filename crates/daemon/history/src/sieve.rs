@@ -22,6 +22,8 @@ pub use answers::Answers;
 const MULTIPLE: i64 = 16;
 /// Unanswered flows may hold this fraction of the free budget.
 const UNANSWERED_SHARE: i64 = 4;
+/// Ended flows may hold this fraction of the whole budget. It is fixed, or a loud open flow would block quiet ended ones.
+const ENDED_SHARE: i64 = 3;
 /// The charges are in a count-min sketch, where each key has two of these counters.
 const COUNTERS: usize = 1 << 16;
 /// The budget refills in this many steps, so that whole conversations of a loud host follow each step.
@@ -59,7 +61,7 @@ impl Standing {
 /// A flow that gave way.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Refusal {
-    /// The host of the flow that was too loud. `None` if the whole budget or the share of unanswered flows was used up.
+    /// The host of the flow that was too loud. `None` if the whole budget or the share of its standing was used up.
     pub host: Option<IpAddr>,
 }
 
@@ -68,7 +70,8 @@ pub struct Sieve {
     pub budget: Budget,
     spent_bytes: u64,
     unanswered_bytes: u64,
-    /// Empty until half of the budget is spent for the first time.
+    ended_bytes: u64,
+    /// Empty until the first flow is judged.
     counters: Vec<u64>,
     seed: u64,
     refilled_ns: u64,
@@ -115,7 +118,11 @@ impl Sieve {
             return;
         }
         let share = self.share_left_after(passed);
-        let totals = [&mut self.spent_bytes, &mut self.unanswered_bytes];
+        let totals = [
+            &mut self.spent_bytes,
+            &mut self.unanswered_bytes,
+            &mut self.ended_bytes,
+        ];
         for bytes in totals.into_iter().chain(&mut self.counters) {
             *bytes = (*bytes as f64 * share) as u64;
         }
@@ -158,28 +165,39 @@ impl Sieve {
             self.counters[place] += bytes;
         }
         self.spent_bytes += bytes;
-        self.unanswered_bytes += if standing == Standing::Unanswered {
-            bytes
-        } else {
-            0
-        };
+        match standing {
+            Standing::Unanswered => self.unanswered_bytes += bytes,
+            Standing::Ended => self.ended_bytes += bytes,
+            Standing::Open | Standing::Answered => {}
+        }
         Ok(())
+    }
+
+    /// The bytes that all flows of a standing may still take.
+    fn room_of_standing(&self, standing: Standing) -> i64 {
+        let budget = self.budget.bytes.cast_signed();
+        let free = budget - self.spent_bytes.cast_signed();
+        match standing {
+            Standing::Unanswered => {
+                (free - UNANSWERED_SHARE * self.unanswered_bytes.cast_signed()) / (UNANSWERED_SHARE + 1)
+            }
+            Standing::Ended => free.min(budget / ENDED_SHARE - self.ended_bytes.cast_signed()),
+            Standing::Open | Standing::Answered => free,
+        }
     }
 
     /// Collects the keys of a flow, and checks that each has room for the cost.
     fn check_flow(&mut self, frame: &[u8], cost: i64, standing: Standing) -> Result<(), Refusal> {
-        let mut room = self.budget.bytes.cast_signed() - self.spent_bytes.cast_signed();
-        if standing == Standing::Unanswered {
-            room = (room - UNANSWERED_SHARE * self.unanswered_bytes.cast_signed()) / (UNANSWERED_SHARE + 1);
-        }
+        let mut room = self.room_of_standing(standing);
         let mut root = mix(self.seed, (standing == Standing::Unanswered).into());
         let conversation = Conversation::of(frame);
         // A sender can forge any flows inside its tunnel, so the ends of each tunnel are a level above those flows.
         for hosts in tunnel_ends(frame, &conversation) {
             root = mix(root, 2);
-            let rooms = hosts
-                .map(split)
-                .map(|[network, rest]| self.room_of(mix(mix(root, network), rest), room, MULTIPLE));
+            let rooms = hosts.map(split).map(|[network, rest]| {
+                let of_network = self.room_of(mix(root, network), room, MULTIPLE);
+                self.room_of(mix(mix(root, network), rest), of_network, MULTIPLE)
+            });
             room = rooms[0].min(rooms[1]);
         }
         if room < cost {
@@ -207,9 +225,14 @@ impl Sieve {
             if of_service.min(of_peer_port) < cost {
                 return Err(refusal(own));
             }
+            let of_peer = self.room_of(mix(host, peer), of_host, multiple);
             of_pair = of_pair
                 .min(self.room_of(mix(service, peer), of_service, multiple))
-                .min(self.room_of(mix(host, peer), of_host, multiple));
+                .min(self.room_of(
+                    mix(mix(host, peer), ports[0].min(ports[1]).into()),
+                    of_peer,
+                    multiple,
+                ));
         }
         // The end with the higher port is mostly the client, which has fewer other flows.
         let client = usize::from(ports[1] > ports[0]);

@@ -35,6 +35,13 @@ impl Snapshot {
         plain.map(Segment::period)
     }
 
+    /// The periods of the segments that have left out frames on purpose.
+    pub fn thinned(&self) -> impl Iterator<Item = Range<u64>> {
+        self.segments()
+            .filter(|segment| segment.cut_off() > 0)
+            .map(Segment::period)
+    }
+
     /// The end of the block that was written last.
     #[must_use]
     pub fn until_ns(&self) -> Option<u64> {

@@ -64,8 +64,8 @@ impl Subject {
     }
 }
 
-/// A subject with its retention and snaplen.
-type PlanKey = (Subject, u32, u32);
+/// A subject with its retention, its snaplen, and whether its alerts are minor.
+type PlanKey = (Subject, u32, u32, bool);
 type Pass = (Vec<(PlanKey, Excerpt)>, u64);
 
 /// The contexts that a tap has yet to store.
@@ -105,7 +105,6 @@ impl Contexts {
         let planned = PlannedEvent {
             time_ns,
             flow_from_ns: event.flow.start_ns.unwrap_or(time_ns),
-            is_severe: event.terms.rule.severity == TOP_PRIORITY,
         };
         let ArchiveTerms {
             retention_seconds,
@@ -113,18 +112,14 @@ impl Contexts {
             ..
         } = event.terms;
         let subjects = hosts.map(|side| Subject::of_host(addresses[side])).chain(pair);
-        let keys = subjects.map(|subject| (subject, retention_seconds, snaplen));
+        let is_minor = event.terms.rule.severity != TOP_PRIORITY;
+        let keys = subjects.map(|subject| (subject, retention_seconds, snaplen, is_minor));
         keys.filter(|key| !self.add_to_plan(*key, planned)).count() == 0
     }
 
     fn add_to_plan(&mut self, key: PlanKey, event: PlannedEvent) -> bool {
-        let (subject, retention_seconds, snaplen) = key;
-        let new = || SubjectPlan::new(subject, retention_seconds, snaplen);
-        let most = if event.is_severe {
-            MAX_SUBJECTS
-        } else {
-            MAX_SUBJECTS / 2
-        };
+        let ((.., is_minor), new) = (key, || SubjectPlan::of_key(key));
+        let most = if is_minor { MAX_SUBJECTS / 2 } else { MAX_SUBJECTS };
         (self.plans.len() < most || self.plans.contains_key(&key))
             && self.plans.entry(key).or_insert_with(new).add_event(event)
     }
@@ -189,7 +184,7 @@ impl Contexts {
         let excerpts = self.rounds.finish_pass(excerpts, bytes, now);
         let gaps = [&tap.outages, self.shunts.all()].concat();
         let deposit = |(key, excerpt): (PlanKey, Excerpt)| {
-            let ((_, retention_seconds, snaplen), plan) = (key, self.plans.get_mut(&key)?);
+            let ((_, retention_seconds, snaplen, _), plan) = (key, self.plans.get_mut(&key)?);
             Some(Deposit {
                 tap: tap.key,
                 terms: ArchiveTerms {
@@ -217,24 +212,19 @@ mod tests {
     #[test]
     fn event_beyond_either_limit_is_refused() {
         let mut contexts = Contexts::new(Arc::default(), true);
-        let key = |host: usize| {
+        let key = |host: usize, is_minor| {
             (
                 Subject::of_host(std::net::Ipv4Addr::from(host as u32).into()),
                 60,
                 0,
+                is_minor,
             )
         };
-        let (severe, half) = (PlannedEvent::at(0), MAX_SUBJECTS / 2);
-        let minor = PlannedEvent {
-            is_severe: false,
-            ..severe
-        };
-        assert!((0..half).all(|host| contexts.add_to_plan(key(host), minor)));
-        assert!(!contexts.add_to_plan(key(half), minor));
-        assert!((half..MAX_SUBJECTS).all(|host| contexts.add_to_plan(key(host), severe)));
-        assert!(!contexts.add_to_plan(key(MAX_SUBJECTS), severe));
-        let hourly =
-            (1..).take_while(|hour| contexts.add_to_plan(key(0), PlannedEvent::at(hour * 3_600_000_000_000)));
+        let mut add = |host, is_minor, ns| contexts.add_to_plan(key(host, is_minor), PlannedEvent::at(ns));
+        let half = MAX_SUBJECTS / 2;
+        assert!((0..half).all(|host| add(host, true, 0)) && !add(half, true, 0));
+        assert!((0..half).all(|host| add(host, false, 0)) && !add(half, false, 0));
+        let hourly = (1..).take_while(|hour| add(0, false, hour * 3_600_000_000_000));
         assert_eq!(hourly.take(100).count(), 63);
     }
 

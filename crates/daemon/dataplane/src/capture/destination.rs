@@ -216,6 +216,7 @@ impl Destination {
         let window = from_ns..ending.at_ns.max(from_ns);
         let closing = statistics::block(self.measured, window, &balance, disk.as_ref(), clock_source);
         self.file.append(&closing);
+        self.file.end_flushes();
         let failure = self.file.failure().map(str::to_owned);
         let ended = Ended {
             stop_reason: failure.as_ref().map_or(ending.reason, |_| StopReason::Error),

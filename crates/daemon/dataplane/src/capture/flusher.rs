@@ -4,48 +4,50 @@
 use std::fs::File;
 use std::io;
 use std::sync::mpsc::{RecvTimeoutError, Sender, channel};
-use std::sync::{Arc, OnceLock};
+use std::thread::JoinHandle;
 use std::time::Duration;
 
 use crate::worker::init_file_thread;
 
 const INTERVAL: Duration = Duration::from_secs(1);
 
-/// The thread ends when this is dropped.
+/// The thread ends when this is dropped, and at its first error.
 pub(super) struct Flusher {
-    _running: Sender<()>,
-    /// The kernel reports a failed write-back only once, so whoever flushes the file later would not learn of it.
-    failure: Arc<OnceLock<io::Error>>,
+    running: Sender<()>,
+    thread: JoinHandle<io::Result<()>>,
 }
 
 impl Flusher {
     /// `None` for a pipe or a device, and if no thread can be created.
     pub fn start(file: &File) -> Option<Self> {
         let file = file.metadata().ok()?.is_file().then(|| file.try_clone().ok())??;
-        let ((running, ended), failure) = (channel(), Arc::<OnceLock<io::Error>>::default());
-        let failed = Arc::clone(&failure);
+        let (running, ended) = channel();
         let flush = move || {
             init_file_thread();
             while ended.recv_timeout(INTERVAL) == Err(RecvTimeoutError::Timeout) {
-                // Some file systems cannot flush at all.
-                if let Err(error) = file.sync_data()
-                    && error.kind() != io::ErrorKind::InvalidInput
-                {
-                    let _ = failed.set(error);
+                match file.sync_data() {
+                    // Some file systems cannot flush at all.
+                    Err(error) if error.kind() == io::ErrorKind::InvalidInput => break,
+                    flushed => flushed?,
                 }
             }
+            Ok(())
         };
-        std::thread::Builder::new()
+        let thread = std::thread::Builder::new()
             .name("trawl-flusher".into())
             .spawn(flush)
             .ok()?;
-        Some(Self {
-            _running: running,
-            failure,
-        })
+        Some(Self { running, thread })
     }
 
-    pub fn failure(&self) -> Option<&io::Error> {
-        self.failure.get()
+    pub fn has_ended(&self) -> bool {
+        self.thread.is_finished()
+    }
+
+    /// Waits for a flush that is under way, and returns the error of any. The kernel reports a failed write-back only once,
+    /// so whoever flushes the file later would not learn of it.
+    pub fn end(self) -> io::Result<()> {
+        drop(self.running);
+        self.thread.join().unwrap_or(Ok(()))
     }
 }

@@ -54,6 +54,13 @@ impl OutputFile {
         self.flusher = Flusher::start(&self.file);
     }
 
+    /// Ends those flushes. The file fails if one of them has.
+    pub fn end_flushes(&mut self) {
+        if let Some(Err(error)) = self.flusher.take().map(Flusher::end) {
+            self.fail(format!("flushing the output failed: {error}"));
+        }
+    }
+
     /// Bytes in the file.
     pub fn length(&self) -> u64 {
         self.written
@@ -187,8 +194,8 @@ impl OutputFile {
             let _ = self.file.set_len(self.written);
             return false;
         }
-        if let Some(error) = self.flusher.as_ref().and_then(Flusher::failure) {
-            self.fail(format!("flushing the output failed: {error}"));
+        if self.flusher.as_ref().is_some_and(Flusher::has_ended) {
+            self.end_flushes();
         }
         self.checksum = checksum;
         self.written += bytes.len() as u64;

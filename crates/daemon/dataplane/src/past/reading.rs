@@ -101,7 +101,8 @@ impl Reading<'_> {
         let spans = self.flow_ring.spans(on_disk.clone());
         let starts_on_disk = Periods::from_iter(unstored(&self.flow_ring, &on_disk).cut_from(spans));
         if self.wants_only_starts {
-            let recorded = Periods::from_iter(starts_on_disk.iter().chain([in_memory.clone()]));
+            let unthinned = Periods::from_iter(self.flow_ring.thinned()).cut_from(starts_on_disk.iter());
+            let recorded = Periods::from_iter(unthinned.into_iter().chain([in_memory.clone()]));
             archived = recorded.cut_from(archived.iter()).into_iter().collect();
         }
         let mut merge = Merge {

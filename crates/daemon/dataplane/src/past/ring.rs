@@ -106,7 +106,12 @@ impl Source for RingSource<'_> {
             (false, true) => recorded.whole.extend(stored),
             (_, false) => recorded.starts.extend(stored),
         }
-        if let Some(keys) = step.keys().filter(|_| step.is_cut && !has_all_frames) {
+        if let Some(keys) = step
+            .keys()
+            .filter(|_| step.is_cut && !has_all_frames && !period.is_empty())
+        {
+            // A mark of bulk that gave way stood for the rest of its second.
+            let period = period.start..whole_second(period.end - 1).end;
             recorded.gave_way.insert(period.clone());
             merge.selector.note_gave_way(&period, keys);
         }

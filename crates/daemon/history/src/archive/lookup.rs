@@ -42,7 +42,7 @@ pub struct StoredContext {
     pub parts: Vec<FlowPart>,
     /// False if a part was stored without encryption.
     pub is_authenticated: bool,
-    /// The periods in which evicted parts began, of any context of the tap.
+    /// The periods in which evicted parts began, of the context of any severe alert of the tap.
     pub evicted: Vec<Range<u64>>,
 }
 

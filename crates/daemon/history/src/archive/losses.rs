@@ -79,13 +79,15 @@ impl Losses {
         evicted.filter_map(until_ns).collect()
     }
 
-    /// The periods in which the evicted parts of a tap's contexts began.
+    /// The periods in which the evicted parts of the contexts of a tap's severe alerts began.
     pub fn evicted_contexts(&self, tap: TapKey) -> Vec<Range<u64>> {
         let own = self
             .0
             .iter()
             .filter(|known| known.tap == tap && known.is_evicted_context());
-        own.map(|known| known.loss.period.from_ns..known.loss.period.until_ns)
+        let severe = own.filter(|known| known.loss.rule == Some(ArchiveRule::CONTEXT));
+        severe
+            .map(|known| known.loss.period.from_ns..known.loss.period.until_ns)
             .collect()
     }
 
@@ -106,7 +108,7 @@ impl Losses {
                     ..known.loss
                 }),
         );
-        own.sort_by_key(|loss| Reverse(loss.period.until_ns));
+        own.sort_by_key(|loss| (loss.rule.is_none(), Reverse(loss.period.until_ns)));
         let mut listed: Vec<ArchiveLoss> = Vec::new();
         for loss in own {
             let has_room = listed.len() < ArchiveStatus::MAX_LOSSES - CAUSES;

@@ -38,6 +38,10 @@ impl SavedState {
         }
     }
 
+    pub fn exists(directory: &Path) -> bool {
+        directory.join(FILE).exists()
+    }
+
     pub fn write(&self, directory: &Path) -> io::Result<()> {
         let mut file = serde_json::to_value(self)?;
         file["version"] = FORMAT_VERSION.into();

@@ -5,6 +5,7 @@ const BUDGET: Budget = Budget {
     bytes: 64 << 20,
     refill_time: Duration::from_secs(1000),
 };
+const FLOW: u64 = 7 << 48 | 7 << 32;
 const VICTIM: u32 = 0xc000_0201;
 
 type End = (u32, u16);
@@ -121,15 +122,15 @@ fn only_a_flow_whose_sides_have_both_spoken_lately_is_answered() {
         (server, client, 0x12),
         (client, server, 0x10),
     ] {
-        answers.observe(7 << 48, &segment(from, to, flags));
+        answers.observe(FLOW, &segment(from, to, flags));
     }
-    answers.observe(7 << 48, &segment(server, client, 0x14));
-    assert!(!answers.has(7 << 48));
+    answers.observe(FLOW, &segment(server, client, 0x14));
+    assert!(!answers.has(FLOW));
     answers.advance(2 * SECOND_NS);
-    answers.observe(7 << 48, &frame(server, client));
-    assert!(answers.has(7 << 48) && !answers.has(8 << 48));
+    answers.observe(FLOW, &frame(server, client));
+    assert!(answers.has(FLOW) && !answers.has(FLOW + (1 << 32)));
     answers.advance(4 * SECOND_NS);
-    assert!(!answers.has(7 << 48));
+    assert!(!answers.has(FLOW));
 }
 
 #[test]
@@ -153,4 +154,34 @@ fn loud_host_loses_its_ended_flows_first_and_blocks_none_of_a_quiet_one() {
         sieve.take(&frame((VICTIM, 40_000), (2, 443)), 4096, Standing::Ended),
         Ok(())
     );
+}
+
+#[test]
+fn flood_in_both_directions_makes_no_flow_answered_and_displaces_no_answered_one() {
+    let (frames, mut answers) = ([frame((1, 1), (2, 2)), frame((2, 2), (1, 1))], Answers::default());
+    frames.iter().for_each(|frame| answers.observe(FLOW, frame));
+    let hashes = || (0..1_000_000).map(|number| mix(mix(1, number), 2));
+    for (hash, frame) in hashes().zip(frames.iter().cycle()) {
+        answers.observe(hash, frame);
+    }
+    assert!(answers.has(FLOW) && hashes().filter(|hash| answers.has(*hash)).count() < 1000);
+}
+
+#[test]
+fn forged_tunnels_count_for_their_network() {
+    let forged = |n| {
+        tunneled(
+            [anyone(n).0, 0x0a00_0000 + n % 256],
+            &frame(anyone(n), anyone(n + 7)),
+        )
+    };
+    check_flood(Standing::Answered, forged, |n| frame(anyone(n), (VICTIM, 22)));
+}
+
+#[test]
+fn loud_peer_keeps_its_flows_to_a_quiet_service() {
+    let flood = |n| frame((0xcb00_7109, anyone(n).1), (VICTIM, 80 + n as u16 % 5));
+    check_flood(Standing::Answered, flood, |n| {
+        frame((0xcb00_7109, anyone(n).1), (VICTIM, 22))
+    });
 }

@@ -253,8 +253,8 @@ impl FlowHistory {
                 break;
             };
             let terms = state.terms_for(&whole);
-            let later = long_tier
-                .needs_answers(terms)
+            let later = terms
+                .takes_ended_flows
                 .then(|| state.unobserved(&long_tier, whole.last_ns));
             drop(state);
             if let Some(later) = later {

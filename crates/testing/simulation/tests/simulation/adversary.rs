@@ -212,7 +212,7 @@ impl Site {
                 }
                 Attack::TinyFlowsFromFew => drop(self.connect(anyone(n % 8), VICTIM, 22, 1)),
                 Attack::TinyFlowsFromMany => drop(self.connect(anyone(n), VICTIM, 80, 1)),
-                Attack::MinorAlerts if is_near_alert && n % 8 == 0 => {
+                Attack::MinorAlerts if is_near_alert && n.is_multiple_of(8) => {
                     let hosts = self.open(tuple(anyone(n), VICTIM, [port(n), 80]), 10);
                     self.raise_minor(hosts.conversation);
                 }

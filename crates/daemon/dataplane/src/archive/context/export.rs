@@ -69,7 +69,6 @@ pub fn read_context(
     let event = PlannedEvent {
         time_ns: *time_ns,
         flow_from_ns,
-        is_severe: true,
     };
     for subject in subjects {
         // A part is indexed by its beginning, and is a little longer than one side at most.

@@ -96,7 +96,6 @@ pub(super) struct PlannedEvent {
     /// The middle of its context.
     pub time_ns: u64,
     pub flow_from_ns: u64,
-    pub is_severe: bool,
 }
 
 #[cfg(test)]
@@ -105,7 +104,6 @@ impl PlannedEvent {
         Self {
             time_ns,
             flow_from_ns: time_ns,
-            is_severe: true,
         }
     }
 }
@@ -130,10 +128,10 @@ pub(in crate::archive) struct SubjectPlan {
     /// The periods that were read.
     read: Vec<Range<u64>>,
     is_server: bool,
-    /// When the flows of its newest alerts began, in ascending order.
+    /// The latest starts of the alerts' flows, in ascending order.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     flow_starts_ns: Vec<u64>,
-    /// Whether none of its alerts is severe.
+    /// Whether the plan is for alerts that are not severe. Those share no plan with severe ones.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     is_minor: bool,
 }
@@ -148,7 +146,14 @@ impl SubjectPlan {
             read: Vec::new(),
             is_server: false,
             flow_starts_ns: Vec::new(),
-            is_minor: true,
+            is_minor: false,
+        }
+    }
+
+    pub(super) fn of_key((subject, retention_seconds, snaplen, is_minor): PlanKey) -> Self {
+        Self {
+            is_minor,
+            ..Self::new(subject, retention_seconds, snaplen)
         }
     }
 
@@ -166,14 +171,14 @@ impl SubjectPlan {
     }
 
     pub(super) fn key(&self) -> PlanKey {
-        (self.subject, self.retention_seconds, self.snaplen)
+        (self.subject, self.retention_seconds, self.snaplen, self.is_minor)
     }
 
     pub(super) fn is_severe(&self) -> bool {
         !self.is_minor
     }
 
-    /// The rule under which its parts are stored.
+    /// The rule under which the plan's parts are stored.
     pub(super) fn rule(&self) -> ArchiveRule {
         if self.is_minor {
             ArchiveRule::MINOR_CONTEXT
@@ -189,7 +194,6 @@ impl SubjectPlan {
     /// Returns `false` if it has too many events already.
     pub(super) fn add_event(&mut self, event: PlannedEvent) -> bool {
         let (ns, is_full) = (event.time_ns, self.groups.len() >= MAX_GROUPS);
-        self.is_minor &= !event.is_severe;
         if let Err(place) = self.flow_starts_ns.binary_search(&event.flow_from_ns) {
             self.flow_starts_ns.insert(place, event.flow_from_ns);
             self.flow_starts_ns

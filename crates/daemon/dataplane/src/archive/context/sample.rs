@@ -268,7 +268,7 @@ impl Sample {
         let mut ranks = vec![DROPPED; self.flows.len()];
         let (mut service_flows, mut service_bytes, mut peer_bytes) =
             (Tally::new(), Tally::new(), Tally::new());
-        let mut probe_bytes = 0;
+        let (mut probe_bytes, mut unanswered_bytes) = (0, 0);
         for place in self.in_turns() {
             let (known, bytes) = (&self.flows[place], flow_bytes[place]);
             let service = known.service();
@@ -284,6 +284,11 @@ impl Sample {
                 }
             } else if !is_sampled || service_flows.add(service, 1) < self.request.max_service_flows() {
                 ranks[place] = service_bytes.get(&service).max(peer_bytes.get(&known.peer()));
+                // Anyone can forge unanswered flows, so all of them together count as one more service.
+                if !known.is_answered() {
+                    ranks[place] = ranks[place].max(unanswered_bytes);
+                    unanswered_bytes += bytes.min(MAX_LEADING_BYTES);
+                }
                 service_bytes.add(service, bytes.min(MAX_LEADING_BYTES));
                 peer_bytes.add(known.peer(), bytes.min(MAX_LEADING_BYTES));
             }

@@ -84,3 +84,12 @@ fn resume_state_does_not_wait_for_a_storm_of_minor_flows() {
     node.restart();
     assert_eq!(node.archive.resume_state(key()).unwrap().len(), 500);
 }
+
+#[test]
+fn cut_state_file_is_a_problem() {
+    let mut node = Node::new();
+    node.store(SEVERE, 1..2, 300);
+    truncate(&node.settings.directory.join("archive.json"), 10);
+    node.restart();
+    assert!(node.has(1) && node.problem().contains("archive.json"));
+}

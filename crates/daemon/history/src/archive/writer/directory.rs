@@ -4,7 +4,7 @@ use std::fs::{self, File};
 use std::io;
 use std::os::unix::fs::MetadataExt;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use trawl_control::ArchiveLossCause;
 
@@ -78,7 +78,10 @@ impl Writer {
             self.archive.state.lock().saved = saved;
         } else if let Some(newest) = groups.iter().map(|group| group.begun_at()).max() {
             tracing::warn!(directory = %path.display(), "archive.json is missing or damaged; flows may expire late, and earlier losses are not listed");
-            self.archive.state.lock().saved.clock = RetentionClock::new(newest, wall);
+            // A kill can come between the first segment and the first save, so only a file that exists is damaged.
+            let damaged_at = SavedState::exists(path).then(Instant::now);
+            let mut state = self.archive.state.lock();
+            (state.saved.clock, state.saved_damaged_at) = (RetentionClock::new(newest, wall), damaged_at);
         }
         for group in groups {
             let names = SegmentName::list(&path.join(group.to_string())).unwrap_or_else(|error| {

@@ -12,7 +12,7 @@ use trawl_history::sieve::{Answers, Budget, Sieve, Standing};
 use super::chunk::{Chunk, Record, whole_second};
 use super::retained::RetainedFlows;
 
-/// With a burst of a quarter of the tier, the tier reaches at least three times as far back.
+/// The budget is a quarter of the tier, so the tier reaches back for at least three times this time.
 const REFILL_TIME: Duration = Duration::from_secs(240);
 
 #[derive(Debug, Default)]
@@ -52,11 +52,6 @@ impl LongTier {
         }
     }
 
-    /// Whether [`Self::reduce`] needs the answers in later chunks.
-    pub fn needs_answers(&self, terms: Terms) -> bool {
-        terms.takes_ended_flows && self.sieve.is_tight()
-    }
-
     /// The time up to which the answers of a queue are known.
     pub fn observed_ns(&self, queue: usize) -> u64 {
         self.observed_ns.get(queue).copied().unwrap_or(0)
@@ -92,12 +87,25 @@ impl LongTier {
             flows.extend((place == flows.len()).then_some((record, 0)));
             flows[place].1 += record.size();
         }
-        let (mut fates, mut has_broken_flow) = (vec![Fate::Kept; flows.len()], false);
-        if !self.sieve.take_all(flows.iter().map(|(_, bytes)| bytes).sum()) {
-            for (fate, (first, bytes)) in fates.iter_mut().zip(&flows) {
-                *fate = self.judge(first, *bytes, terms, &is_open);
-                has_broken_flow |= *fate == Fate::Dropped && self.retained.has(first.hash);
-            }
+        let standings = Vec::from_iter(
+            flows
+                .iter()
+                .map(|(first, _)| self.standing(first.hash, terms, &is_open)),
+        );
+        let is_open_or_kept = |standing: Standing| matches!(standing, Standing::Open | Standing::Answered);
+        let open = flows
+            .iter()
+            .zip(&standings)
+            .filter(|(_, standing)| is_open_or_kept(**standing));
+        let has_room_for_open = self.sieve.take_all(open.map(|((_, bytes), _)| bytes).sum());
+        let (mut fates, mut has_broken_flow) = (Vec::new(), false);
+        for ((first, bytes), standing) in flows.iter().zip(standings) {
+            let fate = match has_room_for_open && is_open_or_kept(standing) {
+                true => Fate::Kept,
+                false => self.judge(first, *bytes, standing),
+            };
+            has_broken_flow |= fate == Fate::Dropped && standing == Standing::Answered;
+            fates.push(fate);
         }
         for ((first, _), _) in flows
             .iter()
@@ -117,21 +125,24 @@ impl LongTier {
         (part, has_broken_flow)
     }
 
-    fn judge(&mut self, first: &Record<'_>, bytes: u64, terms: Terms, is_open: impl Fn(u64) -> bool) -> Fate {
-        let is_retained = self.retained.has(first.hash);
-        let standing = if is_retained {
+    /// [`Standing::Answered`] stands for a flow of which the tier has earlier frames.
+    fn standing(&self, hash: u64, terms: Terms, is_open: impl Fn(u64) -> bool) -> Standing {
+        if self.retained.has(hash) {
             Standing::Answered
-        } else if terms.takes_ended_flows && !self.answers.has(first.hash) {
+        } else if terms.takes_ended_flows && !self.answers.has(hash) {
             Standing::Unanswered
-        } else if is_open(first.hash) {
+        } else if is_open(hash) {
             Standing::Open
         } else {
             Standing::Ended
-        };
+        }
+    }
+
+    fn judge(&mut self, first: &Record<'_>, bytes: u64, standing: Standing) -> Fate {
         let mut takes = |bytes, standing| self.sieve.take(first.frame.bytes, bytes, standing).is_ok();
         if takes(bytes, standing) {
             Fate::Kept
-        } else if is_retained && takes(first.as_mark().size(), Standing::Unanswered) {
+        } else if standing == Standing::Answered && takes(first.as_mark().size(), Standing::Unanswered) {
             Fate::Marked { until_ns: 0 }
         } else {
             Fate::Dropped

@@ -136,6 +136,13 @@ fn tiny_answered_flows_take_no_room_from_the_steps() {
 }
 
 #[test]
+fn forged_flows_of_several_packets_take_no_room_from_the_steps() {
+    check_steps(|read, ns, n| {
+        (0..3).for_each(|_| read.send(ns, (stranger(n), 60_000), (HOST, n as u16), ACK, 0));
+    });
+}
+
+#[test]
 fn context_with_room_has_everything_and_no_gap() {
     let mut read = Read::after();
     for number in 0..200 {
