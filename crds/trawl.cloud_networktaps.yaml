@@ -1385,6 +1385,7 @@ spec:
                               type: integer
                             gaveWay:
                               description: "Which flows have given way to the limit on writes in the last 20 minutes; at most 256 characters. Absent: none."
+                              maxLength: 256
                               type: string
                             limitBytes:
                               description: Maximum disk space that it may use, in bytes.

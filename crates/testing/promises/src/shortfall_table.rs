@@ -244,13 +244,13 @@ fn condition_tile_and_reader_agree_on_what_is_a_fault() {
 
 #[test]
 fn status_tells_the_flow_from_other_flows_and_the_context() {
-    use OmissionCause::{NoRoomForOtherFlows, OnlyOtherFlowStarts};
+    use OmissionCause::{Evicted, NoRoomForOtherFlows, OnlyOtherFlowStarts};
     for cause in Cause::all() {
         for origin in origins(cause).iter().filter(|origin| **origin != Origin::Manual) {
             let mut capture = Capture::whole(*origin);
             inject(cause, &mut capture);
             let spares_flow = match cause {
-                Cause::Omitted(cause) => [NoRoomForOtherFlows, OnlyOtherFlowStarts].contains(&cause),
+                Cause::Omitted(cause) => [NoRoomForOtherFlows, OnlyOtherFlowStarts, Evicted].contains(&cause),
                 Cause::ContextGap(_) | Cause::ContextNotEnded => true,
                 Cause::BeganLate => *origin == Origin::Policy,
                 _ => false,

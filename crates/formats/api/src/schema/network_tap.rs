@@ -269,6 +269,7 @@ fn status(status: &mut SchemaNode<'_>) {
         "problems.[].message",
         "diskHistory.problem",
         "flowHistory.disk.problem",
+        "flowHistory.disk.gaveWay",
         "archive.problem",
         "search.problem",
         "search.lastLossReason",
