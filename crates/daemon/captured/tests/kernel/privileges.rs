@@ -6,19 +6,22 @@ use crate::support::*;
 const FOUR: u64 = 1 << 12 | 1 << 13 | 1 << 14 | 1 << 39;
 const NAMES: [&str; 4] = ["net_raw", "net_admin", "bpf", "ipc_lock"];
 
-/// A capability set in every thread of a process.
-fn sets(process: u32, set: &str) -> Vec<u64> {
+/// A capability set in every thread of a process, with the name of the thread.
+fn named_sets(process: u32, set: &str) -> Vec<(String, u64)> {
     let threads = std::fs::read_dir(format!("/proc/{process}/task")).unwrap();
     let read = |thread: std::fs::DirEntry| {
         let status = std::fs::read_to_string(thread.path().join("status")).unwrap();
-        let line = status
-            .lines()
-            .find_map(|line| line.strip_prefix(set))
-            .unwrap()
-            .to_owned();
-        u64::from_str_radix(line.trim_start_matches(':').trim(), 16).unwrap()
+        let field = |name: &str| {
+            let line = status.lines().find_map(|line| line.strip_prefix(name)).unwrap();
+            line.trim_start_matches(':').trim().to_owned()
+        };
+        (field("Name"), u64::from_str_radix(&field(set), 16).unwrap())
     };
     threads.map(|t| read(t.unwrap())).collect()
+}
+
+fn sets(process: u32, set: &str) -> Vec<u64> {
+    Vec::from_iter(named_sets(process, set).into_iter().map(|(_, set)| set))
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -35,19 +38,17 @@ async fn daemon_keeps_four_capabilities_and_can_gain_none() {
             .unwrap();
         let process = daemon.0.id();
         for set in ["CapEff", "CapPrm"] {
-            // A writer does without any; every other thread has the four and no more.
-            blocking::until_true("the writer has given up what it had", || {
-                sets(process, set).contains(&0)
+            // The threads of a capture's file have none. Every other thread has the four and no more.
+            blocking::until_true("the writer and the flusher have given up what they had", || {
+                sets(process, set).iter().filter(|s| **s == 0).count() >= 2
             });
-            let threads = sets(process, set);
-            assert!(
-                threads.iter().all(|s| *s == FOUR || *s == 0),
-                "{set}: {threads:x?}"
-            );
+            let mut others = named_sets(process, set);
+            others.retain(|(_, set)| *set != FOUR);
+            others.sort();
             assert_eq!(
-                threads.iter().filter(|s| **s == 0).count(),
-                1,
-                "{set}: {threads:x?}"
+                others,
+                [("trawl-flusher".into(), 0), ("trawl-writer".into(), 0)],
+                "{set}"
             );
         }
         assert!(sets(process, "CapBnd").iter().all(|s| *s == FOUR));

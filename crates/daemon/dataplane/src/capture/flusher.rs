@@ -45,7 +45,7 @@ impl Flusher {
     }
 
     /// Waits for a flush that is under way, and returns the error of any. The kernel reports a failed write-back only once,
-    /// so whoever flushes the file later would not learn of it.
+    /// so a later flush of the file would succeed.
     pub fn end(self) -> io::Result<()> {
         drop(self.running);
         self.thread.join().unwrap_or(Ok(()))
