@@ -9,6 +9,7 @@ mod intake;
 pub mod logs;
 #[cfg(feature = "managed")]
 pub mod managed;
+pub mod mutes;
 #[cfg(feature = "managed")]
 mod note;
 pub mod settings;

@@ -236,7 +236,7 @@ impl<W: Write> Records<W> {
         match self.normalizer.normalize(format, bytes, now) {
             Ok(Normalized::Observation(mut observation)) => {
                 let payload = self.normalizer.take_payload();
-                if mutes::is_muted(&self.state.mutes, &observation) {
+                if crate::mutes::is_muted(&self.state.mutes, &observation) {
                     self.normalizer.counters = counters;
                     return;
                 }

@@ -18,6 +18,8 @@ pub mod tasks;
 mod timing;
 mod zeek;
 
+use std::path::Path;
+
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use trawl_config::pods::{Analyzer, AnalyzerSpec};
@@ -30,6 +32,8 @@ use crate::note::Note;
 use content::ContentState;
 pub use context::{AlertState, Context, Link};
 use control::Control;
+pub use feed::name as feed_name;
+pub use monitor::LAYER_PENDING;
 use program::Program;
 pub use report::AnalyzerReport;
 use site::SiteLayer;
@@ -59,31 +63,11 @@ pub async fn run(
         stop.cancelled().await;
         return Ok(());
     }
-    let (publish_content, content) = watch::channel(ContentState::default());
+    let content = watch::Sender::new(ContentState::default());
     let (publish_logs, logs) = watch::channel(LogState::default());
     let terminated = CancellationToken::new();
     // Ends the thread of the reader when this future is dropped.
     let _terminated = terminated.drop_guard_ref();
-
-    let (pod, analyzer, volumes, stopping) = (
-        context.spec.clone(),
-        spec.clone(),
-        context.volumes.clone(),
-        stop.clone(),
-    );
-    let timing = context.timing;
-    let refresh = on_thread(async move || {
-        stopping
-            .run_until_cancelled(content::run(
-                &pod,
-                &analyzer,
-                &volumes,
-                timing,
-                site,
-                &publish_content,
-            ))
-            .await;
-    });
 
     let state = state_directory(&context.spec, &context.volumes);
     let cursors = state.join(format!("{name}-cursors.json"));
@@ -109,17 +93,68 @@ pub async fn run(
             mounted_workers().join(number.to_string()),
         );
     }
-    let (versions, complete) = (content.clone(), terminated.clone());
+    let (versions, complete) = (content.subscribe(), terminated.clone());
     let read = tokio::task::spawn_blocking(move || {
         reader.run(|| versions.borrow().version.clone(), &publish_logs, &complete)
     });
 
-    let control = Control::new(context, Program::new(spec, &context.volumes), content, logs);
-    tokio::try_join!(
-        refresh,
-        then_cancel(control.run(&report, stop), &terminated),
-        async { Ok(read.await??) }
-    )?;
+    let program = Program::new(spec, &context.volumes);
+    let controlled = control(context, program, site, content, logs, report, stop);
+    tokio::try_join!(async { then_cancel(controlled, &terminated).await? }, async {
+        Ok(read.await??)
+    })?;
+    Ok(())
+}
+
+/// Like [`run`], for a caller that reads and rotates the logs itself, and publishes their state in `logs`. The supervisor
+/// runs its commands in `scratch`.
+///
+/// # Errors
+/// The refresh of the content panics.
+pub async fn run_without_reader(
+    context: &Context,
+    spec: &AnalyzerSpec,
+    scratch: &Path,
+    site: watch::Receiver<SiteLayer>,
+    logs: watch::Receiver<LogState>,
+    report: watch::Sender<AnalyzerReport>,
+    stop: &CancellationToken,
+) -> anyhow::Result<()> {
+    let mut program = Program::new(spec, &context.volumes);
+    program.scratch = scratch.into();
+    control(
+        context,
+        program,
+        site,
+        watch::Sender::default(),
+        logs,
+        report,
+        stop,
+    )
+    .await
+}
+
+/// Refreshes the content, and keeps the analyzer running with it, until `stop`.
+async fn control(
+    context: &Context,
+    program: Program,
+    site: watch::Receiver<SiteLayer>,
+    content: watch::Sender<ContentState>,
+    logs: watch::Receiver<LogState>,
+    report: watch::Sender<AnalyzerReport>,
+    stop: &CancellationToken,
+) -> anyhow::Result<()> {
+    let control = Control::new(context, program.clone(), content.subscribe(), logs);
+    let (pod, volumes, timing) = (context.spec.clone(), context.volumes.clone(), context.timing);
+    let stopping = stop.clone();
+    let refresh = on_thread(async move || {
+        let refresh = content::run(&pod, program, &volumes, timing, site, &content);
+        stopping.run_until_cancelled(refresh).await;
+    });
+    tokio::try_join!(refresh, async {
+        control.run(&report, stop).await;
+        Ok(())
+    })?;
     Ok(())
 }
 

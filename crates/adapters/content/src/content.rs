@@ -12,7 +12,11 @@ use trawl_config::analyzers::{ContentSettings, Upstream};
 use crate::layer::LayerWriter;
 use crate::rules::{self, SkippedRule};
 use crate::store::{Applied, Checked, Store, StoredLayer};
-use crate::{ContentError, archive, overlay, tree};
+use crate::{ContentError, tree};
+#[cfg(feature = "download")]
+use crate::{archive::fetch as download_archive, overlay::fetch as download_overlay};
+#[cfg(not(feature = "download"))]
+use {refuse_download as download_archive, refuse_download as download_overlay};
 
 /// The subdirectory that the analyzer runs with.
 pub const CURRENT: &str = "current";
@@ -381,7 +385,8 @@ impl<A: Analyzer> Content<A> {
 
     async fn fetch_overlay(&mut self) -> Result<(), ContentError> {
         if let (Some(reference), None) = (&self.sources.overlay, &self.overlay) {
-            let fetch = async |layer: &mut LayerWriter| overlay::fetch(reference, &self.sources, layer).await;
+            let fetch =
+                async |layer: &mut LayerWriter| download_overlay(reference, &self.sources, layer).await;
             self.overlay = Some(self.fetch_layer(reference.clone(), fetch).await?);
         }
         Ok(())
@@ -410,7 +415,7 @@ impl<A: Analyzer> Content<A> {
                     let copied = layer.copy_directory(Path::new(path));
                     copied.map_err(|error| ContentError::Invalid(format!("{path}: {error}")))
                 }
-                Upstream::Archive(archive) => archive::fetch(archive, settings, layer).await,
+                Upstream::Archive(archive) => download_archive(archive, settings, layer).await,
                 Upstream::SuricataUpdate { arguments } => {
                     // Its arguments can name files of the upper layers.
                     self.stage(&[None, self.overlay.clone(), self.site.clone()])?;
@@ -435,6 +440,11 @@ impl<A: Analyzer> Content<A> {
         fetched.map_err(|_| ContentError::Download("timed out after 10 minutes".into()))??;
         self.store.commit_layer(source)
     }
+}
+
+#[cfg(not(feature = "download"))]
+async fn refuse_download<S: ?Sized, T>(_: &S, _: &T, _: &mut LayerWriter) -> Result<(), ContentError> {
+    Err(ContentError::Invalid("this program has no HTTP client".into()))
 }
 
 fn source_name(upstream: &Upstream) -> String {

@@ -1,4 +1,3 @@
-use std::error::Error;
 use std::io;
 
 /// Why a layer cannot be used. Messages say what to do, and hold no URL: those of rule vendors contain licence keys.
@@ -26,6 +25,7 @@ pub enum ContentError {
     Proxy(String),
     #[error("its SHA-256 is not the pinned one; it is corrupt or has changed")]
     HashMismatch,
+    #[cfg(feature = "download")]
     #[error("its signature is not valid for the pinned key: {0}")]
     Signature(#[from] minisign_verify::Error),
     #[error("{0}")]
@@ -34,14 +34,16 @@ pub enum ContentError {
     Io(#[from] io::Error),
 }
 
+#[cfg(feature = "download")]
 impl From<reqwest::Error> for ContentError {
     fn from(error: reqwest::Error) -> Self {
         Self::download(&error.without_url())
     }
 }
 
+#[cfg(feature = "download")]
 impl ContentError {
-    pub(crate) fn download(error: &dyn Error) -> Self {
+    pub(crate) fn download(error: &dyn std::error::Error) -> Self {
         let causes = std::iter::successors(Some(error), |error| (*error).source());
         let texts: Vec<_> = causes.map(ToString::to_string).collect();
         let cause = texts.last().cloned().unwrap_or_default();

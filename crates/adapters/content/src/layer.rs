@@ -75,6 +75,7 @@ impl LayerWriter {
     }
 
     /// A file without a name on the same disk.
+    #[cfg(feature = "download")]
     pub(crate) fn temporary_file(&self) -> io::Result<File> {
         tempfile::tempfile_in(&self.root)
     }

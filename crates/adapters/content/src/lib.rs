@@ -5,12 +5,15 @@
 //! blocking calls, so it needs a thread of its own.
 #![forbid(unsafe_code)]
 
+#[cfg(feature = "download")]
 mod archive;
 mod content;
+#[cfg(feature = "download")]
 mod download;
 mod error;
 pub mod layer;
 pub mod network;
+#[cfg(feature = "download")]
 mod overlay;
 pub mod rules;
 mod store;

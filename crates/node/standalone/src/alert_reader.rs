@@ -6,6 +6,7 @@
 use std::time::{Duration, Instant};
 
 use anyhow::Context as _;
+use jiff::Timestamp;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::JoinHandle;
 use trawl_config::pods::ObjectIdentity;
@@ -20,6 +21,7 @@ use trawl_tap::Archiver;
 
 use crate::eve_log::EveLog;
 use crate::health::{CHECK_INTERVAL, Part, Reports};
+use crate::mutes::Mutes;
 use crate::other_interfaces::OtherInterfaces;
 use crate::suricata_monitor::SuricataMonitor;
 
@@ -50,7 +52,7 @@ pub struct AlertReader {
 
 impl AlertReader {
     pub fn start(
-        log: EveLog,
+        (log, mutes): (EveLog, Mutes),
         policies: &Engine,
         interfaces: &[String],
         daemon: Client,
@@ -65,6 +67,7 @@ impl AlertReader {
         let delivery = archiver.subscribe();
         let reader = ReaderThread {
             log,
+            mutes,
             other_interfaces: OtherInterfaces::new(interfaces.to_vec()),
             archiver,
             entries,
@@ -102,6 +105,7 @@ impl AlertReader {
 
 struct ReaderThread {
     log: EveLog,
+    mutes: Mutes,
     other_interfaces: OtherInterfaces,
     archiver: Archiver,
     entries: mpsc::Sender<LogEntry>,
@@ -140,9 +144,11 @@ impl ReaderThread {
     /// Returns whether more lines are waiting.
     async fn read(&mut self) -> bool {
         let mut alerts = Vec::new();
+        self.log.set_mutes(self.mutes.in_force(Timestamp::now()));
         let has_more = self.log.read(Instant::now(), |(event, payload)| {
             alerts.push((Box::new(event), payload));
         });
+        self.suricata.set_log_state(self.log.state().clone());
         let mut entries = Vec::from_iter(alerts.into_iter().filter_map(|(event, payload)| {
             let goes_to_archive = self.archive(&event, payload);
             // No capture can select the packets of an alert without addresses.

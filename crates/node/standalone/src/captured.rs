@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, anyhow, ensure};
 use jiff::Timestamp;
 use tokio::sync::watch;
+use trawl_analyzer::managed::Link;
 use trawl_api::StoreUse;
 use trawl_config::pods::ObjectIdentity;
 use trawl_control::{
@@ -39,6 +40,7 @@ pub struct TapFacts {
 pub struct Captured {
     tap: Tap,
     facts: watch::Sender<TapFacts>,
+    link: watch::Sender<Link>,
     /// The name of the feed that this program has started.
     feed: Option<String>,
     /// Since when the archive is seen to open.
@@ -86,6 +88,7 @@ impl Captured {
         Ok(Self {
             tap,
             facts: watch::Sender::default(),
+            link: watch::Sender::default(),
             feed: None,
             opening_since: None,
             requires_archive: archive == StoreUse::Required,
@@ -108,6 +111,10 @@ impl Captured {
 
     pub fn facts(&self) -> watch::Receiver<TapFacts> {
         self.facts.subscribe()
+    }
+
+    pub fn link(&self) -> watch::Receiver<Link> {
+        self.link.subscribe()
     }
 
     /// Reports the problems of the tap, and attaches it again when the daemon restarts. Returns when our own has ended.
@@ -137,6 +144,11 @@ impl Captured {
         let status = polled.as_ref().ok().and_then(|status| status.attachment.as_ref());
         self.facts
             .send_replace(status.map(|own| self.facts_of(own, now)).unwrap_or_default());
+        self.link.send_modify(|link| {
+            link.attachment = status.cloned();
+            link.packets = status.map_or(link.packets, |own| own.counters.packets);
+            link.polled_at = polled.is_ok().then(Instant::now).or(link.polled_at);
+        });
         let Some(own) = status else { return problems };
         problems.extend(storage::of_history(own.disk_problem(), own.gave_way()));
         let of_exclusion = own.exclusion.as_ref().and_then(|own| own.problem.as_deref());
@@ -151,7 +163,7 @@ impl Captured {
             problems.push(Problem::new(Kind::ArchiveFailing, "--archive-size is 0"));
         }
         if matches!(own.source, Source::MirrorInterface(_)) && own.feeds.is_empty() && self.feed.is_none() {
-            let message = "with --mirror, Suricata gets packets only from a feed; put its command after --";
+            let message = "with --mirror, Suricata gets packets only from a feed; add --suricata, or put its command after --";
             problems.push(Problem::new(Kind::AnalyzerDown, message));
         }
         problems

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use clap::CommandFactory;
 use clap::builder::PossibleValuesParser;
+use ipnet::IpNet;
 use jiff::Timestamp;
 use trawl_api::limits::ACCEPTABLE_PROBLEMS;
 use trawl_control::validation::{HISTORY_MS, MAX_HISTORY_BYTES, check_cut_off};
@@ -22,9 +23,12 @@ pub const DEFAULT_EVE: &str = "/var/log/suricata/eve.json";
 #[command(
     name = "trawl-standalone",
     version,
-    subcommands = [ExportArgs::command(), StatusArgs::command()],
+    subcommands = [ExportArgs::command(), StatusArgs::command(), SuperviseArgs::command()],
     args_conflicts_with_subcommands = true,
     disable_help_subcommand = true,
+    args_override_self = true,
+    group = clap::ArgGroup::new("analyzer").args(["directory", "program"]),
+    group = clap::ArgGroup::new("rule_source").args(["rules", "fetch_rules"]).multiple(true).requires("directory"),
     after_help = "\
 Each capture is NAME.pcapng with a signed NAME.pcapng.manifest.json, and is deleted after the
 retention of its policy. Without a running trawl-captured it starts one, and then needs root.
@@ -96,24 +100,63 @@ pub struct Args {
     #[command(flatten)]
     pub logs: LogArgs,
     #[command(flatten)]
+    pub managed: ManagedArgs,
+    #[command(flatten)]
     pub feed: FeedArgs,
+}
+
+#[derive(Clone, Debug, clap::Args)]
+#[command(next_help_heading = "Running Suricata as a cluster does")]
+pub struct ManagedArgs {
+    /// Runs Suricata on a feed with Trawl's settings, restarts it, and keeps its rules and logs in this directory
+    #[arg(
+        long = "suricata",
+        value_name = "DIR",
+        requires = "rule_source",
+        conflicts_with = "eve"
+    )]
+    pub directory: Option<PathBuf>,
+    /// A file of rules, or a directory with *.rules, threshold.config, disabled-sids.txt or site.yaml. Changes are checked
+    /// and loaded within seconds
+    #[arg(long, value_name = "PATH")]
+    pub rules: Option<PathBuf>,
+    /// Fetches rules with suricata-update every six hours [default: its own sources, or else ET Open]
+    #[arg(long, value_name = "URL")]
+    pub fetch_rules: Option<Option<String>>,
+    /// A network of this site, for HOME_NET; may be repeated [default: the private networks]
+    #[arg(long, value_name = "CIDR", value_delimiter = ',', value_parser = network, requires = "directory")]
+    pub home_net: Vec<IpNet>,
+    /// The memory that Suricata's caps are made for, such as 4Gi [default: a quarter of the machine's, from 1Gi to 16Gi]
+    #[arg(long, value_name = "SIZE", value_parser = suricata_memory, requires = "directory")]
+    pub suricata_memory: Option<u64>,
+    /// Leaves the start of the supervisor to trawl-suricata@.service
+    #[arg(long, hide = true, requires = "directory")]
+    pub separate_supervisor: bool,
+}
+
+/// Starts and stops Suricata when the sensor asks for it
+#[derive(Debug, clap::Parser)]
+#[command(name = "supervise", hide = true)]
+pub struct SuperviseArgs {
+    /// The directory that the sensor has as --suricata
+    pub directory: PathBuf,
 }
 
 /// Passed on to `trawl-captured feed`, which validates them.
 #[derive(Debug, clap::Args)]
 #[command(next_help_heading = "Running Suricata on a feed")]
 pub struct FeedArgs {
-    /// How many threads of Suricata open trawl0 [default: 1]
-    #[arg(long, value_name = "N", requires = "program")]
+    /// How many threads of Suricata open trawl0 [default: 1, or with --suricata half of the CPUs, up to 8]
+    #[arg(long, value_name = "N", requires = "analyzer", value_parser = clap::value_parser!(u32).range(1..))]
     pub threads: Option<u32>,
     /// Gives Suricata only packets that match this filter; captures get all
-    #[arg(long, value_name = "EXPR", requires = "program")]
+    #[arg(long, value_name = "EXPR", requires = "analyzer")]
     pub feed_filter: Option<String>,
     /// Gives Suricata only so much payload of each flow, and its end: 1Ki to 1Gi; captures get all
-    #[arg(long, value_name = "SIZE", requires = "program", value_parser = cut_off)]
+    #[arg(long, value_name = "SIZE", requires = "analyzer", value_parser = cut_off)]
     pub cut_off: Option<u64>,
     /// Gives Suricata only the start and the end of each TLS, QUIC or SSH flow; captures get all
-    #[arg(long, requires = "program")]
+    #[arg(long, requires = "analyzer")]
     pub cut_encrypted: bool,
     /// Runs Suricata as this user. Only root keeps its capabilities [default: the caller, or 65530:65530 for root]
     #[arg(long, value_name = "USER", requires = "program")]
@@ -205,6 +248,16 @@ pub fn alert_id(text: &str) -> Result<String, &'static str> {
     (text.len() == 32 && text.bytes().all(|byte| byte.is_ascii_hexdigit()))
         .then(|| text.to_ascii_lowercase())
         .ok_or("must be 32 hexadecimal digits; --since 1d --list shows the IDs")
+}
+
+fn network(text: &str) -> Result<IpNet, &'static str> {
+    trawl_text::parse_network(text).ok_or("must be an address or a CIDR block, such as 192.0.2.0/24")
+}
+
+fn suricata_memory(text: &str) -> Result<u64, &'static str> {
+    let bytes = trawl_api::ByteSize::parse(text).ok().map(|size| size.bytes());
+    (bytes.filter(|bytes| (256 << 20..=1 << 40).contains(bytes)))
+        .ok_or("must be 256Mi to 1024Gi, such as 4Gi")
 }
 
 fn past_time(text: &str) -> Result<Timestamp, &'static str> {

@@ -10,10 +10,13 @@ mod tests;
 
 use std::fs;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
 use anyhow::bail;
 use jiff::Timestamp;
+use trawl_analyzer::logs::LogState;
+use trawl_api::Suppressions;
 use trawl_coverage::{Kind, Problem};
 use trawl_events::event::{Event, REPLAY_BOUND};
 use trawl_events::{AlertPayload, Origin};
@@ -155,9 +158,23 @@ impl EveLog {
             self.last_loss = Some((now + SHOWN_FOR, Problem::new(Kind::EventsMissed, message)));
         }
         if !self.has_caught_up {
-            (self.has_caught_up, self.records.activity) = (!has_more, Activity::default());
+            self.has_caught_up = !has_more;
+            self.records.forget_activity();
+        }
+        self.records.update_state(now);
+        if !has_more {
+            self.records.state.caught_up_at = Some(now);
         }
         has_more
+    }
+
+    /// Hides the alerts that these mutes cover from the next reads.
+    pub fn set_mutes(&mut self, mutes: Arc<Suppressions>) {
+        self.records.state.mutes = mutes;
+    }
+
+    pub fn state(&self) -> &LogState {
+        &self.records.state
     }
 
     /// What was read since the last call.

@@ -12,6 +12,7 @@ use std::time::{Duration, Instant};
 use jiff::Timestamp;
 use parking_lot::Mutex;
 use tokio::time::sleep;
+use trawl_api::AnalyzerStatus;
 use trawl_coverage::{Kind, Problem, Tracker, accept};
 
 use crate::directory::{STATE, write_durably};
@@ -51,13 +52,14 @@ pub struct Reports {
     parts: Arc<Mutex<BTreeMap<Part, Report>>>,
     /// The kinds of `--accept`.
     accepted: Vec<String>,
+    analyzer: Arc<Mutex<Option<AnalyzerStatus>>>,
 }
 
 impl Reports {
     pub fn accepting(kinds: Vec<String>) -> Self {
         Self {
-            parts: Arc::default(),
             accepted: kinds,
+            ..Self::default()
         }
     }
 
@@ -67,6 +69,15 @@ impl Reports {
             problems: Vec::from_iter(problems),
         };
         self.parts.lock().insert(part, report);
+    }
+
+    pub fn set_analyzer(&self, status: AnalyzerStatus) {
+        *self.analyzer.lock() = Some(status);
+    }
+
+    /// The state of Suricata, as the sensor of a cluster reports it.
+    pub fn analyzer(&self) -> Option<AnalyzerStatus> {
+        self.analyzer.lock().clone()
     }
 
     pub fn problems(&self, now: Instant) -> Vec<Problem> {

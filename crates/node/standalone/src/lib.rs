@@ -13,7 +13,9 @@ mod eve_log;
 mod export;
 mod health;
 mod home_net;
+mod managed;
 mod misses;
+mod mutes;
 mod never_record;
 mod notifications;
 mod open_files;
@@ -47,12 +49,15 @@ use alert_reader::AlertReader;
 use analyzer::Analyzer;
 use captured::Captured;
 use captures::Captures;
-pub use cli::{Args, ExportArgs, StatusArgs};
+pub use cli::{Args, ExportArgs, StatusArgs, SuperviseArgs};
 use directory::{ArchiveSource, Directory};
 use eve_log::EveLog;
 pub use export::export;
 use health::Reports;
+use managed::ManagedSuricata;
+pub use managed::supervisor::supervise;
 use misses::MissRecord;
+use mutes::Mutes;
 use notifications::ReportFile;
 use open_files::WriterSearch;
 use private_log::{LogLocation, PrivateLog};
@@ -98,7 +103,7 @@ async fn watch(mut args: Args) -> anyhow::Result<()> {
     let log_path = log_location.file();
     let log = EveLog::open(
         &log_path,
-        !args.feed.program.is_empty(),
+        args.managed.directory.is_some() || !args.feed.program.is_empty(),
         directory.cursor_file(),
         Origin::local(interface, &node),
     );
@@ -121,7 +126,7 @@ async fn watch(mut args: Args) -> anyhow::Result<()> {
     let source = ArchiveSource {
         earlier_taps: ArchiveSource::taps_before(&args.output, &tap),
         tap: tap.clone(),
-        node,
+        node: node.clone(),
         socket: std::path::absolute(captured.socket())?,
         own_archive: captured.own_archive(),
         tunnel_ports: args.tunnel_ports.clone(),
@@ -135,8 +140,9 @@ async fn watch(mut args: Args) -> anyhow::Result<()> {
         Reports::accepting(args.accept.clone()),
         SuricataMonitor::new(&args, health::saved_problems(&args.output)),
     );
+    let mutes = Mutes::open(&args.output);
     let (reader, entries) = AlertReader::start(
-        log,
+        (log, mutes.clone()),
         &engine,
         &args.interfaces,
         daemon,
@@ -154,6 +160,7 @@ async fn watch(mut args: Args) -> anyhow::Result<()> {
         captured.facts(),
         command.subscribe(),
     );
+    let mut managed = ManagedSuricata::start(&args, (&tap, &node), &captured, suricata.log_state())?;
     let misses = MissRecord::open(&args.output, reader.delivery.clone());
     let defaults = CaptureDefaults {
         drop_duplicates: args.drop_duplicates,
@@ -180,15 +187,24 @@ async fn watch(mut args: Args) -> anyhow::Result<()> {
     captured.set_feed(
         analyzer
             .process_group()
-            .map(|id| trawl_feed::feed_name(id, &args.feed.program)),
+            .map(|id| trawl_feed::feed_name(id, &args.feed.program))
+            .or(managed.as_ref().map(|managed| managed.feed_name.clone())),
     );
+    let check_suricata = async {
+        match &mut managed {
+            Some(managed) => Err(managed.supervise(&reports).await),
+            None => tokio::select! {
+                result = suricata.run(&eve, writer, tap_facts.clone(), &command, &reports) => result.context("cannot check Suricata"),
+                () = home_networks => Ok(()),
+            },
+        }
+    };
     let result = tokio::select! {
         () = captures.follow(entries, tap_facts.clone(), &reports) => Ok(()),
         error = captured.supervise(archives_flows.then_some(&misses), &suricata, &reports) => Err(error),
         () = misses.save_on_change(), if archives_flows => Ok(()),
         error = analyzer.wait() => Err(error),
-        result = suricata.run(&eve, writer, tap_facts, &command, &reports) => result.context("cannot check Suricata"),
-        () = home_networks => Ok(()),
+        result = check_suricata => result,
         () = PrivateLog::delete_finished(log_location.private()) => Ok(()),
         () = source.retry_save(&args.output) => Ok(()),
         () = reports.publish(&args.output, &suspects) => Ok(()),
@@ -198,6 +214,9 @@ async fn watch(mut args: Args) -> anyhow::Result<()> {
     // Suricata raises the alerts of its unfinished flows when it stops.
     let last_alerts = async {
         analyzer.stop().await;
+        if let Some(managed) = managed {
+            managed.stop().await;
+        }
         reader.stop().await
     };
     let (read, ()) = tokio::join!(last_alerts, captures.stop());

@@ -4,7 +4,7 @@ use std::process::ExitCode;
 
 use clap::{CommandFactory, FromArgMatches};
 use trawl_serve::logs::journal_prefix;
-use trawl_standalone::{Args, ExportArgs, StatusArgs};
+use trawl_standalone::{Args, ExportArgs, StatusArgs, SuperviseArgs};
 
 /// One thread, because `export` changes the user of the calling thread and of those that it starts.
 #[tokio::main(flavor = "current_thread")]
@@ -22,6 +22,10 @@ async fn run() -> anyhow::Result<ExitCode> {
     }
     if let Some(matches) = matches.subcommand_matches("status") {
         return trawl_standalone::status(StatusArgs::from_arg_matches(matches)?).await;
+    }
+    if let Some(matches) = matches.subcommand_matches("supervise") {
+        trawl_standalone::supervise(SuperviseArgs::from_arg_matches(matches)?).await?;
+        return Ok(ExitCode::SUCCESS);
     }
     trawl_standalone::run(Args::from_arg_matches(&matches)?).await?;
     Ok(ExitCode::SUCCESS)

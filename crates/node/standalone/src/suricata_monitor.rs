@@ -12,8 +12,9 @@ use tokio::sync::watch;
 use tokio::task::{JoinError, spawn_blocking};
 use trawl_analyzer::external::{ExternalFacts, ExternalMonitor};
 use trawl_analyzer::home_networks::{self, Samples};
+use trawl_analyzer::logs::LogState;
 use trawl_analyzer::settings::DEFAULT_HOME_NETWORKS;
-use trawl_api::AnalyzerName;
+use trawl_api::{AnalyzerName, AnalyzerStatus};
 use trawl_control::{Client, TapIdentity};
 use trawl_coverage::{DEFAULT_MAX_SILENCE, Kind, Problem, of_analyzer};
 
@@ -39,6 +40,7 @@ struct State {
     monitor: ExternalMonitor,
     last_record: Option<Timestamp>,
     last_alert: Option<Timestamp>,
+    log: watch::Sender<LogState>,
     /// Lasts until a sign of life, because a Suricata that never logs looks like one without statistics.
     earlier_outage: Option<Problem>,
 }
@@ -53,6 +55,7 @@ impl SuricataMonitor {
             monitor: ExternalMonitor::new(Instant::now(), args.max_silence.unwrap_or(DEFAULT_MAX_SILENCE)),
             last_record: None,
             last_alert: None,
+            log: watch::Sender::default(),
             earlier_outage: earlier.into_iter().find(is_outage),
         })))
     }
@@ -71,6 +74,14 @@ impl SuricataMonitor {
         if let Some(statistics) = &activity.statistics {
             monitor.add_statistics(statistics, now);
         }
+    }
+
+    pub fn set_log_state(&self, state: LogState) {
+        self.0.lock().log.send_replace(state);
+    }
+
+    pub fn log_state(&self) -> watch::Receiver<LogState> {
+        self.0.lock().log.subscribe()
     }
 
     /// Notes an alert on the IP traffic of the tap.
@@ -128,14 +139,20 @@ impl SuricataMonitor {
         }
     }
 
-    fn problem(&self, facts: ExternalFacts) -> Option<Problem> {
+    fn report(&self, facts: ExternalFacts, reports: &Reports) {
         let mut state = self.0.lock();
         state.earlier_outage.take_if(|_| facts.has_log_open == Some(true));
-        let present = of_analyzer(&state.monitor.status(facts)).map(|problem| {
+        let mutes_digest = state.log.borrow().mutes.digest();
+        let status = AnalyzerStatus {
+            mutes_digest,
+            ..state.monitor.status(facts)
+        };
+        let present = of_analyzer(&status).map(|problem| {
             let stopped = state.last_record.filter(|_| problem.kind == Kind::AnalyzerDown);
             problem.since(stopped)
         });
-        state.earlier_outage.clone().or(present)
+        reports.set(Part::Analyzer, state.earlier_outage.clone().or(present));
+        reports.set_analyzer(status);
     }
 
     /// Reports until it is dropped, and passes on the `command` of the writer of the log.
@@ -174,13 +191,13 @@ impl SuricataMonitor {
                 has_feed,
                 ..
             } = *tap.borrow();
-            let problem = self.problem(ExternalFacts {
+            let facts = ExternalFacts {
                 now: Instant::now(),
                 has_log_open,
                 tap_packets: packets_for_suricata,
                 has_feed,
-            });
-            reports.set(Part::Analyzer, problem);
+            };
+            self.report(facts, reports);
             tokio::time::sleep(CHECK_INTERVAL).await;
         }
     }

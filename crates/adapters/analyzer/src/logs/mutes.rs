@@ -1,15 +1,10 @@
-//! Finds the alerts that the mutes of a tap hide.
-//!
-//! Suricata is not told of mutes. It would need a reload for each change, and it suppresses only one direction of a rule
-//! with `<>`.
+//! Keeps the mutes of a tap, and ends them.
 
 use std::sync::Arc;
 
 use jiff::Timestamp;
 use tokio::sync::watch;
 use trawl_api::{Mute, Suppressions};
-use trawl_events::details::Details;
-use trawl_events::{AddresslessAlert, Observation};
 
 use crate::note::Note;
 
@@ -48,22 +43,6 @@ impl Mutes {
         let choose = || (now.as_second(), Arc::new(Suppressions::of(&self.all, now)));
         self.active.get_or_insert_with(choose).1.clone()
     }
-}
-
-/// Whether an observation is an alert that one of the mutes covers.
-pub fn is_muted(mutes: &Suppressions, observation: &Observation) -> bool {
-    let rule = match &observation.details {
-        Details::Signature(alert)
-            if alert.drill.is_some() || alert.generator_id.is_some_and(|id| id != 1) =>
-        {
-            None
-        }
-        Details::Signature(alert) => Some(alert.rule_id),
-        _ => AddresslessAlert::of(observation).map(|alert| alert.signature_id),
-    };
-    let hosts =
-        (observation.flow.as_ref()).map(|flow| [flow.source, flow.destination].map(|end| end.ip.get()));
-    rule.is_some_and(|rule| mutes.covers(rule, hosts.as_ref().map_or(&[], |both| both)))
 }
 
 #[cfg(test)]

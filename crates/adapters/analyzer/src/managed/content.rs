@@ -53,17 +53,11 @@ pub struct ContentState {
 
 /// The content of an analyzer, which is checked through the supervisor in its container.
 pub fn open(sensor: &SensorSpec, spec: &AnalyzerSpec, volumes: &Volumes) -> Content<impl Analyzer + use<>> {
-    open_for_version(sensor, spec, volumes, None)
+    open_with(sensor, Program::new(spec, volumes), volumes)
 }
 
-fn open_for_version(
-    sensor: &SensorSpec,
-    spec: &AnalyzerSpec,
-    volumes: &Volumes,
-    version: Option<String>,
-) -> Content<Program> {
-    let mut program = Program::new(spec, volumes);
-    program.known_version = version;
+fn open_with(sensor: &SensorSpec, program: Program, volumes: &Volumes) -> Content<Program> {
+    let spec = program.spec.clone();
     let sources = Sources {
         upstream: spec.settings.upstream.clone(),
         overlay: spec.overlay.clone(),
@@ -77,17 +71,17 @@ fn open_for_version(
 /// Never returns.
 pub(super) async fn run(
     sensor: &SensorSpec,
-    spec: &AnalyzerSpec,
+    mut program: Program,
     volumes: &Volumes,
     timing: Timing,
     mut site: watch::Receiver<SiteLayer>,
     state: &watch::Sender<ContentState>,
 ) {
-    let program = Program::new(spec, volumes);
     let Probe { version, can_preload } = wait_for_program(&program, state).await;
     let program_obstacle = (!can_preload)
         .then(|| "its program does not load a shared libpcap, or ignores LD_PRELOAD".to_owned());
-    let mut content = open_for_version(sensor, spec, volumes, version.clone());
+    program.known_version.clone_from(&version);
+    let (spec, mut content) = (&program.spec, open_with(sensor, program.clone(), volumes));
     let publish = |content: &Content<_>, problem| {
         if *state.borrow().skipped != *content.skipped() {
             log_skipped(content.skipped());

@@ -29,6 +29,9 @@ use rings::RingProgress;
 /// Continues "it ...".
 pub const KILLED: &str = "was killed before it had written its open connections";
 
+/// The reason of an analyzer whose content is incomplete although nothing has failed.
+pub const LAYER_PENDING: &str = "a layer of its content is still being fetched or loaded";
+
 /// All that is known about an analyzer at one moment.
 #[derive(Clone, Debug)]
 pub struct Facts {

@@ -15,6 +15,7 @@ use trawl_content::rules::SkippedRule;
 use trawl_content::{CURRENT, ContentError, Origins, STAGED, network, tree};
 use trawl_supervisor::{Client, ClientError, Exit, Invocation, ProcessState, ProcessStatus, STDOUT};
 
+use super::state::SCRATCH;
 use super::{feed, rule_check, site, suricata, zeek};
 use crate::home_networks;
 
@@ -22,6 +23,7 @@ const SUCCESS: ProcessState = ProcessState::Exited(Exit::Code(0));
 pub(super) const CHECK_KILLED: &str =
     "the check of new content was killed or timed out; raise the analyzer's memory or CPU limit";
 
+#[derive(Clone)]
 pub struct Program {
     pub spec: AnalyzerSpec,
     pub supervisor: Client,
@@ -30,17 +32,26 @@ pub struct Program {
     /// The directories as the sensor mounts them.
     pub logs: PathBuf,
     config: PathBuf,
+    /// The library that reads rings, which has the same path in the analyzer's container.
+    library: PathBuf,
+    /// Where the supervisor runs commands.
+    pub scratch: PathBuf,
 }
 
 impl Program {
     pub fn new(spec: &AnalyzerSpec, volumes: &Volumes) -> Self {
-        let logs = volumes.logs(spec.name);
+        let (logs, library) = (
+            volumes.logs(spec.name),
+            volumes.programs().join(trawl_feed::LIBRARY),
+        );
         Self {
             spec: spec.clone(),
             known_version: None,
             supervisor: Client::new(logs.join(SUPERVISOR_SOCKET)),
             config: volumes.config(spec.name),
             logs,
+            library: std::path::absolute(&library).unwrap_or(library),
+            scratch: SCRATCH.into(),
         }
     }
 
@@ -55,7 +66,7 @@ impl Program {
     /// Whether the program loads the library that reads rings, beside a shared libpcap.
     pub async fn can_preload(&self) -> Result<bool, ClientError> {
         let command = Invocation {
-            environment: trawl_feed::probe_environment(&library()),
+            environment: trawl_feed::probe_environment(&self.library),
             ..self.version_command()
         };
         let (status, answer) = self.supervisor.run(command, Some(trawl_feed::PROBE_FILE)).await?;
@@ -133,7 +144,7 @@ impl Program {
         command.words.extend(self.cache_arguments());
         let mut directories = Vec::new();
         if kind == FeedKind::SharedMemory {
-            command.environment = trawl_feed::environment(&library(), self.mounted(FEED_SOCKET).as_ref());
+            command.environment = trawl_feed::environment(&self.library, self.mounted(FEED_SOCKET).as_ref());
             let directory = |number: u32| volumes::mounted_workers().join(number.to_string());
             directories.extend(self.spec.further_workers().map(directory));
         }
@@ -142,7 +153,7 @@ impl Program {
 
     pub(super) fn cache_arguments(&self) -> Vec<String> {
         match self.spec.name {
-            Analyzer::Suricata => suricata::cache_arguments(self.known_version.as_deref()),
+            Analyzer::Suricata => suricata::cache_arguments(self.known_version.as_deref(), &self.scratch),
             Analyzer::Zeek => Vec::new(),
         }
     }
@@ -339,11 +350,6 @@ impl trawl_content::Analyzer for Program {
             )),
         }
     }
-}
-
-/// The library that reads rings, in the analyzer's container.
-fn library() -> PathBuf {
-    Volumes(volumes::ROOT.into()).programs().join(trawl_feed::LIBRARY)
 }
 
 fn first_error(errors: &[String]) -> Option<String> {

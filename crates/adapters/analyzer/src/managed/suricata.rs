@@ -17,7 +17,6 @@ use trawl_events::{category, references};
 use trawl_supervisor::Output;
 
 use super::program::{GeneratedFile, loadable};
-use super::state::SCRATCH;
 use crate::settings::{self, YAML_HEADER};
 
 const RULE_FILES: &str = "rule-files.yaml";
@@ -121,7 +120,7 @@ pub fn run_arguments(config: &str, logs: &str, veth: Option<&str>, threads: u32)
 
 /// Lets a load use the patterns that the check has compiled. The cache takes memory, so only versions that are known to prune
 /// it get one. It is in the supervisor's scratch directory, which a new container empties.
-pub fn cache_arguments(version: Option<&str>) -> Vec<String> {
+pub fn cache_arguments(version: Option<&str>, scratch: &Path) -> Vec<String> {
     let numbers = version
         .unwrap_or_default()
         .split(['.', '-'])
@@ -132,7 +131,7 @@ pub fn cache_arguments(version: Option<&str>) -> Vec<String> {
     // Patterns in use are kept at any age.
     [
         "=yes".into(),
-        format!("-path={SCRATCH}/patterns"),
+        format!("-path={}/patterns", scratch.display()),
         "-max-age=1s".into(),
     ]
     .map(|setting| format!("--set=detect.sgh-mpm-caching{setting}"))
@@ -332,7 +331,7 @@ outputs.0.eve-log.types.2 = files";
 
     #[test]
     fn only_versions_that_prune_their_patterns_cache_them() {
-        let caches = |version| !cache_arguments(Some(version)).is_empty();
+        let caches = |version| !cache_arguments(Some(version), "/tmp".as_ref()).is_empty();
         assert_eq!(["", "7.0.10", "8.0.3"].map(caches), [false; 3]);
         assert_eq!(["8.0.9", "8.0.10", "9.0.0-dev"].map(caches), [true; 3]);
     }

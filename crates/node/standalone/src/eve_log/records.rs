@@ -3,6 +3,9 @@
 use std::time::Instant;
 
 use jiff::Timestamp;
+use trawl_analyzer::logs::{LogState, StatisticsTotals};
+use trawl_analyzer::mutes::is_muted;
+use trawl_analyzer::timed_message::TimedMessage;
 use trawl_coverage::{Kind, Problem};
 use trawl_events::event::{Event, REPLAY_BOUND};
 use trawl_events::{AlertPayload, Format, Normalized, Normalizer, Origin, Rejection, Statistics};
@@ -19,6 +22,9 @@ pub struct Activity {
 pub struct Records {
     normalizer: Normalizer,
     pub activity: Activity,
+    /// The mutes to apply, and what the monitor of a managed Suricata needs.
+    pub state: LogState,
+    new_statistics: Option<Statistics>,
     is_eve: bool,
     last_rejection: Option<(Instant, String)>,
 }
@@ -28,6 +34,8 @@ impl Records {
         Self {
             normalizer: Normalizer::new(origin),
             activity: Activity::default(),
+            state: LogState::default(),
+            new_statistics: None,
             is_eve: false,
             last_rejection: None,
         }
@@ -54,6 +62,7 @@ impl Records {
             Err(rejection) => self.last_rejection = Some((now, rejection.to_string())),
         }
         match result.ok()? {
+            Normalized::Observation(observation) if is_muted(&self.state.mutes, &observation) => None,
             Normalized::Observation(mut observation) => {
                 // The log is the spool: an old alert has waited since it was written, and starts no capture.
                 if observation.event_time < observation.observed_at - REPLAY_BOUND {
@@ -64,11 +73,33 @@ impl Records {
                 Some((event, self.normalizer.take_payload()))
             }
             Normalized::Statistics(statistics) => {
-                self.activity.statistics = Some(statistics);
+                (self.activity.statistics, self.new_statistics) = (Some(statistics), Some(statistics));
                 None
             }
             _ => None,
         }
+    }
+
+    /// Adds the lines that were read since the last call to the state.
+    pub fn update_state(&mut self, now: Instant) {
+        self.state.records = self.normalizer.counters;
+        self.state.last_malformed =
+            (self.last_rejection.as_ref()).map(|(at, cause)| TimedMessage::new(*at, cause));
+        if self.activity.has_record {
+            self.state.last_record = Some(Timestamp::now());
+        }
+        if let Some(statistics) = self.new_statistics.take() {
+            self.state.statistics.add(statistics);
+            self.state.statistics_at = Some(now);
+        }
+    }
+
+    /// Forgets the signs of life in the lines from before the start.
+    pub fn forget_activity(&mut self) {
+        if self.new_statistics.take().is_some() {
+            self.state.statistics = StatisticsTotals::new(true);
+        }
+        self.activity = Activity::default();
     }
 
     pub fn problem(&self, now: Instant) -> Option<Problem> {

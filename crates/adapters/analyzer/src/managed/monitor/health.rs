@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use trawl_api::AnalyzerState::{self, ContentStale, Degraded, Failed, Running, Starting};
 use trawl_config::pods::Analyzer;
 
-use super::{Facts, KILLED, Monitor, Process};
+use super::{Facts, KILLED, LAYER_PENDING, Monitor, Process};
 use crate::blindness::{Blindness, Remedies};
 use crate::managed::feed::FeedState;
 use crate::managed::feed_choice::FeedChoice;
@@ -311,7 +311,7 @@ fn content_missing(f: &Facts, blindness: &Blindness) -> Option<Problem> {
         };
         match &f.content.problem {
             Some(problem) => format!("running with {layers}: {problem}"),
-            None => "a layer of its content is still being fetched or loaded".into(),
+            None => LAYER_PENDING.into(),
         }
     } else if let Some(problem) = f.content.problem.as_ref().filter(|_| f.content.lacks_site) {
         format!("running without the newest settings of the tap: {problem}")
