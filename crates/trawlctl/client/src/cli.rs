@@ -23,7 +23,7 @@ pub use mute::*;
 pub use search::*;
 pub use ui::*;
 
-/// Which cluster and namespace; the conventions of kubectl.
+/// Which cluster and namespace, by the conventions of kubectl; or the sensors of this machine.
 #[derive(Clone, Debug, Default, Args)]
 #[command(next_help_heading = "Cluster")]
 pub struct ClusterArgs {
@@ -36,6 +36,11 @@ pub struct ClusterArgs {
     /// Namespace of Trawl. Default: the context's namespace, or else trawl-system
     #[arg(long, short, global = true, value_name = "NAME")]
     pub namespace: Option<String>,
+    /// Use the sensors of this machine instead of a cluster, or the one whose output directory is DIR. Default: the
+    /// sensors of this machine, if there is no kubeconfig
+    #[arg(long, global = true, value_name = "DIR", require_equals = true, value_hint = ValueHint::DirPath)]
+    #[arg(conflicts_with_all = ["kubeconfig", "context"])]
+    pub local: Option<Option<PathBuf>>,
 }
 
 #[derive(Debug, Subcommand)]

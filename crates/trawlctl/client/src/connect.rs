@@ -1,6 +1,7 @@
-//! The kubeconfig, read as kubectl reads it, and the client made from it.
+//! The kubeconfig, read as kubectl reads it, or else the sensors of this machine; and the client made from either.
 
 mod client;
+pub mod local;
 mod proxy;
 
 use std::time::Duration;
@@ -16,10 +17,12 @@ use crate::Failure;
 use crate::cli::ClusterArgs;
 
 pub use client::NoRetry;
+pub use local::Local;
 pub use proxy::Proxies;
 
-/// A kubeconfig with the chosen context.
+/// A kubeconfig with the chosen context, or the sensors of this machine.
 pub struct Cluster {
+    local: Option<Local>,
     kubeconfig: Kubeconfig,
     pub context: String,
     pub namespace: String,
@@ -32,6 +35,17 @@ pub struct Cluster {
 impl Cluster {
     /// Reads the kubeconfig without any network access.
     pub fn load(cluster_args: &ClusterArgs) -> Result<Self, Failure> {
+        if let Some(local) = Local::find(cluster_args)? {
+            return Ok(Self {
+                local: Some(local),
+                kubeconfig: Kubeconfig::default(),
+                context: "this machine".into(),
+                namespace: trawl_local::NAMESPACE.into(),
+                proxies: Proxies::new(None),
+                read_timeout: None,
+                client: OnceCell::new(),
+            });
+        }
         let kubeconfig = match &cluster_args.kubeconfig {
             Some(path) => Kubeconfig::read_from(path),
             None => Kubeconfig::read(),
@@ -43,7 +57,8 @@ impl Cluster {
                 "no usable kubeconfig: {}",
                 error.lines().next().unwrap_or_default()
             ))
-            .hint("name one with --kubeconfig FILE, set KUBECONFIG, or put it at ~/.kube/config")
+            .hint("name one with --kubeconfig FILE, set KUBECONFIG, or put it at ~/.kube/config\n\
+                   for a sensor on this machine, give --local, or --local=DIR with the output directory of trawl-standalone")
         })?;
         let context = cluster_args
             .context
@@ -82,6 +97,7 @@ impl Cluster {
                 .as_ref()
         });
         Ok(Self {
+            local: None,
             proxies: Proxies::new(cluster.and_then(|cluster| cluster.proxy_url.as_deref())),
             context,
             namespace,
@@ -89,6 +105,11 @@ impl Cluster {
             read_timeout: None,
             client: OnceCell::new(),
         })
+    }
+
+    /// The sensors of this machine, if they take the place of a cluster.
+    pub fn local(&self) -> Option<&Local> {
+        self.local.as_ref()
     }
 
     /// A client of the API server. It is made once, because that may ask the user to log in.
@@ -117,6 +138,9 @@ impl Cluster {
     }
 
     async fn new_client(&self, user: Option<AuthInfo>) -> Result<Client, Failure> {
+        if let Some(local) = &self.local {
+            return Ok(local.client());
+        }
         crate::login::expiry::check(&self.kubeconfig, &self.context)?;
         let options = KubeConfigOptions {
             context: Some(self.context.clone()),
@@ -202,8 +226,22 @@ pub async fn connect(cluster_args: &ClusterArgs) -> Result<Connected, Failure> {
     })
 }
 
+/// Refuses a command that the sensors of this machine cannot serve. `instead` says what to do on one machine.
+pub fn require_cluster(cluster_args: &ClusterArgs, command: &str, instead: &str) -> Result<(), Failure> {
+    match Local::find(cluster_args) {
+        Ok(None) => Ok(()),
+        _ => Err(Failure::usage(format!(
+            "{command} needs a cluster, and trawlctl is using the sensor of this machine"
+        ))
+        .hint(instead)),
+    }
+}
+
 /// An error of the API server as a failure that begins with `what`.
 pub fn api_failure(what: &str, namespace: &str, error: &kube::Error) -> Failure {
+    if let Some(message) = local::refusal_in(error) {
+        return Failure::new(format!("{what}: {message}"));
+    }
     match error {
         kube::Error::Api(status) => {
             let failure = Failure::new(format!("{what}: {}", status.message));

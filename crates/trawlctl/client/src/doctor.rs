@@ -6,6 +6,7 @@ mod cluster;
 pub mod coverage;
 mod gateway;
 mod history;
+mod local;
 mod mirrors;
 mod network;
 mod notifications;
@@ -26,6 +27,7 @@ use crate::connect::{Cluster, Proxies};
 use crate::{Failure, output};
 
 pub use check::{Check, Outcome};
+pub use local::check_local;
 
 /// Client and namespace of the checks.
 struct CheckContext {
@@ -51,7 +53,7 @@ pub async fn check_all(client: Client, namespace: String, proxies: Proxies) -> V
         checks.extend(gateway::check_all(&context, &proxies).await);
         checks.push(tickets::check(&context).await);
         checks.push(tickets::check_access(&context).await);
-        checks.extend(objects::check_all(&context).await);
+        checks.extend(objects::check_all(&context, search::has_engine(&context).await).await);
         checks.push(mirrors::check(&context).await);
         checks.extend(notifications::check(&context).await);
     }
@@ -61,12 +63,17 @@ pub async fn check_all(client: Client, namespace: String, proxies: Proxies) -> V
 /// Runs every check and prints one line for each; fails when one failed.
 pub async fn run(cluster_args: &ClusterArgs, args: &DoctorArgs) -> Result<(), Failure> {
     let cluster = Cluster::load(cluster_args)?;
-    let checks = check_all(
-        cluster.client().await?,
-        cluster.namespace.clone(),
-        cluster.proxies.clone(),
-    )
-    .await;
+    let checks = match cluster.local() {
+        Some(local) => check_local(local).await,
+        None => {
+            check_all(
+                cluster.client().await?,
+                cluster.namespace.clone(),
+                cluster.proxies.clone(),
+            )
+            .await
+        }
+    };
     let count = |outcome: Outcome| checks.iter().filter(|check| check.outcome == outcome).count();
     let failed = count(Outcome::Fail);
     if args.output.is_some() {

@@ -32,7 +32,7 @@ pub use endpoint::{Routes, check_flags, discover, find as find_routes};
 use gateway::Gateway;
 pub use https::describe_error;
 pub use part::PartFile;
-pub use response::{Refusal, TransferError};
+pub use response::{Refusal, SHA256_HEADER, TransferError};
 pub use route::Route;
 pub use ticket::Purpose;
 pub use token::TokenSource;

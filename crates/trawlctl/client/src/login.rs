@@ -67,7 +67,7 @@ async fn check_api_server(path: &Path, context: &str) -> Result<(), String> {
     let args = ClusterArgs {
         kubeconfig: Some(path.into()),
         context: Some(context.into()),
-        namespace: None,
+        ..ClusterArgs::default()
     };
     let cluster = Cluster::load(&args).map_err(|failure| failure.to_string())?;
     let client = cluster.client().await.map_err(|failure| failure.to_string())?;

@@ -107,8 +107,14 @@ impl Trust {
 }
 
 async fn cluster_keys(cluster_args: &ClusterArgs) -> Result<TrustedKeys, Failure> {
-    let cluster = Cluster::load(cluster_args)?;
-    installation_keys(&cluster.client().await?, &cluster.namespace).await
+    keys_of(&Cluster::load(cluster_args)?).await
+}
+
+async fn keys_of(cluster: &Cluster) -> Result<TrustedKeys, Failure> {
+    match cluster.local() {
+        Some(local) => local.keys().await,
+        None => installation_keys(&cluster.client().await?, &cluster.namespace).await,
+    }
 }
 
 /// The keys that a download from this cluster trusts; `None` with `--no-signature-check`.
@@ -128,8 +134,10 @@ pub async fn trusted_keys(
         Failure::usage("no public key to verify the signature of the manifest, and there is no kubeconfig")
             .hint(ADVICE)
     })?;
-    let keys = installation_keys(&cluster.client().await?, &cluster.namespace).await;
-    keys.map(Some).map_err(|failure| {
+    keys_of(cluster).await.map(Some).map_err(|failure| {
+        if cluster.local().is_some() {
+            return failure;
+        }
         Failure::new(format!(
             "no public key to verify the signature of the manifest: {failure}"
         ))

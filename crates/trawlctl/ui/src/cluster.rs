@@ -25,7 +25,7 @@ use super::watch::WatchCache;
 use trawl_client::Failure;
 use trawl_client::cli::{ClusterArgs, GatewayArgs};
 use trawl_client::connect::Cluster;
-use trawl_client::doctor::{self, Check};
+use trawl_client::doctor::Check;
 use trawl_client::progress::Progress;
 use trawl_client::search::Client;
 
@@ -141,11 +141,10 @@ impl LiveCluster {
     }
 
     pub async fn checks(&self) -> Option<Arc<CheckResults>> {
-        let (client, namespace) = (self.connection.client(), self.connection.namespace.clone());
-        let proxies = self.connection.proxies.clone();
-        let run = |_| async {
+        let connection = self.connection.clone();
+        let run = |_| async move {
             CheckResults {
-                checks: doctor::check_all(client, namespace, proxies).await,
+                checks: connection.checks().await,
                 ended: Timestamp::now(),
             }
         };

@@ -14,7 +14,8 @@ use trawl_kube::client::with_response_timeout;
 
 use trawl_client::Failure;
 use trawl_client::cli::ClusterArgs;
-use trawl_client::connect::{Cluster, Proxies, causes};
+use trawl_client::connect::{Cluster, Local, Proxies, causes, local};
+use trawl_client::doctor::{self, Check};
 
 /// An API server that has not begun its answer by then counts as unavailable.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -27,7 +28,9 @@ const PLUGIN_RENEWAL_PAUSE: Duration = Duration::from_secs(30);
 pub struct Connection {
     pub context: String,
     pub namespace: String,
-    pub proxies: Proxies,
+    /// The sensors of this machine, if the pages show those.
+    pub local: Option<Local>,
+    proxies: Proxies,
     /// With context and namespace as they were at the start, so that `kubectl config use-context` changes no page.
     args: ClusterArgs,
     client: Mutex<Client>,
@@ -49,17 +52,29 @@ impl Connection {
         let connection = Arc::new(Self {
             context: cluster.context.clone(),
             namespace: cluster.namespace.clone(),
+            local: cluster.local().cloned(),
             proxies: cluster.proxies.clone(),
-            args: ClusterArgs {
-                kubeconfig: args.kubeconfig.clone(),
-                context: Some(cluster.context.clone()),
-                namespace: Some(cluster.namespace.clone()),
+            args: match cluster.local() {
+                Some(local) => local.args(),
+                None => ClusterArgs {
+                    context: Some(cluster.context.clone()),
+                    namespace: Some(cluster.namespace.clone()),
+                    ..args.clone()
+                },
             },
             client: Mutex::new(with_response_timeout(cluster.client().await?, RESPONSE_TIMEOUT)),
             failed: Notify::new(),
         });
         tokio::spawn(connection.clone().renew_after_failures());
         Ok(connection)
+    }
+
+    /// Runs the checks of `trawlctl doctor`.
+    pub async fn checks(&self) -> Vec<Check> {
+        match &self.local {
+            Some(local) => doctor::check_local(local).await,
+            None => doctor::check_all(self.client(), self.namespace.clone(), self.proxies.clone()).await,
+        }
     }
 
     pub fn client(&self) -> Client {
@@ -88,6 +103,9 @@ impl Connection {
 
     /// Explains an error, and asks for a new client where that may help.
     pub fn handle_error(&self, error: &kube::Error) -> NoData {
+        if let Some(message) = local::refusal_in(error) {
+            return NoData::Failed(Failure::new(message).hint("this page recovers by itself"));
+        }
         let failure = match error {
             kube::Error::Api(status) if status.code == 403 => return NoData::Denied(status.message.clone()),
             kube::Error::Api(status) if status.code == 404 => {

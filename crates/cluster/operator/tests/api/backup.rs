@@ -40,8 +40,8 @@ impl Site {
         cluster.config.signing.secret = KEY.into();
         let args = ClusterArgs {
             kubeconfig: std::env::var_os("TRAWL_TEST_KUBECONFIG").map(PathBuf::from),
-            context: None,
             namespace: Some(cluster.namespace.clone()),
+            ..ClusterArgs::default()
         };
         let mut site = Self {
             hooks: Hooks::around(&cluster).await,

@@ -35,10 +35,12 @@ pub fn list_warning(status: &CaptureJobStatus) -> Option<&Condition> {
         .or(mirror.filter(|mirror| mirror.reason == Reason::MirrorOversubscribed.as_str()))
 }
 
-/// A `Table` of `meta.k8s.io/v1`.
+/// A `Table` of `meta.k8s.io/v1`, or the list that the sensors of this machine send instead.
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct Table {
+    items: Option<Vec<CaptureJob>>,
+    #[serde(default)]
     column_definitions: Vec<Column>,
     rows: Option<Vec<Row>>,
 }
@@ -56,7 +58,8 @@ struct Row {
 /// Jobs with only the fields of their printer columns. Whole ones are forty times as large, and take the API server ten
 /// times as long.
 pub async fn summaries(client: &Client, namespace: &str, fields: &str) -> kube::Result<Vec<CaptureJob>> {
-    table(client, namespace, fields).await?.summaries()
+    let mut table = table(client, namespace, fields).await?;
+    table.items.take().map_or_else(|| table.summaries(), Ok)
 }
 
 async fn table(client: &Client, namespace: &str, fields: &str) -> kube::Result<Table> {

@@ -62,6 +62,13 @@ impl Check {
 
     /// The result after an error of the API server: a missing permission is no defect of the installation.
     pub fn of_error(name: &'static str, what: &str, error: &kube::Error) -> Self {
+        if let Some(message) = crate::connect::local::refusal_in(error) {
+            return Self::skip(
+                name,
+                format!("not checked: {message}"),
+                "run this again when the sensor answers",
+            );
+        }
         match error {
             kube::Error::Api(status) if status.code == 403 => Self::skip(
                 name,

@@ -17,17 +17,17 @@ use crate::resource;
 const CAPTURES: &str = "captures";
 const RETENTION: &str = "retention";
 /// These captures are blocked, and have no legal hold. The name stays, because scripts select checks by it.
-const LEDGER: &str = "held captures";
+pub const LEDGER: &str = "held captures";
 /// The operator deletes within minutes of the deadline.
 const LATE: Duration = Duration::from_secs(15 * 60);
 /// Names in one line.
 const MAX_NAMES: usize = 5;
 
 /// All taps, policies and captures.
-pub async fn check_all(context: &CheckContext) -> Vec<Check> {
+pub async fn check_all(context: &CheckContext, has_engine: Option<bool>) -> Vec<Check> {
     let now = Timestamp::now();
     let mut checks = match resource::all::<NetworkTap>(&context.client, &context.namespace).await {
-        Ok(taps) => check_taps(&taps, super::search::has_engine(context).await, now),
+        Ok(taps) => check_taps(&taps, has_engine, now),
         Err(error) => vec![Check::of_error(TAPS, "the taps", &error)],
     };
     checks.push(

@@ -68,12 +68,15 @@ impl Connection<'_> {
         route: &Route,
         target: &impl Fn(&Route) -> Target,
     ) -> Result<Result<Response, TransferError>, TransferError> {
-        let token = self.credentials.token().await?;
+        let token = match route {
+            Route::Local(_) => None,
+            _ => Some(self.credentials.token().await?),
+        };
         let Target { path, query, headers } = target(route);
         let mut segments = vec!["api", "v1", "namespaces", &self.namespace];
         segments.extend(path.iter().map(String::as_str));
         Ok(route
-            .get(&segments, query.as_deref(), headers, Some(&token))
+            .get(&segments, query.as_deref(), headers, token.as_ref())
             .await)
     }
 }

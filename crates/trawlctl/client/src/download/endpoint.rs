@@ -30,7 +30,8 @@ pub struct Routes {
 /// From the flags, or from the ConfigMap where flags are absent.
 pub async fn find(args: &RouteArgs, cluster: Option<&Cluster>) -> Result<Routes, Failure> {
     let authorities = read_ca(args)?;
-    let Some(url) = &args.url else {
+    let local = cluster.and_then(Cluster::local);
+    if args.url.is_none() && local.is_none() {
         let cluster = cluster.ok_or_else(|| Failure::usage("--gateway is needed without a kubeconfig"))?;
         return discover(
             &cluster.client().await?,
@@ -39,19 +40,29 @@ pub async fn find(args: &RouteArgs, cluster: Option<&Cluster>) -> Result<Routes,
             authorities,
         )
         .await;
-    };
+    }
     // The URL may be a forwarded port of this machine, so the proxy of the cluster does not apply.
     let https = Https {
         authorities,
         more_authorities: Vec::new(),
         proxies: Proxies::new(None),
     };
-    Ok(Routes {
-        first: Route::Direct {
+    let first = match (local, &args.url) {
+        (Some(local), None) => Route::Local(local.client()),
+        (None, Some(url)) => Route::Direct {
             url: parse_url("--gateway", url)?,
             https: https.clone(),
             is_from_flag: true,
         },
+        _ => {
+            return Err(Failure::usage(
+                "--gateway needs a cluster, and trawlctl is using the sensor of this machine",
+            )
+            .hint("leave out --gateway, or name the namespace of the cluster with -n"));
+        }
+    };
+    Ok(Routes {
+        first,
         second: None,
         store: https,
     })

@@ -12,7 +12,7 @@ use crate::Failure;
 use crate::search::describe::visible;
 
 /// Header with the hash of the capture file.
-const SHA256: &str = "x-trawl-sha256";
+pub const SHA256_HEADER: &str = "x-trawl-sha256";
 pub const REQUEST_ID: &str = "x-request-id";
 /// Longest error body that is read, in bytes.
 const MAX_ERROR_BYTES: usize = 64 * 1024;
@@ -76,7 +76,7 @@ pub enum GatewayResponse {
 pub async fn read(response: Response) -> Result<GatewayResponse, TransferError> {
     let sha256 = response
         .headers()
-        .get(SHA256)
+        .get(SHA256_HEADER)
         .and_then(|value| value.to_str().ok())
         .map(str::to_owned);
     if sha256.as_deref().is_some_and(|hash| !is_sha256(hash)) {

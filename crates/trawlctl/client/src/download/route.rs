@@ -1,4 +1,5 @@
-//! The two ways to the gateway: to its URL, and through the service proxy of the API server.
+//! The ways to the gateway: to its URL, and through the service proxy of the API server. On one machine, the sensor
+//! takes its place.
 //!
 //! The API server authenticates the request and removes the user's credential before it passes the request on. So the
 //! token for the gateway travels in a header of its own.
@@ -37,6 +38,7 @@ pub enum Route {
         client: kube::Client,
         namespace: String,
     },
+    Local(kube::Client),
 }
 
 impl fmt::Display for Route {
@@ -44,6 +46,7 @@ impl fmt::Display for Route {
         match self {
             Self::Direct { url, .. } => url.fmt(f),
             Self::ApiServer { .. } => f.write_str("the API server"),
+            Self::Local(_) => f.write_str("the sensor of this machine"),
         }
     }
 }
@@ -63,7 +66,7 @@ impl Route {
             value.set_sensitive(true);
             match self {
                 Self::Direct { .. } => headers.insert(header::AUTHORIZATION, value),
-                Self::ApiServer { .. } => headers.insert(AUTHORIZATION_HEADER, value),
+                Self::ApiServer { .. } | Self::Local(_) => headers.insert(AUTHORIZATION_HEADER, value),
             };
         }
         match self {
@@ -91,6 +94,13 @@ impl Route {
                 let proxy = ["api", "v1", "namespaces", namespace, "services", SERVICE, "proxy"];
                 through_api_server(client, &[&proxy, path].concat(), query, headers).await
             }
+            Self::Local(client) => {
+                let response = send(client, path, query, headers).await?;
+                if response.status().is_success() {
+                    return Ok(response);
+                }
+                Err(Failure::new(status_message(response).await).into())
+            }
         }
     }
 }
@@ -114,7 +124,7 @@ fn join(base: &Url, path: &[&str], query: Option<&str>) -> Url {
     url
 }
 
-async fn through_api_server(
+async fn send(
     client: &kube::Client,
     path: &[&str],
     query: Option<&str>,
@@ -133,17 +143,33 @@ async fn through_api_server(
         Ok(Err(error)) => return Err(not_reached(None, &causes(&error), None)),
         Err(_) => return Err(not_reached(None, "timed out", None)),
     };
-    let response = Response::from(response.map(|body| reqwest::Body::wrap_stream(with_read_timeout(body))));
+    Ok(Response::from(
+        response.map(|body| reqwest::Body::wrap_stream(with_read_timeout(body))),
+    ))
+}
+
+async fn through_api_server(
+    client: &kube::Client,
+    path: &[&str],
+    query: Option<&str>,
+    headers: HeaderMap,
+) -> Result<Response, TransferError> {
+    let response = send(client, path, query, headers).await?;
     if is_from_gateway(&response) {
         return Ok(response);
     }
     let (status, wait) = (response.status(), response::retry_after(&response));
+    Err(not_reached(Some(status), &status_message(response).await, wait))
+}
+
+/// The message in a `Status` of Kubernetes.
+async fn status_message(response: Response) -> String {
+    let status = response.status();
     let body = response::error_body(response).await.unwrap_or_default();
     let body: serde_json::Value = serde_json::from_slice(&body).unwrap_or_default();
-    let message = body["message"]
+    body["message"]
         .as_str()
-        .map_or_else(|| status.to_string(), |text| clean(text, 512));
-    Err(not_reached(Some(status), &message, wait))
+        .map_or_else(|| status.to_string(), |text| clean(text, 512))
 }
 
 fn not_reached(

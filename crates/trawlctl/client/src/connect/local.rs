@@ -1,0 +1,180 @@
+//! The sensors of this machine, in the place of a cluster.
+//!
+//! Commands and pages use a [`kube::Client`] everywhere. `api` answers its requests in this process, and asks each
+//! `trawl-standalone` through `sensor`. Searches read the records directly, so they also work while a sensor is stopped.
+
+mod api;
+mod sensor;
+mod watch;
+
+use std::fs;
+use std::io::{self, ErrorKind};
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use trawl_artifact::signature::TrustedKeys;
+use trawl_local::{NAMESPACE, RECORDS, Request, SERVICE_OUTPUTS, STATE};
+
+use crate::Failure;
+use crate::cli::ClusterArgs;
+pub use api::refusal_in;
+use sensor::Sensor;
+
+/// At least one sensor. Cheap to clone.
+#[derive(Clone, Debug)]
+pub struct Local {
+    sensors: Arc<[Sensor]>,
+    /// The directory of `--local=DIR`.
+    named: Option<PathBuf>,
+}
+
+impl Local {
+    /// `None` if the arguments mean a cluster, or if this machine has no sensor and `--local` is not given.
+    pub fn find(args: &ClusterArgs) -> Result<Option<Self>, Failure> {
+        let outputs = match &args.local {
+            Some(Some(output)) => vec![named_output(output)?],
+            None if names_cluster(args) => return Ok(None),
+            _ => service_outputs(SERVICE_OUTPUTS.as_ref())?,
+        };
+        if outputs.is_empty() && args.local.is_some() {
+            return Err(
+                Failure::usage(format!("--local: no sensor has a directory in {SERVICE_OUTPUTS}")).hint(
+                    "make one with sudo trawl-standalone setup -i INTERFACE, or name an output directory with --local=DIR",
+                ),
+            );
+        }
+        Ok((!outputs.is_empty()).then(|| Self {
+            sensors: outputs.into_iter().map(Sensor::new).collect(),
+            named: args.local.clone().flatten(),
+        }))
+    }
+
+    /// The arguments that select these sensors again.
+    pub fn args(&self) -> ClusterArgs {
+        ClusterArgs {
+            local: Some(self.named.clone()),
+            ..ClusterArgs::default()
+        }
+    }
+
+    pub fn outputs(&self) -> impl Iterator<Item = &Path> {
+        self.sensors.iter().map(Sensor::output)
+    }
+
+    /// The directories with the searchable records.
+    pub fn records(&self) -> Vec<PathBuf> {
+        self.outputs().map(|output| output.join(RECORDS)).collect()
+    }
+
+    /// The keys of the sensors that run.
+    pub async fn keys(&self) -> Result<TrustedKeys, Failure> {
+        let keys = self.ask_all::<String>(&Request::PublicKey).await;
+        let keys = keys.map_err(|refusal| Failure::new(refusal.message))?;
+        TrustedKeys::parse(&keys).map_err(|error| Failure::new(format!("the key of the sensor: {error}")))
+    }
+}
+
+/// Whether there is a kubeconfig, or a flag that only a cluster has. A kubeconfig that is unusable counts, because its
+/// user must not get the answers of another installation.
+fn names_cluster(args: &ClusterArgs) -> bool {
+    let default_file = std::env::home_dir().map(|home| home.join(".kube/config"));
+    args.kubeconfig.is_some()
+        || args.context.is_some()
+        || args.namespace.as_ref().is_some_and(|name| name != NAMESPACE)
+        || std::env::var_os("KUBECONFIG").is_some_and(|files| !files.is_empty())
+        || default_file.is_some_and(|file| file.symlink_metadata().is_ok())
+}
+
+fn named_output(output: &Path) -> Result<PathBuf, Failure> {
+    match output.join(STATE).try_exists() {
+        Ok(true) => Ok(output.into()),
+        Err(error) if error.kind() != ErrorKind::NotADirectory => Err(unreadable(output, &error)),
+        _ => Err(Failure::usage(format!(
+            "--local: {} is not an output directory of trawl-standalone",
+            output.display()
+        ))
+        .hint(format!(
+            "name the directory of its --output; a service uses {SERVICE_OUTPUTS}/INTERFACE"
+        ))),
+    }
+}
+
+fn service_outputs(parent: &Path) -> Result<Vec<PathBuf>, Failure> {
+    let entries = match fs::read_dir(parent) {
+        Err(error) if error.kind() == ErrorKind::NotFound => return Ok(Vec::new()),
+        entries => entries.map_err(|error| unreadable(parent, &error))?,
+    };
+    let (mut outputs, mut private) = (Vec::new(), None);
+    for path in entries
+        .flatten()
+        .map(|entry| entry.path())
+        .filter(|path| path.is_dir())
+    {
+        match path.join(STATE).try_exists() {
+            Ok(true) => outputs.push(path),
+            Ok(false) => {}
+            // A search without this sensor would look complete.
+            Err(error) if admitted_group(&path).is_some() => return Err(unreadable(&path, &error)),
+            // The stores of the capture daemon are private too.
+            Err(error) => private = Some(unreadable(parent, &error)),
+        }
+    }
+    outputs.sort();
+    match private {
+        Some(failure) if outputs.is_empty() => Err(failure),
+        _ => Ok(outputs),
+    }
+}
+
+/// The name of the group that may enter a directory.
+pub fn admitted_group(directory: &Path) -> Option<String> {
+    let gid = directory
+        .metadata()
+        .ok()
+        .filter(|found| found.mode() & 0o010 != 0)?
+        .gid();
+    let group = uzers::get_group_by_gid(gid);
+    Some(group.map_or_else(|| gid.to_string(), |group| group.name().to_string_lossy().into()))
+}
+
+fn unreadable(directory: &Path, error: &io::Error) -> Failure {
+    let place = directory.display();
+    match (error.kind(), admitted_group(directory)) {
+        (ErrorKind::PermissionDenied, Some(group)) => Failure::new(format!(
+            "access to the sensor in {place} is denied: you are not in the group {group}"
+        ))
+        .hint(format!(
+            "run this with sudo, or join the group and log in again: sudo adduser $USER {group}"
+        )),
+        (ErrorKind::PermissionDenied, None) => {
+            Failure::new(format!("access to {place} is denied, and no group grants it"))
+                .hint("run this with sudo")
+        }
+        _ => Failure::new(format!("cannot read {place}: {error}")),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn services_are_the_directories_with_a_state() {
+        let root = tempfile::tempdir().unwrap();
+        let path = |name| root.path().join(name);
+        assert_eq!(service_outputs(&path("absent")), Ok(Vec::new()));
+        for name in ["eth1/.state", "eth0/.state", "archive"] {
+            fs::create_dir_all(path(name)).unwrap();
+        }
+        fs::write(path("file"), "").unwrap();
+        assert_eq!(service_outputs(root.path()), Ok(vec![path("eth0"), path("eth1")]));
+        for name in ["archive", "file", "absent"] {
+            let failure = named_output(&path(name)).unwrap_err();
+            assert!(
+                failure.to_string().contains("not an output directory"),
+                "{failure}"
+            );
+        }
+    }
+}

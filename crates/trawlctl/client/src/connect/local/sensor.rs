@@ -1,0 +1,153 @@
+//! Asks one `trawl-standalone` through the socket in its output directory.
+
+use std::io::{self, ErrorKind};
+use std::os::fd::AsRawFd;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use rustix::fs::{Mode, OFlags};
+use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
+use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
+use tokio::net::UnixStream;
+use trawl_api::NetworkTap;
+use trawl_coverage::Kind;
+use trawl_local::{Answer, NAMESPACE, Refusal, Reply, Request, SOCKET, TAP_FILE};
+
+use super::Local;
+
+/// Shorter than the time that searches and pages wait for a list.
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(8);
+const MAX_ANSWER_BYTES: u64 = 64 << 20;
+
+#[derive(Debug)]
+pub struct Sensor {
+    output: PathBuf,
+}
+
+impl Sensor {
+    pub fn new(output: PathBuf) -> Self {
+        Self { output }
+    }
+
+    pub fn output(&self) -> &Path {
+        &self.output
+    }
+
+    pub async fn ask(&self, request: &Request) -> Answer {
+        self.open(request).await.map(|(reply, _)| reply)
+    }
+
+    /// Also returns the connection, which has the bytes of a file.
+    pub async fn open(&self, request: &Request) -> Result<(Reply, BufReader<UnixStream>), Refusal> {
+        let exchange = tokio::time::timeout(ANSWER_TIMEOUT, self.exchange(request)).await;
+        let problem = match exchange.unwrap_or_else(|_| Err(ErrorKind::TimedOut.into())) {
+            Ok((answer, rest)) => return answer.map(|reply| (reply, rest)),
+            Err(error) => match error.kind() {
+                ErrorKind::NotFound | ErrorKind::ConnectionRefused => {
+                    "is not running; start trawl-standalone".into()
+                }
+                ErrorKind::TimedOut => format!("has not answered within {ANSWER_TIMEOUT:?}; read its log"),
+                ErrorKind::PermissionDenied => format!("denies access to {SOCKET}; run this with sudo"),
+                _ => format!("gives no valid answer: {error}"),
+            },
+        };
+        let message = format!("the sensor of {} {problem}", self.output.display());
+        Err(Refusal::new(Refusal::UNAVAILABLE, message))
+    }
+
+    async fn exchange(&self, request: &Request) -> io::Result<(Answer, BufReader<UnixStream>)> {
+        // The address of a socket has at most 107 bytes, and root must follow no link that the service has made.
+        let flags = OFlags::PATH | OFlags::NOFOLLOW | OFlags::CLOEXEC;
+        let socket = rustix::fs::open(self.output.join(SOCKET), flags, Mode::empty())?;
+        let mut stream = UnixStream::connect(format!("/proc/self/fd/{}", socket.as_raw_fd())).await?;
+        stream
+            .write_all(format!("{}\n", json!(request)).as_bytes())
+            .await?;
+        let (mut reader, mut line) = (BufReader::new(stream), Vec::new());
+        (&mut reader)
+            .take(MAX_ANSWER_BYTES)
+            .read_until(b'\n', &mut line)
+            .await?;
+        Ok((serde_json::from_slice(&line)?, reader))
+    }
+
+    /// The tap with its status. For a sensor that does not answer, the status says that.
+    pub async fn tap(&self) -> Value {
+        match self.ask(&Request::Tap).await {
+            Ok(reply) => reply.value,
+            Err(refusal) => self.silent_tap(&refusal.message),
+        }
+    }
+
+    fn silent_tap(&self, problem: &str) -> Value {
+        let saved = std::fs::read(self.output.join(TAP_FILE)).unwrap_or_default();
+        let mut tap = match serde_json::from_slice::<NetworkTap>(&saved) {
+            Ok(tap) => json!(tap),
+            Err(_) => json!({
+                "metadata": {"name": self.output.file_name().unwrap_or_default().to_string_lossy(), "namespace": NAMESPACE},
+                "spec": {"type": "NodeInterface", "analyzers": {}},
+            }),
+        };
+        // The sensor renews the file while it runs.
+        let renewed = self
+            .output
+            .join(TAP_FILE)
+            .metadata()
+            .and_then(|file| file.modified());
+        let since = renewed.ok().and_then(|time| jiff::Timestamp::try_from(time).ok());
+        let source = &tap["spec"][if tap["spec"]["type"] == "NodeInterface" {
+            "nodeInterface"
+        } else {
+            "mirrorInterface"
+        }];
+        let target = json!({
+            "nodeName": source["nodeSelector"]["matchLabels"]["kubernetes.io/hostname"].as_str().unwrap_or("localhost"),
+            "interface": source["interface"].as_str().unwrap_or_default(),
+            "reporterInstance": "", "heartbeatTime": jiff::Timestamp::now(), "packetsObserved": 0,
+            "duplication": "Unknown", "rejectedRecords": 0, "analyzers": [],
+            "problems": [{"kind": Kind::NoReport.as_str(), "message": problem, "since": since.unwrap_or_default()}],
+        });
+        tap["status"] = json!({
+            "observedGeneration": tap["metadata"]["generation"], "phase": "Degraded", "matchedTargets": 1,
+            "readyTargets": 0, "targets": [target],
+        });
+        tap
+    }
+}
+
+impl Local {
+    /// The replies of the sensors that run. Fails if none runs; the status of their taps names the others.
+    pub(super) async fn ask_all<T: DeserializeOwned>(&self, request: &Request) -> Result<Vec<T>, Refusal> {
+        let (mut replies, mut unavailable) = (Vec::new(), None);
+        for sensor in self.sensors.iter() {
+            match sensor.ask(request).await {
+                Ok(reply) => replies.push(serde_json::from_value(reply.value)?),
+                Err(refusal) if refusal.code == Refusal::UNAVAILABLE => unavailable = Some(refusal),
+                Err(refusal) => return Err(refusal),
+            }
+        }
+        unavailable
+            .filter(|_| replies.is_empty())
+            .map_or(Ok(replies), Err)
+    }
+
+    /// The reply of the sensor that has the tap or the job which the request names.
+    pub(super) async fn ask_owner(
+        &self,
+        request: &Request,
+    ) -> Result<(Reply, BufReader<UnixStream>), Refusal> {
+        let mut refusals = Vec::new();
+        for sensor in self.sensors.iter() {
+            match sensor.open(request).await {
+                Err(refusal) if [Refusal::NOT_FOUND, Refusal::UNAVAILABLE].contains(&refusal.code) => {
+                    refusals.push(refusal)
+                }
+                answer => return answer,
+            }
+        }
+        // A sensor that is stopped may be the owner.
+        let refusal = refusals.into_iter().max_by_key(|refusal| refusal.code);
+        Err(refusal.expect("there is a sensor"))
+    }
+}
