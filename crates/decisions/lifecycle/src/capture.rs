@@ -9,6 +9,7 @@ mod decide;
 mod decision;
 mod facts;
 mod failure;
+pub mod one_machine;
 mod readiness;
 mod recording;
 mod start;

@@ -5,13 +5,9 @@ use k8s_openapi::api::core::v1::ConfigMap;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::api::{Patch, PatchParams};
 use kube::{Api, Client};
-use trawl_api::counter;
 use trawl_api::names::sensor_field_manager;
-use trawl_api::{
-    DiskHistory, FlowHistory, FlowHistoryDisk, LocalRef, NetworkTap, TargetInterface, TargetStatus,
-};
+use trawl_api::{LocalRef, NetworkTap, TargetStatus, counter};
 use trawl_config::pods::{SensorNote, SensorSource, SensorSpec, tap_notes_name, tap_objects_name};
-use trawl_control::{AttachmentStatus, DiskHistoryStatus, InterfaceStatus};
 use trawl_kube::apply::{apply, apply_status, metadata_of};
 use trawl_kube::targets::written_at;
 use trawl_lifecycle::tap::relay::is_relayed;
@@ -80,47 +76,14 @@ impl Reporter {
             ..
         } = interface;
         TargetStatus {
-            archive: None,
-            node_name: self.node.clone(),
-            interface: self.spec.interface.clone(),
-            interfaces: attachment
-                .iter()
-                .flat_map(|own| &own.interfaces)
-                .map(target_interface)
-                .collect(),
             pod_ref: Some(LocalRef::new(&self.pod)),
             reporter_instance: self.instance.clone(),
-            heartbeat_time: Time(now),
             last_packet_time: last_packet.map(Time),
             packets_observed: counter(totals.packets),
             kernel_drops: totals.drops.map(counter),
             bytes_observed: totals.bytes.map(counter),
-            exclusion: attachment
-                .as_ref()
-                .and_then(|own| own.exclusion.as_ref())
-                .map(|own| trawl_api::TargetExclusion {
-                    tested_packets: counter(own.tested_packets),
-                    excluded_packets: counter(own.excluded_packets),
-                    undecoded_packets: counter(own.undecoded_packets),
-                    problem: own.problem.as_ref().map(|problem| trawl_api::clean(problem, 256)),
-                }),
-            duplication: trawl_coverage::mirror::duplication(
-                attachment.as_ref().and_then(|own| own.traffic.as_ref()),
-            ),
-            history_from: attachment
-                .as_ref()
-                .and_then(|own| timestamp(own.history_from_ns()?))
-                .map(Time),
             history_reach_milliseconds: history_reach(interface),
-            flow_history: attachment.as_ref().and_then(flow_history),
-            disk_history: attachment
-                .as_ref()
-                .and_then(|own| own.disk_history.as_ref())
-                .map(disk_history),
-            search: None,
-            rejected_records: 0,
-            analyzers: Vec::new(),
-            problems: None,
+            ..trawl_tap::report(&self.node, &self.spec.interface, attachment.as_ref(), now)
         }
     }
 
@@ -205,76 +168,4 @@ fn history_reach(interface: &InterfaceState) -> Option<i64> {
         .as_ref()?
         .history_reach_ns(polled.as_nanosecond().try_into().ok()?)?;
     Some(counter(reach_ns / 1_000_000))
-}
-
-fn target_interface(status: &InterfaceStatus) -> TargetInterface {
-    TargetInterface {
-        name: status.name.clone(),
-        packets_observed: counter(status.counters.packets),
-        problem: status
-            .problem
-            .as_ref()
-            .map(|problem| trawl_api::clean(problem, 256)),
-    }
-}
-
-fn flow_history(attachment: &AttachmentStatus) -> Option<FlowHistory> {
-    let disk = attachment.flows_on_disk.as_ref().map(|disk| FlowHistoryDisk {
-        bytes: counter(disk.bytes),
-        limit_bytes: counter(disk.budget_bytes),
-        expected_reach_seconds: disk.expected_reach_seconds.map(counter),
-        problem: disk
-            .problem
-            .as_deref()
-            .map(|problem| trawl_api::clean(problem, 256)),
-        gave_way: disk.gave_way.as_deref().map(|flows| trawl_api::clean(flows, 256)),
-    });
-    let (from_ns, open_flows_from_ns) = match attachment.flow_history() {
-        Some(flows) => (flows.from_ns, flows.open_flows_from_ns),
-        // Without a part in memory, it reaches as far as the complete history, and the part on disk has a problem.
-        None => disk
-            .as_ref()
-            .and(attachment.history_from_ns())
-            .map(|ns| (ns, ns))?,
-    };
-    Some(FlowHistory {
-        from: Time(timestamp(from_ns)?),
-        open_flows_from: Time(timestamp(open_flows_from_ns)?),
-        disk,
-    })
-}
-
-fn disk_history(status: &DiskHistoryStatus) -> DiskHistory {
-    DiskHistory {
-        bytes: counter(status.bytes),
-        limit_bytes: counter(status.budget_bytes),
-        expected_reach_seconds: status.expected_reach_seconds.map(counter),
-        lost_packets: counter(status.lost),
-        cut_off_bytes: status.cut_off_bytes.map(counter),
-        packets_cut_encrypted: status.encrypted.map(counter),
-        problem: status
-            .problem
-            .as_ref()
-            .map(|problem| trawl_api::clean(problem, 256)),
-    }
-}
-
-fn timestamp(ns: u64) -> Option<Timestamp> {
-    Timestamp::from_nanosecond(ns.into()).ok()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn reports_the_cut_off_of_the_disk_only_if_there_is_one() {
-        for (cut_off_bytes, reported) in [(None, None), (Some(4096), Some(4096))] {
-            let status = DiskHistoryStatus {
-                cut_off_bytes,
-                ..DiskHistoryStatus::default()
-            };
-            assert_eq!(disk_history(&status).cut_off_bytes, reported);
-        }
-    }
 }

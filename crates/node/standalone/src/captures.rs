@@ -1,21 +1,22 @@
 //! Decides on the alerts of the log, and runs their captures.
 
 use std::collections::HashMap;
+use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
 use jiff::Timestamp;
-use tokio::sync::{mpsc, watch};
+use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep, timeout_at};
-use trawl_api::CaptureJob;
+use trawl_api::{CaptureJob, CapturePolicy, NetworkTap};
 use trawl_artifact::join::Coverage;
 use trawl_config::installation::CaptureDefaults;
 use trawl_config::pods::ObjectIdentity;
 use trawl_control::Client;
 use trawl_events::event::Event;
-use trawl_lifecycle::capture::recording;
+use trawl_lifecycle::capture::{manual_request_ns, recording};
 use trawl_policy::backlog::{Backlog, Question, RETRY_INTERVAL, Step, Undecided};
 use trawl_policy::{Engine, Failure, Outcome, Policy, one_machine};
 use trawl_recorder::{Recorder, SigtermTime};
@@ -28,14 +29,25 @@ use crate::eve_log::CursorFile;
 use crate::health::{CHECK_INTERVAL, Part, Reports};
 use crate::notifications::ReportFile;
 use crate::other_interfaces::OtherInterfaces;
-use crate::{continuation, print};
+use crate::{continuation, print, site};
 
 const RETENTION_INTERVAL: Duration = Duration::from_secs(60);
 const START_BUDGET: Duration = Duration::from_secs(60);
 /// For so long after a capture was created, an alert that may join it waits for the daemon's first answer.
 const START_WAIT: Duration = Duration::from_secs(2);
 
+/// What `trawlctl` needs from the task that runs the captures.
+pub enum Order {
+    /// Starts a manual job that has been admitted.
+    Start(Box<CaptureJob>, oneshot::Sender<io::Result<CaptureJob>>),
+    /// Lists the policies with their statuses on this tap.
+    Policies(Box<NetworkTap>, oneshot::Sender<Vec<CapturePolicy>>),
+}
+
 pub struct Captures {
+    orders: (mpsc::Sender<Order>, mpsc::Receiver<Order>),
+    /// The last answer to [`Order::Policies`], which has the times of their conditions.
+    policies: Vec<CapturePolicy>,
     engine: Engine,
     /// Each alert with whether its flow goes to the archive, and the positions in the log between them.
     backlog: Backlog<bool, Vec<Cursor>>,
@@ -67,6 +79,8 @@ impl Captures {
         report_file: ReportFile,
     ) -> Self {
         Self {
+            orders: mpsc::channel(1),
+            policies: Vec::new(),
             engine,
             backlog: Backlog::default(),
             questions: JoinSet::new(),
@@ -82,6 +96,14 @@ impl Captures {
             starting: HashMap::new(),
             sigterm: watch::Sender::new(None),
         }
+    }
+
+    pub fn orders(&self) -> mpsc::Sender<Order> {
+        self.orders.0.clone()
+    }
+
+    pub fn directory(&self) -> Arc<Directory> {
+        self.directory.clone()
     }
 
     /// Restores cooldowns and hourly limits, and goes on with the captures that a crash or a restart has interrupted.
@@ -151,6 +173,7 @@ impl Captures {
                     self.report(*tap.borrow(), reports);
                 }
                 _ = retention_due.tick() => self.expire(),
+                Some(order) = self.orders.1.recv() => self.serve(order).await,
                 Some(Ok((question, answer))) = self.questions.join_next() => {
                     let now = Timestamp::now();
                     self.engine.add_answer(&question.undecided.event, &question.policy, &question.request, answer, now);
@@ -178,6 +201,38 @@ impl Captures {
             is_busy = true;
             self.advance_cursor();
         }
+    }
+
+    async fn serve(&mut self, order: Order) {
+        match order {
+            Order::Start(job, reply) => {
+                // An export may have the name without having a job.
+                let files = [
+                    self.directory.capture_file(&job),
+                    self.directory.manifest_file(&job),
+                ];
+                let created = match self.directory.has_job(&job) || files.iter().any(|file| file.exists()) {
+                    true => Err(io::ErrorKind::AlreadyExists.into()),
+                    false => self.create(*job, Timestamp::now()).await,
+                };
+                let _ = reply.send(created);
+            }
+            Order::Policies(tap, reply) => {
+                self.collect_ended();
+                self.policies = site::policies(&self.engine, &tap, &self.policies, Timestamp::now());
+                let _ = reply.send(self.policies.clone());
+            }
+        }
+    }
+
+    /// Stores a job, and starts its capture.
+    async fn create(&mut self, job: CaptureJob, now: Timestamp) -> io::Result<CaptureJob> {
+        // A slow disk must not keep the captures of earlier alerts from starting.
+        let directory = self.directory.clone();
+        let job = tokio::task::spawn_blocking(move || directory.create_job(job, now)).await??;
+        self.engine.add_job(&job, now);
+        self.start(job.clone());
+        Ok(job)
     }
 
     fn advance_cursor(&mut self) {
@@ -282,17 +337,10 @@ impl Captures {
     async fn decide(&mut self, event: &Event, policy: &Policy) -> Option<Outcome> {
         let now = Timestamp::now();
         let outcome = self.engine.decide(event, policy, now)?;
-        if let Outcome::Created(job) = &outcome {
-            // A slow disk must not keep the captures of earlier alerts from starting.
-            let (directory, job) = (self.directory.clone(), CaptureJob::clone(job));
-            let created = tokio::task::spawn_blocking(move || directory.create_job(job, now)).await;
-            match created.unwrap_or_else(|error| Err(error.into())) {
-                Ok(job) => {
-                    self.engine.add_job(&job, now);
-                    self.start(job);
-                }
-                Err(error) => return Some(Outcome::Failed(Failure::NotCreated(error.to_string()))),
-            }
+        if let Outcome::Created(job) = &outcome
+            && let Err(error) = self.create(CaptureJob::clone(job), now).await
+        {
+            return Some(Outcome::Failed(Failure::NotCreated(error.to_string())));
         }
         Some(outcome)
     }
@@ -311,18 +359,20 @@ impl Captures {
     }
 
     fn start(&mut self, mut job: CaptureJob) {
-        let spec = recording(&job, self.tap.clone(), self.defaults);
-        let alert = job
-            .spec
-            .trigger
-            .as_ref()
-            .and_then(|trigger| trigger.suricata.as_ref()?.message.as_deref());
-        print(&format!(
-            "{}: capturing until {} after the alert \"{}\"",
-            spec.job.name,
-            job.spec.duration,
-            alert.unwrap_or_default()
-        ));
+        let mut spec = recording(&job, self.tap.clone(), self.defaults);
+        spec.asked_ns = manual_request_ns(&job, Timestamp::now());
+        let cause = match &job.spec.trigger {
+            Some(trigger) => {
+                let alert = trigger.suricata.as_ref().and_then(|rule| rule.message.as_deref());
+                format!(
+                    "until {} after the alert \"{}\"",
+                    job.spec.duration,
+                    alert.unwrap_or_default()
+                )
+            }
+            None => format!("for the user {}", spec.requester.as_deref().unwrap_or_default()),
+        };
+        print(&format!("{}: capturing {cause}", spec.job.name));
         let (has_first_answer, has_answer) = watch::channel(false);
         self.starting
             .insert(spec.job.name.clone(), (Instant::now() + START_WAIT, has_answer));

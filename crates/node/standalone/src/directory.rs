@@ -4,16 +4,19 @@ mod export_numbers;
 mod exports;
 mod source;
 
+use std::collections::BTreeMap;
 use std::fs::{self, DirBuilder, File};
 use std::io;
 use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
+use std::time::SystemTime;
 
 use anyhow::{Context as _, bail};
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use parking_lot::Mutex;
 use trawl_api::conditions::merge;
+use trawl_api::validation::is_subdomain;
 use trawl_api::{CaptureFailure, CaptureJob, CaptureJobStatus, FailedPhase, FailureReason, JobPhase};
 use trawl_artifact::signature::SigningKey;
 use trawl_clock::{ClockFile, ExpiryClock};
@@ -27,8 +30,8 @@ use crate::{print, summary};
 pub use export_numbers::ExportNumbers;
 pub use exports::Exports;
 pub use source::ArchiveSource;
+pub use trawl_local::STATE;
 
-pub const STATE: &str = ".state";
 const JOBS: &str = ".state/jobs";
 /// Extensions of the files of a job.
 const PART: &str = "pcapng.part";
@@ -89,6 +92,14 @@ impl Directory {
         self.file(job, CAPTURE)
     }
 
+    pub fn manifest_file(&self, job: &CaptureJob) -> PathBuf {
+        manifest_of(&self.capture_file(job))
+    }
+
+    pub fn public_key(&self) -> String {
+        self.key.public_key()
+    }
+
     fn job_file(&self, job: &CaptureJob) -> PathBuf {
         self.path.join(JOBS).join(format!("{}.json", name(job)))
     }
@@ -96,6 +107,48 @@ impl Directory {
     /// Those without a status have not ended.
     pub fn jobs(&self) -> io::Result<impl Iterator<Item = CaptureJob> + use<>> {
         read_jobs(&self.path.join(JOBS))
+    }
+
+    /// `None` if the job does not exist, or cannot be read.
+    pub fn job(&self, name: &str) -> Option<CaptureJob> {
+        let file = is_subdomain(name).then(|| self.path.join(JOBS).join(format!("{name}.json")))?;
+        serde_json::from_slice(&fs::read(file).ok()?).ok()
+    }
+
+    /// When each job was last changed, in nanoseconds since the epoch.
+    pub fn job_versions(&self) -> io::Result<BTreeMap<String, u64>> {
+        let version = |entry: fs::DirEntry| {
+            let name = entry.file_name().to_str()?.strip_suffix(".json")?.to_owned();
+            let changed = entry.metadata().ok()?.modified().ok()?;
+            Some((
+                name,
+                changed
+                    .duration_since(SystemTime::UNIX_EPOCH)
+                    .unwrap_or_default()
+                    .as_nanos() as u64,
+            ))
+        };
+        Ok(fs::read_dir(self.path.join(JOBS))?
+            .flatten()
+            .filter_map(version)
+            .collect())
+    }
+
+    pub fn save_job(&self, job: &CaptureJob) -> io::Result<()> {
+        write_durably(&self.job_file(job), &serde_json::to_vec(job)?)
+    }
+
+    /// Deletes a job with all its files.
+    pub fn delete_job(&self, job: &CaptureJob) -> io::Result<()> {
+        let captures = self.interrupted_files(job).chain([self.file(job, CAPTURE)]);
+        let part = self.file(job, PART);
+        let unfinished = [run_record_path(&part), annotated_copy_path(&part), part];
+        let files = captures
+            .flat_map(|file| [manifest_of(&file), file])
+            .chain(unfinished);
+        files
+            .chain([self.job_file(job)])
+            .try_for_each(|file| ignore_missing(fs::remove_file(file)))
     }
 
     pub fn has_job(&self, job: &CaptureJob) -> bool {
@@ -107,9 +160,13 @@ impl Directory {
         self.disk
             .size_limit(job.spec.max_size.bytes())
             .map_err(io::Error::other)?;
-        job.metadata.uid.clone_from(&job.metadata.name);
+        // A user may give the name of a deleted capture to another one.
+        job.metadata.uid = Some(match job.spec.trigger {
+            Some(_) => name(&job).into(),
+            None => format!("{}-{:x}", name(&job), now.as_microsecond()),
+        });
         job.metadata.creation_timestamp = Some(Time(now));
-        write_durably(&self.job_file(&job), &serde_json::to_vec(&job)?)?;
+        self.save_job(&job)?;
         Ok(job)
     }
 
@@ -143,9 +200,7 @@ impl Directory {
             }),
             ..CaptureJobStatus::default()
         });
-        let ended = self
-            .remove_part(job)
-            .and_then(|()| write_durably(&self.job_file(job), &serde_json::to_vec(job)?));
+        let ended = self.remove_part(job).and_then(|()| self.save_job(job));
         let file = self.file(job, CAPTURE);
         let lines = match result? {
             Some(recording) => summary::report(job, &recording, &file),
@@ -245,16 +300,7 @@ impl Directory {
         let clock = self.clock.lock().advance(now.into()).clone();
         for job in self.jobs()? {
             if is_expired(&job, now, &clock) {
-                let captures = self.interrupted_files(&job).chain([self.file(&job, CAPTURE)]);
-                let part = self.file(&job, PART);
-                for file in captures.flat_map(|file| [manifest_of(&file), file]).chain([
-                    run_record_path(&part),
-                    annotated_copy_path(&part),
-                    part,
-                ]) {
-                    ignore_missing(fs::remove_file(file))?;
-                }
-                fs::remove_file(self.job_file(&job))?;
+                self.delete_job(&job)?;
                 tracing::info!(capture = name(&job), "deleted after its retention");
             }
         }

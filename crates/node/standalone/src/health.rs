@@ -53,6 +53,7 @@ pub struct Reports {
     /// The kinds of `--accept`.
     accepted: Vec<String>,
     analyzer: Arc<Mutex<Option<AnalyzerStatus>>>,
+    published: Arc<Mutex<Option<Vec<Problem>>>>,
 }
 
 impl Reports {
@@ -78,6 +79,11 @@ impl Reports {
     /// The state of Suricata, as the sensor of a cluster reports it.
     pub fn analyzer(&self) -> Option<AnalyzerStatus> {
         self.analyzer.lock().clone()
+    }
+
+    /// What `status` shows: all problems, each with its start. `None` until every part has had time to report.
+    pub fn published(&self) -> Option<Vec<Problem>> {
+        self.published.lock().clone()
     }
 
     pub fn problems(&self, now: Instant) -> Vec<Problem> {
@@ -125,6 +131,7 @@ impl Reports {
                 [&self.problems(Instant::now())[..], permanent].concat(),
                 Timestamp::now(),
             );
+            *self.published.lock() = Some(problems.to_vec());
             journal.log(problems, Instant::now());
             systemd::notify(&views::systemd_status(problems));
             let start = |problem: &Problem| (problem.kind, problem.since);

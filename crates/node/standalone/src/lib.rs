@@ -24,6 +24,7 @@ mod own_daemon;
 mod policies;
 mod private_log;
 mod public_key;
+mod site;
 mod status;
 #[cfg(test)]
 mod stored;
@@ -61,6 +62,7 @@ use mutes::Mutes;
 use notifications::ReportFile;
 use open_files::WriterSearch;
 use private_log::{LogLocation, PrivateLog};
+use site::{LocalTap, Site};
 pub use status::status;
 use suricata_monitor::SuricataMonitor;
 use suricata_settings::SuricataCommand;
@@ -111,7 +113,7 @@ async fn watch(mut args: Args) -> anyhow::Result<()> {
     log.is_private = log_location.private().is_some();
     log.resume(health::saved_problems(&args.output), std::time::Instant::now());
     let tap = ObjectIdentity {
-        namespace: "local".into(),
+        namespace: trawl_local::NAMESPACE.into(),
         name: interface.clone(),
         uid: format!("standalone-{all_interfaces}"),
     };
@@ -171,12 +173,25 @@ async fn watch(mut args: Args) -> anyhow::Result<()> {
         engine,
         directory,
         captured.socket(),
-        tap,
+        tap.clone(),
         &args.interfaces,
         defaults,
         report_file.clone(),
     );
     captures.resume()?;
+    let local_tap = LocalTap {
+        spec: LocalTap::spec_of(&args, &node),
+        identity: tap.clone(),
+        node: node.clone(),
+        started: jiff::Timestamp::now(),
+        daemon: Client::new(captured.socket()),
+        mutes: mutes.clone(),
+        reports: reports.clone(),
+        misses: archives_flows.then(|| misses.clone()),
+        search: tokio::sync::watch::channel(None).1,
+        generation: 1.into(),
+    };
+    let site = Site::bind(local_tap, &captures);
     let mut analyzer = Analyzer::start(&args, captured.socket(), &log_location)?;
     print(&format!(
         "watching {all_interfaces} and {}; captures go to {}",
@@ -209,6 +224,7 @@ async fn watch(mut args: Args) -> anyhow::Result<()> {
         () = source.retry_save(&args.output) => Ok(()),
         () = reports.publish(&args.output, &suspects) => Ok(()),
         () = report_file.write_periodically(&reports) => Ok(()),
+        () = site.serve() => Ok(()),
         () = signals.recv() => Ok(()),
     };
     // Suricata raises the alerts of its unfinished flows when it stops.

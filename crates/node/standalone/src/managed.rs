@@ -32,7 +32,7 @@ use crate::health::{CHECK_INTERVAL, Part, Reports};
 use supervisor::OwnSupervisor;
 
 /// The EVE types that become records.
-const PROTOCOL_LOGS: [&str; 5] = ["dns", "fileinfo", "flow", "http", "tls"];
+pub const PROTOCOL_LOGS: [&str; 5] = ["dns", "fileinfo", "flow", "http", "tls"];
 /// The directory holds Unix sockets, whose paths have at most 107 bytes.
 const MAX_DIRECTORY_BYTES: usize = 64;
 /// The log is on disk, where `--never-record` allows no payload.

@@ -135,7 +135,7 @@ impl MissRecord {
     }
 
     /// Judges the archive with these misses.
-    fn judge(&self, status: Option<&ArchiveStatus>, now: Timestamp) -> FlowArchive {
+    pub fn judge(&self, status: Option<&ArchiveStatus>, now: Timestamp) -> FlowArchive {
         let mut delivery = self.delivery();
         clamp_to_now([&mut delivery.last_missing, &mut delivery.last_not_stored], now);
         let state = ArchiveState {

@@ -64,9 +64,10 @@ impl ReportFile {
         }
     }
 
-    /// Ignores a job that has not ended.
+    /// Ignores a job that has not ended, and a manual one.
     pub fn add_job(&self, job: &CaptureJob, file: &Path) {
-        let Some(mut message) = self.path.as_ref().and_then(|_| Message::of_job(job)) else {
+        let is_wanted = self.path.is_some() && job.spec.trigger.is_some();
+        let Some(mut message) = is_wanted.then(|| Message::of_job(job)).flatten() else {
             return;
         };
         message

@@ -79,7 +79,7 @@ fn suspects(documents: &[Value]) -> Vec<Problem> {
 }
 
 /// One machine restricts neither the namespace nor the retention.
-fn rules(object: &Value) -> Rules {
+pub fn rules(object: &Value) -> Rules {
     let namespace = object["metadata"]["namespace"].as_str();
     Rules {
         namespace: namespace.unwrap_or(trawl_api::names::DEFAULT_NAMESPACE).into(),

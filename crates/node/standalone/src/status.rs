@@ -7,13 +7,13 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use anyhow::{Context as _, ensure};
+use trawl_local::SERVICE_OUTPUTS;
 
 use crate::directory::STATE;
 use crate::health::socket;
 use crate::stores::Stores;
 use crate::{StatusArgs, notifications, print, views};
 
-const SERVICE_OUTPUTS: &str = "/var/lib/trawl";
 const SENDER_CONFIG: &str = "/etc/trawl/notify.yaml";
 const SENDER_STATES: &str = "/var/lib/trawl-notify";
 const ENABLED_UNITS: &str = "/etc/systemd/system/multi-user.target.wants";

@@ -60,11 +60,9 @@ fn summarize(
     if manifest.covers_nothing() {
         return "failed, the capture window ended before the start of the packet history".into();
     }
-    let alert = job
-        .spec
-        .trigger
-        .as_ref()
-        .map_or(manifest.started_at, |trigger| trigger.event_time.0);
+    let Some(alert) = job.spec.trigger.as_ref().map(|trigger| trigger.event_time.0) else {
+        return format!("{state}, packets {}", manifest.packet_count);
+    };
     let before = alert
         .min(manifest.started_at)
         .duration_since(manifest.covered_from)

@@ -5,12 +5,15 @@
 //! | [`Tap`] | keeps the interfaces attached, and finds the problems of the link |
 //! | [`Archiver`] | selects the alerts whose flows are archived, and passes them to the daemon |
 //! | [`ArchiveState`] | judges the archive |
+//! | [`report`] | makes the entry of the node in the status of the tap |
 //!
 //! Each program supplies the settings and the policies, stores what outlasts a restart, and shows the results.
 #![forbid(unsafe_code)]
 
 mod archive;
 mod attachment;
+mod report;
 
 pub use archive::{ArchiveState, Archiver, PolicyState};
 pub use attachment::{DETACHED, Tap, TapStatus};
+pub use report::report;

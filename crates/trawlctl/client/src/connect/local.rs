@@ -127,12 +127,12 @@ fn service_outputs(parent: &Path) -> Result<Vec<PathBuf>, Failure> {
     }
 }
 
-/// The name of the group that may enter a directory.
+/// The name of the group that may enter a directory, if that is not everybody.
 pub fn admitted_group(directory: &Path) -> Option<String> {
     let gid = directory
         .metadata()
         .ok()
-        .filter(|found| found.mode() & 0o010 != 0)?
+        .filter(|found| found.mode() & 0o011 == 0o010)?
         .gid();
     let group = uzers::get_group_by_gid(gid);
     Some(group.map_or_else(|| gid.to_string(), |group| group.name().to_string_lossy().into()))
