@@ -133,6 +133,42 @@ Examples:
     },
 }
 
+impl Command {
+    /// The name of a command that one machine does not have, and what to do there instead.
+    pub fn needs_cluster(&self) -> Option<(&'static str, &'static str)> {
+        const EDIT_POLICY: &str =
+            "set spec.armed in the policy file, such as /etc/trawl/policy.yaml, and restart the sensor";
+        const COPY: &str =
+            "one machine has its settings in /etc/trawl, and its data and keys in /var/lib/trawl; copy those";
+        const MIRROR: &str = "configure the mirror (SPAN) on the switch; trawlctl doctor reports what is wrong with its traffic";
+        Some(match self {
+            Self::Capture(CaptureCommand::Create(args)) if args.pod.is_some() => (
+                "capture create --pod",
+                "select the traffic with --tap and --filter",
+            ),
+            Self::Capture(CaptureCommand::LegalHold(_)) => (
+                "capture legal-hold",
+                "to keep a capture beyond its retention, download it",
+            ),
+            Self::Capture(CaptureCommand::Adopt(_)) => (
+                "capture adopt",
+                "one machine lists every capture whose job is in its output directory",
+            ),
+            Self::Policy(PolicyCommand::Arm(_)) => ("policy arm", EDIT_POLICY),
+            Self::Policy(PolicyCommand::Disarm(_)) => ("policy disarm", EDIT_POLICY),
+            Self::Policy(PolicyCommand::Drill(_)) => (
+                "policy drill",
+                "sudo trawl-standalone setup proves that a test alert is captured",
+            ),
+            Self::Mirror(MirrorCommand::Check { .. }) => return None,
+            Self::Mirror(_) => ("mirror", MIRROR),
+            Self::Backup(_) => ("backup", COPY),
+            Self::Restore(_) => ("restore", COPY),
+            _ => return None,
+        })
+    }
+}
+
 #[cfg(test)]
 mod search_tests;
 

@@ -35,7 +35,17 @@ pub async fn run(cluster_args: &ClusterArgs, args: &FollowArgs) -> Result<(), Fa
                 .hint("redirect the output to a file, or use --hex"),
         );
     }
-    let source = Source::open(cluster_args, &args.capture, &args.gateway, args.partial).await?;
+    let id = args.capture.to_str().and_then(|text| text.parse().ok());
+    let source = match id.filter(|_| !args.capture.is_file()) {
+        Some(id) => {
+            let (source, flow) = Source::of_record(cluster_args, id, &args.gateway).await?;
+            selection.flow = selection
+                .flow
+                .or(flow.and_then(|flow| flow.to_string().parse().ok()));
+            source
+        }
+        None => Source::open(cluster_args, &args.capture, &args.gateway, args.partial).await?,
+    };
     let name = visible(&source.name);
     if !source.problems.is_empty() {
         return Err(

@@ -52,6 +52,9 @@ pub fn main() -> ExitCode {
 
 async fn run(cli: Cli) -> Result<(), Failure> {
     let cluster_args = &cli.cluster;
+    if let Some((command, instead)) = cli.command.needs_cluster() {
+        trawl_client::connect::require_cluster(cluster_args, command, instead)?;
+    }
     match cli.command {
         Command::Alerts(args) => search::command::alerts(cluster_args, &args).await,
         Command::Search(args) => search::command::search(cluster_args, &args).await,

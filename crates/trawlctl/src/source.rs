@@ -9,11 +9,14 @@ use std::path::Path;
 use trawl_api::validation::is_subdomain;
 use trawl_artifact::manifest::Manifest;
 use trawl_client::cli::{ClusterArgs, GatewayArgs};
+use trawl_client::connect::Cluster;
 use trawl_client::download::{CaptureRef, Download, Installation, PartFile, TokenSource};
 use trawl_client::progress::Progress;
 use trawl_client::search::describe::visible;
 use trawl_client::trust::{self, Trust};
 use trawl_client::{Failure, view};
+use trawl_events::observation::Flow;
+use trawl_search::filter::Id;
 use trawl_view::{Caveats, header_comments};
 
 /// Enough of a file to hold its section header, even in a compression with large blocks.
@@ -44,6 +47,25 @@ impl Source {
             Some(name) => download(cluster_args, name, gateway, partial).await,
             None => open_file(path, gateway).await,
         }
+    }
+
+    /// Downloads the capture that has the most of a record's flow. Also returns that flow.
+    pub async fn of_record(
+        cluster_args: &ClusterArgs,
+        id: Id,
+        gateway: &GatewayArgs,
+    ) -> Result<(Self, Option<Flow>), Failure> {
+        let (cluster, tokens) = (Cluster::load(cluster_args)?, TokenSource::choose(&gateway.route)?);
+        let (job, context) =
+            trawl_ui::handover::capture_for_transcript(&cluster, gateway, &tokens, id).await?;
+        let installation = Installation {
+            namespace: cluster.namespace.clone(),
+            cluster: Some(cluster),
+        };
+        let is_partial = job.status.is_some_and(|status| status.failure.is_some());
+        let name = job.metadata.name.unwrap_or_default();
+        let source = download_from(installation, &name, gateway, &tokens, is_partial).await?;
+        Ok((source, context.observation.flow))
     }
 
     pub fn new(name: String, content: File) -> Self {
@@ -111,10 +133,24 @@ async fn download(
             visible(name)
         ))
     })?;
-    let (tokens, progress) = (
-        TokenSource::choose(&gateway.route)?,
-        Progress::bytes("downloading"),
-    );
+    download_from(
+        installation,
+        name,
+        gateway,
+        &TokenSource::choose(&gateway.route)?,
+        partial,
+    )
+    .await
+}
+
+async fn download_from(
+    installation: Installation,
+    name: &str,
+    gateway: &GatewayArgs,
+    tokens: &TokenSource,
+    partial: bool,
+) -> Result<Source, Failure> {
+    let progress = Progress::bytes("downloading");
     let capture = CaptureRef {
         namespace: &installation.namespace,
         name,
@@ -125,7 +161,7 @@ async fn download(
             gateway,
             installation.cluster.as_ref(),
             &capture,
-            &tokens,
+            tokens,
             &progress,
         )
         .await?;

@@ -35,6 +35,8 @@ mod passive_tap;
 mod period;
 #[path = "kernel/rotation.rs"]
 mod rotation;
+#[path = "kernel/trawlctl.rs"]
+mod trawlctl;
 #[path = "kernel/verdicts.rs"]
 mod verdicts;
 

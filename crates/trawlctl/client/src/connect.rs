@@ -237,6 +237,22 @@ pub fn require_cluster(cluster_args: &ClusterArgs, command: &str, instead: &str)
     }
 }
 
+/// The start of a command in a hint, such as `trawlctl -n trawl-system`.
+pub fn program(namespace: &str) -> String {
+    match namespace {
+        trawl_local::NAMESPACE => "trawlctl".into(),
+        _ => format!("trawlctl -n {namespace}"),
+    }
+}
+
+/// Where objects were looked for, such as `in namespace trawl-system`.
+pub fn place(namespace: &str) -> String {
+    match namespace {
+        trawl_local::NAMESPACE => "on this machine".into(),
+        _ => format!("in namespace {namespace}"),
+    }
+}
+
 /// An error of the API server as a failure that begins with `what`.
 pub fn api_failure(what: &str, namespace: &str, error: &kube::Error) -> Failure {
     if let Some(message) = local::refusal_in(error) {

@@ -15,7 +15,7 @@ use serde::de::DeserializeOwned;
 use trawl_view::table;
 
 use crate::cli::{ClusterArgs, Format, ListArgs, NameArgs};
-use crate::connect::{Connected, api_failure, connect};
+use crate::connect::{Connected, api_failure, connect, place, program};
 use crate::{Failure, output};
 
 /// Objects in one response of the API server.
@@ -62,7 +62,7 @@ pub fn print_list<K: Printable>(
         Some(Format::Yaml) => output::yaml(&output::list(&found)),
         Some(Format::Name) => found.iter().try_for_each(print_name),
         _ if found.is_empty() => {
-            eprintln!("No {}s in namespace {namespace}.", K::SINGULAR);
+            eprintln!("No {}s {}.", K::SINGULAR, place(namespace));
             Ok(())
         }
         format => output::line(&rows(&found, format == Some(Format::Wide))),
@@ -88,10 +88,11 @@ pub async fn get<K: Printable>(client: &Client, namespace: &str, name: &str) -> 
     match api.get_opt(name).await {
         Ok(Some(object)) => Ok(object),
         Ok(None) => Err(Failure::new(format!(
-            "there is no {} \"{name}\" in namespace {namespace}",
-            K::SINGULAR
+            "there is no {} \"{name}\" {}",
+            K::SINGULAR,
+            place(namespace)
         ))
-        .hint(format!("list them: trawlctl -n {namespace} {} list", K::SINGULAR))),
+        .hint(format!("list them: {} {} list", program(namespace), K::SINGULAR))),
         Err(error) => Err(api_failure(
             &format!("cannot read the {}", K::SINGULAR),
             namespace,

@@ -7,9 +7,9 @@ mod source;
 use jiff::Timestamp;
 use kube::ResourceExt;
 use trawl_api::{CaptureJob, NetworkTap};
-use trawl_client::cli::{ClusterArgs, HandoverArgs};
+use trawl_client::cli::{ClusterArgs, GatewayArgs, HandoverArgs};
 use trawl_client::connect::{Cluster, api_failure};
-use trawl_client::download::{PartFile, refuse_existing};
+use trawl_client::download::{PartFile, TokenSource, refuse_existing};
 use trawl_client::handover::Part;
 use trawl_client::progress::Progress;
 use trawl_client::search::completeness::{self, SearchOutcome};
@@ -17,6 +17,7 @@ use trawl_client::search::packets::{CaptureState, Captures, PacketJudge};
 use trawl_client::search::timeline::RecordTimeline;
 use trawl_client::search::{self, unknown_id};
 use trawl_client::{Failure, output, resource};
+use trawl_search::answer::Context;
 use trawl_search::filter::Id;
 use trawl_view::Caveats;
 
@@ -25,6 +26,7 @@ use crate::ledger::Ledger;
 use crate::pages::evidence;
 use crate::{cut, report};
 use contents::Contents;
+use source::CaptureRequest;
 
 pub async fn run(cluster_args: &ClusterArgs, args: HandoverArgs) -> Result<(), Failure> {
     refuse_existing("--output", &args.output)?;
@@ -52,6 +54,37 @@ pub async fn run(cluster_args: &ClusterArgs, args: HandoverArgs) -> Result<(), F
     ))
 }
 
+/// Finds the capture that has the most of a record's flow, or makes a temporary one. Prints what it may lack.
+pub async fn capture_for_transcript(
+    cluster: &Cluster,
+    args: &GatewayArgs,
+    tokens: &TokenSource,
+    id: Id,
+) -> Result<(CaptureJob, Context), Failure> {
+    let (client, namespace) = (cluster.client().await?, &cluster.namespace);
+    let gateway = search::Client::new(&args.route, tokens, Some(cluster), namespace).await?;
+    let context = gateway.context(id).await?.ok_or_else(|| unknown_id(id))?;
+    let request = CaptureRequest {
+        namespace,
+        id,
+        nonce: cut::new_nonce(),
+        is_for_transcript: true,
+    };
+    let show: output::Show = |line| {
+        output::note(line);
+        Ok(())
+    };
+    let taps = list_taps(&client, namespace).await?;
+    let (job, warnings) = request.capture(&client, &gateway, &context, &taps, show).await?;
+    output::warn(warnings);
+    Ok((job, context))
+}
+
+async fn list_taps(client: &kube::Client, namespace: &str) -> Result<Vec<NetworkTap>, Failure> {
+    let taps = resource::all(client, namespace).await;
+    taps.map_err(|error| api_failure("cannot list the taps", namespace, &error))
+}
+
 pub(crate) struct Handover<'a> {
     pub cluster: &'a Cluster,
     pub downloader: &'a Downloader,
@@ -68,22 +101,26 @@ impl Handover<'_> {
         let gateway = search::Client::new(&args.route, tokens, Some(cluster), &cluster.namespace).await?;
         let context = gateway.context(*id).await?.ok_or_else(|| unknown_id(*id))?;
         let client = cluster.client().await?;
-        let taps = resource::all::<NetworkTap>(&client, &cluster.namespace).await;
-        let taps = taps.map_err(|error| api_failure("cannot list the taps", &cluster.namespace, &error))?;
+        let taps = list_taps(&client, &cluster.namespace).await?;
         // An archived alert can be handed over without a search engine.
         let (timeline, mut warnings) = match RecordTimeline::fetch(&gateway, &context, None).await {
             Ok(timeline) => (timeline, Vec::new()),
             Err(failure) => (None, vec![format!("the handover has no timeline: {failure}")]),
         };
-        let (job, planned) = self.capture(&client, &gateway, &context, &taps, show).await?;
+        let request = CaptureRequest {
+            namespace: &cluster.namespace,
+            id: *id,
+            nonce: self.nonce,
+            is_for_transcript: false,
+        };
+        let (job, planned) = request.capture(&client, &gateway, &context, &taps, show).await?;
         let files = self.downloader.all(cluster, &job, &Progress::hidden()).await?;
         evidence::check(Some(&job), &files.view)?;
         let now = Timestamp::now();
         let of_file = files.view.caveats();
         warnings.extend(planned.into_iter().chain(of_file.warnings));
         if job.is_temporary() {
-            warnings
-                .push("the capture is a temporary one, so the cluster will soon have no copy of it".into());
+            warnings.push("the capture is a temporary one, so Trawl will soon have no copy of it".into());
         }
         if files
             .view

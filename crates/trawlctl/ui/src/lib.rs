@@ -3,6 +3,7 @@
 //! | Module | Duty |
 //! |---|---|
 //! | `guard`, `peer`, `server` | who may ask, and the routes |
+//! | `ssh` | how a user on another machine reaches the pages |
 //! | `cluster`, `file` | the two things that can be shown |
 //! | `connection`, `watch` | the client, and one cache for each kind |
 //! | `rates`, `decisions`, `capture_row` | what the caches keep of taps, policies and captures |
@@ -37,6 +38,7 @@ pub mod report;
 mod rule_names;
 mod search_form;
 mod server;
+mod ssh;
 #[doc(hidden)]
 pub mod status_pages;
 mod temporary_capture;
@@ -90,7 +92,13 @@ pub async fn run(cluster_args: &ClusterArgs, args: UiArgs) -> Result<(), Failure
     let (mut interrupt, mut terminate) = (listen(SignalKind::interrupt())?, listen(SignalKind::terminate())?);
     output::line(&session.link())?;
     eprintln!("This link opens Trawl with your permissions; do not share it. Ctrl-C stops the server.");
-    if !args.no_browser && peer::is_supported() {
+    let variable = |name: &str| std::env::var(name).ok().filter(|value| !value.is_empty());
+    let remote = ssh::RemoteLogin::detect(variable);
+    if let Some(login) = &remote {
+        eprintln!("{}", login.advice(listener.local_addr().map_err(unbound)?.port()));
+    }
+    let has_browser = remote.is_none() || variable("BROWSER").or(variable("DISPLAY")).is_some();
+    if !args.no_browser && has_browser && peer::is_supported() {
         tokio::spawn(open_browser(Arc::clone(&session)));
     }
     let service = server::guarded(routes, session).into_make_service_with_connect_info::<SocketAddr>();

@@ -44,7 +44,14 @@ pub fn admit<T: DeserializeOwned>(
     let mutation = trawl_admission::mutate(&rules, &request);
     let object = patched(object, mutation.patch.into())?;
     request.object = Some(object.clone());
-    let verdict = trawl_admission::validate(&rules, &request);
+    let mut verdict = trawl_admission::validate(&rules, &request);
+    if kind == Kind::NetworkTap {
+        // The rest of a tap comes from the flags, and lacks what only a pod needs.
+        verdict
+            .problems
+            .retain(|problem| problem.field.contains(".mutes"));
+        verdict.warnings.retain(|warning| warning.contains(".mutes"));
+    }
     if !verdict.problems.is_empty() {
         return Err(Refusal::new(Refusal::INVALID, summary(&verdict.problems)));
     }

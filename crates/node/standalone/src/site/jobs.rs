@@ -27,6 +27,11 @@ impl Handler {
     pub(super) fn shown(&self, mut job: CaptureJob) -> CaptureJob {
         let manifest = job.status.as_ref().and_then(|_| self.manifest(&job));
         let file = self.directory.capture_file(&job);
+        // The job of a policy has the tapRef of the policy file, which one machine ignores.
+        let tap = manifest
+            .as_ref()
+            .map_or(&self.tap.identity.name, |manifest| &manifest.tap.name);
+        job.spec.tap_ref.name.clone_from(tap);
         job.status = Some(one_machine::status(&job, manifest, &file.to_string_lossy()));
         (job.metadata.namespace, job.metadata.generation) = (Some(NAMESPACE.into()), Some(1));
         job

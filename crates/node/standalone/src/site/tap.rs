@@ -188,10 +188,7 @@ impl LocalTap {
         drop(generation);
         tracing::info!(user, mutes = count, "the mutes were changed");
         self.save(output);
-        Ok(warnings
-            .into_iter()
-            .filter(|warning| warning.contains(".mutes"))
-            .collect())
+        Ok(warnings)
     }
 
     /// Leaves the tap where `trawlctl` finds it while the sensor is stopped. A full disk only makes that answer poorer.

@@ -14,7 +14,7 @@ use super::watch::follow;
 use super::{for_pod, observation_file};
 use crate::admission::retrying;
 use crate::cli::{ClusterArgs, CreateArgs, GatewayArgs, ObjectFormat, PacketSource};
-use crate::connect::{Cluster, api_failure};
+use crate::connect::{Cluster, api_failure, place, program};
 use crate::download::{self, CaptureRef, Destination, TokenSource};
 use crate::resource::{Printable, print_name};
 use crate::{Failure, output, resource, search, trust, warnings};
@@ -101,7 +101,8 @@ pub async fn create(cluster_args: &ClusterArgs, mut args: CreateArgs) -> Result<
     let saved = download.run(&name, &tokens, show).await;
     saved.map_err(|failure| {
         let again = format!(
-            "the capture is stored; download it with: trawlctl -n {namespace} capture download {name} -o FILE"
+            "the capture is stored; download it with: {} capture download {name} -o FILE",
+            program(namespace)
         );
         let hint = failure
             .advice()
@@ -265,7 +266,8 @@ async fn complete_capture(context: &Context, client: &Client, namespace: &str) -
         .name;
     Some(format!(
         "the capture {name} already has this flow without a known gap; download it with: \
-         trawlctl -n {namespace} capture download {name} -o FILE"
+         {} capture download {name} -o FILE",
+        program(namespace)
     ))
 }
 
@@ -337,10 +339,8 @@ async fn only_node(client: &Client, namespace: &str, name: &str) -> Result<Strin
         .await
         .map_err(|error| api_failure("cannot read the tap", namespace, &error))?;
     let found = found.ok_or_else(|| {
-        Failure::new(format!(
-            "--tap: there is no tap \"{name}\" in namespace {namespace}"
-        ))
-        .hint(format!("list them: trawlctl -n {namespace} tap list"))
+        Failure::new(format!("--tap: there is no tap \"{name}\" {}", place(namespace)))
+            .hint(format!("list them: {} tap list", program(namespace)))
     })?;
     let targets = found.status.map(|status| status.targets).unwrap_or_default();
     let targets = reporting(targets, Timestamp::now());

@@ -20,6 +20,8 @@ permission as trawlctl search, and the audit ledger records it.
 The packets of a capture are read only when you ask for them. Reading them counts as a download:
 it needs the same permission as trawlctl capture download, and the audit ledger records it.
 
+On one machine, the group trawl-analysts grants all of this, and there is no audit ledger.
+
 To show the audit records of a capture, give --file, --config or --endpoint, as for trawlctl audit
 list.
 
@@ -32,8 +34,8 @@ Examples:
   # With the ledger records of each capture
   trawlctl ui --config trawl.yaml --credentials-dir auditor/
 
-  # On a remote machine, after: ssh -L 8750:127.0.0.1:8750 HOST
-  trawlctl ui --no-browser --port 8750
+  # The sensor of this machine. Over SSH, it prints the command that forwards the port
+  trawlctl ui --local --port 8750
 
   # One file, without a cluster
   trawlctl ui evidence.pcapng")]

@@ -1,4 +1,4 @@
-//! Chooses or makes the capture of a handover.
+//! Chooses or makes the capture of a record, for a handover or for `trawlctl capture follow ID`.
 
 use std::time::Duration;
 
@@ -8,15 +8,24 @@ use trawl_client::capture::for_record::{self, Plan, Reach, RecordFlow, Source};
 use trawl_client::capture::{self, CaptureSummary};
 use trawl_client::{Failure, output, resource, search};
 use trawl_search::answer::Context;
+use trawl_search::filter::Id;
 
-use super::Handover;
 use crate::cut;
 use crate::download::has_artifact;
 
 /// Longer than a capture may wait for its pod.
 const CAPTURE_TIMEOUT: Duration = Duration::from_secs(300);
 
-impl Handover<'_> {
+pub(super) struct CaptureRequest<'a> {
+    pub namespace: &'a str,
+    pub id: Id,
+    /// As for [`cut::job_name`].
+    pub nonce: u32,
+    /// Whether a new capture is only to be read, and so is temporary and has no context.
+    pub is_for_transcript: bool,
+}
+
+impl CaptureRequest<'_> {
     /// The capture that has the most of the flow, and warnings about that choice.
     pub(super) async fn capture(
         &self,
@@ -26,10 +35,7 @@ impl Handover<'_> {
         taps: &[NetworkTap],
         show: output::Show,
     ) -> Result<(CaptureJob, Vec<String>), Failure> {
-        let (namespace, flow) = (
-            &self.cluster.namespace,
-            RecordFlow::new(context, Timestamp::now()),
-        );
+        let (namespace, flow) = (self.namespace, RecordFlow::new(context, Timestamp::now()));
         let listed = flow.list(client, namespace).await;
         let plan = |context: &Context| {
             for_record::plan(
@@ -47,9 +53,16 @@ impl Handover<'_> {
             if let Some(capture) = existing(&flow, &captures, plan.as_ref().ok()) {
                 return Ok::<_, Failure>((stored_job(client, namespace, &capture.name, show).await?, None));
             }
-            let (mut plan, name) = (plan?, cut::job_name("handover", self.id, self.nonce));
-            // Without a stored context, the flow history may still have one.
-            plan.add_context();
+            let mut plan = plan?;
+            let prefix = if self.is_for_transcript {
+                plan.make_temporary();
+                "follow"
+            } else {
+                // Without a stored context, the flow history may still have one.
+                plan.add_context();
+                "handover"
+            };
+            let name = cut::job_name(prefix, self.id, self.nonce);
             let warnings = cut::submit(client.clone(), namespace, plan, &name).await?;
             Ok((stored_job(client, namespace, &name, show).await?, Some(warnings)))
         };

@@ -8,8 +8,9 @@ use crate::cli::{GatewayArgs, TunnelPortArgs};
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
-A capture in the cluster is first downloaded to a temporary file and verified. A local file needs
-no cluster.
+A stored capture is first downloaded to a temporary file and verified. A local file needs no
+sensor. For the ID of an alert or another record, the command finds a capture of its flow, or
+creates a temporary one.
 
 Lines of the client begin with >, lines of the server with <, and notes with #. A ? marks
 bytes that are no part of the stream. For an archived alert, lines with = are its transaction as
@@ -18,12 +19,14 @@ Suricata decoded it, a ! marks the request that matched, and ^ points at the con
 With --raw or --body, the exit code is 1 if bytes are missing or in conflict, or the file lacks their start or end.
 
 Examples:
+  trawlctl capture follow 5f0c9a7e1b2d4c6e8a0b1c2d3e4f5a6b
   trawlctl capture follow manual-x7k2p
   trawlctl capture follow x.pcapng --flow 192.0.2.7:51234 --hex
   trawlctl capture follow x.pcapng --body 1 > download.bin")]
 pub struct FollowArgs {
-    /// Name of a capture, a pcapng or pcap file (may be compressed with gzip or zstd), or - for standard input
-    #[arg(value_name = "NAME|FILE", value_hint = ValueHint::FilePath)]
+    /// ID of a record, name of a capture, a pcapng or pcap file (may be compressed with gzip or zstd), or - for standard
+    /// input
+    #[arg(value_name = "ID|NAME|FILE", value_hint = ValueHint::FilePath)]
     pub capture: PathBuf,
     /// Flow to follow, such as 'tcp 192.0.2.7:51234 198.51.100.1:80', or a part that only one flow has. Default: the
     /// flow of the capture's trigger, or else its only flow

@@ -1,0 +1,221 @@
+//! `trawlctl --local` with a running and a stopped sensor.
+
+use std::io::{BufRead, BufReader};
+use std::os::unix::fs::{PermissionsExt, chown};
+use std::os::unix::net::UnixStream;
+
+use super::*;
+
+/// The groups `nogroup` and `users` of Debian.
+const ANALYSTS: u32 = 65534;
+const OTHERS: u32 = 100;
+
+impl Machine {
+    /// A `~` stands for a space within an argument.
+    fn trawlctl_command(&self, program: &Path, arguments: &str) -> Command {
+        let mut command = Command::new(program);
+        command
+            .arg(format!("--local={NEAR}"))
+            .args(arguments.split_whitespace().map(|word| word.replace('~', " ")))
+            .env("XDG_STATE_HOME", self.path("state"))
+            .current_dir(self.root.path());
+        command
+    }
+
+    fn run_trawlctl(&self, arguments: &str) -> (i32, String) {
+        outcome(&mut self.trawlctl_command(&Path::new(PROGRAM).with_file_name("trawlctl"), arguments))
+    }
+
+    /// Fails unless the command has this exit code and prints these words. Returns all that it printed.
+    #[track_caller]
+    fn trawlctl(&self, arguments: &str, code: i32, words: &str) -> String {
+        let (found, text) = self.run_trawlctl(arguments);
+        assert!(
+            found == code && text.contains(words),
+            "{arguments}: {found}: {text}"
+        );
+        text
+    }
+
+    /// Logs an alert on the flow of `raise_alert(1)`, with these fields replaced.
+    fn log(&self, fields: &Value) {
+        let mut line = json!({
+            "timestamp": Timestamp::now(), "event_type": "alert", "proto": "UDP",
+            "src_ip": "10.9.0.1", "src_port": 1, "dest_ip": "10.9.0.2", "dest_port": 53,
+        });
+        json_patch::merge(&mut line, fields);
+        let mut log = File::options().append(true).open(self.path("eve.json")).unwrap();
+        log.write_all(format!("{line}\n").as_bytes()).unwrap();
+    }
+
+    fn numbers_in(&self, file: &str) -> Vec<u64> {
+        numbers(&self.path(file)).unwrap().numbers
+    }
+}
+
+fn outcome(command: &mut Command) -> (i32, String) {
+    let output = command.output().unwrap();
+    let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+    (output.status.code().unwrap(), text)
+}
+
+#[test]
+fn captures_are_listed_created_downloaded_and_deleted() {
+    let machine = Machine::new();
+    let running = machine.start(&mut machine.with_own_daemon());
+    machine.trawlctl("capture list", 0, "No captures on this machine");
+    let before = Timestamp::now();
+    machine.raise_alert(1);
+    machine.wait_printed("completed");
+    let listed = machine.trawlctl(
+        &format!("capture list --tap {NEAR} --phase Completed -o name"),
+        0,
+        "/auto-",
+    );
+    let name = listed.trim().rsplit('/').next().unwrap();
+    machine.trawlctl(
+        &format!("capture download {name} -o policy.pcapng"),
+        0,
+        "signature verified",
+    );
+    machine.trawlctl(&format!("capture verify policy.pcapng --job {name}"), 0, "");
+    machine.trawlctl("policy list", 0, "on-severe-alert");
+
+    let create = format!("capture create --tap {NEAR} --filter udp~port~53");
+    let period = format!("{create} --from {before} --to {}", Timestamp::now());
+    machine.trawlctl(&format!("{period} past --download past.pcapng"), 0, "Completed");
+    for file in ["policy.pcapng", "past.pcapng"] {
+        assert_eq!(machine.numbers_in(file), Vec::from_iter(0..10));
+    }
+    machine.trawlctl("capture follow past", 0, "10.9.0.1:1");
+    machine.trawlctl("capture list -o wide", 0, "root");
+
+    machine.trawlctl(&format!("{create} --duration 1h live"), 0, "created");
+    machine.trawlctl("capture delete live --yes", 1, "still running");
+    for (flags, words) in [
+        ("past", "exists already"),
+        ("../past", "metadata.name"),
+        ("--node other", "the only node"),
+        ("--retention 31d", "retention"),
+        ("--duration 2h", "spec.duration"),
+    ] {
+        machine.trawlctl(&format!("{create} {flags}"), 1, words);
+    }
+    machine.trawlctl(
+        "capture create --tap other",
+        1,
+        "there is no tap \"other\" on this machine",
+    );
+    machine.trawlctl("capture legal-hold past --lift", 2, "needs a cluster");
+
+    machine.trawlctl("capture delete past --yes --wait", 0, "removed");
+    assert!(!machine.path(NEAR).join("past.pcapng").exists());
+    fs::write(machine.path(NEAR).join(format!("{name}.pcapng")), "damaged").unwrap();
+    machine.trawlctl(
+        &format!("capture download {name} -o damaged.pcapng"),
+        1,
+        "is not the capture",
+    );
+    fs::remove_file(machine.path(NEAR).join(format!("{name}.pcapng"))).unwrap();
+    machine.trawlctl(&format!("capture describe {name}"), 0, "was removed or damaged");
+
+    running.terminate();
+    machine.trawlctl("capture list", 1, "is not running");
+    machine.trawlctl("doctor", 1, "is not running");
+}
+
+#[test]
+fn mute_hides_alerts_and_survives_a_restart() {
+    let machine = Machine::new();
+    let running = machine.start(&mut machine.with_own_daemon());
+    machine.trawlctl(
+        &format!("tap mute {NEAR} 1 --duration 1h --reason scanner"),
+        0,
+        "mutes",
+    );
+    machine.trawlctl(
+        "tap mute other 1 --duration 1h --reason scanner",
+        1,
+        "there is no tap",
+    );
+    running.terminate();
+    let _running = machine.start(&mut machine.with_own_daemon());
+    let described = machine.trawlctl(&format!("tap describe {NEAR}"), 0, "scanner");
+    assert!(described.contains("root"), "{described}");
+    machine.raise_alert(1);
+    machine.log(&json!({"src_port": 2, "alert": {"signature_id": 2, "severity": 1, "category": ""}}));
+    machine.wait_printed("completed");
+    let jobs = machine.trawlctl("capture list -o json", 0, r#""ruleID": 2"#);
+    assert!(!jobs.contains(r#""ruleID": 1"#), "{jobs}");
+    machine.trawlctl(&format!("tap unmute {NEAR} 1"), 0, "no longer mutes");
+    machine.raise_alert(3);
+    machine.wait_printed(r#""rule_id":1,"#);
+}
+
+#[test]
+fn bad_requests_are_refused_and_stop_nothing() {
+    let machine = Machine::new();
+    let _running = machine.start(&mut machine.with_own_daemon());
+    let connect = || UnixStream::connect(machine.path(NEAR).join("trawlctl.sock")).unwrap();
+    let _silent = connect();
+    let file = json!({"request": "file", "name": "../.state/source", "part": "capture", "partial": true});
+    let mute = json!({"op": "add", "path": "/spec/analyzers/suricata/mutes", "value": [{"ruleID": 1, "network": "any\n"}]});
+    for (request, words) in [
+        ("not JSON".to_owned(), "cannot read the request"),
+        (
+            json!({"request": "ofLaterVersion"}).to_string(),
+            "trawlctl of its version",
+        ),
+        (
+            json!({"request": "createJob", "job": 7}).to_string(),
+            "invalid type",
+        ),
+        (
+            json!({"request": "patchTap", "name": NEAR, "patch": [mute]}).to_string(),
+            "mutes[0].network",
+        ),
+        (file.to_string(), "there is no capture"),
+    ] {
+        let (mut stream, mut answer) = (connect(), String::new());
+        writeln!(stream, "{request}").unwrap();
+        BufReader::new(stream).read_line(&mut answer).unwrap();
+        assert!(answer.contains(words), "{answer}");
+    }
+    machine.trawlctl("tap list", 0, NEAR);
+}
+
+#[test]
+fn group_of_the_directory_grants_access() {
+    let machine = Machine::new();
+    let (_daemon, mut command) = machine.service();
+    fs::create_dir(machine.path(NEAR)).unwrap();
+    chown(machine.path(NEAR), Some(USER), Some(ANALYSTS)).unwrap();
+    fs::set_permissions(machine.path(NEAR), PermissionsExt::from_mode(0o2750)).unwrap();
+    let running = machine.start(&mut command);
+    let program = machine.path("trawlctl");
+    let copied = Command::new("cp")
+        .arg(Path::new(PROGRAM).with_file_name("trawlctl"))
+        .arg(&program)
+        .status();
+    assert!(copied.unwrap().success());
+    let as_member_of = |group, arguments: &str| {
+        outcome(
+            machine
+                .trawlctl_command(&program, arguments)
+                .uid(65534)
+                .gid(group),
+        )
+    };
+
+    machine.raise_alert(1);
+    let create = format!("capture create --tap {NEAR} --from -1m --duration 1s --download own.pcapng");
+    let (code, text) = as_member_of(ANALYSTS, &create);
+    assert_eq!(code, 0, "{text}");
+    assert_eq!(machine.numbers_in("own.pcapng"), Vec::from_iter(0..10));
+    machine.trawlctl("capture list -o wide", 0, "nobody");
+    for arguments in ["alerts", "capture list", "ui"] {
+        let (code, text) = as_member_of(OTHERS, arguments);
+        assert!(code == 1 && text.contains("not in the group nogroup"), "{text}");
+    }
+    drop(running);
+}
