@@ -10,7 +10,7 @@ use std::{fs, io};
 use parking_lot::Mutex;
 use reqwest::header::CONTENT_TYPE;
 use reqwest::{Certificate, Client, RequestBuilder, Response, StatusCode, Url};
-use trawl_search::row::Fields;
+use trawl_search::plan::Found;
 
 use crate::args::{EngineArgs, Tenant};
 use crate::misdated_rows::OldDays;
@@ -52,13 +52,6 @@ pub enum EngineError {
     Malformed,
     #[error("cannot use {file} of the Secret trawl-search: {cause}")]
     Setup { file: &'static str, cause: String },
-}
-
-/// The rows of a query, and whether more were cut off.
-#[derive(Debug, Default)]
-pub(crate) struct Rows {
-    pub rows: Vec<Fields>,
-    pub is_cut: bool,
 }
 
 #[derive(Debug)]
@@ -152,7 +145,7 @@ impl Engine {
         })
     }
 
-    pub(crate) async fn query(&self, logsql: &str, timeout: Duration) -> Result<Rows, EngineError> {
+    pub(crate) async fn query(&self, logsql: &str, timeout: Duration) -> Result<Found, EngineError> {
         let form = form_urlencoded::Serializer::new(String::new())
             .append_pair("query", logsql)
             // Later than the client, whose timeout is then the one that users read.
@@ -195,13 +188,14 @@ pub(crate) async fn read_body(
     Ok(())
 }
 
-fn parse_rows(body: &[u8], is_cut: bool) -> Result<Rows, EngineError> {
+fn parse_rows(body: &[u8], is_cut: bool) -> Result<Found, EngineError> {
     // The engine returns bytes as it got them. One row that is no UTF-8 must not fail every search that finds it.
     let text = String::from_utf8_lossy(body);
     let rows: Result<_, _> = text.lines().map(serde_json::from_str).collect();
-    Ok(Rows {
+    Ok(Found {
         rows: rows.map_err(|_| EngineError::Malformed)?,
         is_cut,
+        ..Found::default()
     })
 }
 

@@ -7,12 +7,11 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 use reqwest::header::{CONTENT_ENCODING, CONTENT_TYPE};
-use trawl_events::observation::Tap;
 use trawl_search::delivery::{Check, Checked, Receipt};
-use trawl_search::row::{FORMAT, Fields};
+use trawl_search::row::{FORMAT, Fields, Sender};
 
 use crate::engine::{Engine, EngineError, send};
-use crate::logsql::{self, WORKER};
+use crate::logsql;
 use crate::misdated_rows;
 use crate::outbox::{Destination, Undelivered};
 
@@ -20,45 +19,15 @@ use crate::outbox::{Destination, Undelivered};
 const INSERT_TIMEOUT: Duration = Duration::from_secs(10);
 /// For each query of a check.
 const CHECK_TIMEOUT: Duration = Duration::from_secs(5);
-/// Few values each: the engine keeps the rows of one combination together, and skips the others in a search.
-const STREAM_FIELDS: &str = "format,sender,observation_type,tap.name";
 
-/// Who wrote some rows.
-#[derive(Clone, Debug)]
-pub enum Sender {
-    /// As the worker has authenticated it.
-    Sensor {
-        tap: Tap,
-        node: String,
-    },
-    Worker,
-}
-
-impl Sender {
-    fn name(&self) -> String {
-        match self {
-            Self::Sensor { tap, node } => format!("{}/{node}", tap.uid.as_str()),
-            Self::Worker => WORKER.into(),
-        }
-    }
-
-    /// The engine puts these in place of the fields of the rows, so a sensor cannot speak for another, or for the worker.
-    fn fields(&self, receipt: Receipt) -> Vec<String> {
-        let mut fields = vec![
-            format!("format={FORMAT}"),
-            format!("sender={}", self.name()),
-            format!("receipt={receipt}"),
-        ];
-        if let Self::Sensor { tap, node } = self {
-            fields.extend([
-                format!("tap.namespace={}", tap.namespace.as_str()),
-                format!("tap.name={}", tap.name.as_str()),
-                format!("tap.uid={}", tap.uid.as_str()),
-                format!("target.node={node}"),
-            ]);
-        }
-        fields
-    }
+/// The fields that the engine sets in each row of an insert.
+fn extra_fields(sender: &Sender, receipt: Receipt) -> String {
+    let of_sender = sender.fields().into_iter();
+    let of_sender = of_sender.map(|(field, value)| format!(",{}={value}", field.name()));
+    format!(
+        "format={FORMAT},receipt={receipt}{}",
+        String::from_iter(of_sender)
+    )
 }
 
 impl Engine {
@@ -87,8 +56,8 @@ impl Engine {
     ) -> Result<Receipt, EngineError> {
         let receipt = self.next_receipt();
         let query = form_urlencoded::Serializer::new(String::new())
-            .append_pair("_stream_fields", STREAM_FIELDS)
-            .append_pair("extra_fields", &sender.fields(receipt).join(","))
+            .append_pair("_stream_fields", &logsql::stream_fields())
+            .append_pair("extra_fields", &extra_fields(sender, receipt))
             .finish();
         let request = self.post(&self.insert_url, &format!("insert/jsonline?{query}"))?;
         let request = request

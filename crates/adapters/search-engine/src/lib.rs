@@ -1,7 +1,7 @@
 //! VictoriaLogs as the search engine: `docs/contributing/adr/0030-victorialogs-behind-worker-and-gateway.md`.
 //!
 //! ```text
-//! sensor: Outbox ──► worker: Engine::forward, Engine::check ──► VictoriaLogs ◄── gateway: search ◄── trawlctl
+//! sensor: Outbox ──► worker: Engine::forward, Engine::check ──► VictoriaLogs ◄── gateway: plans ◄── trawlctl
 //! ```
 #![forbid(unsafe_code)]
 
@@ -12,9 +12,9 @@ mod ingest;
 mod logsql;
 mod misdated_rows;
 pub mod outbox;
-pub mod search;
+mod store;
 mod usage;
 
 pub use args::EngineArgs;
 pub use engine::{Engine, EngineError};
-pub use ingest::Sender;
+pub use trawl_search::row::Sender;

@@ -13,10 +13,9 @@ use jiff::{SignedDuration, Timestamp};
 use parking_lot::Mutex;
 use serde::Deserialize;
 use trawl_search::delivery::BATCH_BYTES;
+use trawl_search::row::FAR_PAST;
 
 const MAX_AHEAD: SignedDuration = SignedDuration::from_hours(48);
-/// A row of this age is dated wrongly, or has waited very long in its spool.
-pub const FAR_PAST: SignedDuration = SignedDuration::from_hours(31 * 24);
 /// A clock in the past needs one for each day that it runs.
 const MAX_OLD_DAYS: usize = 64;
 /// A day without new rows for this long has left the engine, at the default retention of 30 days.

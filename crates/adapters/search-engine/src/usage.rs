@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use bytesize::ByteSize;
 use jiff::Timestamp;
+use trawl_investigation::{Search, TIMEOUT};
 use trawl_search::delivery::{DiskUsage, Usage};
 
 use crate::engine::{Engine, EngineError, read_body, send};
-use crate::search::{Search, TIMEOUT};
 
 const MAX_METRICS_BYTES: usize = 1 << 20;
 const HOUR: u64 = 3600;

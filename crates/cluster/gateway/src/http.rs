@@ -87,14 +87,14 @@ impl<B: Delivery> App<B> {
     /// Answers searches with this engine.
     #[must_use]
     pub fn with_engine(mut self, engine: Option<Engine>) -> Self {
-        self.searches.sources.engine = engine;
+        self.searches.sources.store = engine;
         self
     }
 
     /// Also searches the archives of the sensors. The directory has the address, CA and token for the worker.
     #[must_use]
     pub fn with_worker(mut self, directory: Option<PathBuf>) -> Self {
-        self.searches.sources.worker = directory;
+        self.searches.sources.archives.0 = directory;
         self
     }
 

@@ -1,6 +1,6 @@
 //! The types of observations and their bodies.
 
-mod eve_logs;
+pub(crate) mod eve_logs;
 
 use jiff::Timestamp;
 use schemars::JsonSchema;
@@ -127,7 +127,8 @@ fn bounded_vlans<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<Ve
 }
 
 object! {
-    /// A connection that has ended or timed out (conn.log).
+    /// A connection that has ended or timed out (conn.log, or a flow of Suricata). Zeek counts bytes of payload, and
+    /// Suricata those of the frames that it was given.
     Connection {} optional {
         service: Text,
         duration_seconds: f64,

@@ -6,7 +6,7 @@ use std::hash::{BuildHasher, Hash, Hasher};
 use jiff::{SignedDuration, Timestamp};
 
 use crate::details::Details;
-use crate::observation::Observation;
+use crate::observation::{Observation, SourceKind};
 
 /// Longest time between reading an observation and reading its duplicate.
 const WINDOW: SignedDuration = SignedDuration::from_secs(1);
@@ -48,6 +48,14 @@ impl DuplicateDetector {
         let mut key = self.recent.hasher().build_hasher();
         (observation.observation_type, &flow.protocol, ends).hash(&mut key);
         hash_subject(&observation.details, &mut key);
+        if observation.source.kind == SourceKind::Suricata {
+            match &observation.details {
+                // Suricata logs a response apart from its request, and gives a file no ID.
+                Details::Dns(dns) => dns.response_code.is_some().hash(&mut key),
+                Details::File(file) => (&file.name, file.seen_bytes).hash(&mut key),
+                _ => {}
+            }
+        }
         let previous = self.recent.insert(
             key.finish(),
             Occurrence {

@@ -5,6 +5,7 @@ mod alert;
 mod blindness;
 mod packet;
 mod payload;
+mod protocols;
 
 use std::borrow::Cow;
 
@@ -50,11 +51,15 @@ pub fn after_torn_record(line: &str) -> Option<&str> {
     Fields::from_json(rest).is_ok().then_some(rest)
 }
 
-pub fn parse(line: &str, retained: &Retained) -> Result<Record, Rejection> {
+pub fn parse(line: &str, retained: &Retained, reads_protocols: bool) -> Result<Record, Rejection> {
     let record = Fields::from_json(&line[line.len() - without_prefix(line.as_bytes()).len()..])?;
     let time =
         time::from_iso(&record.required::<Cow<str>>("timestamp")?).ok_or(Rejection::Field("timestamp"))?;
-    let details = match record.required::<Cow<str>>("event_type")?.as_ref() {
+    let name = record.required::<Cow<str>>("event_type")?;
+    if reads_protocols && let Some(parsed) = protocols::parse(&name, time, &record) {
+        return parsed;
+    }
+    let details = match name.as_ref() {
         "alert" => return alert::parse(&record, time),
         "anomaly" => Details::Weird(anomaly(&record.required("anomaly")?)),
         "stats" => return statistics(&record.required("stats")?).map(Record::Statistics),

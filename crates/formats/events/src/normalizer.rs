@@ -42,13 +42,13 @@ impl Format {
             .lines()
             .take_while(|line| line.starts_with('#'))
         {
-            let _ = self.parse(line, &Retained::default());
+            let _ = self.parse(line, &Retained::default(), false);
         }
     }
 
-    fn parse(&mut self, line: &str, retained: &Retained) -> Result<Record, Rejection> {
+    fn parse(&mut self, line: &str, retained: &Retained, reads_protocols: bool) -> Result<Record, Rejection> {
         match self {
-            Self::Eve => eve::parse(line, retained),
+            Self::Eve => eve::parse(line, retained, reads_protocols),
             Self::Zeek { log, columns, types } => zeek::parse(log, columns, types, line, retained),
         }
     }
@@ -125,6 +125,8 @@ pub struct Normalizer {
     pub counters: Counters,
     duplicates: DuplicateDetector,
     retained: Retained,
+    /// Whether Suricata's flows and transactions get the types of Zeek's.
+    reads_protocols: bool,
     payload: AlertPayload,
 }
 
@@ -135,7 +137,20 @@ impl Normalizer {
             counters: Counters::default(),
             duplicates: DuplicateDetector::default(),
             retained: Retained::default(),
+            reads_protocols: false,
             payload: AlertPayload::default(),
+        }
+    }
+
+    /// For a Suricata without Zeek beside it, whose records then stand in for Zeek's.
+    pub fn with_protocols(origin: Origin) -> Self {
+        let logs = ["dhcp", "ftp", "krb5", "quic", "rdp", "smb", "smtp", "ssh"];
+        Self {
+            reads_protocols: true,
+            ..Self::new(origin).retaining(Retained {
+                logs: Some(logs.map(String::from).into()),
+                sensitive: false,
+            })
         }
     }
 
@@ -159,7 +174,7 @@ impl Normalizer {
         // The strict check is several times faster.
         let text = str::from_utf8(line).map_or_else(|_| String::from_utf8_lossy(line), Cow::Borrowed);
         let result = format
-            .parse(&text, &self.retained)
+            .parse(&text, &self.retained, self.reads_protocols)
             .and_then(|record| self.wrap(record, line, now));
         self.count(&result);
         // Suricata has written invalid JSON for odd values in traffic, such as NaN. Zeek's JSON is always valid.

@@ -30,6 +30,9 @@ pub struct Coverage {
     pub gaps: Vec<Gap>,
     /// Matching rows that are no valid observations, and are left out.
     pub unreadable: u64,
+    /// One sentence for each part of the store that could not be read, and so was not searched.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub damage: Vec<Text<512>>,
     /// The periods that concern the search, the oldest first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub blind_periods: Vec<BlindPeriod>,

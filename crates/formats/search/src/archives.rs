@@ -12,12 +12,12 @@ use std::ops::Range;
 
 use jiff::{SignedDuration, Timestamp};
 use serde::{Deserialize, Serialize};
-use trawl_events::Observation;
 
 use crate::Filter;
 use crate::answer::{Coverage, Records};
 use crate::filter::{ARCHIVED_TYPES, Id};
 use crate::join::shift;
+use crate::plan::{Field, Predicate};
 
 /// For the gateway. Without any archive, the worker answers with 404.
 pub const SEARCH_PATH: &str = "/v1/archives/search";
@@ -103,8 +103,13 @@ impl ArchiveQuery {
         self.periods.first().map_or(Timestamp::MIN, |period| period.end)
     }
 
-    pub fn matches(&self, record: &Observation) -> bool {
-        self.id.as_ref().is_none_or(|id| *id == record.id) && self.filter.matches_event(record)
+    /// The alerts and drops that it selects, apart from its periods.
+    pub fn predicate(&self) -> Predicate {
+        let id = self
+            .id
+            .as_ref()
+            .map(|id| Predicate::one_of(Field::Id, Field::Id.parse(id)));
+        self.filter.predicate().and(id.unwrap_or(Predicate::TRUE))
     }
 }
 

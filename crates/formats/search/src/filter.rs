@@ -1,7 +1,7 @@
 //! What a search selects. Every value is parsed into a type, so none can become syntax of the engine.
 
 mod indicators;
-mod matching;
+mod predicate;
 
 use std::fmt;
 use std::net::IpAddr;

@@ -4,6 +4,7 @@
 //! |---|---|
 //! | [`filter`], [`request`] | what a user asks the gateway, as typed values and as a URL |
 //! | [`answer`] | what the gateway answers |
+//! | [`plan`] | what a search asks of a store, whichever that is |
 //! | [`archives`] | how the sensors' archives add the alerts that the engine lacks |
 //! | [`join`] | which records belong to an alert or a connection |
 //! | [`timeline`] | the minutes around a record, and which of their rows are shown |
@@ -17,6 +18,7 @@ pub mod backlog;
 pub mod delivery;
 pub mod filter;
 pub mod join;
+pub mod plan;
 pub mod request;
 pub mod row;
 pub mod timeline;

@@ -4,6 +4,8 @@
 //! stored as fields, and its `details` as one JSON text in `_msg`, from which they come back exactly. What searches need of
 //! the details is repeated in fields of its own.
 
+mod observation;
+
 use std::collections::BTreeMap;
 
 use jiff::{SignedDuration, Timestamp};
@@ -18,6 +20,8 @@ use crate::answer::{Archived, BlindPeriod, Decision};
 use crate::delivery::Span;
 use crate::filter::{Id, Name};
 use crate::join::shift;
+use crate::plan::Field;
+pub use observation::ObservationFields;
 
 /// Value of the field `format`, which sets Trawl's rows apart in an engine that has others.
 pub const FORMAT: &str = "trawl.search/v1";
@@ -26,6 +30,11 @@ pub const DECISION: &str = "decision";
 pub const ARCHIVED: &str = "archived";
 pub const GAP: &str = "gap";
 pub const BLIND: &str = "blind";
+
+/// The `sender` of the rows that the worker writes.
+pub const WORKER: &str = "worker";
+/// A row that is older than this is rare, and may come from a wrong clock.
+pub const FAR_PAST: SignedDuration = SignedDuration::from_hours(31 * 24);
 
 /// How often a sensor stores a blind period that lasts.
 pub const BLIND_RENEWAL: SignedDuration = SignedDuration::from_secs(60);
@@ -324,6 +333,40 @@ pub fn read_observation(fields: &Fields) -> Option<Observation> {
     }))
     .ok()?;
     observation.validate().ok().map(|()| observation)
+}
+
+/// Who wrote some rows.
+#[derive(Clone, Debug)]
+pub enum Sender {
+    /// As the worker has authenticated it.
+    Sensor {
+        tap: Tap,
+        node: String,
+    },
+    Worker,
+}
+
+impl Sender {
+    pub fn name(&self) -> String {
+        match self {
+            Self::Sensor { tap, node } => format!("{}/{node}", tap.uid.as_str()),
+            Self::Worker => WORKER.into(),
+        }
+    }
+
+    /// A store puts these in place of the fields of the rows, so a sensor cannot speak for another, or for the worker.
+    pub fn fields(&self) -> Vec<(Field, String)> {
+        let mut fields = vec![(Field::Sender, self.name())];
+        if let Self::Sensor { tap, node } = self {
+            fields.extend([
+                (Field::TapNamespace, tap.namespace.as_str().into()),
+                (Field::TapName, tap.name.as_str().into()),
+                (Field::TapUid, tap.uid.as_str().into()),
+                (Field::Node, node.clone()),
+            ]);
+        }
+        fields
+    }
 }
 
 /// What a spool needs to know of a row, from the start of its line.

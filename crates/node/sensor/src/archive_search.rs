@@ -12,6 +12,8 @@ use trawl_policy::archive::{ArchiveOutcome, ArchivedEvent};
 use trawl_search::answer::{Archived, Coverage, Records};
 use trawl_search::archives::ArchiveQuery;
 use trawl_search::join::shift;
+use trawl_search::plan::Predicate;
+use trawl_search::row::ObservationFields;
 
 /// Less than the worker waits for an answer.
 const TIME_LIMIT: Duration = Duration::from_secs(7);
@@ -26,6 +28,7 @@ pub struct ArchiveSearch<'a> {
     tap: Tap,
     target: Target,
     query: &'a ArchiveQuery,
+    wanted: Predicate,
     found: Records,
     /// All from this time on has been read.
     searched_since: Timestamp,
@@ -39,6 +42,7 @@ impl<'a> ArchiveSearch<'a> {
             tap,
             target,
             query,
+            wanted: query.predicate(),
             found: Records::default(),
             searched_since: query.until().min(Timestamp::now()),
             unreadable: 0,
@@ -148,7 +152,8 @@ impl<'a> ArchiveSearch<'a> {
                 continue;
             };
             let record = event.observation(self.tap.namespace.as_str(), self.target.interface.as_str());
-            let Some(record) = record.filter(|record| self.query.matches(record)) else {
+            let Some(record) = record.filter(|record| self.wanted.matches(&ObservationFields::new(record)))
+            else {
                 continue;
             };
             let retention =

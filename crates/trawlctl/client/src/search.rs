@@ -6,6 +6,7 @@ pub mod completeness;
 pub mod describe;
 pub mod fields;
 mod follow;
+mod local;
 pub mod packets;
 mod print;
 mod rules;

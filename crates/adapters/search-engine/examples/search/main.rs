@@ -10,8 +10,8 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, ensure};
 use jiff::Timestamp;
 use trawl_events::Observation;
+use trawl_investigation::Search;
 use trawl_search::{Filter, row};
-use trawl_search_engine::search::Search;
 
 use ingest::{Cost, Site};
 

@@ -15,10 +15,10 @@ use http::{HeaderMap, Uri, header};
 use serde::Serialize;
 use tokio::sync::{Semaphore, watch};
 use tokio::time::{Instant, sleep, timeout};
+use trawl_investigation::{Follower, Search};
 use trawl_search::Request;
 use trawl_search::answer::Update;
 use trawl_search::request::Kind;
-use trawl_search_engine::search::{Follower, Search};
 use trawl_serve::connections::Source;
 use trawl_serve::shares::{Permit, Shares};
 
@@ -28,7 +28,7 @@ use crate::checks::Identity;
 use crate::error::ApiError;
 use crate::request::{self, Access, BearerToken};
 use crate::search::{self, SearchContext};
-use crate::sources::Sources;
+use crate::sources::{Sources, WorkerArchives};
 use crate::{decision_log, request_id};
 
 /// Searches at a time, from their first query until their answer is sent. The largest takes about 45 MiB.
@@ -57,7 +57,10 @@ pub(super) struct Searches {
 impl Default for Searches {
     fn default() -> Self {
         Self {
-            sources: Sources::default(),
+            sources: Sources {
+                store: None,
+                archives: WorkerArchives(None),
+            },
             running: Shares::new(MAX_SEARCHES, MAX_SEARCHES / 2),
             followers: Shares::new(MAX_FOLLOWERS, MAX_FOLLOWERS / 2),
             polls: Semaphore::new(MAX_POLLS),
@@ -154,7 +157,7 @@ async fn answer<B: Delivery>(
     let slot = timeout(QUEUE_TIMEOUT, slots.acquire(caller.username.clone(), 1)).await;
     let busy = || ApiError::rate_limited("this gateway is running too many searches", QUEUE_TIMEOUT);
     let slot = slot.ok().ok_or_else(busy)?;
-    let search = || sources.engine().map(|engine| Search::new(engine, now));
+    let search = || sources.store().map(|engine| Search::new(engine, now));
     let json = match request {
         Request::Records { filter, limit } => to_json(&sources.records(&filter, limit, now).await?),
         Request::Alerts { filter } => to_json(&search()?.alerts(&filter).await?),
@@ -227,7 +230,10 @@ impl<B: Delivery> Following<B> {
 
     async fn poll(&mut self) -> Result<Update, ApiError> {
         let _permit = self.app.searches.polls.acquire().await;
-        Ok(self.follower.poll(self.app.searches.sources.engine()?).await?)
+        Ok(self
+            .follower
+            .poll(self.app.searches.sources.store()?, self.app.backend.now())
+            .await?)
     }
 
     async fn next(&mut self) -> Option<Update> {

@@ -15,6 +15,7 @@ use trawl_events::details::Details;
 use trawl_search::answer::{Coverage, Records};
 use trawl_search::archives::{ArchiveAnswer, ArchiveQuery, MAX_ANSWER_BYTES, MAX_RECORDS};
 use trawl_search::filter::selects;
+use trawl_search::row::ObservationFields;
 
 use super::{Ingest, MAX_POLL_BYTES, bearer_token, read};
 use crate::authenticate::{Caller, SensorIdentity};
@@ -98,7 +99,10 @@ async fn search_target(
         coverage: Coverage::of_archive(&tap.name_any(), node, Some(problem)),
         ..Records::default()
     });
-    records.observations.retain(|record| query.matches(record));
+    let wanted = query.predicate();
+    records
+        .observations
+        .retain(|record| wanted.matches(&ObservationFields::new(record)));
     // A cut list also cuts the lists of the other sensors.
     records.truncated &= records.observations.len() >= query.limit;
     records

@@ -67,7 +67,7 @@ impl Observation {
     }
 }
 
-fn convert(log: &Log) -> Option<Details> {
+pub(crate) fn convert(log: &Log) -> Option<Details> {
     let body = field(log, log.name.as_str());
     Some(match log.name.as_str() {
         "dns" => Details::Dns(dns(body)),

@@ -1,8 +1,8 @@
 //! The periods in which sensors missed traffic.
 
 use trawl_fixtures::observations::alert;
+use trawl_investigation::Follower;
 use trawl_search::answer::BlindPeriod;
-use trawl_search_engine::search::Follower;
 use trawl_testbed::gateway::TestEngine;
 use trawl_testbed::gateway::search::client_of;
 
@@ -96,7 +96,7 @@ async fn search_finds_the_periods_that_concern_it() {
     );
     let mut follower = Follower::new(&filter(&between(60, -60)), None, ago(0));
     assert_eq!(
-        names(&follower.poll(&engine.client).await.unwrap().blind_periods),
+        names(&follower.poll(&engine.client, ago(0)).await.unwrap().blind_periods),
         "AnalyzerDown+"
     );
 

@@ -101,7 +101,9 @@ async fn lowest_severity_includes_every_lower_priority() {
         let records = alerts
             .clone()
             .map(|record| serde_json::from_value(record).unwrap());
-        let matching = records.iter().filter(|record| filter.matches_event(record));
+        let matching = records
+            .iter()
+            .filter(|record| filter.predicate().matches(&row::ObservationFields::new(record)));
         assert_eq!(Vec::from_iter(matching.map(id)), expected, "{query}");
     }
 }
@@ -218,7 +220,7 @@ async fn archives_apply_a_filter_as_the_engine_does() {
         let matching = BTreeSet::from_iter(
             events
                 .iter()
-                .filter(|record| filter.matches_event(record))
+                .filter(|record| filter.predicate().matches(&row::ObservationFields::new(record)))
                 .map(id),
         );
         assert_eq!(

@@ -17,10 +17,10 @@ use jiff::{SignedDuration, Timestamp};
 use serde_json::Value;
 use trawl_events::Observation;
 use trawl_events::observation::Tap;
+use trawl_investigation::Search;
 use trawl_search::answer::Records;
 use trawl_search::request::{Kind, Request};
 use trawl_search::{Filter, row};
-use trawl_search_engine::search::Search;
 use trawl_search_engine::{Engine, EngineError, Sender};
 
 fn ago(seconds: i64) -> Timestamp {
@@ -57,7 +57,7 @@ fn filter(query: &str) -> Filter {
     }
 }
 
-fn search(engine: &Engine) -> Search<'_> {
+fn search(engine: &Engine) -> Search<'_, Engine> {
     Search::new(engine, Timestamp::now())
 }
 

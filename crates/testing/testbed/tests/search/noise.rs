@@ -2,8 +2,8 @@
 
 use serde_json::json;
 use trawl_fixtures::observations::{CLIENT, alert, observation};
+use trawl_investigation::Follower;
 use trawl_search::answer::RuleCount;
-use trawl_search_engine::search::Follower;
 use trawl_testbed::gateway::TestEngine;
 
 use crate::*;
@@ -49,7 +49,10 @@ async fn severe_rule_shows_behind_6000_newer_alerts() {
     let quiet = filter("exclude_rule=2019401");
     assert_eq!(found(client, &quiet).await, [1, 2, 3]);
     assert_eq!(search(client).alerts(&quiet).await.unwrap().total, 3);
-    let update = Follower::new(&quiet, Some(0), ago(0)).poll(client).await.unwrap();
+    let update = Follower::new(&quiet, Some(0), ago(0))
+        .poll(client, ago(0))
+        .await
+        .unwrap();
     assert_eq!((update.observations.len(), update.skipped), (3, 0));
 }
 

@@ -3,8 +3,8 @@
 use serde_json::json;
 use trawl_artifact::archive::ArchiveOutcome::{self, Missing, Partial, Whole};
 use trawl_fixtures::observations::{CLIENT, alert};
+use trawl_investigation::Follower;
 use trawl_search::filter::Id;
-use trawl_search_engine::search::Follower;
 use trawl_testbed::gateway::TestEngine;
 
 use crate::*;
@@ -78,7 +78,10 @@ async fn every_answer_has_the_best_outcome_and_the_captures() {
         json!(Vec::from_iter(context.packets.values())),
         json!([expected[Id(1).to_string()]])
     );
-    let update = Follower::new(&week, Some(0), ago(0)).poll(client).await.unwrap();
+    let update = Follower::new(&week, Some(0), ago(0))
+        .poll(client, ago(0))
+        .await
+        .unwrap();
     assert_eq!((update.observations.len(), update.skipped), (4, 0));
 }
 

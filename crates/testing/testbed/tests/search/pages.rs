@@ -2,10 +2,10 @@
 
 use serde_json::json;
 use trawl_fixtures::observations::{CLIENT, COMMUNITY_ID, SERVER, alert, observation};
+use trawl_investigation::Follower;
 use trawl_search::answer::{Decision, Join};
 use trawl_search::delivery::Span;
 use trawl_search::filter::Id;
-use trawl_search_engine::search::Follower;
 use trawl_testbed::gateway::TestEngine;
 
 use crate::*;
@@ -259,15 +259,15 @@ async fn follower_gets_late_alerts_once_and_counts_a_flood() {
     engine
         .add([alert(1, ago(1)), observation(9, ago(1), json!({"dns": {}}))])
         .await;
-    assert_eq!(new(follower.poll(&engine.client).await.unwrap()), [1]);
+    assert_eq!(new(follower.poll(&engine.client, ago(0)).await.unwrap()), [1]);
     engine.add([alert(1, ago(1)), alert(2, ago(3600))]).await;
-    assert_eq!(new(follower.poll(&engine.client).await.unwrap()), [2]);
-    let quiet = follower.poll(&engine.client).await.unwrap();
+    assert_eq!(new(follower.poll(&engine.client, ago(0)).await.unwrap()), [2]);
+    let quiet = follower.poll(&engine.client, ago(0)).await.unwrap();
     assert!(quiet.observations.is_empty());
 
     engine.add([alert(3, ago(1))]).await;
     let mut resumed = Follower::new(&alerts, Some(quiet.cursor), ago(-600));
-    assert!(new(resumed.poll(&engine.client).await.unwrap()).contains(&3));
+    assert!(new(resumed.poll(&engine.client, ago(0)).await.unwrap()).contains(&3));
 
     for burst in [10_000, 20_000] {
         engine
@@ -275,12 +275,12 @@ async fn follower_gets_late_alerts_once_and_counts_a_flood() {
             .await;
     }
     for _ in 0..2 {
-        let update = resumed.poll(&engine.client).await.unwrap();
+        let update = resumed.poll(&engine.client, ago(0)).await.unwrap();
         assert_eq!((update.observations.len(), update.skipped), (1500, 0));
     }
 
     engine.add((100..2600).map(|id| alert(id, ago(1)))).await;
-    let flood = resumed.poll(&engine.client).await.unwrap();
+    let flood = resumed.poll(&engine.client, ago(0)).await.unwrap();
     assert_eq!((flood.observations.len(), flood.skipped), (2000, 500));
 }
 

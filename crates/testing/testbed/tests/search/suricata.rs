@@ -4,7 +4,7 @@ use serde_json::json;
 use trawl_events::details::ObservationType::{Dns, File, Http, Log, Tls};
 use trawl_events::{Format, Normalized, Normalizer, Origin, Retained};
 use trawl_fixtures::observations::observation;
-use trawl_search_engine::search::Follower;
+use trawl_investigation::Follower;
 use trawl_testbed::gateway::TestEngine;
 
 use crate::filters::DATA;
@@ -51,7 +51,7 @@ async fn logs_are_found_under_their_own_type_and_as_logs() {
                 assert_eq!(json!(lookup.flow)["source"]["ip"], "10.77.0.10");
             }
             let update = Follower::new(&filter(query), Some(0), ago(0))
-                .poll(&engine.client)
+                .poll(&engine.client, ago(0))
                 .await;
             assert_eq!(update.unwrap().observations, records, "{version} {query}");
         }

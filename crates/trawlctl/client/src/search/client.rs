@@ -1,6 +1,7 @@
-//! The client of the gateway's search API. Each call takes one ticket, and is one record in the audit ledger.
+//! The searches of commands and pages. At a gateway, each takes one ticket, and is one record in the audit ledger.
 
 use std::net::IpAddr;
+use std::path::PathBuf;
 use std::time::Duration;
 
 use http::{HeaderMap, StatusCode};
@@ -17,6 +18,7 @@ use trawl_search::{Filter, Request};
 use trawl_text::clean;
 
 use super::describe::visible;
+use super::local::{Arrivals, LocalRecords};
 use crate::Failure;
 use crate::cli::RouteArgs;
 use crate::connect::Cluster;
@@ -37,11 +39,21 @@ const NEW_TICKET_DELAY: Duration = Duration::from_secs(1);
 pub const PERMISSION_HINT: &str = "ask the administrator for the verb list on observations.trawl.cloud in this namespace; the \
                             role trawl-analyst has it";
 
-pub struct Client<'a> {
+pub enum Client<'a> {
+    Gateway(Gateway<'a>),
+    Local(LocalRecords),
+}
+
+pub struct Gateway<'a> {
     connection: Connection<'a>,
 }
 
 impl<'a> Client<'a> {
+    /// For directories that a `trawl_search_sqlite::Writer` has filled.
+    pub fn local(directories: Vec<PathBuf>) -> Self {
+        Self::Local(LocalRecords::new(directories))
+    }
+
     /// Finds the routes to the gateway, and sends nothing to it.
     pub async fn new(
         args: &RouteArgs,
@@ -49,6 +61,9 @@ impl<'a> Client<'a> {
         cluster: Option<&'a Cluster>,
         namespace: &str,
     ) -> Result<Self, Failure> {
+        if let Some(local) = cluster.and_then(Cluster::local) {
+            return Ok(Self::local(local.records()));
+        }
         let connection = Connection {
             routes: find_routes(args, cluster).await?,
             namespace: namespace.into(),
@@ -58,27 +73,42 @@ impl<'a> Client<'a> {
                 purpose: Purpose::Search,
             },
         };
-        Ok(Self { connection })
+        Ok(Self::Gateway(Gateway { connection }))
     }
 
     /// The newest observations that match.
     pub async fn records(&self, filter: &Filter, limit: usize) -> Result<Records, Failure> {
-        let filter = filter.clone();
-        read(self.accepted(&Request::Records { filter, limit }).await?).await
+        let request = Request::Records {
+            filter: filter.clone(),
+            limit,
+        };
+        match self {
+            Self::Gateway(gateway) => gateway.ask(&request).await,
+            Self::Local(local) => Ok(local.search(&request)?.records(filter, limit).await?),
+        }
     }
 
     /// Counts of the alerts that match.
     pub async fn alerts(&self, filter: &Filter) -> Result<AlertSummary, Failure> {
-        let filter = filter.clone();
-        read(self.accepted(&Request::Alerts { filter }).await?).await
+        let request = Request::Alerts {
+            filter: filter.clone(),
+        };
+        match self {
+            Self::Gateway(gateway) => gateway.ask(&request).await,
+            Self::Local(local) => Ok(local.search(&request)?.alerts(filter).await?),
+        }
     }
 
-    /// One observation and what belongs to it. `None`: the engine has no observation with this id.
+    /// One observation and what belongs to it. `None`: no stored observation has this id.
     pub async fn context(&self, id: Id) -> Result<Option<Context>, Failure> {
-        match self.send(&Request::Context { id }).await? {
-            Ok(response) => read(response).await.map(Some),
-            Err(refusal) if Cause::of(&refusal) == Cause::NoSuchRecord => Ok(None),
-            Err(refusal) => Err(explain(refusal).into()),
+        let request = Request::Context { id };
+        match self {
+            Self::Gateway(gateway) => match gateway.send(&request).await? {
+                Ok(response) => read(response).await.map(Some),
+                Err(refusal) if Cause::of(&refusal) == Cause::NoSuchRecord => Ok(None),
+                Err(refusal) => Err(explain(refusal).into()),
+            },
+            Self::Local(local) => Ok(local.search(&request)?.context(id).await?),
         }
     }
 
@@ -89,15 +119,15 @@ impl<'a> Client<'a> {
         since: Option<Timestamp>,
         until: Option<Timestamp>,
     ) -> Result<HostSummary, Failure> {
-        read(
-            self.accepted(&Request::Host {
-                address,
-                since,
-                until,
-            })
-            .await?,
-        )
-        .await
+        let request = Request::Host {
+            address,
+            since,
+            until,
+        };
+        match self {
+            Self::Gateway(gateway) => gateway.ask(&request).await,
+            Self::Local(local) => Ok(local.search(&request)?.host(address, since, until).await?),
+        }
     }
 
     /// What a host did around a time.
@@ -107,15 +137,38 @@ impl<'a> Client<'a> {
         time: Timestamp,
         alert: Option<Id>,
     ) -> Result<HostTimeline, Failure> {
-        read(self.accepted(&Request::Timeline { address, time, alert }).await?).await
+        let request = Request::Timeline { address, time, alert };
+        match self {
+            Self::Gateway(gateway) => gateway.ask(&request).await,
+            Self::Local(local) => Ok(local.search(&request)?.timeline(address, time).await?),
+        }
     }
 
-    /// Observations as they reach the engine, from the `cursor` of an earlier update or from now.
+    /// Observations as they are stored, from the `cursor` of an earlier update or from now.
     pub async fn follow(&self, filter: &Filter, cursor: Option<u64>) -> Result<Updates, TransferError> {
-        let filter = filter.clone();
-        Ok(Updates::new(
-            self.accepted(&Request::Follow { filter, cursor }).await?,
-        ))
+        let request = Request::Follow {
+            filter: filter.clone(),
+            cursor,
+        };
+        check(&request)?;
+        Ok(match self {
+            Self::Gateway(gateway) => Updates::Gateway(Lines::new(gateway.accepted(&request).await?)),
+            Self::Local(local) => Updates::Local(Box::new(local.follow(filter, cursor))),
+        })
+    }
+}
+
+/// Refuses a request beyond the limits of the search API.
+pub(super) fn check(request: &Request) -> Result<(), Failure> {
+    match Request::parse(request.kind(), &request.query()) {
+        Ok(_) => Ok(()),
+        Err(error) => Err(Failure::usage(format!("the search is invalid: {error}"))),
+    }
+}
+
+impl Gateway<'_> {
+    async fn ask<T: DeserializeOwned>(&self, request: &Request) -> Result<T, Failure> {
+        read(self.accepted(request).await?).await
     }
 
     async fn accepted(&self, request: &Request) -> Result<Response, TransferError> {
@@ -138,8 +191,7 @@ impl<'a> Client<'a> {
     /// The outer error says why the gateway has not answered.
     async fn send_once(&self, request: &Request) -> Result<Result<Response, Refusal>, TransferError> {
         let (kind, query) = (request.kind(), request.query());
-        Request::parse(kind, &query)
-            .map_err(|error| Failure::usage(format!("the search is invalid: {error}")))?;
+        check(request)?;
         let target = |_: &Route| Target {
             path: vec![PATH_SEGMENT.into(), kind.to_string()],
             query: Some(query.clone()),
@@ -268,12 +320,28 @@ fn parse<T: DeserializeOwned>(json: &[u8]) -> Result<T, Failure> {
 }
 
 /// The answer to [`Client::follow`].
-pub struct Updates {
+pub enum Updates {
+    Gateway(Lines),
+    Local(Box<Arrivals>),
+}
+
+impl Updates {
+    /// `None` when the gateway has ended the answer, which it does after some minutes and when the engine fails.
+    pub async fn next(&mut self) -> Result<Option<Update>, TransferError> {
+        match self {
+            Self::Gateway(lines) => lines.next().await,
+            Self::Local(arrivals) => Ok(Some(arrivals.next().await?)),
+        }
+    }
+}
+
+/// The updates in the body of a response.
+pub struct Lines {
     response: Response,
     buffer: Vec<u8>,
 }
 
-impl Updates {
+impl Lines {
     fn new(response: Response) -> Self {
         Self {
             response,
@@ -281,8 +349,7 @@ impl Updates {
         }
     }
 
-    /// `None` when the gateway has ended the answer, which it does after some minutes and when the engine fails.
-    pub async fn next(&mut self) -> Result<Option<Update>, TransferError> {
+    async fn next(&mut self) -> Result<Option<Update>, TransferError> {
         timeout(BODY_TIMEOUT, self.read_line())
             .await
             .map_err(|_| too_slow())?
@@ -367,7 +434,7 @@ mod tests {
         let text = line(1) + &line(2) + "{\"obs";
         for size in [1, 7, text.len()] {
             let chunks = text.as_bytes().chunks(size).map(Vec::from).collect();
-            let mut updates = Updates::new(response(200, chunks));
+            let mut updates = Lines::new(response(200, chunks));
             for cursor in [1, 2] {
                 assert_eq!(updates.next().await.unwrap().unwrap().cursor, cursor);
             }

@@ -3,16 +3,16 @@
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
+use futures::try_join;
 use jiff::Timestamp;
 use trawl_events::details::ObservationType;
 use trawl_search::Filter;
 use trawl_search::answer::{AlertSummary, Bucket, HostCount};
+use trawl_search::plan::{Field, Grouping, Key, Measure, Predicate, RowStore, Sort};
 use trawl_search::row::Fields;
 
 use super::rules::RULES;
-use super::{Period, Search, value};
-use crate::engine::EngineError;
-use crate::logsql;
+use super::{Period, Search, TIMEOUT, value};
 
 const BUCKETS: u64 = 96;
 const STEP_SECONDS: [u32; 10] = [1, 10, 60, 300, 900, 1800, 3600, 3 * 3600, 6 * 3600, DAY_SECONDS];
@@ -20,12 +20,12 @@ const DAY_SECONDS: u32 = 86_400;
 const HOSTS: usize = 10;
 const NEWEST: usize = 25;
 
-impl Search<'_> {
+impl<S: RowStore> Search<'_, S> {
     /// Counts the alerts that match.
     ///
     /// # Errors
-    /// A query failed.
-    pub async fn alerts(self, filter: &Filter) -> Result<AlertSummary, EngineError> {
+    /// A plan failed.
+    pub async fn alerts(self, filter: &Filter) -> Result<AlertSummary, S::Error> {
         let period = self.period(filter);
         // Without an end, it keeps the alerts of a sensor whose clock is ahead.
         let filter = Filter {
@@ -33,17 +33,20 @@ impl Search<'_> {
             types: vec![ObservationType::Signature],
             ..filter.clone()
         };
-        let (matching, step_seconds) = (logsql::observations(&filter), step_seconds(period));
-        let buckets =
-            format!("{matching} | stats by (_time:{step_seconds}s, severity) count_uniq_hash(id) total");
-        let (buckets, rules, hosts, newest, coverage) = tokio::try_join!(
-            self.rows(&buckets),
-            self.rules(&matching, RULES),
+        let (matching, step_seconds) = (filter.predicate(), step_seconds(period));
+        let by_time = Grouping {
+            keys: vec![Key::Bucket(step_seconds), Key::Field(Field::Severity)],
+            measures: vec![Measure::Records],
+            ..Grouping::default()
+        };
+        let (buckets, rules, hosts, newest, coverage) = try_join!(
+            self.groups(&matching, by_time, read_count),
+            self.rules(&matching, RULES, TIMEOUT),
             self.top_hosts(&matching),
             self.newest(&matching, NEWEST),
             self.coverage(&filter),
         )?;
-        let timeline = timeline(period, step_seconds, &self.read_all(&buckets, read_count));
+        let timeline = timeline(period, step_seconds, &buckets.items);
         Ok(AlertSummary {
             since: period.since,
             until: period.until,
@@ -59,23 +62,21 @@ impl Search<'_> {
         })
     }
 
-    async fn top_hosts(&self, matching: &str) -> Result<Vec<HostCount>, EngineError> {
-        let by = |side: &str| {
-            format!("stats by (flow.{side}.ip) count_uniq_hash(id) own | rename flow.{side}.ip address")
+    async fn top_hosts(&self, matching: &Predicate) -> Result<Vec<HostCount>, S::Error> {
+        let by_address = Grouping {
+            keys: vec![Key::EitherAddress],
+            measures: vec![Measure::Records],
+            order: vec![Sort::Descending(Measure::Records)],
+            limit: Some(HOSTS),
+            ..Grouping::default()
         };
-        let query = format!(
-            "{matching} | {} | union ({matching} !flow.source.ip:eq_field(flow.destination.ip) | {}) \
-             | stats by (address) sum(own) total | sort by (total desc, address)",
-            by("source"),
-            by("destination"),
-        );
         let read = |row: &Fields| {
             Some(HostCount {
-                address: value::<IpAddr>(row, "address")?,
-                count: value(row, "total")?,
+                address: value::<IpAddr>(row, Key::EitherAddress)?,
+                count: value(row, Measure::Records)?,
             })
         };
-        Ok(self.top(&query, HOSTS, read).await?.items)
+        Ok(self.groups(matching, by_address, read).await?.items)
     }
 }
 
@@ -87,9 +88,9 @@ struct Count {
 
 fn read_count(row: &Fields) -> Option<Count> {
     Some(Count {
-        bucket: value(row, "_time")?,
-        severity: value(row, "severity")?,
-        alerts: value(row, "total")?,
+        bucket: value(row, Field::Time)?,
+        severity: value(row, Field::Severity)?,
+        alerts: value(row, Measure::Records)?,
     })
 }
 

@@ -1,7 +1,7 @@
-//! Follows observations in the order in which they reach the engine.
+//! Follows observations in the order in which they reach the store.
 //!
 //! Their own times are no cursor: a connection has the time of its start, and a spool delivers late. Their receipts are,
-//! but the engine shows an insert only after some time, and in parts. So each poll counts the rows of recent inserts, and
+//! but VictoriaLogs shows an insert only after some time, and in parts. So each poll counts the rows of recent inserts, and
 //! fetches those inserts whose count has changed.
 
 use std::collections::{BTreeMap, HashMap};
@@ -12,11 +12,10 @@ use trawl_search::Filter;
 use trawl_search::answer::{BlindPeriod, Update};
 use trawl_search::delivery::{MAX_RECEIPTS, Receipt};
 use trawl_search::join::shift;
+use trawl_search::plan::{Field, Grouping, Key, Measure, Order, Predicate, RowStore, Shape, Sort};
 use trawl_search::row;
 
-use super::{DAY, Search, TIMEOUT, value};
-use crate::engine::{Engine, EngineError};
-use crate::logsql;
+use super::{DAY, Search, value};
 
 /// Longer than an insert takes to show, and than the clocks of two workers differ.
 const OVERLAP: Duration = Duration::from_secs(30);
@@ -40,7 +39,7 @@ fn next_inserts(mut waiting: BTreeMap<Receipt, u64>) -> BTreeMap<Receipt, u64> {
 #[derive(Debug)]
 pub struct Follower {
     filter: Filter,
-    matching: String,
+    matching: Predicate,
     polls: u64,
     first_receipt: Receipt,
     /// The result of the last query for them.
@@ -61,7 +60,7 @@ impl Follower {
         };
         let cursor = cursor.unwrap_or(now.as_microsecond().unsigned_abs());
         Self {
-            matching: logsql::observations(&filter),
+            matching: filter.predicate(),
             filter,
             polls: 0,
             first_receipt: cursor.saturating_sub(OVERLAP.as_micros() as u64),
@@ -75,23 +74,29 @@ impl Follower {
     /// What has arrived since the last call.
     ///
     /// # Errors
-    /// A query failed. The position is unchanged.
-    pub async fn poll(&mut self, engine: &Engine) -> Result<Update, EngineError> {
+    /// A plan failed. The position is unchanged.
+    pub async fn poll<S: RowStore>(&mut self, store: &S, now: Timestamp) -> Result<Update, S::Error> {
+        let search = Search::new(store, now);
         let oldest = self.cursor.saturating_sub(OVERLAP.as_micros() as u64);
         self.counts.retain(|receipt, _| *receipt >= oldest);
         self.sent.retain(|_, receipt| *receipt >= oldest);
-        let recent = format!("{} receipt:>={oldest}", self.matching);
-        let limit = self.counts.len() + MAX_RECEIPTS;
-        let counts = format!("{recent} | stats by (receipt) count() total | sort by (receipt) limit {limit}");
-        let counts = engine.query(&counts, TIMEOUT).await?.rows;
-        let counts = counts
-            .iter()
-            .filter_map(|row| Some((value(row, "receipt")?, value(row, "total")?)));
+        let recent = self
+            .matching
+            .and(Predicate::Between(Field::Receipt, oldest..=u64::MAX));
+        let by_receipt = Grouping {
+            keys: vec![Key::Field(Field::Receipt)],
+            measures: vec![Measure::Rows],
+            order: vec![Sort::Ascending(Key::Field(Field::Receipt))],
+            limit: Some(self.counts.len() + MAX_RECEIPTS),
+            ..Grouping::default()
+        };
+        let read = |row: &_| value(row, Field::Receipt).zip(value(row, Measure::Rows));
+        let counts = search.groups(&recent, by_receipt, read).await?.items.into_iter();
         let changed = counts.filter(|(receipt, rows)| self.counts.get(receipt) != Some(rows));
         let changed = next_inserts(changed.take(MAX_RECEIPTS).collect());
         let periods = match self.polls % POLLS_PER_BLIND_QUERY {
             0 => Some(
-                Search::new(engine, Timestamp::now())
+                search
                     .blind_periods(&self.filter, self.first_receipt)
                     .await?
                     .items,
@@ -100,13 +105,16 @@ impl Follower {
         };
         let mut update = Update::default();
         if !changed.is_empty() {
-            let receipts = logsql::one_of("receipt", &Vec::from_iter(changed.keys()));
-            let query = format!("{recent}{receipts} | sort by (_time) limit {MAX_ROWS}");
-            let rows = engine.query(&query, TIMEOUT).await?.rows;
+            let arrived = recent.and(Predicate::numbers(Field::Receipt, changed.keys().copied()));
+            let oldest_first = Shape::Rows {
+                order: Order::Oldest,
+                limit: MAX_ROWS as usize,
+            };
+            let rows = search.run(&arrived, oldest_first).await?.rows;
             update.skipped = changed.values().sum::<u64>().saturating_sub(rows.len() as u64);
             for row in &rows {
                 let (Some(mut observation), Some(receipt)) =
-                    (row::read_observation(row), value(row, "receipt"))
+                    (row::read_observation(row), value(row, Field::Receipt))
                 else {
                     update.skipped += 1;
                     continue;

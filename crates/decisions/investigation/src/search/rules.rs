@@ -9,32 +9,38 @@ use trawl_events::details::{Details, ObservationType};
 use trawl_search::Filter;
 use trawl_search::answer::{Ranking, RuleCount};
 use trawl_search::join::shift;
+use trawl_search::plan::{Field, Grouping, Key, Measure, Predicate, RowStore, Shape, Sort};
 use trawl_search::row::{self, Fields};
 
-use super::{Search, text, value};
-use crate::engine::EngineError;
-use crate::logsql;
+use super::{Search, keys, newest_row, value};
 
 pub(super) const RULES: usize = 100;
 const UNLISTED_RULES: usize = 10;
-/// Most ids that the engine keeps for one rule. Beyond that it counts rows, so a repeated delivery counts again.
-const MAX_IDS: u64 = 100_000;
+/// Bounds the ids that a store keeps for one rule.
+const ALERTS: Measure = Measure::RecordsUpTo(100_000);
 /// How long a list waits for the rules that it lacks.
 const UNLISTED_TIMEOUT: Duration = Duration::from_secs(3);
 
-impl Search<'_> {
+impl<S: RowStore> Search<'_, S> {
     /// The most severe rules among the `matching` alerts.
     pub(super) async fn rules(
         &self,
-        matching: &str,
+        matching: &Predicate,
         limit: usize,
-    ) -> Result<Ranking<RuleCount>, EngineError> {
-        let query = format!(
-            "{matching} | stats by (rule_id, severity) count_uniq_hash(id) limit {MAX_IDS} as total, count() stored, row_max(_time) newest \
-             | format if (total:>={MAX_IDS}) \"<stored>\" as total \
-             | sort by (severity, total desc, rule_id)"
-        );
-        self.top(&query, limit, read_rule).await
+        timeout: Duration,
+    ) -> Result<Ranking<RuleCount>, S::Error> {
+        let by_rule = Grouping {
+            keys: keys([Field::RuleId, Field::Severity]),
+            measures: vec![ALERTS, Measure::NewestRow],
+            order: vec![
+                Sort::Ascending(Key::Field(Field::Severity)),
+                Sort::Descending(ALERTS),
+            ],
+            limit: Some(limit),
+            ..Grouping::default()
+        };
+        let found = self.run_within(timeout, matching, Shape::Groups(by_rule)).await?;
+        Ok(self.read_all(&found, read_rule))
     }
 
     /// The rules whose alerts were all cut off a list. This reads the whole period, which the list did not need, so a
@@ -58,15 +64,15 @@ impl Search<'_> {
             _ => None,
         });
         older.excluded.rules.extend(BTreeSet::from_iter(shown));
-        let matching = logsql::observations(&older);
-        let rules = self.rules(&matching, UNLISTED_RULES);
-        tokio::time::timeout(UNLISTED_TIMEOUT, rules).await.ok()?.ok()
+        self.rules(&older.predicate(), UNLISTED_RULES, UNLISTED_TIMEOUT)
+            .await
+            .ok()
     }
 }
 
 fn read_rule(row: &Fields) -> Option<RuleCount> {
     Some(RuleCount {
-        count: value(row, "total")?,
-        newest: row::read_observation(&serde_json::from_str(text(row, "newest")).ok()?)?,
+        count: value(row, ALERTS)?,
+        newest: row::read_observation(&newest_row(row)?)?,
     })
 }

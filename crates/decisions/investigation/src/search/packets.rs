@@ -1,6 +1,7 @@
 //! Finds where the packets of listed events were stored: in a sensor's archive, or in the captures of policies.
 
 use std::collections::HashMap;
+use std::sync::Arc;
 
 use jiff::Timestamp;
 use trawl_events::details::ObservationType::Log;
@@ -8,19 +9,18 @@ use trawl_events::{AddresslessAlert, Observation};
 use trawl_search::answer::{Archived, Decision, PacketIndex, PolicyOutcome, StoredPackets};
 use trawl_search::delivery::Span;
 use trawl_search::filter::EVENT_TYPES;
+use trawl_search::plan::{Field, Grouping, Listed, Predicate, RowStore, Shape, Value};
 use trawl_search::row::{self, Fields};
 
-use super::{Search, text};
-use crate::engine::EngineError;
-use crate::logsql;
+use super::{Search, keys, text};
 
-impl Search<'_> {
-    /// Takes one query. `listed` are the newest observations that `matching` selects.
+impl<S: RowStore> Search<'_, S> {
+    /// Takes one plan. `listed` are the newest observations that `matching` selects.
     pub(super) async fn packets(
         &self,
-        matching: &str,
+        matching: &Predicate,
         listed: &[Observation],
-    ) -> Result<PacketIndex, EngineError> {
+    ) -> Result<PacketIndex, S::Error> {
         let events = listed.iter().filter(|record| {
             EVENT_TYPES.contains(&record.observation_type) || AddresslessAlert::of(record).is_some()
         });
@@ -38,23 +38,44 @@ impl Search<'_> {
                 .any(|event| event.observation_type == Log)
                 .then_some(Log),
         );
-        // The engine takes 16 KiB in a query, which is fewer than 500 ids. So a subquery selects the events again.
-        let query = format!(
-            "{}{during} id:in({matching} {}{during} | fields id) \
-             | uniq by (id, observation_type, sender, tap.name, tap.uid, target.node, expires_at, has_context, _msg)",
-            logsql::of_types(&[row::ARCHIVED, row::DECISION]),
-            logsql::of_types(&types),
-            during = logsql::within(span),
-        );
+        let during = Predicate::within(span);
+        let ids = events.clone().filter_map(|event| event.id.parse().ok());
+        let ids = Listed {
+            values: ids.map(Value::Id).collect(),
+            source: Predicate::all([matching.clone(), Predicate::types(&types), during.clone()]),
+        };
+        let about_them = Predicate::all([
+            Predicate::texts(Field::Type, [row::ARCHIVED, row::DECISION]),
+            during,
+            Predicate::Among(Field::Id, Arc::new(ids)),
+        ]);
+        let distinct = Grouping {
+            keys: keys([
+                Field::Id,
+                Field::Type,
+                Field::Sender,
+                Field::TapName,
+                Field::TapUid,
+                Field::Node,
+                Field::ExpiresAt,
+                Field::HasContext,
+                Field::Details,
+            ]),
+            ..Grouping::default()
+        };
         let events = events.map(|event| (event.id.as_str(), event)).collect();
-        Ok(index(&events, &self.rows(&query).await?, self.now))
+        Ok(index(
+            &events,
+            &self.run(&about_them, Shape::Groups(distinct)).await?.rows,
+            self.now,
+        ))
     }
 }
 
 fn index(events: &HashMap<&str, &Observation>, rows: &[Fields], now: Timestamp) -> PacketIndex {
     let mut index = PacketIndex::new();
     for row in rows {
-        let Some(event) = events.get(text(row, "id")) else {
+        let Some(event) = events.get(text(row, Field::Id)) else {
             continue;
         };
         if let Some(archived) = archived(row, event) {
@@ -80,13 +101,13 @@ fn add_decision(stored: &mut StoredPackets, decision: Decision) {
 
 /// Ignores the row of any sensor but the event's own. A drop has no tap, so each sensor on its node counts.
 fn archived(row: &Fields, event: &Observation) -> Option<Archived> {
-    let is_own = text(row, "target.node") == event.target.node.as_str()
-        && ["", text(row, "tap.uid")].contains(&event.tap.uid.as_str());
-    row::read_archived(row).filter(|_| is_own && text(row, "observation_type") == row::ARCHIVED)
+    let is_own = text(row, Field::Node) == event.target.node.as_str()
+        && ["", text(row, Field::TapUid)].contains(&event.tap.uid.as_str());
+    row::read_archived(row).filter(|_| is_own && text(row, Field::Type) == row::ARCHIVED)
 }
 
 fn decision(row: &Fields) -> Option<Decision> {
-    serde_json::from_str(text(row, "_msg"))
+    serde_json::from_str(text(row, Field::Details))
         .ok()
-        .filter(|_| text(row, "sender") == logsql::WORKER)
+        .filter(|_| text(row, Field::Sender) == row::WORKER)
 }

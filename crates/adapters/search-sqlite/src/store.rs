@@ -1,0 +1,159 @@
+//! Runs plans on the files of some directories.
+
+mod groups;
+mod newest;
+mod scan;
+
+use std::collections::{HashMap, HashSet};
+use std::num::NonZero;
+use std::ops::ControlFlow;
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+use tokio::sync::Semaphore;
+use trawl_search::plan::{Field, Found, Key, Listed, Order, Plan, Predicate, Row, RowStore, Shape};
+use trawl_search::row::Fields;
+
+use crate::Error;
+use newest::Threshold;
+use scan::{Connections, Scan, Summaries};
+
+const MAX_THREADS: usize = 4;
+/// After a file with more matching rows, [`Shape::Occurring`] asks the index for the values that it still lacks.
+const MAX_TESTED_ROWS: usize = 5000;
+
+/// Keeps files open, and so keeps the space of expired ones in use until its next plan. Make one for each request.
+#[derive(Clone)]
+pub struct Store(Arc<Shared>);
+
+struct Shared {
+    directories: Vec<PathBuf>,
+    threads: Semaphore,
+    /// Those that no thread is using.
+    connections: Mutex<Vec<Connections>>,
+    summaries: Summaries,
+}
+
+impl Store {
+    /// Opens nothing yet.
+    pub fn new(directories: Vec<PathBuf>) -> Self {
+        let cpus = std::thread::available_parallelism().map_or(1, NonZero::get);
+        Self(Arc::new(Shared {
+            directories,
+            threads: Semaphore::new(cpus.min(MAX_THREADS)),
+            connections: Mutex::default(),
+            summaries: Mutex::new(HashMap::new()),
+        }))
+    }
+}
+
+impl RowStore for Store {
+    type Error = Error;
+
+    async fn run(&self, plan: &Plan) -> Result<Found, Error> {
+        let _thread = self.0.threads.acquire().await;
+        let (shared, plan) = (self.0.clone(), plan.clone());
+        let thread = tokio::task::spawn_blocking(move || {
+            let mut connections = shared.connections.lock().pop().unwrap_or_default();
+            let scan = Scan::new(
+                &shared.directories,
+                &shared.summaries,
+                &mut connections,
+                plan.timeout,
+            );
+            let found = scan.and_then(|scan| run(scan, &plan));
+            shared.connections.lock().push(connections);
+            found
+        });
+        thread
+            .await
+            .unwrap_or_else(|error| std::panic::resume_unwind(error.into_panic()))
+    }
+}
+
+fn run(mut scan: Scan, Plan { filter, shape, .. }: &Plan) -> Result<Found, Error> {
+    let found = match shape {
+        Shape::Records { order, limit } => first(&mut scan, filter, *order, *limit, true)?,
+        Shape::Rows { order, limit } => first(&mut scan, filter, *order, *limit, false)?,
+        Shape::Groups(grouping) => groups::run(&mut scan, filter, grouping)?,
+        Shape::Occurring { key, values } => occurring(&mut scan, filter, *key, values)?,
+    };
+    Ok(Found {
+        damage: scan.into_damage(),
+        ..found
+    })
+}
+
+fn first(
+    scan: &mut Scan,
+    filter: &Predicate,
+    order: Order,
+    limit: usize,
+    each_id_once: bool,
+) -> Result<Found, Error> {
+    // One more row tells whether the list is cut.
+    let wanted = limit + usize::from(each_id_once);
+    let (mut threshold, mut hits, mut ids) = (Threshold::new(order, wanted), Vec::new(), HashSet::new());
+    scan.in_order(filter, &mut threshold, |row, place| {
+        let is_new = !each_id_once || ids.insert(row.get(Field::Id).map(|id| id.into_owned()));
+        hits.extend(is_new.then_some((row.time, place)));
+        is_new
+    })?;
+    hits.sort_unstable();
+    if order == Order::Newest {
+        hits.reverse();
+    }
+    let mut rows = Vec::new();
+    for (_, place) in hits.iter().take(limit) {
+        rows.extend(scan.fetch(*place)?);
+    }
+    Ok(Found {
+        rows,
+        is_cut: each_id_once && hits.len() > limit,
+        ..Found::default()
+    })
+}
+
+fn occurring(scan: &mut Scan, filter: &Predicate, key: Key, listed: &Listed) -> Result<Found, Error> {
+    let (mut missing, mut rows, mut is_busy) = (listed.values.clone(), Vec::new(), false);
+    let fields = match key {
+        Key::Field(field) => vec![field],
+        Key::Peer(_) => vec![Field::SourceIp, Field::DestinationIp],
+        _ => Vec::new(),
+    };
+    for file in scan.files(filter, Order::Newest) {
+        if missing.is_empty() {
+            break;
+        }
+        let narrowed = match is_busy && !fields.is_empty() {
+            true => {
+                let missing = Arc::new(Listed {
+                    values: missing.clone(),
+                    source: listed.source.clone(),
+                });
+                filter.and(Predicate::any(
+                    fields
+                        .iter()
+                        .map(|field| Predicate::Among(*field, missing.clone())),
+                ))
+            }
+            false => filter.clone(),
+        };
+        let mut tested = 0;
+        scan.file(file, &narrowed, Order::Newest, |row| {
+            tested += 1;
+            let found = groups::value(key, row).and_then(|value| missing.take(&value.into_owned()));
+            rows.extend(found.map(|value| Fields::from([(key.name().into(), value.to_string())])));
+            match missing.is_empty() {
+                true => ControlFlow::Break(()),
+                false => ControlFlow::Continue(()),
+            }
+        })?;
+        is_busy |= tested > MAX_TESTED_ROWS;
+    }
+    Ok(Found {
+        rows,
+        ..Found::default()
+    })
+}

@@ -1,0 +1,331 @@
+//! Reads the rows of a predicate from each file. A file that cannot be read is named, and the others are still searched.
+
+use std::collections::{BTreeMap, HashMap};
+use std::ops::ControlFlow;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use jiff::Timestamp;
+use parking_lot::Mutex;
+use rusqlite::{Connection, Params};
+use trawl_search::plan::{Order, Predicate, Row};
+use trawl_search::row::Fields;
+
+use super::newest::Threshold;
+use crate::Error;
+use crate::columns::{StoredRow, first_key};
+use crate::partition::{self, Partition, State};
+use crate::stream::Stream;
+use crate::terms::{Candidates, Lookup};
+
+/// Each open file takes three descriptors.
+const MAX_OPEN_FILES: usize = 48;
+const ROWS_PER_TIME_CHECK: u32 = 4096;
+
+/// The open files of one thread.
+pub type Connections = HashMap<Partition, Connection>;
+/// Of the files that the writer has completed.
+pub type Summaries = Mutex<HashMap<Partition, Arc<Summary>>>;
+
+pub struct Summary {
+    state: State,
+    pub streams: Vec<Stream>,
+}
+
+pub struct File {
+    partition: Partition,
+    pub summary: Arc<Summary>,
+    /// As the newest file of its directory states it.
+    pub whole_since: Option<Timestamp>,
+}
+
+/// Where a row is: the index of its file, and its key.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Place(pub usize, pub i64);
+
+pub struct Scan<'a> {
+    pub files: Vec<File>,
+    connections: &'a mut Connections,
+    damage: BTreeMap<PathBuf, String>,
+    timeout: Duration,
+    began: Instant,
+}
+
+impl<'a> Scan<'a> {
+    pub fn new(
+        directories: &[PathBuf],
+        summaries: &Summaries,
+        connections: &'a mut Connections,
+        timeout: Duration,
+    ) -> Result<Self, Error> {
+        let mut scan = Self {
+            files: Vec::new(),
+            connections,
+            damage: BTreeMap::new(),
+            timeout,
+            began: Instant::now(),
+        };
+        for directory in directories {
+            let mut whole_since = None;
+            for (age, partition) in partition::list(directory)?.into_iter().rev().enumerate() {
+                let known = summaries.lock().get(&partition).cloned();
+                let read = |connection: &Connection| {
+                    // The streams first, so that the state has the base of their rows.
+                    let streams = Stream::read_all(connection)?;
+                    Ok(Arc::new(Summary {
+                        streams,
+                        state: State::read(connection)?,
+                    }))
+                };
+                let Some(summary) = known.or_else(|| scan.read(&partition, read)) else {
+                    continue;
+                };
+                if age > 0 {
+                    summaries.lock().insert(partition.clone(), summary.clone());
+                }
+                whole_since = whole_since.max(summary.state.whole_since);
+                scan.files.push(File {
+                    partition,
+                    summary,
+                    whole_since,
+                });
+            }
+        }
+        if let Some(cause) = scan.damage.values().next().filter(|_| scan.files.is_empty()) {
+            return Err(Error::Unreadable(cause.clone()));
+        }
+        let is_listed = |partition: &Partition| scan.files.iter().any(|file| file.partition == *partition);
+        scan.connections.retain(|partition, _| is_listed(partition));
+        Ok(scan)
+    }
+
+    pub fn into_damage(self) -> Vec<String> {
+        self.damage.into_values().collect()
+    }
+
+    /// `None` if the file cannot be read, or has expired meanwhile.
+    fn read<T>(
+        &mut self,
+        partition: &Partition,
+        read: impl FnOnce(&Connection) -> rusqlite::Result<T>,
+    ) -> Option<T> {
+        let open = self
+            .connections
+            .remove(partition)
+            .map_or_else(|| partition.open_to_read(), Ok);
+        let result = open.and_then(|connection| {
+            let result = read(&connection).map_err(partition.error());
+            if self.connections.len() < MAX_OPEN_FILES {
+                self.connections.insert(partition.clone(), connection);
+            }
+            result
+        });
+        if let Err(error) = &result
+            && partition.path.try_exists().unwrap_or(true)
+        {
+            self.damage
+                .entry(partition.path.clone())
+                .or_insert_with(|| error.to_string());
+        }
+        result.ok()
+    }
+
+    /// The files that may have matching rows, the best first.
+    pub fn files(&self, filter: &Predicate, order: Order) -> Vec<usize> {
+        Vec::from_iter(
+            self.ranked_files(filter, order)
+                .into_iter()
+                .map(|(_, index)| index),
+        )
+    }
+
+    /// Each with the best time that a matching row can have.
+    fn ranked_files(&self, filter: &Predicate, order: Order) -> Vec<(Timestamp, usize)> {
+        let best_time = |file: &File| {
+            let streams = file
+                .summary
+                .streams
+                .iter()
+                .filter(|stream| stream.judge(filter) != Some(false));
+            match order {
+                Order::Oldest => streams.map(|stream| stream.oldest).min(),
+                Order::Newest | Order::Any => streams.map(|stream| stream.newest).max(),
+            }
+        };
+        let ranked = self.files.iter().enumerate();
+        let mut ranked = Vec::from_iter(ranked.filter_map(|(index, file)| Some((best_time(file)?, index))));
+        ranked.sort_unstable();
+        if order != Order::Oldest {
+            ranked.reverse();
+        }
+        ranked
+    }
+
+    /// Offers at least the rows that `threshold` wants. `take` says whether a row counts.
+    pub fn in_order(
+        &mut self,
+        filter: &Predicate,
+        threshold: &mut Threshold,
+        mut take: impl FnMut(&StoredRow, Place) -> bool,
+    ) -> Result<(), Error> {
+        let order = threshold.order;
+        for (best_time, index) in self.ranked_files(filter, order) {
+            if threshold.excludes(best_time.as_microsecond()) {
+                break;
+            }
+            let state = &self.files[index].summary.state;
+            // No row is newer than its key, or older by more than `max_early`.
+            let slack = if order == Order::Newest {
+                0
+            } else {
+                state.max_early / 1000 + 1
+            };
+            let offset = state.base.unwrap_or(0).saturating_sub(slack);
+            self.file(index, filter, order, |row| {
+                if take(row, Place(index, row.key)) {
+                    threshold.add(row.time);
+                }
+                match threshold.excludes(row.key.saturating_add(offset)) {
+                    true => ControlFlow::Break(()),
+                    false => ControlFlow::Continue(()),
+                }
+            })?;
+        }
+        Ok(())
+    }
+
+    /// Offers the matching rows of one file, in the order of their keys.
+    pub fn file(
+        &mut self,
+        index: usize,
+        filter: &Predicate,
+        order: Order,
+        take: impl FnMut(&StoredRow) -> ControlFlow<()>,
+    ) -> Result<(), Error> {
+        let summary = self.files[index].summary.clone();
+        let (first, last) = key_range(filter, &summary.state);
+        let direction = if order == Order::Newest { "DESC" } else { "" };
+        match candidates(filter, &summary) {
+            Candidates::None => Ok(()),
+            Candidates::All => {
+                let query =
+                    format!("SELECT * FROM records WHERE key BETWEEN ? AND ? ORDER BY key {direction}");
+                self.select(index, &query, (first, last), filter, take)
+            }
+            Candidates::Terms(terms) => {
+                let query = format!(
+                    "SELECT records.* FROM terms CROSS JOIN records ON key = terms.rowid \
+                     WHERE terms MATCH ? AND terms.rowid BETWEEN ? AND ? ORDER BY terms.rowid {direction}"
+                );
+                self.select(index, &query, (terms, first, last), filter, take)
+            }
+        }
+    }
+
+    /// `None` if the file cannot be read, or has expired meanwhile.
+    pub fn fetch(&mut self, Place(index, key): Place) -> Result<Option<Fields>, Error> {
+        let mut fields = None;
+        self.select(
+            index,
+            "SELECT * FROM records WHERE key = ?",
+            [key],
+            &Predicate::TRUE,
+            |row| {
+                fields = Some(row.to_fields());
+                ControlFlow::Continue(())
+            },
+        )?;
+        Ok(fields)
+    }
+
+    fn select(
+        &mut self,
+        index: usize,
+        query: &str,
+        values: impl Params,
+        filter: &Predicate,
+        mut take: impl FnMut(&StoredRow) -> ControlFlow<()>,
+    ) -> Result<(), Error> {
+        let (partition, summary) = (
+            self.files[index].partition.clone(),
+            self.files[index].summary.clone(),
+        );
+        // For each stream, the parts of the filter that it does not decide.
+        let undecided = Vec::from_iter(summary.streams.iter().map(|stream| {
+            let parts = filter
+                .parts()
+                .iter()
+                .filter(|part| stream.judge(part) != Some(true));
+            (stream.judge(filter) != Some(false)).then(|| Vec::from_iter(parts))
+        }));
+        let (deadline, mut has_damaged_row) = (self.began + self.timeout, false);
+        self.read(&partition, |connection| {
+            let mut statement = connection.prepare_cached(query)?;
+            let (mut rows, mut count) = (statement.query(values)?, 0_u32);
+            while let Some(columns) = rows.next()? {
+                count = count.wrapping_add(1);
+                if count % ROWS_PER_TIME_CHECK == 0 && Instant::now() > deadline {
+                    break;
+                }
+                let stream = (columns.get::<_, i64>(2)? as usize).wrapping_sub(1);
+                // An unknown stream was written after the summary was read.
+                let Some(Some(parts)) = undecided.get(stream) else {
+                    continue;
+                };
+                let Some(row) =
+                    StoredRow::new(columns, &summary.streams[stream], summary.state.base.unwrap_or(0))
+                else {
+                    has_damaged_row = true;
+                    continue;
+                };
+                // So was a row beyond the times of its stream, for which nothing is decided.
+                let is_known =
+                    (summary.streams[stream].oldest..=summary.streams[stream].newest).contains(&row.time);
+                let is_done =
+                    is_known && parts.iter().all(|part| part.matches(&row)) && take(&row).is_break();
+                has_damaged_row |= row.is_damaged.get();
+                if is_done {
+                    break;
+                }
+            }
+            Ok(())
+        });
+        if has_damaged_row {
+            let message = format!("{}: a record is damaged", partition.path.display());
+            self.damage.entry(partition.path).or_insert(message);
+        }
+        match Instant::now() > deadline {
+            true => Err(Error::TimedOut(self.timeout)),
+            false => Ok(()),
+        }
+    }
+}
+
+fn key_range(filter: &Predicate, state: &State) -> (i64, i64) {
+    let base = state.base.unwrap_or(0);
+    filter
+        .parts()
+        .iter()
+        .fold((i64::MIN, i64::MAX), |(first, last), part| match part {
+            Predicate::During(since, until) => (
+                first.max(since.as_microsecond().saturating_sub(base)),
+                last.min((first_key(*until) + state.max_early / 1000 + 1).saturating_sub(base)),
+            ),
+            _ => (first, last),
+        })
+}
+
+fn candidates(filter: &Predicate, summary: &Summary) -> Candidates {
+    let numbered = summary.streams.iter().zip(1..);
+    let selected = Vec::from_iter(numbered.filter(|(stream, _)| stream.judge(filter) != Some(false)));
+    let rows: i64 = selected.iter().map(|(stream, _)| stream.rows).sum();
+    let all_rows: i64 = summary.streams.iter().map(|stream| stream.rows).sum();
+    let receipts = summary.state.receipts.unwrap_or_default();
+    // Asking for the streams pays only if it leaves out most rows.
+    let of_streams = match rows > all_rows / 2 {
+        true => Candidates::All,
+        false => Candidates::of_streams(selected.iter().map(|(_, id)| *id)),
+    };
+    Candidates::in_all([Lookup { rows, receipts }.candidates(filter), of_streams])
+}

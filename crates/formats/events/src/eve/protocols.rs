@@ -1,0 +1,85 @@
+//! Reads Suricata's records of flows, DNS, HTTP, TLS and files as the types that Zeek's have.
+
+use std::mem::swap;
+
+use jiff::Timestamp;
+use serde_json::{Map, Value};
+
+use crate::details::{Connection, Details, Log, eve_logs};
+use crate::fields::{Fields, Raw};
+use crate::record::{Record, Rejection};
+
+const DNS_PORT: u16 = 53;
+
+/// `None` for another type of event.
+pub(super) fn parse(name: &str, time: Timestamp, record: &Fields) -> Option<Result<Record, Rejection>> {
+    let (name, members): (_, &[&str]) = match name {
+        "flow" => return Some(connection(record)),
+        "dns" => ("dns", &["dns"]),
+        "http" | "http2" => ("http", &["http"]),
+        "tls" => ("tls", &["tls"]),
+        "fileinfo" => ("fileinfo", &["fileinfo", "http", "app_proto"]),
+        _ => return None,
+    };
+    Some(transaction(name, members, time, record))
+}
+
+fn transaction(
+    name: &'static str,
+    members: &[&str],
+    time: Timestamp,
+    record: &Fields,
+) -> Result<Record, Rejection> {
+    let decode = |(member, raw): (&str, Raw)| match raw {
+        Raw::Json(text) if members.contains(&member) => {
+            Some((member.into(), serde_json::from_str(text).ok()?))
+        }
+        _ => None,
+    };
+    let mut fields = Map::<String, Value>::from_iter(record.iter().filter_map(decode));
+    super::mark_limited_file(&mut fields);
+    let is_response = fields.get(name).ok_or(Rejection::Field(name))?["type"] == "response";
+    let mut flow = super::flow(record)?;
+    // Suricata 8 makes the resolver the source of a response.
+    if let Some(flow) = flow.as_mut().filter(|_| is_response)
+        && flow
+            .ports()
+            .is_none_or(|[source, destination]| source == DNS_PORT || destination != DNS_PORT)
+    {
+        swap(&mut flow.source, &mut flow.destination);
+    }
+    let log = Log {
+        name: name.into(),
+        fields,
+        truncated: None,
+        redacted: None,
+    };
+    Ok(Record::Event {
+        time: Some(time),
+        flow,
+        details: eve_logs::convert(&log).ok_or(Rejection::Unsupported)?,
+    })
+}
+
+fn connection(record: &Fields) -> Result<Record, Rejection> {
+    let totals: Fields = record.required("flow")?;
+    let start: Timestamp = totals.required("start")?;
+    let end: Option<Timestamp> = totals.if_valid("end");
+    let service = record.if_valid::<crate::text::Text>("app_proto");
+    Ok(Record::Event {
+        time: Some(start),
+        flow: super::flow(record)?,
+        details: Details::Connection(Connection {
+            service: service.filter(|name| name.as_str() != "failed"),
+            duration_seconds: end.map(|end| end.duration_since(start).as_micros().max(0) as f64 / 1e6),
+            state: totals.if_valid("state"),
+            history: None,
+            source_bytes: totals.if_valid("bytes_toserver"),
+            destination_bytes: totals.if_valid("bytes_toclient"),
+            source_packets: totals.if_valid("pkts_toserver"),
+            destination_packets: totals.if_valid("pkts_toclient"),
+            missed_bytes: None,
+            tunnel_parents: None,
+        }),
+    })
+}

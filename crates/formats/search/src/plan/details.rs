@@ -1,0 +1,143 @@
+//! What searches find in the JSON text of details. The patterns mean the same in Rust and in Go.
+//!
+//! No text can imitate a key, because JSON escapes the quotes in a string.
+
+use std::borrow::Cow;
+use std::net::IpAddr;
+use std::sync::{LazyLock, OnceLock};
+
+use regex::{Regex, escape};
+use trawl_events::details::EVE_DNS_RESPONSES;
+use trawl_events::details::ObservationType::{self, Dns, File, Http, Log, Notice};
+
+use super::{Field, Row, Value};
+
+const HASH_KEYS: &str = "md5|sha1|sha256";
+const JA4_KEY: &str = "ja4";
+/// Suricata's own record has the path under `url`.
+const PATH_KEYS: &str = "path|url";
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Detail {
+    Hash(String),
+    Ja4(String),
+    /// The start of the path of an HTTP request.
+    Path(String),
+    /// The string under the key contains one of the parts, in any case.
+    Contains(&'static str, Vec<String>),
+    /// The number under the key is one of these.
+    Number(&'static str, Vec<u32>),
+    /// Any string is this address.
+    Address(IpAddr),
+    /// The `type` that Suricata gives a DNS response.
+    DnsResponse,
+}
+
+impl Detail {
+    pub fn pattern(&self) -> String {
+        let literal = |text: &str| escape(&in_json(text));
+        match self {
+            Self::Hash(hash) => format!(r#""(?:{HASH_KEYS})":"{}""#, literal(hash)),
+            Self::Ja4(fingerprint) => format!(r#""{JA4_KEY}":"{}""#, literal(fingerprint)),
+            Self::Path(start) => format!(r#""(?:{PATH_KEYS})":"{}"#, literal(start)),
+            Self::Contains(key, parts) => {
+                let parts = Vec::from_iter(parts.iter().map(|part| literal(part))).join("|");
+                format!(r#""{key}":"(?:[^"\\]|\\.)*(?i:{parts})"#)
+            }
+            Self::Number(key, numbers) => {
+                let numbers = Vec::from_iter(numbers.iter().map(u32::to_string)).join("|");
+                format!(r#""{key}":(?:{numbers})[,}}]"#)
+            }
+            Self::Address(address) => format!(r#""{}""#, literal(&address.to_string())),
+            Self::DnsResponse => format!(r#""type":"(?:{})""#, EVE_DNS_RESPONSES.join("|")),
+        }
+    }
+
+    /// Text that the details of every match have as whole words, or for a path as the start of a string.
+    pub fn literal(&self) -> Option<String> {
+        match self {
+            Self::Hash(text) | Self::Ja4(text) | Self::Path(text) => Some(in_json(text)),
+            Self::Address(address) => Some(address.to_string()),
+            Self::Contains(..) | Self::Number(..) | Self::DnsResponse => None,
+        }
+    }
+}
+
+/// The text as it stands in a string of JSON. Details have no control characters.
+fn in_json(text: &str) -> String {
+    text.replace('\\', r"\\").replace('"', r#"\""#)
+}
+
+/// A [`Detail`] that is compiled at its first use.
+#[derive(Clone, Debug)]
+pub struct DetailPattern {
+    pub detail: Detail,
+    regex: OnceLock<Regex>,
+}
+
+impl DetailPattern {
+    pub(super) fn new(detail: Detail) -> Self {
+        Self {
+            detail,
+            regex: OnceLock::new(),
+        }
+    }
+
+    pub(super) fn is_match(&self, details: &str) -> bool {
+        let compile =
+            || Regex::new(&self.detail.pattern()).expect("values are escaped, and their size is limited");
+        self.regex.get_or_init(compile).is_match(details)
+    }
+}
+
+/// The strings of details that [`Detail::Hash`], [`Detail::Ja4`] and [`Detail::Path`] can match, each with whether it is a path.
+pub fn indicators(details: &str) -> impl Iterator<Item = (bool, &str)> {
+    static PAIR: LazyLock<Regex> = LazyLock::new(|| {
+        Regex::new(&format!(
+            r#""(?:{HASH_KEYS}|{JA4_KEY}|{PATH_KEYS})":"(?:[^"\\]|\\.)*"#
+        ))
+        .expect("a fixed pattern")
+    });
+    PAIR.find_iter(details).filter_map(|pair| {
+        let (key, value) = pair.as_str()[1..].split_once(r#"":""#)?;
+        Some((PATH_KEYS.split('|').any(|path| path == key), value))
+    })
+}
+
+/// A value that rows of some types have in their details.
+#[derive(Debug)]
+pub struct Extraction {
+    pub types: &'static [ObservationType],
+    /// A pattern for what precedes the value, which ends at the next quote.
+    pub before: &'static str,
+    regex: OnceLock<Regex>,
+}
+
+/// For [`Field::Subtype`].
+pub static SUBTYPES: [Extraction; 2] = [
+    Extraction::new(&[Log, Notice], r#"^\{"\w+":\{"name":""#),
+    Extraction::new(&[Dns], r#""response_code":""#),
+];
+pub static PATH: Extraction = Extraction::new(&[Http, Log], r#""(?:path|url)":""#);
+pub static HASH: Extraction = Extraction::new(&[File, Log], r#""sha256":""#);
+
+impl Extraction {
+    const fn new(types: &'static [ObservationType], before: &'static str) -> Self {
+        Self {
+            types,
+            before,
+            regex: OnceLock::new(),
+        }
+    }
+
+    pub fn of<'a>(&self, row: &'a (impl Row + ?Sized)) -> Option<Value<'a>> {
+        let type_ = row.get(Field::Type)?;
+        self.types.iter().find(|own| type_.text() == Some(own.as_str()))?;
+        let Value::Text(Cow::Borrowed(details)) = row.get(Field::Details)? else {
+            return None;
+        };
+        let compile = || Regex::new(&format!("(?-u){}", self.before)).expect("a fixed pattern");
+        let rest = &details[self.regex.get_or_init(compile).find(details)?.end()..];
+        Field::Details.parse(rest.split('"').next()?)
+    }
+}
