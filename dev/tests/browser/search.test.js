@@ -35,7 +35,7 @@ test("an alert leads to its host, to a connection that raised none, and to its p
   await checkLooks(page, "records");
   await follow(page, page.getByRole("table", { name: "Records" }).getByRole("rowheader").first().getByRole("link"), "Connection: ");
   assert.equal(await section(page, "Related records").getByRole("row", { name: /Alert/ }).count(), 0);
-  for (const words of ["No capture in the cluster", "In the history."]) await see(section(page, "Packets"), words);
+  for (const words of ["No stored capture", "In the history."]) await see(section(page, "Packets"), words);
   await checkLooks(page, "connection");
 
   await page.getByRole("button", { name: "Cut the packets from the history" }).dblclick();

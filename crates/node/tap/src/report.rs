@@ -5,7 +5,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use trawl_api::{
     DiskHistory, FlowHistory, FlowHistoryDisk, TargetExclusion, TargetInterface, TargetStatus, counter,
 };
-use trawl_control::{AttachmentStatus, DiskHistoryStatus, InterfaceStatus};
+use trawl_control::{AttachmentStatus, Counters, DiskHistoryStatus, InterfaceStatus};
 
 /// A report without archive, search, analyzers and problems. `attachment` is `None` while the tap is not attached.
 pub fn report(
@@ -32,11 +32,7 @@ pub fn report(
             .and_then(|own| timestamp(own.last_packet_ns?))
             .map(Time),
         packets_observed: counters.map_or(0, |counters| counter(counters.packets)),
-        kernel_drops: counters.and_then(|counters| {
-            Some(counter(
-                counters.dropped_ring? + counters.dropped_nic.unwrap_or(0),
-            ))
-        }),
+        kernel_drops: counters.and_then(drops).map(counter),
         bytes_observed: counters.map(|counters| counter(counters.bytes)),
         exclusion: attachment
             .and_then(|own| own.exclusion.as_ref())
@@ -60,6 +56,13 @@ pub fn report(
         analyzers: Vec::new(),
         problems: None,
     }
+}
+
+/// With an unmeasured part the sum is a lower bound, and 0 would claim that nothing was lost.
+fn drops(counters: &Counters) -> Option<u64> {
+    let parts = [counters.dropped_ring, counters.dropped_nic];
+    let lost = parts.into_iter().flatten().fold(0, u64::saturating_add);
+    (lost > 0 || parts.iter().all(Option::is_some)).then_some(lost)
 }
 
 fn target_interface(status: &InterfaceStatus) -> TargetInterface {

@@ -75,6 +75,11 @@ impl Local {
     }
 }
 
+/// Whether an object comes from a sensor of one machine.
+pub fn is_local(object: &impl kube::Resource) -> bool {
+    object.meta().namespace.as_deref() == Some(NAMESPACE)
+}
+
 /// Whether there is a kubeconfig, or a flag that only a cluster has. A kubeconfig that is unusable counts, because its
 /// user must not get the answers of another installation.
 fn names_cluster(args: &ClusterArgs) -> bool {

@@ -234,9 +234,7 @@ async fn button_creates_one_job_and_only_from_its_own_page() -> Result<()> {
     let scene = Scene::new(Some(&engine)).await?;
     scene.add(&engine, [connection(2, ago(70))]).await;
     let button = address(
-        &scene
-            .shows(&record(2), 200, &["No capture in the cluster"])
-            .await?,
+        &scene.shows(&record(2), 200, &["No stored capture"]).await?,
         "cut?",
     )?;
     let click = || scene.ui.request(Method::POST, &button);

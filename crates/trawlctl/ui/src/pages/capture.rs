@@ -102,7 +102,7 @@ fn missing_content(job: &CaptureJob, file_state: &FileState, now: Timestamp) -> 
         _ if !has_artifact(job, now) => missing("and none was stored", html! {}),
         FileState::NotRead => missing(
             "which was not read yet",
-            html! { "Reading it is a download, and the audit ledger records it." },
+            html! { "Reading it is a download, which is logged with your name." },
         ),
         FileState::Reading(progress) => reading(progress),
         FileState::Failed(failure) => html::failure(failure),

@@ -12,6 +12,7 @@ use crate::capture_row::{created, why};
 use crate::download::is_past_retention;
 use crate::html::{self, Level, badge, notice};
 use crate::ledger::Records;
+use trawl_client::connect::local::is_local;
 
 pub fn content(evidence: &Evidence<'_>) -> Markup {
     let job = evidence.job;
@@ -25,8 +26,12 @@ pub fn content(evidence: &Evidence<'_>) -> Markup {
                 _ => (step(Level::Unknown, "Not read on this machine", None, html! { "Neither hash nor signature was checked here." })),
             }
         }
-        h3 { "Ledger records" }
-        (ledger(evidence.records))
+        @if job.is_some_and(is_local) {
+            p.muted { "One machine has no audit ledger. The log of its sensor names the user of each download." }
+        } @else {
+            h3 { "Ledger records" }
+            (ledger(evidence.records))
+        }
         @if job.is_none() && matches!(evidence.records, Records::Read { .. }) {
             small { "If the capture was restored from a backup, the records after that are of another CaptureJob, and are missing here." }
         }
@@ -111,12 +116,17 @@ fn storage(job: &CaptureJob, now: Timestamp) -> Markup {
     } else {
         "Kept until"
     };
+    let stored = if is_local(job) {
+        "Stored and signed by the sensor"
+    } else {
+        "Stored, and read back by the operator"
+    };
     let hold = html! { @if let Some(hold) = LegalHold::of(&job.metadata) { "Legal hold by " (hold.by) ": " (hold.reason) } };
     html! {
         @if let Some(uid) = adopted_uid(&job.metadata) {
             (step(Level::Info, "Adopted", Some(created(job)), html! { "This CaptureJob was created for the stored capture " code { (uid) } }))
         }
-        (step(Level::Good, "Stored, and read back by the operator", Some(artifact.verified_at.0), html! { @if let Some(sha256) = &status.sha256 { (hash(sha256)) } }))
+        (step(Level::Good, stored, Some(artifact.verified_at.0), html! { @if let Some(sha256) = &status.sha256 { (hash(sha256)) } }))
         @if let Some(deadline) = &status.retention_deadline { (step(Level::Info, retention, Some(deadline.0), hold)) }
     }
 }

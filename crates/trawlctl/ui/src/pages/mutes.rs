@@ -134,6 +134,7 @@ fn preview(preview: &Preview) -> Markup {
 pub fn yaml(tap: &NetworkTap, change: &Change, now: Timestamp) -> Markup {
     let content = match change.applied_to(tap, now) {
         Err(failure) => html::failure(&failure),
+        Ok(_) if trawl_client::connect::local::is_local(tap) => return html! {},
         Ok(mutes) => html! {
             p { "This is the tap's whole list after the change. Put it into the tap's manifest, or save it as mutes.yaml and apply it." }
             pre #yaml { (mute::yaml(&mutes)) }

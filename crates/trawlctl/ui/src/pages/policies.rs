@@ -117,7 +117,7 @@ fn decision_table(history: &PolicyHistory, now: Timestamp) -> Markup {
     };
     html! {
         (html::table("counts", "Decisions", &["Decision", "Total", "Per minute, last hour", "Sum of the bars"], rows))
-        small { "The cluster stores only totals. Shaded minutes have no data, because trawlctl ui was not running or not connected." }
+        small { "Trawl keeps only totals. Shaded minutes have no data, because trawlctl ui was not running or not connected." }
     }
 }
 

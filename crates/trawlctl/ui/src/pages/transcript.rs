@@ -43,7 +43,7 @@ pub fn unread(query: &TranscriptQuery, job: &CaptureJob, file_state: &FileState,
             @if let FileState::Failed(failure) = file_state { (html::failure(failure)) }
             form.actions method="post" action=(query.action()) {
                 button.primary { (BUTTON) }
-                span.muted { "Downloads the capture, which the audit ledger records" }
+                span.muted { "Downloads the capture, which is logged with your name" }
             }
         }
     }

@@ -78,7 +78,7 @@ impl Packets<'_> {
                 @if self.may_create {
                     button formaction={ "handover?id=" (html::encode(&record.id)) "&nonce=" (self.nonce) } { "Hand over as one archive" }
                 }
-                span.muted { "The audit ledger records each download" }
+                span.muted { "Each download is logged with your name" }
             }
         })
     }
@@ -141,9 +141,9 @@ fn existing(listing: &Listing<CaptureRow>, flow: &RecordFlow<'_>) -> Markup {
             (captures::incomplete(listing))
         } @else {
             @for name in decided.iter().filter(|name| rows.iter().all(|row| row.name != **name)) {
-                p { "The capture " code { (name) } " of a policy is not in the cluster. It has expired, or was deleted." }
+                p { "The capture " code { (name) } " of a policy is not stored. It has expired, or was deleted." }
             }
-            @if rows.is_empty() && decided.is_empty() { p.muted { "No capture in the cluster keeps this record's flow." } }
+            @if rows.is_empty() && decided.is_empty() { p.muted { "No stored capture keeps this record's flow." } }
         }
     }
 }
@@ -189,7 +189,7 @@ mod tests {
         };
         let shown = |context| existing(&listing, &RecordFlow::new(context, ago(0))).0;
         assert!(shown(&kept).contains(":50000 → "), "{}", shown(&kept));
-        assert!(shown(&of_alert).contains("No capture in the cluster keeps"));
+        assert!(shown(&of_alert).contains("No stored capture keeps"));
     }
 
     #[test]
