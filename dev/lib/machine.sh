@@ -1,8 +1,8 @@
 # shellcheck shell=bash
-# A user's Debian machine, as a container with systemd, on which tests follow docs/install/one-machine.md. Its only links lead to a
+# A user's Debian machine, as a container with systemd, on which tests follow the manual. Its only links lead to a
 # network namespace inside it. Callers have loaded process.sh, node.sh and tests/checks.sh, and have filled $S/home.
 
-MANUAL=$DEV_DIR/../docs/install/one-machine.md
+MANUAL=("$DEV_DIR"/../docs/install/{one-machine,own-suricata}.md)
 MACHINE_CGROUP=$(findmnt -n -o TARGET -t cgroup2 | head -n 1)$(sed -n 's/^0:://p' /proc/self/cgroup)/trawl-machine-$$
 
 # on_machine COMMAND...: as root, in /root.
@@ -53,8 +53,8 @@ remove_machine() {
 # manual_block HEADING [NUMBER]: a block of commands between that heading and the next.
 manual_block() {
   awk -v heading="$1" -v wanted="${2:-1}" '/^##+ / { here = substr($0, length($1) + 2) == heading }
-    /^```/ { inside = here && $0 == "```sh" && ++block == wanted; next } inside' "$MANUAL" | grep . ||
-    die "$MANUAL has no block ${2:-1} below '$1'"
+    /^```/ { inside = here && $0 == "```sh" && ++block == wanted; next } inside' "${MANUAL[@]}" | grep . ||
+    die "the manual has no block ${2:-1} below '$1'"
 }
 
 # follow HEADING [NUMBER]

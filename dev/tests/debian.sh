@@ -44,7 +44,7 @@ test_installation() {
   check "a new installation has the packaged policy" 'maxCapturesPerRule: 3' on_machine cat /etc/trawl/policy.yaml
   empty "no service runs" running_units
   empty "no service is enabled" on_machine find /etc/systemd/system -name 'trawl*'
-  empty "systemd finds no fault in the units" with_stderr on_machine systemd-analyze verify "${UNITS[@]/%/.service}"
+  empty "systemd finds no fault in the units" with_stderr on_machine systemd-analyze verify "${UNITS[@]/%/.service}" trawl-suricata@enp5s0.service
   check "trawl has the licence of a C library inside a crate" '^libxdp-sys .*libbpf/LICENSE.BSD' on_machine zcat /usr/share/doc/trawl/licenses.txt.gz
   check "trawlctl has the copyright notices of its crates" 'Copyright .* Tokio Contributors' on_machine zcat /usr/share/doc/trawlctl/licenses.txt.gz
   check "trawl-standalone has a manual page" '--policy' on_machine man trawl-standalone
@@ -206,6 +206,7 @@ test_files
 [ $# = 1 ] || test_quality
 boot_machine
 test_installation
+test_setup
 start_suricata
 test_foreground
 test_feed

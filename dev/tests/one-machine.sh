@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# The ways of docs/install/one-machine.md from an alert to a capture, however the programs were installed. Callers have loaded machine.sh.
+# The ways of the manual from an alert to a capture on one machine, however the programs were installed. Callers have loaded machine.sh.
 
 SERVICE=trawl-standalone@enp5s0 SERVICE_OUTPUT=/var/lib/trawl/enp5s0
 
@@ -69,4 +69,67 @@ test_feed() {
   empty "that Suricata is not root" machine_shell 'pgrep -u root Suricata || true'
   alert_becomes_capture "with Suricata on a feed" feed captures
   on_machine systemctl stop feed
+}
+
+RULES_URL=http://127.0.0.1:8080/local.rules
+
+# setup FLAG...: the manual's command. The rules come from a server in the container.
+setup() { machine_shell "$(manual_block 'Set up a sensor') --home-net 192.0.2.0/24 --fetch-rules $RULES_URL $*"; }
+link_state() { machine_shell "ip -details link show $1 | grep -oE '<.*>|mtu [0-9]+ q|promiscuity [0-9]+|xdp'; cat /proc/sys/net/ipv6/conf/$1/disable_ipv6"; }
+settings() { on_machine find /etc/systemd/system /etc/trawl /etc/suricata -mindepth 1 -printf '%p %s\n' | sort; }
+as_analyst() { on_machine setpriv --reuid analyst --regid analyst --init-groups env -C /tmp HOME=/tmp "$@"; }
+is_analyzing() { [[ $(on_machine trawl-standalone status) =~ :\ (Watching|Warning) ]]; }
+intrusion_id() { as_analyst trawlctl alerts | grep 'LOCAL datagram' | grep -oE '\b[0-9a-f]{32}\b'; }
+
+test_setup_refusals() {
+  local before
+  on_machine ip address add 198.51.100.9/24 dev eth0
+  before=$(settings)
+  refuses "setup takes no interface that the machine uses" 'eth0, which has the address 198.51.100.9' \
+    on_machine trawl-standalone setup -i eth0 --mirror --fetch-rules $RULES_URL
+  refuses "setup refuses a file without rules" 'has no rule' setup --rules /etc/passwd
+  check "setup finds the networks of the machine" '--home-net=[^ ]*,198.51.100.0/24' \
+    on_machine trawl-standalone setup -i eth0 --dry-run --fetch-rules $RULES_URL
+  equal "refusals and a dry run change nothing" "$(settings)" "$before"
+  on_machine ip address flush dev eth0
+}
+
+# test_setup: from a new installation to a verified handover, and back.
+test_setup() {
+  local before link id
+  on_machine install -D /dev/stdin /srv/rules/local.rules <"$DEV_DIR/analyzers/local.rules"
+  on_machine systemd-run --quiet --collect --unit rules python3 -m http.server --bind 127.0.0.1 --directory /srv/rules 8080
+  on_machine systemd-run --quiet --collect --unit traffic ip netns exec far bash -c 'while sleep 0.5
+    do echo hello >/dev/udp/192.0.2.1/5555
+    done'
+  # As Suricata's package and a reboot leave them.
+  machine_shell 'systemctl enable --quiet suricata; ip link set enp5s0 down; sysctl -qw net.ipv6.conf.enp5s0.disable_ipv6=0'
+  test_setup_refusals
+  before=$(settings) link=$(link_state enp5s0)
+  wait_for 30 "the server of rules" machine machine_shell ': </dev/tcp/127.0.0.1/8080'
+
+  check "the manual's command makes a sensor, and proves it" 'test alert was raised, stored and verified' setup
+  equal "Suricata's own service is disabled" "$(on_machine systemctl is-enabled suricata)" disabled
+  equal "Suricata has its own user" "$(machine_shell 'ps -o user:20= -C Suricata-Main')" trawl-suricata
+  refuses "who cannot read the captures" 'Permission denied' on_machine setpriv --reuid trawl-suricata --regid trawl-suricata --init-groups ls $SERVICE_OUTPUT
+  check "setup can be repeated" 'test alert was raised, stored and verified' setup
+
+  # As in a reboot without a network.
+  machine_shell "systemctl stop rules 'trawl-*'; rm -r /run/trawl*; ip link set enp5s0 down; systemctl start multi-user.target"
+  succeeds "the sensor returns with its last rules" eventually 90 is_analyzing
+  on_machine useradd --groups trawl-analysts analyst
+  send_datagram 192.0.2.1 6666 intrusion
+  succeeds "an analyst sees an intrusion without sudo" eventually 30 intrusion_id
+  id=$(intrusion_id) || true
+  succeeds "the manual's commands give a verified handover" as_analyst bash -ec "$(manual_block Investigate | sed "s/^sudo //; s/ ID / $id /")"
+  check "the handover has the intrusion" intrusion machine_shell "tar -xOf /tmp/incident.tar --wildcards '*.pcapng' | grep -ao intrusion"
+  refuses "other users have no access" 'trawl-analysts' on_machine setpriv --reuid nobody --regid nogroup --clear-groups trawlctl alerts --local
+
+  succeeds "the manual's command undoes the setup" follow Undo
+  equal "the files in /etc are as before" "$(settings)" "$before"
+  equal "the interface is as before" "$(link_state enp5s0)" "$link"
+  empty "no sensor runs" on_machine systemctl list-units --plain --no-legend --state=active 'trawl-s*.service'
+  succeeds "the evidence stays" machine_shell "trawlctl capture verify \$(ls $SERVICE_OUTPUT/alert-*.pcapng | head -n 1)"
+  machine_shell "systemctl disable --quiet --now suricata; systemctl stop traffic trawl-captured; rm -rf /var/lib/trawl /tmp/incident.tar
+    sysctl -qw net.ipv6.conf.enp5s0.disable_ipv6=1; ip link set enp5s0 up"
 }

@@ -23,7 +23,13 @@ pub const DEFAULT_EVE: &str = "/var/log/suricata/eve.json";
 #[command(
     name = "trawl-standalone",
     version,
-    subcommands = [ExportArgs::command(), StatusArgs::command(), SuperviseArgs::command()],
+    subcommands = [
+        SetupArgs::command(),
+        ExportArgs::command(),
+        StatusArgs::command(),
+        PrepareMirrorArgs::command(),
+        SuperviseArgs::command(),
+    ],
     args_conflicts_with_subcommands = true,
     disable_help_subcommand = true,
     args_override_self = true,
@@ -34,8 +40,9 @@ Each capture is NAME.pcapng with a signed NAME.pcapng.manifest.json, and is dele
 retention of its policy. Without a running trawl-captured it starts one, and then needs root.
 
 Examples:
+  trawl-standalone setup -i enp5s0 --mirror
   trawl-standalone -f policy.yaml -i enp5s0 -o captures
-  trawl-standalone -f policy.yaml -i enp5s0 -o captures --mirror -- suricata --pcap=trawl0 --runmode single
+  trawl-standalone -f policy.yaml -i enp5s0 -o captures --suricata /var/lib/trawl-trial --rules local.rules
   trawl-standalone status -o captures
   trawl-standalone export -o captures --since 2h
   trawlctl capture verify captures/NAME.pcapng"
@@ -121,7 +128,7 @@ pub struct ManagedArgs {
     #[arg(long, value_name = "PATH")]
     pub rules: Option<PathBuf>,
     /// Fetches rules with suricata-update every six hours [default: its own sources, or else ET Open]
-    #[arg(long, value_name = "URL")]
+    #[arg(long, value_name = "URL", value_parser = url)]
     pub fetch_rules: Option<Option<String>>,
     /// A network of this site, for HOME_NET; may be repeated [default: the private networks]
     #[arg(long, value_name = "CIDR", value_delimiter = ',', value_parser = network, requires = "directory")]
@@ -132,6 +139,61 @@ pub struct ManagedArgs {
     /// Leaves the start of the supervisor to trawl-suricata@.service
     #[arg(long, hide = true, requires = "directory")]
     pub separate_supervisor: bool,
+}
+
+/// Makes a sensor of this machine: starts Suricata and Trawl as services, and tests them with an alert
+#[derive(Debug, clap::Parser)]
+#[command(
+    name = "setup",
+    after_help = "\
+It lists its changes first, and asks in a terminal. A second setup replaces the flags of the first.
+
+Examples:
+  trawl-standalone setup -i eth0
+  trawl-standalone setup -i enp5s0 --mirror --home-net 192.0.2.0/24
+  trawl-standalone setup -i enp5s0 --undo
+
+Exit codes: 0 done, 1 failed, 2 wrong usage, 3 the sensor runs, but no packet has arrived to test it."
+)]
+pub struct SetupArgs {
+    /// The interface to watch. Repeat it for each port of a network TAP
+    #[arg(short, long = "interface", value_name = "INTERFACE", required = true, value_parser = service_interface)]
+    pub interfaces: Vec<String>,
+    /// The interface receives only mirrored traffic, so Trawl takes all its frames. Refused if the machine uses it
+    #[arg(long)]
+    pub mirror: bool,
+    /// A network of this site, for HOME_NET; may be repeated [default: the private networks, and those of this machine]
+    #[arg(long, value_name = "CIDR", value_delimiter = ',', value_parser = network)]
+    pub home_net: Vec<IpNet>,
+    /// Copies this file of rules, and fetches none unless --fetch-rules is given too
+    #[arg(long, value_name = "FILE")]
+    pub rules: Option<PathBuf>,
+    /// Fetches rules with suricata-update, which is the default [default: its own sources, or else ET Open]
+    #[arg(long, value_name = "URL", value_parser = url)]
+    pub fetch_rules: Option<Option<String>>,
+    /// Removes the services, and restores what setup has changed. Captures, records and keys stay
+    #[arg(long, conflicts_with_all = ["mirror", "home_net", "rules", "fetch_rules"])]
+    pub undo: bool,
+    /// Lists the changes, and makes none
+    #[arg(long)]
+    pub dry_run: bool,
+    /// Does not ask before the changes
+    #[arg(short, long)]
+    pub yes: bool,
+}
+
+impl SetupArgs {
+    pub fn fetches_rules(&self) -> bool {
+        self.rules.is_none() || self.fetch_rules.is_some()
+    }
+}
+
+/// Sets mirror interfaces up without IPv6, unless the machine uses them
+#[derive(Debug, clap::Parser)]
+#[command(name = "prepare-mirror", hide = true)]
+pub struct PrepareMirrorArgs {
+    #[arg(required = true, value_parser = service_interface)]
+    pub interfaces: Vec<String>,
 }
 
 /// Starts and stops Suricata when the sensor asks for it
@@ -248,6 +310,29 @@ pub fn alert_id(text: &str) -> Result<String, &'static str> {
     (text.len() == 32 && text.bytes().all(|byte| byte.is_ascii_hexdigit()))
         .then(|| text.to_ascii_lowercase())
         .ok_or("must be 32 hexadecimal digits; --since 1d --list shows the IDs")
+}
+
+/// The name becomes part of a unit and of paths.
+fn service_interface(text: &str) -> Result<String, &'static str> {
+    let is_plain = text
+        .bytes()
+        .all(|byte| byte.is_ascii_alphanumeric() || b"._-".contains(&byte));
+    match text {
+        "archive" | "history" => {
+            Err("is also the name of a directory of trawl-captured; rename the interface")
+        }
+        _ if is_plain && text.starts_with(char::is_alphanumeric) => Ok(text.into()),
+        _ => Err("must be a name of letters, digits and ._-"),
+    }
+}
+
+fn url(text: &str) -> Result<String, &'static str> {
+    let is_plain = text
+        .bytes()
+        .all(|byte| byte.is_ascii_graphic() && !b"\"'\\".contains(&byte));
+    (is_plain && text.contains("://"))
+        .then(|| text.into())
+        .ok_or("must be a URL without spaces, quotes and backslashes")
 }
 
 fn network(text: &str) -> Result<IpNet, &'static str> {

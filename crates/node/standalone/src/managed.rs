@@ -4,6 +4,7 @@
 //! the analyzer's container. Suricata therefore reaches neither the signing key nor the socket of the daemon.
 
 mod rotation;
+pub mod rules_copy;
 pub mod site_files;
 pub mod supervisor;
 mod wording;
@@ -90,6 +91,11 @@ impl ManagedSuricata {
             publish_site,
         ));
         inputs.spawn(rotation::run(volumes.logs(Analyzer::Suricata), log, publish_logs));
+        inputs.spawn(rules_copy::run(
+            volumes.config(Analyzer::Suricata),
+            args.managed.home_net.clone(),
+            args.output.clone(),
+        ));
         let (publish_report, report) = watch::channel(AnalyzerReport::new(Analyzer::Suricata));
         let (stopping, feed_name) = (CancellationToken::new(), managed::feed_name(&analyzer));
         let stop = stopping.clone().drop_guard();
@@ -174,7 +180,8 @@ fn create_volumes(Context { spec, volumes, .. }: &Context) -> anyhow::Result<()>
         (volumes.config(Analyzer::Suricata), 0o755),
         (volumes.log_volume(Analyzer::Suricata), 0o755),
         (logs, 0o2770),
-        (supervisor::work_directory(volumes), 0o2770),
+        // suricata-update copies the modes of its directories, and the service may set no set-group-ID bit.
+        (supervisor::work_directory(volumes), 0o770),
     ] {
         fs::create_dir_all(&directory)?;
         fs::set_permissions(&directory, Permissions::from_mode(mode))?;

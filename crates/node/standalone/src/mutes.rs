@@ -74,6 +74,17 @@ mod tests {
     use super::*;
 
     #[test]
+    fn stored_mutes_are_read_whole() {
+        let output = tempfile::tempdir().unwrap();
+        trawl_fixtures::stored::copy("mutes-v1", &output.path().join(STATE));
+        let mutes = Mutes::open(output.path());
+        let file = serde_json::from_slice(&std::fs::read(&mutes.file).unwrap()).unwrap();
+        trawl_fixtures::stored::assert_whole(&serde_json::json!(*mutes.stored.lock()), &file);
+        let (listed, authors) = mutes.get();
+        assert_eq!(authors.of(&listed[0]), Some("ada"));
+    }
+
+    #[test]
     fn mute_outlives_a_restart_and_expires() {
         let output = tempfile::tempdir().unwrap();
         std::fs::create_dir(output.path().join(STATE)).unwrap();

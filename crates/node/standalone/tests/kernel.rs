@@ -25,6 +25,8 @@ mod defaults;
 mod encryption;
 #[path = "kernel/logs.rs"]
 mod logs;
+#[path = "kernel/managed.rs"]
+mod managed;
 #[path = "kernel/notifications.rs"]
 mod notifications;
 #[path = "kernel/own_suricata.rs"]
@@ -129,7 +131,7 @@ impl Machine {
         );
         let unit = include_str!("../../../../deploy/systemd/trawl-standalone@.service")
             .replace("%i", NEAR)
-            .replace("$OPTIONS", "--eve eve.json");
+            .replace("$SETUP_OPTIONS $OPTIONS", "--eve eve.json");
         let line = unit
             .lines()
             .find_map(|line| line.strip_prefix("ExecStart="))

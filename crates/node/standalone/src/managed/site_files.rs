@@ -19,7 +19,7 @@ pub const TEST_RULES: &str = "trawl-test.rules";
 const TEST_RULES_AGE: Duration = Duration::from_secs(30 * 60);
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// Other files of a directory, such as the backups of an editor, are left out.
-const ENDINGS_OF_BACKUPS: [&str; 4] = ["~", ".bak", ".orig", ".swp"];
+const ENDINGS_OF_BACKUPS: [&str; 5] = ["~", ".bak", ".orig", ".partial", ".swp"];
 
 #[derive(Clone, PartialEq)]
 struct Listed {
@@ -71,7 +71,7 @@ fn list(rules: Option<&Path>, test_rules: &Path) -> Result<Vec<Listed>, String> 
 }
 
 /// A name under which Suricata loads this file as rules.
-pub fn name_of_rules(file: &Path) -> String {
+fn name_of_rules(file: &Path) -> String {
     let stem = file.file_stem().unwrap_or_default().to_string_lossy();
     let stem = stem.replace(
         |letter: char| !letter.is_ascii_alphanumeric() && letter != '_',

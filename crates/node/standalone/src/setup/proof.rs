@@ -1,0 +1,202 @@
+//! Proves that a sensor works: Suricata raises an alert on a packet of the link, the archive stores its flow, and the
+//! exported file is signed and has that packet.
+//!
+//! A sensor must send nothing on a mirror port. So a temporary rule matches the traffic that is there.
+
+use std::fs::{self, File, Permissions};
+use std::io::{BufRead, BufReader, Write};
+use std::os::unix::fs::PermissionsExt;
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
+
+use anyhow::{Context as _, bail, ensure};
+use jiff::Timestamp;
+use tokio::process::Command;
+use trawl_analyzer::managed::LAYER_PENDING;
+use trawl_api::AnalyzerName;
+use trawl_artifact::Verifier;
+use trawl_artifact::manifest::Manifest;
+use trawl_artifact::signature::TrustedKeys;
+use trawl_artifact::verdict::Verdict;
+use trawl_control::{Client, DEFAULT_SOCKET};
+use trawl_coverage::{Kind, Problem};
+
+use super::plan::Paths;
+use crate::directory::ArchiveSource;
+use crate::health::socket;
+use crate::managed::site_files::TEST_RULES;
+use crate::print;
+
+const SID: u32 = 3_999_999_999;
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
+/// A fault that lasts this long ends the test. The first failures of a download are retried within it.
+const FAULT_TIMEOUT: Duration = Duration::from_secs(20);
+/// How long a link may carry no packet at all.
+const SILENCE_TIMEOUT: Duration = Duration::from_secs(30);
+/// Includes the check and the reload of a large rule set.
+const ALERT_TIMEOUT: Duration = Duration::from_secs(5 * 60);
+const START_TIMEOUT: Duration = Duration::from_secs(20 * 60);
+
+/// The sensor loads the rule until this is dropped.
+pub struct TestRule {
+    file: PathBuf,
+    added_at: Timestamp,
+}
+
+impl Drop for TestRule {
+    fn drop(&mut self) {
+        // The sensor ignores an old file.
+        let _ = fs::remove_file(&self.file);
+    }
+}
+
+impl TestRule {
+    pub fn add(paths: &Paths) -> anyhow::Result<Self> {
+        let new = Self {
+            file: paths.suricata.join(TEST_RULES),
+            added_at: Timestamp::now(),
+        };
+        let rule = format!(
+            "alert ip any any -> any any (msg:\"Trawl test alert\"; dsize:>0; \
+             threshold:type limit,track by_rule,count 1,seconds 60; priority:3; sid:{SID};)\n"
+        );
+        let write = || {
+            rustix::process::umask(rustix::fs::Mode::WGRP | rustix::fs::Mode::WOTH);
+            fs::create_dir_all(&paths.suricata)?;
+            // A random name, because root must follow no link of the service's user.
+            let mut file = tempfile::NamedTempFile::new_in(&paths.suricata)?;
+            file.write_all(rule.as_bytes())?;
+            file.as_file().set_permissions(Permissions::from_mode(0o644))?;
+            file.persist(&new.file)?;
+            std::io::Result::Ok(())
+        };
+        write().with_context(|| format!("cannot write {}", new.file.display()))?;
+        Ok(new)
+    }
+
+    /// Returns the verified file, or `None` if the link is silent.
+    pub async fn prove(&self, paths: &Paths) -> anyhow::Result<Option<PathBuf>> {
+        print("Waiting for Suricata to check and load its rules. A large rule set takes some minutes.");
+        wait_until_analyzing(&paths.output).await?;
+        print("Waiting for an alert of a temporary rule that matches any payload.");
+        let (began, packets_before) = (Instant::now(), packets(&paths.output).await);
+        let id = loop {
+            if let Some(id) = self.archived_alert(&paths.output).await? {
+                break id;
+            }
+            if began.elapsed() > SILENCE_TIMEOUT
+                && packets_before.is_some()
+                && packets(&paths.output).await == packets_before
+            {
+                return Ok(None);
+            }
+            ensure!(
+                began.elapsed() < ALERT_TIMEOUT,
+                "packets arrive, but the archive has no test alert; check that they are IP with payload, and that a policy archives alerts of severity 3"
+            );
+            wait_until_analyzing(&paths.output).await?;
+            tokio::time::sleep(POLL_INTERVAL).await;
+        };
+        let exported = export(&paths.output, &["--for", &id]).await?;
+        let file = paths.output.join(format!("alert-{id}.pcapng"));
+        ensure!(
+            file.exists(),
+            "the test alert was not exported: {}",
+            exported.trim()
+        );
+        verify(&file, &paths.output).with_context(|| file.display().to_string())?;
+        Ok(Some(file))
+    }
+
+    /// The ID of a test alert whose packets are in the archive.
+    async fn archived_alert(&self, output: &Path) -> anyhow::Result<Option<String>> {
+        let listing = export(output, &["--list", "--since", &self.added_at.to_string()]).await?;
+        let is_test =
+            |line: &&str| line.contains(&format!("rule {SID} ")) && !line.ends_with("(packets missing)");
+        Ok(listing
+            .lines()
+            .rfind(is_test)
+            .and_then(|line| Some(line.split(' ').next()?.into())))
+    }
+}
+
+/// Whether a problem keeps the test from succeeding. A loss of some packets does not.
+fn is_obstacle(problem: &Problem) -> bool {
+    let of_suricata = [
+        Kind::AnalyzerDown,
+        Kind::AnalyzerStarting,
+        Kind::NoRules,
+        Kind::ContentIncomplete,
+    ];
+    let of_sensor = [
+        Kind::NoReport,
+        Kind::LogUnreadable,
+        Kind::ArchiveFailing,
+        Kind::ArchiveKeyMissing,
+    ];
+    of_sensor.contains(&problem.kind)
+        || of_suricata.contains(&problem.kind) && problem.is_of_analyzer(AnalyzerName::Suricata)
+}
+
+async fn wait_until_analyzing(output: &Path) -> anyhow::Result<()> {
+    let (began, mut faultless_at) = (Instant::now(), Instant::now());
+    loop {
+        let mut problems = socket::ask(output).await?;
+        problems.retain(is_obstacle);
+        let is_progress = |problem: &&Problem| {
+            problem.kind == Kind::AnalyzerStarting || problem.message.starts_with(LAYER_PENDING)
+        };
+        match (
+            problems.iter().find(|problem| !is_progress(problem)),
+            problems.first(),
+        ) {
+            (_, None) => return Ok(()),
+            (Some(fault), _) if faultless_at.elapsed() > FAULT_TIMEOUT => bail!("{fault}"),
+            (_, Some(problem)) if began.elapsed() > START_TIMEOUT => bail!("{problem}"),
+            (Some(_), _) => {}
+            (None, _) => faultless_at = Instant::now(),
+        }
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
+}
+
+/// The packets that the daemon has counted for this sensor.
+async fn packets(output: &Path) -> Option<u64> {
+    let (source, status) = (
+        ArchiveSource::load(output).ok()?,
+        Client::new(DEFAULT_SOCKET).status().await.ok()?,
+    );
+    let own = status
+        .attachments
+        .iter()
+        .find(|own| own.tap.uid == source.tap.uid)?;
+    Some(own.counters.packets)
+}
+
+/// Returns all that `export` prints. It runs as another process, because it becomes the user of the service.
+async fn export(output: &Path, arguments: &[&str]) -> anyhow::Result<String> {
+    let mut command = Command::new(std::env::current_exe()?);
+    let ran = command
+        .args(["export", "-o"])
+        .arg(output)
+        .args(arguments)
+        .kill_on_drop(true)
+        .output()
+        .await?;
+    Ok(String::from_utf8_lossy(&[ran.stdout, ran.stderr].concat()).into())
+}
+
+fn verify(file: &Path, output: &Path) -> anyhow::Result<()> {
+    let manifest = Manifest::from_json(&fs::read(file.with_added_extension("manifest.json"))?)?;
+    TrustedKeys::parse(&[fs::read_to_string(output.join("public-key"))?.trim()])?.check(&manifest)?;
+    let (mut verifier, mut reader) = (Verifier::new(), BufReader::new(File::open(file)?));
+    while !reader.fill_buf()?.is_empty() {
+        verifier.push(reader.buffer());
+        reader.consume(reader.buffer().len());
+    }
+    let report = verifier.finish(&manifest)?;
+    let verdict = Verdict::of_file(&report.file.comments, report.packet_count, Some(&manifest))
+        .context("it has no verdict")?;
+    ensure!(verdict.finding.is_captured() == Some(true), "{verdict}");
+    Ok(())
+}
