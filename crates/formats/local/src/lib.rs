@@ -37,8 +37,10 @@ pub enum Request {
     },
     /// The CapturePolicies with their statuses.
     Policies,
-    /// The time of the last change of each CaptureJob by its name, in nanoseconds since the epoch.
-    JobVersions,
+    /// The time of the last change of each CaptureJob, or only of this one, by its name. In nanoseconds since the epoch.
+    JobVersions {
+        name: Option<String>,
+    },
     /// The CaptureJobs that exist among these.
     Jobs {
         names: Vec<String>,

@@ -115,10 +115,11 @@ impl Directory {
         serde_json::from_slice(&fs::read(file).ok()?).ok()
     }
 
-    /// When each job was last changed, in nanoseconds since the epoch.
-    pub fn job_versions(&self) -> io::Result<BTreeMap<String, u64>> {
+    /// When each job, or only the job `wanted`, was last changed. In nanoseconds since the epoch.
+    pub fn job_versions(&self, wanted: Option<&str>) -> io::Result<BTreeMap<String, u64>> {
         let version = |entry: fs::DirEntry| {
             let name = entry.file_name().to_str()?.strip_suffix(".json")?.to_owned();
+            wanted.is_none_or(|wanted| wanted == name).then_some(())?;
             let changed = entry.metadata().ok()?.modified().ok()?;
             Some((
                 name,

@@ -155,8 +155,8 @@ impl Handler {
                     .await
                     .map(Reply::of)
             }
-            Request::JobVersions => {
-                self.blocking(|own| Ok(Reply::of(own.directory.job_versions()?)))
+            Request::JobVersions { name } => {
+                self.blocking(move |own| Ok(Reply::of(own.directory.job_versions(name.as_deref())?)))
                     .await
             }
             Request::Jobs { names } => {

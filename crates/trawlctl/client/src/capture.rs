@@ -16,7 +16,7 @@ pub use adopt::adopt;
 pub use create::create;
 pub use delete::delete;
 pub use legal_hold::legal_hold;
-pub use list::{list, list_warning, summaries};
+pub use list::{list, list_warning, states, summaries};
 pub use summary::{CaptureSummary, flow_in_context};
 pub use watch::{NO_PACKETS, follow, is_empty, waiting_for, watch};
 

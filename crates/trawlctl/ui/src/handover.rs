@@ -5,7 +5,6 @@ pub(crate) mod documents;
 mod source;
 
 use jiff::Timestamp;
-use kube::ResourceExt;
 use trawl_api::{CaptureJob, NetworkTap};
 use trawl_client::cli::{ClusterArgs, GatewayArgs, HandoverArgs};
 use trawl_client::connect::{Cluster, api_failure};
@@ -13,7 +12,7 @@ use trawl_client::download::{PartFile, TokenSource, refuse_existing};
 use trawl_client::handover::Part;
 use trawl_client::progress::Progress;
 use trawl_client::search::completeness::{self, SearchOutcome};
-use trawl_client::search::packets::{CaptureState, Captures, PacketJudge};
+use trawl_client::search::packets::PacketJudge;
 use trawl_client::search::timeline::RecordTimeline;
 use trawl_client::search::{self, unknown_id};
 use trawl_client::{Failure, output, resource};
@@ -141,11 +140,7 @@ impl Handover<'_> {
                 is_empty: false,
                 now,
             }));
-            let jobs = trawl_client::capture::summaries(&client, &cluster.namespace, "")
-                .await
-                .ok();
-            let state = |job: CaptureJob| (job.name_any(), CaptureState::of(&job.status.unwrap_or_default()));
-            let captures = jobs.map(|jobs| Captures::from_iter(jobs.into_iter().map(state)));
+            let captures = trawl_client::capture::states(cluster, timeline.packets()).await;
             let judge = PacketJudge {
                 index: timeline.packets(),
                 taps: Some(&taps),

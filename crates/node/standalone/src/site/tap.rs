@@ -99,7 +99,8 @@ impl LocalTap {
         let metadata = &mut tap.metadata;
         (metadata.namespace, metadata.uid) = (
             Some(self.identity.namespace.clone()),
-            Some(self.identity.uid.clone()),
+            // Records and policies know the tap by this UID.
+            Some(self.identity.name.clone()),
         );
         (metadata.generation, metadata.creation_timestamp) = (Some(generation), Some(Time(self.started)));
         metadata.annotations =

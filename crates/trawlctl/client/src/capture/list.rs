@@ -1,20 +1,24 @@
 //! `trawlctl capture list`.
 
+use std::collections::BTreeSet;
+
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::api::ListParams;
 use kube::core::Request;
-use kube::{Client, Resource};
+use kube::{Client, Resource, ResourceExt};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use trawl_api::conditions::{ConditionStatus, find};
 use trawl_api::names::REQUESTER_ANNOTATION;
 use trawl_api::{CaptureJob, CaptureJobStatus, ConditionType, Reason};
 use trawl_artifact::verdict::Finding;
+use trawl_search::answer::PacketIndex;
 
 use crate::Failure;
 use crate::cli::{CaptureListArgs, ClusterArgs, Format};
-use crate::connect::{Connected, connect};
+use crate::connect::{Cluster, Connected, connect};
 use crate::resource::{print_list, selected};
+use crate::search::packets::{CaptureState, Captures};
 
 /// Lists the captures that the filters select.
 pub async fn list(cluster_args: &ClusterArgs, args: &CaptureListArgs) -> Result<(), Failure> {
@@ -60,6 +64,23 @@ struct Row {
 pub async fn summaries(client: &Client, namespace: &str, fields: &str) -> kube::Result<Vec<CaptureJob>> {
     let mut table = table(client, namespace, fields).await?;
     table.items.take().map_or_else(|| table.summaries(), Ok)
+}
+
+/// The states of at least the captures that `index` names. `None` if it names none, or if they cannot be listed.
+pub async fn states(cluster: &Cluster, index: &PacketIndex) -> Option<Captures> {
+    let named = index
+        .values()
+        .flat_map(|stored| stored.captures.iter().chain(&stored.joined));
+    let names = BTreeSet::from_iter(named.map(|name| name.as_str().to_owned()));
+    names.first()?;
+    let jobs = match cluster.local() {
+        Some(local) => serde_json::from_value(local.jobs(&Vec::from_iter(names)).await.ok()?.into()).ok()?,
+        None => summaries(&cluster.client().await.ok()?, &cluster.namespace, "")
+            .await
+            .ok()?,
+    };
+    let state = |job: CaptureJob| (job.name_any(), CaptureState::of(&job.status.unwrap_or_default()));
+    Some(jobs.into_iter().map(state).collect())
 }
 
 async fn table(client: &Client, namespace: &str, fields: &str) -> kube::Result<Table> {

@@ -15,7 +15,7 @@ use trawl_search::request::MAX_LIMIT;
 
 use super::completeness::{self, SearchOutcome};
 use super::describe::visible;
-use super::packets::{CaptureState, Captures, PacketJudge};
+use super::packets::{Captures, PacketJudge};
 use super::print::{self, Printer};
 use super::timeline::RecordTimeline;
 use super::{Client, follow, rules, unknown_id};
@@ -102,23 +102,9 @@ impl Session<'_> {
         tokio::time::timeout(LIST_TIMEOUT, list).await.ok()?
     }
 
-    /// Lists the captures only if `index` names one.
     async fn captures(&self, index: &PacketIndex) -> Option<Captures> {
-        index
-            .values()
-            .flat_map(|stored| stored.captures.iter().chain(&stored.joined))
-            .next()?;
-        let cluster = self.cluster?;
-        let list = async {
-            capture::summaries(&cluster.client().await.ok()?, &cluster.namespace, "")
-                .await
-                .ok()
-        };
-        let jobs = tokio::time::timeout(LIST_TIMEOUT, list).await.ok()??.into_iter();
-        Some(
-            jobs.map(|job| (job.name_any(), CaptureState::of(&job.status.unwrap_or_default())))
-                .collect(),
-        )
+        let states = capture::states(self.cluster?, index);
+        tokio::time::timeout(LIST_TIMEOUT, states).await.ok()?
     }
 
     /// Prints the oldest first. `Break` when the reader has closed the pipe.

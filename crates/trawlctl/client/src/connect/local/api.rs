@@ -49,10 +49,11 @@ impl Parameters {
             .all(|(path, value)| path.split('.').fold(object, |parent, name| &parent[name]) == value)
     }
 
-    /// Whether the job with this name may be selected.
-    pub fn allows(&self, name: &str) -> bool {
+    /// The name, if the selector has one.
+    pub fn name(&self) -> Option<&str> {
         self.fields()
-            .all(|(path, value)| path != "metadata.name" || value == name)
+            .find(|(path, _)| *path == "metadata.name")
+            .map(|(_, name)| name)
     }
 }
 
@@ -124,12 +125,19 @@ impl Local {
         Ok(replies.into_iter().flatten().collect())
     }
 
-    pub(super) async fn job_versions(&self) -> Result<BTreeMap<String, u64>, Refusal> {
-        let replies = self.ask_all::<BTreeMap<_, _>>(&Request::JobVersions).await?;
+    pub(super) async fn job_versions(
+        &self,
+        parameters: &Parameters,
+    ) -> Result<BTreeMap<String, u64>, Refusal> {
+        let name = parameters.name().map(Into::into);
+        let replies = self
+            .ask_all::<BTreeMap<_, _>>(&Request::JobVersions { name })
+            .await?;
         Ok(replies.into_iter().flatten().collect())
     }
 
-    pub(super) async fn jobs(&self, names: &[String]) -> Result<Vec<Value>, Refusal> {
+    /// The jobs that exist among these.
+    pub(crate) async fn jobs(&self, names: &[String]) -> Result<Vec<Value>, Refusal> {
         let mut jobs = Vec::new();
         for names in names.chunks(MAX_JOBS) {
             jobs.extend(self.collect(&Request::Jobs { names: names.into() }).await?);
@@ -140,8 +148,8 @@ impl Local {
     async fn list(&self, plural: &str, parameters: &Parameters) -> Result<Response, Refusal> {
         let (version, mut next) = (watch::present_version(), None);
         let mut items = if plural == "capturejobs" {
-            let names = self.job_versions().await?.into_keys();
-            let names = names.filter(|name| *name > parameters.r#continue && parameters.allows(name));
+            let names = self.job_versions(parameters).await?.into_keys();
+            let names = names.filter(|name| *name > parameters.r#continue);
             let names = Vec::from_iter(names.take(parameters.limit.unwrap_or(usize::MAX)));
             next = names
                 .last()

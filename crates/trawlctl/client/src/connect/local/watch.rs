@@ -13,7 +13,8 @@ use trawl_local::Refusal;
 use super::Local;
 use super::api::{Parameters, status};
 
-const JOB_INTERVAL: Duration = Duration::from_millis(250);
+const ONE_JOB_INTERVAL: Duration = Duration::from_millis(50);
+const JOBS_INTERVAL: Duration = Duration::from_millis(500);
 /// For taps and policies, whose counters change all the time.
 const STATUS_INTERVAL: Duration = Duration::from_secs(2);
 /// A file system stamps a change before the change becomes visible, and with a coarse clock.
@@ -49,7 +50,10 @@ pub fn start(local: Local, plural: String, parameters: Parameters) -> Response {
     let polls = futures::stream::unfold((watch, Duration::ZERO), async |(mut watch, pause)| {
         tokio::time::sleep(pause).await;
         let (events, pause) = match watch.plural.as_str() {
-            "capturejobs" => (watch.job_events().await, JOB_INTERVAL),
+            "capturejobs" if watch.parameters.name().is_some() => {
+                (watch.job_events().await, ONE_JOB_INTERVAL)
+            }
+            "capturejobs" => (watch.job_events().await, JOBS_INTERVAL),
             _ => (watch.status_events().await, STATUS_INTERVAL),
         };
         let lines = events.unwrap_or_else(|refusal| event("ERROR", &status(&refusal)));
@@ -65,8 +69,7 @@ impl Watch {
 
     async fn job_events(&mut self) -> Result<String, Refusal> {
         let version = present_version();
-        let mut versions = self.local.job_versions().await?;
-        versions.retain(|name, _| self.parameters.allows(name));
+        let versions = self.local.job_versions(&self.parameters).await?;
         let is_changed = |name: &String, version: &u64| match &self.known {
             Some(known) => known.get(name) != Some(version),
             None => Some(*version) >= self.parameters.resource_version,
@@ -78,7 +81,7 @@ impl Watch {
         let mut lines = self.modified(self.local.jobs(&changed).await?, version);
         let known = self.known.iter().flat_map(BTreeMap::keys);
         for name in known.filter(|name| !versions.contains_key(*name)) {
-            // The spec is required, and no watcher reads that of a deleted job.
+            // The spec is required, and no watcher reads the spec of a deleted job.
             let spec = json!({"tapRef": {"name": ""}, "duration": "1s", "maxSize": "1Mi"});
             let metadata = json!({"name": name, "resourceVersion": version.to_string()});
             lines += &event("DELETED", &json!({"metadata": metadata, "spec": spec}));
