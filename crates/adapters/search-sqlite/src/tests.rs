@@ -1,1 +1,318 @@
+use std::fs;
+use std::os::unix::fs::{FileExt, PermissionsExt};
+use std::path::Path;
+use std::sync::atomic::{AtomicBool, Ordering};
 
+use jiff::{SignedDuration, Timestamp};
+use serde_json::json;
+use tempfile::TempDir;
+use trawl_fixtures::observations::{CLIENT, SERVER, observation};
+use trawl_investigation::Search;
+use trawl_search::Filter;
+use trawl_search::answer::Records;
+use trawl_search::plan::{Field, Grouping, Key, Measure, Order, Plan, Predicate, RowStore, Shape};
+
+use super::*;
+
+const START: Timestamp = Timestamp::constant(1_800_000_000, 0);
+const DAY: i64 = 86_400;
+
+fn at(second: i64) -> Timestamp {
+    START + SignedDuration::from_secs(second)
+}
+
+fn add(writer: &mut Writer, id: u128, time: Timestamp) {
+    let lookup = observation(id, time, json!({"dns": {"query": format!("{id}.example")}}));
+    writer.add(&serde_json::from_value(lookup).unwrap());
+}
+
+/// One file for each day, with the records `100 * day..` and the day as its position.
+fn days(count: u8, records: u128) -> (TempDir, Writer) {
+    let directory = tempfile::tempdir().unwrap();
+    let mut writer = Writer::open(directory.path()).unwrap();
+    (0..count).for_each(|day| add_day(&mut writer, day, records));
+    (directory, writer)
+}
+
+fn add_day(writer: &mut Writer, day: u8, records: u128) {
+    let noon = i64::from(day) * DAY;
+    (0..records).for_each(|number| add(writer, 100 * u128::from(day) + number, at(noon + number as i64)));
+    writer.commit(&[day], at(noon + 100)).unwrap();
+}
+
+async fn search(directory: &Path) -> Result<Records, Error> {
+    let store = Store::new(vec![directory.into()]);
+    Search::new(&store, at(9 * DAY))
+        .records(&Filter::default(), 5000)
+        .await
+}
+
+fn ids(records: &Records) -> Vec<u128> {
+    let ids = records.observations.iter().rev();
+    ids.map(|record| u128::from_str_radix(&record.id, 16).unwrap())
+        .collect()
+}
+
+fn expire_before(writer: &mut Writer, time: Timestamp, max_bytes: u64) -> Usage {
+    let is_expired = &|written| written < time;
+    writer
+        .expire(
+            &Limits {
+                is_expired,
+                max_bytes,
+            },
+            at(300 * DAY),
+        )
+        .unwrap()
+}
+
+async fn run(directory: &Path, filter: Predicate, shape: Shape) -> Result<trawl_search::plan::Found, Error> {
+    let timeout = Duration::from_secs(600);
+    Store::new(vec![directory.into()])
+        .run(&Plan {
+            filter,
+            shape,
+            timeout,
+        })
+        .await
+}
+
+#[tokio::test]
+async fn rows_and_position_are_stored_together() {
+    let (directory, mut writer) = days(1, 2);
+    add(&mut writer, 7, at(7));
+    // As a kill leaves the files.
+    std::mem::forget(writer);
+    let writer = Writer::open(directory.path()).unwrap();
+    assert_eq!(writer.position(), Some(&[0][..]));
+    assert_eq!(ids(&search(directory.path()).await.unwrap()), [0, 1]);
+    for file in fs::read_dir(directory.path()).unwrap() {
+        assert_eq!(
+            file.unwrap().metadata().unwrap().permissions().mode() & 0o777,
+            0o640
+        );
+    }
+}
+
+#[tokio::test]
+async fn many_rows_of_one_instant_keep_their_times_and_order() {
+    let (directory, mut writer) = days(0, 0);
+    let later = |micros| START + SignedDuration::from_micros(micros);
+    for batch in 0..3 {
+        (0..2000).for_each(|number| add(&mut writer, 10 + batch * 2000 + number, later(1)));
+        writer.commit(b"", START).unwrap();
+    }
+    for (id, micros) in [(1, 0), (2, 2), (3, 3)] {
+        add(&mut writer, id, later(micros));
+    }
+    writer.commit(b"", START).unwrap();
+    let first = async |filter, order, limit| {
+        let found = run(directory.path(), filter, Shape::Records { order, limit })
+            .await
+            .unwrap();
+        Vec::from_iter(
+            found
+                .rows
+                .iter()
+                .map(|row| u128::from_str_radix(&row["id"], 16).unwrap()),
+        )
+    };
+    assert_eq!(first(Predicate::TRUE, Order::Newest, 2).await, [3, 2]);
+    assert_eq!(
+        first(Predicate::During(later(2), later(9)), Order::Oldest, 1).await,
+        [2]
+    );
+    assert_eq!(
+        first(Predicate::During(later(1), later(2)), Order::Oldest, 9000)
+            .await
+            .len(),
+        6000
+    );
+}
+
+#[tokio::test]
+async fn only_the_newest_whole_seconds_of_too_many_rows_are_grouped() {
+    let (directory, mut writer) = days(2, 10);
+    add(&mut writer, 999, at(5));
+    writer.commit(b"", at(DAY + 100)).unwrap();
+    for (most, since, total) in [(21, None, "21"), (15, Some(at(6)), "14"), (16, Some(at(5)), "16")] {
+        let grouping = Grouping {
+            keys: vec![Key::Field(Field::SourceIp)],
+            measures: vec![Measure::Records],
+            max_rows: Some(most),
+            ..Grouping::default()
+        };
+        let found = run(directory.path(), Predicate::TRUE, Shape::Groups(grouping))
+            .await
+            .unwrap();
+        assert_eq!((found.since, found.rows[0]["total"].as_str()), (since, total));
+    }
+}
+
+#[tokio::test]
+async fn timeline_of_a_busy_host_knows_names_of_every_file() {
+    let (directory, mut writer) = days(1, 1);
+    (0..6000).for_each(|number| add(&mut writer, 1000 + number, at(DAY)));
+    writer.commit(b"", at(DAY)).unwrap();
+    for (id, name) in [(1, "0.example"), (2, "1000.example"), (3, "new.example")] {
+        let lookup = observation(id, at(2 * DAY + id as i64), json!({"dns": {"query": name}}));
+        writer.add(&serde_json::from_value(lookup).unwrap());
+    }
+    writer.commit(b"", at(2 * DAY)).unwrap();
+    let store = Store::new(vec![directory.path().into()]);
+    for host in [CLIENT, SERVER] {
+        let timeline = Search::new(&store, at(3 * DAY))
+            .timeline(host.parse().unwrap(), at(2 * DAY))
+            .await;
+        let marks = Vec::from_iter(
+            timeline
+                .unwrap()
+                .entries
+                .iter()
+                .map(|entry| (entry.new_name, entry.new_peer)),
+        );
+        assert_eq!(marks, [(false, false), (false, false), (true, false)]);
+    }
+}
+
+#[tokio::test]
+async fn files_expire_by_age_and_size_but_the_position_stays() {
+    let (directory, mut writer) = days(4, 1);
+    let all = expire_before(&mut writer, START, u64::MAX);
+    assert_eq!(all.written_since, Some(at(100)));
+    expire_before(&mut writer, at(DAY), u64::MAX);
+    assert_eq!(ids(&search(directory.path()).await.unwrap()), [100, 200, 300]);
+    let bytes = expire_before(&mut writer, START, u64::MAX).bytes;
+    assert!(expire_before(&mut writer, START, bytes - 1).bytes < bytes);
+    assert_eq!(ids(&search(directory.path()).await.unwrap()), [200, 300]);
+    writer.commit(b"last", at(5 * DAY)).unwrap();
+    expire_before(&mut writer, at(99 * DAY), 0);
+    assert_eq!(ids(&search(directory.path()).await.unwrap()), [0; 0]);
+    assert_eq!(
+        Writer::open(directory.path()).unwrap().position(),
+        Some(&b"last"[..])
+    );
+}
+
+#[tokio::test]
+async fn long_connection_does_not_make_expired_days_look_stored() {
+    let (directory, mut writer) = days(3, 2);
+    add(&mut writer, 5, at(-DAY));
+    writer.commit(b"", at(2 * DAY + 200)).unwrap();
+    expire_before(&mut writer, at(DAY), u64::MAX);
+    let found = search(directory.path()).await.unwrap();
+    assert_eq!(ids(&found), [5, 100, 101, 200, 201]);
+    assert_eq!(found.coverage.stored_since, Some(at(DAY)));
+}
+
+#[tokio::test]
+async fn dates_in_the_future_keep_no_file() {
+    let (directory, mut writer) = days(0, 0);
+    add(&mut writer, 1, "9999-12-30T00:00:00Z".parse().unwrap());
+    writer.commit(b"", START).unwrap();
+    assert_eq!(ids(&search(directory.path()).await.unwrap()), [1]);
+    add(&mut writer, 2, START);
+    writer.commit(b"", at(9000 * DAY)).unwrap();
+    (1..3).for_each(|day| add_day(&mut writer, day, 1));
+    expire_before(&mut writer, at(2 * DAY), u64::MAX);
+    let found = search(directory.path()).await.unwrap();
+    assert_eq!(
+        (ids(&found), found.coverage.stored_since),
+        (vec![200], Some(at(2 * DAY)))
+    );
+}
+
+#[tokio::test]
+async fn damaged_file_is_named_and_the_others_are_searched() {
+    for page in 0..10 {
+        let (directory, writer) = days(3, 50);
+        drop(writer);
+        let file = fs::File::options()
+            .write(true)
+            .open(directory.path().join("00000003.sqlite"))
+            .unwrap();
+        file.write_all_at(&[0x55; 4096], page * 4096).unwrap();
+        let mut writer = Writer::open(directory.path()).unwrap();
+        // The sensor reads its log again from the position.
+        let read_again = writer.position() == Some(&[1]);
+        add(&mut writer, 999, at(2 * DAY + 99));
+        writer.commit(b"", at(2 * DAY + 200)).unwrap();
+        assert!(!read_again || !writer.take_damage().is_empty());
+        let found = search(directory.path()).await.unwrap();
+        let (ids, damage) = (ids(&found), found.coverage.damage);
+        assert!(
+            ids.starts_with(&Vec::from_iter((0..50).chain(100..150))),
+            "{page}"
+        );
+        assert!(
+            ids.len() == 151 || damage[0].as_str().contains("00000003.sqlite: "),
+            "{page}"
+        );
+        assert!(ids.contains(&999), "{page}");
+    }
+}
+
+#[tokio::test]
+async fn store_without_a_readable_file_is_no_empty_answer() {
+    let (directory, writer) = days(1, 1);
+    drop(writer);
+    let file = directory.path().join("00000001.sqlite");
+    rusqlite::Connection::open(&file)
+        .unwrap()
+        .execute_batch("PRAGMA user_version = 2")
+        .unwrap();
+    let refused = Writer::open(directory.path()).err().unwrap().to_string();
+    assert!(refused.ends_with("has format 2, which only a newer Trawl reads"));
+    fs::write(&file, "no database").unwrap();
+    let error = search(directory.path()).await.unwrap_err().to_string();
+    assert!(
+        error.contains("00000001.sqlite: file is not a database"),
+        "{error}"
+    );
+}
+
+#[test]
+fn two_readers_during_expiry_get_whole_days() {
+    let ((directory, mut writer), is_done) = (days(2, 20), AtomicBool::new(false));
+    std::thread::scope(|scope| {
+        for _ in 0..2 {
+            scope.spawn(|| {
+                let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
+                while !is_done.load(Ordering::Relaxed) {
+                    let found = runtime.block_on(search(directory.path())).unwrap();
+                    assert_eq!(
+                        (found.coverage.damage.len(), found.coverage.unreadable),
+                        (0, 0),
+                        "{:?}",
+                        found.coverage
+                    );
+                    assert!(
+                        ids(&found)
+                            .chunk_by(|a, b| a / 100 == b / 100)
+                            .all(|day| day.len() == 20)
+                    );
+                }
+            });
+        }
+        for day in 2..40 {
+            add_day(&mut writer, day, 20);
+            expire_before(&mut writer, at((i64::from(day) - 1) * DAY), u64::MAX);
+        }
+        is_done.store(true, Ordering::Relaxed);
+    });
+}
+
+#[tokio::test]
+async fn search_ends_at_its_time_limit() {
+    let (directory, _writer) = days(1, 1);
+    let plan = Plan {
+        filter: Predicate::TRUE,
+        shape: Shape::Rows {
+            order: Order::Any,
+            limit: 1,
+        },
+        timeout: Duration::ZERO,
+    };
+    let result = Store::new(vec![directory.path().into()]).run(&plan).await;
+    assert!(matches!(result, Err(Error::TimedOut(_))));
+}

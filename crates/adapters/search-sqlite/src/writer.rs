@@ -139,8 +139,8 @@ impl Writer {
         }
     }
 
-    /// A file has the rows of one day, so that they expire together.
-    fn is_file_complete(&self, now: Timestamp) -> bool {
+    /// Whether the next commit begins a new file. A file has the rows of one day, so that they expire together.
+    pub fn is_file_complete(&self, now: Timestamp) -> bool {
         let first_day = self
             .state
             .receipts

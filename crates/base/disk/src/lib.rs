@@ -8,6 +8,8 @@ mod reach;
 #[cfg(test)]
 mod tests;
 
+use std::time::Duration;
+
 pub use reach::{StoredCaptures, WriteRate, describe_expected_reach, expected_reach};
 
 const MIB: u64 = 1 << 20;
@@ -127,6 +129,38 @@ pub fn plan(space: Space, demand: Demand, archive: ArchiveUsage) -> Plan {
         archive_guaranteed_bytes: guaranteed,
         archive_limit_bytes: limit,
         archive_held_bytes: held,
+    }
+}
+
+/// The part of a file system that the records of one machine may take.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct RecordsRoom(pub Space);
+
+impl RecordsRoom {
+    /// Beyond this, the oldest records are deleted.
+    #[must_use]
+    pub fn max_bytes(self) -> u64 {
+        self.0.total_bytes / 10
+    }
+
+    /// Below this, new records wait. The packets of alerts have given way by then.
+    #[must_use]
+    pub fn keep_free_bytes(self) -> u64 {
+        self.0.reserve_bytes() / 2
+    }
+
+    #[must_use]
+    pub fn is_open(self) -> bool {
+        self.0.free_bytes > self.keep_free_bytes()
+    }
+
+    /// What the records will still add within their `retention`, if `bytes` took `window`.
+    #[must_use]
+    pub fn growth_bytes(self, bytes: u64, window: Duration, retention: Duration) -> u64 {
+        // The first hours say little, and can include an old log.
+        let window = window.max(retention / 30);
+        let expected = bytes as f64 * retention.as_secs_f64() / window.as_secs_f64();
+        (expected as u64).min(self.max_bytes()).saturating_sub(bytes)
     }
 }
 

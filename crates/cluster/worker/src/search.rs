@@ -5,12 +5,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use jiff::Timestamp;
-use kube::ResourceExt;
 use parking_lot::Mutex;
 use tokio_util::sync::CancellationToken;
 use trawl_events::event::{Event, EventKind};
 use trawl_policy::{Outcome, Policy};
-use trawl_search::answer::{Decision, PolicyOutcome};
 use trawl_search::delivery::Usage;
 use trawl_search::filter::Id;
 use trawl_search::row;
@@ -19,8 +17,6 @@ use trawl_search_engine::{Engine, Sender};
 
 /// The volume of the spool is memory, so that no disk can delay a decision.
 const SPOOL_BYTES: u64 = 32 << 20;
-/// Keeps the row of a decision far below the engine's limit for a line.
-const MAX_OUTCOMES: usize = 64;
 const USAGE_INTERVAL: Duration = Duration::from_secs(30);
 
 /// The engine, and the spool of the worker's own rows.
@@ -89,26 +85,9 @@ impl Search {
             row::write_observation(&drop, &mut rows);
         }
         if matches!(event.kind, EventKind::Alert { .. }) || !outcomes.is_empty() {
-            let decision = Decision {
-                decided_at: now,
-                outcomes: outcomes.iter().take(MAX_OUTCOMES).map(policy_outcome).collect(),
-                not_matched: not_matched as u64,
-            };
+            let decision = trawl_policy::stored_decision(outcomes, not_matched, now);
             row::write_decision(Id(event.id), event.time, &decision, &mut rows);
         }
         self.outbox.add(&rows);
-    }
-}
-
-fn policy_outcome((policy, outcome): &(Arc<Policy>, Outcome)) -> PolicyOutcome {
-    PolicyOutcome {
-        policy: policy.reference.name.as_str().into(),
-        outcome: outcome.name().into(),
-        message: trawl_api::sanitize(&outcome.to_string()).into(),
-        capture: match outcome {
-            Outcome::Created(job) => Some(job.name_any().into()),
-            Outcome::Duplicate { job, .. } => Some(job.as_str().into()),
-            _ => None,
-        },
     }
 }

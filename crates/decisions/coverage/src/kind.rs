@@ -90,8 +90,8 @@ kinds! {
     ArchiveFailing: Archive, Warning, "alerts may have no packets", "unless the message names another cause, check the disk, and the log of trawl-captured for errors and restarts";
     ArchiveKeyMissing: Archive, Warning, "stored packets cannot be read, or new ones are not stored", "restore the archive key from its backup";
     FlowsLost: Archive, Warning, "some earlier alerts have no packets", "check the disk, because a file is damaged or was deleted";
-    SearchDelayed: Search, Warning, "searches miss recent observations", "check the search engine, and the log of trawl-worker";
-    ObservationsLost: Search, Warning, "no search finds those observations", "check the search engine, or enlarge the sensor's spool";
+    SearchDelayed: Search, Warning, "searches miss recent observations", "check the search engine and the log of trawl-worker, or on one machine the disk";
+    ObservationsLost: Search, Warning, "no search finds those observations", "remove the cause that the message names; on a cluster, check the search engine or enlarge the sensor's spool";
     PodNamesMissing: Search, Warning, "records and captures name no pods, and searches by pod miss them", "check that trawl-worker runs, and may list and watch pods";
     DiskLow: Disk, Warning, "captures will soon be cut short or refused", "free disk space; a shorter retention applies only to new captures";
     DiskFull: Disk, Degraded, "captures are cut short or refused", "free disk space; a shorter retention applies only to new captures";

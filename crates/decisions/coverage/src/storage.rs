@@ -101,13 +101,16 @@ pub fn of_search(delivery: &SearchDelivery, reported: Timestamp) -> Vec<Problem>
         delivery.waiting_observations,
         delivery.waiting_since.as_ref().map(|time| time.0),
     );
+    // One machine cannot count the records that wait in its log.
+    let waiting = match waiting {
+        0 => String::new(),
+        _ => format!(", and {waiting} observations wait"),
+    };
     let delay = match &delivery.problem {
-        Some(problem) => Some(format!(
-            "delivery fails, and {waiting} observations wait: {problem}"
-        )),
+        Some(problem) => Some(format!("delivery fails{waiting}: {problem}")),
         None => since
             .filter(|since| reported.duration_since(*since) > MAX_DELAY)
-            .map(|_| format!("delivery is behind, and {waiting} observations wait")),
+            .map(|_| format!("delivery is behind{waiting}")),
     };
     let is_recent = delivery
         .last_loss_time

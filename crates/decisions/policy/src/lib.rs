@@ -12,6 +12,7 @@ pub mod backlog;
 pub mod clock;
 mod completeness;
 mod decide;
+mod decision_row;
 pub mod drill;
 mod engine;
 pub mod file;
@@ -39,6 +40,7 @@ mod window;
 pub mod witness;
 
 pub use decide::decide;
+pub use decision_row::stored_decision;
 pub use engine::{Counts, Engine, FailedDecision};
 pub use filter::{RenderedFilter, flow_filter, selects_by_ports};
 pub use history::DecisionHistory;

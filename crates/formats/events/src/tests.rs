@@ -16,6 +16,7 @@ mod alerts;
 mod duplicates;
 mod extra_logs;
 mod health;
+mod protocols;
 mod references;
 mod typed_logs;
 

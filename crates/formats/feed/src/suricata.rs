@@ -54,8 +54,8 @@ pub fn settings(program: &OsString, arguments: &[OsString]) -> io::Result<BTreeM
     Ok(pairs.map(|(name, value)| (name.into(), value.into())).collect())
 }
 
-/// The arguments that make a Suricata with these settings write alerts and statistics to [`EVE_FILE`], and no other file of
-/// records. Its usual records have the payload of traffic that raised no alert, such as FTP passwords.
+/// The arguments that make a Suricata with these settings write alerts, statistics and the records that searches need to
+/// [`EVE_FILE`], and no other file of records. Its other records have the payload of traffic that raised no alert, such as FTP passwords.
 ///
 /// Its outputs to syslog, sockets and scripts stay. The payload of an alert is its packet and its transaction.
 #[must_use]
@@ -78,6 +78,15 @@ pub fn private_log_arguments(settings: &BTreeMap<String, String>, logs_payload: 
         &format!("types.0.alert.metadata.app-layer={logs_payload}"),
         "types.0.alert.metadata.rule.raw=yes",
         "types.1=stats",
+        "types.2=flow",
+        "types.3=dns",
+        "types.4=http",
+        "types.4.http.extended=yes",
+        "types.5=tls",
+        "types.5.tls.extended=yes",
+        "types.5.tls.ja4=on",
+        "types.6=files",
+        "types.6.files.force-hash.0=sha256",
     ]
     .map(|setting| format!("{OUTPUT}.eve-log.{setting}"));
     let all = files

@@ -23,6 +23,7 @@ use crate::eve_log::EveLog;
 use crate::health::{CHECK_INTERVAL, Part, Reports};
 use crate::mutes::Mutes;
 use crate::other_interfaces::OtherInterfaces;
+use crate::records::Rows;
 use crate::suricata_monitor::SuricataMonitor;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
@@ -52,7 +53,7 @@ pub struct AlertReader {
 
 impl AlertReader {
     pub fn start(
-        (log, mutes): (EveLog, Mutes),
+        (log, mutes, rows): (EveLog, Mutes, Rows),
         policies: &Engine,
         interfaces: &[String],
         daemon: Client,
@@ -62,7 +63,7 @@ impl AlertReader {
     ) -> (Self, mpsc::Receiver<LogEntry>) {
         let policies = Vec::from_iter(policies.policies().iter().map(|policy| Policy::clone(policy)));
         let ((stop, stopped), (entries, inbox)) = (oneshot::channel(), mpsc::channel(MAX_READ_AHEAD));
-        let (archiver, deliver) = Archiver::new(daemon, tap, log_outcomes);
+        let (archiver, deliver) = Archiver::new(daemon, tap, move |outcomes| note_outcomes(outcomes, &rows));
         archiver.set_policies(&policies, None);
         let delivery = archiver.subscribe();
         let reader = ReaderThread {
@@ -189,8 +190,9 @@ impl ReaderThread {
     }
 }
 
-fn log_outcomes(outcomes: &[(ArchiveRequest, ArchiveOutcome)]) {
+fn note_outcomes(outcomes: &[(ArchiveRequest, ArchiveOutcome)], rows: &Rows) {
     for (request, outcome) in outcomes {
+        rows.add_archived(request, *outcome);
         tracing::info!(event = request.id, archived = outcome.as_str(), "archive");
     }
 }

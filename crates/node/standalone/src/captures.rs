@@ -29,6 +29,7 @@ use crate::eve_log::CursorFile;
 use crate::health::{CHECK_INTERVAL, Part, Reports};
 use crate::notifications::ReportFile;
 use crate::other_interfaces::OtherInterfaces;
+use crate::records::Rows;
 use crate::{continuation, print, site};
 
 const RETENTION_INTERVAL: Duration = Duration::from_secs(60);
@@ -61,6 +62,7 @@ pub struct Captures {
     tap: ObjectIdentity,
     defaults: CaptureDefaults,
     report_file: ReportFile,
+    rows: Rows,
     /// A capture returns its ended job.
     running: JoinSet<Option<CaptureJob>>,
     /// By name: the end of that wait, and whether the daemon has answered.
@@ -76,7 +78,7 @@ impl Captures {
         tap: ObjectIdentity,
         interfaces: &[String],
         defaults: CaptureDefaults,
-        report_file: ReportFile,
+        (report_file, rows): (ReportFile, Rows),
     ) -> Self {
         Self {
             orders: mpsc::channel(1),
@@ -92,6 +94,7 @@ impl Captures {
             tap,
             defaults,
             report_file,
+            rows,
             running: JoinSet::new(),
             starting: HashMap::new(),
             sigterm: watch::Sender::new(None),
@@ -324,7 +327,11 @@ impl Captures {
 
     fn finish(&mut self, decided: Undecided<bool>) {
         let (event, now) = (&decided.event, Timestamp::now());
-        self.engine.finish(event, &decided.outcomes, now);
+        let not_matched = self.engine.finish(event, &decided.outcomes, now);
+        self.rows.add_decision(
+            event,
+            &trawl_policy::stored_decision(&decided.outcomes, not_matched, now),
+        );
         let outcomes = self.engine.with_mismatches(event, decided.outcomes, now);
         self.other_interfaces
             .count(outcomes.iter().map(|(_, outcome)| outcome));

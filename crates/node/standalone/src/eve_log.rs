@@ -3,6 +3,7 @@
 mod cursor_file;
 mod fault;
 mod file_name;
+mod files;
 mod pattern;
 mod records;
 #[cfg(test)]
@@ -18,34 +19,27 @@ use jiff::Timestamp;
 use trawl_analyzer::logs::LogState;
 use trawl_api::Suppressions;
 use trawl_coverage::{Kind, Problem};
-use trawl_events::event::{Event, REPLAY_BOUND};
+use trawl_events::event::Event;
 use trawl_events::{AlertPayload, Origin};
 use trawl_policy::sources::SHOWN_FOR;
-use trawl_tail::{Cursor, FileSet, Line, Loss};
+use trawl_tail::{Cursor, Line};
 
 pub use cursor_file::CursorFile;
 use fault::LogFault;
+pub use files::{LogFiles, Start};
 pub use pattern::LogPattern;
 pub use records::Activity;
 use records::Records;
 
 /// How long a Suricata that this program starts may take to create its log.
 const START_TIMEOUT: Duration = Duration::from_secs(60);
-/// The pause between two listings is this many times as long as a listing takes, so that a large archive costs little.
-const LISTING_PAUSE_FACTOR: u32 = 20;
-const MAX_LISTING_PAUSE: Duration = Duration::from_secs(1);
-const SEARCH_INTERVAL: Duration = Duration::from_secs(1);
 /// A rotation looks like a fault for a moment.
 const ROTATION_TIME: Duration = Duration::from_secs(2);
 
 pub struct EveLog {
     /// Whether only the Suricata of this tap writes it.
     pub is_private: bool,
-    pattern: LogPattern,
-    files: FileSet,
-    listing_due: Instant,
-    listing_problem: Option<String>,
-    search_due: Instant,
+    files: LogFiles,
     /// With the time until which it is shown.
     last_loss: Option<(Instant, Problem)>,
     faulty_since: Option<Instant>,
@@ -70,54 +64,35 @@ impl EveLog {
             .map(|bytes| serde_json::from_slice(&bytes).unwrap_or_default());
         let saved_at = fs::metadata(&cursor_file).and_then(|file| file.modified());
         let now = Instant::now();
-        let mut log = Self {
+        let start = saved.map_or(Start::End, |cursors| {
+            Start::Saved(cursors, saved_at.unwrap_or_else(|_| SystemTime::now()))
+        });
+        let log = Self {
             is_private: false,
-            pattern: LogPattern::parse(path)?,
-            files: FileSet::new(
-                saved.clone().unwrap_or_default(),
-                saved_at.unwrap_or_else(|_| SystemTime::now()),
-            ),
-            listing_due: now,
-            listing_problem: None,
-            search_due: now,
+            files: LogFiles::open(path, start, now)?,
             last_loss: None,
             faulty_since: None,
             expected_at: if may_be_missing { now + START_TIMEOUT } else { now },
             records: Records::new(origin),
             has_caught_up: false,
         };
-        log.list(now);
-        let (is_first_start, horizon) = (saved.is_none(), horizon().min(log.files.read_until()));
-        log.files
-            .skip_unread(|modified| is_first_start || modified < horizon);
-        log.files.open_latest();
-        log.search_rotated(now);
         log.check_start(may_be_missing)?;
         // A full disk must not prevent the start. The first read tries again, and warns.
         let _ = cursor_file::write(&cursor_file, &log.cursors());
         Ok(log)
     }
 
-    fn search_rotated(&mut self, now: Instant) {
-        let latest = pattern::latest_files(&self.files);
-        let rotated = self
-            .pattern
-            .rotated(latest.into_iter().map(|member| member.path.clone()));
-        self.files.search_rotated(rotated, SystemTime::now());
-        self.search_due = now + SEARCH_INTERVAL;
-    }
-
     fn check_start(&self, may_be_missing: bool) -> anyhow::Result<()> {
-        if self.files.members().any(|member| member.error().is_none()) {
+        if self.files.set.members().any(|member| member.error().is_none()) {
             return Ok(());
         }
-        if let Some(problem) = self.unreadable() {
+        if let Some(problem) = self.files.unreadable() {
             bail!("{problem}");
         }
-        if may_be_missing || self.pattern.plain_path().is_none() {
+        if may_be_missing || self.files.pattern.plain_path().is_none() {
             return Ok(());
         }
-        match LogFault::find(&self.pattern, &self.files) {
+        match LogFault::find(&self.files.pattern, &self.files.set) {
             Some(LogFault::Superseded(other)) => bail!(
                 "does not exist, but {} does; start Suricata first, or name the filename of its eve-log with its date fields, \
                  such as eve-%Y%m%d.json",
@@ -139,21 +114,14 @@ impl EveLog {
     }
 
     pub fn pattern(&self) -> &LogPattern {
-        &self.pattern
+        &self.files.pattern
     }
 
     /// Passes on the new alerts. Returns whether more lines are waiting.
     pub fn read(&mut self, now: Instant, mut on_alert: impl FnMut((Event, AlertPayload))) -> bool {
-        let must_search = now >= self.search_due || self.files.is_search_due();
-        if now >= self.listing_due || must_search {
-            self.list(now);
-        }
-        if must_search {
-            self.search_rotated(now);
-        }
         let on_line = |line: Line<'_>| self.records.parse(line, now).into_iter().for_each(&mut on_alert);
-        let has_more = self.files.read(SystemTime::now(), on_line);
-        for message in self.files.take_losses().iter().map(describe) {
+        let has_more = self.files.read(now, on_line);
+        for message in self.files.take_losses() {
             tracing::warn!("{message}");
             self.last_loss = Some((now + SHOWN_FOR, Problem::new(Kind::EventsMissed, message)));
         }
@@ -184,62 +152,24 @@ impl EveLog {
 
     /// The position after the alerts that were read. Save it when they are decided.
     pub fn cursors(&self) -> Vec<Cursor> {
-        self.files.cursors(horizon())
+        self.files.cursors()
     }
 
     /// Finds out whether the log is unreadable, gone, superseded or malformed.
     pub fn check(&mut self, now: Instant) -> Vec<Problem> {
         // A log that is newer than the last listing would look like one that is not followed.
-        self.list(now);
-        let is_expected = now >= self.expected_at || self.files.members().next().is_some();
-        let fault = LogFault::find(&self.pattern, &self.files).filter(|_| is_expected);
+        self.files.list(now);
+        let is_expected = now >= self.expected_at || self.files.set.members().next().is_some();
+        let fault = LogFault::find(&self.files.pattern, &self.files.set).filter(|_| is_expected);
         self.faulty_since = fault.as_ref().map(|_| self.faulty_since.unwrap_or(now));
         let lasting = fault.filter(|_| {
             self.faulty_since
                 .is_some_and(|since| now >= since + ROTATION_TIME)
         });
-        let cause = self.unreadable().or(lasting.map(|fault| fault.to_string()));
+        let cause = self.files.unreadable().or(lasting.map(|fault| fault.to_string()));
         let unreadable = cause.map(|cause| Problem::new(Kind::LogUnreadable, cause));
         let loss = self.last_loss.clone().filter(|(until, _)| now < *until);
         let missed = loss.map(|(_, problem)| problem).or(self.records.problem(now));
         unreadable.into_iter().chain(missed).collect()
     }
-
-    fn list(&mut self, now: Instant) {
-        let began = Instant::now();
-        let listing = self.pattern.list();
-        self.files.update(listing.files);
-        self.files.set_latest(pattern::latest_files);
-        self.listing_problem = listing.problem;
-        self.listing_due = now + (began.elapsed() * LISTING_PAUSE_FACTOR).min(MAX_LISTING_PAUSE);
-    }
-
-    /// The latest log that cannot be read, or else a directory, and why.
-    fn unreadable(&self) -> Option<String> {
-        let failed = self
-            .files
-            .members()
-            .filter_map(|member| Some((member, member.error()?)));
-        let latest = failed.max_by_key(|(member, _)| member.modified());
-        latest
-            .map(|(member, error)| format!("{}: {error}", member.path.display()))
-            .or_else(|| self.listing_problem.clone())
-    }
-}
-
-fn describe(loss: &Loss) -> String {
-    match loss {
-        Loss::Truncated(log) => format!(
-            "the log {} was truncated, which loses the alerts that are written while it is copied; rotate it with create \
-             instead of copytruncate",
-            log.display()
-        ),
-        Loss::NotFound => "the log was deleted or moved away, and the rest of it was not found".into(),
-        Loss::Unreadable(log, error) => format!("cannot read the rotated log {}: {error}", log.display()),
-    }
-}
-
-/// A log that was last written before this time holds no alert that could still start a capture.
-fn horizon() -> SystemTime {
-    SystemTime::now() - REPLAY_BOUND
 }

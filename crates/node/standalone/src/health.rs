@@ -32,13 +32,15 @@ pub enum Part {
     Analyzer,
     Log,
     Captures,
+    Records,
 }
 
-const PARTS: [(Part, &str); 4] = [
+const PARTS: [(Part, &str); 5] = [
     (Part::Daemon, "checking trawl-captured"),
     (Part::Analyzer, "checking Suricata"),
     (Part::Log, "reading the log"),
     (Part::Captures, "deciding on alerts"),
+    (Part::Records, "checking the records"),
 ];
 
 struct Report {

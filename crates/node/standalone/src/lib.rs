@@ -24,6 +24,7 @@ mod own_daemon;
 mod policies;
 mod private_log;
 mod public_key;
+mod records;
 mod setup;
 mod site;
 mod status;
@@ -63,6 +64,7 @@ use mutes::Mutes;
 use notifications::ReportFile;
 use open_files::WriterSearch;
 use private_log::{LogLocation, PrivateLog};
+use records::Records;
 pub use setup::{prepare_mirror, setup};
 use site::{LocalTap, Site};
 pub use status::status;
@@ -145,8 +147,16 @@ async fn watch(mut args: Args) -> anyhow::Result<()> {
         SuricataMonitor::new(&args, health::saved_problems(&args.output)),
     );
     let mutes = Mutes::open(&args.output);
+    let of_records = records::Source {
+        output: args.output.clone(),
+        log: log_path.clone(),
+        origin: Origin::local(interface, &node),
+        mutes: mutes.clone(),
+        position: log_location.add_reader(),
+    };
+    let records = Records::start(of_records, &reports).context("cannot start the writer of the records")?;
     let (reader, entries) = AlertReader::start(
-        (log, mutes.clone()),
+        (log, mutes.clone(), records.rows.clone()),
         &engine,
         &args.interfaces,
         daemon,
@@ -178,7 +188,7 @@ async fn watch(mut args: Args) -> anyhow::Result<()> {
         tap.clone(),
         &args.interfaces,
         defaults,
-        report_file.clone(),
+        (report_file.clone(), records.rows.clone()),
     );
     captures.resume()?;
     let local_tap = LocalTap {
@@ -190,7 +200,7 @@ async fn watch(mut args: Args) -> anyhow::Result<()> {
         mutes: mutes.clone(),
         reports: reports.clone(),
         misses: archives_flows.then(|| misses.clone()),
-        search: tokio::sync::watch::channel(None).1,
+        search: records.delivery.subscribe(),
         generation: 1.into(),
     };
     let site = Site::bind(local_tap, &captures);
@@ -216,6 +226,7 @@ async fn watch(mut args: Args) -> anyhow::Result<()> {
             },
         }
     };
+    let supervise_records = records.supervise(Client::new(captured.socket()));
     let result = tokio::select! {
         () = captures.follow(entries, tap_facts.clone(), &reports) => Ok(()),
         error = captured.supervise(archives_flows.then_some(&misses), &suricata, &reports) => Err(error),
@@ -226,9 +237,11 @@ async fn watch(mut args: Args) -> anyhow::Result<()> {
         () = source.retry_save(&args.output) => Ok(()),
         () = reports.publish(&args.output, &suspects) => Ok(()),
         () = report_file.write_periodically(&reports) => Ok(()),
+        () = supervise_records => Ok(()),
         () = site.serve() => Ok(()),
         () = signals.recv() => Ok(()),
     };
+    records.end_blind_periods();
     // Suricata raises the alerts of its unfinished flows when it stops.
     let last_alerts = async {
         analyzer.stop().await;
@@ -238,6 +251,7 @@ async fn watch(mut args: Args) -> anyhow::Result<()> {
         reader.stop().await
     };
     let (read, ()) = tokio::join!(last_alerts, captures.stop());
+    records.stop().await;
     // If this fails, the next start reports the last captures.
     let _ = report_file.write().await;
     if archives_flows {

@@ -1,6 +1,6 @@
 //! The log of a Suricata that this program starts, unless `--eve` or Suricata's `-l` names one.
 //!
-//! For a Suricata after `--`, `trawl-captured feed` limits the log to alerts and statistics, and closes and rotates it.
+//! For a Suricata after `--`, `trawl-captured feed` limits the log to what Trawl reads, and closes and rotates it.
 
 use std::fs::{self, DirBuilder};
 use std::os::unix::fs::DirBuilderExt;

@@ -5,6 +5,7 @@
 //! | [`Tap`] | keeps the interfaces attached, and finds the problems of the link |
 //! | [`Archiver`] | selects the alerts whose flows are archived, and passes them to the daemon |
 //! | [`ArchiveState`] | judges the archive |
+//! | [`blind_periods`] | stores the periods in which traffic was missed |
 //! | [`report`] | makes the entry of the node in the status of the tap |
 //!
 //! Each program supplies the settings and the policies, stores what outlasts a restart, and shows the results.
@@ -12,6 +13,7 @@
 
 mod archive;
 mod attachment;
+pub mod blind_periods;
 mod report;
 
 pub use archive::{ArchiveState, Archiver, PolicyState};

@@ -14,10 +14,9 @@ const MIN_FILES: u64 = 8;
 /// The log of the newest file takes a few MiB by itself.
 const MIN_FILE_BYTES: u64 = 8 << 20;
 
-#[derive(Clone, Copy, Debug)]
-pub struct Limits {
-    /// A file that was last written before this time is deleted.
-    pub written_since: Timestamp,
+pub struct Limits<'a> {
+    /// Takes the time at which a file was last written.
+    pub is_expired: &'a dyn Fn(Timestamp) -> bool,
     pub max_bytes: u64,
 }
 
@@ -68,14 +67,18 @@ impl Writer {
     ///
     /// # Errors
     /// A file cannot be listed or deleted.
-    pub fn expire(&mut self, limits: Limits) -> Result<Usage, Error> {
+    pub fn expire(&mut self, limits: &Limits, now: Timestamp) -> Result<Usage, Error> {
         self.max_file_bytes = (limits.max_bytes / MIN_FILES).clamp(MIN_FILE_BYTES, MAX_FILE_BYTES);
         let files = partition::list(&self.directory)?;
         let mut bytes: u64 = files.iter().map(Partition::bytes).sum();
         for (index, file) in files.iter().enumerate() {
-            let times = Times::of(file);
+            let mut times = Times::of(file);
+            // A clock that was ahead must not keep this file for longer than the later ones.
+            let mut writes = std::iter::once(times.last_write)
+                .chain(files[index + 1..].iter().map(|later| Times::of(later).last_write));
+            times.last_write = writes.find(|time| *time <= now).unwrap_or(now);
             if index + 1 == files.len()
-                || (bytes <= limits.max_bytes && times.last_write >= limits.written_since)
+                || (bytes <= limits.max_bytes && !(limits.is_expired)(times.last_write))
             {
                 return Ok(Usage {
                     bytes,

@@ -65,7 +65,7 @@ impl Machine {
 
     fn problem(&mut self, log: &mut EveLog) -> Option<LogFault> {
         self.read(log);
-        LogFault::find(&log.pattern, &log.files)
+        LogFault::find(&log.files.pattern, &log.files.set)
     }
 }
 

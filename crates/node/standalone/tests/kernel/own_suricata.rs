@@ -132,7 +132,7 @@ fn suricata_has_no_privileges_and_a_private_log_of_alerts() {
     for line in fs::read_to_string(log).unwrap().lines() {
         let record: Value = serde_json::from_str(line).unwrap();
         assert!(
-            record["event_type"] == "stats" || record["packet"].is_string(),
+            record["event_type"] != "alert" || record["packet"].is_string(),
             "{line}"
         );
     }

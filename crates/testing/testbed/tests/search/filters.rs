@@ -13,7 +13,7 @@ use crate::*;
 
 pub const DATA: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../formats/events/tests/data");
 
-fn recorded() -> Vec<Observation> {
+pub fn recorded() -> Vec<Observation> {
     let retained = Retained {
         logs: Some(vec!["*".into()]),
         sensitive: true,

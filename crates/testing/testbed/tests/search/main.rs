@@ -1,6 +1,7 @@
 //! Searches in a real VictoriaLogs, and the delivery to it while it fails.
 
 mod blind_periods;
+mod both_stores;
 mod busy_host;
 mod clock;
 mod engines;

@@ -61,7 +61,7 @@ impl<'a> Client<'a> {
         cluster: Option<&'a Cluster>,
         namespace: &str,
     ) -> Result<Self, Failure> {
-        if let Some(local) = cluster.and_then(Cluster::local) {
+        if let Some(local) = cluster.and_then(Cluster::local).filter(|_| args.url.is_none()) {
             return Ok(Self::local(local.records()));
         }
         let connection = Connection {

@@ -1,0 +1,286 @@
+use std::fs::{self, File};
+use std::io::Write;
+
+use jiff::SignedDuration;
+use serde_json::json;
+use tempfile::TempDir;
+use trawl_api::MuteAuthors;
+use trawl_investigation::Search;
+use trawl_local::RECORDS;
+use trawl_search::Filter;
+use trawl_search_sqlite::Store;
+
+use super::*;
+
+const DAY: Duration = Duration::from_secs(86_400);
+
+/// A sensor on a fast clock.
+struct Sensor {
+    root: TempDir,
+    keeper: Keeper,
+    now: Timestamp,
+    tick: Instant,
+}
+
+fn keeper(root: &Path) -> Keeper {
+    let source = Source {
+        output: root.into(),
+        log: root.join("eve.json"),
+        origin: Origin::local("span0", "sensor"),
+        mutes: Mutes::open(root),
+        position: watch::Sender::default(),
+    };
+    Keeper::new(source, Rows::default())
+}
+
+fn line(time: Timestamp, port: u16, type_: &str, body: serde_json::Value) -> String {
+    let record = json!({
+        "event_type": type_, "proto": "UDP", type_: body,
+        "src_ip": "10.9.0.1", "src_port": port, "dest_ip": "10.9.0.2", "dest_port": 53,
+    });
+    format!("{{\"timestamp\":\"{time}\",{}\n", &record.to_string()[1..])
+}
+
+impl Sensor {
+    fn new() -> Self {
+        let root = tempfile::tempdir().unwrap();
+        fs::create_dir(root.path().join(STATE)).unwrap();
+        File::create(root.path().join("eve.json")).unwrap();
+        Self {
+            keeper: keeper(root.path()),
+            root,
+            now: Timestamp::now(),
+            tick: Instant::now(),
+        }
+    }
+
+    fn path(&self, name: &str) -> PathBuf {
+        self.root.path().join(name)
+    }
+
+    fn append(&self, text: &str) {
+        let mut log = File::options()
+            .append(true)
+            .create(true)
+            .open(self.path("eve.json"))
+            .unwrap();
+        log.write_all(text.as_bytes()).unwrap();
+    }
+
+    fn log(&self, ports: std::ops::Range<u16>) {
+        let lookup = |port| {
+            line(
+                self.now,
+                port,
+                "dns",
+                json!({"type": "query", "rrname": "shop.example"}),
+            )
+        };
+        self.append(&String::from_iter(ports.map(lookup)));
+    }
+
+    fn run(&mut self, time: Duration) {
+        (self.now, self.tick) = (self.now + time, self.tick + time);
+        while self.keeper.step(self.now, self.tick, false) {}
+    }
+
+    fn settle(&mut self) {
+        (0..3).for_each(|_| self.run(Duration::from_secs(11)));
+    }
+
+    fn kill_and_start(&mut self) {
+        std::mem::forget(std::mem::replace(&mut self.keeper, keeper(self.root.path())));
+    }
+
+    async fn search(&self) -> trawl_search::answer::Records {
+        let store = Store::new(vec![self.path(RECORDS)]);
+        Search::new(&store, self.now)
+            .records(&Filter::default(), 5000)
+            .await
+            .unwrap()
+    }
+
+    async fn ports(&self) -> Vec<u16> {
+        let records = self.search().await.observations.into_iter();
+        let mut ports = Vec::from_iter(records.map(|record| record.flow.unwrap().ports().unwrap()[0]));
+        ports.sort_unstable();
+        ports
+    }
+
+    /// With their repeats, which a search would hide.
+    async fn rows(&self) -> usize {
+        use trawl_search::plan::{Order, Plan, Predicate, RowStore, Shape};
+        let plan = Plan {
+            filter: Predicate::TRUE,
+            shape: Shape::Rows {
+                order: Order::Any,
+                limit: 5000,
+            },
+            timeout: DAY,
+        };
+        Store::new(vec![self.path(RECORDS)])
+            .run(&plan)
+            .await
+            .unwrap()
+            .rows
+            .len()
+    }
+
+    fn problems(&self) -> String {
+        let status = self.keeper.subscribe().borrow().clone();
+        let problems = of_search(&status.delivery, self.now)
+            .into_iter()
+            .chain(status.problems);
+        String::from_iter(problems.map(|problem| format!("{}: {}\n", problem.kind, problem.message)))
+    }
+}
+
+#[tokio::test]
+async fn kill_loses_and_doubles_no_record() {
+    let mut sensor = Sensor::new();
+    for round in 0..6 {
+        let first = 1 + 30 * round;
+        sensor.log(first..first + 10);
+        sensor.run(Duration::from_secs(2));
+        // These are read, but not committed.
+        sensor.log(first + 10..first + 20);
+        sensor.run(Duration::from_millis(10));
+        if round % 2 == 1 {
+            fs::rename(sensor.path("eve.json"), sensor.path(&format!("eve.json.{round}"))).unwrap();
+        }
+        sensor.log(first + 20..first + 30);
+        sensor.kill_and_start();
+    }
+    sensor.settle();
+    assert_eq!(sensor.ports().await, Vec::from_iter(1..=180));
+    assert_eq!((sensor.rows().await, sensor.problems()), (180, String::new()));
+}
+
+#[tokio::test]
+async fn torn_and_huge_lines_are_counted_and_lose_no_other() {
+    let mut sensor = Sensor::new();
+    sensor.log(1..2);
+    sensor.append(r#"{"timestamp":"2027-01-01T00:00:00Z","event_ty"#);
+    sensor.log(2..3);
+    sensor.append(&("x".repeat(3 << 20) + "\n"));
+    sensor.append(&line(sensor.now, 9, "flow", json!({})));
+    sensor.log(3..4);
+    sensor.settle();
+    assert_eq!(sensor.ports().await, [1, 2, 3]);
+    let gaps = sensor.search().await.coverage.gaps;
+    assert_eq!(
+        Vec::from_iter(gaps.iter().map(|gap| (gap.tap.as_str(), gap.count))),
+        [("span0", 3)]
+    );
+    assert!(sensor.problems().contains("torn, malformed or longer than 1 MiB"));
+}
+
+#[tokio::test]
+async fn log_that_is_gone_before_it_was_read_is_a_gap() {
+    let mut sensor = Sensor::new();
+    sensor.log(1..2);
+    sensor.settle();
+    sensor.kill_and_start();
+    fs::write(sensor.path("new"), "").unwrap();
+    fs::rename(sensor.path("new"), sensor.path("eve.json")).unwrap();
+    sensor.log(3..4);
+    sensor.settle();
+    assert_eq!(sensor.ports().await, [1, 3]);
+    assert!(
+        sensor.search().await.coverage.gaps[0]
+            .cause
+            .as_str()
+            .contains("was not found")
+    );
+    assert!(
+        sensor
+            .problems()
+            .starts_with("ObservationsLost: the log was deleted")
+    );
+}
+
+#[tokio::test]
+async fn log_in_the_future_is_stored_and_named() {
+    let mut sensor = Sensor::new();
+    let ahead = sensor.now + SignedDuration::from_hours(24 * 900);
+    sensor.append(&line(ahead, 1, "dns", json!({"type": "query"})));
+    sensor.settle();
+    assert_eq!(sensor.ports().await, [1]);
+    assert!(
+        sensor
+            .problems()
+            .contains("which is in the future; check the clock")
+    );
+}
+
+#[tokio::test]
+async fn damaged_file_is_written_again_from_the_log() {
+    let mut sensor = Sensor::new();
+    sensor.log(1..4);
+    sensor.settle();
+    sensor.keeper = keeper(sensor.root.path());
+    fs::write(sensor.path("records/00000001.sqlite"), [7; 9000]).unwrap();
+    sensor.settle();
+    assert_eq!(sensor.ports().await, [1, 2, 3]);
+    assert!(
+        sensor
+            .problems()
+            .contains("00000001.sqlite: file is not a database")
+    );
+    assert_eq!(sensor.search().await.coverage.damage.len(), 1);
+}
+
+#[tokio::test]
+async fn records_wait_in_the_log_while_the_store_fails() {
+    let mut sensor = Sensor::new();
+    fs::write(sensor.path(RECORDS), "").unwrap();
+    sensor.log(1..4);
+    sensor.settle();
+    assert!(
+        sensor
+            .problems()
+            .starts_with("SearchDelayed: delivery fails: cannot use")
+    );
+    fs::remove_file(sensor.path(RECORDS)).unwrap();
+    sensor.settle();
+    assert_eq!(
+        (sensor.ports().await, sensor.problems()),
+        (vec![1, 2, 3], String::new())
+    );
+}
+
+#[tokio::test]
+async fn records_expire_after_30_days_of_running_and_not_by_a_jump() {
+    let mut sensor = Sensor::new();
+    let mut clock = trawl_clock::ClockFile::new(&sensor.path(STATE));
+    sensor.log(1..2);
+    sensor.settle();
+    clock.advance(sensor.now.into());
+    sensor.run(90 * DAY);
+    sensor.log(2..3);
+    sensor.settle();
+    assert_eq!(sensor.ports().await, [1, 2]);
+    for (days, ports) in [(10, &[1, 2][..]), (21, &[])] {
+        for _ in 0..days * 48 {
+            clock.advance(sensor.now.into());
+            sensor.run(DAY / 48);
+        }
+        assert_eq!(sensor.ports().await, ports);
+    }
+}
+
+#[tokio::test]
+async fn muted_alert_is_not_stored() {
+    let mut sensor = Sensor::new();
+    let mute = serde_json::from_value(json!({"ruleID": 7})).unwrap();
+    Mutes::open(sensor.root.path())
+        .set(vec![mute], &MuteAuthors::default())
+        .unwrap();
+    sensor.kill_and_start();
+    for rule in [7, 8] {
+        let alert = json!({"signature_id": rule, "signature": "x", "category": "", "severity": 1});
+        sensor.append(&line(sensor.now, rule, "alert", alert));
+    }
+    sensor.settle();
+    assert_eq!(sensor.ports().await, [8]);
+}
