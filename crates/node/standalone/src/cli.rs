@@ -133,7 +133,7 @@ pub struct ManagedArgs {
     /// A network of this site, for HOME_NET; may be repeated [default: the private networks]
     #[arg(long, value_name = "CIDR", value_delimiter = ',', value_parser = network, requires = "directory")]
     pub home_net: Vec<IpNet>,
-    /// The memory that Suricata's caps are made for, such as 4Gi [default: a quarter of the machine's, from 1Gi to 16Gi]
+    /// The memory that Suricata's caps are made for, such as 4Gi [default: half of the machine's, from 1Gi to 8Gi]
     #[arg(long, value_name = "SIZE", value_parser = suricata_memory, requires = "directory")]
     pub suricata_memory: Option<u64>,
     /// Leaves the start of the supervisor to trawl-suricata@.service

@@ -239,7 +239,7 @@ fn analyzer_spec(args: &Args, volumes: &Volumes) -> anyhow::Result<AnalyzerSpec>
     let machine_bytes = machine.totalram.saturating_mul(machine.mem_unit.into());
     Ok(AnalyzerSpec {
         threads: args.feed.threads.unwrap_or((cpus / 2).clamp(1, 8)),
-        memory_bytes: (args.managed.suricata_memory).unwrap_or((machine_bytes / 4).clamp(1 << 30, 16 << 30)),
+        memory_bytes: (args.managed.suricata_memory).unwrap_or((machine_bytes / 2).clamp(1 << 30, 8 << 30)),
         filter: args.feed.feed_filter.clone(),
         cut_off_bytes: args.feed.cut_off,
         cut_encrypted: args.feed.cut_encrypted,

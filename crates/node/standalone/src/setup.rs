@@ -49,7 +49,7 @@ pub async fn setup(args: SetupArgs) -> anyhow::Result<ExitCode> {
     if args.undo {
         apply(&plan.changes).await?;
         print(&format!(
-            "Undone. The captures, records and keys stay in {}.",
+            "Undone. The captures, records and keys stay in {}. Move that directory away, or status reports a stopped sensor.",
             paths.output.display()
         ));
         return Ok(ExitCode::SUCCESS);

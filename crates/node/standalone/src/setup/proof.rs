@@ -57,8 +57,9 @@ impl TestRule {
             added_at: Timestamp::now(),
         };
         let rule = format!(
-            "alert ip any any -> any any (msg:\"Trawl test alert\"; dsize:>0; \
-             threshold:type limit,track by_rule,count 1,seconds 60; priority:3; sid:{SID};)\n"
+            "alert ip any any -> any any (msg:\"{}\"; dsize:>0; \
+             threshold:type limit,track by_rule,count 1,seconds 60; priority:3; sid:{SID};)\n",
+            new.message()
         );
         let write = || {
             rustix::process::umask(rustix::fs::Mode::WGRP | rustix::fs::Mode::WOTH);
@@ -72,6 +73,12 @@ impl TestRule {
         };
         write().with_context(|| format!("cannot write {}", new.file.display()))?;
         Ok(new)
+    }
+
+    /// Suricata starts with its last good rules, which may have the rule of an earlier test. An alert of that rule would not
+    /// prove that the new rules are loaded.
+    fn message(&self) -> String {
+        format!("Trawl test alert of {:.0}", self.added_at)
     }
 
     /// Returns the verified file, or `None` if the link is silent.
@@ -111,8 +118,7 @@ impl TestRule {
     /// The ID of a test alert whose packets are in the archive.
     async fn archived_alert(&self, output: &Path) -> anyhow::Result<Option<String>> {
         let listing = export(output, &["--list", "--since", &self.added_at.to_string()]).await?;
-        let is_test =
-            |line: &&str| line.contains(&format!("rule {SID} ")) && !line.ends_with("(packets missing)");
+        let is_test = |line: &&str| line.contains(&self.message()) && !line.ends_with("(packets missing)");
         Ok(listing
             .lines()
             .rfind(is_test)
