@@ -5,7 +5,7 @@ budget=50 whole_budget=1200
 needs='root go'
 packages='@base @build @node @lint'
 libraries='demo-tests'
-inputs='bin:trawl-captured bin:trawl-standalone example:view @included deploy/components/monitoring deploy/samples dev/analyzers dev/demo .ci dev/test
+inputs='bin:trawl-captured bin:trawl-standalone bin:trawlctl @included deploy/components/monitoring deploy/samples dev/analyzers dev/demo .ci dev/test
   dev/tests/rules.sh dev/tests/runner.sh dev/tests/shared-tree.sh'
 
 area_dev() {

@@ -3,5 +3,5 @@
 
 # demo [cluster | embedded]: with the programs that the tests have compiled.
 demo() {
-  cargo build --workspace --bins --example view && dev/demo "$@" --binaries "$(target_directory)/debug"
+  cargo build --workspace --bins && dev/demo "$@" --binaries "$(target_directory)/debug"
 }

@@ -1,11 +1,6 @@
 # `dev/demo` with the programs of the flake, and without apt.
 { pkgs, trawl }:
 let
-  view = pkgs.writeShellScript "view" ''exec ${trawl}/bin/trawlctl capture "$1" "$2" --manifest-key "$3"'';
-  binaries = pkgs.runCommand "trawl-demo-binaries" { } ''
-    install -D ${view} $out/examples/view
-    ln -s ${trawl}/bin/* $out/
-  '';
   checkout = pkgs.runCommand "trawl-demo-files" { } ''
     mkdir -p $out/deploy
     cp -r ${../.} $out/dev
@@ -23,6 +18,7 @@ let
     pkgs.gawk
     pkgs.gnugrep
     pkgs.gnused
+    pkgs.gnutar
     pkgs.iproute2
     pkgs.jq
     pkgs.procps
@@ -44,5 +40,5 @@ pkgs.writeShellScript "trawl-demo" ''
       # dev/demo would advise running itself, without these programs.
       [ "$EUID" = 0 ] || { echo "demo: must run as root, because it makes network namespaces (try 'sudo $0')" >&2; exit 1; } ;;
   esac
-  exec bash ${checkout}/dev/demo --binaries ${binaries} "$@"
+  exec bash ${checkout}/dev/demo --binaries ${trawl}/bin "$@"
 ''
