@@ -37,6 +37,14 @@ impl Machine {
         text
     }
 
+    fn wait_for_trawlctl(&self, arguments: &str, words: &str) -> String {
+        blocking::until(
+            words,
+            || self.run_trawlctl(arguments).1,
+            |text| text.contains(words),
+        )
+    }
+
     /// Logs an alert on the flow of `raise_alert(1)`, with these fields replaced.
     fn log(&self, fields: &Value) {
         let mut line = json!({
@@ -46,6 +54,17 @@ impl Machine {
         json_patch::merge(&mut line, fields);
         let mut log = File::options().append(true).open(self.path("eve.json")).unwrap();
         log.write_all(format!("{line}\n").as_bytes()).unwrap();
+    }
+
+    fn connect(&self) -> UnixStream {
+        UnixStream::connect(self.path(NEAR).join("trawlctl.sock")).unwrap()
+    }
+
+    fn ask(&self, request: &str) -> String {
+        let (mut stream, mut answer) = (self.connect(), String::new());
+        writeln!(stream, "{request}").unwrap();
+        BufReader::new(stream).read_line(&mut answer).unwrap();
+        answer
     }
 
     fn numbers_in(&self, file: &str) -> Vec<u64> {
@@ -108,6 +127,13 @@ fn captures_are_listed_created_downloaded_and_deleted() {
     );
     machine.trawlctl("capture legal-hold past --lift", 2, "needs a cluster");
 
+    let keep = |spec| {
+        machine.ask(&json!({"request": "patchJob", "name": "past", "patch": {"spec": spec}}).to_string())
+    };
+    assert!(keep(json!({"filter": "tcp"})).contains("is immutable"));
+    keep(json!({"retention": "2d"}));
+    machine.trawlctl("capture describe past -o json", 0, r#""retention": "2d""#);
+
     machine.trawlctl("capture delete past --yes --wait", 0, "removed");
     assert!(!machine.path(NEAR).join("past.pcapng").exists());
     fs::write(machine.path(NEAR).join(format!("{name}.pcapng")), "damaged").unwrap();
@@ -121,6 +147,7 @@ fn captures_are_listed_created_downloaded_and_deleted() {
 
     running.terminate();
     machine.trawlctl("capture list", 1, "is not running");
+    machine.trawlctl(&create, 1, "is not running");
     machine.trawlctl("doctor", 1, "is not running");
 }
 
@@ -156,8 +183,7 @@ fn mute_hides_alerts_and_survives_a_restart() {
 fn bad_requests_are_refused_and_stop_nothing() {
     let machine = Machine::new();
     let _running = machine.start(&mut machine.with_own_daemon());
-    let connect = || UnixStream::connect(machine.path(NEAR).join("trawlctl.sock")).unwrap();
-    let _silent = connect();
+    let _silent = machine.connect();
     let file = json!({"request": "file", "name": "../.state/source", "part": "capture", "partial": true});
     let mute = json!({"op": "add", "path": "/spec/analyzers/suricata/mutes", "value": [{"ruleID": 1, "network": "any\n"}]});
     for (request, words) in [
@@ -176,9 +202,7 @@ fn bad_requests_are_refused_and_stop_nothing() {
         ),
         (file.to_string(), "there is no capture"),
     ] {
-        let (mut stream, mut answer) = (connect(), String::new());
-        writeln!(stream, "{request}").unwrap();
-        BufReader::new(stream).read_line(&mut answer).unwrap();
+        let answer = machine.ask(&request);
         assert!(answer.contains(words), "{answer}");
     }
     machine.trawlctl("tap list", 0, NEAR);
@@ -217,5 +241,50 @@ fn group_of_the_directory_grants_access() {
         let (code, text) = as_member_of(OTHERS, arguments);
         assert!(code == 1 && text.contains("not in the group nogroup"), "{text}");
     }
-    drop(running);
+    let finds_alert = || as_member_of(ANALYSTS, "alerts").1.contains("10.9.0.1:1 ");
+    blocking::until_true("the alert", finds_alert);
+    running.terminate();
+    assert!(finds_alert());
+}
+
+#[test]
+fn alert_leads_to_a_verified_handover() {
+    let machine = Machine::new();
+    let policy = fs::read_to_string(machine.path("policy.yaml")).unwrap();
+    fs::write(machine.path("policy.yaml"), policy + "  createJobs: false\n").unwrap();
+    let running = machine.start(&mut machine.with_own_daemon());
+    machine.raise_alert(1);
+    let listed = machine.wait_for_trawlctl("alerts", " partial ");
+    let row = listed.lines().find(|line| line.contains(" partial ")).unwrap();
+    let id = row.split_whitespace().find(|word| word.len() == 32).unwrap();
+    machine.trawlctl(&format!("timeline {id}"), 0, id);
+    machine.wait_for_trawlctl(&format!("search --id {id}"), "on-severe-alert");
+    machine.trawlctl(&format!("capture follow {id}"), 0, "10.9.0.1:1");
+    machine.trawlctl(
+        &format!("capture create --for {id} --download flow.pcapng"),
+        0,
+        "signature verified",
+    );
+    assert_eq!(machine.numbers_in("flow.pcapng"), Vec::from_iter(0..10));
+    machine.trawlctl(
+        &format!("capture handover {id} -o incident.tar"),
+        0,
+        "incident.tar: written",
+    );
+    let key = fs::read_to_string(machine.path(NEAR).join("public-key")).unwrap();
+    machine.trawlctl(
+        &format!("capture verify incident.tar --manifest-key={key}"),
+        0,
+        "",
+    );
+
+    running.terminate();
+    let listed = machine.trawlctl("alerts", 0, id);
+    assert!(listed.contains("is not running"), "{listed}");
+    machine.trawlctl(
+        &format!("capture handover {id} -o again.tar"),
+        1,
+        "is not running",
+    );
+    assert!(!machine.path("again.tar").exists());
 }

@@ -342,14 +342,19 @@ async fn only_node(client: &Client, namespace: &str, name: &str) -> Result<Strin
         Failure::new(format!("--tap: there is no tap \"{name}\" {}", place(namespace)))
             .hint(format!("list them: {} tap list", program(namespace)))
     })?;
+    let problem = trawl_coverage::of_tap(&found, Timestamp::now())
+        .into_iter()
+        .next();
+    let problem = problem.filter(|_| crate::connect::local::is_local(&found));
     let targets = found.status.map(|status| status.targets).unwrap_or_default();
     let targets = reporting(targets, Timestamp::now());
     match targets.as_slice() {
         [target] => Ok(target.node_name.clone()),
-        [] => Err(
-            Failure::usage(format!("--node is needed: tap \"{name}\" reports no node yet"))
+        [] => Err(match problem {
+            Some(problem) => Failure::new(format!("no capture was created: {}", problem.message)),
+            None => Failure::usage(format!("--node is needed: tap \"{name}\" reports no node yet"))
                 .hint("give --node NAME, or wait until trawlctl tap list shows the tap with a target"),
-        ),
+        }),
         many => {
             let nodes: Vec<&str> = many.iter().map(|target| target.node_name.as_str()).collect();
             Err(Failure::usage(format!(

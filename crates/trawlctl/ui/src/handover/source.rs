@@ -63,7 +63,9 @@ impl CaptureRequest<'_> {
                 "handover"
             };
             let name = cut::job_name(prefix, self.id, self.nonce);
-            let warnings = cut::submit(client.clone(), namespace, plan, &name).await?;
+            // The plan says how far the history reaches.
+            let submitted = cut::submit(client.clone(), namespace, plan, &name);
+            let warnings = trawl_client::warnings::without("spec.preTrigger", submitted).await?;
             Ok((stored_job(client, namespace, &name, show).await?, Some(warnings)))
         };
         // What a capture has is known only once it has ended.

@@ -10,14 +10,14 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::UnixStream;
-use trawl_api::NetworkTap;
-use trawl_coverage::Kind;
+use trawl_api::{ConditionType, NetworkTap, Reason, TapPhase};
 use trawl_local::{Answer, NAMESPACE, Refusal, Reply, Request, SOCKET, TAP_FILE};
 
 use super::Local;
 
 /// Shorter than the time that searches and pages wait for a list.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(8);
+const NOT_RUNNING: &str = "is not running; start trawl-standalone";
 const MAX_ANSWER_BYTES: u64 = 64 << 20;
 
 #[derive(Debug)]
@@ -27,7 +27,9 @@ pub struct Sensor {
 
 impl Sensor {
     pub fn new(output: PathBuf) -> Self {
-        Self { output }
+        Self {
+            output: std::path::absolute(&output).unwrap_or(output),
+        }
     }
 
     pub fn output(&self) -> &Path {
@@ -44,15 +46,13 @@ impl Sensor {
         let problem = match exchange.unwrap_or_else(|_| Err(ErrorKind::TimedOut.into())) {
             Ok((answer, rest)) => return answer.map(|reply| (reply, rest)),
             Err(error) => match error.kind() {
-                ErrorKind::NotFound | ErrorKind::ConnectionRefused => {
-                    "is not running; start trawl-standalone".into()
-                }
+                ErrorKind::NotFound | ErrorKind::ConnectionRefused => NOT_RUNNING.into(),
                 ErrorKind::TimedOut => format!("has not answered within {ANSWER_TIMEOUT:?}; read its log"),
                 ErrorKind::PermissionDenied => format!("denies access to {SOCKET}; run this with sudo"),
                 _ => format!("gives no valid answer: {error}"),
             },
         };
-        let message = format!("the sensor of {} {problem}", self.output.display());
+        let message = format!("the sensor in {} {problem}", self.output.display());
         Err(Refusal::new(Refusal::UNAVAILABLE, message))
     }
 
@@ -96,21 +96,19 @@ impl Sensor {
             .metadata()
             .and_then(|file| file.modified());
         let since = renewed.ok().and_then(|time| jiff::Timestamp::try_from(time).ok());
-        let source = &tap["spec"][if tap["spec"]["type"] == "NodeInterface" {
-            "nodeInterface"
-        } else {
-            "mirrorInterface"
-        }];
-        let target = json!({
-            "nodeName": source["nodeSelector"]["matchLabels"]["kubernetes.io/hostname"].as_str().unwrap_or("localhost"),
-            "interface": source["interface"].as_str().unwrap_or_default(),
-            "reporterInstance": "", "heartbeatTime": jiff::Timestamp::now(), "packetsObserved": 0,
-            "duplication": "Unknown", "rejectedRecords": 0, "analyzers": [],
-            "problems": [{"kind": Kind::NoReport.as_str(), "message": problem, "since": since.unwrap_or_default()}],
+        let condition = json!({
+            "type": ConditionType::WorkloadReady.as_str(), "status": "False", "reason": Reason::WorkloadUnavailable.as_str(),
+            "message": problem, "lastTransitionTime": since.unwrap_or_default(),
         });
+        // A sensor that does not answer in time may still watch.
+        let phase = if problem.ends_with(NOT_RUNNING) {
+            TapPhase::Error
+        } else {
+            TapPhase::Pending
+        };
         tap["status"] = json!({
-            "observedGeneration": tap["metadata"]["generation"], "phase": "Degraded", "matchedTargets": 1,
-            "readyTargets": 0, "targets": [target],
+            "observedGeneration": tap["metadata"]["generation"], "phase": phase, "matchedTargets": 1,
+            "readyTargets": 0, "conditions": [condition],
         });
         tap
     }
