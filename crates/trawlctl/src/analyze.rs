@@ -1,6 +1,7 @@
 //! `trawlctl capture analyze`: runs a local Suricata over a capture and lists the alerts.
 
 mod alerts;
+mod analyzer;
 mod findings;
 mod messages;
 mod networks;
@@ -10,10 +11,11 @@ mod rules;
 mod settings;
 mod suricata;
 
-use self::findings::Analysis;
-use self::networks::Networks;
-use self::settings::Settings;
-use self::suricata::{Interrupts, Suricata};
+pub use self::alerts::AlertTotals;
+pub use self::analyzer::Analyzer;
+pub use self::findings::{Analysis, first_lines};
+pub use self::packets::convert;
+pub use self::suricata::{Interrupts, Suricata};
 use crate::source::{Source, no_temporary_file, unreadable};
 use trawl_client::cli::{AnalyzeArgs, ClusterArgs};
 use trawl_client::search::describe::visible;
@@ -23,15 +25,15 @@ use trawl_client::{Failure, output};
 pub async fn analyze(cluster_args: &ClusterArgs, args: &AnalyzeArgs) -> Result<(), Failure> {
     args.tunnel_ports.configure();
     // Before the download, which is slow and is recorded in the ledger.
-    let suricata = Suricata::find(&args.suricata)?;
-    let machine = args.rules.is_empty().then(|| suricata.configuration());
-    let rules = match &machine {
-        Some(machine) => {
-            rules::load(&machine.rule_files()?).map_err(|failure| failure.hint(suricata::RULES_HINT))?
-        }
-        None => rules::load(&args.rules)?,
-    };
-    let site = args.config.as_deref().map(settings::read_site).transpose()?;
+    let suricata = Suricata::find(args.suricata.program.as_deref())?;
+    let analyzer = Analyzer::new(suricata, cluster_args, &args.suricata, args.config.as_deref())?;
+    let Analyzer {
+        suricata,
+        rules,
+        missing_rules,
+        ..
+    } = &analyzer;
+    missing_rules.clone().map_or(Ok(()), Err)?;
 
     let source = Source::open(cluster_args, &args.capture, &args.gateway, args.partial).await?;
     let (mut origin, (mut caveats, head)) = (origin::of(&source), source.read_caveats()?);
@@ -39,11 +41,11 @@ pub async fn analyze(cluster_args: &ClusterArgs, args: &AnalyzeArgs) -> Result<(
         let warning = format!("the home networks of the tap are unknown: {failure}; give --home-net");
         caveats
             .warnings
-            .extend(args.home_net.is_empty().then_some(warning));
+            .extend(args.suricata.home_net.is_empty().then_some(warning));
         None
     });
-    let networks = Networks::choose(args, tap_networks, site.as_deref(), machine.as_ref());
-    let (pcap, summary) = packets::convert(
+    let networks = analyzer.networks(tap_networks);
+    let (pcap, summary) = convert(
         &source.name,
         std::io::Read::chain(&head[..], source.content),
         &networks,
@@ -51,12 +53,7 @@ pub async fn analyze(cluster_args: &ClusterArgs, args: &AnalyzeArgs) -> Result<(
 
     // Until here no temporary file has a name, so a signal may simply end the process.
     let mut interrupts = Interrupts::listen()?;
-    let settings = Settings {
-        rules: &rules,
-        networks: &networks,
-        machine: machine.as_ref(),
-        site: site.as_deref(),
-    };
+    let settings = analyzer.settings(&networks, false);
     let run = suricata.run(&settings, pcap, &mut interrupts).await?;
 
     let is_json = args.output.is_some();
@@ -72,7 +69,8 @@ pub async fn analyze(cluster_args: &ClusterArgs, args: &AnalyzeArgs) -> Result<(
     let analysis = Analysis {
         name: &source.name,
         version: &suricata.version,
-        rules: &rules,
+        config_flag: "--config",
+        rules,
         networks: &networks,
         packets: &summary,
         messages: &run.messages,
@@ -93,9 +91,4 @@ pub async fn analyze(cluster_args: &ClusterArgs, args: &AnalyzeArgs) -> Result<(
             Failure::new("the analysis is incomplete, so alerts may be missing").hint(problems.join("\n")),
         ),
     }
-}
-
-/// `1 rule`, `2 rules`.
-fn counted(count: u64, noun: &str) -> String {
-    format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
 }

@@ -7,16 +7,23 @@ use std::time::Duration;
 
 use trawl_client::cli::{ClusterArgs, FlowSide, FollowArgs};
 use trawl_client::search::describe::visible;
+use trawl_client::search::files::{Files, Packets};
+use trawl_client::search::packets::Presence;
 use trawl_client::{Failure, capture, output, resource};
-use trawl_transcript::{Error, Extract, FlowPattern, Format, Selection, Side, Transcript, write_text};
+use trawl_search::filter::Id;
+use trawl_transcript::{
+    Capture, Error, Extract, FlowPattern, Format, Selection, Side, Transcript, write_text,
+};
+use trawl_ui::TranscriptQuery;
 
+use crate::import;
 use crate::source::{Source, no_temporary_file};
 
 /// A download needs only the gateway, so an unreachable API server must not stop the transcript.
 const JOB_TIMEOUT: Duration = Duration::from_secs(5);
 
 pub async fn run(cluster_args: &ClusterArgs, args: &FollowArgs) -> Result<(), Failure> {
-    args.tunnel_ports.configure();
+    args.file.tunnel_ports.configure();
     let flow = args.flow.as_deref().map(str::parse).transpose();
     let mut selection = Selection {
         flow: flow.map_err(|error| Failure::usage(format!("--flow: {error}")))?,
@@ -36,6 +43,15 @@ pub async fn run(cluster_args: &ClusterArgs, args: &FollowArgs) -> Result<(), Fa
         );
     }
     let id = args.capture.to_str().and_then(|text| text.parse().ok());
+    if args.file.path.is_some() && id.is_none() {
+        return Err(
+            Failure::usage("--file needs the ID of a record").hint("trawlctl search --file lists the IDs")
+        );
+    }
+    if let Some((files, id)) = import::of_flags(cluster_args, &args.file).await?.zip(id) {
+        let packets = select_record(&files, id, &mut selection).await?;
+        return print(&files.name(), &packets, &selection, extract, args);
+    }
     let source = match id.filter(|_| !args.capture.is_file()) {
         Some(id) => {
             let (source, flow) = Source::of_record(cluster_args, id, &args.gateway).await?;
@@ -59,7 +75,40 @@ pub async fn run(cluster_args: &ClusterArgs, args: &FollowArgs) -> Result<(), Fa
     let (caveats, head) = source.read_caveats()?;
     caveats.lines().for_each(|line| eprintln!("{}", visible(&line)));
     let file = seekable(&head, source.content).map_err(no_temporary_file)?;
-    let transcript = Transcript::find(&file, &selection).map_err(|error| failure(&name, &error))?;
+    print(&name, &file, &selection, extract, args)
+}
+
+/// Completes `selection` with the flow of a record, and returns the packets that have this flow.
+async fn select_record(files: &Files, id: Id, selection: &mut Selection) -> Result<Packets, Failure> {
+    let context = files.search(async |client| client.context(id).await).await?;
+    let record = context.ok_or_else(|| files.unknown_id(id))?.observation;
+    let query =
+        TranscriptQuery::of_record("", &record).ok_or_else(|| Failure::new("the record names no flow"))?;
+    let stored = files.judge(&record);
+    if stored.presence == Presence::NotKept {
+        return Err(Failure::new(format!(
+            "there is no transcript, because {}",
+            stored.reason
+        )));
+    }
+    let own = query.selection()?;
+    (selection.flow, selection.event) = (selection.flow.or(own.flow), own.event);
+    if selection.vlans.is_empty() {
+        selection.vlans = own.vlans;
+    }
+    let (packets, left_out) = files.packets_around(query.time);
+    output::warn(files.warnings().into_iter().chain(left_out));
+    Ok(packets)
+}
+
+fn print(
+    name: &str,
+    file: &dyn Capture,
+    selection: &Selection,
+    extract: Option<Extract>,
+    args: &FollowArgs,
+) -> Result<(), Failure> {
+    let transcript = Transcript::find(file, selection).map_err(|error| failure(name, &error))?;
     warn(&transcript.warnings);
     if transcript.connections > 1 && args.connection.is_none() {
         let Transcript {
@@ -77,18 +126,18 @@ pub async fn run(cluster_args: &ClusterArgs, args: &FollowArgs) -> Result<(), Fa
         result: Ok(()),
     };
     let problems = match extract {
-        Some(wanted) => transcript.extract(&file, wanted, &mut |bytes| out.write(bytes)),
+        Some(wanted) => transcript.extract(file, wanted, &mut |bytes| out.write(bytes)),
         None => {
             let format = Format {
                 is_hex: args.hex,
                 decodes_http: !args.as_sent,
             };
-            let written = write_text(&transcript, &file, format, &mut |text| out.write(text.as_bytes()));
+            let written = write_text(&transcript, file, format, &mut |text| out.write(text.as_bytes()));
             written.map(|()| Vec::new())
         }
     };
     out.finish()?;
-    let mut problems = problems.map_err(|error| failure(&name, &error))?;
+    let mut problems = problems.map_err(|error| failure(name, &error))?;
     problems.extend(transcript.damage.map(|damage| format!("{name}: {damage}")));
     match problems.is_empty() {
         true => Ok(()),

@@ -11,6 +11,7 @@ pub mod cli;
 mod filter;
 mod follow;
 mod generate;
+mod import;
 mod keys;
 #[doc(hidden)]
 pub mod source;
@@ -56,9 +57,18 @@ async fn run(cli: Cli) -> Result<(), Failure> {
         trawl_client::connect::require_cluster(cluster_args, command, instead)?;
     }
     match cli.command {
-        Command::Alerts(args) => search::command::alerts(cluster_args, &args).await,
-        Command::Search(args) => search::command::search(cluster_args, &args).await,
-        Command::Timeline(args) => search::command::timeline(cluster_args, &args).await,
+        Command::Alerts(args) => {
+            let files = import::of_flags(cluster_args, &args.file).await?;
+            search::command::alerts(cluster_args, &args, files.as_ref()).await
+        }
+        Command::Search(args) => {
+            let files = import::of_flags(cluster_args, &args.file).await?;
+            search::command::search(cluster_args, &args, files.as_ref()).await
+        }
+        Command::Timeline(args) => {
+            let files = import::of_flags(cluster_args, &args.file).await?;
+            search::command::timeline(cluster_args, &args, files.as_ref()).await
+        }
         Command::Capture(command) => match command {
             CaptureCommand::Create(args) => capture::create(cluster_args, *args).await,
             CaptureCommand::List(args) => capture::list(cluster_args, &args).await,
@@ -96,7 +106,7 @@ async fn run(cli: Cli) -> Result<(), Failure> {
             MirrorCommand::Check { files } => mirror::check::run(cluster_args, &files).await,
         },
         Command::Connect(args) => login::run(cluster_args, &args).await,
-        Command::Ui(args) => trawl_ui::run(cluster_args, *args).await,
+        Command::Ui(args) => import::ui(cluster_args, *args).await,
         Command::Doctor(args) => doctor::run(cluster_args, &args).await,
         Command::Backup(args) => backup::run(cluster_args, &args).await,
         Command::Restore(args) => restore::run(cluster_args, &args).await,

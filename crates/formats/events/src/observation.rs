@@ -89,6 +89,8 @@ pub enum SourceKind {
     Suricata,
     Zeek,
     Hubble,
+    // trawlctl itself, which lists the connections of a capture where Suricata is not installed.
+    Trawl,
 }
 
 object! {

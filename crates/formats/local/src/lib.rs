@@ -20,6 +20,10 @@ pub const RECORDS: &str = "records";
 pub const SOCKET: &str = "trawlctl.sock";
 /// In an output directory: the NetworkTap of the last start, without a status. It describes a sensor that is stopped.
 pub const TAP_FILE: &str = "tap.json";
+/// In an output directory: all rules that the sensor's own Suricata runs.
+pub const RULES: &str = "suricata.rules";
+/// Beside [`RULES`]: the home networks, one on each line. None stands for the default.
+pub const HOME_NETWORKS: &str = "home-networks";
 
 pub const MAX_REQUEST_BYTES: u64 = 1 << 20;
 /// Most names in one [`Request::Jobs`].

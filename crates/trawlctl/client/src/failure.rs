@@ -20,6 +20,8 @@ enum Cause {
     MissingRole,
     /// The gateway has answered 404.
     NotFound,
+    /// The records on this machine cannot be read.
+    UnreadableRecords,
     /// Files were saved as requested, and nothing vouches for them.
     Unverified,
     /// With the name of the input.
@@ -79,6 +81,17 @@ impl Failure {
 
     pub(crate) fn is_not_found(&self) -> bool {
         self.cause == Some(Cause::NotFound)
+    }
+
+    pub(crate) fn unreadable_records(self) -> Self {
+        Self {
+            cause: Some(Cause::UnreadableRecords),
+            ..self
+        }
+    }
+
+    pub(crate) fn is_unreadable_records(&self) -> bool {
+        self.cause == Some(Cause::UnreadableRecords)
     }
 
     /// The end of a command that has saved unverified files.

@@ -1,11 +1,15 @@
 //! Progress of long work: a bar on a terminal, plain lines elsewhere. Always on standard error.
 
-use std::io::IsTerminal;
+use std::io::{self, IsTerminal, Read};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use indicatif::{ProgressBar, ProgressStyle};
 
 use trawl_view::table::bytes;
+
+/// Shorter work gets no plain lines about its progress.
+const LONG_BYTES: u64 = 64 << 20;
 
 /// Shows how many bytes are done.
 pub struct Progress {
@@ -18,7 +22,7 @@ pub struct Progress {
 
 impl Progress {
     pub fn bytes(what: &'static str) -> Self {
-        let bar = std::io::stderr().is_terminal().then(ProgressBar::no_length);
+        let bar = io::stderr().is_terminal().then(ProgressBar::no_length);
         if let Some(bar) = &bar {
             bar.set_message(what);
         }
@@ -74,7 +78,7 @@ impl Progress {
             return;
         }
         let total = self.total.load(Ordering::Relaxed);
-        let tenth = if total >= 64 << 20 {
+        let tenth = if total >= LONG_BYTES {
             position.saturating_mul(10) / total
         } else {
             0
@@ -104,6 +108,54 @@ impl Drop for Progress {
     fn drop(&mut self) {
         // The failure is printed on a line of its own.
         self.finish();
+    }
+}
+
+/// The progress of work that reads several streams. Short work is silent, except on a terminal.
+#[derive(Clone)]
+pub struct Meter {
+    progress: Arc<Progress>,
+    done: Arc<AtomicU64>,
+}
+
+struct Metered<R>(R, Meter);
+
+impl Meter {
+    pub fn new(what: &'static str, total: u64) -> Self {
+        if total == 0 || total < LONG_BYTES && !io::stderr().is_terminal() {
+            return Self::hidden();
+        }
+        let progress = Progress::bytes(what);
+        progress.start(0, Some(total));
+        Self {
+            progress: progress.into(),
+            done: Arc::default(),
+        }
+    }
+
+    pub fn hidden() -> Self {
+        Self {
+            progress: Progress::hidden().into(),
+            done: Arc::default(),
+        }
+    }
+
+    /// Counts what is read from `stream`.
+    pub fn count<R: Read>(&self, stream: R) -> impl Read + use<R> {
+        Metered(stream, self.clone())
+    }
+
+    pub fn set_position(&self, position: u64) {
+        self.progress.set_position(position);
+    }
+}
+
+impl<R: Read> Read for Metered<R> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        let Self(stream, meter) = self;
+        let count = stream.read(buffer)?;
+        meter.set_position(meter.done.fetch_add(count as u64, Ordering::Relaxed) + count as u64);
+        Ok(count)
     }
 }
 

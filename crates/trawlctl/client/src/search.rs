@@ -5,6 +5,7 @@ pub mod command;
 pub mod completeness;
 pub mod describe;
 pub mod fields;
+pub mod files;
 mod follow;
 mod local;
 pub mod packets;

@@ -9,6 +9,23 @@ use trawl_decompress::Decompressor;
 /// Readers skip longer lines.
 pub const MAX_LINE_BYTES: u64 = 1 << 20;
 
+/// What [`read_line`] has found.
+pub enum Line {
+    Whole,
+    /// It has [`MAX_LINE_BYTES`] or more, and was skipped.
+    TooLong,
+}
+
+/// Replaces `line` with the next line and its line end. `None` at the end of the text.
+pub fn read_line(text: &mut impl BufRead, line: &mut Vec<u8>) -> io::Result<Option<Line>> {
+    line.clear();
+    match text.take(MAX_LINE_BYTES).read_until(b'\n', line)? as u64 {
+        0 => Ok(None),
+        MAX_LINE_BYTES if !line.ends_with(b"\n") => text.skip_until(b'\n').map(|_| Some(Line::TooLong)),
+        _ => Ok(Some(Line::Whole)),
+    }
+}
+
 /// Streams the text of `file`, in constant memory.
 pub fn open(file: impl Read) -> io::Result<impl BufRead> {
     let (mut bytes, mut head) = (Decompressor::new(file)?, Vec::new());
@@ -30,5 +47,5 @@ pub fn open(file: impl Read) -> io::Result<impl BufRead> {
         .utf8_passthru(true)
         .strip_bom(true)
         .build(io::Cursor::new(head).chain(bytes));
-    Ok(BufReader::new(text))
+    Ok(BufReader::with_capacity(64 << 10, text))
 }

@@ -8,7 +8,9 @@ use jiff::Timestamp;
 use serde_json::Value;
 use trawl_events::details::Details;
 use trawl_events::values::{Port, Protocol};
-use trawl_events::{AddresslessAlert, Format, Normalized, Normalizer, Observation, Origin, Statistics};
+use trawl_events::{
+    AddresslessAlert, Format, Normalized, Normalizer, Observation, Origin, Rejection, Statistics,
+};
 use trawl_inspection::gaps::Gaps;
 use trawl_view::flow::FlowKey;
 use trawl_view::table::{self, or_dash};
@@ -48,6 +50,24 @@ impl AlertTotals {
     pub fn counter(&self, path: &str) -> Option<u64> {
         self.counters.pointer(path)?.as_u64()
     }
+
+    /// Notes what a line of eve.json says about the analysis, and marks an alert that follows a gap.
+    pub fn add(&mut self, line: &[u8], result: &mut Result<Normalized, Rejection>, gaps: &Gaps) {
+        let record = || serde_json::from_slice::<Value>(line).unwrap_or_default();
+        match result {
+            Ok(Normalized::Observation(found)) => match &found.details {
+                Details::Weird(anomaly) if DECOMPRESSION_LIMITS.contains(&anomaly.name.as_str()) => {
+                    self.partly_decompressed
+                        .insert(record()["flow_id"].as_u64().unwrap_or(0));
+                }
+                _ => mark_gap(found, gaps),
+            },
+            Ok(Normalized::Statistics(statistics)) => {
+                (self.statistics, self.counters) = (*statistics, record()["stats"].take());
+            }
+            _ => {}
+        }
+    }
 }
 
 pub fn list(eve: File, origin: Origin, gaps: &Gaps, is_json: bool) -> Result<AlertTotals, Failure> {
@@ -56,21 +76,10 @@ pub fn list(eve: File, origin: Origin, gaps: &Gaps, is_json: bool) -> Result<Ale
     let now = Timestamp::now();
     for line in BufReader::new(eve).split(b'\n') {
         let line = line.map_err(|error| Failure::new(format!("cannot read Suricata's alerts: {error}")))?;
-        let mut record = serde_json::from_slice::<Value>(&line).unwrap_or_default();
-        if record["event_type"] == "anomaly" {
-            if DECOMPRESSION_LIMITS
-                .iter()
-                .any(|name| record["anomaly"]["event"] == *name)
-            {
-                totals
-                    .partly_decompressed
-                    .insert(record["flow_id"].as_u64().unwrap_or(0));
-            }
-            continue;
-        }
-        match normalizer.normalize(&mut Format::Eve, &line, now) {
-            Ok(Normalized::Observation(mut alert)) => {
-                mark_gap(&mut alert, gaps);
+        let mut result = normalizer.normalize(&mut Format::Eve, &line, now);
+        totals.add(&line, &mut result, gaps);
+        match result {
+            Ok(Normalized::Observation(alert)) if !matches!(alert.details, Details::Weird(_)) => {
                 totals.alerts += 1;
                 if is_json {
                     output::line(&json_line(&alert))?;
@@ -80,12 +89,9 @@ pub fn list(eve: File, origin: Origin, gaps: &Gaps, is_json: bool) -> Result<Ale
                     totals.omitted += 1;
                 }
             }
-            Ok(Normalized::Statistics(statistics)) => {
-                (totals.statistics, totals.counters) = (statistics, record["stats"].take());
-            }
             Ok(_) => {}
             Err(rejection) => {
-                let alert = &record["alert"];
+                let alert = &serde_json::from_slice::<Value>(&line).unwrap_or_default()["alert"];
                 if let Some(rule) = alert["signature_id"].as_u64() {
                     let message = alert["signature"].as_str().unwrap_or_default();
                     totals.alerts += 1;

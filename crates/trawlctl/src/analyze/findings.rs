@@ -3,9 +3,9 @@
 use std::path::Path;
 
 use trawl_events::Blindness;
+use trawl_view::table::counted;
 
 use super::alerts::{AlertTotals, MAX_ROWS};
-use super::counted;
 use super::messages::{Messages, RejectedRule};
 use super::networks::Networks;
 use super::packets::PacketSummary;
@@ -17,6 +17,8 @@ const MAX_LINES: usize = 20;
 pub struct Analysis<'a> {
     pub name: &'a str,
     pub version: &'a str,
+    /// The flag that names a file of settings.
+    pub config_flag: &'a str,
     pub rules: &'a [RuleFile],
     pub networks: &'a Networks,
     pub packets: &'a PacketSummary,
@@ -38,15 +40,27 @@ impl Analysis<'_> {
             0 => "No alerts".into(),
             count => counted(count, "alert"),
         };
+        format!("{alerts}: {}", self.method())
+    }
+
+    /// Which rules ran over which packets.
+    pub fn method(&self) -> String {
         let share = |part: Option<u64>, all, noun| match part {
             Some(part) if part == all => counted(all, noun),
             Some(part) => format!("{part} of {}", counted(all, noun)),
             None => format!("an unknown number of {noun}s"),
         };
         format!(
-            "{alerts}: Suricata {} ran {} over {} of {}, with HOME_NET {}",
+            "Suricata {} ran {} over {} of {}, with HOME_NET {}",
             self.version,
-            share(self.totals.statistics.rules_loaded, self.rule_count(), "rule"),
+            share(
+                self.totals
+                    .statistics
+                    .rules_loaded
+                    .or(self.rules.is_empty().then_some(0)),
+                self.rule_count(),
+                "rule"
+            ),
             share(self.packets_read(), self.packets.packets, "packet"),
             self.name,
             self.networks.description,
@@ -55,9 +69,11 @@ impl Analysis<'_> {
 
     pub fn findings(&self) -> Findings {
         let mut findings = Findings::default();
-        self.check_rules(&mut findings);
+        if !self.rules.is_empty() {
+            self.check_rules(&mut findings);
+            self.check_networks(&mut findings.warnings);
+        }
         self.check_packets(&mut findings.problems);
-        self.check_networks(&mut findings.warnings);
         self.check_traffic(&mut findings.warnings);
         let quoted = |lines: &[String]| first_lines(lines.iter().map(|line| format!("Suricata: {line}")));
         findings.problems.extend(quoted(&self.messages.errors));
@@ -85,6 +101,12 @@ impl Analysis<'_> {
             read if read >= self.packets.written => Some(given),
             read => (self.packets.written == given && self.packets.wrong_checksums == 0).then_some(read),
         }
+    }
+
+    /// Whether Suricata has read all frames that it was given. A signal ends it early, with the exit code 0.
+    pub fn has_read_all(&self) -> bool {
+        self.frames_read()
+            .is_some_and(|read| read >= self.packets.written)
     }
 
     fn frames_read(&self) -> Option<u64> {
@@ -174,8 +196,9 @@ impl Analysis<'_> {
         ] {
             if let Some(count @ 1..) = count {
                 problems.push(format!(
-                    "Suricata reached {setting} {}; raise it with --config",
-                    counted(count, "time")
+                    "Suricata reached {setting} {}; raise it with {}",
+                    counted(count, "time"),
+                    self.config_flag
                 ));
             }
         }
@@ -242,7 +265,10 @@ impl Analysis<'_> {
             (
                 counter("/tcp/stream_depth_reached"),
                 "TCP stream",
-                "inspected only up to stream.reassembly.depth of --config",
+                &format!(
+                    "inspected only up to stream.reassembly.depth of {}",
+                    self.config_flag
+                ),
             ),
             (
                 Some(self.totals.partly_decompressed.len() as u64),
@@ -257,7 +283,7 @@ impl Analysis<'_> {
     }
 }
 
-fn first_lines(mut lines: impl Iterator<Item = String>) -> Vec<String> {
+pub fn first_lines(mut lines: impl Iterator<Item = String>) -> Vec<String> {
     let mut first: Vec<String> = lines.by_ref().take(MAX_LINES).collect();
     if let more @ 1.. = lines.count() {
         first.push(format!("and {more} more of this kind"));

@@ -9,7 +9,7 @@ use trawl_api::AnalyzerSelection;
 use trawl_text::parse_network;
 
 use super::suricata::Configuration;
-use trawl_client::cli::AnalyzeArgs;
+use trawl_client::cli::SuricataArgs;
 
 /// The address pairs that stand for a whole capture.
 const MAX_SAMPLES: usize = 2000;
@@ -22,6 +22,13 @@ pub struct TapNetworks {
 }
 
 impl TapNetworks {
+    pub fn with_home(home: Vec<IpNet>) -> Self {
+        Self {
+            home,
+            external: Vec::new(),
+        }
+    }
+
     pub fn of(analyzers: &AnalyzerSelection) -> Self {
         let parse = |texts: &Option<Vec<String>>| {
             texts
@@ -52,7 +59,7 @@ pub struct Networks {
 impl Networks {
     /// Flags come first, then the tap, then `--config`, then this machine's Suricata, then the default of a sensor.
     pub fn choose(
-        args: &AnalyzeArgs,
+        args: &SuricataArgs,
         tap: Option<TapNetworks>,
         site: Option<&str>,
         machine: Option<&Configuration>,

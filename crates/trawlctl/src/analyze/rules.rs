@@ -1,9 +1,11 @@
 //! Finds and counts the rules of an analysis, and repairs files that Suricata would misread without a word.
 
-use std::collections::HashSet;
+use std::collections::{BTreeSet, HashSet};
 use std::fs;
 use std::io::{self, Read};
 use std::path::{Component, Path, PathBuf};
+
+use sha2::{Digest, Sha256};
 
 use super::unreadable;
 use trawl_account::Account;
@@ -21,7 +23,9 @@ pub struct RuleFile {
     pub path: PathBuf,
     /// The text to load from the working directory, when Suricata cannot read the file itself.
     pub copy: Option<Vec<u8>>,
-    /// The datasets, scripts and lists of hashes to put beside that copy: the file, and its name in the rules.
+    /// The hash of the text.
+    pub digest: [u8; 32],
+    /// The datasets, scripts and lists of hashes, which a copy needs beside it: the file, and its name in the rules.
     pub companions: Vec<(PathBuf, PathBuf)>,
     pub rules: u64,
     /// The numbers of the lines with a rule that is not UTF-8. Suricata's JSON log drops the message that would name them.
@@ -92,7 +96,8 @@ fn read(number: usize, path: &Path) -> io::Result<RuleFile> {
     });
     Ok(RuleFile {
         name: path.display().to_string(),
-        companions: if own.is_none() { companions } else { Vec::new() },
+        digest: Sha256::digest(&stored).into(),
+        companions,
         copy: own.is_none().then_some(text.repaired),
         path: own.unwrap_or_else(|| format!("./{number}.rules").into()),
         rules: text.rules,
@@ -107,7 +112,7 @@ fn companions(path: &Path, text: &[u8]) -> Vec<(PathBuf, PathBuf)> {
     let text = String::from_utf8_lossy(text);
     let options = text.split([';', '(']).filter_map(|option| option.split_once(':'));
     let values = options.filter_map(|(keyword, value)| KEYWORDS.contains(&keyword.trim()).then_some(value));
-    let names = HashSet::<&str>::from_iter(values.flat_map(|value| value.split([' ', ',', '!'])));
+    let names = BTreeSet::<&str>::from_iter(values.flat_map(|value| value.split([' ', ',', '!'])));
     let is_below = |name: &&Path| {
         name.components()
             .all(|part| matches!(part, Component::Normal(_) | Component::CurDir))

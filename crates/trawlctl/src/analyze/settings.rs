@@ -32,10 +32,9 @@ app-layer.protocols.smtp.enabled: yes
 app-layer.protocols.smtp.mime: {decode-mime: yes, decode-base64: yes, decode-quoted-printable: yes}
 app-layer.protocols.smtp.inspected-tracker: {content-limit: 0, content-inspect-min-size: 32768, content-inspect-window: 4096}
 ";
-/// Read after `--config`. Alerts carry no packet, because eve.json has a name and so outlives a SIGKILL.
+/// Alerts carry no packet, because eve.json has a name and so outlives a SIGKILL.
 /// Suricata logs the anomalies of HTTP only beside a log of its requests.
-/// The limits on bodies are here because any other setting of libhtp in `--config` would restore them.
-const OVERRIDES: &str = "\
+const ALERT_LOG: &str = "\
 outputs:
   - eve-log:
       enabled: yes
@@ -43,6 +42,21 @@ outputs:
       community-id: true
       types: [{alert: {metadata: {rule: {raw: yes}}}}, stats, {anomaly: {types: {applayer: yes}}}]
   - eve-log: {enabled: yes, filename: /dev/null, types: [http]}
+";
+/// For searches. The packet of an alert gives the digest by which a transcript finds that packet.
+const PROTOCOL_LOGS: &str = "\
+outputs:
+  - eve-log:
+      enabled: yes
+      filename: eve.json
+      community-id: true
+      types: [{alert: {packet: yes, metadata: {rule: {raw: yes}}}}, stats, {anomaly: {types: {applayer: yes}}},
+        flow, dns, {http: {extended: yes}}, http2, {tls: {extended: yes, ja4: on}}, quic, ssh, smtp, ftp, smb, krb5, rdp, dhcp,
+        {files: {force-hash: [md5, sha1, sha256]}}]
+";
+/// Read after `--config`, with one of the two above.
+/// The limits on bodies are here because any other setting of libhtp in `--config` would restore them.
+const OVERRIDES: &str = "\
 stats: {enabled: yes, interval: 600}
 logging: {default-log-level: notice, outputs: [{console: {enabled: yes, type: json}}]}
 pcap-file: {checksum-checks: no}
@@ -53,8 +67,9 @@ app-layer.protocols.http.libhtp.default-config.compression-bomb-limit: 1gb
 app-layer.protocols.http.libhtp.default-config.decompression-time-limit: 1000000
 ";
 pub const EVE: &str = "eve.json";
-/// With one thread the alerts are the same in every run, and in the order of the packets.
-pub const ARGUMENTS: [&str; 12] = [
+/// With one thread the alerts are the same in every run, and in the order of the packets. Without random seeds, so are
+/// the IDs of flows, and thereby those of records.
+pub const ARGUMENTS: [&str; 13] = [
     "-c",
     "./suricata.yaml",
     "--include",
@@ -63,6 +78,7 @@ pub const ARGUMENTS: [&str; 12] = [
     ".",
     "--data-dir=.",
     "--runmode=single",
+    "--no-random",
     "-k",
     "none",
     "-r",
@@ -76,19 +92,39 @@ pub struct Settings<'a> {
     pub machine: Option<&'a Configuration>,
     /// The text of `--config`.
     pub site: Option<&'a str>,
+    /// Whether connections, lookups, requests and files are logged beside the alerts.
+    pub logs_protocols: bool,
 }
 
 impl Settings<'_> {
     /// Writes the files into Suricata's working directory.
     pub fn write(&self, directory: &Path) -> io::Result<()> {
         // First, so that none replaces a file of the settings.
-        for (file, name) in self.rules.iter().flat_map(|file| &file.companions) {
+        for (file, name) in self
+            .rules
+            .iter()
+            .filter(|file| file.copy.is_some())
+            .flat_map(|file| &file.companions)
+        {
             let copy = directory.join(name);
             copy.parent().map(fs::create_dir_all).transpose()?;
             fs::copy(file, copy)?;
         }
+        for (name, text) in self.files() {
+            fs::write(directory.join(name), text)?;
+        }
+        for file in self.rules {
+            if let Some(copy) = &file.copy {
+                fs::write(directory.join(&file.path), copy)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// The name and the text of each file of settings.
+    pub fn files(&self) -> [(&'static str, String); 7] {
         let variables = self.machine.map(Configuration::variables).unwrap_or_default();
-        for (name, text) in [
+        [
             ("suricata.yaml", settings::suricata(1, CAPS, [])),
             ("rule-files.yaml", format!("{YAML_HEADER}{DEFAULTS}{variables}")),
             (
@@ -100,20 +136,17 @@ impl Settings<'_> {
             ("classification.config", category::configuration()),
             ("reference.config", references::configuration()),
             ("threshold.config", String::new()),
-        ] {
-            fs::write(directory.join(name), text)?;
-        }
-        for file in self.rules {
-            if let Some(copy) = &file.copy {
-                fs::write(directory.join(&file.path), copy)?;
-            }
-        }
-        Ok(())
+        ]
     }
 
     fn overrides(&self) -> String {
         let paths = Vec::from_iter(self.rules.iter().map(|file| &file.path));
-        let mut text = format!("{YAML_HEADER}{OVERRIDES}rule-files: {}\n", json!(paths));
+        let outputs = if self.logs_protocols {
+            PROTOCOL_LOGS
+        } else {
+            ALERT_LOG
+        };
+        let mut text = format!("{YAML_HEADER}{outputs}{OVERRIDES}rule-files: {}\n", json!(paths));
         // Suricata looks there for the scripts and lists of hashes that rules name.
         let directory = paths
             .iter()

@@ -2,9 +2,10 @@
 
 use std::fs::{self, File, Permissions};
 use std::io::{self, ErrorKind, Read, Seek};
-use std::os::unix::fs::{PermissionsExt, fchown, lchown};
+use std::os::unix::fs::{MetadataExt, PermissionsExt, fchown, lchown};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
+use std::time::Duration;
 
 use rustix::fs::{Mode, OFlags};
 use serde_json::json;
@@ -15,11 +16,13 @@ use super::no_temporary_file;
 use super::settings::{ARGUMENTS, EVE, Settings};
 use trawl_account::Account;
 use trawl_client::Failure;
+use trawl_client::progress::Meter;
 use trawl_client::search::describe::visible;
 
 pub const RULES_HINT: &str = "give --rules FILE, or fetch rules for this machine with suricata-update";
 const INSTALL_HINT: &str = "install Suricata 7 or newer, or name it with --suricata PROGRAM";
 const MIN_VERSION: u32 = 7;
+const PROGRESS_INTERVAL: Duration = Duration::from_millis(200);
 
 pub struct Suricata {
     program: PathBuf,
@@ -68,7 +71,8 @@ impl Configuration {
 }
 
 impl Suricata {
-    pub fn find(program: &Path) -> Result<Self, Failure> {
+    pub fn find(program: Option<&Path>) -> Result<Self, Failure> {
+        let program = program.unwrap_or(Path::new("suricata"));
         let refuse = |cause: &str| {
             Failure::usage(visible(&format!("cannot run {}: {cause}", program.display()))).hint(INSTALL_HINT)
         };
@@ -124,17 +128,30 @@ impl Suricata {
         // Suricata opens its standard input again by name, which checks the permissions of the file.
         fchown(&pcap, Some(account.uid), None).map_err(fail)?;
         hand_over(directory.path(), account).map_err(fail)?;
+        let input = pcap.metadata().map_err(fail)?;
         let mut command = Command::new(&self.program);
         account.confine(&mut command);
         let mut child = tokio::process::Command::from(command)
             .args(ARGUMENTS)
             .current_dir(directory.path())
+            .kill_on_drop(true)
             .stdin(pcap)
             .stdout(console.try_clone().map_err(fail)?)
             .stderr(console.try_clone().map_err(fail)?)
             .spawn()
             .map_err(fail)?;
-        let status = match interrupts.guard(child.wait()).await {
+        let (process, meter) = (child.id(), Meter::new("analyzing", input.len()));
+        let ended = async {
+            let mut read = 0;
+            loop {
+                if let Ok(status) = tokio::time::timeout(PROGRESS_INTERVAL, child.wait()).await {
+                    return status;
+                }
+                read = read.max(process.and_then(|id| position_in(input.ino(), id)).unwrap_or(0));
+                meter.set_position(read);
+            }
+        };
+        let status = match interrupts.guard(ended).await {
             Ok(status) => status.map_err(fail)?,
             Err(interrupted) => return child.kill().await.map_err(fail).and(Err(interrupted)),
         };
@@ -158,6 +175,20 @@ impl Suricata {
             }
         }
     }
+}
+
+/// How far a process has read a file. Only Linux tells.
+fn position_in(inode: u64, process: u32) -> Option<u64> {
+    let descriptors = fs::read_dir(format!("/proc/{process}/fdinfo")).ok()?;
+    let positions = descriptors.filter_map(|descriptor| {
+        let info = fs::read_to_string(descriptor.ok()?.path()).ok()?;
+        let field = |name| {
+            info.lines()
+                .find_map(|line| line.strip_prefix(name)?.trim().parse::<u64>().ok())
+        };
+        field("pos:").filter(|_| field("ino:") == Some(inode))
+    });
+    positions.max()
 }
 
 /// Gives a directory to the account after its content, so that the account cannot interfere.

@@ -3,6 +3,7 @@
 mod analyze;
 mod files;
 mod follow;
+mod import;
 mod policy;
 mod policy_logs;
 mod ui;

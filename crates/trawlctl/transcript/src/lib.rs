@@ -13,6 +13,8 @@
 //! | `readable` | converts charsets, and sums up binary bodies |
 //! | `layout`, `page` | from pieces to printable [`Row`]s |
 //! | `text` | from rows to the text of a terminal |
+//!
+//! [`list_connections`] takes the first two steps for all flows of a file.
 #![forbid(unsafe_code)]
 
 mod byte_map;
@@ -24,6 +26,7 @@ mod fragments;
 mod highlight;
 mod http;
 mod layout;
+mod listing;
 mod packet;
 mod page;
 mod piece;
@@ -41,9 +44,11 @@ pub use capture::Capture;
 pub use extract::Extract;
 pub use flow::FlowPattern;
 pub use layout::{Format, Line, Row};
+pub use listing::{ListedConnection, list_connections};
 pub use page::Page;
 pub use piece::{BinaryBody, Content, Note, Origin, Piece, Side};
 pub use select::{Error, Event, Selection};
 pub use text::write_text;
 pub use transaction::{Matched, TransactionField};
 pub use transcript::{Transcript, Trigger};
+pub use trawl_proof::ConnectionState;

@@ -80,6 +80,13 @@ impl<'a> Packet<'a> {
             .any(|bytes| digest(bytes) == wanted)
     }
 
+    /// The client of a flow that begins with this packet, unless a SYN shows it.
+    pub fn likely_client(&self) -> Endpoint {
+        let (sender, receiver) = (self.sender, self.flow.peer(self.sender));
+        let is_reply = sender.1 < receiver.1 && (self.flow.protocol == TCP || sender.1 < 1024);
+        if is_reply { receiver } else { sender }
+    }
+
     /// Direction 0 is that of the flow's lower endpoint.
     pub fn segment(&self) -> Option<Segment> {
         let mut segment = Segment::of(&self.ip, self.frame.time_ns.unwrap_or(0))?;

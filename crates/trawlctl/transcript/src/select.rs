@@ -39,6 +39,8 @@ pub struct Event {
     pub fingerprint: String,
     /// Of the packet that the alert has logged.
     pub digest: Option<String>,
+    /// What is known of the alert, for a file that was not made for it.
+    pub alert: Option<AlertMatch>,
 }
 
 /// Why there is no transcript. Each message continues the name of the file.
@@ -151,11 +153,9 @@ struct Candidate {
 
 impl Candidate {
     fn new(number: u64, first: &Packet<'_>) -> Self {
-        let (sender, receiver) = (first.sender, first.flow.peer(first.sender));
-        let is_reply = sender.1 < receiver.1 && (first.flow.protocol == TCP || sender.1 < 1024);
         Self {
             number,
-            likely_client: if is_reply { receiver } else { sender },
+            likely_client: first.likely_client(),
             bounds: Bounds::default(),
             packets: 0,
             start_ns: None,
@@ -289,6 +289,16 @@ impl Transcript {
         let alert = AlertMatch::of_file(&comments)
             .or_else(|| wanted.states_alert.then(AlertMatch::default))
             .filter(|_| is_of_alert);
+        let (alert, wanted) = match (alert, &selection.event) {
+            (None, Some(Event { alert, .. })) => (
+                alert.clone(),
+                Wanted {
+                    stated_flow: selection.flow,
+                    ..wanted
+                },
+            ),
+            (alert, _) => (alert, wanted),
+        };
         let client = alert
             .as_ref()
             .and_then(|alert| wanted.client(alert, flow))

@@ -1,9 +1,8 @@
 //! A transcript as plain text, with what its alert has matched.
 
-use std::fs::File;
 use std::ops::{ControlFlow, Range};
 
-use crate::{Error, Format, Matched, Row, Side, Transcript};
+use crate::{Capture, Error, Format, Matched, Row, Side, Transcript};
 
 /// Passes the text on in pieces, until `write` breaks.
 ///
@@ -11,7 +10,7 @@ use crate::{Error, Format, Matched, Row, Side, Transcript};
 /// The file cannot be read.
 pub fn write_text(
     transcript: &Transcript,
-    file: &File,
+    file: &dyn Capture,
     format: Format,
     write: &mut dyn FnMut(&str) -> ControlFlow<()>,
 ) -> Result<(), Error> {

@@ -64,8 +64,9 @@ impl CaptureFile {
         };
         if let Some(problem) = problem {
             return Err(
-                Failure::usage(format!("cannot read {}: {problem}", path.display()))
-                    .hint("name a capture file, or leave it out to see the cluster"),
+                Failure::usage(format!("cannot read {}: {problem}", path.display())).hint(
+                    "name a capture, a log, a directory or a handover, or leave it out to see the sensors",
+                ),
             );
         }
         Ok(Self {

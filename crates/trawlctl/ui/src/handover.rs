@@ -142,6 +142,7 @@ impl Handover<'_> {
             }));
             let captures = trawl_client::capture::states(cluster, timeline.packets()).await;
             let judge = PacketJudge {
+                files: None,
                 index: timeline.packets(),
                 taps: Some(&taps),
                 captures: captures.as_ref(),

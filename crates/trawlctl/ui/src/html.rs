@@ -16,7 +16,6 @@ pub const SCRIPT: &str = include_str!("live.js");
 pub struct Page {
     pub title: String,
     pub status: StatusCode,
-    /// `None` without a cluster.
     pub navigation: Option<Navigation>,
     /// Errors of the connection to the API server, shown at the top.
     pub failures: Vec<Failure>,
@@ -25,8 +24,10 @@ pub struct Page {
 
 pub struct Navigation {
     pub tab: Tab,
-    pub context: String,
-    pub namespace: String,
+    /// Each with its name and its path.
+    pub tabs: &'static [(Tab, &'static str, &'static str)],
+    /// What the pages show: an installation, or a file.
+    pub subject: String,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -37,9 +38,16 @@ pub enum Tab {
     Captures,
     Policies,
     Health,
+    File,
 }
 
-const TABS: [(Tab, &str, &str); 6] = [
+pub const FILE_TABS: &[(Tab, &str, &str)] = &[
+    (Tab::File, "File", "."),
+    (Tab::Alerts, "Alerts", "alerts"),
+    (Tab::Records, "Records", "records"),
+];
+
+pub const TABS: &[(Tab, &str, &str)] = &[
     (Tab::Now, "Now", "."),
     (Tab::Alerts, "Alerts", "alerts"),
     (Tab::Records, "Records", "records"),
@@ -107,11 +115,11 @@ impl Page {
                 span.brand { "Trawl" }
                 @if let Some(navigation) = &self.navigation {
                     nav aria-label="Pages" {
-                        @for (tab, name, path) in TABS {
+                        @for (tab, name, path) in navigation.tabs.iter().copied() {
                             a href=(path) aria-current=[(tab == navigation.tab).then_some("page")] { (name) }
                         }
                     }
-                    span.context { (navigation.context) " / " (navigation.namespace) }
+                    span.context { (navigation.subject) }
                 }
                 @if is_live {
                     button #pause type="button" hidden { "Pause updates" }

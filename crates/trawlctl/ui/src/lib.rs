@@ -4,7 +4,7 @@
 //! |---|---|
 //! | `guard`, `peer`, `server` | who may ask, and the routes |
 //! | `ssh` | how a user on another machine reaches the pages |
-//! | `cluster`, `file` | the two things that can be shown |
+//! | `cluster`, `file`, `import` | what can be shown: an installation, a capture file, and the records of files |
 //! | `connection`, `watch` | the client, and one cache for each kind |
 //! | `rates`, `decisions`, `capture_row` | what the caches keep of taps, policies and captures |
 //! | `download`, `ledger`, `cached` | what is fetched on demand |
@@ -27,6 +27,7 @@ mod file;
 mod guard;
 pub mod handover;
 mod html;
+mod import;
 mod keep;
 mod ledger;
 mod mute_form;
@@ -56,10 +57,12 @@ use trawl_client::trust::Trust;
 use trawl_client::{Failure, output};
 
 use guard::Session;
+pub use import::Opened;
+pub use pages::transcript::TranscriptQuery;
 use search_form::{Input, SearchForm, SearchPage};
 
-/// Serves until the process is interrupted.
-pub async fn run(cluster_args: &ClusterArgs, args: UiArgs) -> Result<(), Failure> {
+/// Serves until the process is interrupted. `file` stands for `args.file`.
+pub async fn run(cluster_args: &ClusterArgs, args: UiArgs, file: Option<Opened<'_>>) -> Result<(), Failure> {
     args.tunnel_ports.configure();
     let port = args.port.unwrap_or(0);
     let unbound = |error| {
@@ -77,13 +80,27 @@ pub async fn run(cluster_args: &ClusterArgs, args: UiArgs) -> Result<(), Failure
         first_page,
     )?);
     let ledger = ledger::Ledger::open(&args.ledger)?;
-    let routes = match args.file {
-        Some(path) => server::file_routes(file::CaptureFile::open(
+    let import = import::Import::default();
+    let routes = match file {
+        Some(Opened {
             path,
-            args.manifest,
-            Trust::optional(&args.gateway.trust, cluster_args)?,
-            ledger,
-        )?),
+            is_capture: true,
+            ..
+        }) => {
+            let trust = Trust::optional(&args.gateway.trust, cluster_args)?;
+            let capture = file::CaptureFile::open(path.into(), args.manifest, trust, ledger)?;
+            server::file_routes(path, Some(capture), import.clone())
+        }
+        Some(ref opened @ Opened { path, .. }) => {
+            if args.manifest.is_some() || !args.gateway.trust.manifest_key.is_empty() {
+                return Err(Failure::usage(
+                    "--manifest and --manifest-key apply only to a single capture file",
+                )
+                .hint("check the signature with trawlctl capture verify"));
+            }
+            import.run(opened).await?;
+            server::file_routes(path, None, import.clone())
+        }
         None => {
             server::cluster_routes(cluster::LiveCluster::start(cluster_args, args.gateway, ledger).await?)
         }
@@ -106,6 +123,7 @@ pub async fn run(cluster_args: &ClusterArgs, args: UiArgs) -> Result<(), Failure
         result = axum::serve(listener, service) => {
             result.map_err(|error| Failure::new(format!("the server has stopped: {error}")))
         }
+        never = import.run_on_demand(file.as_ref()) => match never {},
         _ = interrupt.recv() => Ok(()),
         _ = terminate.recv() => Ok(()),
     }

@@ -6,6 +6,7 @@ mod chain;
 pub mod describe;
 pub mod dry_run;
 pub mod evidence;
+pub mod files;
 pub mod handover;
 pub mod health;
 mod losses;

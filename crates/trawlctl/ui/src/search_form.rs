@@ -2,17 +2,22 @@
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
+use std::ops::Range;
 
-use jiff::Timestamp;
 use jiff::civil::DateTime;
 use jiff::tz::Offset;
+use jiff::{SignedDuration, Timestamp};
+use trawl_client::search::files::Files;
 use trawl_search::Request;
+use trawl_search::join::shift;
 use trawl_search::request::{InvalidRequest, Kind};
 use trawl_text::{format_duration, parse_duration};
 
 use super::html::encode;
 
 pub const DEFAULT_PERIOD: &str = "24h";
+/// The period that begins with the first record of a file.
+pub const WHOLE_FILE: &str = "all";
 
 /// A page that searches.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -57,6 +62,8 @@ pub struct SearchForm {
     values: BTreeMap<Input, String>,
     /// The first parameter of the URL that is no input of the page, or is repeated.
     unexpected_parameter: Option<String>,
+    /// If files are searched: from their first record until after their last.
+    file_period: Option<Range<Timestamp>>,
 }
 
 impl SearchPage {
@@ -176,6 +183,7 @@ impl SearchForm {
             page,
             values: BTreeMap::new(),
             unexpected_parameter: None,
+            file_period: None,
         }
     }
 
@@ -194,11 +202,24 @@ impl SearchForm {
         form
     }
 
+    /// Makes the whole of the files the default period, and their end the default end.
+    pub fn of_files(self, files: &Files, now: Timestamp) -> Self {
+        let (first, last) = files.report.span.clone().unwrap_or(now..=now).into_inner();
+        Self {
+            file_period: Some(first..shift(last, SignedDuration::from_secs(1))),
+            ..self
+        }
+    }
+
+    pub fn is_of_files(&self) -> bool {
+        self.file_period.is_some()
+    }
+
     pub fn get(&self, input: Input) -> &str {
-        let default = if input == Input::Period {
-            DEFAULT_PERIOD
-        } else {
-            ""
+        let default = match input {
+            Input::Period if self.is_of_files() => WHOLE_FILE,
+            Input::Period => DEFAULT_PERIOD,
+            _ => "",
         };
         self.values.get(&input).map_or(default, String::as_str)
     }
@@ -298,7 +319,7 @@ impl SearchForm {
             .transpose()
     }
 
-    fn end(&self) -> Result<Option<Timestamp>, InvalidRequest> {
+    fn typed_end(&self) -> Result<Option<Timestamp>, InvalidRequest> {
         let Some(text) = self.values.get(&Input::Until) else {
             return Ok(None);
         };
@@ -314,7 +335,21 @@ impl SearchForm {
             .ok_or_else(|| invalid("until", "not a time such as 2026-08-29 12:00"))
     }
 
+    fn end(&self) -> Result<Option<Timestamp>, InvalidRequest> {
+        Ok(self
+            .typed_end()?
+            .or(self.file_period.as_ref().map(|whole| whole.end)))
+    }
+
     fn start(&self, now: Timestamp) -> Result<Timestamp, InvalidRequest> {
+        if let (Some(whole), WHOLE_FILE) = (&self.file_period, self.get(Input::Period)) {
+            let is_before_file = self.end()?.is_some_and(|end| end <= whole.start);
+            return Ok(if is_before_file {
+                Timestamp::UNIX_EPOCH
+            } else {
+                whole.start
+            });
+        }
         let period = parse_duration(self.get(Input::Period)).ok();
         let period = period.filter(|period| !period.is_zero());
         let period = period.ok_or_else(|| invalid("period", "not a duration such as 15m, 6h or 7d"))?;

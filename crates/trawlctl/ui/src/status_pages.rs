@@ -63,7 +63,7 @@ impl CapturePages {
         Self {
             report: report::document(&evidence, view).0,
             tile: timeline::coverage(view.manifest()).0,
-            transcript: transcript::content(&TranscriptQuery::default(), None, view, file, &[])
+            transcript: transcript::content(&TranscriptQuery::default(), None, Some(view), file, &[])
                 .1
                 .0,
             readme: readme_caveats(&view.caveats()),

@@ -78,6 +78,11 @@ pub fn si(value: f64, what: &str) -> String {
     format!("{value:.1} G{what}")
 }
 
+/// `1 rule`, `2 rules`.
+pub fn counted(count: u64, noun: &str) -> String {
+    format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
+}
+
 /// The value, or `-` where nothing was reported: an absent number is not a zero.
 pub fn or_dash<T: ToString>(value: Option<T>) -> String {
     value.map_or_else(|| "-".into(), |value| value.to_string())

@@ -49,6 +49,7 @@ impl Row for ObservationFields<'_> {
                 SourceKind::Suricata => "Suricata",
                 SourceKind::Zeek => "Zeek",
                 SourceKind::Hubble => "Hubble",
+                SourceKind::Trawl => "Trawl",
             })),
             Field::SourceVersion => text(record.source.version.as_ref()?),
             Field::TapNamespace => text(&record.tap.namespace),

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fs::File;
-use std::io::{self, BufRead, Read};
+use std::io::{self, Read};
 use std::path::Path;
 
 use trawl_events::Observation;
@@ -10,7 +10,7 @@ use trawl_search::answer::{Context, Coverage};
 use trawl_search::filter::Id;
 
 use crate::Failure;
-use crate::text_file::{self, MAX_LINE_BYTES};
+use crate::text_file::{self, Line};
 
 pub fn is_stdin(path: &Path) -> bool {
     path == Path::new("-")
@@ -47,13 +47,10 @@ pub fn context(path: &Path, id: Id) -> Result<Context, Failure> {
 fn find(log: impl Read, id: Id) -> io::Result<Option<Observation>> {
     let (mut log, id) = (text_file::open(log)?, id.to_string());
     let (mut line, mut found) = (Vec::new(), None);
-    while (&mut log).take(MAX_LINE_BYTES).read_until(b'\n', &mut line)? > 0 {
-        if line.len() as u64 == MAX_LINE_BYTES && !line.ends_with(b"\n") {
-            log.skip_until(b'\n')?;
-        } else if found.is_none() {
+    while let Some(read) = text_file::read_line(&mut log, &mut line)? {
+        if matches!(read, Line::Whole) && found.is_none() {
             found = parse(&line).filter(|record| record.id == id && record.validate().is_ok());
         }
-        line.clear();
     }
     Ok(found)
 }
@@ -81,7 +78,7 @@ mod tests {
         assert!(problem(3).contains("cannot read"));
 
         let [other, too_long, wanted] = [1, 2, 3].map(|id| alert(id, ago(3 * 86_400)));
-        let padding = " ".repeat(MAX_LINE_BYTES as usize);
+        let padding = " ".repeat(text_file::MAX_LINE_BYTES as usize);
         let log = format!("started\n{{}}\n{other}\n{padding}{too_long}\n[pod/tap] {wanted}");
         std::fs::write(&path, log).unwrap();
         assert!(problem(2).contains("no valid observation"));

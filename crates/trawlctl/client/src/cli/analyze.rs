@@ -23,21 +23,8 @@ pub struct AnalyzeArgs {
     /// Name of a capture, a pcapng or pcap file (may be compressed with gzip or zstd), or - for standard input
     #[arg(value_name = "NAME|FILE", value_hint = ValueHint::FilePath)]
     pub capture: PathBuf,
-    /// Rule file, or directory with *.rules files; may be repeated. Default: the rules and variables of this machine's
-    /// Suricata
-    #[arg(long, value_name = "FILE|DIR", value_hint = ValueHint::AnyPath)]
-    pub rules: Vec<PathBuf>,
-    /// HOME_NET for the rules; may be repeated. Default: the home networks of the capture's tap, or else those of this
-    /// machine's Suricata if its rules run, or else a sensor's default
-    #[arg(long, value_name = "CIDR", value_delimiter = ',', value_parser = network)]
-    pub home_net: Vec<IpNet>,
-    /// EXTERNAL_NET for the rules; may be repeated. Default: the external networks of the capture's tap, or else
-    /// everything outside HOME_NET
-    #[arg(long, value_name = "CIDR", value_delimiter = ',', value_parser = network)]
-    pub external_net: Vec<IpNet>,
-    /// Name or path of the Suricata program
-    #[arg(long, value_name = "PROGRAM", default_value = "suricata", value_hint = ValueHint::CommandName)]
-    pub suricata: PathBuf,
+    #[command(flatten)]
+    pub suricata: SuricataArgs,
     /// Suricata YAML file that overrides the sensor's settings, like a site.yaml
     #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
     pub config: Option<PathBuf>,
@@ -51,6 +38,51 @@ pub struct AnalyzeArgs {
     pub gateway: GatewayArgs,
     #[command(flatten)]
     pub tunnel_ports: TunnelPortArgs,
+}
+
+/// Which Suricata analyzes a capture, and with which rules.
+#[derive(Clone, Debug, Args)]
+pub struct SuricataArgs {
+    /// Rule file, or directory with *.rules files; may be repeated. Default: the rules of this machine's sensor,
+    /// or else those of its Suricata
+    #[arg(long, value_name = "FILE|DIR", value_hint = ValueHint::AnyPath)]
+    pub rules: Vec<PathBuf>,
+    /// HOME_NET for the rules; may be repeated. Default: the home networks of the tap of a capture in the cluster, or
+    /// else those of this machine if its rules run, or else a sensor's default
+    #[arg(long, value_name = "CIDR", value_delimiter = ',', value_parser = network)]
+    pub home_net: Vec<IpNet>,
+    /// EXTERNAL_NET for the rules; may be repeated. Default: the external networks of that tap, or else everything
+    /// outside HOME_NET
+    #[arg(long, value_name = "CIDR", value_delimiter = ',', value_parser = network)]
+    pub external_net: Vec<IpNet>,
+    /// Name or path of the Suricata program. Default: suricata
+    #[arg(long = "suricata", value_name = "PROGRAM", value_hint = ValueHint::CommandName)]
+    pub program: Option<PathBuf>,
+}
+
+/// How the captures that are searched become records.
+#[derive(Clone, Debug, Args)]
+pub struct ImportArgs {
+    #[command(flatten)]
+    pub suricata: SuricataArgs,
+    /// Suricata YAML file that overrides the sensor's settings, like a site.yaml
+    #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
+    pub suricata_config: Option<PathBuf>,
+}
+
+impl ImportArgs {
+    /// Whether any of the flags is given.
+    pub fn is_given(&self) -> bool {
+        let SuricataArgs {
+            rules,
+            home_net,
+            external_net,
+            program,
+        } = &self.suricata;
+        !(rules.is_empty() && home_net.is_empty() && external_net.is_empty())
+            || program.is_some()
+            || self.suricata_config.is_some()
+    }
 }
 
 fn network(text: &str) -> Result<IpNet, &'static str> {

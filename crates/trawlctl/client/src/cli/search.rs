@@ -1,9 +1,10 @@
 //! Arguments of `trawlctl alerts`, `trawlctl search` and `trawlctl timeline`.
 
 use std::net::IpAddr;
+use std::path::PathBuf;
 
-use clap::builder::RangedU64ValueParser;
-use clap::{Args, value_parser};
+use clap::builder::{ArgPredicate, RangedU64ValueParser};
+use clap::{Args, ValueHint, value_parser};
 use jiff::Timestamp;
 use trawl_events::details::ObservationType;
 use trawl_events::pod::Pod;
@@ -11,7 +12,7 @@ use trawl_search::Filter;
 use trawl_search::filter::{Exclusions, FileHash, Id, Name, Network, Url, Word, parse_type};
 use trawl_search::request::{DEFAULT_LIMIT, MAX_LIMIT};
 
-use super::{ReportFormat, RouteArgs};
+use super::{ImportArgs, ReportFormat, RouteArgs, TunnelPortArgs};
 use crate::search::parse_time;
 
 #[derive(Debug, Args)]
@@ -25,6 +26,7 @@ Examples:
   trawlctl alerts --by-rule
   trawlctl alerts --exclude-rule 2013504 --message trojan
   trawlctl alerts --severity 1,2 --since 7d --address 10.0.0.0/8
+  trawlctl alerts --file colleague.pcap --by-rule
   trawlctl alerts --follow -o json | jq .details.signature.message")]
 pub struct AlertsArgs {
     /// Print one line per rule, the most severe first, with its number of alerts and the newest one
@@ -35,6 +37,8 @@ pub struct AlertsArgs {
     pub output: Option<ReportFormat>,
     #[command(flatten)]
     pub query: QueryArgs,
+    #[command(flatten)]
+    pub file: FileArgs,
     #[command(flatten)]
     pub gateway: RouteArgs,
 }
@@ -49,6 +53,9 @@ Examples:
   # What else did the host of an alert do?
   trawlctl search --address 192.0.2.11 --since 2h
   trawlctl search --type dns,tls --name example.com
+
+  # The same in a capture, or in a log of Suricata
+  trawlctl search --file colleague.pcap --type dns,tls --name example.com
 
   # Show one record, its connection, the policies' decision, and whether its packets still exist
   trawlctl search --id 5f0c9a7e1b2d4c6e8a0b1c2d3e4f5a6b
@@ -67,6 +74,8 @@ pub struct SearchArgs {
     pub types: Vec<ObservationType>,
     #[command(flatten)]
     pub query: QueryArgs,
+    #[command(flatten)]
+    pub file: FileArgs,
     #[command(flatten)]
     pub gateway: RouteArgs,
 }
@@ -94,7 +103,22 @@ pub struct TimelineArgs {
     #[arg(long, short, value_enum)]
     pub output: Option<ReportFormat>,
     #[command(flatten)]
+    pub file: FileArgs,
+    #[command(flatten)]
     pub gateway: RouteArgs,
+}
+
+#[derive(Debug, Args)]
+#[command(next_help_heading = "Files (docs/investigate/files.md)")]
+pub struct FileArgs {
+    /// Search this file instead of the sensors: a capture, an EVE log of Suricata, a directory of either, a handover, or -
+    /// for standard input
+    #[arg(long = "file", value_name = "FILE|DIR", conflicts_with = "RouteArgs", value_hint = ValueHint::AnyPath)]
+    pub path: Option<PathBuf>,
+    #[command(flatten)]
+    pub import: ImportArgs,
+    #[command(flatten)]
+    pub tunnel_ports: TunnelPortArgs,
 }
 
 const SELECTION: &str = "Filters (all must match; a filter with several values needs one of them)";
@@ -102,8 +126,15 @@ const SELECTION: &str = "Filters (all must match; a filter with several values n
 #[derive(Debug, Args)]
 #[command(next_help_heading = SELECTION)]
 pub struct QueryArgs {
-    /// Start of the time range: an age such as 15m, 2h or 7d, a time such as 2026-03-01T12:00:00Z, or all
-    #[arg(long, value_name = "TIME", default_value = "24h", value_parser = since, allow_hyphen_values = true)]
+    /// Start of the time range: an age such as 15m, 2h or 7d, a time such as 2026-03-01T12:00:00Z, or all. Default:
+    /// 24h, or all with --file
+    #[arg(
+        long,
+        value_name = "TIME",
+        default_value = "24h",
+        default_value_if("path", ArgPredicate::IsPresent, "all")
+    )]
+    #[arg(value_parser = since, allow_hyphen_values = true, hide_default_value = true)]
     pub since: Since,
     /// End of the time range (exclusive), as an age or a time. Default: now
     #[arg(long, value_name = "TIME", value_parser = time, allow_hyphen_values = true)]
@@ -170,7 +201,7 @@ pub struct QueryArgs {
     #[arg(value_parser = RangedU64ValueParser::<usize>::new().range(1..=MAX_LIMIT as u64))]
     pub limit: usize,
     /// Keep running and print new records as they arrive, until Ctrl-C
-    #[arg(long, short, conflicts_with = "until")]
+    #[arg(long, short, conflicts_with_all = ["until", "path"])]
     pub follow: bool,
 }
 

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use clap::{Args, ValueHint};
 use trawl_search::filter::Id;
 
-use super::{GatewayArgs, TunnelPortArgs};
+use super::{GatewayArgs, ImportArgs, TunnelPortArgs};
 use crate::audit::args::LedgerArgs;
 
 #[derive(Debug, Args)]
@@ -37,14 +37,14 @@ Examples:
   # The sensor of this machine. Over SSH, it prints the command that forwards the port
   trawlctl ui --local --port 8750
 
-  # One file, without a cluster
+  # The alerts, records and transcripts of a file, without a cluster
   trawlctl ui evidence.pcapng")]
 pub struct UiArgs {
-    /// A pcapng or pcap file to show instead of the cluster
-    #[arg(id = "capture_file", value_name = "FILE", value_hint = ValueHint::FilePath)]
+    /// A capture, an EVE log of Suricata, a directory of either, or a handover to show instead of the sensors
+    #[arg(id = "capture_file", value_name = "FILE", value_hint = ValueHint::AnyPath)]
     pub file: Option<PathBuf>,
     /// Begin at the page of the alert or other record with this ID
-    #[arg(long, value_name = "ID", conflicts_with = "capture_file")]
+    #[arg(long, value_name = "ID")]
     pub open: Option<Id>,
     /// Print the link without opening it in $BROWSER or with xdg-open
     #[arg(long)]
@@ -55,6 +55,8 @@ pub struct UiArgs {
     /// Manifest of FILE. Default: FILE.manifest.json, if it exists
     #[arg(long, value_name = "FILE", requires = "capture_file", value_hint = ValueHint::FilePath)]
     pub manifest: Option<PathBuf>,
+    #[command(flatten, next_help_heading = "Files (docs/investigate/files.md)")]
+    pub import: ImportArgs,
     #[command(flatten)]
     pub gateway: GatewayArgs,
     #[command(flatten)]

@@ -18,7 +18,7 @@ const MAX_MTIME: u64 = 0o777_7777_7777;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Entry {
     pub part: Part,
-    offset: u64,
+    pub offset: u64,
     pub size: u64,
 }
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 use std::fs::File;
-use std::io::{self, BufRead, BufReader, Read};
+use std::io::{self, BufRead, BufReader};
 use std::path::Path;
 
 use jiff::Timestamp;
@@ -20,7 +20,7 @@ use trawl_events::{
 use trawl_policy::{Engine, Outcome, Policy, ResolvedTap, archive, file};
 
 use crate::cli::DryRunArgs;
-use crate::text_file::{self, MAX_LINE_BYTES};
+use crate::text_file::{self, Line};
 use crate::{Failure, output};
 
 /// All events count as those of one tap on one node, both with this name.
@@ -157,20 +157,13 @@ impl Policies {
             totals: Totals::default(),
         };
         let (mut events, mut line) = (text_file::open(events).map_err(&unreadable)?, Vec::new());
-        while (&mut events)
-            .take(MAX_LINE_BYTES)
-            .read_until(b'\n', &mut line)
-            .map_err(&unreadable)?
-            > 0
-        {
+        while let Some(read) = text_file::read_line(&mut events, &mut line).map_err(&unreadable)? {
             run.totals.lines += 1;
-            if line.len() as u64 == MAX_LINE_BYTES && !line.ends_with(b"\n") {
-                events.skip_until(b'\n').map_err(&unreadable)?;
-                run.note("Malformed", "longer than 1 MiB")?;
-            } else if !line.trim_ascii().is_empty() {
-                run.read(without_prefix(line.trim_ascii()))?;
+            match read {
+                Line::TooLong => run.note("Malformed", "longer than 1 MiB")?,
+                Line::Whole if line.trim_ascii().is_empty() => {}
+                Line::Whole => run.read(without_prefix(line.trim_ascii()))?,
             }
-            line.clear();
         }
         Ok(run.totals)
     }

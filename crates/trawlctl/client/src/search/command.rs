@@ -8,13 +8,14 @@ use trawl_api::{CapturePolicy, NetworkTap};
 use trawl_coverage::Kind;
 use trawl_events::details::ObservationType;
 use trawl_search::Filter;
-use trawl_search::answer::{Coverage, PacketIndex, Records};
+use trawl_search::answer::{Context, Coverage, PacketIndex, Records};
 use trawl_search::filter::Id;
 use trawl_search::join::shift;
 use trawl_search::request::MAX_LIMIT;
 
 use super::completeness::{self, SearchOutcome};
 use super::describe::visible;
+use super::files::Files;
 use super::packets::{Captures, PacketJudge};
 use super::print::{self, Printer};
 use super::timeline::RecordTimeline;
@@ -30,23 +31,42 @@ use crate::{Failure, capture};
 const LIST_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(10);
 
 /// `trawlctl alerts`.
-pub async fn alerts(cluster_args: &ClusterArgs, args: &AlertsArgs) -> Result<(), Failure> {
+pub async fn alerts(
+    cluster_args: &ClusterArgs,
+    args: &AlertsArgs,
+    files: Option<&Files>,
+) -> Result<(), Failure> {
     let task = match args.by_rule {
         true => Task::ListRules(&args.query),
         false => Task::List(&args.query, &[ObservationType::Signature]),
     };
-    run(cluster_args, &args.gateway, args.output, task).await
+    run(cluster_args, &args.gateway, files, args.output, task).await
 }
 
 /// `trawlctl search`.
-pub async fn search(cluster_args: &ClusterArgs, args: &SearchArgs) -> Result<(), Failure> {
+pub async fn search(
+    cluster_args: &ClusterArgs,
+    args: &SearchArgs,
+    files: Option<&Files>,
+) -> Result<(), Failure> {
     let task = args.id.map_or(Task::List(&args.query, &args.types), Task::Show);
-    run(cluster_args, &args.gateway, args.output, task).await
+    run(cluster_args, &args.gateway, files, args.output, task).await
 }
 
 /// `trawlctl timeline`.
-pub async fn timeline(cluster_args: &ClusterArgs, args: &TimelineArgs) -> Result<(), Failure> {
-    run(cluster_args, &args.gateway, args.output, Task::Timeline(args)).await
+pub async fn timeline(
+    cluster_args: &ClusterArgs,
+    args: &TimelineArgs,
+    files: Option<&Files>,
+) -> Result<(), Failure> {
+    run(
+        cluster_args,
+        &args.gateway,
+        files,
+        args.output,
+        Task::Timeline(args),
+    )
+    .await
 }
 
 enum Task<'a> {
@@ -59,15 +79,32 @@ enum Task<'a> {
 async fn run(
     cluster_args: &ClusterArgs,
     gateway: &RouteArgs,
+    files: Option<&Files>,
     format: Option<ReportFormat>,
     task: Task<'_>,
 ) -> Result<(), Failure> {
+    if let Some(files) = files {
+        let search = async |client: Client<'_>| {
+            let session = Session {
+                client,
+                cluster: None,
+                files: Some(files),
+            };
+            perform(&session, format, task).await
+        };
+        return files.search(search).await;
+    }
     let Installation { cluster, namespace } = Installation::find(cluster_args, gateway)?;
     let tokens = TokenSource::choose(gateway)?;
     let session = Session {
         client: Client::new(gateway, &tokens, cluster.as_ref(), &namespace).await?,
         cluster: cluster.as_ref(),
+        files: None,
     };
+    perform(&session, format, task).await
+}
+
+async fn perform(session: &Session<'_>, format: Option<ReportFormat>, task: Task<'_>) -> Result<(), Failure> {
     let (query, filter) = match task {
         Task::Timeline(args) => return session.show_timeline(args).await,
         Task::Show(id) => return session.show(id, format).await,
@@ -76,7 +113,7 @@ async fn run(
     };
     let mut printer = Printer::new(format);
     if query.follow {
-        return follow::run(&session, &filter, query.limit, &mut printer).await;
+        return follow::run(session, &filter, query.limit, &mut printer).await;
     }
     let records = session.client.records(&filter, query.limit).await?;
     if session.print(&records, &mut printer).await?.is_continue() {
@@ -85,13 +122,38 @@ async fn run(
     Ok(())
 }
 
-/// The gateway, and the API server that knows the taps and the policies.
+/// The gateway with the API server that knows the taps and the policies, or files.
 pub struct Session<'a> {
     pub client: Client<'a>,
     cluster: Option<&'a Cluster>,
+    files: Option<&'a Files>,
 }
 
 impl Session<'_> {
+    async fn context(&self, id: Id) -> Result<Context, Failure> {
+        let found = self.client.context(id).await?;
+        found.ok_or_else(|| {
+            self.files
+                .map_or_else(|| unknown_id(id), |files| files.unknown_id(id))
+        })
+    }
+
+    fn note_no_match(&self, filter: &Filter) {
+        let since = filter
+            .since
+            .map(|since| format!(" since {since:.0}"))
+            .unwrap_or_default();
+        let Some(files) = self.files else {
+            return note(&format!("No stored observation{since} matches."));
+        };
+        note(&format!("No record{since} matches. {}.", files.description()));
+        files
+            .report
+            .notes
+            .iter()
+            .for_each(|line| note(&visible(&format!("note: {line}"))));
+    }
+
     async fn list<K: Printable>(&self) -> Option<Vec<K>> {
         let cluster = self.cluster?;
         let list = async {
@@ -115,6 +177,7 @@ impl Session<'_> {
             false => (None, None),
         };
         let judge = PacketJudge {
+            files: self.files,
             index,
             taps: taps.as_deref(),
             captures: captures.as_ref(),
@@ -134,13 +197,16 @@ impl Session<'_> {
             }
         };
         let (taps, policies) = tokio::join!(self.list::<NetworkTap>(), policies);
-        let mut warnings = completeness::warnings(&SearchOutcome {
-            filter,
-            coverage,
-            taps: taps.as_deref(),
-            is_empty,
-            now: Timestamp::now(),
-        });
+        let mut warnings = completeness::warnings_of(
+            self.files,
+            &SearchOutcome {
+                filter,
+                coverage,
+                taps: taps.as_deref(),
+                is_empty,
+                now: Timestamp::now(),
+            },
+        );
         warnings.extend(policies.iter().filter_map(limit_warning));
         warnings
     }
@@ -149,7 +215,7 @@ impl Session<'_> {
     pub async fn print_warnings(&self, filter: &Filter, records: &Records) -> Vec<String> {
         let is_empty = records.observations.is_empty();
         if is_empty {
-            note_no_match(filter);
+            self.note_no_match(filter);
         }
         warn(cut_warning(records));
         if records.truncated && filter.includes(ObservationType::Signature) {
@@ -177,7 +243,7 @@ impl Session<'_> {
         };
         let is_empty = summary.rules.is_empty();
         if is_empty {
-            note_no_match(&filter);
+            self.note_no_match(&filter);
         } else if output::line_while_open(&text)?.is_break() {
             return Ok(());
         }
@@ -192,16 +258,13 @@ impl Session<'_> {
     }
 
     async fn show_timeline(&self, args: &TimelineArgs) -> Result<(), Failure> {
-        let context = self
-            .client
-            .context(args.id)
-            .await?
-            .ok_or_else(|| unknown_id(args.id))?;
+        let context = self.context(args.id).await?;
         let found = RecordTimeline::fetch(&self.client, &context, args.address).await?;
         let found = found
             .ok_or_else(|| Failure::usage("this record names no host").hint("name one with --address"))?;
         let (taps, captures) = tokio::join!(self.list::<NetworkTap>(), self.captures(found.packets()));
         let judge = PacketJudge {
+            files: self.files,
             index: found.packets(),
             taps: taps.as_deref(),
             captures: captures.as_ref(),
@@ -224,13 +287,14 @@ impl Session<'_> {
     }
 
     async fn show(&self, id: Id, format: Option<ReportFormat>) -> Result<(), Failure> {
-        let context = self.client.context(id).await?.ok_or_else(|| unknown_id(id))?;
+        let context = self.context(id).await?;
         let (taps, now) = (self.list::<NetworkTap>().await, Timestamp::now());
         output::line(&match format {
             Some(ReportFormat::Json) => print::json_line(&context),
             None => {
                 let captures = self.captures(&context.packets).await;
                 let judge = PacketJudge {
+                    files: self.files,
                     index: &context.packets,
                     taps: taps.as_deref(),
                     captures: captures.as_ref(),
@@ -244,23 +308,18 @@ impl Session<'_> {
                 "warning: the flow has more records than those nearest in time; search by --address, --peer and --port",
             );
         }
-        warn(completeness::warnings(&SearchOutcome {
-            filter: &completeness::scope_of(&context),
-            coverage: &context.coverage,
-            taps: taps.as_deref(),
-            is_empty: false,
-            now,
-        }));
+        warn(completeness::warnings_of(
+            self.files,
+            &SearchOutcome {
+                filter: &completeness::scope_of(&context),
+                coverage: &context.coverage,
+                taps: taps.as_deref(),
+                is_empty: false,
+                now,
+            },
+        ));
         Ok(())
     }
-}
-
-fn note_no_match(filter: &Filter) {
-    let since = filter.since.map(|since| format!(" since {since:.0}"));
-    note(&format!(
-        "No stored observation{} matches.",
-        since.unwrap_or_default()
-    ));
 }
 
 fn limit_warning(policy: &CapturePolicy) -> Option<String> {

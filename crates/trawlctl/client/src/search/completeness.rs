@@ -18,12 +18,14 @@ use trawl_search::filter::{MESSAGE_TYPES, selects};
 use trawl_search::join::{self, JOIN_WINDOW, shift};
 
 use super::describe::visible;
+use super::files::Files;
 pub use sensors::{blind_periods, describe, is_total};
 
 /// A tap that began this soon after the engine's oldest observation gets no warning of its own.
 const SAME_START: SignedDuration = SignedDuration::from_mins(10);
 /// Most warnings about gaps, and about sensors.
 const MAX_OF_A_KIND: usize = 5;
+const HIDDEN_URLS: &str = "HTTPS hides its URLs; search for the name of the host";
 
 /// A search, and what is known about its answer.
 pub struct SearchOutcome<'a> {
@@ -40,24 +42,14 @@ pub struct SearchOutcome<'a> {
 pub fn warnings(outcome: &SearchOutcome<'_>) -> Vec<String> {
     let coverage = outcome.coverage;
     let mut warnings = Vec::from_iter(retention(outcome));
-    warnings.extend(wildcard(outcome.filter));
-    warnings.extend(
-        cannot_match(outcome)
-            .filter(|_| outcome.is_empty)
-            .map(String::from),
-    );
+    warnings.extend(of_filter(outcome));
     warnings.extend(limited(coverage.gaps.iter().map(gap).collect(), "losses"));
     let problems = coverage.archives.iter().flat_map(|archives| &archives.problems);
     warnings.extend(limited(
         problems.map(archive_problem).collect(),
         "problems of archives",
     ));
-    if coverage.unreadable > 0 {
-        warnings.push(format!(
-            "{} matching rows of the search engine are not valid observations, and are left out",
-            coverage.unreadable
-        ));
-    }
+    warnings.extend(unreadable(coverage));
     match outcome.taps {
         Some(taps) => warnings.extend(of_taps(outcome, taps)),
         None => {
@@ -68,6 +60,56 @@ pub fn warnings(outcome: &SearchOutcome<'_>) -> Vec<String> {
     warnings.extend(crate::tap::mute::status::search_warning(outcome));
     warnings.extend(sensors::warnings(outcome));
     warnings.iter().map(|warning| visible(warning)).collect()
+}
+
+/// The same for an answer that may be from files, which have no taps and no retention.
+pub fn warnings_of(files: Option<&Files>, outcome: &SearchOutcome<'_>) -> Vec<String> {
+    let Some(files) = files else {
+        return warnings(outcome);
+    };
+    let (filter, report) = (outcome.filter, &files.report);
+    let mut warnings = files.warnings();
+    // The times in a file are not compared with the clock.
+    warnings.extend(of_filter(&SearchOutcome {
+        now: Timestamp::MAX,
+        ..*outcome
+    }));
+    warnings.extend(
+        unreadable(outcome.coverage)
+            .iter()
+            .map(|warning| visible(&format!("{warning}; {}", files.repair_advice()))),
+    );
+    if let Some(span) = report.span.as_ref().filter(|_| outcome.is_empty) {
+        let is_outside = filter.since.is_some_and(|since| since > *span.end())
+            || filter.until.is_some_and(|until| until <= *span.start());
+        warnings
+            .extend(is_outside.then(|| format!("the period is outside the file: {}", files.description())));
+        if !filter.urls.is_empty() {
+            warnings.push(HIDDEN_URLS.into());
+        }
+    }
+    warnings
+}
+
+fn of_filter(outcome: &SearchOutcome<'_>) -> impl Iterator<Item = String> {
+    let explanation = cannot_match(outcome).filter(|_| outcome.is_empty);
+    wildcard(outcome.filter)
+        .into_iter()
+        .chain(explanation.map(String::from))
+}
+
+fn unreadable(coverage: &Coverage) -> Vec<String> {
+    let count = coverage.unreadable;
+    let rows =
+        (count > 0).then(|| format!("{count} matching rows are not valid observations, and are left out"));
+    let files = coverage
+        .damage
+        .iter()
+        .map(|damage| format!("{}; its records were not searched", damage.as_str()));
+    limited(files.collect(), "damaged files")
+        .into_iter()
+        .chain(rows)
+        .collect()
 }
 
 /// The sensor and the period in which the records related to an observation are.
@@ -91,7 +133,7 @@ fn retention(outcome: &SearchOutcome<'_>) -> Option<String> {
         );
     }
     let Some(oldest) = outcome.coverage.stored_since else {
-        return Some("the search engine has no observations at all".into());
+        return Some("no observations are stored at all".into());
     };
     let earlier = match archives {
         Some(_) => "of earlier times, only alerts and drops with an archived flow are known",
@@ -183,9 +225,12 @@ fn gap(gap: &Gap) -> String {
         "" => "the worker (drops and decisions)".into(),
         tap => format!("tap {tap} on {}", gap.node.as_str()),
     };
+    let count = match gap.count {
+        0 => "an unknown number of".into(),
+        count => count.to_string(),
+    };
     format!(
-        "{} observations of {origin} between {:.0} and {:.0} were lost: {}",
-        gap.count,
+        "{count} observations of {origin} between {:.0} and {:.0} were lost: {}",
         gap.from,
         gap.to,
         gap.cause.as_str()
@@ -263,7 +308,7 @@ fn missing_indicator(outcome: &SearchOutcome<'_>, taps: &[&NetworkTap]) -> Optio
     } else if !filter.urls.is_empty() && lacks("http") {
         Some("only alerts have a URL on a tap without Zeek, and without http in Suricata's extraLogs")
     } else if !filter.urls.is_empty() && outcome.is_empty {
-        Some("HTTPS hides its URLs; search for the name of the host")
+        Some(HIDDEN_URLS)
     } else {
         None
     }

@@ -83,6 +83,7 @@ fn print(update: &Update, seen: &mut RecentIds, printer: &mut Printer) -> Result
     }
     // An alert arrives before its outcomes do.
     let judge = PacketJudge {
+        files: None,
         index: &PacketIndex::new(),
         taps: None,
         captures: None,

@@ -50,10 +50,14 @@ impl Arrivals {
 
 impl From<Error> for Failure {
     fn from(error: Error) -> Self {
-        let advice = match error {
-            Error::TimedOut(_) => "search a shorter period, or name a type, an address or a name",
-            _ => "nothing was searched; trawl-standalone status says whether the sensor can store records",
-        };
-        Self::new(error.to_string()).hint(advice)
+        let failure = Self::new(error.to_string());
+        match error {
+            Error::TimedOut(_) => {
+                failure.hint("search a shorter period, or name a type, an address or a name")
+            }
+            _ => failure.unreadable_records().hint(
+                "nothing was searched; trawl-standalone status says whether the sensor can store records",
+            ),
+        }
     }
 }

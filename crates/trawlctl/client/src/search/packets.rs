@@ -17,6 +17,7 @@ use trawl_search::answer::{PacketIndex, StoredPackets};
 use trawl_search::join::shift;
 
 use super::describe::visible;
+use super::files::Files;
 
 /// A sensor waits 30 s for the outcome of archiving, and then has to deliver it.
 const SETTLING_TIME: SignedDuration = SignedDuration::from_secs(35);
@@ -96,12 +97,18 @@ pub struct PacketJudge<'a> {
     /// `None`: they cannot be listed. The same holds for `captures`.
     pub taps: Option<&'a [NetworkTap]>,
     pub captures: Option<&'a Captures>,
+    /// Present if the answer is from files, which then decide alone.
+    pub files: Option<&'a Files>,
     pub now: Timestamp,
 }
 
 impl PacketJudge<'_> {
     /// `None` for a record that is neither an alert nor a drop, and for an alert without addresses that was not archived.
+    /// Files have a judgement for every record with a flow.
     pub fn judge(&self, record: &Observation) -> Option<Judgement> {
+        if let Some(files) = self.files {
+            return record.flow.as_ref().map(|_| files.judge(record));
+        }
         if AddresslessAlert::of(record).is_some() {
             return Some(archive::judge(
                 record,

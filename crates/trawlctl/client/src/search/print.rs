@@ -16,7 +16,8 @@ use trawl_view::table::{self, or_dash};
 
 use super::describe::{outcome_reason, summary, visible, visible_json};
 use super::fields;
-use super::packets::PacketJudge;
+use super::files::Files;
+use super::packets::{PacketJudge, Presence};
 use crate::capture::for_record::{self, Reach};
 use crate::cli::ReportFormat;
 use crate::resource::Description;
@@ -134,23 +135,37 @@ pub fn context(context: &Context, judge: &PacketJudge<'_>) -> String {
             sheet.field("Reference", visible(reference.as_str()));
         }
     }
-    for decision in decisions(context) {
-        sheet.field("Policy", visible(&decision));
+    match judge.files {
+        Some(files) => add_packets_in_files(&mut sheet, record, files),
+        None => add_packets(&mut sheet, context, judge),
     }
-    let stored = judge.judge(record);
-    if let Some(found) = &stored {
-        sheet.field("Stored", format!("{}: {}", found.presence, found.reason));
-    }
-    let offer = packets(context, judge.taps, now);
-    let unsaid = stored.and_then(|found| offer.strip_prefix(&format!("{}; ", found.reason)));
-    sheet.field("Packets", unsaid.unwrap_or(&offer));
     add_details(&mut sheet, record);
     let parts = [
         Some(sheet.text().trim_end().into()),
         rule(record),
-        Some(related(context)),
+        Some(related(context, judge.files.is_some())),
     ];
     Vec::from_iter(parts.into_iter().flatten()).join("\n\n")
+}
+
+fn add_packets(sheet: &mut Description, context: &Context, judge: &PacketJudge<'_>) {
+    for decision in decisions(context) {
+        sheet.field("Policy", visible(&decision));
+    }
+    let stored = judge.judge(&context.observation);
+    if let Some(found) = &stored {
+        sheet.field("Stored", format!("{}: {}", found.presence, found.reason));
+    }
+    let offer = packets(context, judge.taps, judge.now);
+    let unsaid = stored.and_then(|found| offer.strip_prefix(&format!("{}; ", found.reason)));
+    sheet.field("Packets", unsaid.unwrap_or(&offer));
+}
+
+fn add_packets_in_files(sheet: &mut Description, record: &Observation, files: &Files) {
+    let found = files.judge(record);
+    let command = (record.flow.is_some() && found.presence != Presence::NotKept)
+        .then(|| format!("; trawlctl capture follow {} --file FILE", visible(&record.id)));
+    sheet.field("Packets", found.reason + &command.unwrap_or_default());
 }
 
 /// Every field that the lines above do not have.
@@ -272,9 +287,14 @@ fn packets(context: &Context, taps: Option<&[NetworkTap]>, now: Timestamp) -> St
     }
 }
 
-fn related(context: &Context) -> String {
-    if context.related.is_empty() {
-        return "No related record is stored. Zeek writes the record of a connection after its end.".into();
+fn related(context: &Context, is_from_files: bool) -> String {
+    match context.related[..] {
+        [] if is_from_files => return "There is no related record.".into(),
+        [] => {
+            return "No related record is stored. The record of a connection is written after its end."
+                .into();
+        }
+        _ => {}
     }
     let rows = context.related.iter().map(|related| {
         let join = match related.join {
@@ -301,6 +321,7 @@ mod tests {
     fn judge(taps: Option<&[NetworkTap]>) -> PacketJudge<'_> {
         static NOTHING: PacketIndex = PacketIndex::new();
         PacketJudge {
+            files: None,
             index: &NOTHING,
             taps,
             captures: None,

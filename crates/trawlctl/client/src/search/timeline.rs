@@ -153,7 +153,7 @@ impl<'a> RecordTimeline<'a> {
     pub fn novelty(&self) -> String {
         match self.answer.compared_since {
             Some(since) => format!("A name or a peer is new if the host has no earlier record with it since {since:.0}."),
-            None => "It is unknown which names and peers are new: the search engine has no earlier records, or was too slow.".into(),
+            None => "It is unknown which names and peers are new: there are no earlier records, or their search was too slow.".into(),
         }
     }
 
@@ -277,6 +277,9 @@ fn in_context(record: &Observation, alert: &Observation, copy: &Archived) -> Opt
 }
 
 fn in_history(record: &Observation, judge: &PacketJudge<'_>) -> Judgement {
+    if let Some(files) = judge.files {
+        return files.judge(record);
+    }
     let tap = judge
         .taps
         .into_iter()

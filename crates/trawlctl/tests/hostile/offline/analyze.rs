@@ -21,12 +21,12 @@ use super::view::{START, block, head, packet};
 use super::*;
 use crate::{FakeServer, TOKEN, answer, sha256};
 
-const RULE: &str = r#"alert http $HOME_NET any -> $EXTERNAL_NET any (msg:"LOCAL new exploit"; flow:established,to_server; http.uri; content:"/exploit"; reference:cve,2021-44228; reference:url,a.example/b; sid:7;)"#;
+pub const RULE: &str = r#"alert http $HOME_NET any -> $EXTERNAL_NET any (msg:"LOCAL new exploit"; flow:established,to_server; http.uri; content:"/exploit"; reference:cve,2021-44228; reference:url,a.example/b; sid:7;)"#;
 const FOUND: &str = "1 alert: Suricata";
 const NOBODY: u32 = 65534;
 
 /// A request from 10.0.0.1 to 198.51.100.1 that [`RULE`] matches. The checksums of TCP are wrong, as with offloading.
-fn conversation() -> Vec<Packet> {
+pub fn conversation() -> Vec<Packet> {
     let mut connection = Connection::new(0);
     let mut packets = connection.open().to_vec();
     packets.push(connection.send(Side::Client, b"GET /exploit HTTP/1.1\r\nHost: a.example\r\n\r\n"));
@@ -42,15 +42,15 @@ fn capture_of(frames: impl IntoIterator<Item = Vec<u8>>, snaplen: usize) -> Vec<
     head(&[]).into_iter().chain(blocks).collect()
 }
 
-fn capture(packets: &[Packet]) -> Vec<u8> {
+pub fn capture(packets: &[Packet]) -> Vec<u8> {
     capture_of(packets.iter().map(|(_, ip)| ethernet(ip)), usize::MAX)
 }
 
 /// A working directory with `x.pcapng`, `a.rules`, and `tmp` for temporary files.
-struct Desk(TempDir);
+pub struct Desk(TempDir);
 
 impl Desk {
-    fn new(capture: &[u8], rules: &str) -> Self {
+    pub fn new(capture: &[u8], rules: &str) -> Self {
         let desk = Self(tempfile::tempdir().unwrap());
         fs::create_dir(desk.path("tmp")).unwrap();
         desk.write("x.pcapng", capture);
@@ -58,17 +58,17 @@ impl Desk {
         desk
     }
 
-    fn path(&self, name: &str) -> PathBuf {
+    pub fn path(&self, name: &str) -> PathBuf {
         self.0.path().join(name)
     }
 
-    fn write(&self, name: &str, content: impl AsRef<[u8]>) {
+    pub fn write(&self, name: &str, content: impl AsRef<[u8]>) {
         fs::create_dir_all(self.path(name).parent().unwrap()).unwrap();
         fs::write(self.path(name), content).unwrap();
     }
 
     /// A Suricata that does this in place of an analysis.
-    fn write_suricata(&self, script: &str) {
+    pub fn write_suricata(&self, script: &str) {
         let text = format!("#!/bin/sh\n[ \"$1\" != -V ] || exec suricata -V\n{script}\n");
         // Written by a child, because a file that this process has open while another test forks cannot be run.
         let mut shell = Command::new("sh");
@@ -87,7 +87,7 @@ impl Desk {
         command
     }
 
-    fn assert_nothing_is_left(&self) {
+    pub fn assert_nothing_is_left(&self) {
         assert_eq!(fs::read_dir(self.path("tmp")).unwrap().count(), 0);
     }
 
@@ -104,7 +104,7 @@ impl Desk {
 }
 
 #[track_caller]
-fn expect(done: &Finished, code: i32, phrases: &[&str]) {
+pub fn expect(done: &Finished, code: i32, phrases: &[&str]) {
     assert_eq!(done.code, code, "{done:?}");
     for phrase in phrases {
         assert!(

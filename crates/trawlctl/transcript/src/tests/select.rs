@@ -67,6 +67,7 @@ fn another_alert_never_gets_the_trigger_of_the_file() {
         (1111, "other", 4, Some(4), ">[a]b"),
     ] {
         let event = Some(Event {
+            alert: None,
             time: Timestamp::constant(second, 0),
             fingerprint: fingerprint.into(),
             digest: logged.map(|number: usize| digest(&frames()[number - 1])),

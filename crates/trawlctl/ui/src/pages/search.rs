@@ -22,9 +22,9 @@ use crate::search_form::SearchForm;
 use trawl_client::Failure;
 use trawl_client::search::describe::visible;
 
-/// Stands in place of an empty list. Whether the engine has all that happened is for the warnings to say.
+/// Stands in place of an empty list. Whether all that happened is stored is for the warnings to say.
 fn nothing_stored(what: &str) -> Markup {
-    html! { p.muted { "The search engine has no " (what) "." } }
+    html! { p.muted { "There is no stored " (what) "." } }
 }
 
 /// An answer, below the time of its search and the warnings about what it lacks.

@@ -49,15 +49,15 @@ pub fn unread(query: &TranscriptQuery, job: &CaptureJob, file_state: &FileState,
     }
 }
 
-/// Reads `file`, of which `view` is the summary. `known` are warnings from when the capture was created.
+/// Reads `file`, of which `view` is the summary if it is a single capture. `known` are warnings from when it was created.
 pub fn content(
     query: &TranscriptQuery,
     job: Option<&CaptureJob>,
-    view: &View,
+    view: Option<&View>,
     file: &dyn Capture,
     known: &[String],
 ) -> (StatusCode, Markup) {
-    let verified = view.manifest().map_or(Ok(()), |_| evidence::check(job, view));
+    let verified = check(job, view);
     let found = verified.and_then(|()| query.selection()).map(|selection| {
         let transcript = Transcript::find(file, &selection)?;
         let page = transcript.page(file, query.format(), query.page)?;
@@ -68,7 +68,10 @@ pub fn content(
         Ok(Err(error @ Error::SeveralFlows(_))) => (StatusCode::OK, choice(query, &error)),
         Ok(Err(Error::Read(error))) => (
             StatusCode::UNPROCESSABLE_ENTITY,
-            html::failure(&Failure::new(format!("{}: {error}", view.name()))),
+            html::failure(&Failure::new(format!(
+                "{}: {error}",
+                view.map_or("the capture", View::name)
+            ))),
         ),
         Ok(Err(error)) => (StatusCode::NOT_FOUND, choice(query, &error)),
         Err(failure) => (
@@ -78,22 +81,22 @@ pub fn content(
     };
     let evidence = Evidence {
         job,
-        view: Some(view),
+        view,
         records: &Records::Loading,
         now: Timestamp::UNIX_EPOCH,
         has_links: true,
     };
-    let (severe, mild): (Vec<_>, Vec<_>) = Warning::of(job, Some(view))
+    let (severe, mild): (Vec<_>, Vec<_>) = Warning::of(job, view)
         .into_iter()
         .partition(|warning| warning.level == Level::Bad);
     // A verdict of missing packets is among the warnings above.
-    let remarks = view.verdict().filter(Verdict::has_remarks);
-    let caveats = Caveats::of(remarks.as_ref(), view.manifest());
+    let remarks = view.and_then(View::verdict).filter(Verdict::has_remarks);
+    let caveats = Caveats::of(remarks.as_ref(), view.and_then(View::manifest));
     let doubts = [
         mild.iter().map(Warning::sentence).collect(),
         // A transcript cannot show a lost datagram, or the lost end of a stream.
         caveats.warnings,
-        view.claim_warnings(),
+        view.map(View::claim_warnings).unwrap_or_default(),
         known.to_vec(),
     ]
     .concat();
@@ -105,6 +108,12 @@ pub fn content(
         (content)
     };
     (status, page)
+}
+
+/// Fails if the file has a manifest, and differs from it.
+pub fn check(job: Option<&CaptureJob>, view: Option<&View>) -> Result<(), Failure> {
+    let claimed = view.filter(|view| view.manifest().is_some());
+    claimed.map_or(Ok(()), |view| evidence::check(job, view))
 }
 
 fn warnings(all: &[String]) -> Markup {

@@ -9,12 +9,11 @@ use http::StatusCode;
 use serde::Deserialize;
 use trawl_api::CaptureJob;
 use trawl_client::Failure;
-use trawl_transcript::{Extract, Transcript};
+use trawl_transcript::{Capture, Extract, Transcript};
 use trawl_view::View;
 
 use super::file_attachment;
-use crate::pages::evidence;
-use crate::pages::transcript::TranscriptQuery;
+use crate::pages::transcript::{self, TranscriptQuery};
 
 /// A compressed body can be far larger than its capture.
 const MAX_BYTES: usize = 256 << 20;
@@ -28,11 +27,11 @@ pub fn save(
     query: &TranscriptQuery,
     BodyQuery { body }: BodyQuery,
     job: Option<&CaptureJob>,
-    view: &View,
-    capture: &File,
+    view: Option<&View>,
+    capture: &dyn Capture,
 ) -> Response {
     let extracted = tokio::task::block_in_place(|| {
-        view.manifest().map_or(Ok(()), |_| evidence::check(job, view))?;
+        transcript::check(job, view)?;
         extract(query, body, capture)
     });
     match extracted {
@@ -47,7 +46,7 @@ pub fn save(
 }
 
 /// The body in a temporary file, and whether it is whole.
-fn extract(query: &TranscriptQuery, body: u64, capture: &File) -> Result<(File, bool), Failure> {
+fn extract(query: &TranscriptQuery, body: u64, capture: &dyn Capture) -> Result<(File, bool), Failure> {
     let unwritten = |error: io::Error| Failure::new(format!("cannot write a temporary file: {error}"));
     let unread = |error| Failure::new(format!("the file {error}"));
     let transcript = Transcript::find(capture, &query.selection()?).map_err(unread)?;

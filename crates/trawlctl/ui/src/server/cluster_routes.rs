@@ -123,8 +123,8 @@ pub(super) fn page(cluster: &LiveCluster, tab: Tab, title: impl Into<String>, co
     let connection = &cluster.connection;
     let navigation = Navigation {
         tab,
-        context: connection.context.clone(),
-        namespace: connection.namespace.clone(),
+        tabs: html::TABS,
+        subject: format!("{} / {}", connection.context, connection.namespace),
     };
     Page {
         navigation: Some(navigation),

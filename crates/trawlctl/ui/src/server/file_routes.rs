@@ -1,84 +1,223 @@
 //! The routes of `trawlctl ui FILE`.
 
+use std::path::Path;
 use std::sync::Arc;
 
 use axum::Router;
 use axum::extract::{Query, State};
 use axum::response::{IntoResponse, Redirect, Response};
-use axum::routing::get;
+use axum::routing::{MethodRouter, get, post};
 use http::{HeaderMap, StatusCode};
 use jiff::Timestamp;
+use maud::Markup;
+use trawl_artifact::alert_match::AlertMatch;
+use trawl_client::search::describe::visible;
+use trawl_client::search::files::Files;
+use trawl_transcript::Capture;
+use trawl_view::View;
 
 use super::body::{self, BodyQuery};
+use super::search_routes::{Searched, search_page};
 use super::{attachment, live, respond};
 use crate::download::FileState;
 use crate::file::CaptureFile;
-use crate::html::{self, Page};
-use crate::pages::capture;
+use crate::html::{self, Navigation, Page, Tab};
+use crate::import::Import;
 use crate::pages::transcript::{self, TranscriptQuery};
+use crate::pages::{capture, files};
 use crate::report;
+use crate::search_form::{SearchForm, SearchPage};
 
-pub fn file_routes(file: CaptureFile) -> Router {
+struct Shown {
+    name: String,
+    /// Present if the file is a single capture.
+    capture: Option<CaptureFile>,
+    import: Import,
+}
+
+/// The packets that a transcript is made of.
+struct Packets {
+    capture: Arc<dyn Capture + Send + Sync>,
+    view: Option<Arc<View>>,
+    warnings: Vec<String>,
+}
+
+impl Shown {
+    fn page(&self, tab: Tab, title: impl Into<String>, content: Markup) -> Page {
+        let navigation = Navigation {
+            tab,
+            tabs: html::FILE_TABS,
+            subject: self.name.clone(),
+        };
+        Page {
+            navigation: Some(navigation),
+            ..Page::new(title, content)
+        }
+    }
+
+    fn reloading(&self, tab: Tab, content: Markup) -> Response {
+        (
+            [("refresh", "1")],
+            respond(&self.page(tab, &self.name, content), false),
+        )
+            .into_response()
+    }
+
+    /// The error is the response in place of the page.
+    async fn files(&self, tab: Tab) -> Result<Arc<Files>, Box<Response>> {
+        let result = self
+            .import
+            .files()
+            .await
+            .ok_or_else(|| self.reloading(tab, files::importing()))?;
+        result.map_err(|failure| {
+            let page = self.page(tab, &self.name, html::failure(&failure));
+            respond(&page.with_status(StatusCode::UNPROCESSABLE_ENTITY), false).into()
+        })
+    }
+
+    async fn packets(&self, query: &TranscriptQuery) -> Result<Packets, Box<Response>> {
+        let Some(capture) = &self.capture else {
+            let files = self.files(Tab::File).await?;
+            let (packets, left_out) = files.packets_around(query.time);
+            let warnings = left_out.into_iter().chain(files.warnings()).collect();
+            return Ok(Packets {
+                capture: Arc::new(packets),
+                view: None,
+                warnings,
+            });
+        };
+        match capture.content().await.0 {
+            FileState::Read(view, file) => Ok(Packets {
+                capture: file,
+                view: Some(view),
+                warnings: Vec::new(),
+            }),
+            FileState::Reading(progress) => {
+                Err(self.reloading(Tab::File, capture::reading(&progress)).into())
+            }
+            FileState::NotRead | FileState::Failed(_) => Err(Redirect::to(".").into_response().into()),
+        }
+    }
+
+    /// The rule of the record, if that is an alert.
+    async fn matched(&self, query: &TranscriptQuery) -> Option<AlertMatch> {
+        let id = query.id.parse().ok()?;
+        let files = self.import.files().await?.ok()?;
+        let context = files
+            .search(async |client| client.context(id).await)
+            .await
+            .ok()??;
+        TranscriptQuery::of_record("", &context.observation)?.matched
+    }
+}
+
+pub fn file_routes(path: &Path, capture: Option<CaptureFile>, import: Import) -> Router {
+    let name = visible(&path.file_name().unwrap_or(path.as_os_str()).to_string_lossy());
     Router::new()
-        .route("/", get(page))
+        .route("/", get(first_page))
+        .route("/alerts", search_route(SearchPage::Alerts))
+        .route("/host", search_route(SearchPage::Host))
+        .route("/records", search_route(SearchPage::Records))
+        .route("/record", search_route(SearchPage::Record))
+        .route(
+            "/follow",
+            post(async |Query(query): Query<TranscriptQuery>| Redirect::to(&query.link())),
+        )
         .route("/transcript", get(transcript_page))
         .route("/body", get(save_body))
         .route("/report", get(save_report))
-        .with_state(Arc::new(file))
+        .with_state(Arc::new(Shown {
+            name,
+            capture,
+            import,
+        }))
 }
 
-async fn page(State(file): State<Arc<CaptureFile>>, headers: HeaderMap) -> Response {
-    live(&headers, move || render(file.clone())).await
+async fn first_page(State(shown): State<Arc<Shown>>, headers: HeaderMap) -> Response {
+    if shown.capture.is_some() {
+        return live(&headers, move || capture_page(shown.clone())).await;
+    }
+    match shown.files(Tab::File).await {
+        Ok(files) => respond(
+            &shown.page(Tab::File, &shown.name, files::overview(&files)),
+            false,
+        ),
+        Err(response) => *response,
+    }
 }
 
-async fn render(file: Arc<CaptureFile>) -> Page {
-    let (file_state, records) = file.content().await;
-    Page::new(
-        file.name(),
-        capture::of_file(&file_state, &records, Timestamp::now()),
-    )
+async fn capture_page(shown: Arc<Shown>) -> Page {
+    let mut content = Markup::default();
+    if let Some(file) = &shown.capture {
+        let (file_state, records) = file.content().await;
+        content = capture::of_file(&file_state, &records, Timestamp::now());
+    }
+    shown.page(Tab::File, &shown.name, content)
+}
+
+fn search_route(page: SearchPage) -> MethodRouter<Arc<Shown>> {
+    let tab = if page == SearchPage::Alerts {
+        Tab::Alerts
+    } else {
+        Tab::Records
+    };
+    get(async move |State(shown): State<Arc<Shown>>, Query(parameters)| {
+        let files = match shown.files(tab).await {
+            Ok(files) => files,
+            Err(response) => return *response,
+        };
+        let form = SearchForm::from_parameters(page, parameters).of_files(&files, Timestamp::now());
+        let frame = |tab, title, content| shown.page(tab, title, content);
+        respond(&search_page(Searched::Files(&files), &form, frame).await, false)
+    })
 }
 
 async fn transcript_page(
-    State(file): State<Arc<CaptureFile>>,
-    Query(query): Query<TranscriptQuery>,
+    State(shown): State<Arc<Shown>>,
+    Query(mut query): Query<TranscriptQuery>,
 ) -> Response {
-    let page = |content| Page::new(query.title(), content);
-    match file.content().await.0 {
-        FileState::Read(view, file) => {
-            let (status, content) =
-                tokio::task::block_in_place(|| transcript::content(&query, None, &view, &*file, &[]));
-            respond(&page(content).with_status(status), false)
-        }
-        FileState::Reading(progress) => (
-            [("refresh", "1")],
-            respond(&page(capture::reading(&progress)), false),
-        )
-            .into_response(),
-        FileState::NotRead | FileState::Failed(_) => Redirect::to(".").into_response(),
-    }
+    let Packets {
+        capture,
+        view,
+        warnings,
+    } = match shown.packets(&query).await {
+        Ok(packets) => packets,
+        Err(response) => return *response,
+    };
+    query.matched = shown.matched(&query).await;
+    let (status, content) = tokio::task::block_in_place(|| {
+        transcript::content(&query, None, view.as_deref(), &*capture, &warnings)
+    });
+    respond(
+        &shown.page(Tab::File, query.title(), content).with_status(status),
+        false,
+    )
 }
 
 async fn save_body(
-    State(file): State<Arc<CaptureFile>>,
+    State(shown): State<Arc<Shown>>,
     Query(query): Query<TranscriptQuery>,
     Query(number): Query<BodyQuery>,
 ) -> Response {
-    match file.content().await.0 {
-        FileState::Read(view, file) => body::save(&query, number, None, &view, &file),
-        _ => Redirect::to(&query.link()).into_response(),
+    match shown.packets(&query).await {
+        Ok(packets) => body::save(&query, number, None, packets.view.as_deref(), &*packets.capture),
+        Err(_) => Redirect::to(&query.link()).into_response(),
     }
 }
 
-async fn save_report(State(file): State<Arc<CaptureFile>>) -> Response {
+async fn save_report(State(shown): State<Arc<Shown>>) -> Response {
+    let Some(file) = &shown.capture else {
+        return Redirect::to(".").into_response();
+    };
     let (FileState::Read(view, _), _) = file.content().await else {
         return Redirect::to(".").into_response();
     };
     match report::render(None, &view, &file.ledger).await {
         Ok(report) => attachment(&format!("{}.html", file.name()), report),
-        Err(failure) => respond(
-            &Page::new("No report", html::failure(&failure)).with_status(StatusCode::BAD_GATEWAY),
-            false,
-        ),
+        Err(failure) => {
+            let page = shown.page(Tab::File, "No report", html::failure(&failure));
+            respond(&page.with_status(StatusCode::BAD_GATEWAY), false)
+        }
     }
 }

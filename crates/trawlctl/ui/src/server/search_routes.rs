@@ -31,7 +31,9 @@ use crate::pages::search::{self, alerts, form, host, record, record_timeline, re
 use crate::search_form::{Input, SearchForm, SearchPage};
 use trawl_client::Failure;
 use trawl_client::cli::PacketSource;
+use trawl_client::search::Client;
 use trawl_client::search::completeness::{self, SearchOutcome};
+use trawl_client::search::files::Files;
 use trawl_client::search::packets::{Captures, PacketJudge};
 use trawl_client::search::timeline::RecordTimeline;
 
@@ -55,20 +57,37 @@ struct CutQuery {
     source: Option<PacketSource>,
 }
 
-/// The taps and captures in the caches, where they are complete.
-struct CachedState {
-    taps: Option<Vec<NetworkTap>>,
-    captures: Option<Captures>,
+/// What the pages search.
+#[derive(Clone, Copy)]
+pub(super) enum Searched<'a> {
+    Cluster(&'a LiveCluster),
+    Files(&'a Files),
 }
 
-impl CachedState {
-    fn of(cluster: &LiveCluster) -> Self {
+impl<'a> Searched<'a> {
+    async fn search<T>(self, ask: impl AsyncFnOnce(Client<'_>) -> Result<T, Failure>) -> Result<T, Failure> {
+        match self {
+            Self::Cluster(cluster) => cluster.search(ask).await,
+            Self::Files(files) => files.search(ask).await,
+        }
+    }
+
+    fn state(self) -> Surroundings<'a> {
+        let cluster = match self {
+            Self::Cluster(cluster) => cluster,
+            Self::Files(files) => {
+                return Surroundings {
+                    files: Some(files),
+                    ..Surroundings::default()
+                };
+            }
+        };
         let captures = cluster
             .captures
             .snapshot()
             .ok()
             .filter(|all| all.total_while_loading.is_none());
-        Self {
+        Surroundings {
             taps: cluster.tap_objects().ok(),
             captures: captures.map(|all| {
                 all.items
@@ -76,14 +95,26 @@ impl CachedState {
                     .map(|row| (row.name.clone(), row.state))
                     .collect()
             }),
+            files: None,
         }
     }
+}
 
+/// What an answer is judged by: the taps and captures in the caches, where they are complete, or the files.
+#[derive(Default)]
+struct Surroundings<'a> {
+    taps: Option<Vec<NetworkTap>>,
+    captures: Option<Captures>,
+    files: Option<&'a Files>,
+}
+
+impl Surroundings<'_> {
     fn judge<'a>(&'a self, index: &'a PacketIndex, now: Timestamp) -> PacketJudge<'a> {
         PacketJudge {
             index,
             taps: self.taps.as_deref(),
             captures: self.captures.as_ref(),
+            files: self.files,
             now,
         }
     }
@@ -115,13 +146,23 @@ fn search_route(shown: SearchPage) -> MethodRouter<AppState> {
         }
         cluster.wait_until_loaded().await;
         let form = SearchForm::from_parameters(shown, parameters);
-        respond(&search_page(&cluster, &form).await, false)
+        let frame = |tab, title, content| page(&cluster, tab, title, content);
+        respond(
+            &search_page(Searched::Cluster(&cluster), &form, frame).await,
+            false,
+        )
     };
     get(handler)
 }
 
-async fn search_page(cluster: &LiveCluster, form: &SearchForm) -> Page {
-    let (now, taps) = (Timestamp::now(), cluster.tap_objects().ok());
+/// `frame` puts the navigation around a title and a content.
+pub(super) async fn search_page(
+    searched: Searched<'_>,
+    form: &SearchForm,
+    frame: impl FnOnce(Tab, String, Markup) -> Page,
+) -> Page {
+    let (now, state) = (Timestamp::now(), searched.state());
+    let taps = &state.taps;
     let request = form.request(now);
     let (tab, mut title) = match (form.page, &request) {
         (_, Ok(Request::Host { address, .. })) => (Tab::Records, format!("Host {address}")),
@@ -132,27 +173,35 @@ async fn search_page(cluster: &LiveCluster, form: &SearchForm) -> Page {
     };
     let (status, content) = match &request {
         Err(invalid) => (StatusCode::BAD_REQUEST, form::problem(form.page, invalid)),
-        Ok(request) => match find(cluster, request, form, now).await {
+        Ok(request) => match find(searched, request, form, now).await {
             Err(failure) => (StatusCode::BAD_GATEWAY, search::failed(form, &failure)),
             Ok(None) => {
-                let details = html! { "It may be older than the retention, or not stored yet." };
+                let (title, details) = match searched {
+                    Searched::Cluster(_) => (
+                        "No stored record has this ID.",
+                        "It may be older than the retention, or not stored yet.",
+                    ),
+                    Searched::Files(_) => (
+                        "The file has no record with this ID.",
+                        "The IDs of a capture depend on the rules and on Suricata.",
+                    ),
+                };
                 (
                     StatusCode::NOT_FOUND,
-                    notice(
-                        Level::Unknown,
-                        "The search engine has no record with this ID.",
-                        details,
-                    ),
+                    notice(Level::Unknown, title, html! { (details) }),
                 )
             }
             Ok(Some(found)) => {
-                let mut warnings = completeness::warnings(&SearchOutcome {
-                    filter: &found.filter,
-                    coverage: &found.coverage,
-                    taps: taps.as_deref(),
-                    is_empty: found.is_empty,
-                    now,
-                });
+                let mut warnings = completeness::warnings_of(
+                    state.files,
+                    &SearchOutcome {
+                        filter: &found.filter,
+                        coverage: &found.coverage,
+                        taps: taps.as_deref(),
+                        is_empty: found.is_empty,
+                        now,
+                    },
+                );
                 warnings.retain(|warning| !found.more_warnings.contains(warning));
                 warnings.extend(found.more_warnings);
                 title = found.title.unwrap_or(title);
@@ -170,49 +219,47 @@ async fn search_page(cluster: &LiveCluster, form: &SearchForm) -> Page {
         }
         @if form.page == SearchPage::Alerts { (crate::pages::mutes::reminder(taps.as_deref().unwrap_or_default(), now)) }
         (content)
+        @if let Searched::Files(files) = searched { (crate::pages::files::method(files)) }
     };
-    page(cluster, tab, title, content).with_status(status)
+    frame(tab, title, content).with_status(status)
 }
 
 /// `None` when no record has the ID.
 async fn find(
-    cluster: &LiveCluster,
+    searched: Searched<'_>,
     request: &Request,
     form: &SearchForm,
     now: Timestamp,
 ) -> Result<Option<PageAnswer>, Failure> {
     Ok(Some(match request.clone() {
         Request::Alerts { filter } => {
-            let mut summary = cluster
+            let mut summary = searched
                 .search(async |client| client.alerts(&filter).await)
                 .await?;
             let filter = Filter {
                 types: vec![ObservationType::Signature],
                 ..filter
             };
-            let (cached, coverage, is_empty) = (
-                CachedState::of(cluster),
-                summary.coverage.clone(),
-                summary.total == 0,
-            );
+            let (state, coverage, is_empty) =
+                (searched.state(), summary.coverage.clone(), summary.total == 0);
             summary.coverage.blind_periods = completeness::blind_periods(&SearchOutcome {
                 filter: &filter,
                 coverage: &coverage,
-                taps: cached.taps.as_deref(),
+                taps: state.taps.as_deref(),
                 is_empty,
                 now,
             });
             PageAnswer {
                 title: None,
                 more_warnings: Vec::new(),
-                content: alerts::content(&summary, &cached.judge(&summary.packets, now), form),
+                content: alerts::content(&summary, &state.judge(&summary.packets, now), form),
                 is_empty,
                 coverage,
                 filter,
             }
         }
         Request::Records { filter, limit } => {
-            let found = cluster
+            let found = searched
                 .search(async |client| client.records(&filter, limit).await)
                 .await?;
             PageAnswer {
@@ -221,7 +268,7 @@ async fn find(
                 content: records::content(
                     &found,
                     &filter,
-                    &CachedState::of(cluster).judge(&found.packets, now),
+                    &searched.state().judge(&found.packets, now),
                     form,
                 ),
                 is_empty: found.observations.is_empty(),
@@ -234,17 +281,13 @@ async fn find(
             since,
             until,
         } => {
-            let summary = cluster
+            let summary = searched
                 .search(async |client| client.host(address, since, until).await)
                 .await?;
             PageAnswer {
                 title: None,
                 more_warnings: Vec::new(),
-                content: host::content(
-                    &summary,
-                    &CachedState::of(cluster).judge(&summary.packets, now),
-                    form,
-                ),
+                content: host::content(&summary, &searched.state().judge(&summary.packets, now), form),
                 is_empty: summary.connections.items.is_empty() && summary.alerts.items.is_empty(),
                 coverage: summary.coverage,
                 filter: Filter {
@@ -256,7 +299,7 @@ async fn find(
             }
         }
         Request::Context { id } => {
-            return find_record(cluster, id, form.timeline_host().unwrap_or_default(), now).await;
+            return find_record(searched, id, form.timeline_host().unwrap_or_default(), now).await;
         }
         Request::Follow { .. } | Request::Timeline { .. } => {
             return Err(Failure::new("no page has this search"));
@@ -265,54 +308,67 @@ async fn find(
 }
 
 async fn find_record(
-    cluster: &LiveCluster,
+    searched: Searched<'_>,
     id: Id,
     host: Option<IpAddr>,
     now: Timestamp,
 ) -> Result<Option<PageAnswer>, Failure> {
+    let may_create = async {
+        match searched {
+            Searched::Cluster(cluster) => cut::may_create(&cluster.connection).await,
+            Searched::Files(_) => true,
+        }
+    };
     let (context, may_create) = tokio::join!(
-        cluster.search(async |client| client.context(id).await),
-        cut::may_create(&cluster.connection)
+        searched.search(async |client| client.context(id).await),
+        may_create
     );
     let Some(context) = context? else {
         return Ok(None);
     };
-    let (plan, found) = tokio::join!(
-        cut::plan(cluster, &context, None),
-        cluster.search(async |client| RecordTimeline::fetch(&client, &context, host).await)
-    );
-    let (cached, nonce, mut more_warnings) = (CachedState::of(cluster), cut::new_nonce(), Vec::new());
+    let found = searched
+        .search(async |client| RecordTimeline::fetch(&client, &context, host).await)
+        .await;
+    let (state, nonce, mut more_warnings) = (searched.state(), cut::new_nonce(), Vec::new());
     let timeline = match &found {
         Ok(Some(found)) => {
-            more_warnings = completeness::warnings(&SearchOutcome {
-                filter: &found.scope(),
-                coverage: &found.answer.coverage,
-                taps: cached.taps.as_deref(),
-                is_empty: false,
-                now,
-            });
+            more_warnings = completeness::warnings_of(
+                state.files,
+                &SearchOutcome {
+                    filter: &found.scope(),
+                    coverage: &found.answer.coverage,
+                    taps: state.taps.as_deref(),
+                    is_empty: false,
+                    now,
+                },
+            );
             record_timeline::content(
                 found,
-                &cached.judge(found.packets(), now),
+                &state.judge(found.packets(), now),
                 may_create.then_some(nonce),
             )
         }
         Ok(None) => Markup::default(),
         Err(failure) => record_timeline::failed(failure),
     };
-    let packets = Packets {
-        stored: cached.judge(&context.packets, now).judge(&context.observation),
-        captures: &cluster.captures.snapshot(),
-        plan: &plan,
-        has_context: found
-            .as_ref()
-            .is_ok_and(|found| found.as_ref().is_some_and(RecordTimeline::has_context)),
-        may_create,
-        nonce,
+    let judge = state.judge(&context.packets, now);
+    let packets = match searched {
+        Searched::Files(files) => packets::in_files(&context.observation, files),
+        Searched::Cluster(cluster) => Packets {
+            plan: &cut::plan(cluster, &context, None).await,
+            stored: judge.judge(&context.observation),
+            captures: &cluster.captures.snapshot(),
+            has_context: found
+                .as_ref()
+                .is_ok_and(|found| found.as_ref().is_some_and(RecordTimeline::has_context)),
+            may_create,
+            nonce,
+        }
+        .content(&context, now),
     };
     Ok(Some(PageAnswer {
         title: Some(record::title(&context.observation)),
-        content: record::content(&context, &packets, &timeline, now),
+        content: record::content(&context, packets, &timeline, &judge),
         more_warnings,
         filter: completeness::scope_of(&context),
         is_empty: false,

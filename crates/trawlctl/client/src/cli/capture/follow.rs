@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use clap::{Args, ValueEnum, ValueHint};
 
-use crate::cli::{GatewayArgs, TunnelPortArgs};
+use crate::cli::{FileArgs, GatewayArgs};
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
@@ -20,6 +20,7 @@ With --raw or --body, the exit code is 1 if bytes are missing or in conflict, or
 
 Examples:
   trawlctl capture follow 5f0c9a7e1b2d4c6e8a0b1c2d3e4f5a6b
+  trawlctl capture follow 5f0c9a7e1b2d4c6e8a0b1c2d3e4f5a6b --file colleague.pcap
   trawlctl capture follow manual-x7k2p
   trawlctl capture follow x.pcapng --flow 192.0.2.7:51234 --hex
   trawlctl capture follow x.pcapng --body 1 > download.bin")]
@@ -54,9 +55,9 @@ pub struct FollowArgs {
     #[arg(long)]
     pub partial: bool,
     #[command(flatten)]
-    pub gateway: GatewayArgs,
+    pub file: FileArgs,
     #[command(flatten)]
-    pub tunnel_ports: TunnelPortArgs,
+    pub gateway: GatewayArgs,
 }
 
 #[derive(Clone, Copy, Debug, ValueEnum)]

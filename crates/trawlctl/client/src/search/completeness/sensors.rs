@@ -219,9 +219,10 @@ fn of_delivery(outcome: &SearchOutcome<'_>, tap: &NetworkTap) -> Vec<String> {
         let place = place(&name, &target.node_name);
         // The model cannot tell this from an installation without an engine.
         if target.search.is_none() && !trawl_coverage::is_stale(target, outcome.now) {
-            warnings.push(format!(
-                "{place}: the sensor does not deliver to the search engine"
-            ));
+            warnings.push(match tap.metadata.namespace.as_deref() {
+                Some(trawl_local::NAMESPACE) => format!("{place}: the sensor stores no records"),
+                _ => format!("{place}: the sensor does not deliver to the search engine"),
+            });
         }
         // The gap is stored only when the engine is back.
         let has_gap = |gap: &Gap| gap.tap.as_str() == name && gap.node.as_str() == target.node_name;

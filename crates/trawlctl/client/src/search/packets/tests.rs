@@ -12,6 +12,7 @@ fn presence(
 ) -> Presence {
     let alert = stored_alert(seconds, stored);
     let judge = PacketJudge {
+        files: None,
         index: &alert.packets,
         taps,
         captures,

@@ -19,6 +19,7 @@ fn rows(has_context: bool, periods: &Value, history_seconds: i64) -> String {
     let mut report = reports::archive(json!({}));
     report["historyFrom"] = json!(ago(history_seconds));
     let rows = timeline.rows(&PacketJudge {
+        files: None,
         index: timeline.packets(),
         taps: Some(&[reports::tap(report)]),
         captures: None,

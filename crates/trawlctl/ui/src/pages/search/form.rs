@@ -6,7 +6,7 @@ use trawl_search::request::InvalidRequest;
 
 use super::observation::type_name;
 use crate::html::{Level, notice};
-use crate::search_form::{Input, SearchForm, SearchPage};
+use crate::search_form::{Input, SearchForm, SearchPage, WHOLE_FILE};
 
 const PERIODS: [(&str, &str); 7] = [
     ("15m", "15 minutes"),
@@ -28,8 +28,11 @@ const SEVERITIES: [(&str, &str); 6] = [
 
 /// `taps` are offered, but other names are allowed: a deleted tap still has its records.
 pub fn content(form: &SearchForm, taps: &[String], invalid: Option<&InvalidRequest>) -> Markup {
-    let (rare, common): (Vec<Input>, Vec<Input>) =
-        form.page.inputs().iter().partition(|input| input.is_rare());
+    let is_offered = |input: &&Input| {
+        !(form.is_of_files() && matches!(input, Input::Tap | Input::Pod) && form.get(**input).is_empty())
+    };
+    let offered = form.page.inputs().iter().filter(is_offered);
+    let (rare, common): (Vec<Input>, Vec<Input>) = offered.partition(|input| input.is_rare());
     let controls = |inputs: &[Input]| {
         html! {
             @for input in inputs {
@@ -44,7 +47,7 @@ pub fn content(form: &SearchForm, taps: &[String], invalid: Option<&InvalidReque
     html! {
         form.card.filters role="search" action=(form.page.path()) {
             (controls(&common))
-            @if form.page.inputs().contains(&Input::Tap) { datalist #taps { @for tap in taps { option value=(tap) {} } } }
+            @if common.contains(&Input::Tap) { datalist #taps { @for tap in taps { option value=(tap) {} } } }
             button.primary { "Search" }
             @if !rare.is_empty() {
                 details.more open[rare.iter().any(|input| !form.get(*input).is_empty())] {
@@ -100,16 +103,24 @@ fn control(form: &SearchForm, input: Input, is_invalid: bool) -> Markup {
         .iter()
         .map(|type_| (type_.as_str(), type_name(*type_)));
     let choices = match input {
+        Input::Period if form.is_of_files() => {
+            [(WHOLE_FILE, "whole file")].into_iter().chain(PERIODS).collect()
+        }
         Input::Period => PERIODS.to_vec(),
         Input::Severity => SEVERITIES.to_vec(),
         Input::Type => [("", "any")].into_iter().chain(types).collect(),
         _ => Vec::new(),
     };
+    let end = if form.is_of_files() {
+        "end of the file"
+    } else {
+        "now"
+    };
     let (invalid, described_by) = (is_invalid.then_some("true"), is_invalid.then_some("problem"));
     html! {
         @if choices.is_empty() {
             input id=(name) name=(name) value=(value) type="text" spellcheck="false" autocapitalize="none"
-                list=[(input == Input::Tap).then_some("taps")] placeholder=[(input == Input::Until).then_some("now")]
+                list=[(input == Input::Tap).then_some("taps")] placeholder=[(input == Input::Until).then_some(end)]
                 aria-invalid=[invalid] aria-describedby=[described_by];
         } @else {
             select id=(name) name=(name) aria-invalid=[invalid] aria-describedby=[described_by] {

@@ -110,6 +110,7 @@ pub fn table(
 ) -> Markup {
     let stored = Vec::from_iter(observations.iter().map(|observation| judge.judge(observation)));
     let has_events = stored.iter().any(Option::is_some);
+    let has_taps = judge.files.is_none();
     let rows = html! {
         @for (observation, stored) in observations.iter().zip(&stored) {
             tr {
@@ -117,12 +118,13 @@ pub fn table(
                 td { (kind(observation)) }
                 th.prose.wide scope="row" { (summary(observation)) }
                 td { (flow(observation.flow.as_ref(), form)) }
-                td { (observation.tap.name.as_str()) }
+                @if has_taps { td { (observation.tap.name.as_str()) } }
                 @if has_events { td { @if let Some(found) = stored { span title=(found.reason) { (presence(found.presence)) } } } }
             }
         }
     };
-    let mut columns = vec!["Time (UTC)", "Type", "Record", "Flow", "Tap"];
+    let mut columns = vec!["Time (UTC)", "Type", "Record", "Flow"];
+    columns.extend(has_taps.then_some("Tap"));
     columns.extend(has_events.then_some("Packets"));
     html::table("", label, &columns, rows)
 }

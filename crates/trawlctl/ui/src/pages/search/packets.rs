@@ -13,6 +13,7 @@ use crate::record_captures::{captures_of, rows_of};
 use crate::watch::{Listing, Snapshot};
 use trawl_client::Failure;
 use trawl_client::capture::for_record::{Plan, Reach, RecordFlow, Source};
+use trawl_client::search::files::Files;
 use trawl_client::search::packets::{Judgement, Presence};
 
 const FROM_HISTORY: &str = "Cut the packets from the history";
@@ -117,6 +118,21 @@ impl Packets<'_> {
             } @else {
                 (notice(Level::Unknown, "You may not create captures.", html! { "Ask the administrator for a role that allows it, such as trawl-analyst." }))
             }
+        }
+    }
+}
+
+/// The same section for a record of a file.
+pub fn in_files(record: &Observation, files: &Files) -> Markup {
+    let found = files.judge(record);
+    html! {
+        @if let Some(query) = TranscriptQuery::of_record("", record) {
+            @if found.presence != Presence::NotKept {
+                form.actions aria-label="Transcript" method="post" action=(query.action()) { button.primary { (transcript::BUTTON) } }
+            }
+            p { (presence(found.presence)) " " (capitalized(&found.reason)) "." }
+        } @else {
+            p.muted { "The record names no flow." }
         }
     }
 }

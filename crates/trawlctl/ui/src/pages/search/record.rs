@@ -11,12 +11,13 @@ use trawl_events::observation::SourceKind;
 use trawl_search::answer::{Context, Decision, Join};
 use trawl_search::join::shift;
 
-use super::packets::Packets;
 use super::{nothing_stored, observation, references};
 use crate::html::{self, Level, badge, notice, number, section};
 use crate::search_form::{Input, SearchForm, SearchPage};
 use trawl_client::search::describe::{outcome_reason, visible};
 use trawl_client::search::fields::rule_caveat;
+use trawl_client::search::files;
+use trawl_client::search::packets::PacketJudge;
 
 const HALF_DAY: SignedDuration = SignedDuration::from_hours(12);
 
@@ -29,10 +30,10 @@ pub fn title(record: &Observation) -> String {
     }
 }
 
-/// `timeline` is the section about the minutes around the record.
-pub fn content(context: &Context, packets: &Packets<'_>, timeline: &Markup, now: Timestamp) -> Markup {
-    let record = &context.observation;
-    let period = period_with(record.event_time, now);
+/// `packets` is the content of that section, and `timeline` is the section about the minutes around the record.
+pub fn content(context: &Context, packets: Markup, timeline: &Markup, judge: &PacketJudge<'_>) -> Markup {
+    let (record, has_sensors) = (&context.observation, judge.files.is_none());
+    let period = period_with(record.event_time, judge);
     let is_event = matches!(record.details, Details::Signature(_) | Details::ClusterFlow(_));
     html! {
         div.columns {
@@ -40,20 +41,20 @@ pub fn content(context: &Context, packets: &Packets<'_>, timeline: &Markup, now:
                 Details::Signature(alert) => (section("Rule", rule(alert, &period))),
                 _ => (section("Details", details(record))),
             }
-            (section("Flow", flow(record, &period)))
+            (section("Flow", flow(record, &period, has_sensors)))
         }
-        (section("Packets", packets.content(context, now)))
+        (section("Packets", packets))
         (timeline)
-        @if record.flow.is_some() { (section("Related records", related(context, &period))) }
-        @if is_event { (section("Decision of the policies", decision(context.decision.as_ref()))) }
+        @if record.flow.is_some() { (section("Related records", related(context, &period, has_sensors))) }
+        @if is_event && has_sensors { (section("Decision of the policies", decision(context.decision.as_ref()))) }
     }
 }
 
-/// The day that links from this page search: the last one, or the one around an older record.
-pub fn period_with(time: Timestamp, now: Timestamp) -> SearchForm {
+/// The day that links from this page search: the last one, or the one around an older record. Files are searched whole.
+pub fn period_with(time: Timestamp, judge: &PacketJudge<'_>) -> SearchForm {
     let (form, end) = (SearchForm::new(SearchPage::Records), shift(time, HALF_DAY));
     match Timestamp::from_second(end.as_second()) {
-        Ok(end) if end < now => form.until(end),
+        Ok(end) if end < judge.now && judge.files.is_none() => form.until(end),
         _ => form,
     }
 }
@@ -104,7 +105,7 @@ fn rule(alert: &Signature, period: &SearchForm) -> Markup {
     }
 }
 
-fn flow(record: &Observation, period: &SearchForm) -> Markup {
+fn flow(record: &Observation, period: &SearchForm, has_sensors: bool) -> Markup {
     html! {
         dl {
             dt { "Time" } dd { (observation::precise_time(record.event_time)) " UTC" }
@@ -131,15 +132,18 @@ fn flow(record: &Observation, period: &SearchForm) -> Markup {
             @if let Some((label, input, value)) = indicator(&record.typed_details()) {
                 dt { (label) } dd { a href=(period.clone().with(input, &value).link()) { code { (value) } } }
             }
+            @let tap = record.tap.name.as_str();
             dt { "Seen by" }
             dd {
-                (format!("{:?}", record.source.kind)) " on " (record.target.node.as_str())
-                @let tap = record.tap.name.as_str();
-                @if !tap.is_empty() { ", tap " a href=(html::link("tap", tap)) { (tap) } }
+                (format!("{:?}", record.source.kind))
+                @if tap == files::TAP && !has_sensors { ", in the " (record.target.node.as_str()) } @else {
+                    " on " (record.target.node.as_str())
+                    @if !tap.is_empty() { ", tap " @if has_sensors { a href=(html::link("tap", tap)) { (tap) } } @else { (tap) } }
+                }
                 @if record.duplication.is_some() { " " (badge(Level::Unknown, "suspected duplicate")) }
             }
             dt { "Record ID" } dd { code { (record.id) } }
-            (crate::pages::mutes::record_actions(record))
+            @if has_sensors { (crate::pages::mutes::record_actions(record)) }
         }
     }
 }
@@ -162,7 +166,7 @@ fn join(join: Join) -> Markup {
     }
 }
 
-fn related(context: &Context, period: &SearchForm) -> Markup {
+fn related(context: &Context, period: &SearchForm, has_sensors: bool) -> Markup {
     let records = context.related.iter().map(|related| &related.observation);
     let mut records = records.chain([&context.observation]);
     let has_ended = records.any(|record| record.observation_type == ObservationType::Connection);
@@ -179,9 +183,9 @@ fn related(context: &Context, period: &SearchForm) -> Markup {
         }
     };
     html! {
-        @if !has_ended && context.observation.source.kind != SourceKind::Hubble {
+        @if has_sensors && !has_ended && context.observation.source.kind != SourceKind::Hubble {
             (notice(Level::Unknown, "The connection may not have ended yet.", html! {
-                "No record of it is stored. Zeek writes one after its end, if the tap runs Zeek."
+                "No record of it is stored. One is written after its end, if the sensor logs connections."
             }))
         }
         @if context.truncated {

@@ -23,9 +23,9 @@ const COLUMNS: [&str; 7] = [
     "Payload",
 ];
 
-/// Without a `nonce`, the user may not create captures, and gets no buttons.
+/// Without a `nonce`, the user may not create captures, and gets no buttons. Files need no capture, and ignore its value.
 pub fn content(found: &RecordTimeline<'_>, judge: &PacketJudge<'_>, nonce: Option<u32>) -> Markup {
-    let (timeline, period) = (&found.answer, period_with(found.record.event_time, judge.now));
+    let (timeline, period) = (&found.answer, period_with(found.record.event_time, judge));
     let own_page = SearchForm::new(SearchPage::Record).with(Input::Id, &found.record.id);
     let seconds = timeline.until.duration_since(timeline.since).as_secs();
     let all = SearchForm::new(SearchPage::Records)
@@ -45,7 +45,7 @@ pub fn content(found: &RecordTimeline<'_>, judge: &PacketJudge<'_>, nonce: Optio
         } @else {
             (html::table("around", "Timeline", &COLUMNS, html! { @for shown in &rows { (row(shown, &period, nonce)) } }))
             form #rows aria-label="Transcripts of the timeline" method="post" {}
-            small { (found.novelty()) " A connection appears after it has ended." }
+            small { (found.novelty()) @if judge.files.is_none() { " A connection appears after it has ended." } }
         }
     };
     section(&format!("Timeline of {}", timeline.address), content)

@@ -46,7 +46,20 @@ fn alert_page(fields: Value, captures: &Snapshot<CaptureRow>) -> String {
         may_create: true,
         nonce: 7,
     };
-    record::content(&context, &packets, &Markup::default(), NOW).0
+    let judge = PacketJudge {
+        index: &context.packets,
+        taps: None,
+        captures: None,
+        files: None,
+        now: NOW,
+    };
+    record::content(
+        &context,
+        packets.content(&context, NOW),
+        &Markup::default(),
+        &judge,
+    )
+    .0
 }
 
 fn decision(outcomes: Value) -> Value {
@@ -59,6 +72,7 @@ fn alerts_page(coverage: Value) -> String {
         "rules": [], "rules_truncated": false, "hosts": [], "newest": [], "coverage": coverage});
     let summary: AlertSummary = serde_json::from_value(summary).unwrap();
     let judge = PacketJudge {
+        files: None,
         index: &summary.packets,
         taps: None,
         captures: None,
@@ -252,6 +266,7 @@ fn host_groups_its_alerts_and_says_what_was_not_counted() {
     let page = |host: &Value| {
         let host: HostSummary = serde_json::from_value(host.clone()).unwrap();
         let judge = PacketJudge {
+            files: None,
             index: &host.packets,
             taps: None,
             captures: None,

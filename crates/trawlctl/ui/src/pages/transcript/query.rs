@@ -4,6 +4,7 @@ use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use trawl_api::names::{FLOW_ANNOTATION, OBSERVATION_ANNOTATION};
+use trawl_artifact::alert_match::AlertMatch;
 use trawl_client::Failure;
 use trawl_client::search::describe::visible;
 use trawl_events::Observation;
@@ -34,6 +35,9 @@ pub struct TranscriptQuery {
     pub hex: bool,
     pub as_sent: bool,
     pub page: Option<u64>,
+    /// The rule of the record, for a file that does not state it.
+    #[serde(skip)]
+    pub matched: Option<AlertMatch>,
 }
 
 impl TranscriptQuery {
@@ -70,6 +74,12 @@ impl TranscriptQuery {
                 .and_then(|alert| alert.flow_start)
                 .or(Some(record.event_time)),
             digest: alert.and_then(|alert| Some(alert.packet_digest.as_ref()?.as_str().into())),
+            matched: alert.map(|alert| AlertMatch {
+                rule: alert.rule.as_ref().map(|rule| rule.as_str().into()),
+                rule_truncated: alert.rule_truncated == Some(true),
+                flow_start: alert.flow_start,
+                ..AlertMatch::default()
+            }),
             ..Self::of_flow(name, pattern, vlans)
         })
     }
@@ -92,6 +102,7 @@ impl TranscriptQuery {
                 time,
                 fingerprint: fingerprint(&self.id),
                 digest: self.digest.clone(),
+                alert: self.matched.clone(),
             }),
         })
     }

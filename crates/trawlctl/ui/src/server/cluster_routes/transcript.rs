@@ -80,7 +80,13 @@ pub async fn show(State(cluster): State<AppState>, Query(mut query): Query<Trans
     let file_state = file_state(&cluster, &job, now).await;
     if let FileState::Read(view, file) = &file_state {
         let (status, content) = tokio::task::block_in_place(|| {
-            transcript::content(&query, Some(&job), view, &**file, &cluster.cut_warnings.of(&job))
+            transcript::content(
+                &query,
+                Some(&job),
+                Some(view),
+                &**file,
+                &cluster.cut_warnings.of(&job),
+            )
         });
         let content = html! { (content) (transcript::actions(&query, &job, cut::new_nonce())) };
         return answer(&cluster, &query, status, content);
@@ -113,7 +119,7 @@ pub async fn save_body(
         && has_artifact(&job, Timestamp::now())
         && let FileState::Read(view, file) = cluster.file_state(&job)
     {
-        return body::save(&query, number, Some(&job), &view, &file);
+        return body::save(&query, number, Some(&job), Some(&view), &*file);
     }
     Redirect::to(&query.link()).into_response()
 }

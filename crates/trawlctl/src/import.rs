@@ -1,0 +1,223 @@
+//! Makes the records of `--file` and of `trawlctl ui FILE`, or finds them in the cache.
+//!
+//! | Module | Duty |
+//! |---|---|
+//! | `inputs`, `handover` | which captures and logs a path has |
+//! | `cache` | where the records are kept |
+//! | `log` | from lines to records |
+//! | `captures` | the periods of the captures, and what they lack |
+//! | `analysis`, `connections` | from packets to records, with Suricata and without it |
+//! | `database` | stores the records, and counts them |
+
+mod analysis;
+mod cache;
+mod captures;
+mod connections;
+mod database;
+mod handover;
+mod inputs;
+mod log;
+
+use std::path::Path;
+use std::sync::Arc;
+
+use futures::FutureExt;
+use trawl_client::Failure;
+use trawl_client::cli::{ClusterArgs, FileArgs, ImportArgs, UiArgs};
+use trawl_client::output::note;
+use trawl_client::search::describe::visible;
+use trawl_client::search::files::{Files, Report};
+
+use self::cache::{Cache, Entry};
+use self::database::Database;
+use self::inputs::Inputs;
+use crate::analyze::{Analyzer, Interrupts, Suricata};
+
+/// The exit code of a shell for a command that Ctrl-C has ended.
+const INTERRUPTED: i32 = 130;
+
+/// For `alerts`, `search` and `timeline`. `None` without `--file`.
+pub async fn of_flags(cluster_args: &ClusterArgs, args: &FileArgs) -> Result<Option<Files>, Failure> {
+    let Some(path) = &args.path else {
+        return refuse_flags(&args.import).map(|()| None);
+    };
+    args.tunnel_ports.configure();
+    let mut interrupts = Interrupts::listen()?;
+    let files = interrupts
+        .guard(import(cluster_args, path, &args.import))
+        .await??;
+    // The handlers of the signals cannot be removed.
+    tokio::spawn(async move {
+        let _ = interrupts.guard(std::future::pending::<()>()).await;
+        std::process::exit(INTERRUPTED);
+    });
+    Ok(Some(files))
+}
+
+/// `trawlctl ui`.
+pub async fn ui(cluster_args: &ClusterArgs, args: UiArgs) -> Result<(), Failure> {
+    let Some(path) = args.file.clone() else {
+        refuse_flags(&args.import)?;
+        return trawl_ui::run(cluster_args, args, None).await;
+    };
+    let import_args = args.import.clone();
+    let file = trawl_ui::Opened {
+        path: &path,
+        is_capture: inputs::may_be_capture(&path),
+        import: &|| import(cluster_args, &path, &import_args).boxed_local(),
+    };
+    let mut interrupts = Interrupts::listen()?;
+    let served = interrupts
+        .guard(trawl_ui::run(cluster_args, args, Some(file)))
+        .await;
+    served.unwrap_or(Ok(()))
+}
+
+fn refuse_flags(args: &ImportArgs) -> Result<(), Failure> {
+    match args.is_given() {
+        false => Ok(()),
+        true => Err(Failure::usage(
+            "--rules, --home-net, --external-net, --suricata and --suricata-config apply only to a capture file",
+        )
+        .hint("leave them out; --rule selects the alerts of a rule")),
+    }
+}
+
+/// Dropping the future stops Suricata, and removes its files.
+async fn import(cluster_args: &ClusterArgs, path: &Path, args: &ImportArgs) -> Result<Files, Failure> {
+    let (cache, own_path) = (Cache::open()?, path.to_owned());
+    let (inputs, key, cache) = blocking(move || {
+        let inputs = Inputs::find(&own_path)?;
+        cache.key_of(&inputs).map(|key| (Arc::new(inputs), key, cache))
+    })
+    .await?;
+    let mut failure = None;
+    if inputs.captures.is_empty() {
+        refuse_flags(args)?;
+    } else {
+        match Suricata::find(args.suricata.program.as_deref()) {
+            Ok(suricata) => {
+                let analyzer = Analyzer::new(
+                    suricata,
+                    cluster_args,
+                    &args.suricata,
+                    args.suricata_config.as_deref(),
+                )?;
+                let key = analysis::key(&key, &analyzer)?;
+                match records(path, &inputs, cache.entry(&key).await?, Some(analyzer)).await {
+                    Err(Unfinished::Suricata(cause)) => failure = Some(cause),
+                    Err(Unfinished::Other(cause)) => return Err(cause),
+                    Ok(files) => return Ok(files),
+                }
+            }
+            Err(cause) => failure = Some(cause),
+        }
+    }
+    // The user who names rules wants their alerts, and no substitute.
+    if let Some(cause) = failure.take_if(|_| args.is_given()) {
+        return Err(cause);
+    }
+    let result = records(path, &inputs, cache.entry(&key).await?, None).await;
+    let mut files = result.map_err(|(Unfinished::Suricata(cause) | Unfinished::Other(cause))| cause)?;
+    if let Some(cause) = failure {
+        let advice = cause
+            .advice()
+            .map(|text| format!("; {}", text.replace('\n', "; ")));
+        let warning = format!(
+            "only connections were looked for in the packets, and no alerts, names, requests or files: {cause}{}",
+            advice.unwrap_or_default()
+        );
+        files.report.warnings.insert(0, warning);
+    }
+    Ok(files)
+}
+
+enum Unfinished {
+    /// The connections can still be listed.
+    Suricata(Failure),
+    Other(Failure),
+}
+
+impl From<Failure> for Unfinished {
+    fn from(failure: Failure) -> Self {
+        Self::Other(failure)
+    }
+}
+
+/// Takes the records from the cache, or makes them there.
+async fn records(
+    path: &Path,
+    inputs: &Arc<Inputs>,
+    mut entry: Entry,
+    analyzer: Option<Analyzer>,
+) -> Result<Files, Unfinished> {
+    let (cached, missing_rules) = (
+        entry.report.take(),
+        analyzer.as_ref().and_then(analysis::missing_rules),
+    );
+    let is_new = cached.is_none();
+    let mut report = match cached {
+        Some(report) => report,
+        None => {
+            let report = make(inputs, &entry.database(), analyzer).await?;
+            // The key may not stand for what was read of a file that has changed meanwhile.
+            entry.finish(Some(&report).filter(|_| !inputs.has_changed()))?;
+            report
+        }
+    };
+    let of_this_run = missing_rules.into_iter().chain(inputs.warnings());
+    report.warnings.splice(..0, of_this_run);
+    let files = Files {
+        path: path.into(),
+        database: entry.database(),
+        report,
+        captures: inputs
+            .captures
+            .iter()
+            .map(|capture| capture.content.clone())
+            .collect(),
+        logs: inputs.logs.clone(),
+        lease: Box::new(entry),
+    };
+    if is_new {
+        files
+            .report
+            .notes
+            .iter()
+            .for_each(|line| note(&visible(&format!("note: {line}"))));
+    }
+    Ok(files)
+}
+
+async fn make(
+    inputs: &Arc<Inputs>,
+    directory: &Path,
+    analyzer: Option<Analyzer>,
+) -> Result<Report, Unfinished> {
+    let (own_inputs, directory) = (inputs.clone(), directory.to_owned());
+    let (mut database, packets) = blocking(move || {
+        let mut database = Database::create(&directory, own_inputs.is_handover)?;
+        let packets = captures::survey(&own_inputs, &mut database.report)?;
+        log::import_all(&own_inputs, &mut database)?;
+        database.end_originals();
+        Ok((database, packets))
+    })
+    .await?;
+    database = match (packets, analyzer) {
+        (None, _) => database,
+        (Some(packets), Some(analyzer)) => analysis::import(analyzer, packets, database).await?,
+        (Some(packets), None) => {
+            blocking(move || connections::import(packets, &mut database).map(|()| database)).await?
+        }
+    };
+    Ok(blocking(move || database.finish()).await?)
+}
+
+/// Runs long work on another thread, so that a signal still ends the command.
+async fn blocking<T: Send + 'static>(
+    work: impl FnOnce() -> Result<T, Failure> + Send + 'static,
+) -> Result<T, Failure> {
+    tokio::task::spawn_blocking(work)
+        .await
+        .expect("an import does not panic")
+}

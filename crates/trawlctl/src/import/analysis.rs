@@ -1,0 +1,103 @@
+//! The records that Suricata makes of captures.
+
+use std::fs::File;
+
+use trawl_client::Failure;
+use trawl_client::progress::Meter;
+use trawl_client::search::files::{FROM_CAPTURE, Packets, TAP};
+use trawl_events::Origin;
+use trawl_transcript::Capture;
+
+use super::cache::Key;
+use super::database::Database;
+use super::{Unfinished, blocking, captures, log};
+use crate::analyze::{AlertTotals, Analysis, Analyzer, Interrupts, convert};
+use crate::source::unreadable;
+
+/// Adds all that the result of an analysis depends on, beside its packets.
+pub fn key(of_files: &Key, analyzer: &Analyzer) -> Result<Key, Failure> {
+    let (mut key, networks) = (of_files.clone(), analyzer.networks(None));
+    key.add(&analyzer.suricata.version);
+    key.add(&networks.description);
+    for (_, text) in analyzer.settings(&networks, true).files() {
+        key.add(text);
+    }
+    for rules in &analyzer.rules {
+        key.add(&rules.name);
+        key.add(rules.digest);
+        for (path, _) in &rules.companions {
+            let added = File::open(path).and_then(|file| key.add_stream(file));
+            added.map_err(|error| unreadable(path.display(), error))?;
+        }
+    }
+    Ok(key)
+}
+
+pub fn missing_rules(analyzer: &Analyzer) -> Option<String> {
+    let cause = analyzer.missing_rules.as_ref()?;
+    Some(format!(
+        "no alerts were looked for in the packets, because there are no rules: {cause}; {}",
+        cause.advice()?
+    ))
+}
+
+pub async fn import(
+    analyzer: Analyzer,
+    packets: Packets,
+    mut database: Database,
+) -> Result<Database, Unfinished> {
+    let (networks, pcap, summary) = {
+        let networks = analyzer.networks(None);
+        blocking(move || {
+            let packets = packets.with_progress("preparing");
+            let (pcap, mut summary) = convert("the capture", packets.reader(), &networks)?;
+            captures::check_end(&packets, summary.damage.take())?;
+            Ok((networks, pcap, summary))
+        })
+        .await?
+    };
+    let (settings, mut interrupts) = (analyzer.settings(&networks, true), Interrupts::listen()?);
+    let run = analyzer
+        .suricata
+        .run(&settings, pcap, &mut interrupts)
+        .await
+        .map_err(Unfinished::Suricata)?;
+    let mut origin = Origin::local(TAP, FROM_CAPTURE);
+    origin.source.version = Some(analyzer.suricata.version.as_str().into());
+    let (mut database, summary, totals, losses) = blocking(move || {
+        let meter = Meter::new("importing", run.eve.metadata().map_or(0, |found| found.len()));
+        let mut totals = AlertTotals::default();
+        let add = |line: &[u8], result: &mut _| totals.add(line, result, &summary.gaps);
+        let losses = log::import(meter.count(run.eve), origin, &mut database, add)?;
+        Ok((database, summary, totals, losses))
+    })
+    .await?;
+    let analysis = Analysis {
+        name: "the capture",
+        version: &analyzer.suricata.version,
+        config_flag: "--suricata-config",
+        rules: &analyzer.rules,
+        networks: &networks,
+        packets: &summary,
+        messages: &run.messages,
+        totals: &totals,
+    };
+    // A full disk or a signal must not leave half a result in the cache.
+    if !analysis.has_read_all() {
+        let failure = Failure::new("Suricata ended before the last packet, or could not write its log");
+        return Err(Unfinished::Suricata(
+            failure.hint("check the space in TMPDIR, and try again"),
+        ));
+    }
+    let (findings, report) = (analysis.findings(), &mut database.report);
+    report.notes.insert(0, analysis.method());
+    report.warnings.extend(
+        [
+            findings.problems,
+            losses.warnings("Suricata's log"),
+            findings.warnings,
+        ]
+        .concat(),
+    );
+    Ok(database)
+}

@@ -1,0 +1,41 @@
+//! Finds the capture and the records in a handover archive. The rules in it are not run, because they are not signed.
+
+use std::path::Path;
+
+use trawl_client::Failure;
+use trawl_client::handover::{self, IndexError, Part};
+use trawl_client::search::describe::visible;
+use trawl_client::search::files::Content;
+use trawl_decompress::Decompressor;
+
+use super::inputs::Capture;
+use crate::source::unreadable;
+
+pub fn open(path: &Path, mut archive: Content) -> Result<(Capture, Option<Content>), Failure> {
+    let failed = |error| unreadable(path.display(), error);
+    let unpacked = Decompressor::new(archive.reader()).map_err(failed)?;
+    if unpacked.compression().is_some() {
+        archive = Content::of_stream(archive.name, unpacked).map_err(failed)?;
+    }
+    let refused = |problem: &str| {
+        Failure::new(visible(&format!(
+            "{} is not a handover as Trawl writes it: {problem}",
+            path.display()
+        )))
+        .hint("ask its sender for it again; or unpack it with tar -xf, and name the directory")
+    };
+    let entries = handover::index(archive.file().map_err(failed)?).map_err(|error| match error {
+        IndexError::Read(error) => failed(error),
+        IndexError::Refused(problem) => refused(&problem),
+    })?;
+    let find = |part: Part| {
+        let entry = entries.iter().find(|entry| entry.part == part)?;
+        Some(archive.part(part.to_string(), entry.offset, entry.size))
+    };
+    let require = |part| find(part).ok_or_else(|| refused(&format!("it has no {part}")));
+    let capture = Capture {
+        content: require(Part::Capture)?,
+        manifest: Some(require(Part::Manifest)?),
+    };
+    Ok((capture, find(Part::Records)))
+}

@@ -1,0 +1,526 @@
+//! `alerts`, `search`, `timeline` and `ui` on files, with the real Suricata.
+
+use std::os::unix::fs::PermissionsExt;
+use std::process::{Command, Stdio};
+
+use anyhow::Result;
+use trawl_client::handover::{self, Part};
+use trawl_fixtures::capture::{manifest, signed_json};
+use trawl_fixtures::process::KillOnDrop;
+use trawl_fixtures::wait::until_some;
+use trawl_search::filter::Id;
+use trawl_testbed::ui::TestUi;
+use trawl_traffic::conversation::{Connection, Side, ethernet};
+
+use super::analyze::{Desk, RULE, capture, conversation, expect};
+use super::view::{START, head, packet};
+use super::*;
+
+const EVE: &str = include_str!("../../../../formats/events/tests/data/eve/suricata7-web.json");
+const RULES: &str = "--rules a.rules";
+const NO_SURICATA: &str = "only connections were looked for";
+
+impl Desk {
+    fn of_exploit() -> Self {
+        Self::new(&capture(&conversation()), RULE)
+    }
+
+    /// It finds the installed Suricata only if the line has `--rules` or `--suricata`.
+    fn command(&self, line: &str) -> Command {
+        let mut command = trawlctl();
+        command.current_dir(self.path("")).args(line.split(' '));
+        command.env("TMPDIR", self.path("tmp")).env("HOME", self.path(""));
+        command.env_remove("XDG_CACHE_HOME");
+        if !line.contains("--rules") && !line.contains("--suricata") {
+            command.env("PATH", self.path(""));
+        }
+        command
+    }
+
+    async fn ask(&self, line: &str) -> Finished {
+        let done = run(self.command(line)).await;
+        self.assert_nothing_is_left();
+        done
+    }
+
+    async fn records(&self, line: &str) -> Vec<Value> {
+        let done = self.ask(&format!("{line} -o json")).await;
+        expect(&done, 0, &[]);
+        done.out
+            .lines()
+            .map(|line| serde_json::from_str(line).unwrap())
+            .collect()
+    }
+
+    fn cache_entries(&self) -> usize {
+        let all = fs::read_dir(self.path(".cache/trawlctl/files")).unwrap();
+        all.filter(|entry| entry.as_ref().unwrap().path().is_dir())
+            .count()
+    }
+
+    fn gzip(&self, name: &str) {
+        assert!(
+            Command::new("gzip")
+                .arg(self.path(name))
+                .status()
+                .unwrap()
+                .success()
+        );
+    }
+}
+
+/// The page that the first link or button with this beginning leads to.
+async fn follow(ui: &TestUi, page: &str, beginning: &str) -> Result<String> {
+    let start = page
+        .find(&format!("\"{beginning}"))
+        .unwrap_or_else(|| panic!("{beginning}: {page}"));
+    let address = page[start + 1..].split('"').next().unwrap_or_default();
+    ui.page(&address.replace("&amp;", "&").replace("follow?", "transcript?"))
+        .await
+}
+
+async fn imported(ui: &TestUi, page: &str) -> Result<String> {
+    for _ in 0..40 {
+        let text = ui.page(page).await?;
+        if !text.contains("This page reloads") {
+            return Ok(text);
+        }
+    }
+    anyhow::bail!("the import does not end")
+}
+
+#[tokio::test]
+async fn old_capture_has_alerts_requests_and_a_timeline_without_warnings() {
+    let desk = Desk::of_exploit();
+    let done = desk.ask(&format!("alerts --file x.pcapng {RULES}")).await;
+    expect(
+        &done,
+        0,
+        &["LOCAL new exploit", "captured", "ran 1 rule over 8 packets"],
+    );
+    let alerts = desk.records(&format!("alerts --file x.pcapng {RULES}")).await;
+    assert!(alerts[0]["flow"]["community_id"].is_string());
+    let id = alerts[0]["id"].as_str().unwrap();
+    for (line, found) in [
+        ("alerts --by-rule", "LOCAL new exploit"),
+        ("search --type http --name a.example", "GET a.example/exploit"),
+        (
+            "search --type connection --port 80",
+            "10.0.0.1:10000 -> 198.51.100.1:80",
+        ),
+        (&format!("search --id {id}"), "exact"),
+        (&format!("timeline {id}"), "GET a.example/exploit"),
+        (&format!("capture follow {id}"), ">! GET /exploit"),
+    ] {
+        let done = desk.ask(&format!("{line} --file x.pcapng {RULES}")).await;
+        expect(&done, 0, &[found]);
+        assert_eq!(done.err, "", "{line}");
+    }
+    let done = desk
+        .ask(&format!("alerts --since 1h --file x.pcapng {RULES}"))
+        .await;
+    expect(
+        &done,
+        0,
+        &[
+            "No record since",
+            "outside the file",
+            "from 2023-11-14",
+            "ran 1 rule",
+        ],
+    );
+
+    fs::remove_dir_all(desk.path(".cache")).unwrap();
+    assert_eq!(
+        desk.records(&format!("alerts --file x.pcapng {RULES}")).await[0]["id"],
+        id
+    );
+}
+
+#[tokio::test]
+async fn suricata_runs_once_for_each_content_rules_and_settings() {
+    let desk = Desk::of_exploit();
+    let is_analyzed = async |flags: &str| {
+        let done = run(desk.command(&format!("search {RULES} --file {flags}"))).await;
+        expect(&done, 0, &["a.example"]);
+        done.err.contains("Suricata")
+    };
+    let (one, other) = tokio::join!(is_analyzed("x.pcapng"), is_analyzed("x.pcapng"));
+    assert_ne!(one, other);
+    fs::copy(desk.path("x.pcapng"), desk.path("copy")).unwrap();
+    assert!(!is_analyzed("copy").await);
+    assert!(is_analyzed("copy --home-net 198.51.100.0/24").await);
+    desk.write("a.rules", RULE.replace("sid:7", "sid:8"));
+    assert!(is_analyzed("copy").await);
+    desk.write("copy", capture(&conversation()[..7]));
+    assert!(is_analyzed("copy").await);
+    let mode = fs::metadata(desk.path(".cache/trawlctl/files"))
+        .unwrap()
+        .permissions()
+        .mode();
+    assert_eq!(mode & 0o777, 0o700);
+}
+
+#[tokio::test]
+async fn killed_import_leaves_no_result_and_is_cleaned_up() {
+    let desk = Desk::of_exploit();
+    desk.write_suricata("touch started; while [ -d /proc/$PPID ]; do sleep 0.1; done");
+    let line = format!("alerts --file x.pcapng {RULES}");
+    let mut command = desk.command(&format!("{line} --suricata ./suricata"));
+    let child = KillOnDrop::spawn(command.stderr(Stdio::null()));
+    let started = || {
+        fs::read_dir(desk.path("tmp"))
+            .ok()?
+            .flatten()
+            .find(|entry| entry.path().join("started").exists())
+    };
+    let work = until_some("Suricata has started", async || started()).await;
+    drop(child);
+    fs::remove_dir_all(work.path()).unwrap();
+    expect(&desk.ask(&line).await, 0, &["LOCAL new exploit"]);
+    assert_eq!(desk.cache_entries(), 1);
+}
+
+#[tokio::test]
+async fn rules_and_home_net_are_those_of_the_sensor_or_the_machine() {
+    let desk = Desk::of_exploit();
+    desk.write("sensor/.state/x", "");
+    desk.write(
+        "sensor/suricata.rules",
+        RULE.replace("$HOME_NET any -> $EXTERNAL_NET", "any any -> $HOME_NET"),
+    );
+    desk.write("sensor/home-networks", "198.51.100.0/24\n");
+    let done = desk
+        .ask("alerts --file x.pcapng --suricata suricata --local=sensor")
+        .await;
+    expect(&done, 0, &["LOCAL new exploit", "HOME_NET 198.51.100.0/24"]);
+
+    let machine = |rules: &str| {
+        let dump = format!(
+            "rule-files.0 = {}\nvars.address-groups.HOME_NET = [198.51.100.1]",
+            desk.path(rules).display()
+        );
+        desk.write_suricata(&format!(
+            "[ \"$1\" != --dump-config ] || exec echo '{dump}'\nexec suricata \"$@\""
+        ));
+    };
+    machine("sensor/suricata.rules");
+    let done = desk.ask("alerts --file x.pcapng --suricata ./suricata").await;
+    expect(
+        &done,
+        0,
+        &["LOCAL new exploit", "[198.51.100.1] from this machine's Suricata"],
+    );
+    machine("missing.rules");
+    for _ in 0..2 {
+        let done = desk.ask("search --file x.pcapng --suricata ./suricata").await;
+        expect(
+            &done,
+            0,
+            &[
+                "GET a.example/exploit",
+                "no alerts were looked for",
+                "suricata-update",
+            ],
+        );
+        assert_eq!(done.err.matches("warning").count(), 1, "{}", done.err);
+    }
+}
+
+#[tokio::test]
+async fn without_suricata_connections_and_transcripts_work() -> Result<()> {
+    let mut packets = [conversation(), conversation()].concat();
+    packets.push(Connection::new(1).datagram(Side::Client, b"hello"));
+    let desk = Desk::new(&capture(&packets), RULE);
+    expect(
+        &desk.ask("alerts --file x.pcapng").await,
+        0,
+        &["No record matches", NO_SURICATA, "not installed"],
+    );
+    let found = desk.records("search --file x.pcapng").await;
+    let connection = |index: usize| &found[index]["details"]["connection"];
+    assert_eq!(found.len(), 3);
+    assert_eq!(
+        (
+            &found[0]["flow"]["source"]["port"],
+            &connection(0)["source_bytes"]
+        ),
+        (&10_000.into(), &42.into())
+    );
+    assert_eq!(
+        (&found[2]["flow"]["protocol"], &connection(2)["source_bytes"]),
+        (&"udp".into(), &5.into())
+    );
+
+    let id = found[0]["id"].as_str().unwrap();
+    expect(
+        &desk.ask(&format!("capture follow {id} --file x.pcapng")).await,
+        0,
+        &["GET /exploit", "connection 1 of 2"],
+    );
+    let ui = TestUi::start(desk.command("ui --no-browser x.pcapng")).await?;
+    let records = imported(&ui, "records?port=80").await?;
+    assert!(records.contains(&NO_SURICATA[1..]), "{records}");
+    let record = ui.page(&format!("record?id={id}")).await?;
+    assert!(follow(&ui, &record, "follow?").await?.contains("GET /exploit"));
+
+    desk.write_suricata("exit 3");
+    let done = desk.ask("search --file x.pcapng --suricata ./suricata").await;
+    expect(&done, 1, &["Suricata ended without a result"]);
+    Ok(())
+}
+
+#[tokio::test]
+async fn directory_is_one_capture_and_names_what_it_skips() -> Result<()> {
+    let desk = Desk::of_exploit();
+    let blocks = Vec::from_iter(
+        (0..)
+            .zip(conversation())
+            .map(|(n, (_, ip))| packet(START + n * 1000, &ethernet(&ip), usize::MAX)),
+    );
+    let file = |numbers: &[usize]| {
+        Vec::from_iter(
+            head(&[])
+                .into_iter()
+                .chain(numbers.iter().flat_map(|n| blocks[*n].clone())),
+        )
+    };
+    desk.write("all/b/first", file(&[0, 2, 4]));
+    desk.write("all/c.pcap", file(&[1, 3]));
+    desk.gzip("all/c.pcap");
+    desk.write(
+        "all/a.pcap",
+        [file(&[5, 6, 7]), blocks[0][..20].to_vec()].concat(),
+    );
+    desk.write("all/notes.txt", "for you");
+    desk.write("all/.state/x.pcap", "hidden");
+    std::os::unix::fs::symlink("gone", desk.path("all/link.pcap"))?;
+
+    let done = desk.ask(&format!("alerts --file all {RULES}")).await;
+    expect(
+        &done,
+        0,
+        &[
+            "LOCAL new exploit",
+            "over 8 packets",
+            "skipped 2 files: link.pcap (No such file",
+            "notes.txt (neither",
+            "a.pcap: ends in the middle",
+        ],
+    );
+    assert_eq!(done.err.matches("warning").count(), 2, "{}", done.err);
+
+    let ui = TestUi::start(desk.command(&format!("ui --no-browser all {RULES}"))).await?;
+    assert!(ui.page("").await?.contains("c.pcap.gz"));
+    let record = follow(&ui, &ui.page("alerts").await?, "record?").await?;
+    let transcript = follow(&ui, &record, "follow?").await?;
+    for words in ["What matched", "<b>/exploit</b>", "204 No Content"] {
+        assert!(transcript.contains(words), "{words}: {transcript}");
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn log_gives_the_same_records_however_it_was_saved() {
+    let desk = Desk::of_exploit();
+    let ids = async |name: &str| {
+        Vec::from_iter(
+            desk.records(&format!("search --file {name}"))
+                .await
+                .iter()
+                .map(|record| record["id"].clone()),
+        )
+    };
+    desk.write("eve.json", EVE);
+    let expected = ids("eve.json").await;
+    assert_eq!(expected.len(), EVE.lines().count());
+    let (windows, (first, second)) = (EVE.replace('\n', "\r\n"), EVE.split_at(EVE.find('\n').unwrap()));
+    desk.write(
+        "utf16",
+        Vec::from_iter(
+            format!("\u{feff}{windows}")
+                .encode_utf16()
+                .flat_map(u16::to_le_bytes),
+        ),
+    );
+    desk.write(
+        "truncated",
+        [&vec![0; 2 << 20], EVE.trim_end().as_bytes()].concat(),
+    );
+    desk.write("rotated/eve.json", second);
+    desk.write("rotated/eve.json.1", first);
+    desk.gzip("rotated/eve.json.1");
+    desk.write("saved", desk.ask("search --file eve.json -o json").await.out);
+    for name in ["utf16", "truncated", "rotated", "saved"] {
+        assert_eq!(ids(name).await, expected, "{name}");
+    }
+    let piped = run_with_input(desk.command("search --file - -o json"), EVE).await;
+    assert_eq!(piped.out.lines().count(), expected.len());
+}
+
+#[tokio::test]
+async fn every_bad_line_is_counted_and_named_in_every_answer() {
+    let desk = Desk::of_exploit();
+    let lines = Vec::from_iter(EVE.lines());
+    let future = lines[2].replacen("{\"timestamp\":\"20", "{\"timestamp\":\"21", 1);
+    let log = [
+        lines[0],
+        &"x".repeat(2 << 20),
+        "hello",
+        &format!("{}{}", &lines[3][..90], lines[1]),
+        "{}",
+        &future,
+        &lines[4][..90],
+    ];
+    desk.write("eve.json", log.join("\n"));
+    for _ in 0..2 {
+        let done = desk.ask("search --file eve.json -o json").await;
+        assert_eq!(done.out.lines().count(), 3);
+        expect(
+            &done,
+            0,
+            &[
+                "1 line of the file (longer than 1 MiB): line 2",
+                "1 line of the file (not one JSON object): line 3",
+                "2 lines of the file (a record that is cut off): line 4, 7",
+                "(field timestamp is missing, invalid, or repeated with another value): line 5",
+            ],
+        );
+    }
+    desk.write("cut", EVE.repeat(50));
+    desk.gzip("cut");
+    let whole = fs::read(desk.path("cut.gz")).unwrap();
+    desk.write("cut.gz", &whole[..whole.len() - 20]);
+    expect(
+        &desk.ask("search --file cut.gz").await,
+        0,
+        &["the file cannot be read from line"],
+    );
+}
+
+#[tokio::test]
+async fn file_without_records_is_an_error_that_names_the_cause() {
+    let desk = Desk::new(&head(&[]), RULE);
+    desk.write("empty", "");
+    desk.write("eve.json", EVE);
+    desk.write("x.xz", b"\xfd7zXZ\0");
+    desk.write("indented", "{\n  \"event_type\": \"alert\"\n}\n");
+    for (line, code, cause) in [
+        ("--file missing", 2, "cannot read missing: No such file"),
+        ("--file empty", 1, "it is empty"),
+        ("--file x.pcapng", 1, "has no packets"),
+        ("--file a.rules", 1, "not one JSON object"),
+        ("--file indented", 1, "jq -c"),
+        ("--file x.xz", 2, "xz -d"),
+        ("--file tmp", 2, "has no capture and no EVE log"),
+        ("--file eve.json --rules a.rules", 2, "apply only to a capture"),
+        ("--rules 7", 2, "--rule selects"),
+        ("--file eve.json --follow", 2, "cannot be used with"),
+        ("--file eve.json --gateway https://g", 2, "cannot be used with"),
+    ] {
+        expect(&desk.ask(&format!("alerts {line}")).await, code, &[cause]);
+    }
+}
+
+#[tokio::test]
+async fn unusable_cache_is_a_warning_and_damaged_records_are_made_again() {
+    let desk = Desk::of_exploit();
+    desk.write("eve.json", EVE);
+    desk.write(".cache", "a file");
+    expect(
+        &desk.ask("search --file eve.json").await,
+        0,
+        &["not cached", "file/log"],
+    );
+    fs::remove_file(desk.path(".cache")).unwrap();
+    let expected = desk.records("search --file eve.json").await.len();
+    let all = walkdir::WalkDir::new(desk.path(".cache")).into_iter().flatten();
+    for file in all.filter(|entry| {
+        entry
+            .path()
+            .parent()
+            .is_some_and(|parent| parent.ends_with("records"))
+    }) {
+        fs::write(file.path(), vec![7; file.metadata().unwrap().len() as usize]).unwrap();
+    }
+    let done = desk.ask("search --file eve.json").await;
+    expect(&done, 1, &["run the command again"]);
+    fs::remove_dir_all(
+        done.err
+            .split("delete ")
+            .nth(1)
+            .unwrap()
+            .split(',')
+            .next()
+            .unwrap(),
+    )
+    .unwrap();
+    assert_eq!(desk.records("search --file eve.json").await.len(), expected);
+}
+
+#[tokio::test]
+async fn handover_keeps_the_senders_ids_and_is_refused_if_changed() -> Result<()> {
+    let desk = Desk::of_exploit();
+    let mut sent = desk
+        .records(&format!("alerts --file x.pcapng {RULES}"))
+        .await
+        .remove(0);
+    (sent["id"], sent["tap"]["name"]) = (Id(1).to_string().into(), "office".into());
+    let mut other = sent.clone();
+    (other["id"], other["flow"]["source"]["port"]) = (Id(2).to_string().into(), 9.into());
+    let documents = [
+        (Part::Records, format!("{sent}\n{other}\n").into()),
+        (
+            Part::Manifest,
+            signed_json(manifest("ns", "x", "uid", &fs::read(desk.path("x.pcapng"))?)),
+        ),
+    ];
+    let mut archive = Vec::new();
+    handover::write(
+        Id(1),
+        &documents,
+        &fs::File::open(desk.path("x.pcapng"))?,
+        jiff::Timestamp::now(),
+        &mut archive,
+    )?;
+    desk.write("x.tar", &archive);
+    desk.gzip("x.tar");
+    desk.write("x.tar", &archive);
+
+    for flags in ["x.tar --rules a.rules", "x.tar.gz"] {
+        let done = desk.ask(&format!("alerts --file {flags}")).await;
+        let row = |id| {
+            done.out
+                .lines()
+                .find(|line| line.contains(&Id(id).to_string()))
+                .unwrap_or_default()
+        };
+        assert!(
+            done.out.lines().count() == 3 && row(1).contains("captured") && row(2).contains("not-kept"),
+            "{done:?}"
+        );
+    }
+    expect(
+        &desk
+            .ask(&format!("timeline {} --file x.tar {RULES}", Id(1)))
+            .await,
+        0,
+        &["GET a.example/exploit"],
+    );
+    let ui = TestUi::start(desk.command("ui --no-browser x.tar")).await?;
+    let record = ui.page(&format!("record?id={}", Id(1))).await?;
+    assert!(follow(&ui, &record, "follow?").await?.contains("204 No Content"));
+
+    let at = archive
+        .windows(10)
+        .rposition(|bytes| bytes == b"No Content")
+        .unwrap();
+    archive[at] = b'n';
+    desk.write("x.tar", &archive);
+    expect(
+        &desk.ask("alerts --file x.tar").await,
+        1,
+        &["differs from its manifest", "do not rely"],
+    );
+    Ok(())
+}
