@@ -10,7 +10,10 @@ for lib in common process packages tools office analyst; do
   . "$(dirname "${BASH_SOURCE[0]}")/../lib/$lib.sh"
 done
 
-NAMESPACE=trawl-system S=$(mktemp -d) TESTS=$DEV_DIR/tests/browser
+# shellcheck source=browser/shared.sh
+. "$DEV_DIR/tests/browser/shared.sh"
+
+NAMESPACE=trawl-system S=$(mktemp -d)
 TAP=office-mirror MIRROR_IFACE=span0 CABLE=${MIRROR_PEER}span
 EGRESS=$DEV_DIR/../deploy/components/notifications/network.yaml
 kube() { "$TRAWL_KUBECTL" --namespace $NAMESPACE "$@"; }
@@ -22,9 +25,7 @@ clean_up() {
   kube delete -f "$S/switch/secrets.json" --ignore-not-found
   kube delete serviceaccounts,rolebindings ui-admin ui-analyst ui-viewer ui-mirrors --ignore-not-found
   kube delete configmap office-rules --ignore-not-found
-  stop_process office-suspect
-  stop_process office-implant-web
-  stop_process office-implant-dns
+  stop_suspects
   if [ -e "$S/trawl.yaml" ]; then
     kube delete -f "$EGRESS"
     configure <"$S/trawl.yaml"
@@ -34,16 +35,6 @@ clean_up() {
   rm -rf "$S"
 } >/dev/null 2>&1
 trap clean_up EXIT
-
-# Outside the clone, once for each version of the lock file.
-install_modules() {
-  MODULES=$TOOL_CACHE/browser-$(sha256sum <"$TESTS/package-lock.json" | cut -c1-16)
-  [ ! -e "$MODULES/complete" ] || return 0
-  mkdir -p "$MODULES"
-  cp "$TESTS"/package{,-lock}.json "$MODULES"
-  npm --prefix "$MODULES" ci --ignore-scripts --no-audit --no-fund
-  touch "$MODULES/complete"
-}
 
 start_office() {
   ip link add "$CABLE" type veth peer name $MIRROR_IFACE netns "$NODE_NETNS"
@@ -70,24 +61,6 @@ capture_upload() {
   "$TRAWLCTL" -n $NAMESPACE capture watch "$CAPTURE"
 }
 
-# The alerts of office.rules that start no capture, at uneven intervals. The two external addresses are the file server's.
-start_suspect() {
-  local address
-  for address in 203.0.113.66 203.0.113.140; do in_office files ip addr add "$address/32" dev eth0; done
-  in_office desk ip route add 203.0.113.0/24 dev eth0
-  cat >"$S/suspect.sh" <<SCRIPT
-knock() { socat -u /dev/null "TCP:\$1,connect-timeout=1"; }
-for ((round = 0; ; round++)); do
-  ((round % 5)) || socat -u - UDP-SENDTO:203.0.113.66:4444 <<<beacon
-  ((round % 23)) || knock 203.0.113.140:445
-  ((round % 40 > 9)) || knock $FILES:\$((22 + round % 2))
-  ((RANDOM % 4)) || busybox nslookup -type=a home.dyndns.example $WEB
-  sleep 2
-done
-SCRIPT
-  office_program suspect desk bash "$S/suspect.sh"
-}
-
 # A severe alert with references whose flow is archived, and a connection that raises none.
 exploit_and_transfer() {
   kube wait capturepolicy/around-severe-alerts --for=condition=FlowsArchived --timeout=120s
@@ -105,10 +78,7 @@ configure() {
 
 # The servers of an intruder, a receiver for severe alerts, and a policy that is at its limit.
 prepare_incident() {
-  mkdir "$S/implant"
-  office_program implant-web files busybox httpd -f -p 203.0.113.66:80 -h "$S/implant"
-  office_program implant-dns files dnsmasq --keep-in-foreground --conf-file=/dev/null --pid-file= --user=root --no-resolv \
-    --no-hosts --listen-address="$FILES" --bind-interfaces --address=/cdn-update.example/203.0.113.66
+  start_implant
   # The Zeek of this installation is a stand-in, which logs only connections.
   kube patch networktap/$TAP --type=merge -p '{"spec": {"analyzers": {"suricata": {"extraLogs": ["dns", "http", "fileinfo"]}}}}'
   kube patch capturepolicy/around-severe-alerts --type=merge -p '{"spec": {"rateLimit": {"maxCapturesPerHour": 1}}}'
@@ -119,15 +89,11 @@ prepare_incident() {
   kube wait configmap/trawl-severe-alerts --for=create --timeout=60s
 }
 
-run_tests() {
-  WORK=$S CAPTURE=$CAPTURE DESK_NETNS=/run/netns/$(office_ns desk) NODE_PATH=$MODULES/node_modules \
-    node --test --test-timeout=600000 --test-reporter=spec "$TESTS/$1"
-}
-
 install_modules
 start_office
 start_suspect
 capture_upload
+export CAPTURE
 for role in admin analyst viewer; do user_kubeconfig "ui-$role" "trawl-$role" >"$S/$role.kubeconfig"; done
 kube create rolebinding ui-mirrors --role=port-mirror-viewer --serviceaccount=$NAMESPACE:ui-analyst
 status=0
@@ -137,5 +103,7 @@ exploit_and_transfer
 run_tests search.test.js || status=$?
 run_tests shift.test.js || status=$?
 prepare_incident
-run_tests incident.test.js
+run_tests incident.test.js || status=$?
+ask_hostile_name
+SEARCHED=cluster run_tests investigation.test.js
 [ "$status" = 0 ]

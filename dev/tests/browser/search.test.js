@@ -1,10 +1,8 @@
 // The pages that search. dev/tests/browser.sh prepares the alerts, and a transfer to port 8443 that raises none.
 const assert = require("node:assert/strict");
-const fs = require("node:fs");
 const { after, before, test } = require("node:test");
-const { as, checkLooks, follow, go, open, openAlerts, reloadUntil, run, section, see, serve, startBrowser, stopAll, trawlctl } = require("./support.js");
+const { as, checkLooks, follow, go, open, openAlerts, reloadUntil, section, see, serve, startBrowser, stopAll, trawlctl } = require("./support.js");
 
-const { DESK_NETNS, WORK } = process.env;
 const LOG4J = "LOCAL Log4j JNDI lookup in a User-Agent header";
 let link;
 
@@ -65,40 +63,6 @@ test("an archived alert leads to a verified file of its flow", async (t) => {
   await see(page, "The file matches its manifest, and a trusted key signed the manifest.");
   await see(section(page, "Timeline"), "The file is from the archive.");
   assert.equal(await section(page, "Largest flows").locator("tbody tr").count(), 1);
-});
-
-test("without scripts, a bar and a rule narrow the alerts", async (t) => {
-  const page = await openAlerts(t, link, { javaScriptEnabled: false });
-  await page.locator("svg.severities a").first().click();
-  await page.waitForURL(/period=10s&until=/);
-  await section(page, "By rule").getByRole("rowheader").first().getByRole("link").click();
-  await page.waitForURL(/until=.*rule=/);
-  assert.equal(await section(page, "By rule").getByRole("rowheader").count(), 1);
-});
-
-test("HTML and query syntax in a rule and a DNS name stay text", async (t) => {
-  const labels = ["<img src=x onerror=alert(2)>\u202e\x1b[2j", "hostile", "example", ""].map((label) => Buffer.from(label));
-  const question = labels.flatMap((label) => [label.length, ...label]);
-  fs.writeFileSync(`${WORK}/query`, Buffer.from([0, 1, 1, 0, 0, 1, 0, 0, 0, 0, 0, 0, ...question, 0, 1, 0, 1]));
-  await run("nsenter", `--net=${DESK_NETNS}`, "socat", "-u", `FILE:${WORK}/query`, "UDP-SENDTO:192.0.2.21:53");
-  const page = await openAlerts(t, link);
-  const alert = section(page, "Newest alerts").getByRole("link", { name: "<img src=x onerror=alert(1)> | stats count()" });
-  await follow(page, await reloadUntil(page, alert), "Alert: <img src=x");
-  await see(section(page, "Flow"), "<img src=x onerror=alert(2)>");
-  const content = await page.content();
-  assert.deepEqual(["<img", "\u202e", "\x1b"].filter((raw) => content.includes(raw)), []);
-  await checkLooks(page, "hostile");
-  await follow(page, section(page, "Flow").getByRole("link", { name: "hostile.example" }), "Records");
-  await see(page.getByRole("table", { name: "Records" }), "<img src=x onerror=alert(1)>");
-});
-
-test("invalid input is named and kept", async (t) => {
-  const page = await openAlerts(t, link);
-  await page.getByLabel("Address or network").fill("192.0.2.11 OR *");
-  await page.keyboard.press("Enter");
-  await see(page.getByRole("alert"), "Address or network: not an IP address");
-  assert.equal(await page.getByLabel("Address or network").inputValue(), "192.0.2.11 OR *");
-  await checkLooks(page, "invalid");
 });
 
 test("a viewer gets no alert", async (t) => {

@@ -9,7 +9,8 @@ const { promisify } = require("node:util");
 const { chromium } = require("playwright-core");
 
 const env = process.env;
-const NAMESPACE = ["-n", "trawl-system"];
+/** SEARCHED is "cluster", "machine" or "file". */
+const NAMESPACE = (env.SEARCHED ?? "cluster") === "cluster" ? ["-n", "trawl-system"] : [];
 const SCREENSHOTS = env.TRAWL_SCREENSHOTS ?? env.WORK;
 const CHECKER = fs.readFileSync(require.resolve("accessibility-checker-engine/ace.js"), "utf8");
 const servers = [];
