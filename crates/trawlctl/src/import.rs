@@ -194,10 +194,10 @@ async fn make(
     directory: &Path,
     analyzer: Option<Analyzer>,
 ) -> Result<Report, Unfinished> {
-    let (own_inputs, directory) = (inputs.clone(), directory.to_owned());
+    let (own_inputs, directory, is_analyzed) = (inputs.clone(), directory.to_owned(), analyzer.is_some());
     let (mut database, packets) = blocking(move || {
         let mut database = Database::create(&directory, own_inputs.is_handover)?;
-        let packets = captures::survey(&own_inputs, &mut database.report)?;
+        let packets = captures::survey(&own_inputs, is_analyzed, &mut database.report)?;
         log::import_all(&own_inputs, &mut database)?;
         database.end_originals();
         Ok((database, packets))

@@ -10,6 +10,7 @@ use trawl_client::search::describe::visible;
 use trawl_client::search::files::{Content, Packets, Report, Span, extend};
 use trawl_decompress::Decompressor;
 use trawl_pcapng::{PacketReader, ReadError};
+use trawl_view::link::{self, LinkCounts};
 use trawl_view::{Caveats, LoadedManifest, SignatureCheck, View, header_comments};
 
 use super::inputs::{Capture, Inputs};
@@ -18,11 +19,13 @@ use crate::analyze::first_lines;
 #[derive(Default)]
 struct Survey {
     packets: u64,
+    undecoded: LinkCounts,
     span: Option<Span>,
 }
 
-/// Returns the captures that have packets. `None` if there are none, but there are logs.
-pub fn survey(inputs: &Inputs, report: &mut Report) -> Result<Option<Packets>, Failure> {
+/// Returns the captures that have packets. `None` if there are none, but there are logs. An analysis has its own
+/// warning about link types.
+pub fn survey(inputs: &Inputs, is_analyzed: bool, report: &mut Report) -> Result<Option<Packets>, Failure> {
     let meter = Meter::new(
         "reading",
         inputs.captures.iter().map(|capture| capture.content.size).sum(),
@@ -36,6 +39,12 @@ pub fn survey(inputs: &Inputs, report: &mut Report) -> Result<Option<Packets>, F
             (Err(error), count) => problems.push(format!(
                 "{name}: {error}; packets that were read before that: {count}"
             )),
+        }
+        if survey.undecoded.total() > 0 && !is_analyzed {
+            problems.push(format!(
+                "packets of {name} were left out because their link type is not decoded: {}",
+                survey.undecoded
+            ));
         }
         let manifest = checked_manifest(capture);
         if let Err(problem) = &manifest {
@@ -92,6 +101,9 @@ impl Survey {
         let mut reader = PacketReader::open(Decompressor::new(file)?)?;
         while let Some(packet) = reader.next_packet()? {
             self.packets += 1;
+            if link::to_ethernet(packet.link_type, &packet.data).is_none() {
+                self.undecoded.add(packet.link_type);
+            }
             if let Some(time) = packet.time_ns.and_then(timestamp) {
                 extend(&mut self.span, time);
             }
