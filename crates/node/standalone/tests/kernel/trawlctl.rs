@@ -288,3 +288,55 @@ fn alert_leads_to_a_verified_handover() {
     );
     assert!(!machine.path("again.tar").exists());
 }
+
+#[test]
+fn without_a_kubeconfig_all_services_are_used() {
+    let [first, second] = [Machine::new(), Machine::new()];
+    let _first = first.start(&mut first.with_own_daemon());
+    let mut command = second.namespace.command(PROGRAM);
+    command.args([
+        "-f",
+        "policy.yaml",
+        "-i",
+        FAR,
+        "-o",
+        FAR,
+        "--eve",
+        "eve.json",
+        "--history=8Mi",
+    ]);
+    let running = second.start(&mut command);
+    let trawlctl = |arguments: &str| {
+        let script = format!(
+            "mount -t tmpfs tmpfs /var/lib && mkdir /var/lib/trawl && ln -s {} {} /var/lib/trawl && exec {} {arguments}",
+            first.path(NEAR).display(),
+            second.path(FAR).display(),
+            Path::new(PROGRAM).with_file_name("trawlctl").display()
+        );
+        let mut command = Command::new("unshare");
+        command
+            .args(["--mount", "sh", "-c", &script])
+            .current_dir(first.root.path());
+        outcome(command.env_remove("KUBECONFIG").env("HOME", first.root.path())).1
+    };
+    for (machine, tap) in [(&first, NEAR), (&second, FAR)] {
+        machine.raise_alert(1);
+        let created = trawlctl(&format!(
+            "capture create --tap {tap} --duration 1s of-{tap} --download {tap}.pcapng"
+        ));
+        assert!(created.contains("signature verified"), "{created}");
+    }
+    let has_both = |text: &String| [NEAR, FAR].iter().all(|tap| text.contains(&format!(" {tap}/")));
+    blocking::until("the alerts of both", || trawlctl("alerts"), has_both);
+
+    running.terminate();
+    let listed = trawlctl("capture list");
+    assert!(
+        listed.contains(&format!("of-{NEAR}")) && listed.contains(&format!("{FAR} is not running")),
+        "{listed}"
+    );
+    fs::create_dir(first.path(".kube")).unwrap();
+    fs::write(first.path(".kube/config"), "[").unwrap();
+    assert!(trawlctl("capture list").contains("no usable kubeconfig"));
+    assert!(trawlctl("--local capture list").contains(&format!("of-{NEAR}")));
+}

@@ -16,19 +16,28 @@ use trawl_search::answer::PacketIndex;
 
 use crate::Failure;
 use crate::cli::{CaptureListArgs, ClusterArgs, Format};
-use crate::connect::{Cluster, Connected, connect};
+use crate::connect::Cluster;
 use crate::resource::{print_list, selected};
 use crate::search::packets::{CaptureState, Captures};
 
 /// Lists the captures that the filters select.
 pub async fn list(cluster_args: &ClusterArgs, args: &CaptureListArgs) -> Result<(), Failure> {
-    let Connected { client, namespace } = connect(cluster_args).await?;
+    let cluster = Cluster::load(cluster_args)?;
+    let (client, namespace) = (cluster.client().await?, &cluster.namespace);
     let fields = args.field_selector();
     let found = match args.list.output {
-        None | Some(Format::Name | Format::Wide) => summaries(&client, &namespace, &fields).await,
-        _ => selected(&client, &namespace, &fields).await,
+        None | Some(Format::Name | Format::Wide) => summaries(&client, namespace, &fields).await,
+        _ => selected(&client, namespace, &fields).await,
     };
-    print_list(found, &args.list, &namespace)
+    if let Some(local) = cluster.local().filter(|_| found.is_ok()) {
+        let lacking = local.unavailable().await;
+        crate::output::warn(
+            lacking
+                .iter()
+                .map(|problem| format!("the list is incomplete: {problem}")),
+        );
+    }
+    print_list(found, &args.list, namespace)
 }
 
 /// The condition that a list shows as the warning of a capture.

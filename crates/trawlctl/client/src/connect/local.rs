@@ -67,6 +67,13 @@ impl Local {
         self.outputs().map(|output| output.join(RECORDS)).collect()
     }
 
+    /// Says of each sensor that does not answer why it does not.
+    pub async fn unavailable(&self) -> Vec<String> {
+        let answers = self.sensors.iter().map(|sensor| sensor.ask(&Request::PublicKey));
+        let answers = futures::future::join_all(answers).await.into_iter();
+        answers.filter_map(|answer| Some(answer.err()?.message)).collect()
+    }
+
     /// The keys of the sensors that run.
     pub async fn keys(&self) -> Result<TrustedKeys, Failure> {
         let keys = self.ask_all::<String>(&Request::PublicKey).await;
