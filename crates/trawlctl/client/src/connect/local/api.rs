@@ -15,7 +15,7 @@ use tokio_util::io::ReaderStream;
 use tower::ServiceBuilder;
 use trawl_local::{FileHeader, MAX_JOBS, NAMESPACE, Part, Refusal, Reply, Request};
 
-use super::{Local, watch};
+use super::{Local, Sensor, watch};
 use crate::warnings;
 
 /// In `details.kind`, this tells the refusal of a sensor from the refusal of an API server.
@@ -111,9 +111,7 @@ impl Local {
     /// All objects of a kind that has few.
     pub(super) async fn objects(&self, plural: &str) -> Result<Vec<Value>, Refusal> {
         match plural {
-            "networktaps" => {
-                Ok(futures::future::join_all(self.sensors.iter().map(|sensor| sensor.tap())).await)
-            }
+            "networktaps" => Ok(futures::future::join_all(self.sensors.iter().map(Sensor::tap)).await),
             "capturepolicies" => self.collect(&Request::Policies).await,
             "portmirrors" => Ok(Vec::new()),
             _ => Err(needs_cluster()),

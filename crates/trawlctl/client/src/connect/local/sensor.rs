@@ -139,7 +139,7 @@ impl Local {
         for sensor in self.sensors.iter() {
             match sensor.open(request).await {
                 Err(refusal) if [Refusal::NOT_FOUND, Refusal::UNAVAILABLE].contains(&refusal.code) => {
-                    refusals.push(refusal)
+                    refusals.push(refusal);
                 }
                 answer => return answer,
             }
