@@ -107,7 +107,7 @@ pub async fn run(
 }
 
 /// Like [`run`], for a caller that reads and rotates the logs itself, and publishes their state in `logs`. The supervisor
-/// runs its commands in `scratch`.
+/// sees the volumes at the same paths as the caller, and runs its commands in `scratch`.
 ///
 /// # Errors
 /// The refresh of the content panics.
@@ -121,6 +121,7 @@ pub async fn run_without_reader(
     stop: &CancellationToken,
 ) -> anyhow::Result<()> {
     let mut program = Program::new(spec, &context.volumes);
+    program.library = context.volumes.programs().join(trawl_feed::LIBRARY);
     program.scratch = scratch.into();
     control(
         context,

@@ -32,25 +32,22 @@ pub struct Program {
     /// The directories as the sensor mounts them.
     pub logs: PathBuf,
     config: PathBuf,
-    /// The library that reads rings, which has the same path in the analyzer's container.
-    library: PathBuf,
+    /// The library that reads rings, in the analyzer's container.
+    pub library: PathBuf,
     /// Where the supervisor runs commands.
     pub scratch: PathBuf,
 }
 
 impl Program {
     pub fn new(spec: &AnalyzerSpec, volumes: &Volumes) -> Self {
-        let (logs, library) = (
-            volumes.logs(spec.name),
-            volumes.programs().join(trawl_feed::LIBRARY),
-        );
+        let logs = volumes.logs(spec.name);
         Self {
             spec: spec.clone(),
             known_version: None,
             supervisor: Client::new(logs.join(SUPERVISOR_SOCKET)),
             config: volumes.config(spec.name),
             logs,
-            library: std::path::absolute(&library).unwrap_or(library),
+            library: Volumes(volumes::ROOT.into()).programs().join(trawl_feed::LIBRARY),
             scratch: SCRATCH.into(),
         }
     }
