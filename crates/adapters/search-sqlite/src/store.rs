@@ -12,16 +12,19 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 use tokio::sync::Semaphore;
-use trawl_search::plan::{Field, Found, Key, Listed, Order, Plan, Predicate, Row, RowStore, Shape};
+use trawl_search::plan::{Field, Found, Key, Listed, Order, Plan, Predicate, Row, RowStore, Shape, Value};
 use trawl_search::row::Fields;
 
 use crate::Error;
+use crate::columns::StoredRow;
 use newest::Threshold;
 use scan::{Connections, Scan, Summaries};
 
 const MAX_THREADS: usize = 4;
-/// After a file with more matching rows, [`Shape::Occurring`] asks the index for the values that it still lacks.
-const MAX_TESTED_ROWS: usize = 5000;
+/// After so many matching rows, [`Shape::Occurring`] asks the index for the values that it still lacks.
+const MAX_TESTED_ROWS: usize = 10_000;
+/// FTS5 compares all terms of an `OR` for each row.
+const VALUES_PER_LOOKUP: usize = 32;
 
 /// Keeps files open, and so keeps the space of expired ones in use until its next plan. Make one for each request.
 #[derive(Clone)]
@@ -116,44 +119,43 @@ fn first(
 }
 
 fn occurring(scan: &mut Scan, filter: &Predicate, key: Key, listed: &Listed) -> Result<Found, Error> {
-    let (mut missing, mut rows, mut is_busy) = (listed.values.clone(), Vec::new(), false);
+    let (mut missing, mut tested) = (listed.values.clone(), 0);
     let fields = match key {
         Key::Field(field) => vec![field],
         Key::Peer(_) => vec![Field::SourceIp, Field::DestinationIp],
         _ => Vec::new(),
     };
-    for file in scan.files(filter, Order::Newest) {
-        if missing.is_empty() {
-            break;
+    let is_busy = |tested: usize| tested >= MAX_TESTED_ROWS && !fields.is_empty();
+    let stop_if = |is_done| {
+        if is_done {
+            ControlFlow::Break(())
+        } else {
+            ControlFlow::Continue(())
         }
-        let narrowed = match is_busy && !fields.is_empty() {
-            true => {
-                let missing = Arc::new(Listed {
-                    values: missing.clone(),
-                    source: listed.source.clone(),
-                });
-                filter.and(Predicate::any(
-                    fields
-                        .iter()
-                        .map(|field| Predicate::Among(*field, missing.clone())),
-                ))
-            }
-            false => filter.clone(),
-        };
-        let mut tested = 0;
-        scan.file(file, &narrowed, Order::Newest, |row| {
-            tested += 1;
-            let found = groups::value(key, row).and_then(|value| missing.take(&value.into_owned()));
-            rows.extend(found.map(|value| Fields::from([(key.name().into(), value.to_string())])));
-            match missing.is_empty() {
-                true => ControlFlow::Break(()),
-                false => ControlFlow::Continue(()),
-            }
-        })?;
-        is_busy |= tested > MAX_TESTED_ROWS;
+    };
+    let remove = |missing: &mut HashSet<Value<'static>>, row: &StoredRow| {
+        groups::value(key, row).is_some_and(|value| missing.remove(&value.into_owned()))
+    };
+    for file in scan.files(filter, Order::Newest) {
+        if !missing.is_empty() && !is_busy(tested) {
+            scan.file(file, filter, Order::Newest, |row| {
+                tested += 1;
+                remove(&mut missing, row);
+                stop_if(missing.is_empty() || is_busy(tested))
+            })?;
+        }
+        let left = Vec::from_iter(missing.iter().filter(|_| is_busy(tested)).cloned());
+        for values in left.chunks(VALUES_PER_LOOKUP) {
+            let with_them =
+                Predicate::any(fields.iter().map(|field| Predicate::OneOf(*field, values.into())));
+            scan.file(file, &filter.and(with_them), Order::Any, |row| {
+                stop_if(remove(&mut missing, row) && !values.iter().any(|value| missing.contains(value)))
+            })?;
+        }
     }
+    let row = |value: &Value| Fields::from([(key.name().into(), value.to_string())]);
     Ok(Found {
-        rows,
+        rows: listed.values.difference(&missing).map(row).collect(),
         ..Found::default()
     })
 }

@@ -9,7 +9,10 @@ use trawl_search::plan::{Field, Predicate, Row, Value};
 use trawl_search::row::Fields;
 
 pub const DAY_SECONDS: u32 = 86_400;
-pub const FIELDS: [Field; 12] = [
+/// A stream has a port only if it is one of these. Users exclude them, which then leaves out whole streams.
+const COMMON_PORTS: [u64; 7] = [22, 53, 80, 123, 443, 445, 5353];
+const PORTS: [Field; 2] = [Field::SourcePort, Field::DestinationPort];
+pub const FIELDS: [Field; 14] = [
     Field::Type,
     Field::Subtype,
     Field::Severity,
@@ -22,6 +25,8 @@ pub const FIELDS: [Field; 12] = [
     Field::TapUid,
     Field::Node,
     Field::Interface,
+    Field::SourcePort,
+    Field::DestinationPort,
 ];
 
 pub struct Stream {
@@ -50,6 +55,18 @@ impl Hasher for KeyBytes {
     }
 }
 
+/// What the stream of a row has of one of the [`FIELDS`].
+pub fn value(row: &impl Row, field: Field) -> Option<Value<'_>> {
+    let is_common = |port: &Value| port.number().is_some_and(|port| COMMON_PORTS.contains(&port));
+    row.get(field)
+        .filter(|value| !PORTS.contains(&field) || is_common(value))
+}
+
+/// Whether every stream tells this field of its rows.
+pub fn has(field: Field) -> bool {
+    FIELDS.contains(&field) && !PORTS.contains(&field)
+}
+
 pub fn day(time: Timestamp) -> i64 {
     time.as_second().div_euclid(DAY_SECONDS.into())
 }
@@ -58,7 +75,7 @@ impl Stream {
     /// The stream of this row, still without rows.
     pub fn of(row: &impl Row, time: Timestamp) -> Self {
         Self {
-            values: FIELDS.map(|field| row.get(field).map(Value::into_owned)),
+            values: FIELDS.map(|field| value(row, field).map(Value::into_owned)),
             oldest: time,
             newest: time,
             rows: 0,
@@ -134,7 +151,7 @@ impl Stream {
                 (*since <= self.oldest && self.newest < *until).then_some(true)
             }
             Predicate::OneOf(field, _) | Predicate::Present(field) | Predicate::Between(field, _) => {
-                FIELDS.contains(field).then(|| predicate.matches(self))
+                (has(*field) || self.get(*field).is_some()).then(|| predicate.matches(self))
             }
             Predicate::Log(_) | Predicate::Answered => Some(predicate.matches(self)),
             _ => None,

@@ -27,8 +27,6 @@ const RECEIPT_BITS: u32 = 22;
 const MAX_RECEIPT_TERMS: i64 = 64;
 /// Looking a term up takes as long as testing so many rows.
 const ROWS_PER_TERM: i64 = 20;
-/// The same for the start of a term, whose rows FTS5 collects before it returns the first.
-const ROWS_PER_PREFIX: i64 = 2000;
 
 fn push_hex(terms: &mut String, bytes: &[u8]) {
     for digit in bytes.iter().flat_map(|byte| [byte >> 4, byte & 15]) {
@@ -172,6 +170,8 @@ pub struct Lookup {
     pub rows: i64,
     /// The least and the greatest of the file.
     pub receipts: (i64, i64),
+    /// Whether to ask for the starts of terms, all of whose rows FTS5 collects before it returns the first.
+    pub uses_prefixes: bool,
 }
 
 impl Lookup {
@@ -219,9 +219,9 @@ impl Lookup {
     }
 
     fn prefix(&self, write: impl FnOnce(&mut String)) -> Candidates {
-        match self.rows < ROWS_PER_PREFIX {
-            true => Candidates::All,
-            false => Candidates::term(|term| {
+        match self.uses_prefixes {
+            false => Candidates::All,
+            true => Candidates::term(|term| {
                 write(term);
                 term.push('*');
             }),

@@ -152,7 +152,7 @@ async fn only_the_newest_whole_seconds_of_too_many_rows_are_grouped() {
 #[tokio::test]
 async fn timeline_of_a_busy_host_knows_names_of_every_file() {
     let (directory, mut writer) = days(1, 1);
-    (0..6000).for_each(|number| add(&mut writer, 1000 + number, at(DAY)));
+    (0..12_000).for_each(|number| add(&mut writer, 1000 + number, at(DAY + number as i64)));
     writer.commit(b"", at(DAY)).unwrap();
     for (id, name) in [(1, "0.example"), (2, "1000.example"), (3, "new.example")] {
         let lookup = observation(id, at(2 * DAY + id as i64), json!({"dns": {"query": name}}));

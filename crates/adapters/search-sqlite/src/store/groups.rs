@@ -139,7 +139,7 @@ impl Table<'_> {
 
     fn needs_only_streams(&self) -> bool {
         let is_of_stream = |key: &Key| match key {
-            Key::Field(field) => stream::FIELDS.contains(field),
+            Key::Field(field) => stream::has(*field),
             other => *other == Key::Bucket(DAY_SECONDS),
         };
         let is_time = |measure: &Measure| matches!(measure, Measure::Earliest | Measure::Latest);

@@ -1,5 +1,6 @@
 //! Reads the rows of a predicate from each file. A file that cannot be read is named, and the others are still searched.
 
+use std::cell::OnceCell;
 use std::collections::{BTreeMap, HashMap};
 use std::ops::ControlFlow;
 use std::path::PathBuf;
@@ -21,7 +22,9 @@ use crate::terms::{Candidates, Lookup};
 
 /// Each open file takes three descriptors.
 const MAX_OPEN_FILES: usize = 48;
-const ROWS_PER_TIME_CHECK: u32 = 4096;
+const ROWS_PER_TIME_CHECK: u64 = 4096;
+/// So many candidates of the cheap terms are tested before the index is asked for all terms.
+const FIRST_CANDIDATES: u64 = 2000;
 
 /// The open files of one thread.
 pub type Connections = HashMap<Partition, Connection>;
@@ -201,26 +204,34 @@ impl<'a> Scan<'a> {
         index: usize,
         filter: &Predicate,
         order: Order,
-        take: impl FnMut(&StoredRow) -> ControlFlow<()>,
+        mut take: impl FnMut(&StoredRow) -> ControlFlow<()>,
     ) -> Result<(), Error> {
         let summary = self.files[index].summary.clone();
-        let (first, last) = key_range(filter, &summary.state);
+        let (mut first, mut last) = key_range(filter, &summary.state);
         let direction = if order == Order::Newest { "DESC" } else { "" };
-        match candidates(filter, &summary) {
-            Candidates::None => Ok(()),
-            Candidates::All => {
-                let query =
-                    format!("SELECT * FROM records WHERE key BETWEEN ? AND ? ORDER BY key {direction}");
-                self.select(index, &query, (first, last), filter, take)
-            }
-            Candidates::Terms(terms) => {
-                let query = format!(
-                    "SELECT records.* FROM terms CROSS JOIN records ON key = terms.rowid \
-                     WHERE terms MATCH ? AND terms.rowid BETWEEN ? AND ? ORDER BY terms.rowid {direction}"
-                );
-                self.select(index, &query, (terms, first, last), filter, take)
+        for (candidates, most) in candidates(filter, &summary) {
+            let next = match candidates {
+                Candidates::None => None,
+                Candidates::All => {
+                    let query =
+                        format!("SELECT * FROM records WHERE key BETWEEN ? AND ? ORDER BY key {direction}");
+                    self.select(index, (&query, (first, last)), most, filter, &mut take)?
+                }
+                Candidates::Terms(terms) => {
+                    let query = format!(
+                        "SELECT records.* FROM terms CROSS JOIN records ON key = terms.rowid \
+                         WHERE terms MATCH ? AND terms.rowid BETWEEN ? AND ? ORDER BY terms.rowid {direction}"
+                    );
+                    self.select(index, (&query, (terms, first, last)), most, filter, &mut take)?
+                }
+            };
+            match (next, order) {
+                (None, _) => break,
+                (Some(key), Order::Newest) => last = key,
+                (Some(key), _) => first = key,
             }
         }
+        Ok(())
     }
 
     /// `None` if the file cannot be read, or has expired meanwhile.
@@ -228,8 +239,8 @@ impl<'a> Scan<'a> {
         let mut fields = None;
         self.select(
             index,
-            "SELECT * FROM records WHERE key = ?",
-            [key],
+            ("SELECT * FROM records WHERE key = ?", [key]),
+            1,
             &Predicate::TRUE,
             |row| {
                 fields = Some(row.to_fields());
@@ -239,40 +250,46 @@ impl<'a> Scan<'a> {
         Ok(fields)
     }
 
+    /// Tests at `most` so many of the statement's rows. Returns the key of the next one, if it has more.
     fn select(
         &mut self,
         index: usize,
-        query: &str,
-        values: impl Params,
+        (query, values): (&str, impl Params),
+        most: u64,
         filter: &Predicate,
         mut take: impl FnMut(&StoredRow) -> ControlFlow<()>,
-    ) -> Result<(), Error> {
+    ) -> Result<Option<i64>, Error> {
         let (partition, summary) = (
             self.files[index].partition.clone(),
             self.files[index].summary.clone(),
         );
-        // For each stream, the parts of the filter that it does not decide.
-        let undecided = Vec::from_iter(summary.streams.iter().map(|stream| {
+        // For each stream that is met, the parts of the filter that it does not decide. `None` if no row of it matches.
+        let undecided = vec![OnceCell::new(); summary.streams.len()];
+        let judge = |stream: &Stream| {
             let parts = filter
                 .parts()
                 .iter()
                 .filter(|part| stream.judge(part) != Some(true));
             (stream.judge(filter) != Some(false)).then(|| Vec::from_iter(parts))
-        }));
+        };
         let (deadline, mut has_damaged_row) = (self.began + self.timeout, false);
-        self.read(&partition, |connection| {
+        let next = self.read(&partition, |connection| {
             let mut statement = connection.prepare_cached(query)?;
-            let (mut rows, mut count) = (statement.query(values)?, 0_u32);
+            let (mut rows, mut count) = (statement.query(values)?, 0);
             while let Some(columns) = rows.next()? {
-                count = count.wrapping_add(1);
+                count += 1;
+                if count > most {
+                    return columns.get(0).map(Some);
+                }
                 if count % ROWS_PER_TIME_CHECK == 0 && Instant::now() > deadline {
                     break;
                 }
                 let stream = (columns.get::<_, i64>(2)? as usize).wrapping_sub(1);
                 // An unknown stream was written after the summary was read.
-                let Some(Some(parts)) = undecided.get(stream) else {
-                    continue;
-                };
+                let parts = undecided
+                    .get(stream)
+                    .map(|parts| parts.get_or_init(|| judge(&summary.streams[stream])));
+                let Some(Some(parts)) = parts else { continue };
                 let Some(row) =
                     StoredRow::new(columns, &summary.streams[stream], summary.state.base.unwrap_or(0))
                 else {
@@ -289,7 +306,7 @@ impl<'a> Scan<'a> {
                     break;
                 }
             }
-            Ok(())
+            Ok(None)
         });
         if has_damaged_row {
             let message = format!("{}: a record is damaged", partition.path.display());
@@ -297,7 +314,7 @@ impl<'a> Scan<'a> {
         }
         match Instant::now() > deadline {
             true => Err(Error::TimedOut(self.timeout)),
-            false => Ok(()),
+            false => Ok(next.flatten()),
         }
     }
 }
@@ -316,16 +333,37 @@ fn key_range(filter: &Predicate, state: &State) -> (i64, i64) {
         })
 }
 
-fn candidates(filter: &Predicate, summary: &Summary) -> Candidates {
+/// What to ask the index in turn, each with the most rows to take of it. Terms with many rows are slow to combine with others,
+/// and most scans end before they are needed.
+fn candidates(filter: &Predicate, summary: &Summary) -> Vec<(Candidates, u64)> {
     let numbered = summary.streams.iter().zip(1..);
     let selected = Vec::from_iter(numbered.filter(|(stream, _)| stream.judge(filter) != Some(false)));
     let rows: i64 = selected.iter().map(|(stream, _)| stream.rows).sum();
     let all_rows: i64 = summary.streams.iter().map(|stream| stream.rows).sum();
     let receipts = summary.state.receipts.unwrap_or_default();
-    // Asking for the streams pays only if it leaves out most rows.
-    let of_streams = match rows > all_rows / 2 {
-        true => Candidates::All,
-        false => Candidates::of_streams(selected.iter().map(|(_, id)| *id)),
-    };
-    Candidates::in_all([Lookup { rows, receipts }.candidates(filter), of_streams])
+    let [cheap, all] = [false, true].map(|is_thorough| {
+        let lookup = Lookup {
+            rows,
+            receipts,
+            uses_prefixes: is_thorough,
+        };
+        let of_values = lookup.candidates(filter);
+        // Asking for the streams pays only if it leaves out most rows.
+        let share = if is_thorough || of_values == Candidates::All {
+            2
+        } else {
+            20
+        };
+        match rows > all_rows / share {
+            true => of_values,
+            false => Candidates::in_all([
+                of_values,
+                Candidates::of_streams(selected.iter().map(|(_, id)| *id)),
+            ]),
+        }
+    });
+    match cheap == all {
+        true => vec![(all, u64::MAX)],
+        false => vec![(cheap, FIRST_CANDIDATES), (all, u64::MAX)],
+    }
 }

@@ -49,7 +49,7 @@ impl Batch {
         stream::day(time).hash(&mut self.key);
         stream::FIELDS
             .iter()
-            .for_each(|field| row.get(*field).hash(&mut self.key));
+            .for_each(|field| stream::value(row, *field).hash(&mut self.key));
         let stream = self.known.get(&self.key.0).copied().unwrap_or_else(|| {
             self.known.insert(self.key.0.clone(), self.streams.len());
             self.streams.push(Stream::of(row, time));

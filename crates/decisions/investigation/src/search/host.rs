@@ -21,7 +21,7 @@ const PEERS: usize = 50;
 const NAMES: usize = 100;
 const RECORDS: usize = 25;
 /// Most rows behind one ranking.
-const MAX_COUNTED_ROWS: u64 = 250_000;
+const MAX_COUNTED_ROWS: u64 = 50_000;
 
 /// A ranking, and the start of its period if that was shortened.
 struct Counted<T> {

@@ -284,3 +284,76 @@ async fn muted_alert_is_not_stored() {
     sensor.settle();
     assert_eq!(sensor.ports().await, [8]);
 }
+
+#[tokio::test]
+async fn tmp_generate() {
+    let mut sensor = Sensor::new();
+    for file in ["suricata7-web", "protocols"] {
+        sensor.append(
+            &fs::read_to_string(format!(
+                "{}/../../formats/events/tests/data/eve/{file}.json",
+                env!("CARGO_MANIFEST_DIR")
+            ))
+            .unwrap(),
+        );
+    }
+    sensor.append("{\"timestamp\":\"torn\n");
+    sensor.settle();
+    let found = sensor.search().await;
+    drop(sensor.keeper);
+    let target = trawl_fixtures::stored::path("records-v1");
+    fs::create_dir_all(target.join("records")).unwrap();
+    fs::copy(
+        sensor.root.path().join("records/00000001.sqlite"),
+        target.join("records/00000001.sqlite"),
+    )
+    .unwrap();
+    fs::write(target.join("answer.json"), json!(found).to_string() + "\n").unwrap();
+}
+
+mod stored {
+    use trawl_fixtures::stored::{assert_whole, copy, document};
+    use trawl_search::request::{Kind, Request};
+
+    use super::*;
+
+    #[tokio::test]
+    async fn records_are_read_whole_and_found_by_their_terms() {
+        let sensor = Sensor::new();
+        copy("records-v1", sensor.root.path());
+        assert_whole(&json!(sensor.search().await), &document("records-v1/answer.json"));
+        let store = Store::new(vec![sensor.path(RECORDS)]);
+        for query in [
+            "address=10.77.0.20",
+            "port=22",
+            "name=example",
+            "community_id=1:VCQ6NrpFcxQQqWs6jrHxCd50IMM=",
+        ] {
+            let Ok(Request::Records { filter, limit }) = Request::parse(Kind::Records, query) else {
+                panic!("{query}");
+            };
+            let all = sensor.search().await.observations.into_iter();
+            let expected = Vec::from_iter(
+                all.filter(|record| filter.predicate().matches(&row::ObservationFields::new(record))),
+            );
+            let found = Search::new(&store, sensor.now)
+                .records(&filter, limit)
+                .await
+                .unwrap();
+            assert!(!expected.is_empty() && found.observations == expected, "{query}");
+        }
+    }
+
+    #[tokio::test]
+    async fn position_of_a_log_that_is_gone_gives_a_gap() {
+        let mut sensor = Sensor::new();
+        copy("records-v1", sensor.root.path());
+        sensor.log(1..2);
+        sensor.settle();
+        assert!(
+            sensor
+                .problems()
+                .starts_with("ObservationsLost: the log was deleted")
+        );
+    }
+}

@@ -9,7 +9,7 @@ use trawl_testbed::gateway::search::client_of;
 use crate::*;
 
 const PER_MINUTE: i64 = 1000;
-const MINUTES: i64 = 700;
+const MINUTES: i64 = 150;
 
 /// Rows with only the fields that are counted.
 fn bare_rows(fields: &str, minutes: std::ops::Range<i64>, now: Timestamp) -> Vec<u8> {
@@ -47,9 +47,9 @@ async fn busy_host_is_counted_in_parts_that_add_up() {
     }
     engine.add([alert(u128::MAX, ago(80_000))]).await;
     // Too little for the ids of all connections.
-    restart(&mut engine, "-memory.allowedBytes=100MiB");
+    restart(&mut engine, "-memory.allowedBytes=32MiB");
     let (address, mut until) = (SERVER.parse().unwrap(), None);
-    for (count, is_cut) in [(250_000, true), (250_000, true), (200_000, false)] {
+    for (count, is_cut) in [(50_000, true), (50_000, true), (50_000, false)] {
         let host = search(&engine.client).host(address, None, until).await.unwrap();
         until = host.counted_since.inbound;
         assert_eq!(
@@ -63,7 +63,7 @@ async fn busy_host_is_counted_in_parts_that_add_up() {
         assert_eq!((host.counted_since.outbound, host.rules.items.len()), (None, 1));
     }
 
-    restart(&mut engine, "-memory.allowedBytes=16MiB");
+    restart(&mut engine, "-memory.allowedBytes=4MiB");
     let refused = search(&engine.client).host(address, None, None).await;
     assert_eq!(refused, Err(EngineError::OutOfMemory));
 }
