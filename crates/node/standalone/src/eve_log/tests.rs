@@ -455,7 +455,7 @@ fn loss_is_shown_for_the_rest_of_its_time_after_a_restart() {
     let mut log = machine.open("eve.json").unwrap();
     let missed = Problem {
         since: Some(Timestamp::now() - SHOWN_FOR / 2),
-        ..Problem::new(Kind::EventsMissed, describe(&Loss::NotFound))
+        ..Problem::new(Kind::EventsMissed, "the log was deleted")
     };
     log.resume(vec![missed.clone()], machine.now);
     assert_eq!(log.check(machine.now + SHOWN_FOR / 4), [missed]);

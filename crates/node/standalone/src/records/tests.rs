@@ -81,7 +81,9 @@ impl Sensor {
 
     fn run(&mut self, time: Duration) {
         (self.now, self.tick) = (self.now + time, self.tick + time);
-        while self.keeper.step(self.now, self.tick, false) {}
+        while self.keeper.step(self.now, self.tick, false) {
+            self.now += Duration::from_millis(1);
+        }
     }
 
     fn settle(&mut self) {
@@ -283,32 +285,6 @@ async fn muted_alert_is_not_stored() {
     }
     sensor.settle();
     assert_eq!(sensor.ports().await, [8]);
-}
-
-#[tokio::test]
-async fn tmp_generate() {
-    let mut sensor = Sensor::new();
-    for file in ["suricata7-web", "protocols"] {
-        sensor.append(
-            &fs::read_to_string(format!(
-                "{}/../../formats/events/tests/data/eve/{file}.json",
-                env!("CARGO_MANIFEST_DIR")
-            ))
-            .unwrap(),
-        );
-    }
-    sensor.append("{\"timestamp\":\"torn\n");
-    sensor.settle();
-    let found = sensor.search().await;
-    drop(sensor.keeper);
-    let target = trawl_fixtures::stored::path("records-v1");
-    fs::create_dir_all(target.join("records")).unwrap();
-    fs::copy(
-        sensor.root.path().join("records/00000001.sqlite"),
-        target.join("records/00000001.sqlite"),
-    )
-    .unwrap();
-    fs::write(target.join("answer.json"), json!(found).to_string() + "\n").unwrap();
 }
 
 mod stored {
