@@ -66,6 +66,10 @@ pub enum Request {
         part: Part,
         partial: bool,
     },
+    /// The alerts in the archive that match an `ArchiveQuery`, or null if no policy archives flows.
+    SearchArchive {
+        query: Value,
+    },
     /// The key that verifies the manifests.
     PublicKey,
 }

@@ -20,7 +20,6 @@
 
 pub mod alerts;
 mod analyzer;
-mod archive_search;
 mod blind_periods;
 pub mod cli;
 mod context;

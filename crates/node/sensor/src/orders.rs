@@ -11,7 +11,8 @@ use trawl_search::archives::{ANSWER_PATH, ArchiveAnswer, ArchiveQuery};
 use trawl_worker_client::WorkerClient;
 
 use crate::alerts::AlertState;
-use crate::archive_search::ArchiveSearch;
+use trawl_tap::ArchiveSearch;
+
 use crate::context::Sensor;
 use crate::drill;
 use crate::reservations::Reservations;

@@ -182,6 +182,9 @@ impl Handler {
                 *file = Some(opened);
                 Ok(Reply::of(header))
             }
+            Request::SearchArchive { query } => Ok(Reply::of(
+                self.tap.search_archive(&serde_json::from_value(query)?).await,
+            )),
             Request::PublicKey => Ok(Reply::of(self.directory.public_key())),
         }
     }

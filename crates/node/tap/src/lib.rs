@@ -5,6 +5,7 @@
 //! | [`Tap`] | keeps the interfaces attached, and finds the problems of the link |
 //! | [`Archiver`] | selects the alerts whose flows are archived, and passes them to the daemon |
 //! | [`ArchiveState`] | judges the archive |
+//! | [`ArchiveSearch`] | finds the alerts of a search in the archive |
 //! | [`blind_periods`] | stores the periods in which traffic was missed |
 //! | [`report`] | makes the entry of the node in the status of the tap |
 //!
@@ -12,10 +13,12 @@
 #![forbid(unsafe_code)]
 
 mod archive;
+mod archive_search;
 mod attachment;
 pub mod blind_periods;
 mod report;
 
 pub use archive::{ArchiveState, Archiver, PolicyState};
+pub use archive_search::ArchiveSearch;
 pub use attachment::{DETACHED, Tap, TapStatus};
 pub use report::report;

@@ -21,7 +21,12 @@ use trawl_api::{
 use trawl_config::pods::ObjectIdentity;
 use trawl_control::Client;
 use trawl_coverage::{Area, Kind, Problem};
+use trawl_events::Origin;
 use trawl_local::{Refusal, TAP_FILE};
+use trawl_recorder::request::tap_identity;
+use trawl_search::answer::Records;
+use trawl_search::archives::ArchiveQuery;
+use trawl_tap::ArchiveSearch;
 use trawl_util::{Flush, replace_file};
 
 use super::{admission, share_with_group};
@@ -161,6 +166,14 @@ impl LocalTap {
             )],
         });
         tap
+    }
+
+    /// `None` unless a policy archives flows.
+    pub async fn search_archive(&self, query: &ArchiveQuery) -> Option<Records> {
+        self.misses.as_ref()?;
+        let Origin { tap, target, .. } = Origin::local(&self.identity.name, &self.node);
+        let search = ArchiveSearch::new(&self.daemon, tap, target, query);
+        Some(search.attached_as(tap_identity(&self.identity)).run().await)
     }
 
     /// Stores the mutes of the patched tap. Returns the warnings.

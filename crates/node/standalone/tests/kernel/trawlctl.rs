@@ -287,6 +287,17 @@ fn alert_leads_to_a_verified_handover() {
         "is not running",
     );
     assert!(!machine.path("again.tar").exists());
+
+    // The archive outlasts the records. The log no longer has the alert either.
+    fs::remove_dir_all(machine.path(NEAR).join("records")).unwrap();
+    fs::write(machine.path("eve.json"), "").unwrap();
+    let _running = machine.start(&mut machine.with_own_daemon());
+    machine.wait_for_trawlctl("alerts", id);
+    machine.trawlctl(
+        &format!("capture handover {id} -o again.tar"),
+        0,
+        "again.tar: written",
+    );
 }
 
 #[test]

@@ -15,6 +15,8 @@ use std::sync::Arc;
 
 use trawl_artifact::signature::TrustedKeys;
 use trawl_local::{NAMESPACE, RECORDS, Request, SERVICE_OUTPUTS, STATE};
+use trawl_search::answer::{Coverage, Records};
+use trawl_search::archives::ArchiveQuery;
 
 use crate::Failure;
 use crate::cli::ClusterArgs;
@@ -72,6 +74,29 @@ impl Local {
         let answers = self.sensors.iter().map(|sensor| sensor.ask(&Request::PublicKey));
         let answers = futures::future::join_all(answers).await.into_iter();
         answers.filter_map(|answer| Some(answer.err()?.message)).collect()
+    }
+
+    /// A sensor that does not answer is a problem in the coverage. `None` if no sensor has an archive.
+    pub async fn search_archives(&self, query: &ArchiveQuery) -> Option<Records> {
+        let request = Request::SearchArchive {
+            query: serde_json::json!(query),
+        };
+        let answers = futures::future::join_all(self.sensors.iter().map(|sensor| sensor.ask(&request))).await;
+        let mut all = None::<Records>;
+        for answer in answers {
+            let found = answer.and_then(|reply| Ok(serde_json::from_value(reply.value)?));
+            let found = found.unwrap_or_else(|refusal| {
+                Some(Records {
+                    coverage: Coverage::of_archive("", "", Some(&refusal.message)),
+                    ..Records::default()
+                })
+            });
+            if let Some(found) = found {
+                all.get_or_insert_default()
+                    .merge(found, query.limit, jiff::Timestamp::now());
+            }
+        }
+        all
     }
 
     /// The keys of the sensors that run.

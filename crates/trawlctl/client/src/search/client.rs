@@ -10,6 +10,7 @@ use reqwest::Response;
 use serde::de::DeserializeOwned;
 use tokio::time::{sleep, timeout};
 use trawl_api::gateway::RefusalReason;
+use trawl_investigation::SourceError;
 use trawl_search::answer::{AlertSummary, Context, HostSummary, Records, Update};
 use trawl_search::filter::Id;
 use trawl_search::request::PATH_SEGMENT;
@@ -40,7 +41,7 @@ pub const PERMISSION_HINT: &str = "ask the administrator for the verb list on ob
                             role trawl-analyst has it";
 
 pub enum Client<'a> {
-    Gateway(Gateway<'a>),
+    Gateway(Box<Gateway<'a>>),
     Local(LocalRecords),
 }
 
@@ -51,7 +52,7 @@ pub struct Gateway<'a> {
 impl<'a> Client<'a> {
     /// For directories that a `trawl_search_sqlite::Writer` has filled.
     pub fn local(directories: Vec<PathBuf>) -> Self {
-        Self::Local(LocalRecords::new(directories))
+        Self::Local(LocalRecords::new(directories, None))
     }
 
     /// Finds the routes to the gateway, and sends nothing to it.
@@ -62,7 +63,10 @@ impl<'a> Client<'a> {
         namespace: &str,
     ) -> Result<Self, Failure> {
         if let Some(local) = cluster.and_then(Cluster::local).filter(|_| args.url.is_none()) {
-            return Ok(Self::local(local.records()));
+            return Ok(Self::Local(LocalRecords::new(
+                local.records(),
+                Some(local.clone()),
+            )));
         }
         let connection = Connection {
             routes: find_routes(args, cluster).await?,
@@ -73,7 +77,7 @@ impl<'a> Client<'a> {
                 purpose: Purpose::Search,
             },
         };
-        Ok(Self::Gateway(Gateway { connection }))
+        Ok(Self::Gateway(Box::new(Gateway { connection })))
     }
 
     /// The newest observations that match.
@@ -84,7 +88,10 @@ impl<'a> Client<'a> {
         };
         match self {
             Self::Gateway(gateway) => gateway.ask(&request).await,
-            Self::Local(local) => Ok(local.search(&request)?.records(filter, limit).await?),
+            Self::Local(local) => Ok(local
+                .sources(&request)?
+                .records(filter, limit, Timestamp::now())
+                .await?),
         }
     }
 
@@ -108,7 +115,10 @@ impl<'a> Client<'a> {
                 Err(refusal) if Cause::of(&refusal) == Cause::NoSuchRecord => Ok(None),
                 Err(refusal) => Err(explain(refusal).into()),
             },
-            Self::Local(local) => Ok(local.search(&request)?.context(id).await?),
+            Self::Local(local) => match local.sources(&request)?.context(id, Timestamp::now()).await {
+                Err(SourceError::UnknownId(_)) => Ok(None),
+                found => Ok(Some(found?)),
+            },
         }
     }
 
@@ -140,7 +150,10 @@ impl<'a> Client<'a> {
         let request = Request::Timeline { address, time, alert };
         match self {
             Self::Gateway(gateway) => gateway.ask(&request).await,
-            Self::Local(local) => Ok(local.search(&request)?.timeline(address, time).await?),
+            Self::Local(local) => Ok(local
+                .sources(&request)?
+                .timeline(address, time, alert, Timestamp::now())
+                .await?),
         }
     }
 

@@ -4,31 +4,58 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use jiff::Timestamp;
-use trawl_investigation::{Follower, Search};
-use trawl_search::answer::Update;
+use trawl_investigation::{Archives, Follower, Search, SourceError, Sources};
+use trawl_search::answer::{Records, Update};
+use trawl_search::archives::ArchiveQuery;
 use trawl_search::{Filter, Request};
 use trawl_search_sqlite::{Error, Store};
 
 use crate::Failure;
+use crate::connect::Local;
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
-pub struct LocalRecords(Store);
+pub struct LocalRecords {
+    store: Store,
+    archives: SensorArchives,
+}
+
+/// `None` for the records of a file.
+#[derive(Clone)]
+pub struct SensorArchives(Option<Local>);
+
+impl Archives for SensorArchives {
+    async fn search(&self, query: &ArchiveQuery) -> Option<Records> {
+        self.0.as_ref()?.search_archives(query).await
+    }
+}
 
 impl LocalRecords {
-    pub fn new(directories: Vec<PathBuf>) -> Self {
-        Self(Store::new(directories))
+    pub fn new(directories: Vec<PathBuf>, sensors: Option<Local>) -> Self {
+        Self {
+            store: Store::new(directories),
+            archives: SensorArchives(sensors),
+        }
+    }
+
+    /// Like [`Self::search`], for the requests that also ask the archives.
+    pub fn sources(&self, request: &Request) -> Result<Sources<Store, SensorArchives>, Failure> {
+        super::client::check(request)?;
+        Ok(Sources {
+            store: Some(self.store.clone()),
+            archives: self.archives.clone(),
+        })
     }
 
     /// Refuses what a gateway would refuse.
     pub fn search(&self, request: &Request) -> Result<Search<'_, Store>, Failure> {
         super::client::check(request)?;
-        Ok(Search::new(&self.0, Timestamp::now()))
+        Ok(Search::new(&self.store, Timestamp::now()))
     }
 
     pub fn follow(&self, filter: &Filter, cursor: Option<u64>) -> Arrivals {
         Arrivals {
-            store: self.0.clone(),
+            store: self.store.clone(),
             follower: Follower::new(filter, cursor, Timestamp::now()),
             pause: Duration::ZERO,
         }
@@ -45,6 +72,16 @@ impl Arrivals {
     pub async fn next(&mut self) -> Result<Update, Failure> {
         tokio::time::sleep(std::mem::replace(&mut self.pause, POLL_INTERVAL)).await;
         Ok(self.follower.poll(&self.store, Timestamp::now()).await?)
+    }
+}
+
+impl From<SourceError<Error>> for Failure {
+    fn from(error: SourceError<Error>) -> Self {
+        match error {
+            SourceError::Store(error) => error.into(),
+            SourceError::Archive(problem) => Self::new(problem.message.as_str()),
+            SourceError::NoStore | SourceError::UnknownId(_) => Self::new("no such record is stored"),
+        }
     }
 }
 

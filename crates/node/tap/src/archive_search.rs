@@ -25,6 +25,7 @@ const MIN_TIME_LEFT: SignedDuration = SignedDuration::from_mins(1);
 
 pub struct ArchiveSearch<'a> {
     daemon: &'a Client,
+    identity: TapIdentity,
     tap: Tap,
     target: Target,
     query: &'a ArchiveQuery,
@@ -39,6 +40,11 @@ impl<'a> ArchiveSearch<'a> {
     pub fn new(daemon: &'a Client, tap: Tap, target: Target, query: &'a ArchiveQuery) -> Self {
         Self {
             daemon,
+            identity: TapIdentity {
+                namespace: tap.namespace.as_str().into(),
+                name: tap.name.as_str().into(),
+                uid: tap.uid.as_str().into(),
+            },
             tap,
             target,
             query,
@@ -47,6 +53,12 @@ impl<'a> ArchiveSearch<'a> {
             searched_since: query.until().min(Timestamp::now()),
             unreadable: 0,
         }
+    }
+
+    /// For a tap that the daemon knows by another UID than the records do.
+    #[must_use]
+    pub fn attached_as(self, identity: TapIdentity) -> Self {
+        Self { identity, ..self }
     }
 
     /// The newest events that match, and why others may be missing.
@@ -95,7 +107,7 @@ impl<'a> ArchiveSearch<'a> {
     }
 
     async fn describe_context(&mut self) -> Result<(), ClientError> {
-        let tap = self.tap_identity();
+        let tap = self.identity.clone();
         if let Some(record) = self.found.observations.first()
             && let Some(context) = context::request(record)
             && let Some(copy) = self
@@ -114,20 +126,12 @@ impl<'a> ArchiveSearch<'a> {
         Ok(())
     }
 
-    fn tap_identity(&self) -> TapIdentity {
-        TapIdentity {
-            namespace: self.tap.namespace.as_str().into(),
-            name: self.tap.name.as_str().into(),
-            uid: self.tap.uid.as_str().into(),
-        }
-    }
-
     async fn read(&mut self, window: &Range<Timestamp>) -> Result<(), ClientError> {
         let nanoseconds = |time: Timestamp| u64::try_from(time.as_nanosecond().max(0)).unwrap_or(u64::MAX);
         let mut next = Some(0);
         while let Some(cursor) = next {
             let request = ListArchive {
-                tap: self.tap_identity(),
+                tap: self.identity.clone(),
                 fingerprint: self.query.id.as_deref().map(trawl_policy::fingerprint),
                 since_ns: nanoseconds(window.start),
                 until_ns: Some(nanoseconds(window.end)),
