@@ -13,7 +13,7 @@ use trawl_util::{Flush, replace_file, replace_file_with};
 
 use super::site_files::TEST_RULES;
 
-pub const FILES: [&str; 2] = ["suricata.rules", "home-networks"];
+pub const FILES: [&str; 2] = [trawl_local::RULES, trawl_local::HOME_NETWORKS];
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
 
 /// Copies them whenever the content in `config` is replaced. Never returns.

@@ -172,7 +172,7 @@ pub fn setup(
     match machine.suricata {
         SuricataService::Disabled => {}
         SuricataService::AsPackaged => {
-            changes.push(Change::Systemctl("disable --now", SURICATA_SERVICE.into()))
+            changes.push(Change::Systemctl("disable --now", SURICATA_SERVICE.into()));
         }
         SuricataService::Configured => notes.push(format!(
             "{SURICATA_SERVICE} stays enabled, because it is in use. This sensor does not read its log{}.",
