@@ -57,6 +57,10 @@ pub async fn of_flags(cluster_args: &ClusterArgs, args: &FileArgs) -> Result<Opt
 /// `trawlctl ui`.
 pub async fn ui(cluster_args: &ClusterArgs, args: UiArgs) -> Result<(), Failure> {
     let Some(path) = args.file.clone() else {
+        if args.ledger.file.as_deref().is_some_and(inputs::can_be_shown) {
+            return Err(Failure::usage("in this command, --file names an audit ledger")
+                .hint("to show a capture or a log, run trawlctl ui FILE"));
+        }
         refuse_flags(&args.import)?;
         return trawl_ui::run(cluster_args, args, None).await;
     };

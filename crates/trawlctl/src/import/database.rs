@@ -22,8 +22,7 @@ pub struct Database {
     pub report: Report,
 }
 
-/// Equal for two records that two analyzers have made of the same packet: the type, the microsecond and the rule.
-#[derive(PartialEq)]
+/// The type, the microsecond and the rule of a record.
 struct Event(ObservationType, i64, Option<u32>);
 
 impl Event {
@@ -33,6 +32,16 @@ impl Event {
             _ => None,
         };
         Self(record.shown_type(), record.event_time.as_microsecond(), rule)
+    }
+
+    /// Whether two analyzers have recorded the same event of a flow. They can differ on the start of a connection.
+    fn is_same(&self, Self(type_, micros, rule): &Self) -> bool {
+        let tolerance = if *type_ == ObservationType::Connection {
+            1_000_000
+        } else {
+            0
+        };
+        (self.0, self.2) == (*type_, *rule) && self.1.abs_diff(*micros) <= tolerance
     }
 }
 
@@ -88,7 +97,7 @@ impl Database {
         }
         let of_flow = self.originals.get(&ends).map_or(&[][..], Vec::as_slice);
         captured.extend(of_flow.iter().map(|(_, id)| id.clone()));
-        of_flow.iter().any(|(event, _)| *event == Event::of(record))
+        of_flow.iter().any(|(event, _)| event.is_same(&Event::of(record)))
     }
 
     pub fn is_empty(&self) -> bool {

@@ -48,8 +48,21 @@ enum Kind {
 
 /// Also true for a file that is empty, damaged or missing, because the page of a capture explains that.
 pub fn may_be_capture(path: &Path) -> bool {
-    let kind = || kind(&Content::of_path(String::new(), path)?);
-    !(path.is_dir() || path.is_file() && matches!(kind(), Ok(Kind::Log | Kind::Archive)))
+    !(path.is_dir() || matches!(kind_of_file(path), Some(Kind::Log | Kind::Archive)))
+}
+
+pub fn can_be_shown(path: &Path) -> bool {
+    path.is_dir()
+        || matches!(
+            kind_of_file(path),
+            Some(Kind::Capture | Kind::Log | Kind::Archive)
+        )
+}
+
+/// Reads no pipe.
+fn kind_of_file(path: &Path) -> Option<Kind> {
+    let content = path.is_file().then(|| Content::of_path(String::new(), path))?;
+    kind(&content.ok()?).ok()
 }
 
 impl Inputs {

@@ -140,37 +140,40 @@ pub fn import(
                 break;
             }
         }
-        let line = line.trim_ascii();
-        if line.is_empty() {
-            continue;
-        }
-        losses.is_indented_or_array |=
-            number == 1 && (line == b"{" || line == b"[" || line.starts_with(b"[{"));
-        let (malformed, damaged) = (normalizer.counters.malformed, normalizer.counters.damaged);
-        let mut result = normalizer.normalize(&mut Format::Eve, line, now);
-        if matches!(result, Err(Rejection::Field("timestamp")))
-            && let Some(record) = observation(line)
-        {
-            database.add(&record)?;
-            continue;
-        }
-        inspect(line, &mut result);
-        let counters = &normalizer.counters;
-        // A torn record can also precede a whole one on the same line.
-        let is_torn = counters.malformed > malformed && counters.damaged > damaged;
-        if is_torn {
-            losses.skip(number, TORN.into());
-        }
-        match result {
-            Ok(Normalized::Observation(record)) => database.add(&record)?,
-            Ok(Normalized::Statistics(statistics)) => {
-                losses.has_statistics = true;
-                losses.dropped_packets = losses.dropped_packets.max(statistics.drops.unwrap_or(0));
+        // A CR alone can end a line too.
+        let ends = memchr::memchr_iter(b'\r', &line).chain([line.len()]);
+        let parts = ends.scan(0, |start, end| {
+            Some(line[std::mem::replace(start, end)..end].trim_ascii())
+        });
+        for line in parts.filter(|line| !line.is_empty()) {
+            losses.is_indented_or_array |=
+                number == 1 && (line == b"{" || line == b"[" || line.starts_with(b"[{"));
+            let (malformed, damaged) = (normalizer.counters.malformed, normalizer.counters.damaged);
+            let mut result = normalizer.normalize(&mut Format::Eve, line, now);
+            if matches!(result, Err(Rejection::Field("timestamp")))
+                && let Some(record) = observation(line)
+            {
+                database.add(&record)?;
+                continue;
             }
-            Ok(_) => {}
-            Err(Rejection::Syntax) if is_torn => {}
-            Err(Rejection::Syntax) => losses.skip(number, NOT_JSON.into()),
-            Err(rejection) => losses.skip(number, rejection.to_string()),
+            inspect(line, &mut result);
+            let counters = &normalizer.counters;
+            // A torn record can also precede a whole one on the same line.
+            let is_torn = counters.malformed > malformed && counters.damaged > damaged;
+            if is_torn {
+                losses.skip(number, TORN.into());
+            }
+            match result {
+                Ok(Normalized::Observation(record)) => database.add(&record)?,
+                Ok(Normalized::Statistics(statistics)) => {
+                    losses.has_statistics = true;
+                    losses.dropped_packets = losses.dropped_packets.max(statistics.drops.unwrap_or(0));
+                }
+                Ok(_) => {}
+                Err(Rejection::Syntax) if is_torn => {}
+                Err(Rejection::Syntax) => losses.skip(number, NOT_JSON.into()),
+                Err(rejection) => losses.skip(number, rejection.to_string()),
+            }
         }
     }
     Ok(losses)

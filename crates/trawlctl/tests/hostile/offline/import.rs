@@ -347,11 +347,12 @@ async fn log_gives_the_same_records_however_it_was_saved() {
         "truncated",
         [&vec![0; 2 << 20], EVE.trim_end().as_bytes()].concat(),
     );
+    desk.write("cr", EVE.replace('\n', "\r"));
     desk.write("rotated/eve.json", second);
     desk.write("rotated/eve.json.1", first);
     desk.gzip("rotated/eve.json.1");
     desk.write("saved", desk.ask("search --file eve.json -o json").await.out);
-    for name in ["utf16", "truncated", "rotated", "saved"] {
+    for name in ["utf16", "cr", "truncated", "rotated", "saved"] {
         assert_eq!(ids(name).await, expected, "{name}");
     }
     let piped = run_with_input(desk.command("search --file - -o json"), EVE).await;
@@ -420,6 +421,11 @@ async fn file_without_records_is_an_error_that_names_the_cause() {
     ] {
         expect(&desk.ask(&format!("alerts {line}")).await, code, &[cause]);
     }
+    expect(
+        &desk.ask("ui --file x.pcapng").await,
+        2,
+        &["run trawlctl ui FILE"],
+    );
 }
 
 #[tokio::test]
@@ -456,6 +462,24 @@ async fn unusable_cache_is_a_warning_and_damaged_records_are_made_again() {
     )
     .unwrap();
     assert_eq!(desk.records("search --file eve.json").await.len(), expected);
+}
+
+#[tokio::test]
+async fn handover_of_a_release_has_its_alert_and_each_connection_once() {
+    let desk = Desk::of_exploit();
+    desk.write(
+        "x.tar",
+        include_bytes!("../../../../testing/fixtures/stored/d096a22f/handover.tar"),
+    );
+    let found = desk.records("search --file x.tar --port 37250").await;
+    let types = Vec::from_iter(found.iter().map(|record| &record["observation_type"]));
+    assert_eq!(types, ["signature", "connection"]);
+    let line = format!("capture follow {} --file x.tar", found[0]["id"].as_str().unwrap());
+    expect(
+        &desk.ask(&line).await,
+        0,
+        &["sid:1000001", "the context lacks flows"],
+    );
 }
 
 #[tokio::test]
