@@ -223,7 +223,7 @@ fn one_command_captures_through_rotation_and_enforces_retention() {
     let _running = machine.start(&mut command);
     machine.wait_printed("deleted after its retention");
     assert_eq!(
-        [machine.files("", ".pcapng"), machine.files("", ".json")].concat(),
+        [machine.files("", ".pcapng"), machine.files("", ".manifest.json")].concat(),
         [""; 0]
     );
     assert!(machine.path("eve.json.1").exists());

@@ -144,7 +144,11 @@ fn export_by_root_belongs_to_the_service_and_expires() {
         .concat()
     {
         let found = fs::metadata(&file).unwrap();
-        assert_eq!((found.uid(), found.mode() & 0o77), (USER, 0), "{file}");
+        let is_for_group = ["/records", "/tap.json", "/trawlctl.sock"]
+            .iter()
+            .any(|name| file.ends_with(name));
+        let closed = if is_for_group { 0o07 } else { 0o77 };
+        assert_eq!((found.uid(), found.mode() & closed), (USER, 0), "{file}");
     }
     let mut stranger = Command::new(service.get_program());
     stranger
@@ -163,7 +167,7 @@ fn export_by_root_belongs_to_the_service_and_expires() {
     let _running = machine.start(&mut service);
     machine.wait_printed("deleted after its retention");
     assert_eq!(
-        [machine.files("", ".pcapng"), machine.files("", ".json")].concat(),
+        [machine.files("", ".pcapng"), machine.files("", ".manifest.json")].concat(),
         [""; 0]
     );
     assert!(!machine.printed().contains("capturing"));
