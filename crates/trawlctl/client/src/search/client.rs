@@ -233,7 +233,7 @@ impl Gateway<'_> {
 
 /// The failure for an id that [`Client::context`] did not find.
 pub fn unknown_id(id: Id) -> Failure {
-    Failure::new(format!("no stored observation has the id {id}"))
+    Failure::new(format!("there is no observation with the id {id}"))
         .hint("it may be too old, not delivered yet, or only in the archive of a sensor that does not answer; trawlctl search lists ids")
 }
 

@@ -133,7 +133,7 @@ fn retention(outcome: &SearchOutcome<'_>) -> Option<String> {
         );
     }
     let Some(oldest) = outcome.coverage.stored_since else {
-        return Some("no observations are stored at all".into());
+        return Some("there are no observations at all".into());
     };
     let earlier = match archives {
         Some(_) => "of earlier times, only alerts and drops with an archived flow are known",

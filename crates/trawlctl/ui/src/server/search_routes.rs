@@ -178,7 +178,7 @@ pub(super) async fn search_page(
             Ok(None) => {
                 let (title, details) = match searched {
                     Searched::Cluster(_) => (
-                        "No stored record has this ID.",
+                        "There is no record with this ID.",
                         "It may be older than the retention, or not stored yet.",
                     ),
                     Searched::Files(_) => (
