@@ -99,7 +99,7 @@ fn first(
     let wanted = limit + usize::from(each_id_once);
     let (mut threshold, mut hits, mut ids) = (Threshold::new(order, wanted), Vec::new(), HashSet::new());
     scan.in_order(filter, &mut threshold, |row, place| {
-        let is_new = !each_id_once || ids.insert(row.get(Field::Id).map(|id| id.into_owned()));
+        let is_new = !each_id_once || ids.insert(row.get(Field::Id).map(Value::into_owned));
         hits.extend(is_new.then_some((row.time, place)));
         is_new
     })?;

@@ -68,14 +68,14 @@ fn push_value(terms: &mut String, field: Field, value: &Value) {
     match value {
         Value::Id(id) => push(terms, 'i', &id.0.to_be_bytes()[..4]),
         Value::Address(IpAddr::V4(address)) => {
-            push(terms, if is_source { 's' } else { 'd' }, &address.octets())
+            push(terms, if is_source { 's' } else { 'd' }, &address.octets());
         }
         Value::Address(IpAddr::V6(address)) => {
-            push(terms, if is_source { 'x' } else { 'y' }, &address.octets())
+            push(terms, if is_source { 'x' } else { 'y' }, &address.octets());
         }
         Value::Number(number) => push_number(terms, if field == Field::RuleId { 'g' } else { 'p' }, *number),
         Value::Text(name) if field == Field::Name => {
-            push_text(terms, 'n', endings(name).last().unwrap_or_default())
+            push_text(terms, 'n', endings(name).last().unwrap_or_default());
         }
         Value::Text(text) => push_text(terms, 'c', text),
         Value::Time(_) => {}

@@ -63,7 +63,7 @@ impl Writer {
             };
             match open() {
                 Ok((state, connection)) if age == 0 => {
-                    (writer.state, writer.open) = (state, Some((partition, connection)))
+                    (writer.state, writer.open) = (state, Some((partition, connection)));
                 }
                 Ok((state, _)) => writer.state = state.carried_over(),
                 Err(error) if error.is_damage() => {
