@@ -27,6 +27,7 @@ impl RowStore for Engine {
         let matching = logsql::rows(filter);
         match shape {
             Shape::Records { order, limit } => self.records(&matching, *order, *limit, *timeout).await,
+            Shape::One => self.query(&first(&matching, Order::Any, 1), *timeout).await,
             Shape::Rows { order, limit } => self.query(&first(&matching, *order, *limit), *timeout).await,
             Shape::Groups(grouping) => self.groups(filter, grouping, *timeout).await,
             Shape::Occurring { key, values } => {

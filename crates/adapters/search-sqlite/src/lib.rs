@@ -33,24 +33,15 @@ pub enum Error {
     Newer { path: PathBuf, version: u32 },
     #[error("no file of the records can be read: {0}")]
     Unreadable(String),
+    #[error("no readable file has this record, but it may be in {0}")]
+    MayBeInDamage(String),
+    #[error("{} was moved or deleted while it was written", .0.display())]
+    Removed(PathBuf),
     #[error("the search of the records did not end within {} s", .0.as_secs())]
     TimedOut(Duration),
 }
 
 impl Error {
-    pub fn is_disk_full(&self) -> bool {
-        match self {
-            Self::Directory { source, .. } => {
-                matches!(
-                    source.kind(),
-                    io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded
-                )
-            }
-            Self::Database { source, .. } => source.sqlite_error_code() == Some(ErrorCode::DiskFull),
-            _ => false,
-        }
-    }
-
     /// Whether the content of a file is wrong, so that a later attempt would fail too.
     fn is_damage(&self) -> bool {
         match self {

@@ -2,7 +2,7 @@
 
 use std::fs::{self, File, Permissions};
 use std::io;
-use std::os::unix::fs::PermissionsExt;
+use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -34,6 +34,8 @@ const SCHEMA: &str = "
 pub struct Partition {
     pub number: u64,
     pub path: PathBuf,
+    /// Tells the file from a later one with its name.
+    inode: u64,
 }
 
 /// The one row of the table `state`.
@@ -71,6 +73,7 @@ pub fn list(directory: &Path) -> Result<Vec<Partition>, Error> {
         partitions.extend(number.map(|number| Partition {
             number,
             path: entry.path(),
+            inode: entry.metadata().map_or(0, |file| file.ino()),
         }));
     }
     partitions.sort_by_key(|partition| partition.number);
@@ -80,13 +83,15 @@ pub fn list(directory: &Path) -> Result<Vec<Partition>, Error> {
 impl Partition {
     /// Makes an empty file, which no reader sees before it is complete.
     pub fn create(directory: &Path, number: u64, state: &State) -> Result<Self, Error> {
-        let new = Self {
+        let mut new = Self {
             number,
             path: directory.join(format!("{number:08}{SUFFIX}")),
+            inode: 0,
         };
         let draft = Self {
             number,
             path: directory.join("draft"),
+            inode: 0,
         };
         let empty = |path: PathBuf| File::create(path)?.set_permissions(Permissions::from_mode(0o640));
         draft.delete()?;
@@ -109,7 +114,14 @@ impl Partition {
         fs::rename(&draft.path, &new.path)
             .and_then(|()| File::open(directory)?.sync_all())
             .map_err(new.io_error())?;
+        new.inode = fs::metadata(&new.path).map_err(new.io_error())?.ino();
         Ok(new)
+    }
+
+    /// Whether the file still has its name, and its companions.
+    pub fn is_in_place(&self) -> bool {
+        fs::metadata(&self.path).is_ok_and(|file| file.ino() == self.inode)
+            && self.files().all(|path| path.exists())
     }
 
     pub fn open_to_read(&self) -> Result<Connection, Error> {

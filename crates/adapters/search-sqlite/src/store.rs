@@ -78,14 +78,18 @@ impl RowStore for Store {
 fn run(mut scan: Scan, Plan { filter, shape, .. }: &Plan) -> Result<Found, Error> {
     let found = match shape {
         Shape::Records { order, limit } => first(&mut scan, filter, *order, *limit, true)?,
+        Shape::One => first(&mut scan, filter, Order::Any, 1, false)?,
         Shape::Rows { order, limit } => first(&mut scan, filter, *order, *limit, false)?,
         Shape::Groups(grouping) => groups::run(&mut scan, filter, grouping)?,
         Shape::Occurring { key, values } => occurring(&mut scan, filter, *key, values)?,
     };
-    Ok(Found {
-        damage: scan.into_damage(),
-        ..found
-    })
+    let mut damage = scan.into_damage()?;
+    match shape {
+        Shape::One if found.rows.is_empty() && !damage.is_empty() => {
+            Err(Error::MayBeInDamage(damage.remove(0)))
+        }
+        _ => Ok(Found { damage, ..found }),
+    }
 }
 
 fn first(

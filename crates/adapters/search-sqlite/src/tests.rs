@@ -253,6 +253,21 @@ async fn damaged_file_is_named_and_the_others_are_searched() {
 }
 
 #[tokio::test]
+async fn id_in_a_damaged_file_is_not_called_unknown() {
+    let (directory, writer) = days(2, 1);
+    drop(writer);
+    fs::write(directory.path().join("00000001.sqlite"), "no database").unwrap();
+    let store = Store::new(vec![directory.path().into()]);
+    let context = async |id| {
+        Search::new(&store, START)
+            .context(trawl_search::filter::Id(id))
+            .await
+    };
+    assert!(matches!(context(0).await, Err(Error::MayBeInDamage(_))));
+    assert_eq!(context(100).await.unwrap().unwrap().coverage.damage.len(), 1);
+}
+
+#[tokio::test]
 async fn store_without_a_readable_file_is_no_empty_answer() {
     let (directory, writer) = days(1, 1);
     drop(writer);

@@ -125,8 +125,10 @@ impl Writer {
     /// Stores the added rows and the `position` after them, or neither.
     ///
     /// # Errors
-    /// The rows still wait, and the next commit stores them.
+    /// The rows still wait, and the next commit stores them. After [`Error::Removed`] the position is void, so open the
+    /// directory again.
     pub fn commit(&mut self, position: &[u8], now: Timestamp) -> Result<(), Error> {
+        self.check_file()?;
         if self.is_file_complete(now) {
             self.close_file();
         }
@@ -136,6 +138,14 @@ impl Writer {
                 self.write(position, now)
             }
             result => result,
+        }
+    }
+
+    /// SQLite would go on writing to a file that no search finds.
+    fn check_file(&self) -> Result<(), Error> {
+        match &self.open {
+            Some((file, _)) if !file.is_in_place() => Err(Error::Removed(file.path.clone())),
+            _ => Ok(()),
         }
     }
 
@@ -168,7 +178,7 @@ impl Writer {
                     .last()
                     .map_or(1, |newest| newest.number + 1);
                 let file = Partition::create(&self.directory, number, &self.state)?;
-                let connection = file.open_to_write()?;
+                let connection = file.open_to_write().inspect_err(|_| drop(file.delete()))?;
                 none.insert((file, connection))
             }
         };

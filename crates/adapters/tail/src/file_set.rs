@@ -243,7 +243,12 @@ impl FileSet {
     }
 
     /// Reads about a megabyte of each file that has changed, the oldest first. Returns whether more may be waiting.
-    pub fn read(&mut self, now: SystemTime, mut on_line: impl FnMut(Line<'_>)) -> bool {
+    pub fn read(&mut self, now: SystemTime, on_line: impl FnMut(Line<'_>)) -> bool {
+        self.read_up_to(u64::MAX, now, on_line)
+    }
+
+    /// The same, but begins no further file after so many bytes.
+    pub fn read_up_to(&mut self, mut bytes: u64, now: SystemTime, mut on_line: impl FnMut(Line<'_>)) -> bool {
         for member in self.members.values_mut() {
             if let Some(Ok(metadata)) = member.file.as_ref().map(LogFile::metadata) {
                 (member.version, member.is_deleted) = (Version::of(&metadata), metadata.nlink() == 0);
@@ -254,6 +259,9 @@ impl FileSet {
         changed.sort_unstable();
         let mut has_more = false;
         for (_, id) in changed {
+            if bytes == 0 {
+                return true;
+            }
             if self.members[&id].file.is_none() {
                 self.make_room();
             }
@@ -262,6 +270,7 @@ impl FileSet {
                 let before = member.cursor;
                 let result = member.read(&originals, &mut self.buffer, &mut on_line);
                 has_more |= member.note(result).unwrap_or(false);
+                bytes = bytes.saturating_sub(member.cursor.offset.saturating_sub(before.offset));
                 if member.cursor.offset < before.offset {
                     self.note_truncation(id, before);
                 }

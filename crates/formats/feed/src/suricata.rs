@@ -54,12 +54,17 @@ pub fn settings(program: &OsString, arguments: &[OsString]) -> io::Result<BTreeM
     Ok(pairs.map(|(name, value)| (name.into(), value.into())).collect())
 }
 
-/// The arguments that make a Suricata with these settings write alerts, statistics and the records that searches need to
-/// [`EVE_FILE`], and no other file of records. Its other records have the payload of traffic that raised no alert, such as FTP passwords.
+/// The arguments that make a Suricata with these settings write alerts and statistics to [`EVE_FILE`], and no other file of
+/// records. Its usual records have the payload of traffic that raised no alert, such as FTP passwords.
 ///
 /// Its outputs to syslog, sockets and scripts stay. The payload of an alert is its packet and its transaction.
+/// `logs_protocols` adds the records that searches need, for a reader that deletes the log once it has stored them.
 #[must_use]
-pub fn private_log_arguments(settings: &BTreeMap<String, String>, logs_payload: bool) -> Vec<String> {
+pub fn private_log_arguments(
+    settings: &BTreeMap<String, String>,
+    logs_payload: bool,
+    logs_protocols: bool,
+) -> Vec<String> {
     let files = settings
         .keys()
         .filter(|key| match key.split('.').collect::<Vec<_>>()[..] {
@@ -69,7 +74,7 @@ pub fn private_log_arguments(settings: &BTreeMap<String, String>, logs_payload: 
             }
             _ => false,
         });
-    let own = [
+    let own: [&str; _] = [
         "enabled=yes",
         &format!("filename={EVE_FILE}"),
         "community-id=true",
@@ -78,6 +83,8 @@ pub fn private_log_arguments(settings: &BTreeMap<String, String>, logs_payload: 
         &format!("types.0.alert.metadata.app-layer={logs_payload}"),
         "types.0.alert.metadata.rule.raw=yes",
         "types.1=stats",
+    ];
+    let protocols = [
         "types.2=flow",
         "types.3=dns",
         "types.4=http",
@@ -87,8 +94,9 @@ pub fn private_log_arguments(settings: &BTreeMap<String, String>, logs_payload: 
         "types.5.tls.ja4=on",
         "types.6=files",
         "types.6.files.force-hash.0=sha256",
-    ]
-    .map(|setting| format!("{OUTPUT}.eve-log.{setting}"));
+    ];
+    let own = own.iter().chain(protocols.iter().filter(|_| logs_protocols));
+    let own = own.map(|setting| format!("{OUTPUT}.eve-log.{setting}"));
     let all = files
         .map(|key| format!("{key}=no"))
         .chain(["stats.enabled=yes".into(), format!("{OUTPUT}=eve-log")]);

@@ -34,6 +34,8 @@ pub struct Plan {
 pub enum Shape {
     /// Whole rows, each `id` once.
     Records { order: Order, limit: usize },
+    /// Any one row. A store that finds none fails if it could not read all of its rows.
+    One,
     /// Whole rows with their repeats.
     Rows { order: Order, limit: usize },
     /// One row for each group, with its keys and measures under their names.

@@ -120,7 +120,7 @@ impl EveLog {
     /// Passes on the new alerts. Returns whether more lines are waiting.
     pub fn read(&mut self, now: Instant, mut on_alert: impl FnMut((Event, AlertPayload))) -> bool {
         let on_line = |line: Line<'_>| self.records.parse(line, now).into_iter().for_each(&mut on_alert);
-        let has_more = self.files.read(now, on_line);
+        let has_more = self.files.read(now, u64::MAX, on_line);
         for message in self.files.take_losses() {
             tracing::warn!("{message}");
             self.last_loss = Some((now + SHOWN_FOR, Problem::new(Kind::EventsMissed, message)));

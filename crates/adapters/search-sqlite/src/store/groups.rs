@@ -17,6 +17,9 @@ use super::scan::{Place, Scan};
 use crate::Error;
 use crate::stream::{self, DAY_SECONDS, KeyBytes, Stream};
 
+/// Bounds the memory for finding repeats. A row is stored twice only after damage, so later ones are taken to be new.
+const MAX_SEEN: usize = 200_000;
+
 /// The value of a key in a row. For [`Key::EitherAddress`] it is the source.
 pub fn value(key: Key, row: &impl Row) -> Option<Value<'_>> {
     match key {
@@ -244,11 +247,11 @@ impl Table<'_> {
     fn add(&mut self, hit: Hit) {
         let group = &mut self.groups[hit.group];
         group.rows += 1;
-        if self
-            .seen
-            .as_mut()
-            .is_some_and(|seen| !seen.insert((hit.identity, hit.group)))
-        {
+        let is_repeat = |seen: &mut HashSet<_>| match seen.len() < MAX_SEEN {
+            true => !seen.insert((hit.identity, hit.group)),
+            false => seen.contains(&(hit.identity, hit.group)),
+        };
+        if self.seen.as_mut().is_some_and(is_repeat) {
             return;
         }
         let merge =

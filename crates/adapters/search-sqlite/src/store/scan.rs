@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use jiff::Timestamp;
 use parking_lot::Mutex;
-use rusqlite::{Connection, Params};
+use rusqlite::{Connection, ErrorCode, Params};
 use trawl_search::plan::{Order, Predicate, Row};
 use trawl_search::row::Fields;
 
@@ -20,8 +20,8 @@ use crate::partition::{self, Partition, State};
 use crate::stream::Stream;
 use crate::terms::{Candidates, Lookup};
 
-/// Each open file takes three descriptors.
-const MAX_OPEN_FILES: usize = 48;
+/// For each thread. A file takes three descriptors, and a process may have several stores.
+const MAX_OPEN_FILES: usize = 16;
 const ROWS_PER_TIME_CHECK: u64 = 4096;
 /// So many candidates of the cheap terms are tested before the index is asked for all terms.
 const FIRST_CANDIDATES: u64 = 2000;
@@ -51,6 +51,8 @@ pub struct Scan<'a> {
     pub files: Vec<File>,
     connections: &'a mut Connections,
     damage: BTreeMap<PathBuf, String>,
+    /// A file could not be opened, for a cause that is not in the file.
+    failure: Option<Error>,
     timeout: Duration,
     began: Instant,
 }
@@ -66,6 +68,7 @@ impl<'a> Scan<'a> {
             files: Vec::new(),
             connections,
             damage: BTreeMap::new(),
+            failure: None,
             timeout,
             began: Instant::now(),
         };
@@ -103,8 +106,8 @@ impl<'a> Scan<'a> {
         Ok(scan)
     }
 
-    pub fn into_damage(self) -> Vec<String> {
-        self.damage.into_values().collect()
+    pub fn into_damage(self) -> Result<Vec<String>, Error> {
+        self.failure.map_or(Ok(self.damage.into_values().collect()), Err)
     }
 
     /// `None` if the file cannot be read, or has expired meanwhile.
@@ -124,14 +127,17 @@ impl<'a> Scan<'a> {
             }
             result
         });
-        if let Err(error) = &result
-            && partition.path.try_exists().unwrap_or(true)
-        {
-            self.damage
-                .entry(partition.path.clone())
-                .or_insert_with(|| error.to_string());
+        match result {
+            Ok(value) => return Some(value),
+            Err(_) if partition.path.try_exists().is_ok_and(|exists| !exists) => {}
+            Err(Error::Database { path, source })
+                if source.sqlite_error_code() == Some(ErrorCode::CannotOpen) =>
+            {
+                self.failure = Some(Error::Database { path, source });
+            }
+            Err(error) => drop(self.damage.insert(partition.path.clone(), error.to_string())),
         }
-        result.ok()
+        None
     }
 
     /// The files that may have matching rows, the best first.

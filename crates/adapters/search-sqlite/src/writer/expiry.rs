@@ -1,14 +1,15 @@
 //! Deletes the oldest files. Their age counts from when they were written, so no date in a log keeps or removes one.
 
-use std::fs;
-
 use jiff::Timestamp;
+use trawl_search::delivery::Span;
 
 use super::{MAX_FILE_BYTES, Writer};
 use crate::Error;
 use crate::partition::{self, Partition, State};
 use crate::stream::Stream;
 
+/// A larger step in the numbers comes from a file that was named by hand.
+const MAX_MISSING: u64 = 1000;
 /// The size is split into at least so many files, so that deleting one keeps most rows.
 const MIN_FILES: u64 = 8;
 /// The log of the newest file takes a few MiB by itself.
@@ -29,40 +30,58 @@ pub struct Usage {
 
 /// The times of one file.
 struct Times {
-    first_write: Option<Timestamp>,
-    last_write: Timestamp,
+    writes: Span,
     newest_row: Option<Timestamp>,
 }
 
 impl Times {
-    /// A damaged file has only the time of its last change.
-    fn of(file: &Partition) -> Self {
-        let read = || {
-            let connection = file.open_to_read().ok()?;
-            let (first, last) = State::read(&connection).ok()?.receipts?;
-            Some(Self {
-                first_write: Timestamp::from_microsecond(first).ok(),
-                last_write: Timestamp::from_microsecond(last).ok()?,
-                newest_row: Stream::read_all(&connection)
-                    .ok()?
-                    .iter()
-                    .map(|stream| stream.newest)
-                    .max(),
-            })
-        };
-        read().unwrap_or_else(|| {
-            let changed = fs::metadata(&file.path).and_then(|file| file.modified()).ok();
-            let changed = changed.and_then(|time| time.try_into().ok());
-            Self {
-                first_write: None,
-                last_write: changed.unwrap_or(Timestamp::UNIX_EPOCH),
-                newest_row: changed,
-            }
+    /// `None` for a file that is damaged or empty.
+    fn of(file: &Partition) -> Option<Self> {
+        let connection = file.open_to_read().ok()?;
+        let (first, last) = State::read(&connection).ok()?.receipts?;
+        Some(Self {
+            writes: Span {
+                first: Timestamp::from_microsecond(first).ok()?,
+                last: Timestamp::from_microsecond(last).ok()?,
+            },
+            newest_row: Stream::read_all(&connection)
+                .ok()?
+                .iter()
+                .map(|stream| stream.newest)
+                .max(),
         })
     }
 }
 
 impl Writer {
+    /// Puts an empty file in the place of each that is missing between two others. Returns when their rows were written.
+    ///
+    /// # Errors
+    /// A file cannot be listed or made.
+    pub fn replace_missing(&self, now: Timestamp) -> Result<Vec<Span>, Error> {
+        let (files, mut spans) = (partition::list(&self.directory)?, Vec::new());
+        for later in 1..files.len() {
+            let numbers = files[later - 1].number + 1..files[later].number;
+            if !(1..=MAX_MISSING).contains(&(numbers.end.saturating_sub(numbers.start))) {
+                continue;
+            }
+            for number in numbers {
+                Partition::create(&self.directory, number, &State::default())?;
+            }
+            let first = files[..later]
+                .iter()
+                .rev()
+                .find_map(Times::of)
+                .map(|times| times.writes.last);
+            let last = files[later..]
+                .iter()
+                .find_map(Times::of)
+                .map_or(now, |times| times.writes.first);
+            spans.push(Span::at(first.unwrap_or(Timestamp::UNIX_EPOCH)).union(Span::at(last)));
+        }
+        Ok(spans)
+    }
+
     /// Keeps the newest file in any case, because it has the position.
     ///
     /// # Errors
@@ -72,24 +91,21 @@ impl Writer {
         let files = partition::list(&self.directory)?;
         let mut bytes: u64 = files.iter().map(Partition::bytes).sum();
         for (index, file) in files.iter().enumerate() {
-            let mut times = Times::of(file);
-            // A clock that was ahead must not keep this file for longer than the later ones.
-            let mut writes = std::iter::once(times.last_write)
-                .chain(files[index + 1..].iter().map(|later| Times::of(later).last_write));
-            times.last_write = writes.find(|time| *time <= now).unwrap_or(now);
-            if index + 1 == files.len()
-                || (bytes <= limits.max_bytes && !(limits.is_expired)(times.last_write))
-            {
+            // A file without times, or with those of a clock that was ahead, stays no longer than the next one.
+            let mut times = files[index..].iter().filter_map(Times::of);
+            let times = times.find(|times| times.writes.last <= now);
+            let is_expired = times
+                .as_ref()
+                .is_some_and(|times| (limits.is_expired)(times.writes.last));
+            if index + 1 == files.len() || (bytes <= limits.max_bytes && !is_expired) {
                 return Ok(Usage {
                     bytes,
-                    written_since: times.first_write,
+                    written_since: times.map(|times| times.writes.first),
                 });
             }
             // Later files have connections that began earlier, and these must not make that time look stored.
-            self.state.whole_since = self
-                .state
-                .whole_since
-                .max(times.newest_row.min(Some(times.last_write)));
+            let newest = times.map_or(Some(now), |times| times.newest_row.min(Some(times.writes.last)));
+            self.state.whole_since = self.state.whole_since.max(newest);
             if let Some((_, connection)) = &self.open {
                 // On a full disk, the first commit after the deletion writes the state.
                 let _ = self.state.write(connection);

@@ -29,12 +29,8 @@ impl<S: RowStore> Search<'_, S> {
     /// A plan failed.
     pub async fn context(self, id: Id) -> Result<Option<Context>, S::Error> {
         let matching = Predicate::types(ObservationType::ALL).and(with_id(id));
-        let any = Shape::Rows {
-            order: Order::Any,
-            limit: 1,
-        };
         let Some(observation) = self
-            .run(&matching, any)
+            .run(&matching, Shape::One)
             .await?
             .rows
             .first()

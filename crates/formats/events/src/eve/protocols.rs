@@ -6,10 +6,19 @@ use jiff::Timestamp;
 use serde_json::{Map, Value};
 
 use crate::details::{Connection, Details, Log, eve_logs};
+use crate::extra_logs::sensitive::{Disclosure, disclosure};
 use crate::fields::{Fields, Raw};
+use crate::observation::SourceKind;
 use crate::record::{Record, Rejection};
 
 const DNS_PORT: u16 = 53;
+/// The fields of these records that can quote a credential.
+const FREE_TEXT: [&str; 4] = [
+    "http.url",
+    "http.hostname",
+    "http.http_user_agent",
+    "fileinfo.filename",
+];
 
 /// `None` for another type of event.
 pub(super) fn parse(name: &str, time: Timestamp, record: &Fields) -> Option<Result<Record, Rejection>> {
@@ -38,6 +47,14 @@ fn transaction(
     };
     let mut fields = Map::<String, Value>::from_iter(record.iter().filter_map(decode));
     super::mark_limited_file(&mut fields);
+    for path in FREE_TEXT {
+        let (member, key) = path.split_once('.').expect("a path has two parts");
+        if let Some(value) = fields.get_mut(member).and_then(|body| body.get_mut(key))
+            && let Disclosure::Part(shown) = disclosure(SourceKind::Suricata, name, path, value)
+        {
+            *value = shown.into();
+        }
+    }
     let is_response = fields.get(name).ok_or(Rejection::Field(name))?["type"] == "response";
     let mut flow = super::flow(record)?;
     // Suricata 8 makes the resolver the source of a response.

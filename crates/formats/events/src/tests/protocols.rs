@@ -45,3 +45,23 @@ fn flow_is_a_connection_with_the_time_of_its_start() {
     });
     assert_eq!(ssh["details"]["connection"], expected);
 }
+
+#[test]
+fn transactions_keep_no_credential() {
+    let token = "eyJhbGciOiJIUzI1NiJ9.eyJzdWIiOiJTRUNSRVQifQ.c2VjcmV0c2lnbmF0dXJl";
+    let http = json!({"url": format!("/a/{token}/b"), "http_user_agent": "app https://user:secret@proxy/"});
+    for type_ in ["http", "fileinfo"] {
+        let line = json!({
+            "timestamp": "2026-12-17T15:05:45Z", "event_type": type_, "src_ip": "10.0.0.1", "dest_ip": "10.0.0.2",
+            "http": http, "fileinfo": {"filename": format!("/{token}")},
+        });
+        let now = Timestamp::constant(1_800_000_000, 0);
+        let read = Normalizer::with_protocols(Origin::local("t", "n")).normalize(
+            &mut Format::Eve,
+            line.to_string().as_bytes(),
+            now,
+        );
+        let text = format!("{:?}", read.unwrap());
+        assert!(!text.contains(token) && !text.contains("secret"), "{text}");
+    }
+}

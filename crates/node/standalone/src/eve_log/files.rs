@@ -57,8 +57,14 @@ impl LogFiles {
         Ok(files)
     }
 
-    /// Passes on some of the new lines. Returns whether more are waiting.
-    pub fn read(&mut self, now: Instant, on_line: impl FnMut(Line<'_>)) -> bool {
+    /// Passes on some of the new lines, from no further file after `bytes`. Returns whether more are waiting.
+    pub fn read(&mut self, now: Instant, bytes: u64, on_line: impl FnMut(Line<'_>)) -> bool {
+        self.watch(now);
+        self.set.read_up_to(bytes, SystemTime::now(), on_line)
+    }
+
+    /// Looks for new and rotated files without reading them.
+    pub fn watch(&mut self, now: Instant) {
         let must_search = now >= self.search_due || self.set.is_search_due();
         if now >= self.listing_due || must_search {
             self.list(now);
@@ -66,7 +72,6 @@ impl LogFiles {
         if must_search {
             self.search_rotated(now);
         }
-        self.set.read(SystemTime::now(), on_line)
     }
 
     /// One sentence for each part of the log that was lost since the last call.

@@ -14,7 +14,7 @@ use trawl_local::RECORDS;
 use trawl_policy::sources::SHOWN_FOR;
 use trawl_search::delivery::Span;
 use trawl_search::row::{self, Sender};
-use trawl_search_sqlite::{Limits, Writer};
+use trawl_search_sqlite::{Error, Limits, Writer};
 use trawl_tail::Cursor;
 
 use super::reader::{Loss, Reader};
@@ -51,6 +51,7 @@ pub struct Keeper {
     retry_due: Instant,
     /// With the time until which each is shown.
     problems: Vec<(Instant, Problem)>,
+    expiry_problem: Option<Problem>,
     delivery: SearchDelivery,
     share: Option<ShareDisk>,
     status: watch::Sender<Status>,
@@ -69,6 +70,7 @@ impl Keeper {
             expiry_due: at,
             retry_due: at,
             problems: Vec::new(),
+            expiry_problem: None,
             delivery: SearchDelivery::default(),
             share: None,
             status: watch::Sender::new(Status {
@@ -108,7 +110,12 @@ impl Keeper {
         self.status.send_replace(Status {
             at: Instant::now(),
             delivery: self.delivery.clone(),
-            problems: self.problems.iter().map(|(_, problem)| problem.clone()).collect(),
+            problems: self
+                .problems
+                .iter()
+                .map(|(_, problem)| problem.clone())
+                .chain(self.expiry_problem.clone())
+                .collect(),
             share: self.share,
         });
         has_more
@@ -143,7 +150,11 @@ impl Keeper {
                 Problem::new(Kind::AnalyzerWarning, message).about("Suricata"),
             );
         }
-        self.open = Some((writer, reader));
+        match result.as_ref().err().and_then(|error| error.downcast_ref()) {
+            // The position of the file before leads to the same records again, or to a gap.
+            Some(Error::Removed(_)) => self.added = 0,
+            _ => self.open = Some((writer, reader)),
+        }
         result
     }
 
@@ -155,15 +166,22 @@ impl Keeper {
         tick: Instant,
         is_last: bool,
     ) -> anyhow::Result<bool> {
+        let (mut has_more, losses) = (true, &mut Vec::new());
         if tick >= self.expiry_due {
             self.expiry_due = tick + EXPIRY_INTERVAL;
-            self.expire(writer, now)?;
+            let failure = self.expire(writer, losses, now).err();
+            self.expiry_problem = failure.map(|error| {
+                Problem::new(Kind::SearchDelayed, format!("cannot delete old records: {error}"))
+            });
         }
-        let mut has_more = true;
-        if !writer.is_full() {
-            let (before, losses) = (writer.waiting(), &mut Vec::new());
+        if writer.is_full() {
+            reader.wait(tick);
+        } else {
+            let before = writer.waiting();
             has_more = reader.read(&self.source, writer, losses, now, tick);
             self.added += writer.waiting() - before;
+        }
+        if !writer.is_full() || !losses.is_empty() || is_last {
             self.add_other_rows(writer, losses, now, tick);
         }
         let is_older = |age| self.last_commit.is_none_or(|at| tick >= at + age);
@@ -177,7 +195,7 @@ impl Keeper {
         if is_due {
             let room = self.room()?;
             anyhow::ensure!(
-                room.is_open(),
+                room.is_open() || is_last,
                 "the disk is full, so the records wait in Suricata's log; free disk space"
             );
             writer.commit(&reader.position(), now)?;
@@ -229,7 +247,7 @@ impl Keeper {
         ))
     }
 
-    fn expire(&mut self, writer: &mut Writer, now: Timestamp) -> anyhow::Result<()> {
+    fn expire(&mut self, writer: &mut Writer, losses: &mut Vec<Loss>, now: Timestamp) -> anyhow::Result<()> {
         let room = self.room()?;
         let mut clock = ClockFile::new(&self.source.output.join(STATE)).read();
         clock.advance(now.into());
@@ -242,6 +260,11 @@ impl Keeper {
             max_bytes: room.max_bytes(),
         };
         let usage = writer.expire(&limits, now)?;
+        losses.extend(writer.replace_missing(now)?.into_iter().map(|span| Loss {
+            span,
+            count: 0,
+            cause: "a file of the records was moved or deleted".into(),
+        }));
         let window = usage.written_since.map(age).unwrap_or_default();
         self.delivery.oldest_time = usage.written_since.map(Time);
         self.delivery.expected_reach_seconds =

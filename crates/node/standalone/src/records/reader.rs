@@ -1,10 +1,12 @@
 //! Turns the lines of the log into records, and counts those that cannot be used.
 
+use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
 use jiff::{SignedDuration, Timestamp};
 use serde::{Deserialize, Serialize};
 use trawl_analyzer::mutes::is_muted;
+use trawl_api::Suppressions;
 use trawl_events::{Format, Normalized, Normalizer, Rejection};
 use trawl_search::delivery::Span;
 use trawl_search_sqlite::Writer;
@@ -15,6 +17,9 @@ use crate::eve_log::{LogFiles, Start};
 
 /// A record that is dated later than this comes from a wrong clock.
 const MAX_AHEAD: SignedDuration = SignedDuration::from_hours(1);
+const BYTES_PER_READ: u64 = 1 << 19;
+/// A lost file is known so long after the reader has caught up.
+const LOSS_DELAY: Duration = Duration::from_secs(60);
 const MALFORMED: &str = "lines of Suricata's log were torn, malformed or longer than 1 MiB";
 
 /// What a commit stores with its rows.
@@ -38,6 +43,11 @@ pub struct Reader {
     files: LogFiles,
     normalizer: Normalizer,
     last_time: Option<Timestamp>,
+    /// `last_time` when the reader last fell behind, and until when it was behind.
+    behind: (Option<Timestamp>, Instant),
+    /// Those that were in force when the reader had last caught up. A later mute must not hide what waited before it.
+    mutes: Arc<Suppressions>,
+    is_behind: bool,
     /// The time of the last record that came from the future.
     pub future: Option<Timestamp>,
 }
@@ -60,6 +70,9 @@ impl Reader {
             files: LogFiles::open(&source.log, start, tick)?,
             normalizer: Normalizer::with_protocols(source.origin.clone()),
             last_time,
+            behind: (last_time, tick),
+            mutes: source.mutes.in_force(Timestamp::now()),
+            is_behind: true,
             future: None,
         })
     }
@@ -77,6 +90,18 @@ impl Reader {
         serde_json::to_vec(&position).unwrap_or_default()
     }
 
+    /// For a step in which nothing may be read. A file that comes and goes meanwhile is then known as lost.
+    pub fn wait(&mut self, tick: Instant) {
+        self.files.watch(tick);
+        self.note_behind(self.last_time, tick);
+    }
+
+    fn note_behind(&mut self, since: Option<Timestamp>, tick: Instant) {
+        let is_new = self.behind.0.is_none() || tick > self.behind.1 + LOSS_DELAY;
+        self.behind = (if is_new { since } else { self.behind.0 }, tick);
+        self.is_behind = true;
+    }
+
     /// Adds some new records. Returns whether more lines are waiting.
     pub fn read(
         &mut self,
@@ -87,7 +112,8 @@ impl Reader {
         tick: Instant,
     ) -> bool {
         let (mutes, began, mut malformed) = (source.mutes.in_force(now), self.last_time, 0);
-        let has_more = self.files.read(tick, |line| {
+        let was_behind = std::mem::take(&mut self.is_behind);
+        let has_more = self.files.read(tick, BYTES_PER_READ, |line| {
             let Line::Complete(bytes) = line else {
                 return malformed += 1;
             };
@@ -95,7 +121,10 @@ impl Reader {
             let result = self.normalizer.normalize(&mut Format::Eve, bytes, now);
             malformed += self.normalizer.counters.damaged - damaged;
             match result {
-                Ok(Normalized::Observation(record)) if !is_muted(&mutes, &record) && !record.is_drill() => {
+                Ok(Normalized::Observation(record))
+                    if !(is_muted(&mutes, &record) && (!was_behind || is_muted(&self.mutes, &record)))
+                        && !record.is_drill() =>
+                {
                     match record.event_time.duration_since(now) > MAX_AHEAD {
                         true => self.future = Some(record.event_time),
                         false => self.last_time = self.last_time.max(Some(record.event_time)),
@@ -107,10 +136,20 @@ impl Reader {
                 Err(_) => malformed += 1,
             }
         });
+        match has_more {
+            true => self.note_behind(began, tick),
+            false => self.mutes = mutes,
+        }
+        let lost_since = self
+            .behind
+            .0
+            .filter(|_| was_behind || tick <= self.behind.1 + LOSS_DELAY);
         let until = self.last_time.filter(|_| has_more).unwrap_or(now);
         let span = Span::at(began.or(self.last_time).unwrap_or(now)).union(Span::at(until));
         let of_files = self.files.take_losses().into_iter().map(|cause| Loss {
-            span: span.union(Span::at(now)),
+            span: span
+                .union(Span::at(now))
+                .union(Span::at(lost_since.unwrap_or(now))),
             count: 0,
             cause,
         });

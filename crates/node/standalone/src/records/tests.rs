@@ -22,15 +22,18 @@ struct Sensor {
     tick: Instant,
 }
 
-fn keeper(root: &Path) -> Keeper {
-    let source = Source {
+fn source(root: &Path) -> Source {
+    Source {
         output: root.into(),
         log: root.join("eve.json"),
         origin: Origin::local("span0", "sensor"),
         mutes: Mutes::open(root),
         position: watch::Sender::default(),
-    };
-    Keeper::new(source, Rows::default())
+    }
+}
+
+fn keeper(root: &Path) -> Keeper {
+    Keeper::new(source(root), Rows::default())
 }
 
 fn line(time: Timestamp, port: u16, type_: &str, body: serde_json::Value) -> String {
@@ -182,12 +185,14 @@ async fn log_that_is_gone_before_it_was_read_is_a_gap() {
     let mut sensor = Sensor::new();
     sensor.log(1..2);
     sensor.settle();
+    let last_before = sensor.search().await.observations[0].event_time;
     sensor.kill_and_start();
     fs::write(sensor.path("new"), "").unwrap();
     fs::rename(sensor.path("new"), sensor.path("eve.json")).unwrap();
     sensor.log(3..4);
     sensor.settle();
     assert_eq!(sensor.ports().await, [1, 3]);
+    assert!(sensor.search().await.coverage.gaps[0].from <= last_before);
     assert!(
         sensor.search().await.coverage.gaps[0]
             .cause
@@ -285,6 +290,82 @@ async fn muted_alert_is_not_stored() {
     }
     sensor.settle();
     assert_eq!(sensor.ports().await, [8]);
+}
+
+#[tokio::test]
+async fn files_that_are_removed_are_written_again_or_become_a_gap() {
+    let mut sensor = Sensor::new();
+    for port in 1..=3 {
+        sensor.log(port..port + 1);
+        sensor.run(DAY);
+        sensor.settle();
+    }
+    fs::remove_file(sensor.path("records/00000002.sqlite")).unwrap();
+    sensor.settle();
+    let gaps = sensor.search().await.coverage.gaps;
+    assert_eq!(
+        (sensor.ports().await, gaps.len(), gaps[0].count),
+        (vec![1, 3], 1, 0)
+    );
+
+    fs::remove_dir_all(sensor.path(RECORDS)).unwrap();
+    sensor.log(4..5);
+    sensor.settle();
+    assert_eq!(sensor.ports().await, [1, 2, 3, 4]);
+}
+
+#[tokio::test]
+async fn waiting_reader_notices_a_lost_log_and_ignores_later_mutes() {
+    let sensor = Sensor::new();
+    let (source, mut tick) = (source(sensor.root.path()), sensor.tick);
+    let mut writer = trawl_search_sqlite::Writer::open(&sensor.path(RECORDS)).unwrap();
+    let mut reader = reader::Reader::open(&source, None, DAY, tick).unwrap();
+    let mut losses = Vec::new();
+    sensor.log(1..2);
+    reader.read(&source, &mut writer, &mut losses, sensor.now, tick);
+    for number in 1..=2 {
+        fs::rename(
+            sensor.path("eve.json"),
+            sensor.path(&format!("eve.json.{number}")),
+        )
+        .unwrap();
+        let alert = json!({"signature_id": 7, "signature": "x", "category": "", "severity": 1});
+        sensor.append(&line(sensor.now, 10 + number, "alert", alert));
+        tick += Duration::from_secs(2);
+        reader.wait(tick);
+    }
+    fs::remove_file(sensor.path("eve.json.2")).unwrap();
+    let mute = serde_json::from_value(json!({"ruleID": 7})).unwrap();
+    source.mutes.set(vec![mute], &MuteAuthors::default()).unwrap();
+    for _ in 0..9 {
+        tick += Duration::from_secs(2);
+        reader.read(&source, &mut writer, &mut losses, sensor.now, tick);
+    }
+    writer.commit(b"", sensor.now).unwrap();
+    let ports = sensor.ports().await;
+    assert!(
+        ports == [1, 11, 12] || ports == [1, 12] && losses.len() == 1,
+        "{ports:?}"
+    );
+}
+
+#[test]
+fn one_read_takes_little_of_many_old_logs() {
+    let sensor = Sensor::new();
+    for number in 0..9 {
+        sensor.log(1..4000);
+        fs::rename(
+            sensor.path("eve.json"),
+            sensor.path(&format!("eve-{number}.json")),
+        )
+        .unwrap();
+    }
+    let mut source = source(sensor.root.path());
+    source.log = sensor.path("eve-*.json");
+    let mut writer = trawl_search_sqlite::Writer::open(&sensor.path(RECORDS)).unwrap();
+    let mut reader = reader::Reader::open(&source, None, DAY, sensor.tick).unwrap();
+    assert!(reader.read(&source, &mut writer, &mut Vec::new(), sensor.now, sensor.tick));
+    assert_eq!(writer.waiting(), 3999);
 }
 
 mod stored {

@@ -69,7 +69,7 @@ impl Launch {
         Ok(launch)
     }
 
-    /// Limits the outputs to alerts and statistics. The user's own `--set` follows, and so takes precedence.
+    /// Limits the outputs to alerts and statistics, and what `trawl-standalone` stores. The user's own `--set` follows, and so takes precedence.
     ///
     /// Also moves the command socket and the PID file, which every Suricata of the machine would share.
     fn add_log(&mut self, args: &FeedArgs, directory: &Path) -> anyhow::Result<()> {
@@ -78,6 +78,7 @@ impl Launch {
         self.command.args(suricata::private_log_arguments(
             &settings,
             !args.no_logged_payload,
+            args.private_log.is_some(),
         ));
         let interfaces = Vec::from_iter(args.interface.iter().map(ToString::to_string)).join("+");
         let path = args
@@ -86,7 +87,7 @@ impl Launch {
             .unwrap_or_else(|| Path::new(LOGS).join(interfaces));
         let log = LogDirectory::open(&path, self.account)
             .with_context(|| format!("cannot use {} for the logs of Suricata", path.display()))?;
-        message!("Suricata logs its alerts and statistics to {}", path.display());
+        message!("Suricata logs to {}", path.display());
         let (logs, directory) = (log.path(), std::path::absolute(directory)?);
         self.command.arg("-l").arg(&logs).args([
             format!("--set=unix-command.filename={}/command.socket", logs.display()),
