@@ -1,12 +1,13 @@
 # shellcheck shell=bash
 about="the Debian packages in a container with systemd: the manual's commands from an alert to a capture, upgrade, purge"
-tiers='due:140'
-budget=135 whole_budget=400
+tiers='due:185'
+budget=180 whole_budget=445
 needs='root'
 packages='@base @build @debian'
 libraries='installation'
 inputs='bin:trawl-captured bin:trawl-notify bin:trawl-standalone bin:trawl-traffic bin:trawlctl @included @release deploy/debian
-  deploy/systemd dev/analyzers dev/tests/archive-key.sh dev/tests/debian.sh docs/install/one-machine.md CHANGELOG.md'
+  deploy/systemd dev/analyzers dev/tests/archive-key.sh dev/tests/debian.sh docs/install/one-machine.md
+  docs/install/own-suricata.md CHANGELOG.md'
 
 area_debian() {
   set_up "debian: programs" test_programs
