@@ -47,11 +47,11 @@ def page(path: str, **inputs: str) -> str:
     return f"{path}?{urlencode({'period': PERIOD, **inputs})}"
 
 
-def records(name: str, evebox: dict[str, str] | None, **inputs: str) -> Search:
+def records(title: str, evebox: dict[str, str] | None, **inputs: str) -> Search:
     flags = [f"--{key.replace('_', '-')}={value}" for key, value in inputs.items()]
     command = ["search", f"--since={PERIOD}", *flags]
     request = None if evebox is None else ("events", {"size": "100", **evebox})
-    return Search(name, command, page("records", **inputs), request)
+    return Search(title, command, page("records", **inputs), request)
 
 
 def searches(of: Subjects) -> list[Search]:
@@ -69,7 +69,11 @@ def searches(of: Subjects) -> list[Search]:
         records("an absent URL", text('"/absent/x"'), url="/absent/x"),
         records("an absent message", text("absent"), message="absent"),
         records("a wide network", None, address="10.0.0.0/8"),
-        records("only exclusions", text("-dest_port:53 -dest_port:80 -dest_port:443"), exclude_port="53,80,443"),
+        records(
+            "only exclusions",
+            text("-dest_port:53 -dest_port:80 -dest_port:443"),
+            exclude_port="53,80,443",
+        ),
         Search("an alert", ["timeline", of.alert], f"record?id={of.alert}"),
         Search("a host", [], page("host", address=of.client)),
         Search("the resolver", [], page("host", address=of.busiest)),
