@@ -174,8 +174,8 @@ def measure(log: Path, binaries: Path, evebox: Path | None, work: Path) -> None:
         link = wait_for("trawlctl ui", (work / "ui").read_text).split()[0]
         if evebox:
             options = "--sqlite --no-auth --no-tls --disable-geoip --disable-retention"
-            place = "--data-directory", work / "evebox", "--port", str(EVEBOX_PORT)
-            server = evebox, "server", *options.split(), *place
+            place = [f"--data-directory={work / 'evebox'}", f"--port={EVEBOX_PORT}"]
+            server = [str(evebox), "server", *options.split(), *place]
             stack.enter_context(running(*server, log=work / "evebox.log"))
             version = f"http://127.0.0.1:{EVEBOX_PORT}/api/version"
             wait_for("EveBox", partial(fetch, version))

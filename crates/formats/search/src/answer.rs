@@ -26,6 +26,9 @@ pub struct Coverage {
     pub events_since: Option<Timestamp>,
     #[serde(skip)]
     pub stored_until: Option<Timestamp>,
+    /// The types of the stored observations. Only the program that has run the search knows them.
+    #[serde(skip)]
+    pub stored_types: Vec<ObservationType>,
     /// Losses that overlap the period, on the searched taps and nodes.
     pub gaps: Vec<Gap>,
     /// Matching rows that are no valid observations, and are left out.

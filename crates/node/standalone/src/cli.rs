@@ -194,6 +194,9 @@ impl SetupArgs {
 pub struct PrepareMirrorArgs {
     #[arg(required = true, value_parser = service_interface)]
     pub interfaces: Vec<String>,
+    /// The hardware addresses of those that are NICs
+    #[arg(long, value_name = "ADDRESS")]
+    pub hardware: Vec<String>,
 }
 
 /// Starts and stops Suricata when the sensor asks for it

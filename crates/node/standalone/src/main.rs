@@ -22,10 +22,10 @@ async fn run() -> anyhow::Result<ExitCode> {
         Some(("export", own)) => return trawl_standalone::export(ExportArgs::from_arg_matches(own)?).await,
         Some(("status", own)) => return trawl_standalone::status(StatusArgs::from_arg_matches(own)?).await,
         Some(("prepare-mirror", own)) => {
-            trawl_standalone::prepare_mirror(&PrepareMirrorArgs::from_arg_matches(own)?)?
+            trawl_standalone::prepare_mirror(&PrepareMirrorArgs::from_arg_matches(own)?)?;
         }
         Some(("supervise", own)) => {
-            trawl_standalone::supervise(SuperviseArgs::from_arg_matches(own)?).await?
+            trawl_standalone::supervise(SuperviseArgs::from_arg_matches(own)?).await?;
         }
         _ => trawl_standalone::run(Args::from_arg_matches(&matches)?).await?,
     }

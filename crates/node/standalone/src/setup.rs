@@ -93,6 +93,7 @@ pub async fn setup(args: SetupArgs) -> anyhow::Result<ExitCode> {
 pub fn prepare_mirror(args: &PrepareMirrorArgs) -> anyhow::Result<()> {
     let links = Links::read()?;
     for name in &args.interfaces {
+        links.check_hardware(name, &args.hardware)?;
         links.check_unused(name)?;
         // Otherwise the machine would take addresses and routes from mirrored router advertisements.
         links::set_ipv6(name, false)?;

@@ -240,7 +240,7 @@ pub fn require_cluster(cluster_args: &ClusterArgs, command: &str, instead: &str)
 /// The start of a command in a hint, such as `trawlctl -n trawl-system`.
 pub fn program(namespace: &str) -> String {
     match namespace {
-        trawl_local::NAMESPACE => "trawlctl".into(),
+        trawl_local::NAMESPACE => format!("trawlctl{}", local::FLAG.get().map_or("", String::as_str)),
         _ => format!("trawlctl -n {namespace}"),
     }
 }

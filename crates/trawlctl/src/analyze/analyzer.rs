@@ -94,7 +94,17 @@ fn sensor_output(cluster_args: &ClusterArgs) -> Result<Option<PathBuf>, Failure>
     };
     let mut outputs = sensors.iter().flat_map(Local::outputs);
     Ok(outputs
-        .find(|output| output.join(trawl_local::RULES).exists())
+        // The sensor can write these names, so root must not follow a link or wait for a pipe there.
+        .find(|output| {
+            [trawl_local::RULES, trawl_local::HOME_NETWORKS]
+                .iter()
+                .all(|name| {
+                    output
+                        .join(name)
+                        .symlink_metadata()
+                        .is_ok_and(|file| file.is_file())
+                })
+        })
         .map(Into::into))
 }
 

@@ -27,6 +27,8 @@ pub struct RuleFile {
     pub digest: [u8; 32],
     /// The datasets, scripts and lists of hashes, which a copy needs beside it: the file, and its name in the rules.
     pub companions: Vec<(PathBuf, PathBuf)>,
+    /// The files that its rules name in other directories.
+    pub distant: Vec<PathBuf>,
     pub rules: u64,
     /// The numbers of the lines with a rule that is not UTF-8. Suricata's JSON log drops the message that would name them.
     pub non_utf8_lines: Vec<usize>,
@@ -83,9 +85,7 @@ fn read(number: usize, path: &Path) -> io::Result<RuleFile> {
     // Suricata takes the name of a file for a pattern, and could not read a pipe a second time.
     let is_literal = |name: &str| name.chars().all(|c| c.is_alphanumeric() || " /._-+@".contains(c));
     let (own, account) = (path.canonicalize().ok(), Account::unprivileged());
-    let companions = own
-        .as_deref()
-        .map_or_else(Vec::new, |own| companions(own, &text.repaired));
+    let (companions, distant) = named_files(own.as_deref().unwrap_or(path), &text.repaired);
     let own = own.filter(|own| {
         text.flaw.is_none()
             && !account.is_locked_out(own)
@@ -98,6 +98,7 @@ fn read(number: usize, path: &Path) -> io::Result<RuleFile> {
         name: path.display().to_string(),
         digest: Sha256::digest(&stored).into(),
         companions,
+        distant,
         copy: own.is_none().then_some(text.repaired),
         path: own.unwrap_or_else(|| format!("./{number}.rules").into()),
         rules: text.rules,
@@ -106,23 +107,22 @@ fn read(number: usize, path: &Path) -> io::Result<RuleFile> {
     })
 }
 
-/// The files beside or below a rule file that its rules name.
-fn companions(path: &Path, text: &[u8]) -> Vec<(PathBuf, PathBuf)> {
+/// The files that the rules of a file name: those beside or below it with their names, and the others.
+fn named_files(path: &Path, text: &[u8]) -> (Vec<(PathBuf, PathBuf)>, Vec<PathBuf>) {
     const KEYWORDS: [&str; 6] = ["dataset", "datarep", "lua", "filemd5", "filesha1", "filesha256"];
     let text = String::from_utf8_lossy(text);
     let options = text.split([';', '(']).filter_map(|option| option.split_once(':'));
     let values = options.filter_map(|(keyword, value)| KEYWORDS.contains(&keyword.trim()).then_some(value));
     let names = BTreeSet::<&str>::from_iter(values.flat_map(|value| value.split([' ', ',', '!'])));
-    let is_below = |name: &&Path| {
+    let is_below = |(_, name): &(PathBuf, PathBuf)| {
         name.components()
             .all(|part| matches!(part, Component::Normal(_) | Component::CurDir))
     };
     let files = names
         .into_iter()
-        .map(Path::new)
-        .filter(is_below)
         .map(|name| (path.with_file_name(name), name.into()));
-    files.filter(|(file, _)| file.is_file()).collect()
+    let (below, distant): (Vec<_>, Vec<_>) = files.filter(|(file, _)| file.is_file()).partition(is_below);
+    (below, distant.into_iter().map(|(file, _)| file).collect())
 }
 
 fn read_bounded(reader: impl Read) -> io::Result<Vec<u8>> {

@@ -1,9 +1,11 @@
 //! The records that Suricata makes of captures.
 
-use std::fs::File;
+use std::collections::BTreeSet;
+use std::fs::{self, File};
 
 use trawl_client::Failure;
 use trawl_client::progress::Meter;
+use trawl_client::search::files::Version;
 use trawl_client::search::files::{FROM_CAPTURE, Packets, TAP};
 use trawl_events::Origin;
 use trawl_transcript::Capture;
@@ -20,17 +22,40 @@ pub fn key(of_files: &Key, analyzer: &Analyzer) -> Result<Key, Failure> {
     key.add(&analyzer.suricata.version);
     key.add(&networks.description);
     for (_, text) in analyzer.settings(&networks, true).files() {
+        add_named_files(&mut key, &text, &mut BTreeSet::new());
         key.add(text);
     }
     for rules in &analyzer.rules {
         key.add(&rules.name);
         key.add(rules.digest);
-        for (path, _) in &rules.companions {
+        for path in rules
+            .companions
+            .iter()
+            .map(|(path, _)| path)
+            .chain(&rules.distant)
+        {
             let added = File::open(path).and_then(|file| key.add_stream(file));
             added.map_err(|error| unreadable(path.display(), error))?;
         }
     }
     Ok(key)
+}
+
+/// Adds the versions of the files that settings name by an absolute path, such as includes and thresholds.
+fn add_named_files(key: &mut Key, settings: &str, seen: &mut BTreeSet<String>) {
+    let words = settings.split(|character: char| character.is_whitespace() || "\"'[]{},".contains(character));
+    for word in words.filter(|word| word.starts_with('/')) {
+        let Some(file) = fs::metadata(word).ok().filter(fs::Metadata::is_file) else {
+            continue;
+        };
+        // The rules are in the key by their content.
+        if !word.ends_with(".rules") && seen.insert(word.into()) {
+            key.add(format!("{:?}", Version::of(&file)));
+            if word.ends_with(".yaml") || word.ends_with(".yml") {
+                add_named_files(key, &fs::read_to_string(word).unwrap_or_default(), seen);
+            }
+        }
+    }
 }
 
 pub fn missing_rules(analyzer: &Analyzer) -> Option<String> {
@@ -100,4 +125,32 @@ pub async fn import(
         .concat(),
     );
     Ok(database)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn key_changes_with_a_file_that_included_settings_name() {
+        let directory = tempfile::tempdir().unwrap();
+        let [included, thresholds] =
+            ["more.yaml", "threshold.config"].map(|name| directory.path().join(name));
+        fs::write(
+            &included,
+            format!("threshold-file: {thresholds:?}\ninclude: {included:?}"),
+        )
+        .unwrap();
+        let names = ["", "suppress gen_id 1, sig_id 1"].map(|text| {
+            fs::write(&thresholds, text).unwrap();
+            let mut key = Key::default();
+            add_named_files(
+                &mut key,
+                &format!("include: [{}]", included.display()),
+                &mut BTreeSet::new(),
+            );
+            key.name()
+        });
+        assert_ne!(names[0], names[1]);
+    }
 }

@@ -53,7 +53,7 @@ impl Key {
         Ok(())
     }
 
-    fn name(&self) -> String {
+    pub fn name(&self) -> String {
         hex::encode(self.0.clone().finalize())
     }
 }
@@ -292,13 +292,20 @@ fn private_directory(base: &Path) -> io::Result<PathBuf> {
     let directory = base.join("trawlctl/files");
     // Under sudo, HOME can be that of the caller, who could replace what root keeps there.
     let owners = [0, rustix::process::geteuid().as_raw()];
-    let nearest = directory.ancestors().find_map(|path| path.metadata().ok());
+    let nearest = directory
+        .ancestors()
+        .find_map(|path| path.symlink_metadata().ok());
     if nearest.is_none_or(|found| !owners.contains(&found.uid())) {
         return Err(io::Error::other("it belongs to another user"));
     }
-    [base, &base.join("trawlctl"), &directory]
-        .into_iter()
-        .try_for_each(create_private)?;
+    create_private(base)?;
+    for own in [&base.join("trawlctl"), &directory] {
+        create_private(own)?;
+        // The cache removes whatever it finds in its directory.
+        if own.is_symlink() {
+            return Err(io::Error::other(format!("{} is a link", own.display())));
+        }
+    }
     fs::set_permissions(&directory, Permissions::from_mode(0o700))?;
     Ok(directory)
 }
@@ -351,6 +358,19 @@ mod tests {
 
     fn is_cached(cache: &Cache, name: &str) -> bool {
         stored_report(&cache.directory.join(name)).is_some()
+    }
+
+    #[test]
+    fn link_to_other_files_is_not_taken_for_the_cache() {
+        let (base, other) = (TempDir::new().unwrap(), TempDir::new().unwrap());
+        fs::create_dir(base.path().join("trawlctl")).unwrap();
+        std::os::unix::fs::symlink(other.path(), base.path().join("trawlctl/files")).unwrap();
+        assert!(
+            private_directory(base.path())
+                .unwrap_err()
+                .to_string()
+                .ends_with("files is a link")
+        );
     }
 
     #[test]

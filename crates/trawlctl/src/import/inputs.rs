@@ -220,7 +220,9 @@ fn kind(content: &Content) -> io::Result<Kind> {
         return Ok(Kind::Archive);
     }
     let mut text = Vec::new();
-    text_file::open(&head[..])?.read_to_end(&mut text)?;
+    text_file::open(&head[..])?
+        .take(HEAD_BYTES)
+        .read_to_end(&mut text)?;
     let text = String::from_utf8_lossy(&text);
     // A log that was truncated under its writer begins with a hole.
     let has_hole = head.len() as u64 == HEAD_BYTES && head.iter().all(|byte| *byte == 0);

@@ -80,6 +80,11 @@ impl<S: RowStore> Search<'_, S> {
         Ok(Coverage {
             stored_since: rows.iter().filter_map(oldest).min(),
             taps_stored_since: taps,
+            stored_types: ObservationType::ALL
+                .iter()
+                .copied()
+                .filter(|type_| rows.iter().any(|row| text(row, Field::Type) == type_.as_str()))
+                .collect(),
             events_since: rows.iter().filter(is_event).filter_map(oldest).min(),
             stored_until: rows.iter().filter_map(|row| value(row, Measure::Latest)).max(),
             ..Coverage::default()

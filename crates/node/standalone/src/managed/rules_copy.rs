@@ -15,6 +15,7 @@ use super::site_files::TEST_RULES;
 
 pub const FILES: [&str; 2] = [trawl_local::RULES, trawl_local::HOME_NETWORKS];
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
+const RETRY_INTERVAL: Duration = Duration::from_secs(300);
 
 /// Copies them whenever the content in `config` is replaced. Never returns.
 pub async fn run(config: PathBuf, home: Vec<IpNet>, output: PathBuf) {
@@ -27,12 +28,13 @@ pub async fn run(config: PathBuf, home: Vec<IpNet>, output: PathBuf) {
             .map(|found| (found.ino(), found.mtime(), found.mtime_nsec()));
         if version != copied {
             let (current, networks, output) = (current.clone(), networks.clone(), output.clone());
-            if let Ok(Err(error)) =
-                tokio::task::spawn_blocking(move || copy(&current, &networks, &output)).await
-            {
-                tracing::warn!(%error, "cannot copy the rules of Suricata; trawlctl may analyze files with older ones");
+            match tokio::task::spawn_blocking(move || copy(&current, &networks, &output)).await {
+                Ok(Err(error)) => {
+                    tracing::warn!(%error, "cannot copy the rules of Suricata; trawlctl may analyze files with older ones");
+                    tokio::time::sleep(RETRY_INTERVAL).await;
+                }
+                _ => copied = version,
             }
-            copied = version;
         }
         tokio::time::sleep(POLL_INTERVAL).await;
     }

@@ -30,6 +30,11 @@ struct Link {
     /// The parent of a VLAN or the like, or the other end of a veth.
     link: Option<String>,
     addr_info: Vec<Address>,
+    address: Option<String>,
+    /// Present if the address was changed.
+    permaddr: Option<String>,
+    /// Present for a NIC, and absent for a virtual interface, whose address can be new at each boot.
+    parentdev: Option<String>,
 }
 
 #[derive(Deserialize)]
@@ -58,7 +63,7 @@ impl Links {
             serde_json::from_str(&run("ip", arguments.split(' '))?)
                 .with_context(|| format!("cannot read the output of ip {arguments}"))
         }
-        let links: Vec<Link> = ip("-json address show")?;
+        let links: Vec<Link> = ip("-json -details address show")?;
         let has_ipv6 =
             |name: &String| std::fs::read(ipv6_switch(name)).is_ok_and(|value| value.starts_with(b"0"));
         Ok(Self {
@@ -92,6 +97,22 @@ impl Links {
 
     pub fn has_ipv6(&self, name: &str) -> bool {
         self.with_ipv6.iter().any(|own| own == name)
+    }
+
+    /// The hardware address of a NIC.
+    pub fn hardware(&self, name: &str) -> Option<&str> {
+        let link = self.find(name).ok().filter(|link| link.parentdev.is_some())?;
+        link.permaddr.as_deref().or(link.address.as_deref())
+    }
+
+    /// Fails if another NIC has taken the name. Early in a boot, even the uplink looks unused.
+    pub fn check_hardware(&self, name: &str, expected: &[String]) -> anyhow::Result<()> {
+        match self.hardware(name) {
+            Some(address) if !expected.iter().any(|known| known == address) => bail!(
+                "{name} is now the NIC {address}, and not the one of setup; repeat setup with the name of the mirror interface"
+            ),
+            _ => Ok(()),
+        }
     }
 
     /// Fails if the machine would lose traffic when Trawl takes every frame of this interface.
@@ -191,6 +212,7 @@ pub mod tests {
                 {"ifname": "lan", "addr_info": address("10.1.0.1", 16, "global")},
                 {"ifname": "port", "master": "br0"},
                 {"ifname": "trunk"}, {"ifname": "trunk.10", "link": "trunk"},
+                {"ifname": "nic", "parentdev": "0000:05:00.0", "address": "02:00:00:00:00:07"},
                 {"ifname": "dsl"}, {"ifname": "routed"}, {"ifname": "hop"},
                 {"ifname": "span", "link": "peer", "addr_info": address("fe80::1", 64, "link")},
                 {"ifname": "peer", "link": "span"},
@@ -203,6 +225,20 @@ pub mod tests {
             "with_ipv6": ["span"],
         });
         serde_json::from_value(links).unwrap()
+    }
+
+    #[test]
+    fn other_nic_with_the_name_of_the_mirror_is_refused() {
+        let (links, own) = (example(), ["02:00:00:00:00:07".into()]);
+        assert!(links.check_hardware("nic", &own).is_ok() && links.check_hardware("span", &[]).is_ok());
+        let refusal = links
+            .check_hardware("nic", &["02:00:00:00:00:08".into()])
+            .unwrap_err();
+        assert!(
+            refusal
+                .to_string()
+                .starts_with("nic is now the NIC 02:00:00:00:00:07")
+        );
     }
 
     #[test]

@@ -4,13 +4,14 @@ use std::fs;
 use std::io::{self, ErrorKind};
 use std::path::Path;
 
-use anyhow::{Context as _, bail, ensure};
+use anyhow::{Context as _, anyhow, bail, ensure};
+use clap::Parser;
 use trawl_policy::ResolvedTap;
 
 use super::change::run;
 use super::links::Links;
 use super::plan::{Earlier, Machine, Paths, SURICATA_SERVICE, SuricataService};
-use crate::cli::SetupArgs;
+use crate::cli::{Args, SetupArgs};
 use crate::managed::find_program;
 use crate::policies;
 
@@ -47,6 +48,9 @@ fn is_enabled(unit: &str) -> bool {
 }
 
 fn suricata_service(name: &str) -> SuricataService {
+    if find_program("suricata").is_none() {
+        return SuricataService::Removed;
+    }
     if !is_enabled(SURICATA_SERVICE) {
         return SuricataService::Disabled;
     }
@@ -76,12 +80,47 @@ pub fn check_requirements(args: &SetupArgs) -> anyhow::Result<Option<Vec<u8>>> {
         .chain(args.fetches_rules().then_some("suricata-update"))
     {
         if find_program(program).is_none() {
-            bail!("{program} is not installed; run: sudo apt install {program}");
+            bail!(
+                "{program} is not installed; run sudo apt install {program}, on Debian 12 with -t bookworm-backports and that suite in the sources of apt"
+            );
         }
     }
+    let options = format!("/etc/trawl/standalone-{}", args.interfaces[0]);
+    check_options(&fs::read_to_string(&options).unwrap_or_default(), args.mirror).context(options)?;
     policies::load(POLICY.as_ref(), &ResolvedTap::on_node("setup", "localhost")).context(POLICY)?;
     let read = |file: &Path| read_rules(file).with_context(|| format!("--rules {}", file.display()));
     args.rules.as_deref().map(read).transpose()
+}
+
+/// Fails if the service could not start with its own `OPTIONS` and the flags of setup, or would take the interface.
+fn check_options(environment: &str, is_mirror: bool) -> anyhow::Result<()> {
+    let value = environment
+        .lines()
+        .rev()
+        .find_map(|line| line.trim().strip_prefix("OPTIONS="));
+    let value = value.unwrap_or_default();
+    let unquoted = ['"', '\'']
+        .iter()
+        .find_map(|quote| value.strip_prefix(*quote)?.strip_suffix(*quote));
+    let options = shlex::split(unquoted.unwrap_or(value)).unwrap_or_default();
+    let own =
+        "trawl-standalone -f policy -i interface -o output --suricata directory --rules rules".split(' ');
+    let parsed = Args::try_parse_from(own.chain(options.iter().map(String::as_str))).map_err(|error| {
+        let cause = error.to_string();
+        anyhow!(
+            "OPTIONS do not fit a sensor that runs Suricata: {}",
+            cause
+                .lines()
+                .next()
+                .unwrap_or_default()
+                .trim_start_matches("error: ")
+        )
+    })?;
+    ensure!(
+        is_mirror || !parsed.mirror,
+        "OPTIONS have --mirror; remove it there, and give it to setup"
+    );
+    Ok(())
 }
 
 fn read_rules(file: &Path) -> anyhow::Result<Vec<u8>> {
@@ -97,4 +136,32 @@ fn read_rules(file: &Path) -> anyhow::Result<Vec<u8>> {
     })?;
     ensure!(has_rule, "has no rule with a sid");
     Ok(bytes)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn options_that_conflict_with_setup_are_refused() {
+        for text in [
+            "",
+            "# OPTIONS=--eve x",
+            "OPTIONS=\"--history=512Mi --never-record 'port 104'\"",
+        ] {
+            check_options(text, false).unwrap();
+        }
+        for (text, words) in [
+            ("OPTIONS=--eve /var/log/eve.json", "--eve"),
+            ("OPTIONS='--mirror'", "--mirror"),
+        ] {
+            assert!(
+                check_options(text, false)
+                    .unwrap_err()
+                    .to_string()
+                    .contains(words),
+                "{text}"
+            );
+        }
+    }
 }

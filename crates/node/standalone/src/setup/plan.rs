@@ -54,6 +54,7 @@ pub struct Machine {
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum SuricataService {
+    Removed,
     Disabled,
     /// Its package has enabled it, and it has no rules.
     AsPackaged,
@@ -150,7 +151,7 @@ pub fn setup(
     let flags = flags(args, paths, &machine.links);
     changes.push(Change::Write {
         path: paths.drop_in.clone(),
-        bytes: drop_in(args, &flags, &earlier).into(),
+        bytes: drop_in(args, &flags, &earlier, &machine.links).into(),
         purpose: format!("with the flags {flags}"),
     });
     changes.push(Change::CreateDirectory {
@@ -170,7 +171,7 @@ pub fn setup(
         ),
     }
     match machine.suricata {
-        SuricataService::Disabled => {}
+        SuricataService::Removed | SuricataService::Disabled => {}
         SuricataService::AsPackaged => {
             changes.push(Change::Systemctl("disable --now", SURICATA_SERVICE.into()));
         }
@@ -206,8 +207,7 @@ pub fn undo(paths: &Paths, machine: &Machine) -> anyhow::Result<Plan> {
             .flat_map(|link| link.restore(&machine.links)),
     );
     changes.extend(
-        earlier
-            .suricata_enabled
+        (earlier.suricata_enabled && machine.suricata != SuricataService::Removed)
             .then(|| Change::Systemctl("enable --now", SURICATA_SERVICE.into())),
     );
     changes.extend(
@@ -277,11 +277,13 @@ fn flags(args: &SetupArgs, paths: &Paths, links: &Links) -> String {
     flags.join(" ")
 }
 
-fn drop_in(args: &SetupArgs, flags: &str, earlier: &Earlier) -> String {
+fn drop_in(args: &SetupArgs, flags: &str, earlier: &Earlier, links: &Links) -> String {
     let (flags, earlier) = (flags.replace('%', "%%"), serde_json::json!(earlier));
+    let hardware = args.interfaces.iter().filter_map(|name| links.hardware(name));
+    let hardware = String::from_iter(hardware.map(|address| format!(" --hardware={address}")));
     let prepare = match args.mirror {
         true => format!(
-            "ExecStartPre=+/usr/bin/trawl-standalone prepare-mirror {}\n",
+            "ExecStartPre=+/usr/bin/trawl-standalone prepare-mirror {}{hardware}\n",
             args.interfaces.join(" ")
         ),
         false => String::new(),
@@ -346,6 +348,15 @@ mod tests {
         ] {
             assert!(changes.contains(&change), "{change}");
         }
+    }
+
+    #[test]
+    fn undo_does_not_start_a_suricata_that_was_removed() {
+        let mut machine = machine(SuricataService::AsPackaged);
+        let (_, text) = set_up(&mut machine, "-i nic --mirror").unwrap();
+        assert!(text.contains("prepare-mirror nic --hardware=02:00:00:00:00:07\n"));
+        machine.suricata = SuricataService::Removed;
+        assert!(!format!("{:?}", undo(&Paths::of("nic"), &machine).unwrap()).contains("enable --now"));
     }
 
     #[test]

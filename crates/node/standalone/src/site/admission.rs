@@ -64,7 +64,28 @@ pub fn admit<T: DeserializeOwned>(
 /// Applies a JSON patch.
 pub fn patched(mut object: Value, patch: Value) -> Result<Value, Refusal> {
     let patch: json_patch::Patch = serde_json::from_value(patch)?;
+    // Each copy could double the object.
+    if patch
+        .iter()
+        .any(|step| matches!(step, json_patch::PatchOperation::Copy(_)))
+    {
+        return Err(Refusal::new(Refusal::INVALID, "a patch may not copy"));
+    }
     json_patch::patch(&mut object, &patch)
         .map_err(|error| Refusal::new(Refusal::INVALID, error.to_string()))?;
     Ok(object)
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    #[test]
+    fn patch_cannot_multiply_an_object() {
+        let patch = json!([{"op": "copy", "from": "/spec", "path": "/spec/a"}]);
+        assert_eq!(
+            super::patched(json!({"spec": {}}), patch).unwrap_err().message,
+            "a patch may not copy"
+        );
+    }
 }

@@ -11,7 +11,7 @@ use std::fs;
 use std::io::{self, ErrorKind};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, Once, OnceLock};
 
 use trawl_artifact::signature::TrustedKeys;
 use trawl_local::{NAMESPACE, RECORDS, Request, SERVICE_OUTPUTS, STATE};
@@ -22,6 +22,11 @@ use crate::Failure;
 use crate::cli::ClusterArgs;
 pub use api::refusal_in;
 use sensor::Sensor;
+
+/// The directories in [`SERVICE_OUTPUTS`] that are private, and belong to no sensor.
+const OTHER_DIRECTORIES: [&str; 3] = ["archive", "history", "lost+found"];
+/// How the user has selected the sensors, for the commands in hints.
+pub(super) static FLAG: OnceLock<String> = OnceLock::new();
 
 /// At least one sensor. Cheap to clone.
 #[derive(Clone, Debug)]
@@ -34,6 +39,13 @@ pub struct Local {
 impl Local {
     /// `None` if the arguments mean a cluster, or if this machine has no sensor and `--local` is not given.
     pub fn find(args: &ClusterArgs) -> Result<Option<Self>, Failure> {
+        if let Some(named) = &args.local {
+            if args.namespace.as_ref().is_some_and(|name| name != NAMESPACE) {
+                return Err(Failure::usage("--local has no namespaces").hint("leave out --namespace"));
+            }
+            let directory = named.as_ref().map(|path| format!("={}", path.display()));
+            FLAG.get_or_init(|| format!(" --local{}", directory.unwrap_or_default()));
+        }
         let outputs = match &args.local {
             Some(Some(output)) => vec![named_output(output)?],
             None if names_cluster(args) => return Ok(None),
@@ -142,7 +154,7 @@ fn service_outputs(parent: &Path) -> Result<Vec<PathBuf>, Failure> {
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(Vec::new()),
         entries => entries.map_err(|error| unreadable(parent, &error))?,
     };
-    let (mut outputs, mut private) = (Vec::new(), None);
+    let (mut outputs, mut private, mut closed) = (Vec::new(), None, Vec::new());
     for path in entries
         .flatten()
         .map(|entry| entry.path())
@@ -153,14 +165,26 @@ fn service_outputs(parent: &Path) -> Result<Vec<PathBuf>, Failure> {
             Ok(false) => {}
             // A search without this sensor would look complete.
             Err(error) if admitted_group(&path).is_some() => return Err(unreadable(&path, &error)),
-            // The stores of the capture daemon are private too.
-            Err(error) => private = Some(unreadable(parent, &error)),
+            Err(error) => {
+                private = Some(unreadable(parent, &error));
+                closed.extend((!OTHER_DIRECTORIES.iter().any(|name| path.ends_with(name))).then_some(path));
+            }
         }
     }
     outputs.sort();
     match private {
         Some(failure) if outputs.is_empty() => Err(failure),
-        _ => Ok(outputs),
+        _ => {
+            static WARNED: Once = Once::new();
+            let warning = |path: &PathBuf| {
+                format!(
+                    "{} is not searched, because only root may read it",
+                    path.display()
+                )
+            };
+            WARNED.call_once(|| crate::output::warn(closed.iter().map(warning)));
+            Ok(outputs)
+        }
     }
 }
 

@@ -61,10 +61,7 @@ pub fn summary(taps: &[NetworkTap], has_engine: Option<bool>, now: Timestamp) ->
     }));
     let count = sensors.len();
     Some(match problems.first() {
-        None => Check::ok(
-            NAME,
-            format!("{count} of {count} sensors deliver to the search engine"),
-        ),
+        None => Check::ok(NAME, format!("{count} of {count} sensors store their records")),
         Some(first) => Check::warn(
             NAME,
             format!(
@@ -87,7 +84,7 @@ mod tests {
     fn warns_of_failures_delays_and_losses_but_not_of_no_engine() {
         let lost = |seconds| delivery(json!({"lostObservations": 3, "lastLossTime": ago(seconds)}));
         for (search, has_engine, outcome, words) in [
-            (delivery(json!({})), None, "ok", "1 of 1 sensors deliver"),
+            (delivery(json!({})), None, "ok", "1 of 1 sensors store"),
             (Value::Null, Some(false), "ok", "off"),
             (Value::Null, None, "skip", "unknown"),
             (Value::Null, Some(true), "warn", "does not deliver"),

@@ -138,13 +138,18 @@ impl Session<'_> {
         })
     }
 
-    fn note_no_match(&self, filter: &Filter) {
+    fn note_no_match(&self, filter: &Filter, coverage: &Coverage) {
         let since = filter
             .since
             .map(|since| format!(" since {since:.0}"))
             .unwrap_or_default();
         let Some(files) = self.files else {
-            return note(&format!("No stored observation{since} matches."));
+            let types = Vec::from_iter(coverage.stored_types.iter().map(|type_| type_.as_str())).join(", ");
+            let stored = (!types.is_empty()).then(|| format!(" These types are stored: {types}."));
+            return note(&format!(
+                "No stored observation{since} matches.{}",
+                stored.unwrap_or_default()
+            ));
         };
         note(&format!("No record{since} matches. {}.", files.description()));
         files
@@ -215,7 +220,7 @@ impl Session<'_> {
     pub async fn print_warnings(&self, filter: &Filter, records: &Records) -> Vec<String> {
         let is_empty = records.observations.is_empty();
         if is_empty {
-            self.note_no_match(filter);
+            self.note_no_match(filter, &records.coverage);
         }
         warn(cut_warning(records));
         if records.truncated && filter.includes(ObservationType::Signature) {
@@ -243,7 +248,7 @@ impl Session<'_> {
         };
         let is_empty = summary.rules.is_empty();
         if is_empty {
-            self.note_no_match(&filter);
+            self.note_no_match(&filter, &summary.coverage);
         } else if output::line_while_open(&text)?.is_break() {
             return Ok(());
         }

@@ -327,6 +327,14 @@ fn missing_analyzer(outcome: &SearchOutcome<'_>, taps: &[&NetworkTap]) -> Option
             Signature if !analyzers().any(|all| all.suricata.enabled) => {
                 Some("no searched tap runs Suricata, which raises the alerts".into())
             }
+            // On one machine, Suricata's flows are stored as connections.
+            Connection
+                if taps
+                    .iter()
+                    .all(|tap| tap.namespace().as_deref() == Some(trawl_local::NAMESPACE)) =>
+            {
+                None
+            }
             Connection | Dns | Http | Tls | Certificate | File | Notice
                 if !analyzers().any(|all| all.zeek.enabled) =>
             {

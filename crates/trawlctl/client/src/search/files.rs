@@ -127,7 +127,7 @@ impl Files {
 
     pub fn unknown_id(&self, id: impl std::fmt::Display) -> Failure {
         Failure::new(format!("{} has no record with the id {id}", self.name())).hint(
-            "trawlctl search --file lists the ids; those of a capture depend on the rules and on Suricata",
+            "trawlctl search --file lists the ids; those of a capture depend on Suricata, so repeat the --rules and --home-net of that search",
         )
     }
 

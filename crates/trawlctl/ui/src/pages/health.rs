@@ -33,7 +33,7 @@ pub fn content(results: Option<&CheckResults>, now: Timestamp) -> Markup {
         }
     };
     let table = html! {
-        p.muted { "The checks of " code { "trawlctl doctor" } " ran " (age(*ended, now)) " ago, with your permissions. A gateway is checked at the URL that its cluster publishes." }
+        p.muted { "The checks of " code { "trawlctl doctor" } " ran " (age(*ended, now)) " ago, with your permissions. On a cluster, the gateway is checked at the URL that the cluster publishes." }
         (html::table("checks", "Checks", &["Check", "Result", "What was found, and what to do"], rows))
     };
     html! {

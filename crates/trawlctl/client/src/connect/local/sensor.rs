@@ -17,7 +17,8 @@ use super::Local;
 
 /// Shorter than the time that searches and pages wait for a list.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(8);
-const NOT_RUNNING: &str = "is not running; start trawl-standalone";
+const NOT_RUNNING: &str =
+    "is not running; start trawl-standalone, or fetch packets with trawl-standalone export";
 const MAX_ANSWER_BYTES: u64 = 64 << 20;
 
 #[derive(Debug)]
