@@ -98,7 +98,7 @@ impl blind_periods::Store for Rows {
         self.add(|waiting| {
             periods
                 .iter()
-                .for_each(|period| row::write_blind_period(now, period, &mut waiting.of_sensor))
+                .for_each(|period| row::write_blind_period(now, period, &mut waiting.of_sensor));
         })
     }
 }
@@ -231,6 +231,6 @@ fn store_blind_periods(
             sample,
             oneshot::channel().1,
             stop,
-        ))
+        ));
     })
 }

@@ -35,8 +35,12 @@ mod own_suricata;
 mod passive_tap;
 #[path = "kernel/period.rs"]
 mod period;
+#[path = "kernel/records.rs"]
+mod records;
 #[path = "kernel/rotation.rs"]
 mod rotation;
+#[path = "support/small_disk.rs"]
+mod small_disk;
 #[path = "kernel/trawlctl.rs"]
 mod trawlctl;
 #[path = "kernel/verdicts.rs"]

@@ -102,7 +102,7 @@ async fn p95(alerts: &[Observation], run: impl AsyncFn(&Observation) -> Result<(
 }
 
 async fn searches(site: &Site, alerts: &[Observation]) -> Result<Column> {
-    let search = || Search::new(&site.engine, Timestamp::now());
+    let search = || Search::new(&*site.engine, Timestamp::now());
     let by_community_id = async |alert: &Observation| {
         let id = alert
             .flow

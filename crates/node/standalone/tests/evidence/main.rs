@@ -11,4 +11,6 @@ mod matches;
 mod odd_alerts;
 mod record;
 mod sensor;
+#[path = "../support/small_disk.rs"]
+mod small_disk;
 mod status;

@@ -14,8 +14,8 @@ use trawl_fixtures::wait::{TIMEOUT, blocking};
 use trawl_traffic::test_support::{FAR, NEAR};
 
 use crate::cases::IMPLANT;
-use crate::disk::SmallDisk;
 use crate::sensor::{PROGRAM, SHIPPED_POLICY, Sensor, case};
+use crate::small_disk::SmallDisk;
 
 impl Sensor {
     /// The exit code and the output.

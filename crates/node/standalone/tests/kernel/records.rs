@@ -35,12 +35,20 @@ fn damaged_records_stop_no_capture() {
     assert!(!none.contains("Zeek"), "{none}");
     running.terminate();
     let file = machine.path(NEAR).join("records/00000001.sqlite");
-    File::options().write(true).open(file).unwrap().write_all_at(&[7; 4096], 0).unwrap();
+    File::options()
+        .write(true)
+        .open(file)
+        .unwrap()
+        .write_all_at(&[7; 4096], 0)
+        .unwrap();
 
     let _running = machine.start(&mut machine.with_own_daemon());
     machine.raise_alert(1);
     machine.wait_printed("completed");
     machine.check_only_capture();
     let listed = machine.wait_for_trawlctl("alerts", FLOWS[0]);
-    assert!(listed.contains(FLOWS[1]) && listed.contains("00000001.sqlite: file is not a database"), "{listed}");
+    assert!(
+        listed.contains(FLOWS[1]) && listed.contains("00000001.sqlite: file is not a database"),
+        "{listed}"
+    );
 }

@@ -37,7 +37,7 @@ impl Machine {
         text
     }
 
-    fn wait_for_trawlctl(&self, arguments: &str, words: &str) -> String {
+    pub(super) fn wait_for_trawlctl(&self, arguments: &str, words: &str) -> String {
         blocking::until(
             words,
             || self.run_trawlctl(arguments).1,
