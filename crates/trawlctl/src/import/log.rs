@@ -20,6 +20,7 @@ use crate::analyze::first_lines;
 const NAMED_LINES: usize = 5;
 const TOO_LONG: &str = "longer than 1 MiB";
 const TORN: &str = "a record that is cut off";
+const ZEROS: &str = "zeros in the place of an unknown number of records";
 const NOT_JSON: &str = "not one JSON object";
 
 /// What a log lacks.
@@ -128,7 +129,13 @@ pub fn import(
         sensitive: false,
     });
     for number in 1.. {
-        match skip_hole(&mut text).and_then(|()| text_file::read_line(&mut text, &mut line)) {
+        let read = skip_hole(&mut text).and_then(|has_hole| {
+            if has_hole && number > 1 {
+                losses.skip(number, ZEROS.into());
+            }
+            text_file::read_line(&mut text, &mut line)
+        });
+        match read {
             Ok(Some(Line::Whole)) => {}
             Ok(Some(Line::TooLong)) => {
                 losses.skip(number, TOO_LONG.into());
@@ -180,11 +187,14 @@ pub fn import(
 }
 
 /// Skips zeros. A log that logrotate has truncated under its writer begins with them, and a crash can leave some.
-fn skip_hole(text: &mut impl BufRead) -> io::Result<()> {
+/// Returns whether there were any.
+fn skip_hole(text: &mut impl BufRead) -> io::Result<bool> {
+    let mut has_hole = false;
     while let zeros @ 1.. = text.fill_buf()?.iter().take_while(|byte| **byte == 0).count() {
         text.consume(zeros);
+        has_hole = true;
     }
-    Ok(())
+    Ok(has_hole)
 }
 
 fn observation(line: &[u8]) -> Option<Observation> {

@@ -3,6 +3,8 @@
 use std::fs;
 use std::process::Command;
 
+use trawl_traffic::test_support::run;
+
 use crate::cases::BEACON;
 use crate::sensor::{PROGRAM, SHIPPED_POLICY, Sensor, case};
 use crate::small_disk::SmallDisk;

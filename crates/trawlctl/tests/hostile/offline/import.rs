@@ -388,6 +388,12 @@ async fn every_bad_line_is_counted_and_named_in_every_answer() {
             ],
         );
     }
+    desk.write("hole", [lines[0], "\n", &"\0".repeat(9000)].concat());
+    expect(
+        &desk.ask("search --file hole").await,
+        0,
+        &["an unknown number of records): line 2"],
+    );
     desk.write("cut", EVE.repeat(50));
     desk.gzip("cut");
     let whole = fs::read(desk.path("cut.gz")).unwrap();
