@@ -1,6 +1,5 @@
 //! Captures and exports leave a reserve of the disk free.
 
-use std::fs;
 use std::process::Command;
 
 use trawl_traffic::test_support::run;
