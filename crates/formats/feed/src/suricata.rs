@@ -126,6 +126,7 @@ mod tests {
         let mut all = private_log_arguments(
             &settings.map(|(key, value)| (key.into(), value.into())).into(),
             true,
+            false,
         );
         all.retain(|argument| argument.ends_with("=no"));
         assert_eq!(all, ["--set=outputs.0.fast.enabled=no"]);
@@ -133,7 +134,8 @@ mod tests {
 
     #[test]
     fn log_without_payload_has_neither_packets_nor_transactions() {
-        let all = private_log_arguments(&BTreeMap::new(), false);
+        let all = private_log_arguments(&BTreeMap::new(), false, true);
+        assert!(all.iter().any(|setting| setting.ends_with("=dns")));
         for setting in [".alert.packet=false", ".alert.metadata.app-layer=false"] {
             assert!(all.iter().any(|argument| argument.ends_with(setting)), "{all:?}");
         }
