@@ -70,9 +70,9 @@ def size(directory: Path) -> int:
 
 
 def delivery(trawlctl: list[str]) -> dict[str, int]:
-    command = [*trawlctl, "tap", "get", "span0", "-o", "json"]
-    result = subprocess.run(command, capture_output=True, check=False)
-    targets = json.loads(result.stdout or "{}").get("status", {}).get("targets", [{}])
+    command = [*trawlctl, "tap", "list", "-o", "json"]
+    listed = json.loads(subprocess.run(command, capture_output=True, check=True).stdout)
+    targets = listed["items"][0].get("status", {}).get("targets") or [{}]
     return dict(targets[0].get("search", {}))
 
 
@@ -158,7 +158,7 @@ def measure(log: Path, binaries: Path, evebox: Path | None, work: Path) -> None:
         subprocess.run(["ip", "link", *link.split()], check=True)
     os.environ["XDG_STATE_HOME"] = str(work)
     os.environ["TRAWL_ARCHIVE_KEY"] = str(work / "archive.key")
-    (work / "archive.key").write_text(os.urandom(32).hex())
+    (work / "archive.key").write_bytes(os.urandom(32))
     (work / "archive.key").chmod(0o600)
     output, of_peer = work / "sensor", None
     trawlctl = [str(binaries / "trawlctl"), f"--local={output}"]

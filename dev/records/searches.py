@@ -22,8 +22,9 @@ class Subjects:
 
     @staticmethod
     def find(trawlctl: Callable[..., bytes]) -> "Subjects":
-        alert = json.loads(trawlctl("alerts", "--limit", "1", "-o", "json"))
-        listed = trawlctl("search", "--type", "dns", "--limit", "500", "-o", "json")
+        every = f"--since={PERIOD}", "--output=json"
+        alert = json.loads(trawlctl("alerts", *every, "--limit=1"))
+        listed = trawlctl("search", *every, "--type=dns", "--limit=500")
         lookups = [json.loads(line) for line in listed.splitlines()]
         resolvers = Counter(one["flow"]["destination"]["ip"] for one in lookups)
         names = Counter(one["details"]["dns"].get("query") for one in lookups)

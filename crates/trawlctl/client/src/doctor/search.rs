@@ -101,7 +101,7 @@ mod tests {
                 "is behind",
             ),
             (lost(60), None, "warn", "3 observations were lost"),
-            (lost(90_000), None, "ok", "deliver"),
+            (lost(90_000), None, "ok", "store their records"),
         ] {
             let found =
                 crate::doctor::coverage::check_taps(&[tap(json!({"search": search}))], has_engine, ago(0))[2]
