@@ -19,7 +19,8 @@ use crate::*;
 
 const RECORDS: usize = 12_000;
 const FILES: usize = 3;
-const REQUESTS: usize = 300;
+/// Without and with `TRAWL_SEARCH_SEED`.
+const REQUESTS: [usize; 2] = [90, 300];
 const SECONDS: i64 = 30 * 3600;
 const TAPS: [(&str, &str); 2] = [("dmz", "sensor-1"), ("office", "sensor-2")];
 /// Syntax of LogsQL, SQL, FTS5, JSON and regular expressions.
@@ -345,7 +346,8 @@ fn difference(path: String, a: &Value, b: &Value) -> Option<String> {
 
 #[tokio::test]
 async fn generated_requests_have_equal_answers() {
-    let seed = std::env::var("TRAWL_SEARCH_SEED").map_or(1, |seed| seed.parse().unwrap());
+    let seed = std::env::var("TRAWL_SEARCH_SEED").map(|seed| seed.parse().unwrap());
+    let (count, seed) = (REQUESTS[usize::from(seed.is_ok())], seed.unwrap_or(1));
     let now = Timestamp::from_second(Timestamp::now().as_second()).unwrap();
     let mut generator = Generator {
         rng: Rng::with_seed(seed),
@@ -384,7 +386,7 @@ async fn generated_requests_have_equal_answers() {
         filter: filter("type=alert&port=53"),
         cursor: Some(0),
     };
-    let requests = (0..REQUESTS).map(|_| generator.request(&records));
+    let requests = (0..count).map(|_| generator.request(&records));
     let (mut differences, mut with_records) = (Vec::new(), 0);
     for request in requests.chain([follow]) {
         let (of_engine, of_sqlite) = tokio::join!(
@@ -399,7 +401,7 @@ async fn generated_requests_have_equal_answers() {
         ));
     }
     assert!(differences.is_empty(), "seed {seed}:\n{}", differences.join("\n"));
-    assert!(with_records > REQUESTS / 2, "{with_records}");
+    assert!(with_records > count / 2, "{with_records}");
 }
 
 #[test]

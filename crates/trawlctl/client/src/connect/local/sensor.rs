@@ -1,11 +1,9 @@
 //! Asks one `trawl-standalone` through the socket in its output directory.
 
 use std::io::{self, ErrorKind};
-use std::os::fd::AsRawFd;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use rustix::fs::{Mode, OFlags};
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
@@ -20,6 +18,23 @@ const ANSWER_TIMEOUT: Duration = Duration::from_secs(8);
 const NOT_RUNNING: &str =
     "is not running; start trawl-standalone, or fetch packets with trawl-standalone export";
 const MAX_ANSWER_BYTES: u64 = 64 << 20;
+
+/// The address of a socket has at most 107 bytes, and root must follow no link that the service has made.
+#[cfg(target_os = "linux")]
+async fn connect(path: &Path) -> io::Result<UnixStream> {
+    use std::os::fd::AsRawFd;
+
+    use rustix::fs::{Mode, OFlags};
+    let flags = OFlags::PATH | OFlags::NOFOLLOW | OFlags::CLOEXEC;
+    let socket = rustix::fs::open(path, flags, Mode::empty())?;
+    UnixStream::connect(format!("/proc/self/fd/{}", socket.as_raw_fd())).await
+}
+
+/// No sensor runs here, but a copy of its directory can be searched.
+#[cfg(not(target_os = "linux"))]
+async fn connect(path: &Path) -> io::Result<UnixStream> {
+    UnixStream::connect(path).await
+}
 
 #[derive(Debug)]
 pub struct Sensor {
@@ -58,10 +73,7 @@ impl Sensor {
     }
 
     async fn exchange(&self, request: &Request) -> io::Result<(Answer, BufReader<UnixStream>)> {
-        // The address of a socket has at most 107 bytes, and root must follow no link that the service has made.
-        let flags = OFlags::PATH | OFlags::NOFOLLOW | OFlags::CLOEXEC;
-        let socket = rustix::fs::open(self.output.join(SOCKET), flags, Mode::empty())?;
-        let mut stream = UnixStream::connect(format!("/proc/self/fd/{}", socket.as_raw_fd())).await?;
+        let mut stream = connect(&self.output.join(SOCKET)).await?;
         stream
             .write_all(format!("{}\n", json!(request)).as_bytes())
             .await?;
