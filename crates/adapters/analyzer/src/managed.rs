@@ -99,7 +99,8 @@ pub async fn run(
     });
 
     let program = Program::new(spec, &context.volumes);
-    let controlled = control(context, program, site, content, logs, report, stop);
+    // These futures are large, and a build without optimization copies them on the stack at each level.
+    let controlled = Box::pin(control(context, program, site, content, logs, report, stop));
     tokio::try_join!(async { then_cancel(controlled, &terminated).await? }, async {
         Ok(read.await??)
     })?;
@@ -153,7 +154,7 @@ async fn control(
         stopping.run_until_cancelled(refresh).await;
     });
     tokio::try_join!(refresh, async {
-        control.run(&report, stop).await;
+        Box::pin(control.run(&report, stop)).await;
         Ok(())
     })?;
     Ok(())

@@ -40,7 +40,7 @@ pub async fn run(
         site::follow(sensor, spec.name, &site, &mutes),
     );
     tokio::select! {
-        ran = managed::run(&context, spec, site.subscribe(), Box::new(destinations), report, stop) => ran,
+        ran = Box::pin(managed::run(&context, spec, site.subscribe(), Box::new(destinations), report, stop)) => ran,
         _ = inputs, if spec.settings.image.is_some() => unreachable!("the site is followed for ever"),
     }
 }

@@ -8,11 +8,10 @@ use trawl_events::observation::{Tap, Target};
 use trawl_policy::orders::{DrillReport, NumberedOrder, Order, PATH, Poll};
 use trawl_policy::sources::SHOWN_FOR;
 use trawl_search::archives::{ANSWER_PATH, ArchiveAnswer, ArchiveQuery};
+use trawl_tap::ArchiveSearch;
 use trawl_worker_client::WorkerClient;
 
 use crate::alerts::AlertState;
-use trawl_tap::ArchiveSearch;
-
 use crate::context::Sensor;
 use crate::drill;
 use crate::reservations::Reservations;

@@ -62,7 +62,7 @@ impl Sensor {
         let [stopping, analyzers_stopped, ended] = [(); 3].map(|()| CancellationToken::new());
         let (reservations, place_reservations) = Reservations::new(&self);
         let flows_on_disk = watch::Sender::default();
-        let for_policies = join4(
+        let for_policies = Box::pin(join4(
             policies::follow(
                 &self,
                 Some(state.join("policies.json")),
@@ -73,7 +73,7 @@ impl Sensor {
             place_reservations,
             orders::run(&self, &reservations, &states),
             search::share_disk(&self.captured, &outbox),
-        );
+        ));
         let destinations = Destinations::new(
             alerts.clone(),
             outbox.clone(),
@@ -86,13 +86,13 @@ impl Sensor {
             analyzer::run(&self, spec, &states, destinations.clone(), report, &stopping)
         });
         let analyzers: Vec<_> = analyzers.collect();
-        let record = blind_periods::run(
+        let record = Box::pin(blind_periods::run(
             blind_periods::checkpoint_file(&state, &self.spec.tap),
             outbox.clone(),
             blind_periods::sampler(states.clone()),
             last_report,
             stopping.clone(),
-        );
+        ));
         // The archive needs the interface for the last alerts, and the outbox for their outcomes.
         let analyze = async {
             try_join(try_join_all(analyzers), on_thread(async move || record.await)).await?;
