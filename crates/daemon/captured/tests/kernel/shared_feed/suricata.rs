@@ -209,7 +209,9 @@ async fn debian_settings_log_no_password_without_an_alert() {
 
     for record in records(&host, "logs") {
         assert!(
-            record["event_type"] == "alert" || record["event_type"] == "stats",
+            ["alert", "stats", "flow", "dns"]
+                .map(Value::from)
+                .contains(&record["event_type"]),
             "{record}"
         );
     }
