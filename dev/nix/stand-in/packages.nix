@@ -67,6 +67,7 @@ let
       gnugrep = "grep";
       gnupg = "gpg gpg-agent gpgconf";
       gnused = "sed";
+      gnutar = "tar";
       iproute2 = "iproute2";
       jq = "jq";
       mtools = "mtools";
