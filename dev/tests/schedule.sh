@@ -140,7 +140,7 @@ inputs() {
 crate_inputs() {
   local feature='with_entries(if .key | startswith("kube@") then .value.build += ["feature"] else . end)'
   equal "trawl-standalone makes no VM, Helm or cluster area due" "$(areas_with crates/node/standalone/src/main.rs)" 'debian dev evidence nix'
-  equal "nor does a web page" "$(areas_with crates/trawlctl/ui/src/live.js)" 'api-tools debian hostile macos nix store'
+  equal "nor does a web page" "$(areas_with crates/trawlctl/ui/src/live.js)" 'api-tools debian dev hostile macos nix store'
   empty "the other areas open no page" uses_without crates/trawlctl/ui '"ui"|TestUi::|(trawlctl|TRAWLCTL).* ui\b|capture(", "| )report\b'
   empty "an area without trawl-appliance does not call it" uses_without crates/node/appliance trawl_appliance
   check "the other crates inside trawlctl make Helm due" '\bhelm helm-tunnel\b' areas_with crates/trawlctl/client/src/lib.rs
