@@ -78,4 +78,9 @@ def searches(of: Subjects) -> list[Search]:
         Search("an alert", ["timeline", of.alert], f"record?id={of.alert}"),
         Search("a host", [], page("host", address=of.client)),
         Search("the resolver", [], page("host", address=of.busiest)),
+        Search(
+            "the resolver's timeline",
+            ["timeline", of.alert, f"--address={of.busiest}"],
+            f"record?id={of.alert}&address={of.busiest}",
+        ),
     ]

@@ -1,4 +1,4 @@
-//! How a row becomes the columns of the table `records`, and comes back.
+//! How a row becomes the columns of a table of rows, and comes back.
 
 use std::cell::{Cell, OnceCell};
 use std::net::IpAddr;

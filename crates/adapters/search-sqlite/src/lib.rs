@@ -3,10 +3,12 @@
 //! One [`Writer`] appends to the newest file, and expires whole files. Any number of [`Store`]s read, and need no right to
 //! write. A plan becomes one bound statement for each file, which selects candidates by their time and by an index of
 //! terms. The plan's predicate then tests each candidate, so the index never decides what a filter means.
-#![forbid(unsafe_code)]
+#![deny(unsafe_code)]
 
+mod checksums;
 mod columns;
 mod partition;
+mod section;
 mod store;
 mod stream;
 mod terms;
@@ -31,6 +33,8 @@ pub enum Error {
     Database { path: PathBuf, source: rusqlite::Error },
     #[error("{} has format {version}, which only a newer Trawl reads", .path.display())]
     Newer { path: PathBuf, version: u32 },
+    #[error("{}: its last {rows} records are missing, because its -wal file was damaged or removed", .path.display())]
+    LostRows { path: PathBuf, rows: i64 },
     #[error("no file of the records can be read: {0}")]
     Unreadable(String),
     #[error("no readable file has this record, but it may be in {0}")]

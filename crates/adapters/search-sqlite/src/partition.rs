@@ -2,7 +2,7 @@
 
 use std::fs::{self, File, Permissions};
 use std::io;
-use std::os::unix::fs::{MetadataExt, PermissionsExt};
+use std::os::unix::fs::{FileExt, MetadataExt, OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -10,24 +10,23 @@ use jiff::Timestamp;
 use rusqlite::config::DbConfig;
 use rusqlite::{Connection, OpenFlags};
 
-use crate::Error;
+use crate::section::Section;
+use crate::stream::Stream;
+use crate::{Error, checksums};
 
 const VERSION: u32 = 1;
 const SUFFIX: &str = ".sqlite";
-/// A reader that cannot write the directory needs both files to exist, so they stay when the writer ends.
-const COMPANIONS: [&str; 2] = ["-wal", "-shm"];
+/// A reader that cannot write the directory needs SQLite's two files to exist, so they stay when the writer ends.
+const COMPANIONS: [&str; 3] = ["-wal", "-shm", ROWS];
+/// Has the number of committed rows. SQLite takes damage in its log for the end of the log, and drops the later commits.
+const ROWS: &str = "-rows";
 const BUSY_TIMEOUT: Duration = Duration::from_secs(2);
 
 const SCHEMA: &str = "
     CREATE TABLE state (base INTEGER, max_early INTEGER NOT NULL, first_receipt INTEGER, last_receipt INTEGER,
         whole_since TEXT, position BLOB) STRICT;
     CREATE TABLE streams (id INTEGER PRIMARY KEY, fields TEXT NOT NULL, day INTEGER NOT NULL, oldest TEXT NOT NULL,
-        newest TEXT NOT NULL, rows INTEGER NOT NULL, UNIQUE (fields, day)) STRICT;
-    CREATE TABLE records (key INTEGER PRIMARY KEY, early INTEGER NOT NULL, stream INTEGER NOT NULL, receipt INTEGER NOT NULL,
-        id BLOB, source BLOB, source_port INTEGER, destination BLOB, destination_port INTEGER, rule INTEGER, name TEXT,
-        bytes INTEGER, community_id TEXT, delay INTEGER, rest TEXT, details BLOB) STRICT;
-    CREATE VIRTUAL TABLE terms USING fts5 (text, content = '', detail = none, columnsize = 0, tokenize = ascii);
-    INSERT INTO terms (terms, rank) VALUES ('hashsize', 16000000);";
+        newest TEXT NOT NULL, rows INTEGER NOT NULL, UNIQUE (fields, day)) STRICT;";
 
 /// One file. A higher number is newer.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -102,9 +101,10 @@ impl Partition {
             .try_for_each(empty)
             .map_err(new.io_error())?;
         let fill = || {
-            let connection = Connection::open_with_flags(&draft.path, OpenFlags::SQLITE_OPEN_READ_WRITE)?;
+            let connection = checksums::open_empty(&draft.path)?;
+            let sections = Section::ALL.map(Section::schema).concat();
             connection.execute_batch(&format!(
-                "BEGIN; PRAGMA user_version = {VERSION}; {SCHEMA} INSERT INTO state (max_early) VALUES (0);"
+                "BEGIN; PRAGMA user_version = {VERSION}; {SCHEMA} {sections} INSERT INTO state (max_early) VALUES (0);"
             ))?;
             state.write(&connection)?;
             connection.execute_batch("COMMIT; PRAGMA journal_mode = WAL;")?;
@@ -138,8 +138,7 @@ impl Partition {
 
     fn open(&self, access: OpenFlags) -> Result<Connection, Error> {
         let open = || {
-            let connection =
-                Connection::open_with_flags(&self.path, access | OpenFlags::SQLITE_OPEN_NO_MUTEX)?;
+            let connection = checksums::open(&self.path, access | OpenFlags::SQLITE_OPEN_NO_MUTEX)?;
             connection.set_db_config(DbConfig::SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, true)?;
             connection.busy_timeout(BUSY_TIMEOUT)?;
             let version = connection.query_row("PRAGMA user_version", [], |row| row.get(0))?;
@@ -150,6 +149,38 @@ impl Partition {
             (_, version) => Err(Error::Newer {
                 path: self.path.clone(),
                 version,
+            }),
+        }
+    }
+
+    /// Call it after the commit, so that the number is never ahead of the file.
+    pub fn write_row_count(&self, rows: i64) -> Result<(), Error> {
+        let file = File::options()
+            .write(true)
+            .create(true)
+            .truncate(false)
+            .mode(0o640)
+            .open(self.companion(ROWS));
+        file.and_then(|file| file.write_all_at([rows, !rows].map(i64::to_le_bytes).as_flattened(), 0))
+            .map_err(self.io_error())
+    }
+
+    /// Call it before reading the file. `None` if the number is missing or damaged.
+    pub fn read_row_count(&self) -> Option<i64> {
+        let bytes = fs::read(self.companion(ROWS)).ok()?;
+        let ([rows, inverted], []) = bytes.as_chunks() else {
+            return None;
+        };
+        Some(i64::from_le_bytes(*rows)).filter(|rows| *rows == !i64::from_le_bytes(*inverted))
+    }
+
+    /// Fails if these streams of the file have fewer rows than were `committed`.
+    pub fn check_row_count(&self, committed: Option<i64>, streams: &[Stream]) -> Result<(), Error> {
+        match committed.unwrap_or(0).saturating_sub(Stream::total_rows(streams)) {
+            ..=0 => Ok(()),
+            rows => Err(Error::LostRows {
+                path: self.path.clone(),
+                rows,
             }),
         }
     }

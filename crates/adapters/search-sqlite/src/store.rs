@@ -21,7 +21,7 @@ use newest::Threshold;
 use scan::{Connections, Scan, Summaries};
 
 const MAX_THREADS: usize = 4;
-/// After so many matching rows, [`Shape::Occurring`] asks the index for the values that it still lacks.
+/// After this number of matching rows, [`Shape::Occurring`] asks the index for the values that it still lacks.
 const MAX_TESTED_ROWS: usize = 10_000;
 /// FTS5 compares all terms of an `OR` for each row.
 const VALUES_PER_LOOKUP: usize = 32;
@@ -33,7 +33,7 @@ pub struct Store(Arc<Shared>);
 struct Shared {
     directories: Vec<PathBuf>,
     threads: Semaphore,
-    /// Those that no thread is using.
+    /// The sets of open files that no thread is using.
     connections: Mutex<Vec<Connections>>,
     summaries: Summaries,
 }
@@ -140,9 +140,9 @@ fn occurring(scan: &mut Scan, filter: &Predicate, key: Key, listed: &Listed) -> 
     let remove = |missing: &mut HashSet<Value<'static>>, row: &StoredRow| {
         groups::value(key, row).is_some_and(|value| missing.remove(&value.into_owned()))
     };
-    for file in scan.files(filter, Order::Newest) {
+    for part in scan.parts(filter, Order::Newest) {
         if !missing.is_empty() && !is_busy(tested) {
-            scan.file(file, filter, Order::Newest, |row| {
+            scan.part(part, filter, Order::Newest, |row| {
                 tested += 1;
                 remove(&mut missing, row);
                 stop_if(missing.is_empty() || is_busy(tested))
@@ -152,7 +152,7 @@ fn occurring(scan: &mut Scan, filter: &Predicate, key: Key, listed: &Listed) -> 
         for values in left.chunks(VALUES_PER_LOOKUP) {
             let with_them =
                 Predicate::any(fields.iter().map(|field| Predicate::OneOf(*field, values.into())));
-            scan.file(file, &filter.and(with_them), Order::Any, |row| {
+            scan.part(part, &filter.and(with_them), Order::Any, |row| {
                 stop_if(remove(&mut missing, row) && !values.iter().any(|value| missing.contains(value)))
             })?;
         }

@@ -8,6 +8,8 @@ use rusqlite::types::Type;
 use trawl_search::plan::{Field, Predicate, Row, Value};
 use trawl_search::row::Fields;
 
+use crate::section::Section;
+
 pub const DAY_SECONDS: u32 = 86_400;
 /// A stream has a port only if it is one of these. Users exclude them, which then leaves out whole streams.
 const COMMON_PORTS: [u64; 7] = [22, 53, 80, 123, 443, 445, 5353];
@@ -32,6 +34,7 @@ pub const FIELDS: [Field; 14] = [
 pub struct Stream {
     /// In the order of [`FIELDS`].
     values: [Option<Value<'static>>; FIELDS.len()],
+    pub section: Section,
     pub oldest: Timestamp,
     pub newest: Timestamp,
     pub rows: i64,
@@ -76,6 +79,7 @@ impl Stream {
     pub fn of(row: &impl Row, time: Timestamp) -> Self {
         Self {
             values: FIELDS.map(|field| value(row, field).map(Value::into_owned)),
+            section: Section::of(row),
             oldest: time,
             newest: time,
             rows: 0,
@@ -119,6 +123,7 @@ impl Stream {
                 let value = |field: Field| Some(field.parse(fields.get(field.name())?)?.into_owned());
                 (row.get(0) == Ok(expected_id)).then_some(Self {
                     values: FIELDS.map(value),
+                    section: Section::of(&fields),
                     oldest: text(2)?.parse().ok()?,
                     newest: text(3)?.parse().ok()?,
                     rows: row.get(4).ok()?,
@@ -127,6 +132,10 @@ impl Stream {
             read().ok_or_else(|| rusqlite::Error::InvalidColumnType(1, "streams".into(), Type::Text))
         })?;
         streams.collect()
+    }
+
+    pub fn total_rows<'a>(streams: impl IntoIterator<Item = &'a Self>) -> i64 {
+        streams.into_iter().map(|stream| stream.rows).sum()
     }
 
     /// Whether all of its rows match, or none. `None` if that depends on the row.

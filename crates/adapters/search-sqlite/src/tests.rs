@@ -252,6 +252,113 @@ async fn damaged_file_is_named_and_the_others_are_searched() {
     }
 }
 
+/// The number of records with the client's address, as the index finds them, or the damage that the search names.
+async fn count_by_index(directory: &Path) -> Result<usize, String> {
+    let of_client = Predicate::address(Field::SourceIp, CLIENT.parse().unwrap());
+    let shape = Shape::Rows {
+        order: Order::Oldest,
+        limit: 9000,
+    };
+    let found = run(directory, of_client, shape)
+        .await
+        .map_err(|error| error.to_string())?;
+    let is_sound = |row: &trawl_search::row::Fields| {
+        let id = u128::from_str_radix(&row["id"], 16).unwrap();
+        row["name"] == format!("{id}.example") && row["_msg"].contains(&row["name"])
+    };
+    match found.damage.first() {
+        Some(damage) => Err(damage.clone()),
+        None => Ok(found.rows.iter().filter(|row| is_sound(row)).count()),
+    }
+}
+
+#[tokio::test]
+async fn no_damage_of_a_page_changes_an_answer_unnoticed() {
+    let (directory, writer) = days(1, 200);
+    drop(writer);
+    let path = directory.path().join("00000001.sqlite");
+    let sound = fs::read(&path).unwrap();
+    assert_eq!(count_by_index(directory.path()).await, Ok(200));
+    let damages: [fn(&mut Vec<u8>, usize); 6] = [
+        |file, page| file[page + 2000] ^= 1,
+        |file, page| file[page + 3990] ^= 0x10,
+        |file, page| file[page + 3584..page + 4096].fill(0),
+        |file, page| file[page..page + 4096].fill(0),
+        |file, page| file.copy_within(page.saturating_sub(4096)..page, page),
+        |file, page| file.truncate(page + 1000),
+    ];
+    let mut noticed = 0;
+    for page in (0..sound.len()).step_by(4096) {
+        for (kind, damage) in damages.iter().enumerate() {
+            let mut damaged = sound.clone();
+            damage(&mut damaged, page);
+            fs::write(&path, damaged).unwrap();
+            match count_by_index(directory.path()).await {
+                Ok(count) => assert_eq!(count, 200, "damage {kind} at {page}"),
+                Err(message) => noticed += usize::from(message.contains("00000001.sqlite: ")),
+            }
+        }
+    }
+    assert!(noticed > 50, "{noticed}");
+}
+
+#[tokio::test]
+async fn damage_in_the_rest_of_a_long_record_is_named() {
+    let (directory, mut writer) = days(0, 0);
+    let noise = String::from_iter((0..3000u32).map(|n| format!("{:x}", crc32fast::hash(&n.to_le_bytes()))));
+    let row = json!({"_time": START, "observation_type": "gap", "_msg": noise});
+    writer.add_rows(&trawl_search::row::Sender::Worker, row.to_string().as_bytes());
+    writer.commit(b"", START).unwrap();
+    drop(writer);
+    let read = async || {
+        let shape = Shape::Rows {
+            order: Order::Any,
+            limit: 1,
+        };
+        run(directory.path(), Predicate::TRUE, shape).await.unwrap()
+    };
+    assert_eq!(read().await.rows[0]["_msg"], noise);
+    let path = directory.path().join("00000001.sqlite");
+    let mut file = fs::read(&path).unwrap();
+    let in_third_last_page = file.len() - 10_000;
+    file[in_third_last_page] ^= 1;
+    fs::write(&path, file).unwrap();
+    assert_eq!(read().await.damage.len(), 1);
+}
+
+#[tokio::test]
+async fn rows_lost_with_the_log_are_named_until_they_are_read_again() {
+    let damages: [fn(&mut Vec<u8>); 2] = [|log| *log.last_mut().unwrap() ^= 1, Vec::clear];
+    for (damage, lost) in damages.into_iter().zip([1, 3]) {
+        let (running, mut writer) = days(1, 2);
+        add(&mut writer, 2, at(2));
+        writer.commit(b"last", at(101)).unwrap();
+        // As a kill leaves the files.
+        let killed = tempfile::tempdir().unwrap();
+        for file in fs::read_dir(running.path()).unwrap().map(Result::unwrap) {
+            let mut bytes = fs::read(file.path()).unwrap();
+            if file.file_name() == "00000001.sqlite-wal" {
+                damage(&mut bytes);
+            }
+            fs::write(killed.path().join(file.file_name()), bytes).unwrap();
+        }
+        let found = search(killed.path()).await.unwrap();
+        assert_eq!(ids(&found).len(), 3 - lost);
+        assert!(
+            found.coverage.damage[0]
+                .as_str()
+                .contains(&format!("its last {lost} records are missing"))
+        );
+        let mut writer = Writer::open(killed.path()).unwrap();
+        assert_ne!(writer.position(), Some(&b"last"[..]));
+        assert_eq!(writer.take_damage().len(), 1);
+        (3 - lost..3).for_each(|id| add(&mut writer, id as u128, at(id as i64)));
+        writer.commit(b"last", at(102)).unwrap();
+        let found = search(killed.path()).await.unwrap();
+        assert_eq!((ids(&found), found.coverage.damage.len()), (vec![0, 1, 2], 0));
+    }
+}
+
 #[tokio::test]
 async fn id_in_a_damaged_file_is_not_called_unknown() {
     let (directory, writer) = days(2, 1);
@@ -272,7 +379,7 @@ async fn store_without_a_readable_file_is_no_empty_answer() {
     let (directory, writer) = days(1, 1);
     drop(writer);
     let file = directory.path().join("00000001.sqlite");
-    rusqlite::Connection::open(&file)
+    checksums::open(&file, rusqlite::OpenFlags::default())
         .unwrap()
         .execute_batch("PRAGMA user_version = 2")
         .unwrap();

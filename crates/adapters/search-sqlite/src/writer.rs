@@ -14,8 +14,9 @@ use trawl_events::Observation;
 use trawl_search::plan::{Field, Row};
 use trawl_search::row::{Fields, ObservationFields, Sender};
 
+use crate::Error;
 use crate::partition::{self, Partition, State};
-use crate::{Error, stream};
+use crate::stream::{self, Stream};
 use batch::Batch;
 pub use expiry::{Limits, Usage};
 
@@ -32,6 +33,8 @@ pub struct Writer {
     open: Option<(Partition, Connection)>,
     /// As committed, but `whole_since` may be ahead.
     state: State,
+    /// Committed to the open file.
+    rows: i64,
     batch: Batch,
     max_file_bytes: u64,
     damage: Vec<Error>,
@@ -52,6 +55,7 @@ impl Writer {
             directory: directory.into(),
             open: None,
             state: State::default(),
+            rows: 0,
             batch: Batch::default(),
             max_file_bytes: MAX_FILE_BYTES,
             damage: Vec::new(),
@@ -59,13 +63,20 @@ impl Writer {
         for (age, partition) in partition::list(directory)?.into_iter().rev().enumerate() {
             let open = || {
                 let connection = partition.open_to_write()?;
-                Ok::<_, Error>((State::read(&connection).map_err(partition.error())?, connection))
+                let state = State::read(&connection).map_err(partition.error())?;
+                let streams = Stream::read_all(&connection).map_err(partition.error())?;
+                Ok::<_, Error>((state, streams, connection))
             };
             match open() {
-                Ok((state, connection)) if age == 0 => {
+                Ok((state, streams, connection)) if age == 0 => {
+                    // The position went back with the rows, so the caller adds them again.
+                    let checked = partition.check_row_count(partition.read_row_count(), &streams);
+                    writer.damage.extend(checked.err());
+                    writer.rows = Stream::total_rows(&streams);
+                    partition.write_row_count(writer.rows)?;
                     (writer.state, writer.open) = (state, Some((partition, connection)));
                 }
-                Ok((state, _)) => writer.state = state.carried_over(),
+                Ok((state, ..)) => writer.state = state.carried_over(),
                 Err(error) if error.is_damage() => {
                     writer.damage.push(error);
                     continue;
@@ -82,7 +93,7 @@ impl Writer {
         self.state.position.as_deref()
     }
 
-    /// The files that were found damaged since the last call. They stay until they expire, and searches name them.
+    /// The damage that was found since the last call. A damaged file stays until it expires, and searches name it.
     pub fn take_damage(&mut self) -> Vec<Error> {
         std::mem::take(&mut self.damage)
     }
@@ -173,7 +184,7 @@ impl Writer {
         let (file, connection) = match &mut self.open {
             Some(open) => open,
             none => {
-                self.state = self.state.carried_over();
+                (self.state, self.rows) = (self.state.carried_over(), 0);
                 let number = partition::list(&self.directory)?
                     .last()
                     .map_or(1, |newest| newest.number + 1);
@@ -194,7 +205,10 @@ impl Writer {
         };
         write().map_err(file.error())?;
         self.state = state;
+        self.rows += self.batch.len() as i64;
         self.batch.clear();
+        // The rows are stored, and an earlier number raises no false alarm.
+        let _ = file.write_row_count(self.rows);
         Ok(())
     }
 }

@@ -2,10 +2,10 @@
 
 mod order;
 
-use std::collections::{HashMap, HashSet};
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::ops::ControlFlow;
 
+use ahash::{HashMap, HashSet};
 use jiff::Timestamp;
 use trawl_events::details::ObservationType::{Dns, Http, Signature, Tls};
 use trawl_search::filter::Id;
@@ -99,9 +99,9 @@ pub fn run(scan: &mut Scan, filter: &Predicate, grouping: &Grouping) -> Result<F
     let mut table = Table {
         grouping,
         groups: Vec::new(),
-        known: HashMap::new(),
+        known: HashMap::default(),
         key: KeyBytes::default(),
-        seen: grouping.measures.iter().any(counts_once).then(HashSet::new),
+        seen: grouping.measures.iter().any(counts_once).then(HashSet::default),
     };
     let since = match grouping.max_rows {
         Some(most) => table.add_newest(scan, filter, most as usize)?,
@@ -120,16 +120,15 @@ pub fn run(scan: &mut Scan, filter: &Predicate, grouping: &Grouping) -> Result<F
 
 impl Table<'_> {
     fn add_all(&mut self, scan: &mut Scan, filter: &Predicate) -> Result<(), Error> {
-        for index in scan.files(filter, Order::Any) {
-            let file = &scan.files[index];
-            let streams = &file.summary.streams;
-            if self.needs_only_streams() && streams.iter().all(|stream| stream.judge(filter).is_some()) {
-                let matching = streams.iter().filter(|stream| stream.judge(filter) == Some(true));
+        for index in scan.parts(filter, Order::Any) {
+            let part = &scan.parts[index];
+            if self.needs_only_streams() && part.streams().all(|stream| stream.judge(filter).is_some()) {
+                let matching = part.streams().filter(|stream| stream.judge(filter) == Some(true));
                 matching
-                    .for_each(|stream| self.add_stream(stream, file.whole_since.unwrap_or(Timestamp::MIN)));
+                    .for_each(|stream| self.add_stream(stream, part.whole_since.unwrap_or(Timestamp::MIN)));
                 continue;
             }
-            scan.file(index, filter, Order::Any, |row| {
+            scan.part(index, filter, Order::Any, |row| {
                 self.hits(row, row.time, Place(index, row.key))
                     .into_iter()
                     .flatten()

@@ -1,4 +1,4 @@
-//! Tells when a scan has the newest or the oldest rows, although files overlap and keys only approximate times.
+//! Tells when a scan has the newest or the oldest rows, although parts overlap and keys only approximate times.
 
 use std::collections::BinaryHeap;
 

@@ -17,13 +17,14 @@ use super::newest::Threshold;
 use crate::Error;
 use crate::columns::{StoredRow, first_key};
 use crate::partition::{self, Partition, State};
+use crate::section::Section;
 use crate::stream::Stream;
 use crate::terms::{Candidates, Lookup};
 
 /// For each thread. A file takes three descriptors, and a process may have several stores.
 const MAX_OPEN_FILES: usize = 16;
 const ROWS_PER_TIME_CHECK: u64 = 4096;
-/// So many candidates of the cheap terms are tested before the index is asked for all terms.
+/// The candidates of the cheap terms that are tested before the index is asked for all terms.
 const FIRST_CANDIDATES: u64 = 2000;
 
 /// The open files of one thread.
@@ -33,22 +34,37 @@ pub type Summaries = Mutex<HashMap<Partition, Arc<Summary>>>;
 
 pub struct Summary {
     state: State,
-    pub streams: Vec<Stream>,
+    committed_rows: Option<i64>,
+    streams: Vec<Stream>,
 }
 
-pub struct File {
-    partition: Partition,
-    pub summary: Arc<Summary>,
+/// One section of one file.
+#[derive(Clone)]
+pub struct Part {
+    partition: Arc<Partition>,
+    section: Section,
+    summary: Arc<Summary>,
     /// As the newest file of its directory states it.
     pub whole_since: Option<Timestamp>,
 }
 
-/// Where a row is: the index of its file, and its key.
+impl Part {
+    pub fn streams(&self) -> impl Iterator<Item = &Stream> + Clone {
+        self.numbered_streams().map(|(stream, _)| stream)
+    }
+
+    fn numbered_streams(&self) -> impl Iterator<Item = (&Stream, u64)> + Clone {
+        let all = self.summary.streams.iter().zip(1..);
+        all.filter(|(stream, _)| stream.section == self.section)
+    }
+}
+
+/// Where a row is: the index of its part, and its key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Place(pub usize, pub i64);
 
 pub struct Scan<'a> {
-    pub files: Vec<File>,
+    pub parts: Vec<Part>,
     connections: &'a mut Connections,
     damage: BTreeMap<PathBuf, String>,
     /// A file could not be opened, for a cause that is not in the file.
@@ -65,7 +81,7 @@ impl<'a> Scan<'a> {
         timeout: Duration,
     ) -> Result<Self, Error> {
         let mut scan = Self {
-            files: Vec::new(),
+            parts: Vec::new(),
             connections,
             damage: BTreeMap::new(),
             failure: None,
@@ -77,9 +93,11 @@ impl<'a> Scan<'a> {
             for (age, partition) in partition::list(directory)?.into_iter().rev().enumerate() {
                 let known = summaries.lock().get(&partition).cloned();
                 let read = |connection: &Connection| {
-                    // The streams first, so that the state has the base of their rows.
+                    // In this order, so that the streams have the committed rows, and the state has their base.
+                    let committed_rows = partition.read_row_count();
                     let streams = Stream::read_all(connection)?;
                     Ok(Arc::new(Summary {
+                        committed_rows,
                         streams,
                         state: State::read(connection)?,
                     }))
@@ -87,21 +105,26 @@ impl<'a> Scan<'a> {
                 let Some(summary) = known.or_else(|| scan.read(&partition, read)) else {
                     continue;
                 };
+                if let Err(error) = partition.check_row_count(summary.committed_rows, &summary.streams) {
+                    scan.damage.insert(partition.path.clone(), error.to_string());
+                }
                 if age > 0 {
                     summaries.lock().insert(partition.clone(), summary.clone());
                 }
                 whole_since = whole_since.max(summary.state.whole_since);
-                scan.files.push(File {
-                    partition,
-                    summary,
+                let partition = Arc::new(partition);
+                scan.parts.extend(Section::ALL.map(|section| Part {
+                    partition: partition.clone(),
+                    section,
+                    summary: summary.clone(),
                     whole_since,
-                });
+                }));
             }
         }
-        if let Some(cause) = scan.damage.values().next().filter(|_| scan.files.is_empty()) {
+        if let Some(cause) = scan.damage.values().next().filter(|_| scan.parts.is_empty()) {
             return Err(Error::Unreadable(cause.clone()));
         }
-        let is_listed = |partition: &Partition| scan.files.iter().any(|file| file.partition == *partition);
+        let is_listed = |partition: &Partition| scan.parts.iter().any(|part| *part.partition == *partition);
         scan.connections.retain(|partition, _| is_listed(partition));
         Ok(scan)
     }
@@ -140,30 +163,28 @@ impl<'a> Scan<'a> {
         None
     }
 
-    /// The files that may have matching rows, the best first.
-    pub fn files(&self, filter: &Predicate, order: Order) -> Vec<usize> {
+    /// The parts that may have matching rows, the best first.
+    pub fn parts(&self, filter: &Predicate, order: Order) -> Vec<usize> {
         Vec::from_iter(
-            self.ranked_files(filter, order)
+            self.ranked_parts(filter, order)
                 .into_iter()
                 .map(|(_, index)| index),
         )
     }
 
     /// Each with the best time that a matching row can have.
-    fn ranked_files(&self, filter: &Predicate, order: Order) -> Vec<(Timestamp, usize)> {
-        let best_time = |file: &File| {
-            let streams = file
-                .summary
-                .streams
-                .iter()
+    fn ranked_parts(&self, filter: &Predicate, order: Order) -> Vec<(Timestamp, usize)> {
+        let best_time = |part: &Part| {
+            let streams = part
+                .streams()
                 .filter(|stream| stream.judge(filter) != Some(false));
             match order {
                 Order::Oldest => streams.map(|stream| stream.oldest).min(),
                 Order::Newest | Order::Any => streams.map(|stream| stream.newest).max(),
             }
         };
-        let ranked = self.files.iter().enumerate();
-        let mut ranked = Vec::from_iter(ranked.filter_map(|(index, file)| Some((best_time(file)?, index))));
+        let ranked = self.parts.iter().enumerate();
+        let mut ranked = Vec::from_iter(ranked.filter_map(|(index, part)| Some((best_time(part)?, index))));
         ranked.sort_unstable();
         if order != Order::Oldest {
             ranked.reverse();
@@ -179,11 +200,11 @@ impl<'a> Scan<'a> {
         mut take: impl FnMut(&StoredRow, Place) -> bool,
     ) -> Result<(), Error> {
         let order = threshold.order;
-        for (best_time, index) in self.ranked_files(filter, order) {
+        for (best_time, index) in self.ranked_parts(filter, order) {
             if threshold.excludes(best_time.as_microsecond()) {
                 break;
             }
-            let state = &self.files[index].summary.state;
+            let state = &self.parts[index].summary.state;
             // No row is newer than its key, or older by more than `max_early`.
             let slack = if order == Order::Newest {
                 0
@@ -191,7 +212,7 @@ impl<'a> Scan<'a> {
                 state.max_early / 1000 + 1
             };
             let offset = state.base.unwrap_or(0).saturating_sub(slack);
-            self.file(index, filter, order, |row| {
+            self.part(index, filter, order, |row| {
                 if take(row, Place(index, row.key)) {
                     threshold.add(row.time);
                 }
@@ -204,29 +225,29 @@ impl<'a> Scan<'a> {
         Ok(())
     }
 
-    /// Offers the matching rows of one file, in the order of their keys.
-    pub fn file(
+    /// Offers the matching rows of one part, in the order of their keys.
+    pub fn part(
         &mut self,
         index: usize,
         filter: &Predicate,
         order: Order,
         mut take: impl FnMut(&StoredRow) -> ControlFlow<()>,
     ) -> Result<(), Error> {
-        let summary = self.files[index].summary.clone();
-        let (mut first, mut last) = key_range(filter, &summary.state);
+        let part = &self.parts[index];
+        let (table, (mut first, mut last)) = (part.section.table(), key_range(filter, &part.summary.state));
         let direction = if order == Order::Newest { "DESC" } else { "" };
-        for (candidates, most) in candidates(filter, &summary) {
+        for (candidates, most) in candidates(filter, part) {
             let next = match candidates {
                 Candidates::None => None,
                 Candidates::All => {
                     let query =
-                        format!("SELECT * FROM records WHERE key BETWEEN ? AND ? ORDER BY key {direction}");
+                        format!("SELECT * FROM {table} WHERE key BETWEEN ? AND ? ORDER BY key {direction}");
                     self.select(index, (&query, (first, last)), most, filter, &mut take)?
                 }
                 Candidates::Terms(terms) => {
                     let query = format!(
-                        "SELECT records.* FROM terms CROSS JOIN records ON key = terms.rowid \
-                         WHERE terms MATCH ? AND terms.rowid BETWEEN ? AND ? ORDER BY terms.rowid {direction}"
+                        "SELECT {table}.* FROM {table}_terms AS terms CROSS JOIN {table} ON key = terms.rowid \
+                         WHERE {table}_terms MATCH ? AND terms.rowid BETWEEN ? AND ? ORDER BY terms.rowid {direction}"
                     );
                     self.select(index, (&query, (terms, first, last)), most, filter, &mut take)?
                 }
@@ -243,20 +264,18 @@ impl<'a> Scan<'a> {
     /// `None` if the file cannot be read, or has expired meanwhile.
     pub fn fetch(&mut self, Place(index, key): Place) -> Result<Option<Fields>, Error> {
         let mut fields = None;
-        self.select(
-            index,
-            ("SELECT * FROM records WHERE key = ?", [key]),
-            1,
-            &Predicate::TRUE,
-            |row| {
-                fields = Some(row.to_fields());
-                ControlFlow::Continue(())
-            },
-        )?;
+        let query = format!(
+            "SELECT * FROM {} WHERE key = ?",
+            self.parts[index].section.table()
+        );
+        self.select(index, (&query, [key]), 1, &Predicate::TRUE, |row| {
+            fields = Some(row.to_fields());
+            ControlFlow::Continue(())
+        })?;
         Ok(fields)
     }
 
-    /// Tests at `most` so many of the statement's rows. Returns the key of the next one, if it has more.
+    /// Tests at `most` this number of the statement's rows. Returns the key of the next one, if it has more.
     fn select(
         &mut self,
         index: usize,
@@ -265,10 +284,9 @@ impl<'a> Scan<'a> {
         filter: &Predicate,
         mut take: impl FnMut(&StoredRow) -> ControlFlow<()>,
     ) -> Result<Option<i64>, Error> {
-        let (partition, summary) = (
-            self.files[index].partition.clone(),
-            self.files[index].summary.clone(),
-        );
+        let Part {
+            partition, summary, ..
+        } = self.parts[index].clone();
         // For each stream that is met, the parts of the filter that it does not decide. `None` if no row of it matches.
         let undecided = vec![OnceCell::new(); summary.streams.len()];
         let judge = |stream: &Stream| {
@@ -316,7 +334,7 @@ impl<'a> Scan<'a> {
         });
         if has_damaged_row {
             let message = format!("{}: a record is damaged", partition.path.display());
-            self.damage.entry(partition.path).or_insert(message);
+            self.damage.entry(partition.path.clone()).or_insert(message);
         }
         match Instant::now() > deadline {
             true => Err(Error::TimedOut(self.timeout)),
@@ -341,12 +359,14 @@ fn key_range(filter: &Predicate, state: &State) -> (i64, i64) {
 
 /// What to ask the index in turn, each with the most rows to take of it. Terms with many rows are slow to combine with others,
 /// and most scans end before they are needed.
-fn candidates(filter: &Predicate, summary: &Summary) -> Vec<(Candidates, u64)> {
-    let numbered = summary.streams.iter().zip(1..);
-    let selected = Vec::from_iter(numbered.filter(|(stream, _)| stream.judge(filter) != Some(false)));
-    let rows: i64 = selected.iter().map(|(stream, _)| stream.rows).sum();
-    let all_rows: i64 = summary.streams.iter().map(|stream| stream.rows).sum();
-    let receipts = summary.state.receipts.unwrap_or_default();
+fn candidates(filter: &Predicate, part: &Part) -> Vec<(Candidates, u64)> {
+    let selected = Vec::from_iter(
+        part.numbered_streams()
+            .filter(|(stream, _)| stream.judge(filter) != Some(false)),
+    );
+    let rows = Stream::total_rows(selected.iter().map(|(stream, _)| *stream));
+    let all_rows = Stream::total_rows(part.streams());
+    let receipts = part.summary.state.receipts.unwrap_or_default();
     let [cheap, all] = [false, true].map(|is_thorough| {
         let lookup = Lookup {
             rows,

@@ -1,18 +1,19 @@
 //! The rows that wait for the next transaction.
 
-use std::collections::HashMap;
 use std::hash::Hash;
 
+use ahash::HashMap;
 use jiff::Timestamp;
 use rusqlite::{Connection, Statement};
 use trawl_search::plan::{Field, Row};
 
 use crate::columns::{self, Encoded, FIRST_ENCODED};
 use crate::partition::State;
+use crate::section::Section;
 use crate::stream::{self, KeyBytes, Stream};
 use crate::terms;
 
-/// Keys count from so many microseconds before the first row of a file, because a negative key takes nine bytes.
+/// In microseconds. Keys count from this long before the first row of a file, because a negative key takes nine bytes.
 const BASE_MARGIN: i64 = 3_600_000_000;
 
 #[derive(Default)]
@@ -83,32 +84,55 @@ impl Batch {
         state.receipts = Some((least.min(receipt), greatest.max(receipt)));
         let stream_ids = self.streams.iter().map(|stream| stream.write(connection));
         let stream_ids = stream_ids.collect::<rusqlite::Result<Vec<_>>>()?;
-        let mut insert = connection
-            .prepare_cached("INSERT OR IGNORE INTO records VALUES (?,?,?,?,?,?,?,?,?,?,?,?,?,?,?,?)")?;
-        insert.raw_bind_parameter(4, receipt - base)?;
-        let mut keyed = Vec::with_capacity(by_time.len());
-        for row in by_time {
-            insert.raw_bind_parameter(3, stream_ids[row.stream])?;
-            for (index, column) in row.columns.iter().enumerate() {
-                insert.raw_bind_parameter(FIRST_ENCODED + index + 1, column)?;
+        for section in Section::ALL {
+            let rows = by_time
+                .iter()
+                .filter(|row| self.streams[row.stream].section == section);
+            let rows = Vec::from_iter(rows.map(|row| (*row, stream_ids[row.stream])));
+            if !rows.is_empty() {
+                state.max_early = state
+                    .max_early
+                    .max(insert(connection, section, &rows, base, receipt)?);
             }
-            let after = keyed.last().map_or(i64::MIN, |(key, _)| *key);
-            let (key, early) = insert_at_free_key(&mut insert, row.time, base, after)?;
-            state.max_early = state.max_early.max(early);
-            keyed.push((key, row));
-        }
-        // The keys ascend, so FTS5 writes all terms as one segment.
-        let (mut index, mut text) = (
-            connection.prepare_cached("INSERT INTO terms (rowid, text) VALUES (?, ?)")?,
-            String::new(),
-        );
-        for (key, row) in keyed {
-            text.clone_from(&row.terms);
-            terms::push_place(&mut text, stream_ids[row.stream], receipt);
-            index.execute((key, &text))?;
         }
         Ok(())
     }
+}
+
+/// Takes the rows in the order of time, each with the ID of its stream. Returns the most that a row is older than its key.
+fn insert(
+    connection: &Connection,
+    section: Section,
+    rows: &[(&Waiting, i64)],
+    base: i64,
+    receipt: i64,
+) -> rusqlite::Result<i64> {
+    let table = section.table();
+    let mut insert = connection.prepare_cached(&format!(
+        "INSERT OR IGNORE INTO {table} VALUES (?,?,?,?,?,?,?,?,?,?,?,?,?,?,?,?)"
+    ))?;
+    insert.raw_bind_parameter(4, receipt - base)?;
+    let (mut keys, mut max_early) = (Vec::with_capacity(rows.len()), 0);
+    for (row, stream) in rows {
+        insert.raw_bind_parameter(3, stream)?;
+        for (index, column) in row.columns.iter().enumerate() {
+            insert.raw_bind_parameter(FIRST_ENCODED + index + 1, column)?;
+        }
+        let after = keys.last().copied().unwrap_or(i64::MIN);
+        let (key, early) = insert_at_free_key(&mut insert, row.time, base, after)?;
+        max_early = max_early.max(early);
+        keys.push(key);
+    }
+    // The keys ascend, so FTS5 writes all terms as one segment.
+    let mut index =
+        connection.prepare_cached(&format!("INSERT INTO {table}_terms (rowid, text) VALUES (?, ?)"))?;
+    let mut text = String::new();
+    for (key, (row, stream)) in keys.into_iter().zip(rows) {
+        text.clone_from(&row.terms);
+        terms::push_place(&mut text, *stream, receipt);
+        index.execute((key, &text))?;
+    }
+    Ok(max_early)
 }
 
 /// Takes the key of the row's time, or a later one if that is taken. Returns the key, and how much older the row is.

@@ -1,9 +1,9 @@
 //! Sorts groups and applies their limits.
 
 use std::cmp::Ordering;
-use std::collections::HashMap;
 use std::net::IpAddr;
 
+use ahash::HashMap;
 use jiff::Timestamp;
 use trawl_search::plan::{Grouping, Key, Sort, Value};
 
@@ -43,7 +43,7 @@ pub(super) fn choose(mut groups: Vec<Group>, grouping: &Grouping) -> (Vec<Group>
     }
     groups.sort_unstable_by(compare);
     for (share, keys) in &grouping.shares {
-        let mut counts = HashMap::<Vec<_>, usize>::new();
+        let mut counts = HashMap::<Vec<_>, usize>::default();
         let fits = Vec::from_iter(groups.iter().map(|group| {
             let count = counts
                 .entry(keys.iter().map(|key| &group.keys[index(key)]).collect())
