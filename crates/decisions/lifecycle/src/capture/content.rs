@@ -18,7 +18,6 @@ use super::trigger::why_not_on_interface;
 const MAX_REQUEST_DELAY: Duration = Duration::from_secs(2);
 /// The runner extends a manual window back to its request by at most this long.
 const MAX_LEAD: Duration = Duration::from_secs(120);
-const LACKS_WINDOW: &str = "the file may lack a part of the requested window";
 
 /// The conditions of a capture whose file was verified.
 pub(super) fn of_artifact(
@@ -41,7 +40,7 @@ pub(super) fn of_artifact(
     } else {
         // A policy asks for more past than a busy link keeps, so only an outage makes its window a fault.
         let has_outage = shortfalls.iter().any(|found| found.class() == Class::LinkDown);
-        has_outage.then(|| window_condition(Reason::LinkDown, LACKS_WINDOW, &shortfalls))
+        has_outage.then(|| window_condition(Reason::LinkDown, lack_of_window(manifest), &shortfalls))
     };
     verdict.as_ref().map(event_captured).into_iter().chain(window)
 }
@@ -149,15 +148,23 @@ fn flow_covered(manifest: &Manifest, shortfalls: &Shortfalls) -> ObservedConditi
 /// `WindowCovered` for a manual capture.
 fn window_covered(f: &CaptureFacts<'_>, manifest: &Manifest, shortfalls: &Shortfalls) -> ObservedCondition {
     let (reason, statement) = match (late_pod(f, manifest), fault(shortfalls)) {
+        (_, Some(reason)) if manifest.is_window_unrecorded() => (reason, lack_of_window(manifest).into()),
         (Some(late), Some(reason)) if shortfalls.worst() >= Some(Class::LinkDown) => (reason, late),
         (Some(late), _) => (Reason::StartedLate, late),
-        (None, Some(reason)) => (reason, LACKS_WINDOW.into()),
+        (None, Some(reason)) => (reason, lack_of_window(manifest).into()),
         (None, None) => (
             Reason::WindowCovered,
             format!("the file covers the time from {:.3} on", manifest.flow_from()),
         ),
     };
     window_condition(reason, &statement, shortfalls)
+}
+
+fn lack_of_window(manifest: &Manifest) -> &'static str {
+    match manifest.is_window_unrecorded() {
+        true => "nothing of the requested window was recorded, so the file says nothing about its traffic",
+        false => "the file may lack a part of the requested window",
+    }
 }
 
 /// Says that the window in the manifest begins later than the job has asked. Only the job knows the time of its request.
@@ -260,6 +267,38 @@ mod tests {
             };
             let (_, text) = decide(fixture, artifact, ConditionType::WindowCovered);
             assert!(text.starts_with(start), "{text}");
+        }
+    }
+
+    #[test]
+    fn window_that_no_store_has_is_not_partly_covered() {
+        use trawl_artifact::omission::{Omission, OmissionCause};
+        let message = |covered_from, gaps: &[(i64, i64)]| {
+            let mut artifact = verified(Outcome::Succeeded);
+            let manifest = &mut artifact.manifest;
+            (manifest.packet_count, manifest.covered_from) = (0, covered_from);
+            manifest.omissions = Vec::from_iter(gaps.iter().map(|(from, until)| Omission {
+                cause: OmissionCause::NotRecorded,
+                from: at(*from),
+                until: at(*until),
+                interface: None,
+                packets: None,
+            }));
+            decide(Fixture::new(), artifact, ConditionType::WindowCovered).1
+        };
+        for text in [
+            message(at(51), &[]),
+            message(at(-9), &[(20, 51), (-9, 20)]),
+            message(at(10), &[(10, 60)]),
+        ] {
+            assert!(
+                text.starts_with("False") && text.contains("nothing of the requested window"),
+                "{text}"
+            );
+        }
+        assert!(message(at(51), &[]).contains("does not cover any of the "));
+        for text in [message(at(50), &[]), message(at(-9), &[(-9, 20), (21, 51)])] {
+            assert!(text.contains("may lack a part"), "{text}");
         }
     }
 

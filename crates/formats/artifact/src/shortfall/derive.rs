@@ -51,6 +51,19 @@ impl Manifest {
         found
     }
 
+    /// Whether no store has recorded any moment of the window. The empty file then says nothing about the traffic.
+    pub fn is_window_unrecorded(&self) -> bool {
+        let unrecorded = self.shortfalls().filter(|found| {
+            found.scope == Scope::AllFlows && matches!(found.shape(), Shape::Start | Shape::Unrecorded)
+        });
+        let mut periods = Vec::from_iter(unrecorded.0.into_iter().filter_map(|found| found.period));
+        periods.sort_by_key(|period| period.start);
+        let first_recorded = periods.iter().fold(self.requested_from, |time, period| {
+            if period.contains(&time) { period.end } else { time }
+        });
+        self.packet_count == 0 && first_recorded >= self.requested_until()
+    }
+
     /// What the file lacks of the event's flow. `start` is when the analyzer first saw that flow, if the event says so.
     pub fn shortfalls_of_flow(&self, start: Option<Timestamp>) -> Shortfalls {
         // The archive looks further back than the analyzer, and its whole window is the flow's.
@@ -107,8 +120,13 @@ impl Shortfalls {
     fn add_ends(&mut self, manifest: &Manifest) {
         let (from, until) = (manifest.requested_from, manifest.requested_until());
         if manifest.covered_from > from {
+            let part = match manifest.covers_nothing() && manifest.packet_count == 0 {
+                true => "any of the",
+                false => "the first",
+            };
             self.add(Cause::BeganLate, Scope::AllFlows)
-                .during(from..manifest.covered_from.min(until));
+                .during(from..manifest.covered_from.min(until))
+                .naming(part);
         }
         let full = manifest.full_at().map(|at| match at < manifest.started_at {
             true => Cause::FullBeforeStart,

@@ -36,7 +36,7 @@ pub(super) fn describe(group: &[&Shortfall]) -> String {
         }
         Cause::BeganLate => {
             format!(
-                "the history did not reach back further, so the file does not cover the first {length} of its window"
+                "the history did not reach back further, so the file does not cover {detail} {length} of its window"
             )
         }
         Cause::FlowBeganEarlier => format!("the flow began {length} before the file ({detail})"),
