@@ -56,11 +56,25 @@ impl Samples {
 
     /// The address families that have enough samples, of which hardly any is to or from these networks.
     pub fn miss(&self, home: &[IpNet]) -> Option<Miss> {
-        self.miss_among(MIN_SAMPLES, home)
+        self.find_miss(MIN_SAMPLES, home, busiest_network)
     }
 
-    /// The same for the families that have at least `min_samples`.
+    /// The same for a capture file, and for the families that have at least `min_samples`.
+    ///
+    /// A file may have only the flows of one attack, and no packet says which end is at home. The wrong end would hide the
+    /// alerts, so this proposes all addresses, with which rules fire in both directions.
     pub fn miss_among(&self, min_samples: usize, home: &[IpNet]) -> Option<Miss> {
+        self.find_miss(min_samples, home, |pairs| {
+            Some(IpNet::new(pairs.first()?[0], 0).ok()?.trunc())
+        })
+    }
+
+    fn find_miss(
+        &self,
+        min_samples: usize,
+        home: &[IpNet],
+        propose: fn(&[[IpAddr; 2]]) -> Option<IpNet>,
+    ) -> Option<Miss> {
         let is_home = |address: &IpAddr| home.iter().any(|network| network.contains(address));
         let missed = |is_ipv4: bool| {
             let family = self
@@ -70,7 +84,7 @@ impl Samples {
                 .filter(|[from, _]| from.is_ipv4() == is_ipv4);
             let pairs = Vec::from_iter(family.take(JUDGED_SAMPLES).copied());
             let matching = pairs.iter().filter(|pair| pair.iter().any(is_home)).count();
-            (pairs.len() >= min_samples && matching * 100 < pairs.len()).then(|| busiest_network(&pairs))?
+            (pairs.len() >= min_samples && matching * 100 < pairs.len()).then(|| propose(&pairs))?
         };
         let (families, networks) = match (missed(true), missed(false)) {
             (None, None) => return None,
@@ -234,5 +248,21 @@ mod tests {
         assert!(misses_after(900, ["192.0.2.1", "198.51.100.1"]));
         assert!(misses_after(5, ["192.0.2.1", "10.0.0.1"]));
         assert!(!misses_after(10, ["10.0.0.1", "192.0.2.1"]));
+    }
+
+    #[test]
+    fn network_proposed_for_a_file_hides_no_direction() {
+        for pair in [["203.0.113.9", "198.51.100.1"], ["64:ff9b:1::9", "64:ff9b::1"]] {
+            let (pair, mut samples) = (pair.map(|address| address.parse().unwrap()), Samples::default());
+            samples.add(vec![pair]);
+            let miss = samples.miss_among(1, Networks::new(&[], &[]).home()).unwrap();
+            let networks = Networks::new(&[parse_network(&miss.networks).unwrap()], &[]);
+            for address in pair {
+                assert!(
+                    networks.is_home(address) && networks.is_external(address),
+                    "{miss:?}"
+                );
+            }
+        }
     }
 }
