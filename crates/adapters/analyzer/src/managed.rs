@@ -8,6 +8,7 @@ mod feed_choice;
 pub mod image_check;
 mod input_names;
 mod monitor;
+mod platform;
 mod program;
 mod report;
 mod rule_check;
@@ -33,7 +34,7 @@ use content::ContentState;
 pub use context::{AlertState, Context, Link};
 use control::Control;
 pub use feed::name as feed_name;
-pub use monitor::LAYER_PENDING;
+use platform::Platform;
 use program::Program;
 pub use report::AnalyzerReport;
 use site::SiteLayer;
@@ -107,12 +108,12 @@ pub async fn run(
     Ok(())
 }
 
-/// Like [`run`], for a caller that reads and rotates the logs itself, and publishes their state in `logs`. The supervisor
+/// Like [`run`], without a cluster. The caller reads and rotates the logs, and publishes their state in `logs`. The supervisor
 /// sees the volumes at the same paths as the caller, and runs its commands in `scratch`.
 ///
 /// # Errors
 /// The refresh of the content panics.
-pub async fn run_without_reader(
+pub async fn run_on_one_machine(
     context: &Context,
     spec: &AnalyzerSpec,
     scratch: &Path,
@@ -123,7 +124,7 @@ pub async fn run_without_reader(
 ) -> anyhow::Result<()> {
     let mut program = Program::new(spec, &context.volumes);
     program.library = context.volumes.programs().join(trawl_feed::LIBRARY);
-    program.scratch = scratch.into();
+    (program.scratch, program.platform) = (scratch.into(), Platform::OneMachine);
     control(
         context,
         program,
@@ -136,7 +137,7 @@ pub async fn run_without_reader(
     .await
 }
 
-/// Refreshes the content, and keeps the analyzer running with it, until `stop`.
+/// Refreshes the content and keeps the analyzer running, until `stop`.
 async fn control(
     context: &Context,
     program: Program,

@@ -1,6 +1,6 @@
 //! Finds the alerts that the mutes of a tap hide.
 //!
-//! Suricata is not told of mutes. It would need a reload for each change, and it suppresses only one direction of a rule
+//! Suricata is not told of mutes. Each change would need a reload, and Suricata suppresses only one direction of a rule
 //! with `<>`.
 
 use trawl_api::Suppressions;

@@ -333,7 +333,10 @@ impl<A: Analyzer> Content<A> {
 
     fn origins(&self, layers: &Layers) -> io::Result<Origins> {
         let mut origins = Origins::new();
-        for (layer, name) in layers.iter().zip(["upstream", "the overlay", "the ConfigMap"]) {
+        for (layer, name) in layers
+            .iter()
+            .zip(["upstream", "the overlay", "the site's own files"])
+        {
             if let Some(layer) = layer {
                 let files = tree::files(&self.store.path(layer))?;
                 origins.extend(files.into_iter().map(|file| (file, name)));

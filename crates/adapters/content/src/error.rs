@@ -16,7 +16,7 @@ pub enum ContentError {
     #[error("{0} denied access; check the reference and content.registrySecret")]
     Denied(String),
     #[error(
-        "cannot download it: {0}; check the server, and allow it in network.content (NetworkPolicy trawl-content)"
+        "cannot download it: {0}; check the server; on a cluster, allow it in network.content (NetworkPolicy trawl-content)"
     )]
     Download(String),
     #[error(

@@ -22,7 +22,7 @@ const RUN_TIMEOUT: Duration = Duration::from_secs(900);
 
 #[derive(Debug, thiserror::Error)]
 pub enum ClientError {
-    #[error("its container does not run or does not answer: {0}")]
+    #[error("its container or service does not run or does not answer: {0}")]
     Unavailable(#[from] io::Error),
     #[error("{0}")]
     CannotStart(String),

@@ -53,7 +53,7 @@ impl Process {
             io::Result::Ok((Pid::from_child(&child), pipe))
         };
         let (pid, pipe) = spawn().map_err(|error| match error.kind() {
-            io::ErrorKind::NotFound => format!("the image has no program {program}"),
+            io::ErrorKind::NotFound => format!("cannot find the program {program}"),
             _ => format!("cannot start {program}: {error}"),
         })?;
         let output = Arc::<Mutex<Output>>::default();

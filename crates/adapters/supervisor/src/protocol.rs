@@ -78,7 +78,7 @@ impl fmt::Display for Exit {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Code(code) => write!(f, "exited with code {code}"),
-            Self::Signal(9) => f.write_str("was killed by signal 9 (check its memory limit)"),
+            Self::Signal(9) => f.write_str("was killed by signal 9 (check whether it ran out of memory)"),
             Self::Signal(signal) => write!(f, "was killed by signal {signal}"),
         }
     }

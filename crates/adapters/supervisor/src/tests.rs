@@ -60,7 +60,7 @@ async fn reports_how_and_why_the_analyzer_exited() {
         .await;
     assert_eq!(
         missing.unwrap_err().to_string(),
-        "the image has no program absent-program"
+        "cannot find the program absent-program"
     );
 }
 

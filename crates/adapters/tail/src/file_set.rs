@@ -3,6 +3,7 @@
 //! A [`Tailer`](crate::Tailer) deletes what it has read, so it knows few files. Here, thousands of old logs may stay, and any of
 //! them may be written again. So every file keeps its cursor, and only those that were written last stay open.
 
+mod moved;
 mod rotated;
 #[cfg(test)]
 mod tests;
@@ -17,6 +18,7 @@ use std::time::{Duration, SystemTime};
 
 use crate::log_file::{Cursor, Line, LogFile, MAX_LINE_BYTES};
 use crate::tailer::MAX_OPEN_FILES;
+pub use moved::Move;
 use rotated::Rotated;
 pub use rotated::{Generation, Loss};
 
@@ -247,7 +249,7 @@ impl FileSet {
         self.read_up_to(u64::MAX, now, on_line)
     }
 
-    /// The same, but begins no further file after so many bytes.
+    /// Like [`Self::read`], but begins no further file once `bytes` are read.
     pub fn read_up_to(&mut self, mut bytes: u64, now: SystemTime, mut on_line: impl FnMut(Line<'_>)) -> bool {
         for member in self.members.values_mut() {
             if let Some(Ok(metadata)) = member.file.as_ref().map(LogFile::metadata) {

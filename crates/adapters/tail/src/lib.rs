@@ -14,6 +14,6 @@ mod tailer;
 #[cfg(test)]
 mod tests;
 
-pub use file_set::{FileSet, Generation, Loss, Member};
+pub use file_set::{FileSet, Generation, Loss, Member, Move};
 pub use log_file::{Cursor, Line, MAX_LINE_BYTES};
 pub use tailer::{LogName, Logs, Tailer};

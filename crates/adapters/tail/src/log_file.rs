@@ -2,8 +2,9 @@
 
 use std::fs::{File, Metadata};
 use std::io;
+use std::os::fd::AsRawFd;
 use std::os::unix::fs::{FileExt, MetadataExt};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
 use rustix::fs::{FallocateFlags, Mode, OFlags, SeekFrom};
@@ -205,6 +206,13 @@ impl LogFile {
 
     pub fn metadata(&self) -> io::Result<Metadata> {
         self.file.metadata()
+    }
+
+    /// The present name of the file, or the last name of a deleted one. Only Linux tells that.
+    pub fn present_path(&self) -> Option<PathBuf> {
+        let path = std::fs::read_link(format!("/proc/self/fd/{}", self.file.as_raw_fd())).ok()?;
+        let last_name = path.to_str().and_then(|text| text.strip_suffix(" (deleted)"));
+        Some(last_name.map(PathBuf::from).unwrap_or(path))
     }
 
     /// Whether the file is no longer what was read of it.

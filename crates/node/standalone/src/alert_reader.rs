@@ -23,7 +23,7 @@ use crate::eve_log::EveLog;
 use crate::health::{CHECK_INTERVAL, Part, Reports};
 use crate::mutes::Mutes;
 use crate::other_interfaces::OtherInterfaces;
-use crate::records::Rows;
+use crate::records::RowQueue;
 use crate::suricata_monitor::SuricataMonitor;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
@@ -53,7 +53,7 @@ pub struct AlertReader {
 
 impl AlertReader {
     pub fn start(
-        (log, mutes, rows): (EveLog, Mutes, Rows),
+        (log, mutes, rows): (EveLog, Mutes, RowQueue),
         policies: &Engine,
         interfaces: &[String],
         daemon: Client,
@@ -190,7 +190,7 @@ impl ReaderThread {
     }
 }
 
-fn note_outcomes(outcomes: &[(ArchiveRequest, ArchiveOutcome)], rows: &Rows) {
+fn note_outcomes(outcomes: &[(ArchiveRequest, ArchiveOutcome)], rows: &RowQueue) {
     for (request, outcome) in outcomes {
         rows.add_archived(request, *outcome);
         tracing::info!(event = request.id, archived = outcome.as_str(), "archive");

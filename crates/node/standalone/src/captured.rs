@@ -230,3 +230,9 @@ async fn find_or_start_daemon(args: &Args) -> anyhow::Result<(Client, Option<Own
     wait_for_daemon(&client).await;
     Ok((client, None))
 }
+
+/// The attachment of a tap. `None` if the daemon has none, or does not answer.
+pub async fn find_attachment(daemon: &Client, tap: &ObjectIdentity) -> Option<AttachmentStatus> {
+    let mut attachments = daemon.status().await.ok()?.attachments.into_iter();
+    attachments.find(|attachment| attachment.tap.uid == tap.uid)
+}

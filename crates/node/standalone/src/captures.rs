@@ -29,8 +29,8 @@ use crate::eve_log::CursorFile;
 use crate::health::{CHECK_INTERVAL, Part, Reports};
 use crate::notifications::ReportFile;
 use crate::other_interfaces::OtherInterfaces;
-use crate::records::Rows;
-use crate::{continuation, print, site};
+use crate::records::RowQueue;
+use crate::{continuation, print, server};
 
 const RETENTION_INTERVAL: Duration = Duration::from_secs(60);
 const START_BUDGET: Duration = Duration::from_secs(60);
@@ -62,7 +62,7 @@ pub struct Captures {
     tap: ObjectIdentity,
     defaults: CaptureDefaults,
     report_file: ReportFile,
-    rows: Rows,
+    rows: RowQueue,
     /// A capture returns its ended job.
     running: JoinSet<Option<CaptureJob>>,
     /// By name: the end of that wait, and whether the daemon has answered.
@@ -78,7 +78,7 @@ impl Captures {
         tap: ObjectIdentity,
         interfaces: &[String],
         defaults: CaptureDefaults,
-        (report_file, rows): (ReportFile, Rows),
+        (report_file, rows): (ReportFile, RowQueue),
     ) -> Self {
         Self {
             orders: mpsc::channel(1),
@@ -222,7 +222,7 @@ impl Captures {
             }
             Order::Policies(tap, reply) => {
                 self.collect_ended();
-                self.policies = site::policies(&self.engine, &tap, &self.policies, Timestamp::now());
+                self.policies = server::policies(&self.engine, &tap, &self.policies, Timestamp::now());
                 let _ = reply.send(self.policies.clone());
             }
         }

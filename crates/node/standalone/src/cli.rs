@@ -162,7 +162,7 @@ pub struct SetupArgs {
     /// The interface receives only mirrored traffic, so Trawl takes all its frames. Refused if the machine uses it
     #[arg(long)]
     pub mirror: bool,
-    /// A network of this site, for HOME_NET; may be repeated [default: the private networks, and those of this machine]
+    /// A network of this site, for HOME_NET; may be repeated [default: the private networks, and without --mirror this machine's networks]
     #[arg(long, value_name = "CIDR", value_delimiter = ',', value_parser = network)]
     pub home_net: Vec<IpNet>,
     /// Copies this file of rules, and fetches none unless --fetch-rules is given too
@@ -194,7 +194,7 @@ impl SetupArgs {
 pub struct PrepareMirrorArgs {
     #[arg(required = true, value_parser = service_interface)]
     pub interfaces: Vec<String>,
-    /// The hardware addresses of those that are NICs
+    /// The hardware addresses of the interfaces that are NICs
     #[arg(long, value_name = "ADDRESS")]
     pub hardware: Vec<String>,
 }

@@ -4,6 +4,7 @@ mod cursor_file;
 mod fault;
 mod file_name;
 mod files;
+pub mod line;
 mod pattern;
 mod records;
 #[cfg(test)]

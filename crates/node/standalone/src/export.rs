@@ -24,8 +24,7 @@ use crate::directory::{ArchiveSource, STATE};
 use crate::misses::Misses;
 use crate::own_daemon::{OwnDaemon, is_absent};
 use crate::{ExportArgs, print};
-use listing::Listing;
-pub use listing::archive_status;
+pub use listing::{Listing, archive_status};
 use writer::ExportWriter;
 
 const EXIT_USAGE: u8 = 2;
@@ -150,7 +149,7 @@ async fn export_alerts(source: ArchiveSource, args: &ExportArgs) -> anyhow::Resu
     let (taps, mut listing, mut counts) = (Vec::from_iter(source.taps().cloned()), Listing::default(), None);
     for tap in &taps {
         listing
-            .read_tap(&daemon, tap, args)
+            .read_tap(&daemon, tap, args.id.as_deref(), args.since)
             .await
             .context("cannot read the archive")?;
     }

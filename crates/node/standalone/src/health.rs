@@ -7,6 +7,7 @@ pub mod systemd;
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use jiff::Timestamp;
@@ -18,12 +19,12 @@ use trawl_coverage::{Kind, Problem, Tracker, accept};
 use crate::directory::{STATE, write_durably};
 use crate::views;
 use journal::Journal;
-use socket::StatusSocket;
+use socket::{Entry, StatusSocket};
 
 /// How often each part reports.
 pub const CHECK_INTERVAL: Duration = Duration::from_secs(1);
-/// A part that has not reported for so long hangs.
-const STALL_TIMEOUT: Duration = Duration::from_secs(30);
+/// A part hangs if it has not reported within this time.
+pub const STALL_TIMEOUT: Duration = Duration::from_secs(30);
 const SAVED_FILE: &str = "problems.json";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -55,6 +56,8 @@ pub struct Reports {
     /// The kinds of `--accept`.
     accepted: Vec<String>,
     analyzer: Arc<Mutex<Option<AnalyzerStatus>>>,
+    /// Whether Suricata only waits for a layer of its rules.
+    is_layer_pending: Arc<AtomicBool>,
     published: Arc<Mutex<Option<Vec<Problem>>>>,
 }
 
@@ -78,7 +81,20 @@ impl Reports {
         *self.analyzer.lock() = Some(status);
     }
 
-    /// The state of Suricata, as the sensor of a cluster reports it.
+    pub fn set_layer_pending(&self, is_pending: bool) {
+        self.is_layer_pending.store(is_pending, Ordering::Relaxed);
+    }
+
+    fn entry(&self, problem: &Problem) -> Entry {
+        let lacks_rules = matches!(problem.kind, Kind::NoRules | Kind::ContentIncomplete);
+        Entry {
+            is_progress: problem.kind == Kind::AnalyzerStarting
+                || lacks_rules && self.is_layer_pending.load(Ordering::Relaxed),
+            problem: problem.clone(),
+        }
+    }
+
+    /// The state of Suricata, in the form of a cluster's sensor.
     pub fn analyzer(&self) -> Option<AnalyzerStatus> {
         self.analyzer.lock().clone()
     }
@@ -141,8 +157,9 @@ impl Reports {
             {
                 saved = problems.to_vec();
             }
+            let entries = Vec::from_iter(problems.iter().map(|problem| self.entry(problem)));
             match &socket {
-                Ok(socket) => socket.answer_for(CHECK_INTERVAL, problems).await,
+                Ok(socket) => socket.answer_for(CHECK_INTERVAL, &entries).await,
                 Err(_) => sleep(CHECK_INTERVAL).await,
             }
         }
@@ -176,5 +193,18 @@ mod tests {
             reports.problems(Instant::now() + 2 * STALL_TIMEOUT)[0].kind,
             Kind::NoReport
         );
+    }
+
+    #[test]
+    fn missing_rules_are_progress_only_while_they_are_fetched() {
+        let reports = Reports::default();
+        for is_pending in [true, false] {
+            reports.set_layer_pending(is_pending);
+            let progress = [Kind::AnalyzerStarting, Kind::NoRules, Kind::AnalyzerDown].map(|kind| {
+                let sent = serde_json::json!(reports.entry(&Problem::new(kind, "")));
+                serde_json::from_value::<Entry>(sent).unwrap().is_progress
+            });
+            assert_eq!(progress, [true, is_pending, false]);
+        }
     }
 }

@@ -25,8 +25,9 @@ mod policies;
 mod private_log;
 mod public_key;
 mod records;
+mod server;
+mod service_files;
 mod setup;
-mod site;
 mod status;
 #[cfg(test)]
 mod stored;
@@ -65,8 +66,8 @@ use notifications::ReportFile;
 use open_files::WriterSearch;
 use private_log::{LogLocation, PrivateLog};
 use records::Records;
+use server::{LocalTap, Server};
 pub use setup::{prepare_mirror, setup};
-use site::{LocalTap, Site};
 pub use status::status;
 use suricata_monitor::SuricataMonitor;
 use suricata_settings::SuricataCommand;
@@ -203,7 +204,7 @@ async fn watch(mut args: Args) -> anyhow::Result<()> {
         search: records.delivery.subscribe(),
         generation: 1.into(),
     };
-    let site = Site::bind(local_tap, &captures);
+    let server = Server::bind(local_tap, &captures);
     let mut analyzer = Analyzer::start(&args, captured.socket(), &log_location)?;
     print(&format!(
         "watching {all_interfaces} and {}; captures go to {}",
@@ -238,7 +239,7 @@ async fn watch(mut args: Args) -> anyhow::Result<()> {
         () = reports.publish(&args.output, &suspects) => Ok(()),
         () = report_file.write_periodically(&reports) => Ok(()),
         () = supervise_records => Ok(()),
-        () = site.serve() => Ok(()),
+        () = server.serve() => Ok(()),
         () = signals.recv() => Ok(()),
     };
     records.end_blind_periods();

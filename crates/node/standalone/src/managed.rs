@@ -7,7 +7,6 @@ mod rotation;
 pub mod rules_copy;
 pub mod site_files;
 pub mod supervisor;
-mod wording;
 
 use std::fs::{self, DirBuilder, Permissions};
 use std::os::unix::fs::{DirBuilderExt, MetadataExt, PermissionsExt};
@@ -101,7 +100,7 @@ impl ManagedSuricata {
         let stop = stopping.clone().drop_guard();
         let task = tokio::spawn(async move {
             let scratch = supervisor::scratch(&volumes);
-            managed::run_without_reader(
+            managed::run_on_one_machine(
                 &context,
                 &analyzer,
                 &scratch,
@@ -131,8 +130,12 @@ impl ManagedSuricata {
             if let Some(status) = self.supervisor.as_mut().and_then(OwnSupervisor::exit_status) {
                 return anyhow!("the supervisor of Suricata has ended with {status}");
             }
-            let mut status = self.report.borrow().status.clone();
-            status.reason = status.reason.as_deref().map(wording::for_one_machine);
+            let AnalyzerReport {
+                status,
+                is_layer_pending,
+                ..
+            } = self.report.borrow().clone();
+            reports.set_layer_pending(is_layer_pending);
             reports.set(Part::Analyzer, of_analyzer(&status));
             reports.set_analyzer(status);
             tokio::time::sleep(CHECK_INTERVAL).await;
@@ -168,6 +171,15 @@ pub fn find_program(name: &str) -> Option<PathBuf> {
     let path = std::env::var_os("PATH")?;
     let mut candidates = std::env::split_paths(&path).map(|directory| directory.join(name));
     candidates.find(|file| file.is_file())
+}
+
+/// Like [`find_program`], for a program whose Debian package has the same name.
+pub fn require_program(name: &str) -> anyhow::Result<PathBuf> {
+    find_program(name).with_context(|| {
+        format!(
+            "{name} is not installed; run sudo apt install {name}, on Debian 12 with -t bookworm-backports and that suite in the sources of apt"
+        )
+    })
 }
 
 fn create_volumes(Context { spec, volumes, .. }: &Context) -> anyhow::Result<()> {
@@ -213,8 +225,7 @@ fn sensor_spec(args: &Args, tap: &ObjectIdentity) -> SensorSpec {
 
 fn analyzer_spec(args: &Args, volumes: &Volumes) -> anyhow::Result<AnalyzerSpec> {
     let name = Analyzer::Suricata;
-    let program =
-        find_program("suricata").context("Suricata is not installed; run: sudo apt install suricata")?;
+    let program = require_program("suricata")?;
     let file = program.metadata()?;
     let mut settings = AnalyzerSettings {
         // Another Suricata checks the rules again.

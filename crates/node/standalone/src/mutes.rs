@@ -44,7 +44,7 @@ impl Mutes {
         }
     }
 
-    /// Includes those that have expired.
+    /// Includes the expired mutes.
     pub fn get(&self) -> (Vec<Mute>, MuteAuthors) {
         let stored = self.stored.lock();
         (
@@ -53,7 +53,7 @@ impl Mutes {
         )
     }
 
-    /// Replaces all mutes. Nothing changes unless they are on disk.
+    /// Replaces all mutes. Nothing changes unless the new mutes are on disk.
     pub fn set(&self, mutes: Vec<Mute>, authors: &MuteAuthors) -> io::Result<()> {
         let new = Stored {
             mutes,

@@ -14,6 +14,7 @@ use trawl_notify::report::SensorReport;
 use trawl_notify::{Message, MessageKind, STATE_FILE, State};
 
 use crate::health::Reports;
+use crate::service_files;
 
 const WRITE_INTERVAL: Duration = Duration::from_secs(3);
 
@@ -111,7 +112,7 @@ fn quoted(path: &Path) -> Option<String> {
 
 /// One line about the `trawl-notify` with this directory. `Err` names problems.
 pub fn check_sender(directory: &Path) -> Result<String, String> {
-    match std::fs::read(directory.join(STATE_FILE)) {
+    match service_files::read(directory, STATE_FILE.as_ref()) {
         Err(error) if error.kind() != ErrorKind::NotFound => {
             Err(format!("cannot read {}: {error}", directory.display()))
         }

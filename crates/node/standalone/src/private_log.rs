@@ -20,7 +20,7 @@ use crate::{Args, managed};
 
 const DIRECTORY: &str = "suricata";
 const MAX_ROTATED_BYTES: u64 = 1 << 30;
-/// Rotated files also take no more than one in so many bytes of the disk.
+/// Rotated files also take at most the size of the disk divided by this number.
 const DISK_SHARE: u64 = 20;
 const DELETION_INTERVAL: Duration = Duration::from_secs(5);
 
@@ -69,7 +69,7 @@ impl LogLocation {
         }
     }
 
-    /// Keeps each rotated file of a private log until the cursors in the returned channel have finished it.
+    /// Keeps each rotated file of a private log until the cursors in the returned channel have reached its end.
     pub fn add_reader(&self) -> watch::Sender<Vec<Cursor>> {
         let position = watch::Sender::default();
         if let Self::Private(log) = self {
@@ -123,7 +123,7 @@ impl PrivateLog {
         Vec::from_iter(readers.iter().map(|reader| reader.borrow().clone()))
     }
 
-    /// Deletes the rotated files that all readers have finished, until it is dropped.
+    /// Deletes the rotated files that all readers have finished, until the future is dropped.
     pub async fn delete_finished(log: Option<&Self>) {
         let Some(log) = log else {
             return std::future::pending().await;

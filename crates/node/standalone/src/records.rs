@@ -3,7 +3,7 @@
 //! The writer reads the log a second time, in its own thread and from its own position. So a slow, full or damaged store
 //! delays no capture, and the log is the spool.
 
-mod keeper;
+mod ingester;
 mod reader;
 #[cfg(test)]
 mod tests;
@@ -33,14 +33,13 @@ use trawl_tail::Cursor;
 use trawl_tap::blind_periods::{self, Sample};
 
 use crate::directory::STATE;
-use crate::health::{CHECK_INTERVAL, Part, Reports};
+use crate::health::{CHECK_INTERVAL, Part, Reports, STALL_TIMEOUT};
 use crate::mutes::Mutes;
-use keeper::{Keeper, Status};
+use ingester::{Ingester, Status};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// At shutdown, the time for the rest of the log. The next start reads what remains.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(2);
-const STALL_TIMEOUT: Duration = Duration::from_secs(30);
 const SHARE_INTERVAL: Duration = Duration::from_secs(20);
 /// The rows of about 20,000 alerts.
 const MAX_WAITING_BYTES: usize = 8 << 20;
@@ -58,7 +57,7 @@ pub struct Source {
 
 /// Takes the rows that are not in the log. Cheap to clone, and never blocks.
 #[derive(Clone, Default)]
-pub struct Rows(Arc<Mutex<Waiting>>);
+pub struct RowQueue(Arc<Mutex<Waiting>>);
 
 #[derive(Default)]
 struct Waiting {
@@ -68,7 +67,7 @@ struct Waiting {
     lost: u64,
 }
 
-impl Rows {
+impl RowQueue {
     /// Returns whether there was room.
     fn add(&self, write: impl FnOnce(&mut Waiting)) -> bool {
         let mut waiting = self.0.lock();
@@ -89,7 +88,7 @@ impl Rows {
     }
 }
 
-impl blind_periods::Store for Rows {
+impl blind_periods::Store for RowQueue {
     fn is_delivering(&self) -> bool {
         self.0.lock().of_sensor.len() < MAX_WAITING_BYTES / 8
     }
@@ -104,7 +103,7 @@ impl blind_periods::Store for Rows {
 }
 
 pub struct Records {
-    pub rows: Rows,
+    pub rows: RowQueue,
     /// For the status of the tap.
     pub delivery: watch::Sender<Option<SearchDelivery>>,
     status: watch::Receiver<Status>,
@@ -117,20 +116,20 @@ pub struct Records {
 
 impl Records {
     pub fn start(source: Source, reports: &Reports) -> io::Result<Self> {
-        let (rows, stop_periods) = (Rows::default(), CancellationToken::new());
+        let (rows, stop_periods) = (RowQueue::default(), CancellationToken::new());
         let periods = store_blind_periods(
             &source.output,
             rows.clone(),
             reports.clone(),
             stop_periods.clone(),
         );
-        let keeper = Keeper::new(source, rows.clone());
-        let status = keeper.subscribe();
+        let ingester = Ingester::new(source, rows.clone());
+        let status = ingester.subscribe();
         let ((stop_writer, stopped), (ended, writer_has_ended)) = (mpsc::channel(), oneshot::channel());
         std::thread::Builder::new()
             .name("records".into())
             .spawn(move || {
-                write_until(keeper, &stopped);
+                write_until(ingester, &stopped);
                 drop(ended);
             })?;
         Ok(Self {
@@ -145,7 +144,7 @@ impl Records {
         })
     }
 
-    /// Reports the state of the writer, and asks the daemon to leave room for it, until it is dropped.
+    /// Reports the state of the writer, and asks the daemon to leave room for the records. Never returns.
     pub async fn supervise(&self, daemon: Client) {
         let mut share_due = Instant::now();
         loop {
@@ -166,7 +165,7 @@ impl Records {
         }
     }
 
-    /// Call it before the analyzer stops, which would count as a period of its own.
+    /// Call this before the analyzer stops, because that stop would count as a blind period.
     pub fn end_blind_periods(&self) {
         self.stop_periods.cancel();
     }
@@ -183,8 +182,8 @@ impl Records {
     }
 }
 
-fn write_until(mut keeper: Keeper, stopped: &mpsc::Receiver<()>) {
-    let mut step = |is_last| keeper.step(Timestamp::now(), Instant::now(), is_last);
+fn write_until(mut ingester: Ingester, stopped: &mpsc::Receiver<()>) {
+    let mut step = |is_last| ingester.step(Timestamp::now(), Instant::now(), is_last);
     loop {
         let pause = if step(false) {
             Duration::ZERO
@@ -202,7 +201,7 @@ fn write_until(mut keeper: Keeper, stopped: &mpsc::Receiver<()>) {
 
 fn store_blind_periods(
     output: &Path,
-    rows: Rows,
+    rows: RowQueue,
     reports: Reports,
     stop: CancellationToken,
 ) -> JoinHandle<()> {

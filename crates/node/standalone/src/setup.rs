@@ -1,4 +1,4 @@
-//! `trawl-standalone setup`: makes a sensor of this machine, and proves that it works.
+//! `trawl-standalone setup`: makes a sensor of this machine, and proves that the sensor works.
 
 mod change;
 mod links;
@@ -25,7 +25,7 @@ const EXIT_UNTESTED: u8 = 3;
 /// Sets up the sensor of an interface, or undoes that.
 ///
 /// # Errors
-/// The machine is not fit for it, a change has failed, or the sensor does not work.
+/// The machine lacks a requirement, a change has failed, or the sensor does not work.
 pub async fn setup(args: SetupArgs) -> anyhow::Result<ExitCode> {
     ensure!(
         rustix::process::geteuid().is_root(),
@@ -89,7 +89,7 @@ pub async fn setup(args: SetupArgs) -> anyhow::Result<ExitCode> {
 /// `trawl-standalone prepare-mirror`: runs before each start of the service, because a reboot can rename interfaces.
 ///
 /// # Errors
-/// The machine uses one of the interfaces, or lacks it.
+/// One of the interfaces is in use or missing.
 pub fn prepare_mirror(args: &PrepareMirrorArgs) -> anyhow::Result<()> {
     let links = Links::read()?;
     for name in &args.interfaces {

@@ -42,9 +42,10 @@ pub async fn status(args: StatusArgs) -> anyhow::Result<ExitCode> {
     );
     let (mut code, mut instances) = (0, Vec::new());
     for directory in directories {
-        let problems = socket::ask(&directory)
+        let entries = socket::ask(&directory)
             .await
             .with_context(|| denied(&directory))?;
+        let problems = Vec::from_iter(entries.into_iter().map(|entry| entry.problem));
         code = code.max(views::exit_code(&problems));
         let sender = args.notify_state.clone().or_else(|| {
             sender_directory(

@@ -1,15 +1,19 @@
 //! How far back the stores of an instance reach, and how far they will at the present rate.
 
 use std::fs;
+use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::time::{Duration, SystemTime};
 
 use jiff::Timestamp;
+use rustix::process::geteuid;
 use serde::Serialize;
-use trawl_control::{ArchiveStatus, AttachmentStatus, Client, ExclusionStatus};
+use trawl_control::{ArchiveStatus, AttachmentStatus, Client, DEFAULT_SOCKET, ExclusionStatus};
 use trawl_coverage::storage::excluded_share;
 use trawl_disk::{CaptureRoom, StoredCaptures, describe_expected_reach};
+use trawl_local::SERVICE_OUTPUTS;
 
+use crate::captured::find_attachment;
 use crate::directory::ArchiveSource;
 use crate::disk_budget::measure;
 use crate::export::archive_status;
@@ -82,9 +86,16 @@ impl Stores {
 /// The instance's attachment, and the archives of the interfaces that it had before.
 async fn daemon_status(output: &Path) -> Option<(AttachmentStatus, Vec<ArchiveStatus>)> {
     let source = ArchiveSource::load(output).ok()?;
-    let daemon = Client::new(&source.socket).with_answer_timeout(DAEMON_TIMEOUT);
-    let mut attachments = daemon.status().await.ok()?.attachments.into_iter();
-    let (own, mut earlier) = (attachments.find(|own| own.tap.uid == source.tap.uid)?, Vec::new());
+    // A service must not choose the socket to which root connects.
+    let is_of_service =
+        output.starts_with(SERVICE_OUTPUTS) && output.metadata().ok()?.uid() != geteuid().as_raw();
+    let socket = if is_of_service {
+        Path::new(DEFAULT_SOCKET)
+    } else {
+        &source.socket
+    };
+    let daemon = Client::new(socket).with_answer_timeout(DAEMON_TIMEOUT);
+    let (own, mut earlier) = (find_attachment(&daemon, &source.tap).await?, Vec::new());
     for tap in &source.earlier_taps {
         earlier.extend(archive_status(&daemon, tap).await);
     }

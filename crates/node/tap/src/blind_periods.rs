@@ -32,10 +32,10 @@ pub const FILE: &str = "blind-periods.json";
 
 /// Where the periods go.
 pub trait Store {
-    /// Whether what it takes reaches the searches now.
+    /// Whether added periods reach the searches now.
     fn is_delivering(&self) -> bool;
 
-    /// Returns whether it has taken them.
+    /// Returns whether the store has taken the periods.
     fn add_blind_periods(&self, periods: &[BlindPeriod], now: Timestamp) -> bool;
 }
 

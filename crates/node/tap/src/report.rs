@@ -1,4 +1,4 @@
-//! The entry of a node in the status of a NetworkTap, as far as the capture daemon knows it.
+//! The entry of a node in the status of a NetworkTap, with what the capture daemon knows.
 
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
@@ -89,7 +89,7 @@ fn flow_history(attachment: &AttachmentStatus) -> Option<FlowHistory> {
     });
     let (from_ns, open_flows_from_ns) = match attachment.flow_history() {
         Some(flows) => (flows.from_ns, flows.open_flows_from_ns),
-        // Without a part in memory, it reaches as far as the complete history, and the part on disk has a problem.
+        // Without a part in memory, the flow history reaches as far as the complete history, and the part on disk has a problem.
         None => disk
             .as_ref()
             .and(attachment.history_from_ns())

@@ -161,15 +161,9 @@ async fn wait_for_program(program: &Program, state: &watch::Sender<ContentState>
             Ok(found) => return found,
             Err(ClientError::Unavailable(_)) => sleep(Duration::from_millis(200)).await,
             Err(problem @ ClientError::CannotStart(_)) => {
-                let name = program.spec.name;
                 let needs_root = problem.is_permission_denied() && !program.spec.has_net_raw;
-                let other_way = if needs_root {
-                    ", or set .feed to veth if it must run as root"
-                } else {
-                    ""
-                };
-                let problem =
-                    format!("{problem}; correct analyzers.{name}.image or .command in trawl.yaml{other_way}");
+                let advice = program.platform.repair_program(program.spec.name, needs_root);
+                let problem = format!("{problem}; {advice}");
                 state.send_modify(|state| state.problem = Some(problem));
                 sleep(Duration::from_secs(5)).await;
             }

@@ -63,6 +63,7 @@ impl<'a> Control<'a> {
         let monitor = Monitor::new(
             program.spec.name,
             program.spec.threads,
+            program.platform,
             context.timing,
             Instant::now(),
         );
@@ -285,6 +286,7 @@ impl<'a> Control<'a> {
 
     fn update(&self, report: &mut AnalyzerReport, facts: &Facts) {
         let health = self.monitor.health(facts);
+        report.is_layer_pending = health.is_layer_pending;
         let reason = health
             .reason
             .map(|reason| clean(&sanitize(&clean(&reason, 2048)), MAX_REASON_BYTES));

@@ -18,6 +18,7 @@ use super::content::ContentState;
 use super::context::AlertState;
 use super::feed::FeedState;
 use super::feed_choice::FeedChoice;
+use super::platform::{Platform, Terms};
 use super::timing::Timing;
 use crate::blindness::Blindness;
 use crate::home_networks::Miss;
@@ -28,9 +29,6 @@ use rings::RingProgress;
 
 /// Continues "it ...".
 pub const KILLED: &str = "was killed before it had written its open connections";
-
-/// The reason of an analyzer whose content is incomplete although nothing has failed.
-pub const LAYER_PENDING: &str = "a layer of its content is still being fetched or loaded";
 
 /// All that is known about an analyzer at one moment.
 #[derive(Clone, Debug)]
@@ -84,6 +82,7 @@ struct Failure {
 #[derive(Debug)]
 pub struct Monitor {
     analyzer: Analyzer,
+    platform: Platform,
     timing: Timing,
     /// For several threads of Suricata the kernel buffers fragments, so a host could make it look stalled.
     counts_every_packet: bool,
@@ -105,9 +104,10 @@ pub struct Monitor {
 }
 
 impl Monitor {
-    pub fn new(analyzer: Analyzer, threads: u32, timing: Timing, now: Instant) -> Self {
+    pub fn new(analyzer: Analyzer, threads: u32, platform: Platform, timing: Timing, now: Instant) -> Self {
         Self {
             analyzer,
+            platform,
             timing,
             counts_every_packet: analyzer == Analyzer::Zeek || threads == 1,
             created: now,
@@ -121,7 +121,7 @@ impl Monitor {
             losses: Losses::default(),
             rings: RingProgress::default(),
             backlog: Backlog::default(),
-            blindness: Blindness::new(&health::REMEDIES),
+            blindness: Blindness::new(platform.terms().remedies),
         }
     }
 
@@ -140,7 +140,12 @@ impl Monitor {
             Process::Unknown(_) => Action::Wait,
             Process::Failed(cause) => self.record_failure(cause.clone(), f.now),
             Process::Absent if self.started.is_some() => {
-                self.record_failure("ended with its container (check its memory limit)".into(), f.now)
+                let Terms {
+                    container,
+                    check_memory,
+                    ..
+                } = self.platform.terms();
+                self.record_failure(format!("ended with its {container} ({check_memory})"), f.now)
             }
             Process::Absent if can_start && !self.is_backing_off(f.now) => {
                 (self.started, self.spawned) = (Some(f.now), Some(f.now));

@@ -15,13 +15,14 @@ use trawl_content::rules::SkippedRule;
 use trawl_content::{CURRENT, ContentError, Origins, STAGED, network, tree};
 use trawl_supervisor::{Client, ClientError, Exit, Invocation, ProcessState, ProcessStatus, STDOUT};
 
+use super::platform::Platform;
 use super::state::SCRATCH;
 use super::{feed, rule_check, site, suricata, zeek};
 use crate::home_networks;
 
 const SUCCESS: ProcessState = ProcessState::Exited(Exit::Code(0));
 pub(super) const CHECK_KILLED: &str =
-    "the check of new content was killed or timed out; raise the analyzer's memory or CPU limit";
+    "the check of new content was killed or timed out; give the analyzer more memory or CPU";
 
 #[derive(Clone)]
 pub struct Program {
@@ -36,6 +37,7 @@ pub struct Program {
     pub library: PathBuf,
     /// Where the supervisor runs commands.
     pub scratch: PathBuf,
+    pub platform: Platform,
 }
 
 impl Program {
@@ -49,6 +51,7 @@ impl Program {
             logs,
             library: Volumes(volumes::ROOT.into()).programs().join(trawl_feed::LIBRARY),
             scratch: SCRATCH.into(),
+            platform: Platform::Cluster,
         }
     }
 

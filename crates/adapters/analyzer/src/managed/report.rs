@@ -11,6 +11,8 @@ use crate::statistics::StatisticsTotals;
 #[derive(Clone, Debug)]
 pub struct AnalyzerReport {
     pub status: AnalyzerStatus,
+    /// Whether the only problem is a layer of the content that is still being fetched or loaded.
+    pub is_layer_pending: bool,
     pub records: Counters,
     pub statistics: StatisticsTotals,
     /// The time of the newest alert on IP traffic.
@@ -29,6 +31,7 @@ impl AnalyzerReport {
         (status.state, status.reason) = (Some(AnalyzerState::Starting), Some("starting".into()));
         Self {
             status,
+            is_layer_pending: false,
             records: Counters::default(),
             statistics: StatisticsTotals::default(),
             last_alert: None,

@@ -8,11 +8,12 @@ use std::collections::BTreeSet;
 use std::fs::{self, File, Metadata};
 use std::io::{self, ErrorKind, Read};
 use std::path::{Path, PathBuf};
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime};
 
 use rustix::fs::{Mode, OFlags};
 use trawl_decompress::Decompressor;
 
+use super::moved::MAX_PAUSE;
 use super::{FileId, FileSet, Member, Version};
 use crate::compressed_log::CompressedLog;
 use crate::log_file::{Cursor, HEAD_BYTES, Line};
@@ -22,6 +23,8 @@ pub struct Generation {
     pub path: PathBuf,
     /// Whether its name shows that it belongs to the set. If not, it is only read if a cursor belongs to it.
     pub is_certain: bool,
+    /// The path of its log, if that is in another directory.
+    pub moved_from: Option<PathBuf>,
 }
 
 /// Why lines may never be read.
@@ -31,6 +34,8 @@ pub enum Loss {
     Truncated(PathBuf),
     /// A log has disappeared, and no generation has its content.
     NotFound,
+    /// Another file had the name of this log for a while, and has left before it was seen.
+    Skipped(PathBuf),
     /// A generation, and its error.
     Unreadable(PathBuf, String),
 }
@@ -45,6 +50,8 @@ pub(super) struct Rotated {
     handled: BTreeSet<(FileId, Version)>,
     pub compressed: Option<CompressedLog>,
     is_search_due: bool,
+    searched_at: Option<SystemTime>,
+    pub max_pause: Duration,
     losses: Vec<Loss>,
 }
 
@@ -61,6 +68,8 @@ impl Rotated {
             handled: BTreeSet::new(),
             compressed: None,
             is_search_due: true,
+            searched_at: None,
+            max_pause: MAX_PAUSE,
             losses: Vec::new(),
         }
     }
@@ -93,6 +102,11 @@ impl FileSet {
             Some(((FileId::of(&metadata), Version::of(&metadata)), generation))
         }));
         found.sort_by_key(|((_, version), _)| version.modified);
+        if let Some(searched_at) = self.rotated.searched_at.replace(now) {
+            let last = found.iter().rfind(|(_, generation)| generation.is_certain);
+            let skipped = self.skipped_logs(searched_at, last.map(|((_, version), _)| version.modified));
+            self.rotated.losses.extend(skipped);
+        }
         self.rotated
             .handled
             .retain(|file| found.iter().any(|(other, _)| other == file));
@@ -162,17 +176,22 @@ impl FileSet {
             self.rotated.compressed = Some(CompressedLog::new(generation.path.clone(), content, cursor));
             self.rotated.handled.insert((id, version));
         } else {
-            self.add_unlisted(&generation.path, &metadata, cursor)?;
+            self.add_unlisted(generation, &metadata, cursor)?;
         }
         self.spare.retain(|cursor| !own.contains(cursor));
         Ok(())
     }
 
     /// Follows a file that its writer may still have open.
-    fn add_unlisted(&mut self, path: &Path, metadata: &Metadata, cursor: Cursor) -> io::Result<()> {
+    fn add_unlisted(
+        &mut self,
+        generation: &Generation,
+        metadata: &Metadata,
+        cursor: Cursor,
+    ) -> io::Result<()> {
         let id = FileId::of(metadata);
         let mut member = Member::new(
-            path.into(),
+            generation.path.clone(),
             metadata,
             Cursor {
                 inode: id.inode,
@@ -181,6 +200,8 @@ impl FileSet {
         );
         (member.is_listed, member.is_copy) = (false, cursor.offset > 0);
         member.open()?;
+        // Under the other name, the file would count as the latest of a log of its own.
+        member.path = generation.moved_from.clone().unwrap_or(member.path);
         self.members.insert(id, member);
         Ok(())
     }

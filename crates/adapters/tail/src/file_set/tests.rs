@@ -44,6 +44,7 @@ impl Fixture {
         let renamed = self.files("old").into_iter().map(|path| Generation {
             path,
             is_certain: false,
+            moved_from: None,
         });
         self.set.search_rotated(renamed.collect(), self.now);
     }
@@ -137,6 +138,37 @@ fn other_file_with_a_saved_inode_is_not_taken_for_renamed() {
     fs::write(f.path("old"), "something else\n").unwrap();
     f.restart();
     assert!(f.read().is_empty());
+}
+
+#[test]
+fn log_that_comes_and_goes_between_two_searches_is_a_loss() {
+    const PAUSE: Duration = Duration::from_millis(300);
+    for (has_middle, is_watched) in [(true, false), (false, false), (false, true)] {
+        let mut f = Fixture::new();
+        if f.append("log", "one\n").metadata().unwrap().created().is_err() {
+            return;
+        }
+        let search = |f: &mut Fixture| {
+            f.read();
+            f.set.search_rotated(Vec::new(), SystemTime::now());
+        };
+        f.set.rotated.max_pause = PAUSE;
+        search(&mut f);
+        std::thread::sleep(2 * PAUSE);
+        fs::remove_file(f.path("log")).unwrap();
+        if has_middle {
+            f.append("log", "two\n");
+            std::thread::sleep(2 * PAUSE);
+            fs::remove_file(f.path("log")).unwrap();
+        } else if is_watched {
+            std::thread::sleep(2 * PAUSE);
+            search(&mut f);
+        }
+        f.append("log", "three\n");
+        (0..3).for_each(|_| search(&mut f));
+        let expected = has_middle.then(|| Loss::Skipped(f.path("log")));
+        assert_eq!(f.set.take_losses(), Vec::from_iter(expected));
+    }
 }
 
 proptest! {

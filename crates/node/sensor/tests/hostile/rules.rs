@@ -331,7 +331,7 @@ async fn content_that_is_broken_as_a_whole_keeps_the_last_good() {
     for (files, words) in [
         (
             vec![("b.rules", rule(41, "nope; ").as_str())],
-            "invalid rule in b.rules, line 1; correct the file: 1 of 1 rules of the ConfigMap are invalid (sid 41, unknown keyword nope)",
+            "invalid rule in b.rules, line 1; correct the file: 1 of 1 rules of the site's own files are invalid (sid 41, unknown keyword nope)",
         ),
         (vec![("site.yaml", "%YAML 1.1\n---\n[")], "correct the file"),
         (

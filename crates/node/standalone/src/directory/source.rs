@@ -12,6 +12,7 @@ use trawl_config::pods::ObjectIdentity;
 
 use super::{STATE, write_if_changed};
 use crate::own_daemon::ArchivePaths;
+use crate::service_files;
 
 const FILE: &str = "source.json";
 const MAX_EARLIER_TAPS: usize = 16;
@@ -62,7 +63,7 @@ impl ArchiveSource {
     }
 
     pub fn load(output: &Path) -> anyhow::Result<Self> {
-        let bytes = fs::read(output.join(STATE).join(FILE));
+        let bytes = service_files::read(output, &Path::new(STATE).join(FILE));
         if bytes
             .as_ref()
             .is_err_and(|error| error.kind() == ErrorKind::NotFound)

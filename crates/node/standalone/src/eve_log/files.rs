@@ -1,10 +1,11 @@
 //! The files of a log, and their lines through rotation and restarts.
 
+use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::{Duration, Instant, SystemTime};
 
 use trawl_events::event::REPLAY_BOUND;
-use trawl_tail::{Cursor, FileSet, Line, Loss};
+use trawl_tail::{Cursor, FileSet, Line, Loss, Move};
 
 use super::pattern::{self, LogPattern};
 
@@ -28,6 +29,8 @@ pub struct LogFiles {
     listing_due: Instant,
     listing_problem: Option<String>,
     search_due: Instant,
+    /// For each log, the last of its files that was rotated into another directory.
+    moves: BTreeMap<Vec<String>, Move>,
 }
 
 impl LogFiles {
@@ -47,6 +50,7 @@ impl LogFiles {
             listing_due: now,
             listing_problem: None,
             search_due: now,
+            moves: BTreeMap::new(),
         };
         files.list(now);
         files
@@ -95,9 +99,17 @@ impl LogFiles {
 
     fn search_rotated(&mut self, now: Instant) {
         let latest = pattern::latest_files(&self.set);
-        let rotated = self
+        let mut rotated = self
             .pattern
             .rotated(latest.into_iter().map(|member| member.path.clone()));
+        let moves = self.set.moves().into_iter();
+        self.moves
+            .extend(moves.map(|moved| (pattern::log_of(&moved.from), moved)));
+        rotated.extend(
+            self.moves
+                .values()
+                .flat_map(|moved| self.pattern.rotated_beside(moved)),
+        );
         self.set.search_rotated(rotated, SystemTime::now());
         self.search_due = now + SEARCH_INTERVAL;
     }
@@ -123,9 +135,14 @@ fn describe(loss: &Loss) -> String {
             log.display()
         ),
         Loss::NotFound => "the log was deleted or moved away, and the rest of it was not found".into(),
+        Loss::Skipped(log) => format!(
+            "the log {} was probably rotated twice while the sensor hung, and the file in between was not found",
+            log.display()
+        ),
         Loss::Unreadable(log, error) => format!("cannot read the rotated log {}: {error}", log.display()),
     }
 }
+
 /// A log that was last written before this time holds no alert that could still start a capture.
 fn horizon() -> SystemTime {
     SystemTime::now() - REPLAY_BOUND

@@ -3,10 +3,11 @@
 use std::collections::BTreeMap;
 use std::fs;
 use std::io::{self, ErrorKind};
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, bail, ensure};
-use trawl_tail::{FileSet, Generation, Member};
+use trawl_tail::{FileSet, Generation, Member, Move};
 
 use super::file_name::{self, NamePattern};
 
@@ -101,19 +102,42 @@ impl LogPattern {
         let mut listing = Listing::default();
         let directories = self.directories(&mut listing);
         let certain = listing.entries(&directories, |name, entry| {
-            file_name::before_rotation(name).any(|name| self.file.matches_log(name)) && is_file(entry)
+            self.is_rotated_name(name) && is_file(entry)
         });
-        let similar = latest.chain(self.plain_path()).flat_map(|log| {
-            similar_files(&log, |name| {
-                file_name::without_numbers(file_name::without_compression(name))
-            })
-        });
+        let similar = latest
+            .chain(self.plain_path())
+            .flat_map(|log| similar_files(&log, stem_of_rotated));
         let mut all = BTreeMap::from_iter(similar.map(|path| (path, false)));
         all.extend(certain.into_iter().map(|path| (path, true)));
-        Vec::from_iter(
-            all.into_iter()
-                .map(|(path, is_certain)| Generation { path, is_certain }),
-        )
+        Vec::from_iter(all.into_iter().map(|(path, is_certain)| Generation {
+            path,
+            is_certain,
+            moved_from: None,
+        }))
+    }
+
+    fn is_rotated_name(&self, name: &str) -> bool {
+        file_name::before_rotation(name).any(|name| self.file.matches_log(name))
+    }
+
+    /// The generations of a log in the directory to which one was moved. Other programs and users may also write there.
+    pub fn rotated_beside(&self, moved: &Move) -> impl Iterator<Item = Generation> {
+        let has_name_of_log = |path: &Path| {
+            let name = path.file_name().unwrap_or_default().to_string_lossy();
+            self.file.matches_log(&name) || self.is_rotated_name(&name)
+        };
+        let is_of_log = move |path: &PathBuf| {
+            has_name_of_log(path) == has_name_of_log(&moved.to)
+                && path
+                    .symlink_metadata()
+                    .is_ok_and(|file| file.uid() == moved.owner)
+        };
+        let similar = similar_files(&moved.to, stem_of_rotated).into_iter();
+        similar.filter(is_of_log).map(|path| Generation {
+            path,
+            is_certain: true,
+            moved_from: Some(moved.from.clone()),
+        })
     }
 
     /// The logs and their generations. Suricata keeps a renamed file open until its next record.
@@ -187,7 +211,7 @@ pub fn latest_files(files: &FileSet) -> Vec<&Member> {
 }
 
 /// What the paths of all generations of a log have in common.
-fn log_of(path: &Path) -> Vec<String> {
+pub fn log_of(path: &Path) -> Vec<String> {
     path.iter()
         .map(|name| file_name::without_numbers(&name.to_string_lossy()))
         .collect()
@@ -196,6 +220,10 @@ fn log_of(path: &Path) -> Vec<String> {
 /// The files whose paths differ from `log` only in dates and numbers: its other generations.
 pub fn generations(log: &Path) -> Vec<PathBuf> {
     similar_files(log, file_name::without_numbers)
+}
+
+fn stem_of_rotated(name: &str) -> String {
+    file_name::without_numbers(file_name::without_compression(name))
 }
 
 /// The files beside `log`, or in other dated directories, whose names have the same stem.

@@ -8,9 +8,11 @@ use trawl_analyzer::mutes::is_muted;
 use trawl_analyzer::timed_message::TimedMessage;
 use trawl_coverage::{Kind, Problem};
 use trawl_events::event::{Event, REPLAY_BOUND};
-use trawl_events::{AlertPayload, Format, Normalized, Normalizer, Origin, Rejection, Statistics};
+use trawl_events::{AlertPayload, Normalized, Normalizer, Origin, Rejection, Statistics};
 use trawl_policy::sources::SHOWN_FOR;
 use trawl_tail::Line;
+
+use super::line::{self, LineFault};
 
 /// What Suricata has written lately.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -43,23 +45,14 @@ impl Records {
 
     /// Returns the alert in the line, if it has one, and the payload that it logged.
     pub fn parse(&mut self, line: Line<'_>, now: Instant) -> Option<(Event, AlertPayload)> {
-        let Line::Complete(bytes) = line else {
-            self.normalizer.count_incomplete();
-            self.last_rejection = Some((now, "incomplete, or longer than 1 MiB".into()));
-            return None;
-        };
-        let damaged = self.normalizer.counters.damaged;
-        let result = self
-            .normalizer
-            .normalize(&mut Format::Eve, bytes, Timestamp::now());
-        if self.normalizer.counters.damaged > damaged {
-            self.last_rejection = Some((now, "torn, or invalid JSON".into()));
+        let (result, fault) = line::parse(&mut self.normalizer, line, Timestamp::now());
+        if matches!(result, Ok(_) | Err(Rejection::Unsupported)) {
+            (self.is_eve, self.activity.has_record) = (true, true);
         }
-        match &result {
-            Ok(_) | Err(Rejection::Unsupported) => (self.is_eve, self.activity.has_record) = (true, true),
-            // A syslog file also has the lines of other programs.
-            Err(Rejection::Syntax) if self.is_eve => {}
-            Err(rejection) => self.last_rejection = Some((now, rejection.to_string())),
+        // Until the first record, the lines of another program suggest a wrong file.
+        let of_wrong_file = (!self.is_eve).then_some(LineFault::Rejected(Rejection::Syntax));
+        if let Some(fault) = fault.or(of_wrong_file) {
+            self.last_rejection = Some((now, fault.to_string()));
         }
         match result.ok()? {
             Normalized::Observation(observation) if is_muted(&self.state.mutes, &observation) => None,

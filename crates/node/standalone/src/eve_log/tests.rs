@@ -461,3 +461,60 @@ fn loss_is_shown_for_the_rest_of_its_time_after_a_restart() {
     assert_eq!(log.check(machine.now + SHOWN_FOR / 4), [missed]);
     assert_eq!(log.check(machine.now + SHOWN_FOR / 2), []);
 }
+
+#[test]
+fn logs_rotated_into_another_directory_are_read_once() {
+    for (names, is_compressed) in [
+        (["old/eve.json.1", "old/eve.json.2", "old/eve.json.3"], false),
+        (
+            [
+                "old/eve.json-20270101",
+                "old/eve.json-20270102",
+                "old/eve.json-20270103",
+            ],
+            true,
+        ),
+        (
+            [
+                "old/2027-01-01/eve.json",
+                "old/2027-01-02/eve.json",
+                "old/2027-01-03/eve.json",
+            ],
+            false,
+        ),
+        (["old/ids.1", "old/ids.2", "old/ids.3"], false),
+    ] {
+        for reads_between in [false, true] {
+            let mut machine = Machine::new();
+            machine.alert("eve.json", 9);
+            machine.old_alert("old/eve.json.9", MINUTE);
+            let (mut log, mut read) = (machine.open("eve.json").unwrap(), Vec::new());
+            // File times come from a coarse clock.
+            std::thread::sleep(Duration::from_millis(20));
+            for (name, port) in names.into_iter().zip(1..) {
+                machine.alert("eve.json", port);
+                machine.alert("old/other.json.1", 9);
+                fs::create_dir_all(machine.path(name).parent().unwrap()).unwrap();
+                machine.rotate(name, false);
+                if is_compressed {
+                    machine.compress(name);
+                }
+                if reads_between {
+                    read.extend(machine.read(&mut log));
+                }
+            }
+            machine.alert("eve.json", 4);
+            let (rest, loss) = machine.read_and_check(&mut log);
+            read.extend(rest);
+            read.sort_unstable();
+            assert_eq!((read, loss), (vec![1, 2, 3, 4], String::new()), "{names:?}");
+            assert_eq!(machine.problem(&mut log), None, "{names:?}");
+            let mut log = machine.open("eve.json").unwrap();
+            assert_eq!(
+                machine.read_and_check(&mut log),
+                (vec![], String::new()),
+                "{names:?}"
+            );
+        }
+    }
+}

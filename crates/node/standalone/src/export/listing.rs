@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use jiff::Timestamp;
 use trawl_api::GoDuration;
 use trawl_config::pods::ObjectIdentity;
 use trawl_control::{
@@ -25,7 +26,7 @@ pub struct ListedAlert {
 pub struct Listing {
     /// By time and ID.
     pub alerts: BTreeMap<(u64, String), ListedAlert>,
-    /// The IDs of those whose packets were archived.
+    /// The IDs of the alerts whose packets were archived.
     with_packets: BTreeSet<String>,
     /// Blocks and descriptions that may hide further alerts.
     pub unreadable: u64,
@@ -36,14 +37,15 @@ impl Listing {
         &mut self,
         daemon: &Client,
         tap: &ObjectIdentity,
-        args: &ExportArgs,
+        id: Option<&str>,
+        since: Option<Timestamp>,
     ) -> Result<(), ClientError> {
         let mut next = Some(0);
         while let Some(cursor) = next {
             let request = ListArchive {
                 tap: tap_identity(tap),
-                fingerprint: args.id.as_deref().map(fingerprint),
-                since_ns: since_ns(args),
+                fingerprint: id.map(fingerprint),
+                since_ns: since_ns(since),
                 until_ns: None,
                 cursor,
             };
@@ -88,6 +90,12 @@ impl Listing {
         }
     }
 
+    /// The alerts whose packets were archived, the oldest first.
+    pub fn with_packets(&self) -> impl Iterator<Item = &ArchivedEvent> {
+        let alerts = self.alerts.values().map(|listed| &listed.event);
+        alerts.filter(|alert| self.with_packets.contains(&alert.id))
+    }
+
     /// A line for each alert, which begins with its ID.
     pub fn lines(&self) -> impl Iterator<Item = String> {
         self.alerts.values().map(|ListedAlert { event: alert, .. }| {
@@ -113,7 +121,7 @@ impl Listing {
     /// Whether the loss may have cost selected alerts, or a part of their flows.
     pub fn is_affected_by(&self, loss: &ArchiveLoss, args: &ExportArgs) -> bool {
         let Some(((time_ns, _), alert)) = self.alerts.first_key_value().filter(|_| args.id.is_some()) else {
-            return loss.period.until_ns > since_ns(args);
+            return loss.period.until_ns > since_ns(args.since);
         };
         let rules = loss.rule.zip(alert.event.trigger.suricata.as_ref());
         loss.cause == ArchiveLossCause::Damaged
@@ -122,8 +130,8 @@ impl Listing {
     }
 }
 
-fn since_ns(args: &ExportArgs) -> u64 {
-    args.since
+fn since_ns(since: Option<Timestamp>) -> u64 {
+    since
         .and_then(|time| time.as_nanosecond().try_into().ok())
         .unwrap_or(0)
 }

@@ -8,17 +8,29 @@ use std::os::fd::AsRawFd;
 use std::path::Path;
 use std::time::Duration;
 
-use rustix::fs::{Mode, OFlags};
+use serde::{Deserialize, Serialize};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{UnixListener, UnixStream};
 use tokio::time::{Instant, sleep_until, timeout, timeout_at};
 use trawl_coverage::{Kind, Problem};
 
 use crate::directory::STATE;
+use crate::service_files;
 
 const FILE: &str = "status.sock";
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
 const MAX_ANSWER_BYTES: u64 = 8 << 20;
+
+/// One problem of an answer.
+#[derive(Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Entry {
+    #[serde(flatten)]
+    pub problem: Problem,
+    /// Whether the problem is a step of the start, which ends by itself.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_progress: bool,
+}
 
 pub struct StatusSocket(UnixListener);
 
@@ -31,7 +43,7 @@ impl StatusSocket {
         UnixListener::bind(path).map(Self)
     }
 
-    pub async fn answer_for(&self, time: Duration, problems: &[Problem]) {
+    pub async fn answer_for(&self, time: Duration, problems: &[Entry]) {
         let end = Instant::now() + time;
         while let Ok(Ok((mut client, _))) = timeout_at(end, self.0.accept()).await {
             let answer = serde_json::to_vec(problems).unwrap_or_default();
@@ -48,7 +60,7 @@ impl StatusSocket {
 ///
 /// # Errors
 /// The user may not ask.
-pub async fn ask(output: &Path) -> io::Result<Vec<Problem>> {
+pub async fn ask(output: &Path) -> io::Result<Vec<Entry>> {
     let cause = match timeout(ANSWER_TIMEOUT, read(output)).await {
         Ok(Ok(problems)) => return Ok(problems),
         Ok(Err(error)) => match error.kind() {
@@ -59,16 +71,14 @@ pub async fn ask(output: &Path) -> io::Result<Vec<Problem>> {
         },
         Err(_) => format!("has not answered within {ANSWER_TIMEOUT:?}; it is stopped, or hangs"),
     };
-    Ok(vec![Problem::new(
-        Kind::NoReport,
-        format!("trawl-standalone {cause}"),
-    )])
+    Ok(vec![Entry {
+        problem: Problem::new(Kind::NoReport, format!("trawl-standalone {cause}")),
+        is_progress: false,
+    }])
 }
 
-async fn read(output: &Path) -> io::Result<Vec<Problem>> {
-    // Root follows no link that the service has put in place of its socket.
-    let flags = OFlags::PATH | OFlags::NOFOLLOW | OFlags::CLOEXEC;
-    let socket = rustix::fs::open(output.join(STATE).join(FILE), flags, Mode::empty())?;
+async fn read(output: &Path) -> io::Result<Vec<Entry>> {
+    let socket = service_files::locate(output, &Path::new(STATE).join(FILE))?;
     let stream = UnixStream::connect(format!("/proc/self/fd/{}", socket.as_raw_fd())).await?;
     let mut answer = Vec::new();
     stream.take(MAX_ANSWER_BYTES).read_to_end(&mut answer).await?;

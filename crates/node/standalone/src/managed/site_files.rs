@@ -22,7 +22,7 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 const ENDINGS_OF_BACKUPS: [&str; 5] = ["~", ".bak", ".orig", ".partial", ".swp"];
 
 #[derive(Clone, PartialEq)]
-struct Listed {
+struct RulesFile {
     name: String,
     path: PathBuf,
     /// Changes whenever the file is written.
@@ -51,22 +51,22 @@ pub async fn follow(args: ManagedArgs, volumes: Volumes, layer: watch::Sender<Si
     }
 }
 
-fn list(rules: Option<&Path>, test_rules: &Path) -> Result<Vec<Listed>, String> {
+fn list(rules: Option<&Path>, test_rules: &Path) -> Result<Vec<RulesFile>, String> {
     let mut listed = Vec::new();
     match rules {
         Some(directory) if directory.is_dir() => {
             for file in trawl_content::tree::files(directory).map_err(unreadable(directory))? {
                 let name = file.to_string_lossy();
                 if !ENDINGS_OF_BACKUPS.iter().any(|ending| name.ends_with(ending)) {
-                    listed.push(Listed::new(&name, &directory.join(&file))?);
+                    listed.push(RulesFile::new(&name, &directory.join(&file))?);
                 }
             }
         }
-        Some(file) => listed.push(Listed::new(&name_of_rules(file), file)?),
+        Some(file) => listed.push(RulesFile::new(&name_of_rules(file), file)?),
         None => {}
     }
-    let is_recent = |file: &Listed| file.version.0.elapsed().unwrap_or_default() < TEST_RULES_AGE;
-    listed.extend(Listed::new(TEST_RULES, test_rules).ok().filter(is_recent));
+    let is_recent = |file: &RulesFile| file.version.0.elapsed().unwrap_or_default() < TEST_RULES_AGE;
+    listed.extend(RulesFile::new(TEST_RULES, test_rules).ok().filter(is_recent));
     Ok(listed)
 }
 
@@ -80,7 +80,7 @@ fn name_of_rules(file: &Path) -> String {
     format!("{stem}.rules")
 }
 
-impl Listed {
+impl RulesFile {
     fn new(name: &str, path: &Path) -> Result<Self, String> {
         let file = fs::metadata(path).map_err(unreadable(path))?;
         if !file.is_file() {
@@ -94,9 +94,9 @@ impl Listed {
     }
 }
 
-async fn read(listed: &[Listed], settings: &SiteSettings) -> Result<SiteFiles, String> {
+async fn read(listed: &[RulesFile], settings: &SiteSettings) -> Result<SiteFiles, String> {
     let mut files = SiteFiles::new();
-    for Listed { name, path, .. } in listed {
+    for RulesFile { name, path, .. } in listed {
         files.insert(
             name.clone(),
             tokio::fs::read(path).await.map_err(unreadable(path))?,

@@ -1,4 +1,4 @@
-//! Turns the lines of the log into records, and counts those that cannot be used.
+//! Turns the lines of the log into records, and counts the unusable lines.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
@@ -7,18 +7,18 @@ use jiff::{SignedDuration, Timestamp};
 use serde::{Deserialize, Serialize};
 use trawl_analyzer::mutes::is_muted;
 use trawl_api::Suppressions;
-use trawl_events::{Format, Normalized, Normalizer, Rejection};
+use trawl_events::{Normalized, Normalizer};
 use trawl_search::delivery::Span;
 use trawl_search_sqlite::Writer;
-use trawl_tail::{Cursor, Line};
+use trawl_tail::Cursor;
 
 use super::Source;
-use crate::eve_log::{LogFiles, Start};
+use crate::eve_log::{LogFiles, Start, line};
 
 /// A record that is dated later than this comes from a wrong clock.
 const MAX_AHEAD: SignedDuration = SignedDuration::from_hours(1);
 const BYTES_PER_READ: u64 = 1 << 19;
-/// A lost file is known so long after the reader has caught up.
+/// The loss of a file can become known up to this long after the reader has caught up.
 const LOSS_DELAY: Duration = Duration::from_secs(60);
 const MALFORMED: &str = "lines of Suricata's log were torn, malformed or longer than 1 MiB";
 
@@ -34,26 +34,44 @@ struct Position {
 /// Records that no search will find.
 pub struct Loss {
     pub span: Span,
-    /// 0 if it is not known.
+    /// 0 if the number is not known.
     pub count: u64,
     pub cause: String,
+}
+
+/// The last period in which lines were waiting.
+struct Backlog {
+    /// The time of the newest record before that period.
+    since: Option<Timestamp>,
+    /// `None` while lines are waiting.
+    ended: Option<Instant>,
+}
+
+impl Backlog {
+    /// Continues a recent backlog, or else begins one after `last_time`.
+    fn extend(&mut self, last_time: Option<Timestamp>, tick: Instant) {
+        (self.since, self.ended) = (self.recent_start(tick).or(last_time), None);
+    }
+
+    fn recent_start(&self, tick: Instant) -> Option<Timestamp> {
+        self.since
+            .filter(|_| self.ended.is_none_or(|ended| tick <= ended + LOSS_DELAY))
+    }
 }
 
 pub struct Reader {
     files: LogFiles,
     normalizer: Normalizer,
     last_time: Option<Timestamp>,
-    /// `last_time` when the reader last fell behind, and until when it was behind.
-    behind: (Option<Timestamp>, Instant),
-    /// Those that were in force when the reader had last caught up. A later mute must not hide what waited before it.
+    backlog: Backlog,
+    /// The mutes that were in force when the reader last caught up. A new mute must not hide alerts that were already waiting.
     mutes: Arc<Suppressions>,
-    is_behind: bool,
     /// The time of the last record that came from the future.
     pub future: Option<Timestamp>,
 }
 
 impl Reader {
-    /// Without a `position`, it reads the files that were written within the `retention`.
+    /// Without a `position`, reads the files that were written within the `retention`.
     pub fn open(
         source: &Source,
         position: Option<&[u8]>,
@@ -70,9 +88,11 @@ impl Reader {
             files: LogFiles::open(&source.log, start, tick)?,
             normalizer: Normalizer::with_protocols(source.origin.clone()),
             last_time,
-            behind: (last_time, tick),
+            backlog: Backlog {
+                since: last_time,
+                ended: None,
+            },
             mutes: source.mutes.in_force(Timestamp::now()),
-            is_behind: true,
             future: None,
         })
     }
@@ -93,13 +113,7 @@ impl Reader {
     /// For a step in which nothing may be read. A file that comes and goes meanwhile is then known as lost.
     pub fn wait(&mut self, tick: Instant) {
         self.files.watch(tick);
-        self.note_behind(self.last_time, tick);
-    }
-
-    fn note_behind(&mut self, since: Option<Timestamp>, tick: Instant) {
-        let is_new = self.behind.0.is_none() || tick > self.behind.1 + LOSS_DELAY;
-        self.behind = (if is_new { since } else { self.behind.0 }, tick);
-        self.is_behind = true;
+        self.backlog.extend(self.last_time, tick);
     }
 
     /// Adds some new records. Returns whether more lines are waiting.
@@ -112,14 +126,10 @@ impl Reader {
         tick: Instant,
     ) -> bool {
         let (mutes, began, mut malformed) = (source.mutes.in_force(now), self.last_time, 0);
-        let was_behind = std::mem::take(&mut self.is_behind);
+        let was_behind = self.backlog.ended.is_none();
         let has_more = self.files.read(tick, BYTES_PER_READ, |line| {
-            let Line::Complete(bytes) = line else {
-                return malformed += 1;
-            };
-            let damaged = self.normalizer.counters.damaged;
-            let result = self.normalizer.normalize(&mut Format::Eve, bytes, now);
-            malformed += self.normalizer.counters.damaged - damaged;
+            let (result, fault) = line::parse(&mut self.normalizer, line, now);
+            malformed += u64::from(fault.is_some());
             match result {
                 Ok(Normalized::Observation(record))
                     if !(is_muted(&mutes, &record) && (!was_behind || is_muted(&self.mutes, &record)))
@@ -131,19 +141,17 @@ impl Reader {
                     }
                     writer.add(&record);
                 }
-                // A syslog file also has the lines of other programs.
-                Ok(_) | Err(Rejection::Unsupported | Rejection::Syntax) => {}
-                Err(_) => malformed += 1,
+                _ => {}
             }
         });
         match has_more {
-            true => self.note_behind(began, tick),
-            false => self.mutes = mutes,
+            true => self.backlog.extend(began, tick),
+            false => {
+                self.backlog.ended.get_or_insert(tick);
+                self.mutes = mutes;
+            }
         }
-        let lost_since = self
-            .behind
-            .0
-            .filter(|_| was_behind || tick <= self.behind.1 + LOSS_DELAY);
+        let lost_since = self.backlog.recent_start(tick);
         let until = self.last_time.filter(|_| has_more).unwrap_or(now);
         let span = Span::at(began.or(self.last_time).unwrap_or(now)).union(Span::at(until));
         let of_files = self.files.take_losses().into_iter().map(|cause| Loss {

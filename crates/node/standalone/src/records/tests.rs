@@ -17,7 +17,7 @@ const DAY: Duration = Duration::from_secs(86_400);
 /// A sensor on a fast clock.
 struct Sensor {
     root: TempDir,
-    keeper: Keeper,
+    ingester: Ingester,
     now: Timestamp,
     tick: Instant,
 }
@@ -32,8 +32,8 @@ fn source(root: &Path) -> Source {
     }
 }
 
-fn keeper(root: &Path) -> Keeper {
-    Keeper::new(source(root), Rows::default())
+fn ingester(root: &Path) -> Ingester {
+    Ingester::new(source(root), RowQueue::default())
 }
 
 fn line(time: Timestamp, port: u16, type_: &str, body: serde_json::Value) -> String {
@@ -50,7 +50,7 @@ impl Sensor {
         fs::create_dir(root.path().join(STATE)).unwrap();
         File::create(root.path().join("eve.json")).unwrap();
         Self {
-            keeper: keeper(root.path()),
+            ingester: ingester(root.path()),
             root,
             now: Timestamp::now(),
             tick: Instant::now(),
@@ -84,7 +84,7 @@ impl Sensor {
 
     fn run(&mut self, time: Duration) {
         (self.now, self.tick) = (self.now + time, self.tick + time);
-        while self.keeper.step(self.now, self.tick, false) {
+        while self.ingester.step(self.now, self.tick, false) {
             self.now += Duration::from_millis(1);
         }
     }
@@ -94,7 +94,7 @@ impl Sensor {
     }
 
     fn kill_and_start(&mut self) {
-        std::mem::forget(std::mem::replace(&mut self.keeper, keeper(self.root.path())));
+        std::mem::forget(std::mem::replace(&mut self.ingester, ingester(self.root.path())));
     }
 
     async fn search(&self) -> trawl_search::answer::Records {
@@ -132,7 +132,7 @@ impl Sensor {
     }
 
     fn problems(&self) -> String {
-        let status = self.keeper.subscribe().borrow().clone();
+        let status = self.ingester.subscribe().borrow().clone();
         let problems = of_search(&status.delivery, self.now)
             .into_iter()
             .chain(status.problems);
@@ -207,6 +207,27 @@ async fn log_that_is_gone_before_it_was_read_is_a_gap() {
 }
 
 #[tokio::test]
+async fn log_rotated_twice_into_another_directory_loses_no_record() {
+    let mut sensor = Sensor::new();
+    fs::create_dir(sensor.path("old")).unwrap();
+    sensor.log(1..2);
+    sensor.settle();
+    for port in 2..4 {
+        fs::rename(
+            sensor.path("eve.json"),
+            sensor.path(&format!("old/eve.json.{port}")),
+        )
+        .unwrap();
+        sensor.log(port..port + 1);
+    }
+    sensor.settle();
+    assert_eq!(
+        (sensor.ports().await, sensor.problems()),
+        (vec![1, 2, 3], String::new())
+    );
+}
+
+#[tokio::test]
 async fn log_in_the_future_is_stored_and_named() {
     let mut sensor = Sensor::new();
     let ahead = sensor.now + SignedDuration::from_hours(24 * 900);
@@ -225,7 +246,7 @@ async fn damaged_file_is_written_again_from_the_log() {
     let mut sensor = Sensor::new();
     sensor.log(1..4);
     sensor.settle();
-    sensor.keeper = keeper(sensor.root.path());
+    sensor.ingester = ingester(sensor.root.path());
     fs::write(sensor.path("records/00000001.sqlite"), [7; 9000]).unwrap();
     sensor.settle();
     assert_eq!(sensor.ports().await, [1, 2, 3]);

@@ -1,4 +1,4 @@
-//! One change to the machine, which is shown before it is made.
+//! One change to the machine, which `setup` lists before applying.
 
 use std::fmt;
 use std::fs;
@@ -13,6 +13,7 @@ use trawl_util::{Flush, replace_file};
 
 use super::links;
 use crate::directory::ArchiveSource;
+use crate::service_files;
 
 #[derive(Debug, PartialEq, Eq)]
 pub enum Change {
@@ -25,8 +26,13 @@ pub enum Change {
         bytes: Vec<u8>,
         purpose: String,
     },
-    /// A file, or a directory with its files.
+    /// A file, or a directory with its files. Only root may control the directories above.
     Delete(PathBuf),
+    /// A file below the directory of a service.
+    DeleteOfService {
+        directory: PathBuf,
+        name: PathBuf,
+    },
     DeleteIfEmpty(PathBuf),
     /// A verb with its flags, and a unit.
     Systemctl(&'static str, String),
@@ -43,6 +49,9 @@ impl fmt::Display for Change {
             Self::CreateDirectory { path, purpose } => write!(f, "create {}, {purpose}", path.display()),
             Self::Write { path, purpose, .. } => write!(f, "write {}, {purpose}", path.display()),
             Self::Delete(path) => write!(f, "delete {}", path.display()),
+            Self::DeleteOfService { directory, name } => {
+                write!(f, "delete {}", directory.join(name).display())
+            }
             Self::DeleteIfEmpty(path) => write!(f, "delete {}, if it is empty", path.display()),
             Self::Systemctl(verb, unit) => write!(f, "run systemctl {verb} {unit}"),
             Self::ReloadSystemd => f.write_str("run systemctl daemon-reload"),
@@ -66,13 +75,14 @@ impl Change {
             Self::Delete(path) => {
                 ignore_missing(fs::remove_file(path).or_else(|_| fs::remove_dir_all(path)))?;
             }
+            Self::DeleteOfService { directory, name } => service_files::delete(directory, name)?,
             Self::DeleteIfEmpty(path) => drop(fs::remove_dir(path)),
             Self::Systemctl(verb, unit) => drop(run("systemctl", verb.split(' ').chain([&**unit]))?),
             Self::ReloadSystemd => drop(run("systemctl", ["daemon-reload"])?),
             Self::Release(output) => {
                 if let Ok(source) = ArchiveSource::load(output) {
                     let tap = trawl_recorder::request::tap_identity(&source.tap);
-                    // A daemon that does not answer has no attachment, or closes it after a timeout.
+                    // A daemon that does not answer has no attachment, or closes the attachment after a timeout.
                     let _ = Client::new(DEFAULT_SOCKET).detach(tap).await;
                 }
             }

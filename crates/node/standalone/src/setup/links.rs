@@ -57,6 +57,13 @@ struct NextHop {
     dev: Option<String>,
 }
 
+impl Route {
+    fn leaves_by(&self, link: &Link) -> bool {
+        let name = Some(&link.ifname);
+        self.dev.as_ref() == name || self.nexthops.iter().any(|hop| hop.dev.as_ref() == name)
+    }
+}
+
 impl Links {
     pub fn read() -> anyhow::Result<Self> {
         fn ip<T: DeserializeOwned>(arguments: &str) -> anyhow::Result<T> {
@@ -151,24 +158,32 @@ impl Links {
                 .iter()
                 .any(|start| route.dst.starts_with(start))
         };
-        let leaves_by_it = |route: &Route| {
-            route.dev.as_ref() == name || route.nexthops.iter().any(|hop| hop.dev.as_ref() == name)
-        };
         let route = self
             .routes
             .iter()
-            .find(|route| leaves_by_it(route) && !is_automatic(route))?;
+            .find(|route| route.leaves_by(link) && !is_automatic(route))?;
         Some(format!("has the route to {}", route.dst))
     }
 
-    /// The private IPv4 networks, and the public ones that this machine is in. The default for IPv6 is all global addresses.
-    pub fn home_networks(&self) -> Vec<IpNet> {
+    /// The private IPv4 networks, as for a tap of a cluster, and this machine's. The default for IPv6 is all global addresses.
+    ///
+    /// A home network is not external, so one that is not the site's hides attacks from there. The machine's networks say
+    /// nothing about a mirrored link, and the neighbours on its uplink can be other customers of the provider.
+    pub fn home_networks(&self, is_mirror: bool) -> Vec<IpNet> {
         let defaults = DEFAULT_HOME_NETWORKS
             .into_iter()
             .filter_map(trawl_text::parse_network);
-        let addresses = self.links.iter().flat_map(|link| &link.addr_info);
-        let own = (addresses.filter(|address| address.scope == "global"))
-            .filter_map(|address| IpNet::new(address.local, address.prefixlen).ok());
+        let own = self.links.iter().filter(|_| !is_mirror).flat_map(|link| {
+            let is_uplink = self
+                .routes
+                .iter()
+                .any(|route| route.dst == "default" && route.leaves_by(link));
+            let global = link.addr_info.iter().filter(|address| address.scope == "global");
+            global.filter_map(move |address| match is_uplink {
+                true => Some(IpNet::from(address.local)),
+                false => IpNet::new(address.local, address.prefixlen).ok(),
+            })
+        });
         IpNet::aggregate(
             &defaults
                 .chain(own)
@@ -261,11 +276,17 @@ pub mod tests {
     }
 
     #[test]
-    fn home_networks_are_the_private_ones_and_those_of_the_machine() {
-        let found = Vec::from_iter(example().home_networks().iter().map(ToString::to_string));
-        assert_eq!(
-            found,
-            ["10.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16", "198.51.100.0/24"]
-        );
+    fn home_networks_leave_out_neighbours_that_may_be_attackers() {
+        const PRIVATE: &str = "10.0.0.0/8 172.16.0.0/12 192.168.0.0/16";
+        let home = |links: &Links, is_mirror| {
+            Vec::from_iter(links.home_networks(is_mirror).iter().map(ToString::to_string)).join(" ")
+        };
+        let mut links = example();
+        assert_eq!(home(&links, true), PRIVATE);
+        assert_eq!(home(&links, false), format!("{PRIVATE} 198.51.100.0/24"));
+        links
+            .routes
+            .push(serde_json::from_value(json!({"dst": "default", "dev": "wan"})).unwrap());
+        assert_eq!(home(&links, false), format!("{PRIVATE} 198.51.100.7/32"));
     }
 }

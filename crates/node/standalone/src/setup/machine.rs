@@ -4,7 +4,7 @@ use std::fs;
 use std::io::{self, ErrorKind};
 use std::path::Path;
 
-use anyhow::{Context as _, anyhow, bail, ensure};
+use anyhow::{Context as _, anyhow, ensure};
 use clap::Parser;
 use trawl_policy::ResolvedTap;
 
@@ -12,7 +12,7 @@ use super::change::run;
 use super::links::Links;
 use super::plan::{Earlier, Machine, Paths, SURICATA_SERVICE, SuricataService};
 use crate::cli::{Args, SetupArgs};
-use crate::managed::find_program;
+use crate::managed::{find_program, require_program};
 use crate::policies;
 
 const POLICY: &str = "/etc/trawl/policy.yaml";
@@ -79,11 +79,7 @@ pub fn check_requirements(args: &SetupArgs) -> anyhow::Result<Option<Vec<u8>>> {
         .into_iter()
         .chain(args.fetches_rules().then_some("suricata-update"))
     {
-        if find_program(program).is_none() {
-            bail!(
-                "{program} is not installed; run sudo apt install {program}, on Debian 12 with -t bookworm-backports and that suite in the sources of apt"
-            );
-        }
+        require_program(program)?;
     }
     let options = format!("/etc/trawl/standalone-{}", args.interfaces[0]);
     check_options(&fs::read_to_string(&options).unwrap_or_default(), args.mirror).context(options)?;

@@ -1,6 +1,6 @@
 //! Decides what `setup` changes. Pure: flags and facts in, changes out.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, ensure};
 use serde::{Deserialize, Serialize};
@@ -56,12 +56,12 @@ pub struct Machine {
 pub enum SuricataService {
     Removed,
     Disabled,
-    /// Its package has enabled it, and it has no rules.
+    /// Enabled by its package, and without rules.
     AsPackaged,
     Configured,
 }
 
-/// What `--undo` restores. The drop-in keeps it from the first `setup` on.
+/// What `--undo` restores. The drop-in stores this from the first `setup` on.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Earlier {
@@ -215,19 +215,16 @@ pub fn undo(paths: &Paths, machine: &Machine) -> anyhow::Result<Plan> {
             .has_rules_copy
             .then(|| Change::Delete(paths.rules_copy.clone())),
     );
-    let of_output = rules_copy::FILES.map(|name| paths.output.join(name));
-    let of_log = [
-        paths.suricata.clone(),
-        paths.output.join(STATE).join("cursor.json"),
-    ];
+    changes.push(Change::Delete(paths.suricata.clone()));
+    let of_output = [Path::new(STATE).join("cursor.json")]
+        .into_iter()
+        .chain(rules_copy::FILES.map(PathBuf::from));
+    changes.extend(of_output.map(|name| Change::DeleteOfService {
+        directory: paths.output.clone(),
+        name,
+    }));
     // The drop-in is the last, so that a failed undo can be repeated.
-    changes.extend(
-        of_log
-            .into_iter()
-            .chain(of_output)
-            .chain([paths.drop_in.clone()])
-            .map(Change::Delete),
-    );
+    changes.push(Change::Delete(paths.drop_in.clone()));
     changes.extend([paths.drop_in.with_file_name(""), paths.rules.clone()].map(Change::DeleteIfEmpty));
     changes.push(Change::ReloadSystemd);
     changes.extend(
@@ -249,7 +246,7 @@ fn stop(paths: &Paths) -> [Change; 3] {
     ]
 }
 
-/// The flags of the service beside those of its unit.
+/// The flags of the service beside the flags in its unit.
 fn flags(args: &SetupArgs, paths: &Paths, links: &Links) -> String {
     let mut flags = Vec::from_iter(
         args.interfaces
@@ -259,7 +256,7 @@ fn flags(args: &SetupArgs, paths: &Paths, links: &Links) -> String {
     );
     flags.extend(args.mirror.then(|| "--mirror".into()));
     let home = match args.home_net.is_empty() {
-        true => links.home_networks(),
+        true => links.home_networks(args.mirror),
         false => args.home_net.clone(),
     };
     flags.push(format!(
@@ -350,6 +347,42 @@ mod tests {
         }
     }
 
+    #[tokio::test]
+    async fn undo_follows_no_link_of_the_service() {
+        let root = tempfile::tempdir().unwrap();
+        let path = |name| root.path().join(name);
+        let mut machine = machine(SuricataService::Disabled);
+        set_up(&mut machine, "-i wan").unwrap();
+        let paths = Paths {
+            output: path("output"),
+            suricata: path("suricata"),
+            ..Paths::of("wan")
+        };
+        for directory in ["output", "suricata", "other"] {
+            std::fs::create_dir(path(directory)).unwrap();
+        }
+        std::fs::write(path("other/cursor.json"), "").unwrap();
+        for link in ["output/.state", "output/suricata.rules", "suricata/work"] {
+            std::os::unix::fs::symlink(path("other"), path(link)).unwrap();
+        }
+        let delete_below_root = async || {
+            let wanted = format!("delete {}/", root.path().display());
+            for change in undo(&paths, &machine).unwrap().changes {
+                if change.to_string().starts_with(&wanted) {
+                    change.apply().await.unwrap();
+                }
+            }
+        };
+        delete_below_root().await;
+        assert!(path("other/cursor.json").exists());
+        assert!(!path("suricata").exists() && !path("output/suricata.rules").exists());
+
+        std::fs::remove_file(path("output/.state")).unwrap();
+        std::fs::rename(path("other"), path("output/.state")).unwrap();
+        delete_below_root().await;
+        assert!(!path("output/.state/cursor.json").exists());
+    }
+
     #[test]
     fn undo_does_not_start_a_suricata_that_was_removed() {
         let mut machine = machine(SuricataService::AsPackaged);
@@ -387,7 +420,7 @@ mod tests {
             args.managed.fetch_rules,
             Some(Some("https://rules.example/a%20b".into()))
         );
-        assert_eq!(args.managed.home_net.len(), 4);
+        assert_eq!(args.managed.home_net.len(), 3);
     }
 
     #[test]

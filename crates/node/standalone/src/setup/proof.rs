@@ -3,7 +3,7 @@
 //!
 //! A sensor must send nothing on a mirror port. So a temporary rule matches the traffic that is there.
 
-use std::fs::{self, File, Permissions};
+use std::fs::{self, Permissions};
 use std::io::{BufRead, BufReader, Write};
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
@@ -12,7 +12,6 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, bail, ensure};
 use jiff::Timestamp;
 use tokio::process::Command;
-use trawl_analyzer::managed::LAYER_PENDING;
 use trawl_api::AnalyzerName;
 use trawl_artifact::Verifier;
 use trawl_artifact::manifest::Manifest;
@@ -20,16 +19,19 @@ use trawl_artifact::signature::TrustedKeys;
 use trawl_artifact::verdict::Verdict;
 use trawl_control::{Client, DEFAULT_SOCKET};
 use trawl_coverage::{Kind, Problem};
+use trawl_policy::archive::ArchivedEvent;
 
 use super::plan::Paths;
+use crate::captured::find_attachment;
 use crate::directory::ArchiveSource;
+use crate::export::Listing;
 use crate::health::socket;
 use crate::managed::site_files::TEST_RULES;
-use crate::print;
+use crate::{print, service_files};
 
 const SID: u32 = 3_999_999_999;
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
-/// A fault that lasts this long ends the test. The first failures of a download are retried within it.
+/// A fault that lasts this long ends the test. The first failures of a download are retried within this time.
 const FAULT_TIMEOUT: Duration = Duration::from_secs(20);
 /// How long a link may carry no packet at all.
 const SILENCE_TIMEOUT: Duration = Duration::from_secs(30);
@@ -88,7 +90,7 @@ impl TestRule {
         print("Waiting for an alert of a temporary rule that matches any payload.");
         let (began, packets_before) = (Instant::now(), packets(&paths.output).await);
         let id = loop {
-            if let Some(id) = self.archived_alert(&paths.output).await? {
+            if let Some(id) = self.archived_alert(&paths.output).await {
                 break id;
             }
             if began.elapsed() > SILENCE_TIMEOUT
@@ -104,25 +106,35 @@ impl TestRule {
             wait_until_analyzing(&paths.output).await?;
             tokio::time::sleep(POLL_INTERVAL).await;
         };
-        let exported = export(&paths.output, &["--for", &id]).await?;
-        let file = paths.output.join(format!("alert-{id}.pcapng"));
+        let exported = export(&paths.output, &id).await?;
+        let name = PathBuf::from(format!("alert-{id}.pcapng"));
+        let file = paths.output.join(&name);
         ensure!(
             file.exists(),
             "the test alert was not exported: {}",
             exported.trim()
         );
-        verify(&file, &paths.output).with_context(|| file.display().to_string())?;
+        verify(&paths.output, &name).with_context(|| file.display().to_string())?;
         Ok(Some(file))
     }
 
     /// The ID of a test alert whose packets are in the archive.
-    async fn archived_alert(&self, output: &Path) -> anyhow::Result<Option<String>> {
-        let listing = export(output, &["--list", "--since", &self.added_at.to_string()]).await?;
-        let is_test = |line: &&str| line.contains(&self.message()) && !line.ends_with("(packets missing)");
-        Ok(listing
-            .lines()
-            .rfind(is_test)
-            .and_then(|line| Some(line.split(' ').next()?.into())))
+    async fn archived_alert(&self, output: &Path) -> Option<String> {
+        let (tap, mut listing) = (ArchiveSource::load(output).ok()?.tap, Listing::default());
+        let daemon = Client::new(DEFAULT_SOCKET);
+        listing
+            .read_tap(&daemon, &tap, None, Some(self.added_at))
+            .await
+            .ok()?;
+        let is_test = |alert: &&ArchivedEvent| {
+            let rule = alert.trigger.suricata.as_ref();
+            rule.is_some_and(|rule| rule.message == Some(self.message()))
+        };
+        listing
+            .with_packets()
+            .filter(is_test)
+            .last()
+            .map(|alert| alert.id.clone())
     }
 }
 
@@ -147,14 +159,12 @@ fn is_obstacle(problem: &Problem) -> bool {
 async fn wait_until_analyzing(output: &Path) -> anyhow::Result<()> {
     let (began, mut faultless_at) = (Instant::now(), Instant::now());
     loop {
-        let mut problems = socket::ask(output).await?;
-        problems.retain(is_obstacle);
-        let is_progress = |problem: &&Problem| {
-            problem.kind == Kind::AnalyzerStarting || problem.message.starts_with(LAYER_PENDING)
-        };
+        let mut entries = socket::ask(output).await?;
+        entries.retain(|entry| is_obstacle(&entry.problem));
+        let fault = entries.iter().find(|entry| !entry.is_progress);
         match (
-            problems.iter().find(|problem| !is_progress(problem)),
-            problems.first(),
+            fault.map(|entry| &entry.problem),
+            entries.first().map(|entry| &entry.problem),
         ) {
             (_, None) => return Ok(()),
             (Some(fault), _) if faultless_at.elapsed() > FAULT_TIMEOUT => bail!("{fault}"),
@@ -168,34 +178,34 @@ async fn wait_until_analyzing(output: &Path) -> anyhow::Result<()> {
 
 /// The packets that the daemon has counted for this sensor.
 async fn packets(output: &Path) -> Option<u64> {
-    let (source, status) = (
-        ArchiveSource::load(output).ok()?,
-        Client::new(DEFAULT_SOCKET).status().await.ok()?,
-    );
-    let own = status
-        .attachments
-        .iter()
-        .find(|own| own.tap.uid == source.tap.uid)?;
+    let tap = ArchiveSource::load(output).ok()?.tap;
+    let own = find_attachment(&Client::new(DEFAULT_SOCKET), &tap).await?;
     Some(own.counters.packets)
 }
 
-/// Returns all that `export` prints. It runs as another process, because it becomes the user of the service.
-async fn export(output: &Path, arguments: &[&str]) -> anyhow::Result<String> {
+/// Exports an alert, and returns the printed text. `export` needs its own process, because it becomes the user of the service.
+async fn export(output: &Path, id: &str) -> anyhow::Result<String> {
     let mut command = Command::new(std::env::current_exe()?);
     let ran = command
         .args(["export", "-o"])
         .arg(output)
-        .args(arguments)
+        .args(["--for", id])
         .kill_on_drop(true)
         .output()
         .await?;
     Ok(String::from_utf8_lossy(&[ran.stdout, ran.stderr].concat()).into())
 }
 
-fn verify(file: &Path, output: &Path) -> anyhow::Result<()> {
-    let manifest = Manifest::from_json(&fs::read(file.with_added_extension("manifest.json"))?)?;
-    TrustedKeys::parse(&[fs::read_to_string(output.join("public-key"))?.trim()])?.check(&manifest)?;
-    let (mut verifier, mut reader) = (Verifier::new(), BufReader::new(File::open(file)?));
+/// Verifies the file with this `name` in the output directory.
+fn verify(output: &Path, name: &Path) -> anyhow::Result<()> {
+    let manifest = service_files::read(output, &name.with_added_extension("manifest.json"))?;
+    let manifest = Manifest::from_json(&manifest)?;
+    let key = String::from_utf8(service_files::read(output, "public-key".as_ref())?)?;
+    TrustedKeys::parse(&[key.trim()])?.check(&manifest)?;
+    let (mut verifier, mut reader) = (
+        Verifier::new(),
+        BufReader::new(service_files::open(output, name)?),
+    );
     while !reader.fill_buf()?.is_empty() {
         verifier.push(reader.buffer());
         reader.consume(reader.buffer().len());

@@ -248,6 +248,23 @@ fn group_of_the_directory_grants_access() {
 }
 
 #[test]
+fn period_that_no_store_has_is_reported_as_not_recorded() {
+    let machine = Machine::new();
+    let running = machine.start(&mut machine.with_own_daemon());
+    machine.raise_alert(1);
+    let create = format!("capture create --tap {NEAR} --from -3h --to -170m old --download old.pcapng");
+    for (_, text) in [&create, "capture describe old"].map(|command| machine.run_trawlctl(command)) {
+        assert!(text.contains("does not cover any of the"), "{text}");
+        assert!(
+            !text.contains("a part of") && !text.contains("the first"),
+            "{text}"
+        );
+        println!("{text}");
+    }
+    running.terminate();
+}
+
+#[test]
 fn alert_leads_to_a_verified_handover() {
     let machine = Machine::new();
     let policy = fs::read_to_string(machine.path("policy.yaml")).unwrap();

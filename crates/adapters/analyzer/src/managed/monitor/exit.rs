@@ -35,7 +35,7 @@ pub fn cause(exit: Exit, output: &Output, has_file: impl Fn(&str) -> bool) -> St
         Some(format!(" in {file}, line {}", location.line))
     });
     format!(
-        "{exit}{}{phrase}; see the log of its container",
+        "{exit}{}{phrase}; see the log of its container or service",
         place.unwrap_or_default()
     )
 }
@@ -70,7 +70,7 @@ mod tests {
             let cause = |exit| cause(exit, &output, |file| file == "a.zeek");
             assert_eq!(
                 cause(Exit::Code(1)),
-                format!("exited with code 1{expected}; see the log of its container")
+                format!("exited with code 1{expected}; see the log of its container or service")
             );
             assert_eq!(cause(Exit::Signal(9)), Exit::Signal(9).to_string());
         }

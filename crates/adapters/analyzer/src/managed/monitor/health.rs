@@ -7,8 +7,8 @@ use std::time::{Duration, Instant};
 use trawl_api::AnalyzerState::{self, ContentStale, Degraded, Failed, Running, Starting};
 use trawl_config::pods::Analyzer;
 
-use super::{Facts, KILLED, LAYER_PENDING, Monitor, Process};
-use crate::blindness::{Blindness, Remedies};
+use super::{Facts, KILLED, Monitor, Process, Terms};
+use crate::blindness::Blindness;
 use crate::managed::feed::FeedState;
 use crate::managed::feed_choice::FeedChoice;
 use crate::timed_message::TimedMessage;
@@ -20,20 +20,13 @@ const WARNING_DURATION: Duration = Duration::from_secs(600);
 /// How long the container may take to start, the logs may be behind, and statistics may be absent.
 const MAX_DELAY: Duration = Duration::from_secs(20);
 
-pub const REMEDIES: Remedies = Remedies {
-    no_rules: "provide *.rules files through analyzers.suricata.upstream in trawl.yaml, or through configMap or customContent in the tap",
-    failed_rules: "see the log of its container",
-    memory_cap: "raise the memory limit of Suricata in the tap",
-    gaps: "check the load of the mirror port, and the drops of the tap",
-    checksums: "remove stream.checksum-validation from site.yaml",
-    dropped_alerts: "raise packet-alert-max in site.yaml",
-};
-
 #[derive(Debug)]
 pub struct Health {
     pub healthy: bool,
     pub state: AnalyzerState,
     pub reason: Option<String>,
+    /// The content is incomplete although nothing has failed.
+    pub is_layer_pending: bool,
 }
 
 type Problem = (AnalyzerState, String);
@@ -44,7 +37,7 @@ impl Monitor {
         let problem = (self.cannot_run(f))
             .or_else(|| self.logs_problem(f))
             .or_else(|| self.not_analyzing(f))
-            .or_else(|| content_missing(f, &self.blindness))
+            .or_else(|| content_missing(f, &self.blindness, &self.platform.terms()))
             .or_else(|| self.input_problem(f))
             .or_else(|| {
                 let reason = (self.recent_loss(f))
@@ -57,6 +50,9 @@ impl Monitor {
         let (state, reason) = problem.or_else(|| self.warning(f)).unzip();
         Health {
             healthy,
+            is_layer_pending: state == Some(ContentStale)
+                && !f.content.is_complete
+                && f.content.problem.is_none(),
             state: state.unwrap_or(Running),
             reason: notes::add(reason, &f.content),
         }
@@ -73,9 +69,9 @@ impl Monitor {
             FeedChoice::Impossible(reason) => {
                 return Some((
                     Failed,
-                    format!(
-                        "it cannot use shared memory, because {reason}; set analyzers.{}.feed in trawl.yaml to auto",
-                        self.analyzer
+                    self.platform.with_installation_advice(
+                        format!("it cannot use shared memory, because {reason}"),
+                        &format!("set analyzers.{}.feed in trawl.yaml to auto", self.analyzer),
                     ),
                 ));
             }
@@ -83,9 +79,10 @@ impl Monitor {
         }
         Some(
             match (&f.process, &f.feed, &f.content.current, &f.content.problem) {
-                (Process::Unknown(_), ..) if self.started.is_none() && f.now - self.created < MAX_DELAY => {
-                    (Starting, "waiting for its container".into())
-                }
+                (Process::Unknown(_), ..) if self.started.is_none() && f.now - self.created < MAX_DELAY => (
+                    Starting,
+                    format!("waiting for its {}", self.platform.terms().container),
+                ),
                 (Process::Unknown(problem), ..) | (_, _, None, Some(problem)) => (Failed, problem.clone()),
                 (_, FeedState::Closed(problem), ..) => (Failed, format!("it has no feed: {problem}")),
                 (_, _, None, None) => (Starting, "fetching and checking its content".into()),
@@ -103,8 +100,14 @@ impl Monitor {
         } else if is_behind {
             "the sensor is behind with reading the analyzer's logs, and loses records when their volume is full; check the node's disk and CPU".into()
         } else if f.logs.volume_full_at.is_some_and(|at| f.now - at < RECENT) {
-            "its log volume was full in the last minute, and records were lost; raise sensor.logVolumeMiB"
-                .into()
+            let Terms {
+                log_volume,
+                enlarge_log_volume,
+                ..
+            } = self.platform.terms();
+            format!(
+                "its {log_volume} was full in the last minute, and records were lost; {enlarge_log_volume}"
+            )
         } else {
             return None;
         };
@@ -156,7 +159,8 @@ impl Monitor {
     fn lost_records(&self, f: &Facts) -> Option<String> {
         let message = self.stopped_log(f)?;
         Some(format!(
-            "{message}; check the paths of the content's logs, and delete the pod"
+            "{message}; check the paths of the content's logs, and {}",
+            self.platform.terms().restart
         ))
     }
 
@@ -186,6 +190,13 @@ impl Monitor {
     }
 
     fn recent_loss(&self, f: &Facts) -> Option<String> {
+        let Terms {
+            add_cpu,
+            reduce_load,
+            feed_filter,
+            restart,
+            ..
+        } = self.platform.terms();
         if self.rings.has_unread_ring(f) {
             return Some(format!(
                 "{} rings of its feed have no reader; remove the thread settings from its content",
@@ -194,17 +205,17 @@ impl Monitor {
         }
         if let Some(loss) = self.losses.recent_loss() {
             let feed = f.feed_status.as_ref().and_then(|feed| feed.problem.as_deref());
-            let advice = feed.unwrap_or("raise its CPU limit, or give it a filter, a cutOff or cutEncrypted");
+            let advice = feed.map_or_else(|| format!("{add_cpu}, or {reduce_load}"), String::from);
             return Some(format!("{loss}; {advice}"));
         }
         if let Some(percent @ 10..) = self.rings.discarded_percent() {
             return Some(format!(
-                "a BPF filter in its content discarded {percent} % of its packets in the last minute; use the filter of the tap instead"
+                "a BPF filter in its content discarded {percent} % of its packets in the last minute; use {feed_filter} instead"
             ));
         }
         if let Some(percent @ 10..) = self.losses.uncounted_percent() {
             return Some(format!(
-                "its statistics lack {percent} % of the packets that it was sent; remove its BPF filter, or delete the pod if a thread hangs"
+                "its statistics lack {percent} % of the packets that it was sent; remove its BPF filter, or {restart} if a thread hangs"
             ));
         }
         let TimedMessage { message: cause, .. } = self
@@ -218,9 +229,15 @@ impl Monitor {
 
     /// What needs attention although nothing is being lost.
     fn warning(&self, f: &Facts) -> Option<Problem> {
+        let Terms {
+            home_networks,
+            add_cpu,
+            site_settings,
+            ..
+        } = self.platform.terms();
         // First, because a site can accept every other warning, and only one is shown.
         if let Some(miss) = &f.no_home_traffic {
-            return Some((Running, miss.reason("spec.analyzers.homeNetworks")));
+            return Some((Running, miss.reason(home_networks)));
         }
         if let Some(problem) = &f.content.problem {
             return Some((
@@ -261,13 +278,15 @@ impl Monitor {
             ));
         }
         let reason = if f.logs.statistics_at.is_some_and(|at| is_silent(at, f)) {
-            "it is behind with the packets of its feed, so its records are late; if this lasts, raise its CPU limit".into()
-        } else if f.content.is_checking_site {
-            "checking and loading new settings of the tap".into()
-        } else if let Some(missed) = self.losses.recently_missed() {
             format!(
-                "it missed {missed} packets in the last 10 minutes, because its rings filled up while it started; raise analyzers.{}.ringMiB in trawl.yaml",
-                self.analyzer
+                "it is behind with the packets of its feed, so its records are late; if this lasts, {add_cpu}"
+            )
+        } else if f.content.is_checking_site {
+            format!("checking and loading new {site_settings}")
+        } else if let Some(missed) = self.losses.recently_missed() {
+            self.platform.with_installation_advice(
+                format!("it missed {missed} packets in the last 10 minutes, because its rings filled up while it started"),
+                &format!("raise analyzers.{}.ringMiB in trawl.yaml", self.analyzer),
             )
         } else if let Some(warning) = self.blindness.warning(f.now) {
             warning
@@ -297,13 +316,13 @@ fn recent<'a>(f: &Facts, event: &'a Option<TimedMessage>) -> Option<&'a str> {
     (f.now - *at < WARNING_DURATION).then_some(message)
 }
 
-fn content_missing(f: &Facts, blindness: &Blindness) -> Option<Problem> {
+fn content_missing(f: &Facts, blindness: &Blindness, terms: &Terms) -> Option<Problem> {
     let current = f.content.current.as_ref()?;
     let reason = if !f.content.is_complete {
         let present = [
             current.upstream.as_ref().map(|_| "upstream content"),
             current.overlay.as_ref().map(|_| "the overlay"),
-            current.site.as_ref().map(|_| "the tap's own settings and files"),
+            current.site.as_ref().map(|_| terms.site_layer),
         ];
         let layers = match &Vec::from_iter(present.into_iter().flatten())[..] {
             [] => "no content".into(),
@@ -311,10 +330,10 @@ fn content_missing(f: &Facts, blindness: &Blindness) -> Option<Problem> {
         };
         match &f.content.problem {
             Some(problem) => format!("running with {layers}: {problem}"),
-            None => LAYER_PENDING.into(),
+            None => "a layer of its content is still being fetched or loaded".into(),
         }
     } else if let Some(problem) = f.content.problem.as_ref().filter(|_| f.content.lacks_site) {
-        format!("running without the newest settings of the tap: {problem}")
+        format!("running without the newest {}: {problem}", terms.site_settings)
     } else {
         blindness.missing_rules()?
     };

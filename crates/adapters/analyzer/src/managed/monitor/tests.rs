@@ -42,7 +42,7 @@ impl Fixture {
             alerts: AlertState::default(),
         };
         let mut fixture = Self {
-            monitor: Monitor::new(Analyzer::Suricata, 1, Timing::default(), now),
+            monitor: Monitor::new(Analyzer::Suricata, 1, Platform::Cluster, Timing::default(), now),
             facts,
             starts: 0,
         };
@@ -252,7 +252,13 @@ fn rejected_record_is_mentioned_for_ten_minutes() {
 #[test]
 fn fragments_restart_no_suricata_with_several_threads() {
     let mut f = Fixture::new();
-    f.monitor = Monitor::new(Analyzer::Suricata, 2, Timing::default(), f.facts.now);
+    f.monitor = Monitor::new(
+        Analyzer::Suricata,
+        2,
+        Platform::Cluster,
+        Timing::default(),
+        f.facts.now,
+    );
     f.run(60, feed).expect(false, Degraded, "statistics lack 100 %");
     assert_eq!(f.starts, 1);
 }

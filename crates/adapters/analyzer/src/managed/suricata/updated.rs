@@ -25,7 +25,7 @@ pub fn complete(layer: &mut LayerWriter, output: &Output) -> Result<(), ContentE
     })?;
     if !has_rules {
         return Err(ContentError::Invalid(
-            "suricata-update found no rules in its download; check its source and content.proxy".into(),
+            "suricata-update found no rules in its download; check its source and the proxy".into(),
         ));
     }
     let dropped: String = (output.errors.iter())

@@ -109,7 +109,13 @@ fn error_of_a_script_ends_with_its_process() {
 #[test]
 fn missing_input_of_a_process_that_an_earlier_sensor_started_counts() {
     let mut f = Fixture::new();
-    f.monitor = Monitor::new(Analyzer::Zeek, 1, Timing::default(), f.facts.now);
+    f.monitor = Monitor::new(
+        Analyzer::Zeek,
+        1,
+        Platform::Cluster,
+        Timing::default(),
+        f.facts.now,
+    );
     f.facts.logs.last_unreadable_input = Some(TimedMessage::new(f.facts.now, "cannot open intel.dat"));
     f.run(3, analyze)
         .expect(false, ContentStale, "cannot open intel.dat");
@@ -122,4 +128,21 @@ fn alerts_beyond_the_limit_of_a_packet_are_mentioned() {
     f.facts.logs.statistics.add(statistics);
     f.run(1, analyze).expect(true, Running, "dropped 7 alerts");
     f.run(301, analyze).expect(true, Running, "");
+}
+
+#[test]
+fn one_machine_is_told_its_own_flags() {
+    let mut f = Fixture::new();
+    f.monitor.platform = Platform::OneMachine;
+    (f.facts.content.lacks_site, f.facts.content.problem) = (true, Some("invalid rule".into()));
+    f.expect(false, ContentStale, "the newest files of --rules: invalid rule");
+}
+
+#[test]
+fn layer_is_pending_only_until_its_fetch_fails() {
+    let mut f = Fixture::new();
+    f.facts.content.is_complete = false;
+    assert!(f.monitor.health(&f.facts).is_layer_pending);
+    f.facts.content.problem = Some("not found".into());
+    assert!(!f.monitor.health(&f.facts).is_layer_pending);
 }

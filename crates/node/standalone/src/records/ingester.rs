@@ -1,4 +1,4 @@
-//! Decides when the writer reads, commits and expires, and says what it has done.
+//! Decides when the writer reads, commits and expires, and publishes its status.
 
 use std::time::{Duration, Instant};
 
@@ -15,10 +15,9 @@ use trawl_policy::sources::SHOWN_FOR;
 use trawl_search::delivery::Span;
 use trawl_search::row::{self, Sender};
 use trawl_search_sqlite::{Error, Limits, Writer};
-use trawl_tail::Cursor;
 
 use super::reader::{Loss, Reader};
-use super::{Rows, Source};
+use super::{RowQueue, Source};
 use crate::directory::STATE;
 use crate::disk_budget::measure;
 
@@ -34,16 +33,15 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(2);
 pub struct Status {
     pub at: Instant,
     pub delivery: SearchDelivery,
-    /// Those that do not follow from `delivery`.
+    /// The problems that do not follow from `delivery`.
     pub problems: Vec<Problem>,
     pub share: Option<ShareDisk>,
 }
 
-pub struct Keeper {
+pub struct Ingester {
     source: Source,
-    rows: Rows,
+    rows: RowQueue,
     open: Option<(Writer, Reader)>,
-    committed: Vec<Cursor>,
     /// Observations that wait for a commit.
     added: usize,
     last_commit: Option<Instant>,
@@ -57,14 +55,13 @@ pub struct Keeper {
     status: watch::Sender<Status>,
 }
 
-impl Keeper {
-    pub fn new(source: Source, rows: Rows) -> Self {
+impl Ingester {
+    pub fn new(source: Source, rows: RowQueue) -> Self {
         let at = Instant::now();
         Self {
             source,
             rows,
             open: None,
-            committed: Vec::new(),
             added: 0,
             last_commit: None,
             expiry_due: at,
@@ -127,7 +124,7 @@ impl Keeper {
             None => {
                 let writer = Writer::open(&self.source.output.join(RECORDS))?;
                 let reader = Reader::open(&self.source, writer.position(), RETENTION, tick)?;
-                self.set_committed(reader.cursors());
+                self.source.position.send_replace(reader.cursors());
                 (writer, reader)
             }
         };
@@ -188,7 +185,7 @@ impl Keeper {
         let is_due = match writer.waiting() {
             0 => {
                 (is_last || is_older(POSITION_INTERVAL))
-                    && (writer.is_file_complete(now) || reader.cursors() != self.committed)
+                    && (writer.is_file_complete(now) || reader.cursors() != *self.source.position.borrow())
             }
             _ => is_last || writer.is_full() || is_older(COMMIT_INTERVAL),
         };
@@ -201,14 +198,9 @@ impl Keeper {
             writer.commit(&reader.position(), now)?;
             self.last_commit = Some(tick);
             self.delivery.stored_observations += counter(std::mem::take(&mut self.added) as u64);
-            self.set_committed(reader.cursors());
+            self.source.position.send_replace(reader.cursors());
         }
         Ok(has_more)
-    }
-
-    fn set_committed(&mut self, cursors: Vec<Cursor>) {
-        self.source.position.send_replace(cursors.clone());
-        self.committed = cursors;
     }
 
     fn add_other_rows(&mut self, writer: &mut Writer, losses: &mut Vec<Loss>, now: Timestamp, tick: Instant) {

@@ -31,12 +31,13 @@ use trawl_util::{Flush, replace_file};
 
 use super::{admission, share_with_group};
 use crate::Args;
+use crate::captured::find_attachment;
 use crate::health::Reports;
 use crate::managed::PROTOCOL_LOGS;
 use crate::misses::MissRecord;
 use crate::mutes::Mutes;
 
-/// A daemon that hangs must not delay a search. The problems say what is wrong with it.
+/// A daemon that hangs must not delay a search. The problems of the tap name that daemon.
 const DAEMON_TIMEOUT: Duration = Duration::from_secs(2);
 
 pub struct LocalTap {
@@ -119,9 +120,8 @@ impl LocalTap {
     }
 
     pub async fn with_status(&self) -> NetworkTap {
-        let daemon = timeout(DAEMON_TIMEOUT, self.daemon.status()).await;
-        let mut attachments = daemon.into_iter().flatten().flat_map(|status| status.attachments);
-        let attachment = attachments.find(|other| other.tap.uid == self.identity.uid);
+        let attachment = timeout(DAEMON_TIMEOUT, find_attachment(&self.daemon, &self.identity));
+        let attachment = attachment.await.ok().flatten();
         let (mut tap, now) = (self.present(), Timestamp::now());
         let mut report = trawl_tap::report(&self.node, &self.identity.name, attachment.as_ref(), now);
         let archive = attachment.as_ref().and_then(|own| own.archive.as_ref());
@@ -205,7 +205,7 @@ impl LocalTap {
         Ok(warnings)
     }
 
-    /// Leaves the tap where `trawlctl` finds it while the sensor is stopped. A full disk only makes that answer poorer.
+    /// Writes the file that `trawlctl` reads while the sensor is stopped. On a full disk, the earlier file stays.
     pub fn save(&self, output: &Path) {
         let (file, text) = (output.join(TAP_FILE), json!(self.present()).to_string());
         let _ = replace_file(&file, text.as_bytes(), 0o600, Flush::FileAndDirectory)

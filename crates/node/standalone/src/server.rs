@@ -1,6 +1,6 @@
-//! Serves `trawlctl` on the socket in the output directory, with what an API server and a gateway give it in a cluster.
+//! Serves `trawlctl` on the socket in the output directory, in the place of the API server and the gateway of a cluster.
 //!
-//! The owner and the group of the output directory may connect. Each of them may then make every request.
+//! The owner and the group of the output directory may connect. Every client may then make every request.
 
 mod admission;
 mod jobs;
@@ -28,7 +28,7 @@ use crate::directory::Directory;
 pub use policies::policies;
 pub use tap::LocalTap;
 
-/// Further clients wait, so that they cannot use up the descriptors that captures need.
+/// Further clients wait, which leaves file descriptors for the captures.
 const MAX_CONNECTIONS: usize = 64;
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 /// Ends the connection of a client that has stopped reading. The largest capture takes seconds.
@@ -37,7 +37,7 @@ const CONNECTION_TIMEOUT: Duration = Duration::from_secs(600);
 const RENEWAL_INTERVAL: Duration = Duration::from_secs(5);
 const CHUNK_BYTES: usize = 256 * 1024;
 
-pub struct Site {
+pub struct Server {
     listener: io::Result<UnixListener>,
     handler: Arc<Handler>,
 }
@@ -48,7 +48,7 @@ struct Handler {
     orders: mpsc::Sender<Order>,
 }
 
-impl Site {
+impl Server {
     /// Clients can connect from now on, and get their answers once [`Self::serve`] runs.
     pub fn bind(tap: LocalTap, captures: &Captures) -> Self {
         let (directory, orders) = (captures.directory(), captures.orders());
@@ -63,7 +63,7 @@ impl Site {
         }
     }
 
-    /// Runs until it is dropped. No failure here stops the captures.
+    /// Runs until the future is dropped. No failure here stops the captures.
     pub async fn serve(mut self) {
         let output = self.handler.directory.path();
         if let Err(error) = &self.listener {
@@ -101,8 +101,8 @@ fn listen(output: &Path) -> io::Result<UnixListener> {
     Ok(listener)
 }
 
-/// Gives a file the group of its directory and `mode`. The file stays private unless the directory admits that group and
-/// nobody else, because a directory that all may enter was not made to grant access.
+/// Gives a file the group of its directory and `mode`. The file stays private unless only the owner and that group may enter
+/// the directory, because a world-accessible directory was not made to grant access.
 fn share_with_group(file: &Path, mode: u32) -> io::Result<()> {
     let directory = file.parent().unwrap_or(file).metadata()?;
     let is_shared = directory.mode() & 0o011 == 0o010 && lchown(file, None, Some(directory.gid())).is_ok();

@@ -23,7 +23,7 @@ impl Handler {
         Manifest::from_json(&fs::read(self.directory.manifest_file(job)).ok()?).ok()
     }
 
-    /// The job as a cluster would show it.
+    /// Adds the status and the metadata that a job has on a cluster.
     pub(super) fn shown(&self, mut job: CaptureJob) -> CaptureJob {
         let manifest = job.status.as_ref().and_then(|_| self.manifest(&job));
         let file = self.directory.capture_file(&job);

@@ -9,6 +9,8 @@ use trawl_local::{NAMESPACE, Refusal};
 
 /// Every user who reaches the socket may change a retention.
 const GROUP: &str = "local";
+/// The only field of a tap that a request can change. Problems and warnings begin with the path of their field.
+const MUTES: &str = "spec.analyzers.suricata.mutes";
 
 /// Returns the object with its defaults, and the warnings. `old` is `None` for a new object.
 pub fn admit<T: DeserializeOwned>(
@@ -49,8 +51,8 @@ pub fn admit<T: DeserializeOwned>(
         // The rest of a tap comes from the flags, and lacks what only a pod needs.
         verdict
             .problems
-            .retain(|problem| problem.field.contains(".mutes"));
-        verdict.warnings.retain(|warning| warning.contains(".mutes"));
+            .retain(|problem| problem.field.starts_with(MUTES));
+        verdict.warnings.retain(|warning| warning.starts_with(MUTES));
     }
     if !verdict.problems.is_empty() {
         return Err(Refusal::new(Refusal::INVALID, summary(&verdict.problems)));
