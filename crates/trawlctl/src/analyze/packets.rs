@@ -1,14 +1,19 @@
-//! Rewrites a capture as one pcap file of Ethernet frames, and notes what limits an analysis of it.
+//! Rewrites a capture as one pcapng file of Ethernet frames, and notes what limits an analysis of it.
 //!
 //! Suricata reads files with libpcap, which knows no compression and stops at the first interface of a pcapng file
 //! whose link type or snaplen differs from the others. Suricata itself decodes few link types, and no TZSP.
+//! The output is not pcap, because libpcap reads the seconds of that format as signed, so that times end in 2038.
 //! The frames then pass the same steps as on their way to a sensor's Suricata.
 
 use std::collections::HashMap;
 use std::fs::File;
 use std::io::{self, BufWriter, Read, Seek};
+use std::time::Duration;
 
-use pcap_file::pcap::{PcapHeader, PcapWriteError, PcapWriter, RawPcapPacket};
+use pcap_file::DataLink;
+use pcap_file::pcapng::blocks::enhanced_packet::EnhancedPacketBlock;
+use pcap_file::pcapng::blocks::interface_description::InterfaceDescriptionBlock;
+use pcap_file::pcapng::{PcapNgWriteError, PcapNgWriter};
 use trawl_decompress::Decompressor;
 use trawl_filter::TzspUnwrapper;
 use trawl_filter::decode::unknown_tunnel_port;
@@ -87,7 +92,7 @@ pub fn convert(
             file: visible(name),
             source,
         })?;
-    let pcap = tempfile::tempfile().and_then(|file| write_pcap(&mut reader, file, networks));
+    let pcap = tempfile::tempfile().and_then(|file| write_pcapng(&mut reader, file, networks));
     let (pcap, summary) = pcap.map_err(no_temporary_file)?;
     // Suricata 7.0.10 never ends on a file without packets.
     if summary.written == 0 {
@@ -106,16 +111,18 @@ pub fn convert(
     Ok((pcap, summary))
 }
 
-fn write_pcap(
+fn write_pcapng(
     reader: &mut PacketReader<impl Read>,
     file: File,
     networks: &Networks,
 ) -> io::Result<(File, PacketSummary)> {
-    let header = PcapHeader {
+    let mut pcap = PcapNgWriter::new(BufWriter::new(file)).map_err(io_error)?;
+    let interface = InterfaceDescriptionBlock {
+        linktype: DataLink::ETHERNET,
         snaplen: SNAPLEN,
-        ..PcapHeader::default()
+        options: Vec::new(),
     };
-    let mut pcap = PcapWriter::with_header(BufWriter::new(file), header).map_err(io_error)?;
+    pcap.write_pcapng_block(interface).map_err(io_error)?;
     let (mut summary, mut micros) = (PacketSummary::default(), 0);
     let (mut tzsp, mut pipeline) = (TzspUnwrapper::default(), Pipeline::for_file());
     let (mut gaps, mut written, mut result) = (GapCounter::default(), 0, Ok(()));
@@ -124,7 +131,7 @@ fn write_pcap(
             gaps.push(frame);
         }
         if result.is_ok() {
-            result = pcap.write_raw_packet(&record(frame)).map(drop);
+            result = pcap.write_pcapng_block(packet_block(frame)).map(drop);
             written += 1;
         }
         true
@@ -173,21 +180,21 @@ fn write_pcap(
     Ok((file, summary))
 }
 
-fn record(frame: Frame<'_>) -> RawPcapPacket<'_> {
-    let (kept, micros) = ((frame.bytes.len() as u32).min(SNAPLEN), frame.stamp_ns / 1000);
-    RawPcapPacket {
-        ts_sec: u32::try_from(micros / 1_000_000).unwrap_or(u32::MAX),
-        ts_frac: (micros % 1_000_000) as u32,
-        incl_len: kept,
-        orig_len: frame.wire_length,
+fn packet_block(frame: Frame<'_>) -> EnhancedPacketBlock<'_> {
+    let kept = (frame.bytes.len() as u32).min(SNAPLEN);
+    EnhancedPacketBlock {
+        interface_id: 0,
+        timestamp: Duration::from_micros(frame.stamp_ns / 1000),
+        original_len: frame.wire_length.max(kept),
         data: frame.bytes[..kept as usize].into(),
+        options: Vec::new(),
     }
 }
 
 /// The message of `pcap-file` lacks the cause, such as a full disk.
-fn io_error(error: PcapWriteError) -> io::Error {
+fn io_error(error: PcapNgWriteError) -> io::Error {
     match error {
-        PcapWriteError::Io(cause) | PcapWriteError::FieldWriteFailed(_, cause) => cause,
-        PcapWriteError::Validation(cause) => io::Error::other(cause),
+        PcapNgWriteError::Io(cause) => cause,
+        other => io::Error::other(other),
     }
 }

@@ -102,7 +102,7 @@ impl Suricata {
         Configuration(printed(&self.program, "--dump-config").unwrap_or_default())
     }
 
-    /// Runs it over a pcap file, without privileges and in a private directory. Both are gone when this returns.
+    /// Runs Suricata over a capture, without privileges and in a private directory. Both are gone when this returns.
     pub async fn run(
         &self,
         settings: &Settings<'_>,
