@@ -48,9 +48,16 @@ pub async fn run(cluster_args: &ClusterArgs, args: &FollowArgs) -> Result<(), Fa
             Failure::usage("--file needs the ID of a record").hint("trawlctl search --file lists the IDs")
         );
     }
-    if let Some((files, id)) = import::of_flags(cluster_args, &args.file).await?.zip(id) {
-        let packets = select_record(&files, id, &mut selection).await?;
-        return print(&files.name(), &packets, &selection, extract, args);
+    let print_from_files = async |files: Option<&Files>| {
+        let Some((files, id)) = files.zip(id) else {
+            return Ok(false);
+        };
+        let mut selection = selection.clone();
+        let packets = select_record(files, id, &mut selection).await?;
+        print(&files.name(), &packets, &selection, extract, args).map(|()| true)
+    };
+    if import::with_files(cluster_args, &args.file, print_from_files).await? {
+        return Ok(());
     }
     let source = match id.filter(|_| !args.capture.is_file()) {
         Some(id) => {
@@ -152,8 +159,8 @@ async fn kept_flow(source: &Source) -> Option<FlowPattern> {
         .as_ref()
         .filter(|manifest| manifest.context.is_some())?;
     let cluster = source.installation.as_ref()?.cluster.as_ref()?;
-    let client = cluster.client().await.ok()?;
-    let job = resource::get(&client, &cluster.namespace, &manifest.job.name);
+    let cluster = cluster.connect().await.ok()?;
+    let job = resource::get(&cluster, &manifest.job.name);
     let job = tokio::time::timeout(JOB_TIMEOUT, job).await.ok()?.ok()?;
     capture::flow_in_context(&job)?.parse().ok()
 }

@@ -18,6 +18,7 @@ mod handover;
 mod inputs;
 mod log;
 
+use std::cell::OnceCell;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -26,7 +27,7 @@ use trawl_client::Failure;
 use trawl_client::cli::{ClusterArgs, FileArgs, ImportArgs, UiArgs};
 use trawl_client::output::note;
 use trawl_client::search::describe::visible;
-use trawl_client::search::files::{Files, Report};
+use trawl_client::search::files::{CachedDatabase, Files, Report};
 
 use self::cache::{Cache, Entry};
 use self::database::Database;
@@ -36,22 +37,38 @@ use crate::analyze::{Analyzer, Interrupts, Suricata};
 /// The exit code of a shell for a command that Ctrl-C has ended.
 const INTERRUPTED: i32 = 130;
 
-/// For `alerts`, `search` and `timeline`. `None` without `--file`.
-pub async fn of_flags(cluster_args: &ClusterArgs, args: &FileArgs) -> Result<Option<Files>, Failure> {
+/// Runs `command` on the records of `--file`, or on `None` without that flag. If the cache is damaged, `command` runs
+/// again after a new import, so `command` must search before it prints.
+pub async fn with_files<T>(
+    cluster_args: &ClusterArgs,
+    args: &FileArgs,
+    command: impl AsyncFn(Option<&Files>) -> Result<T, Failure>,
+) -> Result<T, Failure> {
     let Some(path) = &args.path else {
-        return refuse_flags(&args.import).map(|()| None);
+        refuse_flags(&args.import)?;
+        return command(None).await;
     };
     args.tunnel_ports.configure();
-    let mut interrupts = Interrupts::listen()?;
-    let files = interrupts
-        .guard(import(cluster_args, path, &args.import))
-        .await??;
-    // The handlers of the signals cannot be removed.
-    tokio::spawn(async move {
-        let _ = interrupts.guard(std::future::pending::<()>()).await;
-        std::process::exit(INTERRUPTED);
-    });
-    Ok(Some(files))
+    let importer = Importer::new(cluster_args, path, &args.import);
+    let attempt = async || {
+        let files = Interrupts::listen()?.guard(importer.import()).await??;
+        // The handlers of the signals cannot be removed.
+        let mut interrupts = Interrupts::listen()?;
+        let exit_at_signal = tokio::spawn(async move {
+            let _ = interrupts.guard(std::future::pending::<()>()).await;
+            std::process::exit(INTERRUPTED);
+        });
+        let result = command(Some(&files)).await;
+        if files.needs_import() {
+            // An exit during the import would leave Suricata running.
+            exit_at_signal.abort();
+        }
+        Ok::<_, Failure>((result, files.needs_import()))
+    };
+    match attempt().await? {
+        (_, true) => attempt().await?.0,
+        (result, false) => result,
+    }
 }
 
 /// `trawlctl ui`.
@@ -65,10 +82,11 @@ pub async fn ui(cluster_args: &ClusterArgs, args: UiArgs) -> Result<(), Failure>
         return trawl_ui::run(cluster_args, args, None).await;
     };
     let import_args = args.import.clone();
-    let file = trawl_ui::Opened {
+    let importer = Importer::new(cluster_args, &path, &import_args);
+    let file = trawl_ui::FileArgument {
         path: &path,
         is_capture: inputs::may_be_capture(&path),
-        import: &|| import(cluster_args, &path, &import_args).boxed_local(),
+        import: &|| importer.import().boxed_local(),
     };
     let mut interrupts = Interrupts::listen()?;
     let served = interrupts
@@ -87,14 +105,47 @@ fn refuse_flags(args: &ImportArgs) -> Result<(), Failure> {
     }
 }
 
-/// Dropping the future stops Suricata, and removes its files.
-async fn import(cluster_args: &ClusterArgs, path: &Path, args: &ImportArgs) -> Result<Files, Failure> {
-    let (cache, own_path) = (Cache::open()?, path.to_owned());
-    let (inputs, key, cache) = blocking(move || {
-        let inputs = Inputs::find(&own_path)?;
-        cache.key_of(&inputs).map(|key| (Arc::new(inputs), key, cache))
-    })
-    .await?;
+/// Imports one path, as often as the records are needed anew.
+struct Importer<'a> {
+    cluster_args: &'a ClusterArgs,
+    path: &'a Path,
+    args: &'a ImportArgs,
+    /// Set if the path names a pipe, which can be read only once.
+    piped: OnceCell<Arc<Inputs>>,
+}
+
+impl<'a> Importer<'a> {
+    fn new(cluster_args: &'a ClusterArgs, path: &'a Path, args: &'a ImportArgs) -> Self {
+        Self {
+            cluster_args,
+            path,
+            args,
+            piped: OnceCell::new(),
+        }
+    }
+
+    /// Dropping the future stops Suricata, and removes its files.
+    async fn import(&self) -> Result<Files, Failure> {
+        let path = self.path.to_owned();
+        let inputs = match self.piped.get() {
+            Some(inputs) => inputs.clone(),
+            None => Arc::new(blocking(move || Inputs::find(&path)).await?),
+        };
+        if inputs::is_stream(self.path) {
+            self.piped.get_or_init(|| inputs.clone());
+        }
+        import(self.cluster_args, self.path, self.args, inputs).await
+    }
+}
+
+async fn import(
+    cluster_args: &ClusterArgs,
+    path: &Path,
+    args: &ImportArgs,
+    inputs: Arc<Inputs>,
+) -> Result<Files, Failure> {
+    let (cache, own_inputs) = (Cache::open()?, inputs.clone());
+    let (key, cache) = blocking(move || cache.key_of(&own_inputs).map(|key| (key, cache))).await?;
     let mut failure = None;
     if inputs.captures.is_empty() {
         refuse_flags(args)?;
@@ -109,8 +160,8 @@ async fn import(cluster_args: &ClusterArgs, path: &Path, args: &ImportArgs) -> R
                 )?;
                 let key = analysis::key(&key, &analyzer)?;
                 match records(path, &inputs, cache.entry(&key).await?, Some(analyzer)).await {
-                    Err(Unfinished::Suricata(cause)) => failure = Some(cause),
-                    Err(Unfinished::Other(cause)) => return Err(cause),
+                    Err(ImportError::Suricata(cause)) => failure = Some(cause),
+                    Err(ImportError::Other(cause)) => return Err(cause),
                     Ok(files) => return Ok(files),
                 }
             }
@@ -122,7 +173,7 @@ async fn import(cluster_args: &ClusterArgs, path: &Path, args: &ImportArgs) -> R
         return Err(cause);
     }
     let result = records(path, &inputs, cache.entry(&key).await?, None).await;
-    let mut files = result.map_err(|(Unfinished::Suricata(cause) | Unfinished::Other(cause))| cause)?;
+    let mut files = result.map_err(|(ImportError::Suricata(cause) | ImportError::Other(cause))| cause)?;
     if let Some(cause) = failure {
         let advice = cause
             .advice()
@@ -136,25 +187,25 @@ async fn import(cluster_args: &ClusterArgs, path: &Path, args: &ImportArgs) -> R
     Ok(files)
 }
 
-enum Unfinished {
+enum ImportError {
     /// The connections can still be listed.
     Suricata(Failure),
     Other(Failure),
 }
 
-impl From<Failure> for Unfinished {
+impl From<Failure> for ImportError {
     fn from(failure: Failure) -> Self {
         Self::Other(failure)
     }
 }
 
-/// Takes the records from the cache, or makes them there.
+/// Takes the records from the cache, or makes the records there.
 async fn records(
     path: &Path,
     inputs: &Arc<Inputs>,
     mut entry: Entry,
     analyzer: Option<Analyzer>,
-) -> Result<Files, Unfinished> {
+) -> Result<Files, ImportError> {
     let (cached, missing_rules) = (
         entry.report.take(),
         analyzer.as_ref().and_then(analysis::missing_rules),
@@ -163,7 +214,7 @@ async fn records(
     let mut report = match cached {
         Some(report) => report,
         None => {
-            let report = make(inputs, &entry.database(), analyzer).await?;
+            let report = make(inputs, &entry.path(), analyzer).await?;
             // The key may not stand for what was read of a file that has changed meanwhile.
             entry.finish(Some(&report).filter(|_| !inputs.has_changed()))?;
             report
@@ -173,7 +224,7 @@ async fn records(
     report.warnings.splice(..0, of_this_run);
     let files = Files {
         path: path.into(),
-        database: entry.database(),
+        database: Box::new(entry),
         report,
         captures: inputs
             .captures
@@ -181,7 +232,7 @@ async fn records(
             .map(|capture| capture.content.clone())
             .collect(),
         logs: inputs.logs.clone(),
-        lease: Box::new(entry),
+        is_discarded: false.into(),
     };
     if is_new {
         files
@@ -197,7 +248,7 @@ async fn make(
     inputs: &Arc<Inputs>,
     directory: &Path,
     analyzer: Option<Analyzer>,
-) -> Result<Report, Unfinished> {
+) -> Result<Report, ImportError> {
     let (own_inputs, directory, is_analyzed) = (inputs.clone(), directory.to_owned(), analyzer.is_some());
     let (mut database, packets) = blocking(move || {
         let mut database = Database::create(&directory, own_inputs.is_handover)?;

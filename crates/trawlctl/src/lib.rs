@@ -58,16 +58,22 @@ async fn run(cli: Cli) -> Result<(), Failure> {
     }
     match cli.command {
         Command::Alerts(args) => {
-            let files = import::of_flags(cluster_args, &args.file).await?;
-            search::command::alerts(cluster_args, &args, files.as_ref()).await
+            import::with_files(cluster_args, &args.file, async |files| {
+                search::command::alerts(cluster_args, &args, files).await
+            })
+            .await
         }
         Command::Search(args) => {
-            let files = import::of_flags(cluster_args, &args.file).await?;
-            search::command::search(cluster_args, &args, files.as_ref()).await
+            import::with_files(cluster_args, &args.file, async |files| {
+                search::command::search(cluster_args, &args, files).await
+            })
+            .await
         }
         Command::Timeline(args) => {
-            let files = import::of_flags(cluster_args, &args.file).await?;
-            search::command::timeline(cluster_args, &args, files.as_ref()).await
+            import::with_files(cluster_args, &args.file, async |files| {
+                search::command::timeline(cluster_args, &args, files).await
+            })
+            .await
         }
         Command::Capture(command) => match command {
             CaptureCommand::Create(args) => capture::create(cluster_args, *args).await,

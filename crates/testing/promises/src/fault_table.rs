@@ -14,6 +14,7 @@ use trawl_standalone::views as one_machine;
 use trawl_ui::status_pages::StatusPages;
 
 use site::{Facts, Site};
+use trawl_client::Platform;
 use trawl_client::doctor::coverage::{check_policies, check_taps};
 use trawl_client::doctor::{Check, Outcome};
 use trawl_client::resource::Printable;
@@ -112,8 +113,8 @@ fn inject(kind: Kind, f: &mut Facts) {
 }
 
 fn doctor(site: &Site) -> Vec<Check> {
-    let mut checks = check_taps(&site.taps, Some(true), site.now);
-    checks.push(check_policies(&site.policies));
+    let mut checks = check_taps(&site.taps, Platform::Cluster, Some(true), site.now);
+    checks.push(check_policies(&site.policies, Platform::Cluster));
     checks
 }
 
@@ -129,6 +130,7 @@ fn views(site: &Site, kind: Kind) -> Vec<(&'static str, bool, String)> {
     let of_one_machine = !matches!(area, Area::Sensor | Area::Search);
     let pages = StatusPages::of(tap, policy, now);
     let search = SearchOutcome {
+        platform: Platform::Cluster,
         filter: &Filter::default(),
         coverage: &Coverage::default(),
         taps: Some(&site.taps),
@@ -153,7 +155,7 @@ fn views(site: &Site, kind: Kind) -> Vec<(&'static str, bool, String)> {
             doctor(site).iter().map(Check::text).collect(),
         ),
         ("tap list", of_tap, tap.row(now).concat()),
-        ("tap describe", of_tap, tap.describe(now).text()),
+        ("tap describe", of_tap, tap.describe(Platform::Cluster, now).text()),
         (
             "policy list",
             of_policy,
@@ -163,7 +165,7 @@ fn views(site: &Site, kind: Kind) -> Vec<(&'static str, bool, String)> {
             "policy describe",
             of_policy || is_outage,
             policy
-                .describe(now)
+                .describe(Platform::Cluster, now)
                 .text()
                 .split("\nTrigger")
                 .next()

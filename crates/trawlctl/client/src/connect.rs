@@ -13,8 +13,8 @@ use rustls::CertificateError;
 use tokio::sync::OnceCell;
 use trawl_api::names::DEFAULT_NAMESPACE;
 
-use crate::Failure;
 use crate::cli::ClusterArgs;
+use crate::{Failure, Platform};
 
 pub use client::NoRetry;
 pub use local::Local;
@@ -36,15 +36,7 @@ impl Cluster {
     /// Reads the kubeconfig without any network access.
     pub fn load(cluster_args: &ClusterArgs) -> Result<Self, Failure> {
         if let Some(local) = Local::find(cluster_args)? {
-            return Ok(Self {
-                local: Some(local),
-                kubeconfig: Kubeconfig::default(),
-                context: "this machine".into(),
-                namespace: trawl_local::NAMESPACE.into(),
-                proxies: Proxies::new(None),
-                read_timeout: None,
-                client: OnceCell::new(),
-            });
+            return Ok(Self::of_sensors(local));
         }
         let kubeconfig = match &cluster_args.kubeconfig {
             Some(path) => Kubeconfig::read_from(path),
@@ -107,9 +99,33 @@ impl Cluster {
         })
     }
 
+    fn of_sensors(local: Local) -> Self {
+        Self {
+            local: Some(local),
+            kubeconfig: Kubeconfig::default(),
+            context: "this machine".into(),
+            namespace: trawl_local::NAMESPACE.into(),
+            proxies: Proxies::new(None),
+            read_timeout: None,
+            client: OnceCell::new(),
+        }
+    }
+
     /// The sensors of this machine, if they take the place of a cluster.
     pub fn local(&self) -> Option<&Local> {
         self.local.as_ref()
+    }
+
+    pub fn platform(&self) -> Platform {
+        Local::platform(self.local())
+    }
+
+    pub async fn connect(&self) -> Result<Connected, Failure> {
+        Ok(Connected {
+            client: self.client().await?,
+            namespace: self.namespace.clone(),
+            local: self.local.clone(),
+        })
     }
 
     /// A client of the API server. It is made once, because that may ask the user to log in.
@@ -215,15 +231,35 @@ fn client_failure(error: &kube::Error) -> Failure {
 pub struct Connected {
     pub client: Client,
     pub namespace: String,
+    /// The sensors of this machine, if they take the place of a cluster.
+    pub local: Option<Local>,
+}
+
+impl Connected {
+    pub fn platform(&self) -> Platform {
+        Local::platform(self.local.as_ref())
+    }
+
+    /// The start of a command in a hint, such as `trawlctl -n trawl-system`.
+    pub fn command_prefix(&self) -> String {
+        match &self.local {
+            Some(local) => local.command_prefix(),
+            None => format!("trawlctl -n {}", self.namespace),
+        }
+    }
+
+    /// Where objects are looked for, such as `in namespace trawl-system`.
+    pub fn location(&self) -> String {
+        match self.platform() {
+            Platform::Cluster => format!("in namespace {}", self.namespace),
+            Platform::Machine => "on this machine".into(),
+        }
+    }
 }
 
 /// Loads the kubeconfig and connects.
 pub async fn connect(cluster_args: &ClusterArgs) -> Result<Connected, Failure> {
-    let cluster = Cluster::load(cluster_args)?;
-    Ok(Connected {
-        client: cluster.client().await?,
-        namespace: cluster.namespace,
-    })
+    Cluster::load(cluster_args)?.connect().await
 }
 
 /// Refuses a command that the sensors of this machine cannot serve. `instead` says what to do on one machine.
@@ -234,22 +270,6 @@ pub fn require_cluster(cluster_args: &ClusterArgs, command: &str, instead: &str)
             "{command} needs a cluster, and trawlctl is using the sensor of this machine"
         ))
         .hint(instead)),
-    }
-}
-
-/// The start of a command in a hint, such as `trawlctl -n trawl-system`.
-pub fn program(namespace: &str) -> String {
-    match namespace {
-        trawl_local::NAMESPACE => format!("trawlctl{}", local::FLAG.get().map_or("", String::as_str)),
-        _ => format!("trawlctl -n {namespace}"),
-    }
-}
-
-/// Where objects were looked for, such as `in namespace trawl-system`.
-pub fn place(namespace: &str) -> String {
-    match namespace {
-        trawl_local::NAMESPACE => "on this machine".into(),
-        _ => format!("in namespace {namespace}"),
     }
 }
 
@@ -312,6 +332,26 @@ mod tests {
             .with_root_certificates(RootCertStore::empty())
             .with_client_auth_cert(vec![certificate.into()], key.into());
         kube::Error::RustlsTls(RustlsTlsError::InvalidPrivateKey(config.unwrap_err()))
+    }
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn cluster_in_a_namespace_named_local_stays_a_cluster() {
+        let _ = default_provider().install_default();
+        let directory = tempfile::tempdir().unwrap();
+        let kubeconfig = serde_json::json!({
+            "current-context": "c", "contexts": [{"name": "c", "context": {"cluster": "c", "namespace": "local"}}],
+            "clusters": [{"name": "c", "cluster": {"server": "http://127.0.0.1:1"}}],
+        });
+        let path = directory.path().join("config");
+        std::fs::write(&path, kubeconfig.to_string()).unwrap();
+        let args = ClusterArgs {
+            kubeconfig: Some(path),
+            ..ClusterArgs::default()
+        };
+        let cluster = connect(&args).await.unwrap();
+        assert_eq!(cluster.platform(), Platform::Cluster);
+        assert_eq!(cluster.command_prefix(), "trawlctl -n local");
+        assert_eq!(cluster.location(), "in namespace local");
     }
 
     #[test]

@@ -24,7 +24,7 @@ use serde_json::json;
 
 use crate::cli::{ClusterArgs, DoctorArgs};
 use crate::connect::{Cluster, Proxies};
-use crate::{Failure, output};
+use crate::{Failure, Platform, output};
 
 pub use check::{Check, Outcome};
 pub use local::check_local;
@@ -53,7 +53,9 @@ pub async fn check_all(client: Client, namespace: String, proxies: Proxies) -> V
         checks.extend(gateway::check_all(&context, &proxies).await);
         checks.push(tickets::check(&context).await);
         checks.push(tickets::check_access(&context).await);
-        checks.extend(objects::check_all(&context, search::has_engine(&context).await).await);
+        checks.extend(
+            objects::check_all(&context, Platform::Cluster, search::has_engine(&context).await).await,
+        );
         checks.push(mirrors::check(&context).await);
         checks.extend(notifications::check(&context).await);
     }

@@ -16,6 +16,7 @@ pub mod lint;
 pub mod login;
 pub mod mirror;
 pub mod output;
+mod platform;
 pub mod policy;
 pub mod progress;
 pub mod resource;
@@ -29,3 +30,4 @@ pub mod view;
 pub mod warnings;
 
 pub use failure::Failure;
+pub use platform::Platform;

@@ -7,6 +7,7 @@ use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use kube::ResourceExt;
 use trawl_api::{ConditionType, MirrorPhase, PortMirror};
 
+use crate::Platform;
 use crate::resource::{Description, Printable};
 use trawl_view::table::{age, or_dash};
 
@@ -65,7 +66,7 @@ impl Printable for PortMirror {
         ]
     }
 
-    fn describe(&self, now: Timestamp) -> Description {
+    fn describe(&self, _: Platform, now: Timestamp) -> Description {
         let mut description = Description::new(now);
         let (spec, status) = (&self.spec, self.status.clone().unwrap_or_default());
         description
@@ -135,7 +136,7 @@ mod tests {
         let status = json!({"phase": "Degraded", "observedSources": ["ether1"], "observedTarget": "ether8",
             "observedDirections": {"ether1": "Ingress"}});
         mirror.status = Some(serde_json::from_value(status).expect("status"));
-        let text = mirror.describe(Timestamp::now()).text();
+        let text = mirror.describe(Platform::Cluster, Timestamp::now()).text();
         let (wanted, read) = text.split_once("Read back:").expect("both");
         assert!(
             wanted.contains("ether9") && wanted.contains("Secret switch"),

@@ -13,9 +13,9 @@ use trawl_coverage::{Kind, Problem, of_policy};
 
 use crate::admission::retrying;
 use crate::cli::ClusterArgs;
-use crate::connect::{Connected, api_failure, connect};
+use crate::connect::{api_failure, connect};
 use crate::resource::{self, Description, Printable, WARNING_COLUMN};
-use crate::{Failure, output};
+use crate::{Failure, Platform, output};
 use trawl_view::table::{age, bytes, or_dash};
 
 /// Field manager of changes.
@@ -23,8 +23,9 @@ const FIELD_MANAGER: &str = "trawlctl";
 
 /// Arms or disarms the policy.
 pub async fn arm(cluster_args: &ClusterArgs, name: &str, armed: bool) -> Result<(), Failure> {
-    let Connected { client, namespace } = connect(cluster_args).await?;
-    let policy: CapturePolicy = resource::get(&client, &namespace, name).await?;
+    let cluster = connect(cluster_args).await?;
+    let policy: CapturePolicy = resource::get(&cluster, name).await?;
+    let (client, namespace) = (cluster.client, cluster.namespace);
     let word = if armed { "armed" } else { "disarmed" };
     if policy.spec.armed == armed {
         return output::line(&format!("{}/{name} is {word} already", CapturePolicy::PREFIX));
@@ -104,21 +105,22 @@ impl Printable for CapturePolicy {
         ]
     }
 
-    fn describe(&self, now: Timestamp) -> Description {
+    fn describe(&self, platform: Platform, now: Timestamp) -> Description {
         let mut description = Description::new(now);
         let (spec, status) = (&self.spec, self.status.clone().unwrap_or_default());
         description
             .field("Name", self.name_any())
-            .optional("Namespace", self.namespace())
+            .of_cluster(platform, "Namespace", self.namespace())
             .field("Armed", spec.armed)
             .optional("Phase", status.phase)
             .field("Tap", &spec.tap_ref.name)
-            .field("Proof", trawl_policy::drill::describe(self))
-            .optional(
+            .of_cluster(platform, "Proof", Some(trawl_policy::drill::describe(self)))
+            .of_cluster(
+                platform,
                 "Drill every",
                 self.annotations().get(trawl_api::names::DRILL_EVERY_ANNOTATION),
             );
-        description.problems(&of_policy(self));
+        description.problems(&of_policy(self), platform);
         trigger(&mut description, self);
         let share =
             |most: Option<i32>| most.map_or("no separate limit".into(), |most| format!("{most} an hour"));
@@ -249,7 +251,7 @@ mod tests {
         policy.status = serde_json::from_value(json!({"phase": "Armed", "conditions": conditions})).unwrap();
         let (now, column) = (Timestamp::now(), CapturePolicy::COLUMNS.len() - 1);
         assert_eq!(policy.row(now)[column], "CapturesIncomplete,HistoryTooShort");
-        let text = policy.describe(now).text();
+        let text = policy.describe(Platform::Cluster, now).text();
         let warned = Vec::from_iter(
             text.lines()
                 .filter_map(|line| line.strip_prefix("Warning:")?.rsplit(": ").next()),
@@ -287,7 +289,7 @@ mod tests {
             "-",
         ];
         assert_columns(&policy, &cells);
-        let text = policy.describe(Timestamp::now()).text();
+        let text = policy.describe(Platform::Cluster, Timestamp::now()).text();
         assert!(
             text.contains("Severities:      1, 2") && text.contains("At most:         10 an hour"),
             "{text}"
@@ -302,7 +304,8 @@ mod tests {
             .zip(["RateLimited", "ShareLimited"])
         {
             assert_eq!(policy.row(now)[column], reason);
-            let text = Vec::from_iter(policy.describe(now).text().split_whitespace()).join(" ");
+            let text =
+                Vec::from_iter(policy.describe(Platform::Cluster, now).text().split_whitespace()).join(" ");
             for words in [
                 ": <limit> is reached Effect: some",
                 "Per rule: 3 an hour Per source: 5 an hour",

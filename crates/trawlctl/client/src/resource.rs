@@ -12,11 +12,12 @@ use kube::api::ListParams;
 use kube::{Api, Client, Resource, ResourceExt};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use trawl_api::NetworkTap;
 use trawl_view::table;
 
 use crate::cli::{ClusterArgs, Format, ListArgs, NameArgs};
-use crate::connect::{Connected, api_failure, connect, place, program};
-use crate::{Failure, output};
+use crate::connect::{Connected, api_failure, connect};
+use crate::{Failure, Platform, output};
 
 /// Objects in one response of the API server.
 const PAGE: u32 = 500;
@@ -34,68 +35,102 @@ pub trait Printable:
     /// Heads of the columns, and of those that `-o wide` adds.
     const COLUMNS: &'static [&'static str];
     const WIDE_COLUMNS: &'static [&'static str];
+    /// The columns that say nothing on one machine.
+    const CLUSTER_COLUMNS: &'static [&'static str] = &[];
 
     /// One cell for each column, those of `wide` last.
     fn row(&self, now: Timestamp) -> Vec<String>;
 
     /// The object in full.
-    fn describe(&self, now: Timestamp) -> Description;
+    fn describe(&self, platform: Platform, now: Timestamp) -> Description;
+
+    /// The kind and the name, for a message that confirms a change.
+    fn reference(platform: Platform, name: &str) -> String {
+        match platform {
+            Platform::Cluster => format!("{}/{name}", Self::PREFIX),
+            Platform::Machine => format!("{} {name}", Self::SINGULAR),
+        }
+    }
 }
 
 /// Lists the objects of the namespace.
 pub async fn list<K: Printable>(cluster_args: &ClusterArgs, args: &ListArgs) -> Result<(), Failure> {
-    let Connected { client, namespace } = connect(cluster_args).await?;
-    print_list(all::<K>(&client, &namespace).await, args, &namespace)
+    let cluster = connect(cluster_args).await?;
+    print_list(
+        all::<K>(&cluster.client, &cluster.namespace).await,
+        args,
+        &cluster,
+    )
+    .await
 }
 
 /// Prints the result of a list request, oldest first.
-pub fn print_list<K: Printable>(
+pub async fn print_list<K: Printable>(
     found: kube::Result<Vec<K>>,
     args: &ListArgs,
-    namespace: &str,
+    cluster: &Connected,
 ) -> Result<(), Failure> {
     let what = format!("cannot list {}s", K::SINGULAR);
-    let mut found = found.map_err(|error| api_failure(&what, namespace, &error))?;
+    let mut found = found.map_err(|error| api_failure(&what, &cluster.namespace, &error))?;
+    let lacking = unlisted_sensors::<K>(cluster).await;
+    output::warn(
+        lacking
+            .iter()
+            .map(|problem| format!("the list is incomplete: {problem}")),
+    );
     found.sort_by_cached_key(|object| (object.creation_timestamp().map(|t| t.0), object.name_any()));
     match args.output {
         Some(Format::Json) => output::json(&output::list(&found)),
         Some(Format::Yaml) => output::yaml(&output::list(&found)),
         Some(Format::Name) => found.iter().try_for_each(print_name),
         _ if found.is_empty() => {
-            eprintln!("No {}s {}.", K::SINGULAR, place(namespace));
+            eprintln!("No {}s {}.", K::SINGULAR, cluster.location());
             Ok(())
         }
-        format => output::line(&rows(&found, format == Some(Format::Wide))),
+        format => output::line(&rows(&found, cluster.platform(), format == Some(Format::Wide))),
+    }
+}
+
+/// Why a list of this kind lacks the objects of some sensors of this machine.
+async fn unlisted_sensors<K: Printable>(cluster: &Connected) -> Vec<String> {
+    match &cluster.local {
+        // The tap of a stopped sensor is listed, with the problem in its status.
+        Some(local) if K::SINGULAR != NetworkTap::SINGULAR => local.unavailable().await,
+        _ => Vec::new(),
     }
 }
 
 /// Shows one object in full, or in the format of `-o`.
 pub async fn describe<K: Printable>(cluster_args: &ClusterArgs, args: &NameArgs) -> Result<(), Failure> {
-    let Connected { client, namespace } = connect(cluster_args).await?;
-    let object = get::<K>(&client, &namespace, &args.name).await?;
+    let cluster = connect(cluster_args).await?;
+    let object = get::<K>(&cluster, &args.name).await?;
     match args.output {
         Some(Format::Json) => output::json(&object),
         Some(Format::Yaml) => output::yaml(&object),
         Some(Format::Name) => print_name(&object),
-        Some(Format::Wide) => output::line(&rows(&[object], true)),
-        None => output::line(&object.describe(Timestamp::now()).text()),
+        Some(Format::Wide) => output::line(&rows(&[object], cluster.platform(), true)),
+        None => output::line(&object.describe(cluster.platform(), Timestamp::now()).text()),
     }
 }
 
 /// Reads one object.
-pub async fn get<K: Printable>(client: &Client, namespace: &str, name: &str) -> Result<K, Failure> {
-    let api: Api<K> = Api::namespaced(client.clone(), namespace);
+pub async fn get<K: Printable>(cluster: &Connected, name: &str) -> Result<K, Failure> {
+    let api: Api<K> = Api::namespaced(cluster.client.clone(), &cluster.namespace);
     match api.get_opt(name).await {
         Ok(Some(object)) => Ok(object),
-        Ok(None) => Err(Failure::new(format!(
-            "there is no {} \"{name}\" {}",
-            K::SINGULAR,
-            place(namespace)
-        ))
-        .hint(format!("list them: {} {} list", program(namespace), K::SINGULAR))),
+        Ok(None) => {
+            let (kind, prefix) = (K::SINGULAR, cluster.command_prefix());
+            Err(match unlisted_sensors::<K>(cluster).await.first() {
+                Some(problem) => Failure::new(format!(
+                    "no running sensor has the {kind} \"{name}\", and {problem}"
+                )),
+                None => Failure::new(format!("there is no {kind} \"{name}\" {}", cluster.location()))
+                    .hint(format!("list them: {prefix} {kind} list")),
+            })
+        }
         Err(error) => Err(api_failure(
             &format!("cannot read the {}", K::SINGULAR),
-            namespace,
+            &cluster.namespace,
             &error,
         )),
     }
@@ -106,7 +141,7 @@ pub async fn all<K: Printable>(client: &Client, namespace: &str) -> Result<Vec<K
     selected(client, namespace, "").await
 }
 
-/// Those that a field selector matches.
+/// The objects that a field selector matches.
 pub async fn selected<K: Printable>(
     client: &Client,
     namespace: &str,
@@ -117,7 +152,7 @@ pub async fn selected<K: Printable>(
     Ok(found)
 }
 
-/// Visits those that a field selector matches, with one page in memory at a time.
+/// Visits the objects that a field selector matches, with one page in memory at a time.
 pub async fn for_each<K: Printable>(
     client: &Client,
     namespace: &str,
@@ -141,7 +176,7 @@ pub fn print_name<K: Printable>(object: &K) -> Result<(), Failure> {
     output::line(&format!("{}/{}", K::PREFIX, object.name_any()))
 }
 
-fn rows<K: Printable>(objects: &[K], wide: bool) -> String {
+fn rows<K: Printable>(objects: &[K], platform: Platform, wide: bool) -> String {
     let now = Timestamp::now();
     let mut head: Vec<&str> = K::COLUMNS
         .iter()
@@ -154,15 +189,20 @@ fn rows<K: Printable>(objects: &[K], wide: bool) -> String {
         .position(|name| *name == WARNING_COLUMN)
         .unwrap_or(head.len() - 1);
     head[warning..].rotate_left(1);
+    let is_shown = |name: &&str| platform.is_cluster() || !K::CLUSTER_COLUMNS.contains(name);
     let rows: Vec<Vec<String>> = objects
         .iter()
         .map(|object| {
             let mut row = object.row(now);
             row.truncate(head.len());
             row[warning..].rotate_left(1);
-            row
+            let cells = row.into_iter().zip(&head);
+            cells
+                .filter_map(|(cell, name)| is_shown(name).then_some(cell))
+                .collect()
         })
         .collect();
+    head.retain(is_shown);
     table::render(&head, &rows)
 }
 
@@ -175,7 +215,7 @@ pub mod tests {
         let sample = include_str!("../../../../deploy/samples/capturepolicy-suricata.yaml");
         let policies: [trawl_api::CapturePolicy; 1] = [serde_saphyr::from_str(sample).expect("sample")];
         for (wide, before) in [(false, "AGE"), (true, "COOLDOWN")] {
-            let table = rows(&policies, wide);
+            let table = rows(&policies, Platform::Cluster, wide);
             let head: Vec<_> = table.lines().next().expect("head").split_whitespace().collect();
             assert!(head.ends_with(&[before, "WARNING"]), "{table}");
         }

@@ -5,9 +5,10 @@ pub mod mute;
 
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
-use trawl_api::{AnalyzerName, AnalyzerStatus, DiskHistory, NetworkTap, TargetStatus};
+use trawl_api::{AnalyzerName, AnalyzerStatus, DiskHistory, NetworkTap, TapType, TargetStatus};
 use trawl_coverage::{Kind, is_stale, of_tap, storage};
 
+use crate::Platform;
 use crate::resource::{Description, Printable};
 use trawl_view::table::{age, bytes, or_dash};
 
@@ -25,6 +26,7 @@ impl Printable for NetworkTap {
         "PROBLEMS",
     ];
     const WIDE_COLUMNS: &'static [&'static str] = &["INTERFACE", "NODES"];
+    const CLUSTER_COLUMNS: &'static [&'static str] = &["TYPE", "TARGETS", "MATCHED", "NODES"];
 
     fn row(&self, now: Timestamp) -> Vec<String> {
         let status = self.status.clone().unwrap_or_default();
@@ -53,7 +55,7 @@ impl Printable for NetworkTap {
         ]
     }
 
-    fn describe(&self, now: Timestamp) -> Description {
+    fn describe(&self, platform: Platform, now: Timestamp) -> Description {
         let mut description = Description::new(now);
         let status = self.status.clone().unwrap_or_default();
         let analyzers = &self.spec.analyzers;
@@ -64,8 +66,8 @@ impl Printable for NetworkTap {
             .collect();
         description
             .field("Name", self.name_any())
-            .optional("Namespace", self.namespace())
-            .field("Type", self.spec.type_)
+            .of_cluster(platform, "Namespace", self.namespace())
+            .field("Type", type_name(self.spec.type_, platform))
             .optional("Interface", interface(self))
             .field("Analyzers", enabled.join(", "))
             .field(
@@ -84,22 +86,34 @@ impl Printable for NetworkTap {
                 self.spec.never_record.as_deref().map(never_record),
             )
             .optional("Phase", status.phase)
-            .field(
+            .of_cluster(
+                platform,
                 "Targets",
-                format!(
+                Some(format!(
                     "{} ready of {} matched",
                     or_dash(status.ready_targets),
                     or_dash(status.matched_targets)
-                ),
+                )),
             )
             .time("Last packet", &status.last_packet_time)
-            .problems(&of_tap(self, now));
+            .problems(&of_tap(self, now), platform);
         mute::status::describe(&mut description, self, now);
         for target in &status.targets {
-            report(&mut description, target, now);
+            report(&mut description, target, platform, now);
         }
-        description.conditions(&status.conditions, self.metadata.generation);
+        // The conditions of one machine only repeat its problems.
+        if platform.is_cluster() {
+            description.conditions(&status.conditions, self.metadata.generation);
+        }
         description
+    }
+}
+
+fn type_name(type_: TapType, platform: Platform) -> String {
+    match (platform, type_) {
+        (Platform::Cluster, _) => type_.to_string(),
+        (Platform::Machine, TapType::MirrorInterface) => "mirror (SPAN) port".into(),
+        (Platform::Machine, TapType::NodeInterface) => "interface of this machine".into(),
     }
 }
 
@@ -122,12 +136,16 @@ pub fn interface(tap: &NetworkTap) -> Option<String> {
     source.map(|source| Vec::from_iter(source.interfaces()).join("+"))
 }
 
-fn report(description: &mut Description, target: &TargetStatus, now: Timestamp) {
+fn report(description: &mut Description, target: &TargetStatus, platform: Platform, now: Timestamp) {
     let stale = if is_stale(target, now) { " (stale)" } else { "" };
     let node = trawl_text::clean(&target.node_name, 253);
+    let title = match platform {
+        Platform::Cluster => format!("Node {node}"),
+        Platform::Machine => format!("Sensor on {node}"),
+    };
     description
-        .section(&format!("Node {node}"))
-        .optional("Pod", target.pod_ref.as_ref().map(|pod| &pod.name))
+        .section(&title)
+        .of_cluster(platform, "Pod", target.pod_ref.as_ref().map(|pod| &pod.name))
         .field("Interface", reported_interfaces(target))
         .field(
             "Reported",
@@ -154,7 +172,7 @@ fn report(description: &mut Description, target: &TargetStatus, now: Timestamp) 
                 .as_ref()
                 .map_or("none reported".into(), disk_history),
         )
-        .field("Search", search_delivery(target, now))
+        .field("Search", search_delivery(target, platform, now))
         .field(
             "Rejected",
             format!("{} analyzer records", target.rejected_records),
@@ -163,6 +181,7 @@ fn report(description: &mut Description, target: &TargetStatus, now: Timestamp) 
         Some(found) => archive::describe(
             description.section(&format!("Archive on {node}{stale}")),
             found,
+            platform,
             now,
         ),
         None => {
@@ -172,6 +191,13 @@ fn report(description: &mut Description, target: &TargetStatus, now: Timestamp) 
     for analyzer in &target.analyzers {
         description.section(&format!("{} on {node}", analyzer.name));
         analyzer_report(description, analyzer, is_stale(target, now));
+        if platform.is_cluster() {
+            description
+                .time("Upstream fetch", &analyzer.upstream_fetched_at)
+                .optional("Overlay", analyzer.custom_content_digest.as_ref());
+        } else if analyzer.upstream_fetched_at.is_some() {
+            description.time("Rules fetched", &analyzer.upstream_fetched_at);
+        }
     }
 }
 
@@ -250,10 +276,14 @@ pub fn disk_history(disk: &DiskHistory) -> String {
 }
 
 /// What became of the observations of a node on their way to the search engine.
-pub fn search_delivery(target: &TargetStatus, now: Timestamp) -> String {
+fn search_delivery(target: &TargetStatus, platform: Platform, now: Timestamp) -> String {
     let Some(delivery) = &target.search else {
-        return "does not deliver: there is no search engine, or the sensor has not reached the worker"
-            .into();
+        return match platform {
+            Platform::Cluster => {
+                "does not deliver: there is no search engine, or the sensor has not reached the worker".into()
+            }
+            Platform::Machine => "stores no records".into(),
+        };
     };
     let state = match is_stale(target, now) {
         true => Some("unknown: the report is stale".into()),
@@ -269,7 +299,11 @@ pub fn search_delivery(target: &TargetStatus, now: Timestamp) -> String {
         Some(storage::lost_observations(delivery).map_or("none lost".into(), |lost| lost.message)),
         delivery.oldest_time.as_ref().map(|oldest| {
             let expected = trawl_disk::describe_expected_reach(delivery.expected_reach_seconds);
-            format!("the engine reaches {} back{expected}", age(oldest.0, now))
+            let subject = match platform {
+                Platform::Cluster => "the engine reaches",
+                Platform::Machine => "the records reach",
+            };
+            format!("{subject} {} back{expected}", age(oldest.0, now))
         }),
     ];
     Vec::from_iter(parts.into_iter().flatten()).join("; ")
@@ -325,9 +359,6 @@ fn analyzer_report(description: &mut Description, analyzer: &AnalyzerStatus, is_
     if analyzer.name == AnalyzerName::Suricata {
         description.field("Rules loaded", not_measured(analyzer.rules_loaded));
     }
-    description
-        .time("Upstream fetch", &analyzer.upstream_fetched_at)
-        .optional("Overlay", analyzer.custom_content_digest.as_ref());
 }
 
 fn not_measured(count: Option<i64>) -> String {
@@ -375,7 +406,7 @@ mod tests {
         let target = json!({"nodeName": "n1", "interface": "a", "reporterInstance": "r", "packetsObserved": 7,
             "heartbeatTime": "2026-03-01T12:00:00Z", "duplication": "Unknown", "rejectedRecords": 0, "interfaces": interfaces});
         let text = tap(json!({"targets": [target]}))
-            .describe(Timestamp::UNIX_EPOCH)
+            .describe(Platform::Cluster, Timestamp::UNIX_EPOCH)
             .text();
         assert!(
             text.contains("a (7 packets) + b (0 packets; link of b is down)"),
@@ -386,7 +417,7 @@ mod tests {
     #[test]
     fn describes_the_flow_history_and_encrypted_bulk_only_if_reported() {
         use trawl_testbed::reports::{self, ago};
-        let describe = |report| reports::tap(report).describe(ago(0)).text();
+        let describe = |report| reports::tap(report).describe(Platform::Cluster, ago(0)).text();
         let flows = json!({"from": ago(30), "openFlowsFrom": ago(50)});
         let disk = json!({"bytes": 1, "limitBytes": 2, "lostPackets": 0, "packetsCutEncrypted": 7});
         let text = describe(json!({"flowHistory": flows, "diskHistory": disk}));
@@ -411,7 +442,7 @@ mod tests {
                 "2 observations wait: down; 5 observations stored; 1 observations were lost",
             ),
         ] {
-            let text = reports::tap(report).describe(ago(0)).text();
+            let text = reports::tap(report).describe(Platform::Cluster, ago(0)).text();
             assert!(text.contains(words), "{text}");
         }
     }
@@ -425,7 +456,7 @@ mod tests {
             ("2026-03-01T12:01:30Z", "90s ago\n"),
             ("2026-03-01T12:01:31Z", "91s ago (stale)\n"),
         ] {
-            let text = tap.describe(now.parse().expect("time")).text();
+            let text = tap.describe(Platform::Cluster, now.parse().expect("time")).text();
             assert!(text.contains(words), "{text}");
             assert!(text.contains("Kernel drops:    not measured"), "{text}");
         }

@@ -12,7 +12,7 @@ pub const MAX_LINE_BYTES: u64 = 1 << 20;
 /// What [`read_line`] has found.
 pub enum Line {
     Whole,
-    /// It has [`MAX_LINE_BYTES`] or more, and was skipped.
+    /// The line has [`MAX_LINE_BYTES`] or more, and was skipped.
     TooLong,
 }
 

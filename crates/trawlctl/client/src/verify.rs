@@ -14,7 +14,7 @@ use trawl_artifact::{Measured, Verifier};
 use trawl_text::clean;
 
 use crate::cli::{ClusterArgs, VerifyArgs};
-use crate::connect::{Connected, connect};
+use crate::connect::connect;
 use crate::download::manifest_path;
 use crate::handover::Part;
 use crate::progress::Progress;
@@ -29,10 +29,7 @@ pub async fn run(cluster_args: &ClusterArgs, args: VerifyArgs) -> Result<(), Fai
     let evidence = Evidence::open(&args)?;
     let is_signed = check_signature(&evidence, &args, Trust::required(&args.trust, cluster_args)?).await;
     let job = match &args.job {
-        Some(name) => {
-            let Connected { client, namespace } = connect(cluster_args).await?;
-            Some(resource::get::<CaptureJob>(&client, &namespace, name).await?)
-        }
+        Some(name) => Some(resource::get::<CaptureJob>(&connect(cluster_args).await?, name).await?),
         None => None,
     };
     let measured = tokio::task::block_in_place(|| {

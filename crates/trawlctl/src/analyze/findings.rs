@@ -103,7 +103,7 @@ impl Analysis<'_> {
         }
     }
 
-    /// Whether Suricata has read all frames that it was given. A signal ends it early, with the exit code 0.
+    /// Whether Suricata has read all frames of its input. A signal ends Suricata early, with the exit code 0.
     pub fn has_read_all(&self) -> bool {
         self.frames_read()
             .is_some_and(|read| read >= self.packets.written)

@@ -30,7 +30,6 @@ pub async fn networks(source: &Source) -> Result<Option<TapNetworks>, Failure> {
         .cluster
         .as_ref()
         .ok_or_else(|| Failure::new("there is no kubeconfig"))?;
-    let tap: NetworkTap =
-        resource::get(&cluster.client().await?, &cluster.namespace, &manifest.tap.name).await?;
+    let tap: NetworkTap = resource::get(&cluster.connect().await?, &manifest.tap.name).await?;
     Ok(Some(TapNetworks::of(&tap.spec.analyzers)))
 }

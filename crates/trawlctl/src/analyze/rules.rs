@@ -25,7 +25,7 @@ pub struct RuleFile {
     pub copy: Option<Vec<u8>>,
     /// The hash of the text.
     pub digest: [u8; 32],
-    /// The datasets, scripts and lists of hashes, which a copy needs beside it: the file, and its name in the rules.
+    /// The datasets, scripts and lists of hashes, which a copy of the rules needs: each file, and its name in the rules.
     pub companions: Vec<(PathBuf, PathBuf)>,
     /// The files that its rules name in other directories.
     pub distant: Vec<PathBuf>,
@@ -107,7 +107,7 @@ fn read(number: usize, path: &Path) -> io::Result<RuleFile> {
     })
 }
 
-/// The files that the rules of a file name: those beside or below it with their names, and the others.
+/// The files that the rules of a file name: first the files in or below its directory, with their names, then the others.
 fn named_files(path: &Path, text: &[u8]) -> (Vec<(PathBuf, PathBuf)>, Vec<PathBuf>) {
     const KEYWORDS: [&str; 6] = ["dataset", "datarep", "lua", "filemd5", "filesha1", "filesha256"];
     let text = String::from_utf8_lossy(text);

@@ -12,7 +12,7 @@ use trawl_transcript::Capture;
 
 use super::cache::Key;
 use super::database::Database;
-use super::{Unfinished, blocking, captures, log};
+use super::{ImportError, blocking, captures, log};
 use crate::analyze::{AlertTotals, Analysis, Analyzer, Interrupts, convert};
 use crate::source::unreadable;
 
@@ -70,7 +70,7 @@ pub async fn import(
     analyzer: Analyzer,
     packets: Packets,
     mut database: Database,
-) -> Result<Database, Unfinished> {
+) -> Result<Database, ImportError> {
     let (networks, pcap, summary) = {
         let networks = analyzer.networks(None);
         blocking(move || {
@@ -86,7 +86,7 @@ pub async fn import(
         .suricata
         .run(&settings, pcap, &mut interrupts)
         .await
-        .map_err(Unfinished::Suricata)?;
+        .map_err(ImportError::Suricata)?;
     let mut origin = Origin::local(TAP, FROM_CAPTURE);
     origin.source.version = Some(analyzer.suricata.version.as_str().into());
     let (mut database, summary, totals, losses) = blocking(move || {
@@ -110,7 +110,7 @@ pub async fn import(
     // A full disk or a signal must not leave half a result in the cache.
     if !analysis.has_read_all() {
         let failure = Failure::new("Suricata ended before the last packet, or could not write its log");
-        return Err(Unfinished::Suricata(
+        return Err(ImportError::Suricata(
             failure.hint("check the space in TMPDIR, and try again"),
         ));
     }

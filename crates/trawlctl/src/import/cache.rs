@@ -1,9 +1,16 @@
 //! Keeps the records of files in a private directory, so that each file is imported once.
 //!
-//! An entry is a directory that is named by the hash of all that its records depend on. Its report is written last, so
-//! an entry without one is the rest of a run that was killed. The maker of an entry locks that directory exclusively and
-//! each user shares the lock, so two runs make it once, and none removes an entry that is in use.
+//! An entry is a directory that is named by the hash of all that its records depend on. The report is written last, so
+//! an entry without a report is the rest of a run that was killed. The maker of an entry locks the directory exclusively
+//! and each user shares the lock, so two runs make an entry once, and no run removes an entry that is in use.
+//!
+//! Hashing the database in each command would take longer than the search. The report therefore lists only the size and
+//! the time of each file, and a search finds damage within a file. A damaged entry is renamed, because another run may
+//! hold its lock for hours.
 
+mod checksummed;
+
+use std::collections::BTreeMap;
 use std::fs::{self, DirBuilder, File, Permissions, TryLockError};
 use std::io::{self, ErrorKind, Read};
 use std::os::unix::fs::{DirBuilderExt, MetadataExt, PermissionsExt};
@@ -19,8 +26,7 @@ use trawl_client::Failure;
 use trawl_client::output::note;
 use trawl_client::progress::Meter;
 use trawl_client::search::describe::visible;
-use trawl_client::search::files::{Report, Version};
-use trawl_util::{Flush, replace_file};
+use trawl_client::search::files::{CachedDatabase, Report, Version};
 use walkdir::{DirEntry, WalkDir};
 
 use super::inputs::Inputs;
@@ -61,23 +67,28 @@ impl Key {
 #[derive(Clone)]
 pub struct Cache {
     directory: PathBuf,
-    /// In the place of a cache that cannot be used.
+    /// The temporary directory that replaces a cache that cannot be used.
     _temporary: Option<Arc<TempDir>>,
 }
 
-/// It stays as long as this value does.
+/// The entry is not removed while this value exists.
 pub struct Entry {
     /// `None` if the records are still to be made. The entry is empty then, and belongs to this run.
     pub report: Option<Report>,
     directory: PathBuf,
     lock: File,
+    /// The files of the database as they were written.
+    database_files: FileList,
     cache: Cache,
 }
 
+/// The size and the time of modification of each file, by its path in a directory.
+type FileList = BTreeMap<PathBuf, (u64, i64, i64)>;
+
 #[derive(Serialize, Deserialize)]
-struct Stored<R> {
+struct EntryMetadata<R> {
     report: R,
-    database_bytes: u64,
+    database_files: FileList,
 }
 
 impl Cache {
@@ -129,7 +140,7 @@ impl Cache {
         Ok(key)
     }
 
-    /// The hash of the contents. It is remembered for files that do not change, because hashing them takes long.
+    /// The hash of the contents. Hashing takes long, so the hash of files that do not change is cached.
     fn digest(&self, inputs: &Inputs) -> Result<String, Failure> {
         let settled = Timestamp::now().as_second() - SETTLED_SECONDS;
         let versions = inputs
@@ -139,7 +150,7 @@ impl Cache {
             let name = hex::encode(Sha256::digest(format!("{versions:?}")));
             self.directory.join(name).with_extension("digest")
         });
-        if let Some(Ok(digest)) = memo.as_ref().map(fs::read_to_string) {
+        if let Some(digest) = memo.as_deref().and_then(checksummed::read) {
             return Ok(digest);
         }
         let (mut key, meter) = (
@@ -151,8 +162,8 @@ impl Cache {
                 .map_err(|error| unreadable(&content.name, error))?;
         }
         if let Some(memo) = memo.filter(|_| !inputs.has_changed()) {
-            // Without it, the next run hashes again.
-            let _ = replace_file(&memo, key.name().as_bytes(), 0o600, Flush::Data);
+            // After a failure, the next run hashes again.
+            let _ = checksummed::write(&memo, &key.name());
         }
         Ok(key.name())
     }
@@ -179,30 +190,49 @@ impl Cache {
     fn try_entry(&self, name: &str) -> io::Result<Option<Entry>> {
         let directory = self.directory.join(name);
         create_private(&directory)?;
-        let Some(mut lock) = locked(&directory, File::try_lock_shared)? else {
+        let Some(lock) = locked(&directory, File::try_lock_shared)? else {
             return Ok(None);
         };
-        let report = stored_report(&directory);
-        if report.is_none() {
-            drop(lock);
-            // Another run can have made it between the two locks.
-            match locked(&directory, File::try_lock)?.filter(|_| stored_report(&directory).is_none()) {
-                Some(exclusive) => lock = exclusive,
-                None => return Ok(None),
+        let (lock, report, database_files) = match read_metadata(&directory) {
+            Some(metadata) => (lock, Some(metadata.report), metadata.database_files),
+            None if !is_empty(&directory) => {
+                self.discard(&directory, &lock)?;
+                drop(lock);
+                return self.try_entry(name);
             }
-            fs::read_dir(&directory)?.try_for_each(|rest| remove(&rest?.path()))?;
-            create_private(&directory.join(DATABASE))?;
-        }
+            None => {
+                drop(lock);
+                // Another run can have made the entry between the two locks.
+                let Some(exclusive) = locked(&directory, File::try_lock)?.filter(|_| is_empty(&directory))
+                else {
+                    return Ok(None);
+                };
+                create_private(&directory.join(DATABASE))?;
+                (exclusive, None, FileList::new())
+            }
+        };
         lock.set_modified(SystemTime::now())?;
         Ok(Some(Entry {
             report,
             directory,
             lock,
+            database_files,
             cache: self.clone(),
         }))
     }
 
-    /// Removes what is unfinished, old, or beyond `max_bytes`, unless it is in use. What fails is tried again next time.
+    /// Frees the name of the entry that `lock` belongs to, and leaves the entry to the next eviction.
+    fn discard(&self, directory: &Path, lock: &File) -> io::Result<()> {
+        // Two runs can find the same damage, and the second must not discard the new entry of the first.
+        let cache_lock = File::open(&self.directory)?;
+        cache_lock.lock()?;
+        if is_at(lock, directory)? {
+            let _ = remove(&rename_to_unique(directory, lock)?.join(REPORT));
+        }
+        Ok(())
+    }
+
+    /// Removes the unused entries that are unfinished, old, or beyond `max_bytes`. The next run repeats a removal that fails.
     fn evict(&self, max_bytes: u64, now: SystemTime) {
         let found = fs::read_dir(&self.directory).into_iter().flatten().flatten();
         let mut all = Vec::from_iter(
@@ -235,26 +265,20 @@ impl Cache {
 }
 
 impl Entry {
-    pub fn database(&self) -> PathBuf {
-        self.directory.join(DATABASE)
-    }
-
-    /// Lets other runs use the entry. Without a report, it serves only this run.
+    /// Lets other runs use the entry. Without a report, the entry serves only this run.
     pub fn finish(&mut self, report: Option<&Report>) -> Result<(), Failure> {
+        self.database_files = list_files(&self.path());
         let Some(report) = report else {
-            // Other runs would wait for this one under its name.
-            let own = self.directory.with_extension(std::process::id().to_string());
-            fs::rename(&self.directory, &own).map_err(|error| self.cache.failure(&error))?;
-            self.directory = own;
+            // Under the name of the key, other runs would wait for this run.
+            let renamed = rename_to_unique(&self.directory, &self.lock);
+            self.directory = renamed.map_err(|error| self.cache.failure(&error))?;
             return Ok(());
         };
-        let stored = Stored {
+        let metadata = EntryMetadata {
             report,
-            database_bytes: bytes_below(&self.database()),
+            database_files: self.database_files.clone(),
         };
-        let json = serde_json::to_vec(&stored).expect("all keys are strings");
-        let written = replace_file(&self.directory.join(REPORT), &json, 0o600, Flush::Data);
-        written
+        checksummed::write(&self.directory.join(REPORT), &metadata)
             .and_then(|()| self.lock.lock_shared())
             .map_err(|error| self.cache.failure(&error))?;
         self.cache.evict(MAX_BYTES, SystemTime::now());
@@ -262,10 +286,41 @@ impl Entry {
     }
 }
 
-/// `None` unless the entry is finished, and its database still has its size.
-fn stored_report(entry: &Path) -> Option<Report> {
-    let stored: Stored<Report> = serde_json::from_slice(&fs::read(entry.join(REPORT)).ok()?).ok()?;
-    (stored.database_bytes == bytes_below(&entry.join(DATABASE))).then_some(stored.report)
+impl CachedDatabase for Entry {
+    fn path(&self) -> PathBuf {
+        self.directory.join(DATABASE)
+    }
+
+    fn is_unchanged(&self) -> bool {
+        list_files(&self.path()) == self.database_files
+    }
+
+    fn discard(&self) {
+        // If the entry stays, the next search fails with the damage.
+        let _ = self.cache.discard(&self.directory, &self.lock);
+    }
+}
+
+/// `None` unless the entry is finished, and the files of its database are unchanged.
+fn read_metadata(entry: &Path) -> Option<EntryMetadata<Report>> {
+    let metadata: EntryMetadata<Report> = checksummed::read(&entry.join(REPORT))?;
+    (metadata.database_files == list_files(&entry.join(DATABASE))).then_some(metadata)
+}
+
+fn is_empty(directory: &Path) -> bool {
+    fs::read_dir(directory).is_ok_and(|mut entries| entries.next().is_none())
+}
+
+/// Whether `path` still names the open file.
+fn is_at(file: &File, path: &Path) -> io::Result<bool> {
+    let inode = file.metadata()?.ino();
+    Ok(path.metadata().is_ok_and(|found| found.ino() == inode))
+}
+
+/// Gives an open directory a name that no other run asks for. Returns the new path.
+fn rename_to_unique(path: &Path, directory: &File) -> io::Result<PathBuf> {
+    let unique = path.with_extension(directory.metadata()?.ino().to_string());
+    fs::rename(path, &unique).map(|()| unique)
 }
 
 /// `None` if another run has the lock, or has removed the file.
@@ -275,13 +330,7 @@ fn locked(path: &Path, lock: fn(&File) -> Result<(), TryLockError>) -> io::Resul
         opened => opened?,
     };
     match lock(&file) {
-        Ok(()) => {
-            let inode = file.metadata()?.ino();
-            Ok(path
-                .metadata()
-                .is_ok_and(|found| found.ino() == inode)
-                .then_some(file))
-        }
+        Ok(()) => Ok(is_at(&file, path)?.then_some(file)),
         Err(TryLockError::WouldBlock) => Ok(None),
         Err(TryLockError::Error(error)) => Err(error),
     }
@@ -325,15 +374,20 @@ fn remove(path: &Path) -> io::Result<()> {
     }
 }
 
-/// Leaves out the shared memory of SQLite, which its readers make and remove.
-fn bytes_below(path: &Path) -> u64 {
+/// Leaves out the shared memory of SQLite, which readers change, and which SQLite rebuilds.
+fn list_files(directory: &Path) -> FileList {
     let is_lasting = |entry: &DirEntry| !entry.file_name().as_encoded_bytes().ends_with(b"-shm");
-    let all = WalkDir::new(path)
-        .into_iter()
-        .flatten()
-        .filter(is_lasting)
-        .filter_map(|entry| entry.metadata().ok());
-    all.filter(fs::Metadata::is_file).map(|found| found.len()).sum()
+    let describe = |entry: DirEntry| {
+        let file = entry.metadata().ok().filter(fs::Metadata::is_file)?;
+        let path = entry.path().strip_prefix(directory).ok()?;
+        Some((path.into(), (file.len(), file.mtime(), file.mtime_nsec())))
+    };
+    let all = WalkDir::new(directory).into_iter().flatten();
+    all.filter(is_lasting).filter_map(describe).collect()
+}
+
+fn bytes_below(path: &Path) -> u64 {
+    list_files(path).values().map(|(size, ..)| size).sum()
 }
 
 #[cfg(test)]
@@ -351,13 +405,13 @@ mod tests {
     fn made(cache: &Cache, name: &str) -> Entry {
         let mut entry = cache.try_entry(name).unwrap().unwrap();
         assert!(entry.report.is_none());
-        fs::write(entry.database().join("a"), [0; 10_000]).unwrap();
+        fs::write(entry.path().join("a"), [0; 10_000]).unwrap();
         entry.finish(Some(&Report::default())).unwrap();
         entry
     }
 
     fn is_cached(cache: &Cache, name: &str) -> bool {
-        stored_report(&cache.directory.join(name)).is_some()
+        read_metadata(&cache.directory.join(name)).is_some()
     }
 
     #[test]
@@ -386,9 +440,9 @@ mod tests {
     fn unfinished_or_truncated_entry_is_made_again() {
         let cache = cache();
         let killed = cache.try_entry("a").unwrap().unwrap();
-        fs::write(killed.database().join("half"), "x").unwrap();
+        fs::write(killed.path().join("half"), "x").unwrap();
         drop(killed);
-        let database = made(&cache, "a").database();
+        let database = made(&cache, "a").path();
         assert!(!database.join("half").exists());
         fs::write(database.join("a"), "x").unwrap();
         made(&cache, "a");
@@ -400,7 +454,7 @@ mod tests {
         let mut own = cache.try_entry("a").unwrap().unwrap();
         own.finish(None).unwrap();
         made(&cache, "a");
-        let database = own.database();
+        let database = own.path();
         assert!(database.exists());
         drop(own);
         cache.evict(MAX_BYTES, SystemTime::now());

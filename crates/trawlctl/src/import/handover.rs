@@ -1,4 +1,4 @@
-//! Finds the capture and the records in a handover archive. The rules in it are not run, because they are not signed.
+//! Finds the capture and the records in a handover archive. Its rules are unsigned, and are not run.
 
 use std::path::Path;
 

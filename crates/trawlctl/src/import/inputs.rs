@@ -27,7 +27,7 @@ pub const KINDS: &str = "name a pcap or pcapng file, an EVE log of Suricata, a d
 pub struct Inputs {
     pub captures: Vec<Capture>,
     pub logs: Vec<Content>,
-    /// The path, if it names one file.
+    /// The path, unless the path names a directory.
     pub only_file: Option<PathBuf>,
     pub is_handover: bool,
     /// The files of a directory that are not read, each with the cause.
@@ -57,6 +57,11 @@ pub fn can_be_shown(path: &Path) -> bool {
             kind_of_file(path),
             Some(Kind::Capture | Kind::Log | Kind::Archive)
         )
+}
+
+/// Whether the path names standard input or a pipe.
+pub fn is_stream(path: &Path) -> bool {
+    path == Path::new("-") || !(path.is_file() || path.is_dir())
 }
 
 /// Reads no pipe.
@@ -90,7 +95,7 @@ impl Inputs {
                 (inputs.captures, inputs.logs, inputs.is_handover) =
                     (vec![capture], Vec::from_iter(records), true);
             }
-            // Its first record may come late, and the import of a log names the first line that is wrong.
+            // The first record of a log may come late, and the import of a log names the first line that is wrong.
             Kind::Log | Kind::Other => inputs.logs.push(content),
         }
         Ok(inputs)

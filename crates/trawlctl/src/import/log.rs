@@ -33,7 +33,7 @@ pub struct Losses {
     /// The highest count in Suricata's statistics.
     dropped_packets: u64,
     has_statistics: bool,
-    /// Whether it begins as the output of `jq` does.
+    /// Whether the log begins as the output of `jq` does.
     is_indented_or_array: bool,
 }
 

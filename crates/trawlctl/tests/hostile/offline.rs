@@ -4,6 +4,7 @@ mod analyze;
 mod files;
 mod follow;
 mod import;
+mod one_machine;
 mod policy;
 mod policy_logs;
 mod ui;

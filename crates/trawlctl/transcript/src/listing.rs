@@ -20,24 +20,24 @@ const IDLE_NS: u64 = 300_000_000_000;
 pub struct ListedConnection {
     pub flow: FlowKey,
     pub client: Endpoint,
-    /// Of its first packet.
+    /// The VLANs of the first packet.
     pub vlans: Vlans,
     pub first_ns: u64,
     pub last_ns: u64,
     /// Of the client, and of the server.
     pub packets: [u64; 2],
     pub payload_bytes: [u64; 2],
-    /// `None` unless it is TCP.
+    /// `None` unless the protocol is TCP.
     pub state: Option<ConnectionState>,
 }
 
-struct Open {
-    /// Its client is a guess, and its counts are those of the lower and the higher endpoint.
+struct OpenConnection {
+    /// The client is a guess, and the counts are in the order of the lower and the higher endpoint.
     listed: ListedConnection,
     tcp: Option<Connection>,
 }
 
-impl Open {
+impl OpenConnection {
     fn new(packet: &Packet<'_>, time_ns: u64) -> Self {
         let listed = ListedConnection {
             flow: packet.flow,
@@ -88,17 +88,21 @@ fn by_role(mut listed: ListedConnection) -> ListedConnection {
     listed
 }
 
-/// Passes each connection to `sink` until it breaks. An error comes after the connections that precede the damage.
+/// Passes each connection to `sink` until `sink` breaks. An error comes after the connections that precede the damage.
 pub fn list_connections(
     capture: &dyn Capture,
     sink: &mut dyn FnMut(ListedConnection) -> ControlFlow<()>,
 ) -> Result<(), ReadError> {
-    let (mut open, mut time_ns, mut state) = (HashMap::<FlowKey, Open>::new(), 0, ControlFlow::Continue(()));
+    let (mut open, mut time_ns, mut state) = (
+        HashMap::<FlowKey, OpenConnection>::new(),
+        0,
+        ControlFlow::Continue(()),
+    );
     let result = each_packet(capture, &mut |packet| {
         time_ns = packet.frame.time_ns.unwrap_or(time_ns);
         let connection = open
             .entry(packet.flow)
-            .or_insert_with(|| Open::new(packet, time_ns));
+            .or_insert_with(|| OpenConnection::new(packet, time_ns));
         let mut ended = Vec::from_iter(connection.add(packet, time_ns));
         if open.len() > MAX_OPEN {
             ended.extend(take_oldest(&mut open, MAX_OPEN / 2));
@@ -112,7 +116,7 @@ pub fn list_connections(
     result
 }
 
-fn take_oldest(open: &mut HashMap<FlowKey, Open>, count: usize) -> Vec<ListedConnection> {
+fn take_oldest(open: &mut HashMap<FlowKey, OpenConnection>, count: usize) -> Vec<ListedConnection> {
     let mut by_age = Vec::from_iter(open.iter().map(|(flow, found)| (found.listed.last_ns, *flow)));
     by_age.sort_unstable();
     let oldest = by_age

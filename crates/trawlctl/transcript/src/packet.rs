@@ -80,7 +80,7 @@ impl<'a> Packet<'a> {
             .any(|bytes| digest(bytes) == wanted)
     }
 
-    /// The client of a flow that begins with this packet, unless a SYN shows it.
+    /// The client of a flow that begins with this packet, for flows without a SYN.
     pub fn likely_client(&self) -> Endpoint {
         let (sender, receiver) = (self.sender, self.flow.peer(self.sender));
         let is_reply = sender.1 < receiver.1 && (self.flow.protocol == TCP || sender.1 < 1024);

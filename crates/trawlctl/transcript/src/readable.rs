@@ -10,7 +10,7 @@ use crate::piece::{BinaryBody, Sink};
 use crate::rule::Contents;
 use crate::{Content, Note, Origin, Piece};
 
-/// A body is binary if more than one of so many of its first bytes is a control character. In random data, one of ten is.
+/// A body is binary if more than one in this number of its first bytes is a control character. In random data, one of ten is.
 const BYTES_PER_CONTROL: usize = 32;
 /// A shorter body of an unknown type is shown, so that a few control characters hide no command.
 const MIN_UNKNOWN_BYTES: usize = 512;

@@ -39,7 +39,7 @@ pub struct Event {
     pub fingerprint: String,
     /// Of the packet that the alert has logged.
     pub digest: Option<String>,
-    /// What is known of the alert, for a file that was not made for it.
+    /// What is known of the alert, for a file that was made for another purpose.
     pub alert: Option<AlertMatch>,
 }
 

@@ -22,12 +22,12 @@ use super::ledger::{self, Ledger, RecordFilter, Records};
 use super::rates::TapHistory;
 use super::rule_names::RuleNames;
 use super::watch::WatchCache;
-use trawl_client::Failure;
 use trawl_client::cli::{ClusterArgs, GatewayArgs};
 use trawl_client::connect::Cluster;
 use trawl_client::doctor::Check;
 use trawl_client::progress::Progress;
 use trawl_client::search::Client;
+use trawl_client::{Failure, Platform};
 
 /// Captures whose file and summary (up to 12 MiB) are kept; and as many others, for their ledger records.
 const MAX_OPEN_CAPTURES: usize = 8;
@@ -100,6 +100,10 @@ impl LiveCluster {
         })
     }
 
+    pub fn platform(&self) -> Platform {
+        self.connection.platform()
+    }
+
     /// Why watches have nothing to show.
     pub fn no_data_reasons(&self) -> Vec<NoData> {
         let all = [
@@ -126,6 +130,22 @@ impl LiveCluster {
         Ok(listing.items.iter().map(|history| history.tap.clone()).collect())
     }
 
+    /// Names each sensor of this machine that does not answer. The caches lack its captures and policies.
+    pub fn unlisted_sensors(&self) -> Vec<String> {
+        let taps = self
+            .taps
+            .snapshot()
+            .ok()
+            .filter(|_| !self.platform().is_cluster());
+        let taps = taps
+            .iter()
+            .flat_map(|listing| &listing.items)
+            .map(|history| &history.tap);
+        taps.filter(|tap| tap.status.as_ref().is_none_or(|status| status.targets.is_empty()))
+            .map(|tap| format!("the sensor of tap {} does not answer", tap.name_any()))
+            .collect()
+    }
+
     /// Asks the gateway, with the kubeconfig as it is now.
     pub async fn search<T>(
         &self,
@@ -136,7 +156,10 @@ impl LiveCluster {
             async { ask(Client::new(&args.route, tokens, Some(&cluster), &cluster.namespace).await?).await };
         timeout(SEARCH_TIMEOUT, search).await.map_err(|_| {
             Failure::new(format!("the search timed out after {} s", SEARCH_TIMEOUT.as_secs()))
-                .hint("check whether the command that makes the token waits for a login, and what the page Health says of the gateway")
+                .hint(match self.platform() {
+Platform::Cluster => "check whether the command that makes the token waits for a login, and what the page Health says of the gateway",
+Platform::Machine => "search a shorter period, and see what the page Health says",
+})
         })?
     }
 

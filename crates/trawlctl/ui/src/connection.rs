@@ -12,10 +12,10 @@ use tokio::sync::Notify;
 use trawl_api::names::GROUP;
 use trawl_kube::client::with_response_timeout;
 
-use trawl_client::Failure;
 use trawl_client::cli::ClusterArgs;
-use trawl_client::connect::{Cluster, Local, Proxies, causes, local};
+use trawl_client::connect::{Cluster, Connected, Local, Proxies, causes, local};
 use trawl_client::doctor::{self, Check};
+use trawl_client::{Failure, Platform};
 
 /// An API server that has not begun its answer by then counts as unavailable.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -79,6 +79,18 @@ impl Connection {
 
     pub fn client(&self) -> Client {
         self.client.lock().clone()
+    }
+
+    pub fn connected(&self) -> Connected {
+        Connected {
+            client: self.client(),
+            namespace: self.namespace.clone(),
+            local: self.local.clone(),
+        }
+    }
+
+    pub fn platform(&self) -> Platform {
+        Local::platform(self.local.as_ref())
     }
 
     /// Whether the user has a right. False only if the API server says so; without an answer, the attempt decides.

@@ -53,18 +53,18 @@ pub async fn run(cluster_args: &ClusterArgs, args: HandoverArgs) -> Result<(), F
     ))
 }
 
-/// Finds the capture that has the most of a record's flow, or makes a temporary one. Prints what it may lack.
+/// Finds the capture that has the most of a record's flow, or makes a temporary one. Prints what the capture may lack.
 pub async fn capture_for_transcript(
     cluster: &Cluster,
     args: &GatewayArgs,
     tokens: &TokenSource,
     id: Id,
 ) -> Result<(CaptureJob, Context), Failure> {
-    let (client, namespace) = (cluster.client().await?, &cluster.namespace);
+    let (connected, namespace) = (cluster.connect().await?, &cluster.namespace);
     let gateway = search::Client::new(&args.route, tokens, Some(cluster), namespace).await?;
     let context = gateway.context(id).await?.ok_or_else(|| unknown_id(id))?;
     let request = CaptureRequest {
-        namespace,
+        cluster: &connected,
         id,
         nonce: cut::new_nonce(),
         is_for_transcript: true,
@@ -73,8 +73,8 @@ pub async fn capture_for_transcript(
         output::note(line);
         Ok(())
     };
-    let taps = list_taps(&client, namespace).await?;
-    let (job, warnings) = request.capture(&client, &gateway, &context, &taps, show).await?;
+    let taps = list_taps(&connected.client, namespace).await?;
+    let (job, warnings) = request.capture(&gateway, &context, &taps, show).await?;
     output::warn(warnings);
     Ok((job, context))
 }
@@ -99,20 +99,20 @@ impl Handover<'_> {
         let (Self { cluster, id, .. }, Downloader { args, tokens }) = (self, self.downloader);
         let gateway = search::Client::new(&args.route, tokens, Some(cluster), &cluster.namespace).await?;
         let context = gateway.context(*id).await?.ok_or_else(|| unknown_id(*id))?;
-        let client = cluster.client().await?;
-        let taps = list_taps(&client, &cluster.namespace).await?;
+        let connected = cluster.connect().await?;
+        let taps = list_taps(&connected.client, &cluster.namespace).await?;
         // An archived alert can be handed over without a search engine.
         let (timeline, mut warnings) = match RecordTimeline::fetch(&gateway, &context, None).await {
             Ok(timeline) => (timeline, Vec::new()),
             Err(failure) => (None, vec![format!("the handover has no timeline: {failure}")]),
         };
         let request = CaptureRequest {
-            namespace: &cluster.namespace,
+            cluster: &connected,
             id: *id,
             nonce: self.nonce,
             is_for_transcript: false,
         };
-        let (job, planned) = request.capture(&client, &gateway, &context, &taps, show).await?;
+        let (job, planned) = request.capture(&gateway, &context, &taps, show).await?;
         let files = self.downloader.all(cluster, &job, &Progress::hidden()).await?;
         evidence::check(Some(&job), &files.view)?;
         let now = Timestamp::now();
@@ -134,6 +134,7 @@ impl Handover<'_> {
             let (filter, coverage) = (&timeline.scope(), &timeline.answer.coverage);
             warnings.extend(timeline.limits());
             warnings.extend(completeness::warnings(&SearchOutcome {
+                platform: cluster.platform(),
                 filter,
                 coverage,
                 taps: Some(&taps),
@@ -166,7 +167,9 @@ impl Handover<'_> {
             ),
             (
                 Part::Report,
-                report::render(Some(&job), &files.view, self.ledger).await?.into(),
+                report::render(Some((&job, cluster.platform())), &files.view, self.ledger)
+                    .await?
+                    .into(),
             ),
             (Part::Manifest, files.manifest),
         ]);

@@ -1,5 +1,5 @@
 //! The records of the file that is shown. A capture is imported when a page first needs them, because Suricata can take
-//! minutes, and the summary and the transcripts of a capture do not need it.
+//! minutes, and the summary and the transcripts of a capture do not need Suricata.
 
 use std::convert::Infallible;
 use std::path::Path;
@@ -11,12 +11,12 @@ use tokio::sync::watch;
 use trawl_client::Failure;
 use trawl_client::search::files::Files;
 
-/// Longest time that a page waits, before it says so and reloads.
+/// Longest time that a page waits, before the page says so and reloads.
 const PAGE_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The argument `FILE`.
 #[derive(Clone, Copy)]
-pub struct Opened<'a> {
+pub struct FileArgument<'a> {
     pub path: &'a Path,
     /// False for a log, a directory and a handover.
     pub is_capture: bool,
@@ -35,14 +35,14 @@ enum State {
 pub struct Import(watch::Sender<State>);
 
 impl Import {
-    pub async fn run(&self, file: &Opened<'_>) -> Result<(), Failure> {
+    pub async fn run(&self, file: &FileArgument<'_>) -> Result<(), Failure> {
         let result = (file.import)().await.map(Arc::new);
         self.0.send_replace(State::Done(result.clone()));
         result.map(drop)
     }
 
-    /// Imports the file whenever a page asks for it. Dropping the future stops Suricata.
-    pub async fn run_on_demand(&self, file: Option<&Opened<'_>>) -> Infallible {
+    /// Imports the file whenever a page asks for the records. Dropping the future stops Suricata.
+    pub async fn run_on_demand(&self, file: Option<&FileArgument<'_>>) -> Infallible {
         while let Some(file) = file {
             let _ = self
                 .0
@@ -55,10 +55,14 @@ impl Import {
         std::future::pending().await
     }
 
-    /// `None` while the import runs. After a failure was returned, the next call tries again.
+    /// `None` while the import runs. After a failure, or damage in the cache, the next call imports again.
     pub async fn files(&self) -> Option<Result<Arc<Files>, Failure>> {
         self.0.send_if_modified(|state| {
-            let begins = matches!(state, State::NotAsked);
+            let begins = match state {
+                State::NotAsked => true,
+                State::Done(Ok(files)) => files.needs_import(),
+                State::Running | State::Done(Err(_)) => false,
+            };
             if begins {
                 *state = State::Running;
             }

@@ -57,12 +57,16 @@ use trawl_client::trust::Trust;
 use trawl_client::{Failure, output};
 
 use guard::Session;
-pub use import::Opened;
+pub use import::FileArgument;
 pub use pages::transcript::TranscriptQuery;
 use search_form::{Input, SearchForm, SearchPage};
 
 /// Serves until the process is interrupted. `file` stands for `args.file`.
-pub async fn run(cluster_args: &ClusterArgs, args: UiArgs, file: Option<Opened<'_>>) -> Result<(), Failure> {
+pub async fn run(
+    cluster_args: &ClusterArgs,
+    args: UiArgs,
+    file: Option<FileArgument<'_>>,
+) -> Result<(), Failure> {
     args.tunnel_ports.configure();
     let port = args.port.unwrap_or(0);
     let unbound = |error| {
@@ -82,7 +86,7 @@ pub async fn run(cluster_args: &ClusterArgs, args: UiArgs, file: Option<Opened<'
     let ledger = ledger::Ledger::open(&args.ledger)?;
     let import = import::Import::default();
     let routes = match file {
-        Some(Opened {
+        Some(FileArgument {
             path,
             is_capture: true,
             ..
@@ -91,7 +95,7 @@ pub async fn run(cluster_args: &ClusterArgs, args: UiArgs, file: Option<Opened<'
             let capture = file::CaptureFile::open(path.into(), args.manifest, trust, ledger)?;
             server::file_routes(path, Some(capture), import.clone())
         }
-        Some(ref opened @ Opened { path, .. }) => {
+        Some(ref opened @ FileArgument { path, .. }) => {
             if args.manifest.is_some() || !args.gateway.trust.manifest_key.is_empty() {
                 return Err(Failure::usage(
                     "--manifest and --manifest-key apply only to a single capture file",

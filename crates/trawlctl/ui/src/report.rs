@@ -15,7 +15,7 @@ use trawl_client::connect::Cluster;
 use trawl_client::download::{refuse_existing, write_new};
 use trawl_client::progress::Progress;
 use trawl_client::trust::Trust;
-use trawl_client::{Failure, output, resource, view};
+use trawl_client::{Failure, Platform, output, resource, view};
 
 /// Writes the report. A damaged file gets one that says so, and is a failure all the same.
 pub async fn run(cluster_args: &ClusterArgs, args: ReportArgs) -> Result<(), Failure> {
@@ -27,13 +27,11 @@ pub async fn run(cluster_args: &ClusterArgs, args: ReportArgs) -> Result<(), Fai
         true => (None, read_file(cluster_args, &args).await?),
         false => download(cluster_args, &args)
             .await
-            .map(|(job, view)| (Some(job), view))?,
+            .map(|(job, platform, view)| (Some((job, platform)), view))?,
     };
-    write_new(
-        &args.output,
-        render(job.as_ref(), &view, &ledger).await?.as_bytes(),
-    )?;
-    let result = evidence::check(job.as_ref(), &view);
+    let job = job.as_ref().map(|(job, platform)| (job, *platform));
+    write_new(&args.output, render(job, &view, &ledger).await?.as_bytes())?;
+    let result = evidence::check(job.map(|(job, _)| job), &view);
     let checked = match view.signature() {
         _ if result.is_err() => "VERIFICATION FAILED".into(),
         Some(check) => check.to_string(),
@@ -49,10 +47,11 @@ pub async fn run(cluster_args: &ClusterArgs, args: ReportArgs) -> Result<(), Fai
 
 /// The report, with the records that the ledger has now. Fails if they cannot be read.
 pub(super) async fn render(
-    job: Option<&CaptureJob>,
+    job: Option<(&CaptureJob, Platform)>,
     view: &View,
     ledger: &Ledger,
 ) -> Result<String, Failure> {
+    let (job, platform) = job.unzip();
     let filter = job
         .map(RecordFilter::of_job)
         .or_else(|| view.manifest().map(RecordFilter::of_manifest));
@@ -62,6 +61,7 @@ pub(super) async fn render(
     }
     let evidence = Evidence {
         job,
+        platform,
         view: Some(view),
         records: &records,
         now: Timestamp::now(),
@@ -79,7 +79,10 @@ async fn read_file(cluster_args: &ClusterArgs, args: &ReportArgs) -> Result<View
     view::read(file, manifest, &Progress::bytes("reading"))
 }
 
-async fn download(cluster_args: &ClusterArgs, args: &ReportArgs) -> Result<(CaptureJob, View), Failure> {
+async fn download(
+    cluster_args: &ClusterArgs,
+    args: &ReportArgs,
+) -> Result<(CaptureJob, Platform, View), Failure> {
     let name = &args.capture;
     if args.manifest.is_some() {
         return Err(
@@ -89,9 +92,9 @@ async fn download(cluster_args: &ClusterArgs, args: &ReportArgs) -> Result<(Capt
     }
     let cluster = Cluster::load(cluster_args)?;
     let downloader = Downloader::new(args.gateway.clone())?;
-    let job = resource::get(&cluster.client().await?, &cluster.namespace, name).await?;
+    let job = resource::get(&cluster.connect().await?, name).await?;
     let (view, _) = downloader
         .view(&cluster, &job, &Progress::bytes("downloading"))
         .await?;
-    Ok((job, view))
+    Ok((job, cluster.platform(), view))
 }

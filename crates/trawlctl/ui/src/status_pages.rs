@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use jiff::Timestamp;
 use trawl_api::{CapturePolicy, NetworkTap};
+use trawl_client::Platform;
 use trawl_transcript::Capture;
 use trawl_view::View;
 
@@ -25,6 +26,7 @@ impl StatusPages {
     /// Renders an installation that has only this tap and this policy.
     pub fn of(tap: &NetworkTap, policy: &CapturePolicy, now: Timestamp) -> Self {
         let objects = now::Objects {
+            platform: Platform::Cluster,
             taps: snapshot(tap, now),
             policies: snapshot(policy, now),
             mirrors: Err(NoData::Loading),
@@ -32,7 +34,7 @@ impl StatusPages {
         };
         Self {
             now: now::content(&objects, now).0,
-            policies: policies::content(&objects.policies, &objects.captures, now).0,
+            policies: policies::content(&objects.policies, &objects.captures, objects.platform, now).0,
         }
     }
 }
@@ -55,6 +57,7 @@ impl CapturePages {
     pub fn of(view: &View, file: &dyn Capture) -> Self {
         let evidence = Evidence {
             job: None,
+            platform: None,
             view: Some(view),
             records: &Records::NotConfigured,
             now: Timestamp::UNIX_EPOCH,

@@ -28,7 +28,9 @@ const HEADER_BYTES: u64 = 64 << 10;
 
 /// Adopts what can be adopted, and names the rest. Running it again continues.
 pub async fn adopt(cluster_args: &ClusterArgs, args: &AdoptArgs) -> Result<(), Failure> {
-    let Connected { client, namespace } = connect(cluster_args).await?;
+    let Connected {
+        client, namespace, ..
+    } = connect(cluster_args).await?;
     let config = Installation::load(&args.config).map_err(|error| Failure::usage(causes(&error)))?;
     let keys = if config.signing.generate {
         trust::installation_keys(&client, &namespace).await?

@@ -4,7 +4,7 @@ use std::time::Duration;
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::api::{ObjectMeta, PostParams};
-use kube::{Api, Client, ResourceExt};
+use kube::{Api, ResourceExt};
 use trawl_api::{CaptureJob, CaptureJobSpec, LocalRef, NetworkTap, RequestType, TargetStatus};
 use trawl_search::answer::Context;
 use trawl_search::filter::Id;
@@ -14,7 +14,7 @@ use super::watch::follow;
 use super::{for_pod, observation_file};
 use crate::admission::retrying;
 use crate::cli::{ClusterArgs, CreateArgs, GatewayArgs, ObjectFormat, PacketSource};
-use crate::connect::{Cluster, api_failure, place, program};
+use crate::connect::{Cluster, Connected, api_failure};
 use crate::download::{self, CaptureRef, Destination, TokenSource};
 use crate::resource::{Printable, print_name};
 use crate::{Failure, output, resource, search, trust, warnings};
@@ -44,8 +44,11 @@ pub async fn create(cluster_args: &ClusterArgs, mut args: CreateArgs) -> Result<
         .transpose()?;
     let tokens = TokenSource::choose(&args.gateway.route)?;
     let cluster = Cluster::load(cluster_args)?;
-    let (client, namespace) = (cluster.client().await?, &cluster.namespace);
-    for_pod::resolve(&mut args, &client, namespace).await?;
+    let connected = cluster.connect().await?;
+    let Connected {
+        client, namespace, ..
+    } = &connected;
+    for_pod::resolve(&mut args, client, namespace).await?;
     let planned = match args.record {
         Some(id) => Some(plan_for(id, &args, &cluster, &tokens).await?),
         None => None,
@@ -53,7 +56,7 @@ pub async fn create(cluster_args: &ClusterArgs, mut args: CreateArgs) -> Result<
     let (plan, context) = planned.unzip();
     let wanted = match &plan {
         Some(plan) => plan.job.clone(),
-        None => job_on_tap(&args, &client, namespace).await?,
+        None => job_on_tap(&args, &connected).await?,
     };
     let (wait, format) = (args.wait, args.output);
     let wanted = with_bounds(wanted, args)?;
@@ -74,11 +77,14 @@ pub async fn create(cluster_args: &ClusterArgs, mut args: CreateArgs) -> Result<
     output::warn(plan.iter().flat_map(|plan| plan.warnings(&job)));
     // After the creation, because the history moves on while the captures are listed.
     if let Some(context) = context.filter(|_| plan.is_some_and(|plan| plan.reach != Reach::Whole)) {
-        output::warn(complete_capture(&context, &client, namespace).await);
+        output::warn(complete_capture(&context, &connected).await);
     }
     let name = job.name_any();
     match format {
-        None => output::line(&format!("{}/{name} created", CaptureJob::PREFIX))?,
+        None => output::line(&format!(
+            "{} created",
+            CaptureJob::reference(cluster.platform(), &name)
+        ))?,
         Some(ObjectFormat::Name) => print_name(&job)?,
         Some(ObjectFormat::Json) => output::json(&job)?,
         Some(ObjectFormat::Yaml) => output::yaml(&job)?,
@@ -94,7 +100,7 @@ pub async fn create(cluster_args: &ClusterArgs, mut args: CreateArgs) -> Result<
             Ok(())
         },
     };
-    follow(&client, namespace, &name, show).await?;
+    follow(&connected, &name, show).await?;
     let Some(download) = download else {
         return Ok(());
     };
@@ -102,7 +108,7 @@ pub async fn create(cluster_args: &ClusterArgs, mut args: CreateArgs) -> Result<
     saved.map_err(|failure| {
         let again = format!(
             "the capture is stored; download it with: {} capture download {name} -o FILE",
-            program(namespace)
+            connected.command_prefix()
         );
         let hint = failure
             .advice()
@@ -164,7 +170,7 @@ fn check_filter(text: &str) -> Result<(), Failure> {
     let compiled = trawl_filter::compile_with(text, &trawl_filter::Options::default());
     let compiled = compiled.map_err(|error| {
         Failure::usage(format!("--filter: {error}"))
-            .hint("try it without a cluster: trawlctl filter explain 'EXPRESSION'")
+            .hint("check the expression: trawlctl filter explain 'EXPRESSION'")
     })?;
     for warning in compiled.warnings {
         eprintln!("warning: --filter: {warning}");
@@ -207,13 +213,13 @@ async fn plan_for(
             )
         }
     };
-    let client = cluster.client().await?;
-    let taps = resource::all::<NetworkTap>(&client, namespace).await;
+    let connected = cluster.connect().await?;
+    let taps = resource::all::<NetworkTap>(&connected.client, namespace).await;
     let taps = taps.map_err(|error| api_failure("cannot list the taps", namespace, &error))?;
     let tap = for_record::tap_of(&context, &taps, args.tap.as_deref())?;
     let node = match args.node.clone() {
         None if !for_record::is_on_node_of(tap, &context.observation) => {
-            Some(only_node(&client, namespace, &tap.name_any()).await?)
+            Some(only_node(&connected, &tap.name_any()).await?)
         }
         node => node,
     };
@@ -231,7 +237,7 @@ async fn plan_for(
     match plan.reach {
         Reach::Whole => output::note(&plan.verdict),
         Reach::Gone if !args.force && !plan.job.spec.is_from_archive() => {
-            let hint = complete_capture(&context, &client, namespace).await.unwrap_or_else(|| {
+            let hint = complete_capture(&context, &connected).await.unwrap_or_else(|| {
                 "--force captures anyway, for a flow that may still go on; --source archive, without --duration, asks the archive; docs/investigate/history.md says how to keep more".into()
             });
             return Err(Failure::new(format!("no capture was created: {}", plan.verdict)).hint(hint));
@@ -254,9 +260,9 @@ async fn plan_for(
 }
 
 /// Points to an existing capture that lacks nothing of the record's flow.
-async fn complete_capture(context: &Context, client: &Client, namespace: &str) -> Option<String> {
+async fn complete_capture(context: &Context, connected: &Connected) -> Option<String> {
     let flow = RecordFlow::new(context, Timestamp::now());
-    let captures = tokio::time::timeout(LIST_TIMEOUT, flow.list(client, namespace))
+    let captures = tokio::time::timeout(LIST_TIMEOUT, flow.list(&connected.client, &connected.namespace))
         .await
         .ok()?
         .ok()?;
@@ -267,18 +273,18 @@ async fn complete_capture(context: &Context, client: &Client, namespace: &str) -
     Some(format!(
         "the capture {name} already has this flow without a known gap; download it with: \
          {} capture download {name} -o FILE",
-        program(namespace)
+        connected.command_prefix()
     ))
 }
 
 /// The job of a request without `--for`.
-async fn job_on_tap(args: &CreateArgs, client: &Client, namespace: &str) -> Result<CaptureJob, Failure> {
+async fn job_on_tap(args: &CreateArgs, connected: &Connected) -> Result<CaptureJob, Failure> {
     let (Some(tap), Some(max_size)) = (&args.tap, &args.max_size) else {
         unreachable!("without --for, clap requires --tap or --pod, and sets --max-size");
     };
     let node = match args.node.clone() {
         Some(node) => node,
-        None => only_node(client, namespace, tap).await?,
+        None => only_node(connected, tap).await?,
     };
     let spec = CaptureJobSpec {
         request_type: RequestType::Manual,
@@ -332,20 +338,26 @@ fn with_bounds(mut job: CaptureJob, args: CreateArgs) -> Result<CaptureJob, Fail
 }
 
 /// The node of a tap that reports exactly one.
-async fn only_node(client: &Client, namespace: &str, name: &str) -> Result<String, Failure> {
+async fn only_node(connected: &Connected, name: &str) -> Result<String, Failure> {
+    let Connected {
+        client, namespace, ..
+    } = connected;
     let taps: Api<NetworkTap> = Api::namespaced(client.clone(), namespace);
     let found = taps
         .get_opt(name)
         .await
         .map_err(|error| api_failure("cannot read the tap", namespace, &error))?;
     let found = found.ok_or_else(|| {
-        Failure::new(format!("--tap: there is no tap \"{name}\" {}", place(namespace)))
-            .hint(format!("list them: {} tap list", program(namespace)))
+        Failure::new(format!(
+            "--tap: there is no tap \"{name}\" {}",
+            connected.location()
+        ))
+        .hint(format!("list them: {} tap list", connected.command_prefix()))
     })?;
     let problem = trawl_coverage::of_tap(&found, Timestamp::now())
         .into_iter()
         .next();
-    let problem = problem.filter(|_| crate::connect::local::is_local(&found));
+    let problem = problem.filter(|_| !connected.platform().is_cluster());
     let targets = found.status.map(|status| status.targets).unwrap_or_default();
     let targets = reporting(targets, Timestamp::now());
     match targets.as_slice() {
@@ -366,7 +378,7 @@ async fn only_node(client: &Client, namespace: &str, name: &str) -> Result<Strin
     }
 }
 
-/// Those that report, or all when none does: a node that was replaced stays in the list.
+/// The targets that report, or all targets when none does: a node that was replaced stays in the list.
 fn reporting(mut targets: Vec<TargetStatus>, now: Timestamp) -> Vec<TargetStatus> {
     if targets
         .iter()

@@ -16,31 +16,37 @@ const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Deletes captures, after a confirmation on a terminal.
 pub async fn delete(cluster_args: &ClusterArgs, args: &DeleteArgs) -> Result<(), Failure> {
-    let Connected { client, namespace } = connect(cluster_args).await?;
+    let cluster = connect(cluster_args).await?;
     let mut jobs = Vec::new();
     for name in &args.names {
-        jobs.push(resource::get::<CaptureJob>(&client, &namespace, name).await?);
+        jobs.push(resource::get::<CaptureJob>(&cluster, name).await?);
     }
     if !args.yes && !confirmed(&jobs)? {
         return Err(Failure::new("nothing was deleted"));
     }
     for job in &jobs {
-        delete_one(&client, &namespace, job).await?;
+        delete_one(&cluster, job).await?;
     }
     if !args.wait {
         return Ok(());
     }
     for job in &jobs {
-        let wait_until_deleted = wait_until_deleted(&client, &namespace, job);
+        let wait_until_deleted = wait_until_deleted(&cluster.client, &cluster.namespace, job);
         tokio::time::timeout(args.timeout.get(), wait_until_deleted)
             .await
             .map_err(|_| deletion_timed_out(job))??;
-        output::line(&format!("{}/{} removed", CaptureJob::PREFIX, job.name_any()))?;
+        output::line(&format!(
+            "{} removed",
+            CaptureJob::reference(cluster.platform(), &job.name_any())
+        ))?;
     }
     Ok(())
 }
 
-async fn delete_one(client: &Client, namespace: &str, job: &CaptureJob) -> Result<(), Failure> {
+async fn delete_one(cluster: &Connected, job: &CaptureJob) -> Result<(), Failure> {
+    let Connected {
+        client, namespace, ..
+    } = cluster;
     let (api, name): (Api<CaptureJob>, _) = (Api::namespaced(client.clone(), namespace), job.name_any());
     // Not a capture that was created under the same name meanwhile.
     let params = DeleteParams {
@@ -53,7 +59,10 @@ async fn delete_one(client: &Client, namespace: &str, job: &CaptureJob) -> Resul
     retrying(async || api.delete(&name, &params).await)
         .await
         .map_err(|error| api_failure(&format!("capture \"{name}\" was not deleted"), namespace, &error))?;
-    output::line(&format!("{}/{name} deleted", CaptureJob::PREFIX))
+    output::line(&format!(
+        "{} deleted",
+        CaptureJob::reference(cluster.platform(), &name)
+    ))
 }
 
 /// What the deletion destroys.

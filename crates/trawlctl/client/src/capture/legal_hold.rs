@@ -14,7 +14,9 @@ use crate::{Failure, output};
 
 /// Places, changes or lifts the legal hold of a capture.
 pub async fn legal_hold(cluster_args: &ClusterArgs, args: LegalHoldArgs) -> Result<(), Failure> {
-    let Connected { client, namespace } = connect(cluster_args).await?;
+    let Connected {
+        client, namespace, ..
+    } = connect(cluster_args).await?;
     let hold = args.reason.zip(args.until).map(|(reason, until)| LegalHold {
         by: String::new(),
         reason,

@@ -16,28 +16,22 @@ use trawl_search::answer::PacketIndex;
 
 use crate::Failure;
 use crate::cli::{CaptureListArgs, ClusterArgs, Format};
-use crate::connect::Cluster;
+use crate::connect::{Cluster, Connected, connect};
 use crate::resource::{print_list, selected};
 use crate::search::packets::{CaptureState, Captures};
 
 /// Lists the captures that the filters select.
 pub async fn list(cluster_args: &ClusterArgs, args: &CaptureListArgs) -> Result<(), Failure> {
-    let cluster = Cluster::load(cluster_args)?;
-    let (client, namespace) = (cluster.client().await?, &cluster.namespace);
+    let cluster = connect(cluster_args).await?;
+    let Connected {
+        client, namespace, ..
+    } = &cluster;
     let fields = args.field_selector();
     let found = match args.list.output {
-        None | Some(Format::Name | Format::Wide) => summaries(&client, namespace, &fields).await,
-        _ => selected(&client, namespace, &fields).await,
+        None | Some(Format::Name | Format::Wide) => summaries(client, namespace, &fields).await,
+        _ => selected(client, namespace, &fields).await,
     };
-    if let Some(local) = cluster.local().filter(|_| found.is_ok()) {
-        let lacking = local.unavailable().await;
-        crate::output::warn(
-            lacking
-                .iter()
-                .map(|problem| format!("the list is incomplete: {problem}")),
-        );
-    }
-    print_list(found, &args.list, namespace)
+    print_list(found, &args.list, &cluster).await
 }
 
 /// The condition that a list shows as the warning of a capture.
@@ -75,7 +69,7 @@ pub async fn summaries(client: &Client, namespace: &str, fields: &str) -> kube::
     table.items.take().map_or_else(|| table.summaries(), Ok)
 }
 
-/// The states of at least the captures that `index` names. `None` if it names none, or if they cannot be listed.
+/// The states of at least the captures that `index` names. `None` if `index` names none, or the list fails.
 pub async fn states(cluster: &Cluster, index: &PacketIndex) -> Option<Captures> {
     let named = index
         .values()
@@ -83,7 +77,15 @@ pub async fn states(cluster: &Cluster, index: &PacketIndex) -> Option<Captures> 
     let names = BTreeSet::from_iter(named.map(|name| name.as_str().to_owned()));
     names.first()?;
     let jobs = match cluster.local() {
-        Some(local) => serde_json::from_value(local.jobs(&Vec::from_iter(names)).await.ok()?.into()).ok()?,
+        Some(local) => {
+            let count = names.len();
+            let jobs = local.jobs(&Vec::from_iter(names)).await.ok()?;
+            // The captures of a sensor that does not answer would count as deleted.
+            if jobs.len() < count && !local.unavailable().await.is_empty() {
+                return None;
+            }
+            serde_json::from_value(jobs.into()).ok()?
+        }
         None => summaries(&cluster.client().await.ok()?, &cluster.namespace, "")
             .await
             .ok()?,

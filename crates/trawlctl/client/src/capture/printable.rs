@@ -4,6 +4,7 @@ use trawl_api::names::{OBSERVATION_ANNOTATION, REQUESTER_ANNOTATION};
 use trawl_api::{CaptureJob, LegalHold, StopReason, adopted_uid};
 
 use super::watch::{NO_PACKETS, is_empty};
+use crate::Platform;
 use crate::resource::{Description, Printable, WARNING_COLUMN};
 use trawl_view::table::{age, bytes, or_dash, until};
 
@@ -30,6 +31,7 @@ impl Printable for CaptureJob {
         WARNING_COLUMN,
     ];
     const WIDE_COLUMNS: &'static [&'static str] = &["PACKETS", "STOP", "REASON", "REQUESTER", "SHA256"];
+    const CLUSTER_COLUMNS: &'static [&'static str] = &["NODE"];
 
     fn row(&self, now: Timestamp) -> Vec<String> {
         let status = self.status.clone().unwrap_or_default();
@@ -55,12 +57,12 @@ impl Printable for CaptureJob {
         ]
     }
 
-    fn describe(&self, now: Timestamp) -> Description {
+    fn describe(&self, platform: Platform, now: Timestamp) -> Description {
         let mut description = Description::new(now);
         let status = self.status.clone().unwrap_or_default();
         description
             .field("Name", self.name_any())
-            .optional("Namespace", self.namespace())
+            .of_cluster(platform, "Namespace", self.namespace())
             .optional("Phase", status.phase)
             .optional(
                 "Warning",
@@ -69,7 +71,7 @@ impl Printable for CaptureJob {
                     .map(|c| format!("{}: {}", c.reason, c.message))
                     .or_else(|| is_empty(&status).then(|| format!("{NO_PACKETS}: the file has no packet"))),
             );
-        self.requested(&mut description);
+        self.requested(&mut description, platform);
         self.triggered(&mut description);
         self.result(&mut description);
         description.conditions(&status.conditions, self.metadata.generation);
@@ -79,13 +81,13 @@ impl Printable for CaptureJob {
 
 /// Parts of the sheet.
 trait Parts {
-    fn requested(&self, description: &mut Description);
+    fn requested(&self, description: &mut Description, platform: Platform);
     fn triggered(&self, description: &mut Description);
     fn result(&self, description: &mut Description);
 }
 
 impl Parts for CaptureJob {
-    fn requested(&self, description: &mut Description) {
+    fn requested(&self, description: &mut Description, platform: Platform) {
         let spec = &self.spec;
         let snaplen = match spec.snaplen {
             0 => "whole packets".into(),
@@ -97,7 +99,7 @@ impl Parts for CaptureJob {
             .field("Type", spec.request_type)
             .optional("By", self.annotations().get(REQUESTER_ANNOTATION))
             .field("Tap", &spec.tap_ref.name)
-            .optional("Node", spec.target_node.clone())
+            .of_cluster(platform, "Node", spec.target_node.clone())
             .field("Filter", filter.unwrap_or_else(|| "none: everything".into()));
         match spec.is_from_archive() {
             true => description.field("Window", "the flow of the event, from the archive"),
@@ -247,7 +249,7 @@ mod tests {
                     "suricata": {"ruleID": 7, "severity": 1, "message": "bad \u{1b}[2Jthing"}}},
         }))
         .expect("job");
-        let text = job.describe(Timestamp::now()).text();
+        let text = job.describe(Platform::Cluster, Timestamp::now()).text();
         for words in [
             "By:              system:serviceaccount:ns:worker",
             "Policy:          p (generation 3)",

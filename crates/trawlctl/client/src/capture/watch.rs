@@ -2,7 +2,7 @@ use futures::StreamExt;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::runtime::watcher::Event;
 use kube::runtime::{WatchStreamExt, watcher};
-use kube::{Api, Client, ResourceExt};
+use kube::{Api, ResourceExt};
 use trawl_api::names::OBSERVATION_ANNOTATION;
 use trawl_api::{CaptureJob, CaptureJobStatus, ConditionType, JobPhase, conditions};
 
@@ -16,20 +16,18 @@ pub const NO_PACKETS: &str = "NoPackets";
 
 /// Follows a capture to its end.
 pub async fn watch(cluster_args: &ClusterArgs, name: &str) -> Result<(), Failure> {
-    let Connected { client, namespace } = connect(cluster_args).await?;
-    follow(&client, &namespace, name, output::line).await
+    follow(&connect(cluster_args).await?, name, output::line).await
 }
 
 /// Passes a line to `show` at each change, until the phase is terminal.
 pub async fn follow(
-    client: &Client,
-    namespace: &str,
+    cluster: &Connected,
     name: &str,
     show: impl Fn(&str) -> Result<(), Failure>,
 ) -> Result<(), Failure> {
     // The watcher would retry forever on a wrong name or a missing permission.
-    resource::get::<CaptureJob>(client, namespace, name).await?;
-    let jobs: Api<CaptureJob> = Api::namespaced(client.clone(), namespace);
+    resource::get::<CaptureJob>(cluster, name).await?;
+    let jobs: Api<CaptureJob> = Api::namespaced(cluster.client.clone(), &cluster.namespace);
     let mut changes = watcher(jobs, trawl_kube::watch::config_for(name))
         .default_backoff()
         .boxed();

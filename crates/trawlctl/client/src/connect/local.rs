@@ -11,22 +11,20 @@ use std::fs;
 use std::io::{self, ErrorKind};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Once, OnceLock};
+use std::sync::{Arc, Once};
 
 use trawl_artifact::signature::TrustedKeys;
 use trawl_local::{NAMESPACE, RECORDS, Request, SERVICE_OUTPUTS, STATE};
 use trawl_search::answer::{Coverage, Records};
 use trawl_search::archives::ArchiveQuery;
 
-use crate::Failure;
 use crate::cli::ClusterArgs;
+use crate::{Failure, Platform};
 pub use api::refusal_in;
 use sensor::Sensor;
 
 /// The directories in [`SERVICE_OUTPUTS`] that are private, and belong to no sensor.
 const OTHER_DIRECTORIES: [&str; 3] = ["archive", "history", "lost+found"];
-/// How the user has selected the sensors, for the commands in hints.
-pub(super) static FLAG: OnceLock<String> = OnceLock::new();
 
 /// At least one sensor. Cheap to clone.
 #[derive(Clone, Debug)]
@@ -34,17 +32,15 @@ pub struct Local {
     sensors: Arc<[Sensor]>,
     /// The directory of `--local=DIR`.
     named: Option<PathBuf>,
+    /// Whether `--local` was given.
+    is_explicit: bool,
 }
 
 impl Local {
     /// `None` if the arguments mean a cluster, or if this machine has no sensor and `--local` is not given.
     pub fn find(args: &ClusterArgs) -> Result<Option<Self>, Failure> {
-        if let Some(named) = &args.local {
-            if args.namespace.as_ref().is_some_and(|name| name != NAMESPACE) {
-                return Err(Failure::usage("--local has no namespaces").hint("leave out --namespace"));
-            }
-            let directory = named.as_ref().map(|path| format!("={}", path.display()));
-            FLAG.get_or_init(|| format!(" --local{}", directory.unwrap_or_default()));
+        if args.local.is_some() && args.namespace.as_ref().is_some_and(|name| name != NAMESPACE) {
+            return Err(Failure::usage("--local has no namespaces").hint("leave out --namespace"));
         }
         let outputs = match &args.local {
             Some(Some(output)) => vec![named_output(output)?],
@@ -61,7 +57,21 @@ impl Local {
         Ok((!outputs.is_empty()).then(|| Self {
             sensors: outputs.into_iter().map(Sensor::new).collect(),
             named: args.local.clone().flatten(),
+            is_explicit: args.local.is_some(),
         }))
+    }
+
+    pub fn platform(sensors: Option<&Self>) -> Platform {
+        sensors.map_or(Platform::Cluster, |_| Platform::Machine)
+    }
+
+    /// The start of a command that selects these sensors as the user did.
+    pub fn command_prefix(&self) -> String {
+        match &self.named {
+            Some(directory) => format!("trawlctl --local={}", directory.display()),
+            None if self.is_explicit => "trawlctl --local".into(),
+            None => "trawlctl".into(),
+        }
     }
 
     /// The arguments that select these sensors again.
@@ -81,7 +91,7 @@ impl Local {
         self.outputs().map(|output| output.join(RECORDS)).collect()
     }
 
-    /// Says of each sensor that does not answer why it does not.
+    /// One message for each sensor that does not answer, with the cause.
     pub async fn unavailable(&self) -> Vec<String> {
         let answers = self.sensors.iter().map(|sensor| sensor.ask(&Request::PublicKey));
         let answers = futures::future::join_all(answers).await.into_iter();
@@ -117,11 +127,6 @@ impl Local {
         let keys = keys.map_err(|refusal| Failure::new(refusal.message))?;
         TrustedKeys::parse(&keys).map_err(|error| Failure::new(format!("the key of the sensor: {error}")))
     }
-}
-
-/// Whether an object comes from a sensor of one machine.
-pub fn is_local(object: &impl kube::Resource) -> bool {
-    object.meta().namespace.as_deref() == Some(NAMESPACE)
 }
 
 /// Whether there is a kubeconfig, or a flag that only a cluster has. A kubeconfig that is unusable counts, because its
@@ -218,7 +223,50 @@ fn unreadable(directory: &Path, error: &io::Error) -> Failure {
 
 #[cfg(test)]
 mod tests {
+    use std::io::{BufRead, BufReader, Write};
+    use std::os::unix::net::UnixListener;
+
+    use trawl_api::CaptureJob;
+    use trawl_search::answer::StoredPackets;
+
     use super::*;
+    use crate::connect::Cluster;
+
+    /// A sensor that runs and has no captures, and a sensor that is stopped.
+    fn running_and_stopped(root: &Path) -> Cluster {
+        let listener = UnixListener::bind(root.join(trawl_local::SOCKET)).unwrap();
+        std::thread::spawn(move || {
+            for mut stream in listener.incoming().flatten() {
+                BufReader::new(&stream).read_line(&mut String::new()).unwrap();
+                writeln!(stream, r#"{{"Ok": {{"value": []}}}}"#).unwrap();
+            }
+        });
+        Cluster::of_sensors(Local {
+            sensors: [root.into(), root.join("stopped")].map(Sensor::new).into(),
+            named: None,
+            is_explicit: false,
+        })
+    }
+
+    #[tokio::test]
+    async fn capture_of_a_stopped_sensor_is_not_called_deleted() {
+        let root = tempfile::tempdir().unwrap();
+        let cluster = running_and_stopped(root.path());
+        let stored = StoredPackets {
+            captures: vec!["a".into()],
+            ..StoredPackets::default()
+        };
+        let index = [("id".into(), stored)].into();
+        assert!(crate::capture::states(&cluster, &index).await.is_none());
+        let connected = cluster.connect().await.unwrap();
+        let failure = crate::resource::get::<CaptureJob>(&connected, "a")
+            .await
+            .unwrap_err();
+        assert!(
+            failure.to_string().contains("stopped is not running"),
+            "{failure}"
+        );
+    }
 
     #[test]
     fn services_are_the_directories_with_a_state() {

@@ -44,6 +44,7 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+    use crate::Platform;
     use crate::resource::Printable;
     use trawl_testbed::reports::{ago, archive, tap};
 
@@ -62,9 +63,9 @@ mod tests {
             ),
         ] {
             let taps = [tap(archive(changes))];
-            let found = crate::doctor::coverage::check_taps(&taps, None, ago(0))[2].text();
+            let found = crate::doctor::coverage::check_taps(&taps, Platform::Cluster, None, ago(0))[2].text();
             assert!(found.starts_with(outcome) && found.contains(words), "{found}");
-            assert!(taps[0].describe(ago(0)).text().contains(words));
+            assert!(taps[0].describe(Platform::Cluster, ago(0)).text().contains(words));
             assert!(summary(&taps, ago(-100)).unwrap().text().contains("stale"));
         }
         assert!(summary(&[tap(json!({}))], ago(0)).is_none());

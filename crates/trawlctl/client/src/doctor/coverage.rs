@@ -7,6 +7,7 @@ use trawl_coverage::{Area, Problem, Severity, of_policy, of_tap};
 
 use super::check::Check;
 use super::{archive, history, search};
+use crate::Platform;
 
 pub const TAPS: &str = "taps";
 pub const POLICIES: &str = "policies";
@@ -14,7 +15,12 @@ pub const POLICIES: &str = "policies";
 const MAX_SHOWN: usize = 2;
 const MAX_LINE_BYTES: usize = 220;
 
-pub fn check_taps(taps: &[NetworkTap], has_engine: Option<bool>, now: Timestamp) -> Vec<Check> {
+pub fn check_taps(
+    taps: &[NetworkTap],
+    platform: Platform,
+    has_engine: Option<bool>,
+    now: Timestamp,
+) -> Vec<Check> {
     let of_one = |tap: &NetworkTap| {
         Vec::from_iter(
             of_tap(tap, now)
@@ -35,23 +41,23 @@ pub fn check_taps(taps: &[NetworkTap], has_engine: Option<bool>, now: Timestamp)
         (TAPS, Some(watching)),
         (history::NAME, history::summary(taps, now)),
         (archive::NAME, archive::summary(taps, now)),
-        (search::NAME, search::summary(taps, has_engine, now)),
+        (search::NAME, search::summary(taps, platform, has_engine, now)),
     ];
     let check = |(name, summary)| {
         let own = problems
             .iter()
             .filter(|(_, problem)| check_name(problem.kind.area()) == name);
         let lines = own.map(|(tap, problem)| (format!("{tap}: {problem}"), problem));
-        of_problems(name, "tap", lines.collect()).or(summary)
+        of_problems(name, "tap", lines.collect(), platform).or(summary)
     };
     without_problems.into_iter().filter_map(check).collect()
 }
 
-pub fn check_policies(policies: &[CapturePolicy]) -> Check {
+pub fn check_policies(policies: &[CapturePolicy], platform: Platform) -> Check {
     let problems = Vec::from_iter(policies.iter().flat_map(of_policy));
     let lines = problems.iter().map(|problem| (problem.to_string(), problem));
     let armed = policies.iter().filter(|policy| policy.spec.armed).count();
-    of_problems(POLICIES, "policy", lines.collect())
+    of_problems(POLICIES, "policy", lines.collect(), platform)
         .unwrap_or_else(|| Check::ok(POLICIES, format!("{armed} of {} armed", policies.len())))
 }
 
@@ -65,7 +71,12 @@ fn check_name(area: Area) -> &'static str {
 }
 
 /// `None` without a problem.
-fn of_problems(name: &'static str, noun: &str, mut lines: Vec<(String, &Problem)>) -> Option<Check> {
+fn of_problems(
+    name: &'static str,
+    noun: &str,
+    mut lines: Vec<(String, &Problem)>,
+    platform: Platform,
+) -> Option<Check> {
     lines.sort_by_key(|(_, problem)| problem.rank());
     let (_, worst) = lines.first()?;
     let (shown, others) = lines.split_at(lines.len().min(MAX_SHOWN));
@@ -74,7 +85,7 @@ fn of_problems(name: &'static str, noun: &str, mut lines: Vec<(String, &Problem)
     let mut kinds = Vec::from_iter(others.iter().map(|(_, problem)| problem.kind.as_str()));
     kinds.dedup();
     parts.extend((!others.is_empty()).then(|| format!("and {} more: {}", others.len(), kinds.join(", "))));
-    let advice = format!("{}; see trawlctl {noun} describe NAME", worst.advice());
+    let advice = format!("{}; see trawlctl {noun} describe NAME", platform.advice(worst));
     Some(match worst.severity() {
         Severity::Blind => Check::fail(name, parts.join("; "), advice),
         Severity::Degraded | Severity::Warning => Check::warn(name, parts.join("; "), advice),
@@ -95,18 +106,21 @@ mod tests {
         let doubled = json!({"kind": "FramesDoubled", "since": ago(60)});
         let mut taps = vec![tap(json!({"problems": [doubled]})); 20];
         taps.push(tap(json!({"heartbeatTime": ago(91)})));
-        let check = &check_taps(&taps, None, ago(0))[0];
+        let check = &check_taps(&taps, Platform::Cluster, None, ago(0))[0];
         assert_eq!(check.outcome, Outcome::Fail);
         assert!(
             check.found.contains("NoReport since") && check.found.ends_with("FramesDoubled"),
             "{check:?}"
         );
-        assert_eq!(check_taps(&[], None, ago(0))[0].outcome, Outcome::Warn);
+        assert_eq!(
+            check_taps(&[], Platform::Cluster, None, ago(0))[0].outcome,
+            Outcome::Warn
+        );
     }
 
     #[test]
     fn every_policy_at_a_limit_is_a_warning() {
-        let check = check_policies(&trawl_testbed::reports::limited_policies());
+        let check = check_policies(&trawl_testbed::reports::limited_policies(), Platform::Cluster);
         assert_eq!(check.outcome, Outcome::Warn);
         assert_eq!(check.found.matches("<limit> is reached").count(), 2);
     }

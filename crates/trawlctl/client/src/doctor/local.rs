@@ -4,6 +4,7 @@ use trawl_local::NAMESPACE;
 
 use super::check::Check;
 use super::{CheckContext, objects};
+use crate::Platform;
 use crate::connect::Local;
 use crate::connect::local::admitted_group;
 
@@ -18,8 +19,6 @@ pub async fn check_local(local: &Local) -> Vec<Check> {
         None => format!("{} is open to its owner", output.display()),
     });
     let mut checks = vec![Check::ok("access", Vec::from_iter(access).join("; "))];
-    checks.extend(objects::check_all(&context, Some(true)).await);
-    // One machine has no audit ledger.
-    checks.retain(|check| check.name != objects::LEDGER);
+    checks.extend(objects::check_all(&context, Platform::Machine, Some(true)).await);
     checks
 }

@@ -12,27 +12,27 @@ use super::CheckContext;
 use super::check::Check;
 use super::coverage::{POLICIES, TAPS, check_policies, check_taps};
 use super::stored_captures::CaptureReach;
-use crate::resource;
+use crate::{Platform, resource};
 
 const CAPTURES: &str = "captures";
 const RETENTION: &str = "retention";
 /// These captures are blocked, and have no legal hold. The name stays, because scripts select checks by it.
-pub const LEDGER: &str = "held captures";
+const LEDGER: &str = "held captures";
 /// The operator deletes within minutes of the deadline.
 const LATE: Duration = Duration::from_secs(15 * 60);
 /// Names in one line.
 const MAX_NAMES: usize = 5;
 
 /// All taps, policies and captures.
-pub async fn check_all(context: &CheckContext, has_engine: Option<bool>) -> Vec<Check> {
+pub async fn check_all(context: &CheckContext, platform: Platform, has_engine: Option<bool>) -> Vec<Check> {
     let now = Timestamp::now();
     let mut checks = match resource::all::<NetworkTap>(&context.client, &context.namespace).await {
-        Ok(taps) => check_taps(&taps, has_engine, now),
+        Ok(taps) => check_taps(&taps, platform, has_engine, now),
         Err(error) => vec![Check::of_error(TAPS, "the taps", &error)],
     };
     checks.push(
         match resource::all::<CapturePolicy>(&context.client, &context.namespace).await {
-            Ok(policies) => check_policies(&policies),
+            Ok(policies) => check_policies(&policies, platform),
             Err(error) => Check::of_error(POLICIES, "the policies", &error),
         },
     );
@@ -46,17 +46,24 @@ pub async fn check_all(context: &CheckContext, has_engine: Option<bool>) -> Vec<
         }
     };
     match resource::for_each(&context.client, &context.namespace, "", visit).await {
-        Ok(()) => checks.extend([
-            check_stuck(&suspects, total, reach.describe(now), now),
-            check_retention(&suspects, now),
-            check_ledger(&suspects),
-        ]),
+        Ok(()) => {
+            checks.push(check_stuck(&suspects, total, reach.describe(now), platform, now));
+            checks.push(check_retention(&suspects, platform, now));
+            // One machine has no audit ledger.
+            checks.extend(platform.is_cluster().then(|| check_ledger(&suspects)));
+        }
         Err(error) => checks.push(Check::of_error(CAPTURES, "the captures", &error)),
     }
     checks
 }
 
-fn check_stuck(jobs: &[CaptureJob], total: usize, reach: Option<String>, now: Timestamp) -> Check {
+fn check_stuck(
+    jobs: &[CaptureJob],
+    total: usize,
+    reach: Option<String>,
+    platform: Platform,
+    now: Timestamp,
+) -> Check {
     let late: Vec<String> = jobs
         .iter()
         .filter(|job| is_stuck(job, now))
@@ -69,7 +76,14 @@ fn check_stuck(jobs: &[CaptureJob], total: usize, reach: Option<String>, now: Ti
     Check::fail(
         CAPTURES,
         format!("should have ended, or been deleted, long ago: {}", names(&late)),
-        "see what they wait for: trawlctl capture describe NAME; is the operator ready?",
+        match platform {
+            Platform::Cluster => {
+                "see what they wait for: trawlctl capture describe NAME; is the operator ready?"
+            }
+            Platform::Machine => {
+                "see what they wait for: trawlctl capture describe NAME, and the log of the sensor"
+            }
+        },
     )
 }
 
@@ -109,7 +123,7 @@ fn is_kept_late(job: &CaptureJob, limit: Duration, now: Timestamp) -> bool {
         && deadline.is_some_and(|deadline| is_past(deadline.0, limit, now))
 }
 
-fn check_retention(jobs: &[CaptureJob], now: Timestamp) -> Check {
+fn check_retention(jobs: &[CaptureJob], platform: Platform, now: Timestamp) -> Check {
     let (postponed, jobs): (Vec<_>, Vec<_>) = jobs
         .iter()
         .partition(|job| job.status.as_ref().is_some_and(is_postponed));
@@ -117,8 +131,15 @@ fn check_retention(jobs: &[CaptureJob], now: Timestamp) -> Check {
         let late = jobs.iter().copied().filter(|job| is_kept_late(job, limit, now));
         late.map(ResourceExt::name_any).collect()
     };
-    let advice = "see the condition RetentionEnforced: trawlctl capture describe NAME; check that the operator may delete objects in the \
-                  bucket, and that they have no object lock";
+    let advice = match platform {
+        Platform::Cluster => {
+            "see the condition RetentionEnforced: trawlctl capture describe NAME; check that the operator may delete objects in the \
+                  bucket, and that they have no object lock"
+        }
+        Platform::Machine => {
+            "read the log of the sensor, and check the clock and that the sensor may delete files in its output directory"
+        }
+    };
     let overdue = past(Timing::default().retention_overdue);
     let late = past(LATE);
     if !overdue.is_empty() {
@@ -137,7 +158,12 @@ fn check_retention(jobs: &[CaptureJob], now: Timestamp) -> Check {
         return Check::warn(
             RETENTION,
             format!("deletion is postponed after a clock jump or downtime: {postponed}"),
-            "check the operator's clock; if it is right, wait, or delete the ConfigMap trawl-clock",
+            match platform {
+                Platform::Cluster => {
+                    "check the operator's clock; if it is right, wait, or delete the ConfigMap trawl-clock"
+                }
+                Platform::Machine => "check the clock of this machine; if the clock is right, wait",
+            },
         );
     }
     Check::ok(RETENTION, "no capture is kept past its deadline")
@@ -211,7 +237,7 @@ mod tests {
             ("2026-03-01T00:00:00Z", json!({"phase": "Failed"}), Outcome::Ok),
         ] {
             assert_eq!(
-                check_stuck(&[job(created, status.clone())], 1, None, now).outcome,
+                check_stuck(&[job(created, status.clone())], 1, None, Platform::Cluster, now).outcome,
                 expected,
                 "{created} {status}"
             );
@@ -220,7 +246,10 @@ mod tests {
         going.metadata.deletion_timestamp = Some(k8s_openapi::apimachinery::pkg::apis::meta::v1::Time(
             "2026-03-02T11:00:00Z".parse().expect("time"),
         ));
-        assert_eq!(check_stuck(&[going], 1, None, now).outcome, Outcome::Fail);
+        assert_eq!(
+            check_stuck(&[going], 1, None, Platform::Cluster, now).outcome,
+            Outcome::Fail
+        );
     }
 
     #[test]
@@ -236,7 +265,7 @@ mod tests {
             let artifact = json!({"profile": "main", "key": "k", "verifiedAt": NOW});
             let status = json!({"phase": phase, "retentionDeadline": deadline, "artifact": artifact});
             assert_eq!(
-                check_retention(&[job(NOW, status)], now).outcome,
+                check_retention(&[job(NOW, status)], Platform::Cluster, now).outcome,
                 expected,
                 "{phase} {deadline}"
             );
@@ -246,14 +275,20 @@ mod tests {
             "artifact": {"profile": "main", "key": "k", "verifiedAt": NOW},
             "conditions": [{"type": "RetentionEnforced", "status": "True", "reason": "Expired", "message": "",
                             "lastTransitionTime": NOW}]});
-        assert_eq!(check_retention(&[job(NOW, gone)], now).outcome, Outcome::Ok);
+        assert_eq!(
+            check_retention(&[job(NOW, gone)], Platform::Cluster, now).outcome,
+            Outcome::Ok
+        );
         let unverified = json!({"phase": "Failed", "retentionDeadline": "2026-03-01T11:40:00Z"});
         assert_eq!(
-            check_retention(&[job(NOW, unverified)], now).outcome,
+            check_retention(&[job(NOW, unverified)], Platform::Cluster, now).outcome,
             Outcome::Fail
         );
         let nothing = json!({"phase": "Failed"});
-        assert_eq!(check_retention(&[job(NOW, nothing)], now).outcome, Outcome::Ok);
+        assert_eq!(
+            check_retention(&[job(NOW, nothing)], Platform::Cluster, now).outcome,
+            Outcome::Ok
+        );
     }
 
     #[test]
@@ -280,9 +315,12 @@ mod tests {
             job(NOW, status)
         });
         let now = NOW.parse().expect("time");
-        let check = check_retention(&jobs[..1], now);
+        let check = check_retention(&jobs[..1], Platform::Cluster, now);
         assert_eq!(check.outcome, Outcome::Warn);
         assert!(format!("{check:?}").contains("postponed"));
-        assert_eq!(check_retention(&jobs, now).outcome, Outcome::Fail);
+        assert_eq!(
+            check_retention(&jobs, Platform::Cluster, now).outcome,
+            Outcome::Fail
+        );
     }
 }

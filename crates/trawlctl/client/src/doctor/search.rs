@@ -8,6 +8,7 @@ use trawl_coverage::is_stale;
 
 use super::CheckContext;
 use super::check::Check;
+use crate::Platform;
 
 pub const NAME: &str = "search";
 
@@ -23,7 +24,12 @@ pub async fn has_engine(context: &CheckContext) -> Option<bool> {
 }
 
 /// `None` when no node has a fresh report.
-pub fn summary(taps: &[NetworkTap], has_engine: Option<bool>, now: Timestamp) -> Option<Check> {
+pub fn summary(
+    taps: &[NetworkTap],
+    platform: Platform,
+    has_engine: Option<bool>,
+    now: Timestamp,
+) -> Option<Check> {
     let mut sensors = Vec::new();
     for tap in taps {
         let targets = tap.status.iter().flat_map(|status| &status.targets);
@@ -68,7 +74,12 @@ pub fn summary(taps: &[NetworkTap], has_engine: Option<bool>, now: Timestamp) ->
                 "searches miss observations of {} of {count} sensors; {first}",
                 problems.len()
             ),
-            "see trawlctl tap describe NAME, the logs of trawl-worker, and docs/install/search-engine.md",
+            match platform {
+                Platform::Cluster => {
+                    "see trawlctl tap describe NAME, the logs of trawl-worker, and docs/install/search-engine.md"
+                }
+                Platform::Machine => "see trawlctl tap describe NAME, and the log of the sensor",
+            },
         ),
     })
 }
@@ -103,13 +114,22 @@ mod tests {
             (lost(60), None, "warn", "3 observations were lost"),
             (lost(90_000), None, "ok", "store their records"),
         ] {
-            let found =
-                crate::doctor::coverage::check_taps(&[tap(json!({"search": search}))], has_engine, ago(0))[2]
-                    .text();
+            let found = crate::doctor::coverage::check_taps(
+                &[tap(json!({"search": search}))],
+                Platform::Cluster,
+                has_engine,
+                ago(0),
+            )[2]
+            .text();
             assert!(found.starts_with(outcome) && found.contains(words), "{found}");
         }
         assert_eq!(
-            summary(&[tap(json!({"heartbeatTime": ago(91)}))], Some(true), ago(0)),
+            summary(
+                &[tap(json!({"heartbeatTime": ago(91)}))],
+                Platform::Cluster,
+                Some(true),
+                ago(0)
+            ),
             None
         );
     }

@@ -98,7 +98,7 @@ pub async fn capture(
     if sha256 != *wanted || size != manifest.size_bytes {
         part.discard();
         let problem = match sha256 == *wanted {
-            false => format!("its sha256 is {sha256}, the cluster recorded {wanted}"),
+            false => format!("its sha256 is {sha256}, Trawl recorded {wanted}"),
             true => format!("it has {size} bytes, the manifest says {}", manifest.size_bytes),
         };
         return Err(
@@ -161,7 +161,7 @@ async fn attempt_once(
         sha256.ok_or_else(|| Failure::new("the gateway announced no hash, so nothing could be checked"))?;
     if announced != wanted {
         let failure = Failure::new(format!(
-            "the manifest describes another file: its sha256 is {wanted}, the cluster recorded {announced}"
+            "the manifest describes another file: its sha256 is {wanted}, Trawl recorded {announced}"
         ));
         return Err(failure
             .hint("no file was kept; one of the two was modified: tell the administrator")

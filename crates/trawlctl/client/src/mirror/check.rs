@@ -93,7 +93,9 @@ async fn secret(
         });
     }
     let read = async {
-        let Connected { client, namespace } = connect(cluster_args).await?;
+        let Connected {
+            client, namespace, ..
+        } = connect(cluster_args).await?;
         let namespace = mirror.namespace().unwrap_or(namespace);
         Api::namespaced(client, &namespace)
             .get(name)

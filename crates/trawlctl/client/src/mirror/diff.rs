@@ -7,13 +7,12 @@ use trawl_api::{PortMirror, PortMirrorSpec, PortMirrorStatus, sanitize};
 use trawl_view::table::{age, or_dash, render};
 
 use crate::cli::ClusterArgs;
-use crate::connect::{Connected, connect};
+use crate::connect::connect;
 use crate::{Failure, output, resource};
 
 /// Fails unless the switch is known to mirror what is declared.
 pub async fn run(cluster_args: &ClusterArgs, name: &str) -> Result<(), Failure> {
-    let Connected { client, namespace } = connect(cluster_args).await?;
-    let mirror: PortMirror = resource::get(&client, &namespace, name).await?;
+    let mirror: PortMirror = resource::get(&connect(cluster_args).await?, name).await?;
     let (status, now) = (mirror.status.clone().unwrap_or_default(), Timestamp::now());
     if let Some(verified) = &status.last_verified_time {
         output::line(&render(

@@ -21,9 +21,9 @@ const POLL_INTERVAL: Duration = Duration::from_millis(300);
 const GRACE: Duration = Duration::from_secs(30);
 
 pub async fn run(cluster_args: &ClusterArgs, args: &DrillArgs) -> Result<(), Failure> {
-    let Connected { client, namespace } = connect(cluster_args).await?;
+    let cluster = connect(cluster_args).await?;
     let name = &args.name;
-    let policy = request(&client, &namespace, args).await?;
+    let policy = request(&cluster, args).await?;
     let Some(id) = drill::pending(&policy).filter(|_| !args.no_schedule) else {
         return output::line(&format!("policy {name} has no scheduled drills"));
     };
@@ -32,7 +32,7 @@ pub async fn run(cluster_args: &ClusterArgs, args: &DrillArgs) -> Result<(), Fai
         policy.spec.tap_ref.name
     );
     let (jobs, job_name) = (
-        Api::<CaptureJob>::namespaced(client.clone(), &namespace),
+        Api::<CaptureJob>::namespaced(cluster.client.clone(), &cluster.namespace),
         drill::job_name(&id),
     );
     let (began, mut shown) = (Instant::now(), None);
@@ -43,7 +43,7 @@ pub async fn run(cluster_args: &ClusterArgs, args: &DrillArgs) -> Result<(), Fai
         if let Some(phase) = phase.filter(|phase| shown.replace(*phase) != Some(*phase)) {
             eprintln!("capture {job_name}: {phase}");
         }
-        let policy: CapturePolicy = resource::get(&client, &namespace, name).await?;
+        let policy: CapturePolicy = resource::get(&cluster, name).await?;
         if let Some(result) = drill::last_result(&policy).filter(|result| result.id == id) {
             report(args, result)?;
             // The drill passes a category that no rule has, and an hourly limit that is reached.
@@ -55,7 +55,7 @@ pub async fn run(cluster_args: &ClusterArgs, args: &DrillArgs) -> Result<(), Fai
             {
                 eprintln!("warning: {}", caveat.message);
             }
-            warn_of_silenced_rules(&client, &namespace, &policy).await;
+            warn_of_silenced_rules(&cluster, &policy).await;
             return Ok(());
         }
         if let Some(stale) = policy
@@ -74,23 +74,28 @@ pub async fn run(cluster_args: &ClusterArgs, args: &DrillArgs) -> Result<(), Fai
 }
 
 /// The alert of a drill does not come from Suricata, so it also passes for a rule that cannot fire.
-async fn warn_of_silenced_rules(client: &kube::Client, namespace: &str, policy: &CapturePolicy) {
+async fn warn_of_silenced_rules(cluster: &Connected, policy: &CapturePolicy) {
     if let Some(trigger) = &policy.spec.trigger.suricata_alert
-        && let Ok(tap) = resource::get(client, namespace, &policy.spec.tap_ref.name).await
+        && let Ok(tap) = resource::get(cluster, &policy.spec.tap_ref.name).await
     {
         output::warn(mute::status::of_rules(&tap, &trigger.rule_ids, Timestamp::now()));
     }
 }
 
 /// Sets the annotations by an update. Joins a drill that is under way.
-async fn request(client: &kube::Client, namespace: &str, args: &DrillArgs) -> Result<CapturePolicy, Failure> {
+async fn request(cluster: &Connected, args: &DrillArgs) -> Result<CapturePolicy, Failure> {
     let params = PostParams {
         field_manager: Some(FIELD_MANAGER.into()),
         dry_run: false,
     };
-    let name = &args.name;
+    let (
+        Connected {
+            client, namespace, ..
+        },
+        name,
+    ) = (cluster, &args.name);
     loop {
-        let mut policy: CapturePolicy = resource::get(client, namespace, name).await?;
+        let mut policy: CapturePolicy = resource::get(cluster, name).await?;
         if args.no_schedule {
             policy.annotations_mut().remove(DRILL_EVERY_ANNOTATION);
         } else if !policy.spec.armed {

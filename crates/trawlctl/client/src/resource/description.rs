@@ -5,6 +5,8 @@ use trawl_text::clean;
 
 use trawl_view::table::age;
 
+use crate::Platform;
+
 /// Longest value that is shown, in bytes: longer than any that Trawl writes.
 const MAX_VALUE_BYTES: usize = 2048;
 /// Column of the values.
@@ -79,6 +81,14 @@ impl Description {
         self.field(name, trawl_view::table::or_dash(value))
     }
 
+    /// Adds a name with its value or a dash, unless the platform is one machine.
+    pub fn of_cluster<T: ToString>(&mut self, platform: Platform, name: &str, value: Option<T>) -> &mut Self {
+        match platform {
+            Platform::Cluster => self.optional(name, value),
+            Platform::Machine => self,
+        }
+    }
+
     /// Adds a time, with how long ago or how far ahead it is.
     pub fn time(&mut self, name: &str, time: &Option<Time>) -> &mut Self {
         let now = self.now;
@@ -93,13 +103,13 @@ impl Description {
     }
 
     /// Adds each problem under its severity, and the effect and remedy of each kind once.
-    pub fn problems(&mut self, problems: &[Problem]) -> &mut Self {
+    pub fn problems(&mut self, problems: &[Problem], platform: Platform) -> &mut Self {
         for same in problems.chunk_by(|a, b| a.kind == b.kind) {
             for problem in same {
                 self.field(problem.severity().as_str(), problem);
             }
-            self.field("  Effect", same[0].kind.effect())
-                .field("  Remedy", same[0].kind.remedy());
+            self.field("  Effect", platform.effect(same[0].kind))
+                .field("  Remedy", platform.remedy(same[0].kind));
         }
         self
     }

@@ -1,7 +1,6 @@
 //! The searches of commands and pages. At a gateway, each takes one ticket, and is one record in the audit ledger.
 
 use std::net::IpAddr;
-use std::path::PathBuf;
 use std::time::Duration;
 
 use http::{HeaderMap, StatusCode};
@@ -19,7 +18,7 @@ use trawl_search::{Filter, Request};
 use trawl_text::clean;
 
 use super::describe::visible;
-use super::local::{Arrivals, LocalRecords};
+use super::local::{LocalRecords, LocalUpdates};
 use crate::Failure;
 use crate::cli::RouteArgs;
 use crate::connect::Cluster;
@@ -42,7 +41,7 @@ pub const PERMISSION_HINT: &str = "ask the administrator for the verb list on ob
 
 pub enum Client<'a> {
     Gateway(Box<Gateway<'a>>),
-    Local(LocalRecords),
+    Local(LocalRecords<'a>),
 }
 
 pub struct Gateway<'a> {
@@ -50,11 +49,6 @@ pub struct Gateway<'a> {
 }
 
 impl<'a> Client<'a> {
-    /// For directories that a `trawl_search_sqlite::Writer` has filled.
-    pub fn local(directories: Vec<PathBuf>) -> Self {
-        Self::Local(LocalRecords::new(directories, None))
-    }
-
     /// Finds the routes to the gateway, and sends nothing to it.
     pub async fn new(
         args: &RouteArgs,
@@ -63,10 +57,7 @@ impl<'a> Client<'a> {
         namespace: &str,
     ) -> Result<Self, Failure> {
         if let Some(local) = cluster.and_then(Cluster::local).filter(|_| args.url.is_none()) {
-            return Ok(Self::Local(LocalRecords::new(
-                local.records(),
-                Some(local.clone()),
-            )));
+            return Ok(Self::Local(LocalRecords::of_sensors(local)));
         }
         let connection = Connection {
             routes: find_routes(args, cluster).await?,
@@ -88,10 +79,13 @@ impl<'a> Client<'a> {
         };
         match self {
             Self::Gateway(gateway) => gateway.ask(&request).await,
-            Self::Local(local) => Ok(local
-                .sources(&request)?
-                .records(filter, limit, Timestamp::now())
-                .await?),
+            Self::Local(local) => {
+                let found = local
+                    .sources(&request)?
+                    .records(filter, limit, Timestamp::now())
+                    .await?;
+                local.check_cache(Some(&found.coverage)).map(|()| found)
+            }
         }
     }
 
@@ -102,7 +96,10 @@ impl<'a> Client<'a> {
         };
         match self {
             Self::Gateway(gateway) => gateway.ask(&request).await,
-            Self::Local(local) => Ok(local.search(&request)?.alerts(filter).await?),
+            Self::Local(local) => {
+                let found = local.search(&request)?.alerts(filter).await?;
+                local.check_cache(Some(&found.coverage)).map(|()| found)
+            }
         }
     }
 
@@ -116,8 +113,11 @@ impl<'a> Client<'a> {
                 Err(refusal) => Err(explain(refusal).into()),
             },
             Self::Local(local) => match local.sources(&request)?.context(id, Timestamp::now()).await {
-                Err(SourceError::UnknownId(_)) => Ok(None),
-                found => Ok(Some(found?)),
+                Err(SourceError::UnknownId(_)) => local.check_cache(None).map(|()| None),
+                found => {
+                    let found = found?;
+                    local.check_cache(Some(&found.coverage)).map(|()| Some(found))
+                }
             },
         }
     }
@@ -136,7 +136,10 @@ impl<'a> Client<'a> {
         };
         match self {
             Self::Gateway(gateway) => gateway.ask(&request).await,
-            Self::Local(local) => Ok(local.search(&request)?.host(address, since, until).await?),
+            Self::Local(local) => {
+                let found = local.search(&request)?.host(address, since, until).await?;
+                local.check_cache(Some(&found.coverage)).map(|()| found)
+            }
         }
     }
 
@@ -150,10 +153,13 @@ impl<'a> Client<'a> {
         let request = Request::Timeline { address, time, alert };
         match self {
             Self::Gateway(gateway) => gateway.ask(&request).await,
-            Self::Local(local) => Ok(local
-                .sources(&request)?
-                .timeline(address, time, alert, Timestamp::now())
-                .await?),
+            Self::Local(local) => {
+                let found = local
+                    .sources(&request)?
+                    .timeline(address, time, alert, Timestamp::now())
+                    .await?;
+                local.check_cache(Some(&found.coverage)).map(|()| found)
+            }
         }
     }
 
@@ -335,7 +341,7 @@ fn parse<T: DeserializeOwned>(json: &[u8]) -> Result<T, Failure> {
 /// The answer to [`Client::follow`].
 pub enum Updates {
     Gateway(Lines),
-    Local(Box<Arrivals>),
+    Local(Box<LocalUpdates>),
 }
 
 impl Updates {
@@ -343,7 +349,7 @@ impl Updates {
     pub async fn next(&mut self) -> Result<Option<Update>, TransferError> {
         match self {
             Self::Gateway(lines) => lines.next().await,
-            Self::Local(arrivals) => Ok(Some(arrivals.next().await?)),
+            Self::Local(updates) => Ok(Some(updates.next().await?)),
         }
     }
 }

@@ -25,7 +25,7 @@ use crate::connect::Cluster;
 use crate::download::{Installation, TokenSource};
 use crate::output::{self, note, warn};
 use crate::resource::{self, Printable};
-use crate::{Failure, capture};
+use crate::{Failure, Platform, capture};
 
 /// Time for a list of taps, policies or captures. A search with a token does not need the API server.
 const LIST_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(10);
@@ -130,6 +130,14 @@ pub struct Session<'a> {
 }
 
 impl Session<'_> {
+    /// A gateway that is asked without a kubeconfig belongs to a cluster too.
+    fn platform(&self) -> Platform {
+        match self.client {
+            Client::Gateway(_) => Platform::Cluster,
+            Client::Local(_) => Platform::Machine,
+        }
+    }
+
     async fn context(&self, id: Id) -> Result<Context, Failure> {
         let found = self.client.context(id).await?;
         found.ok_or_else(|| {
@@ -205,6 +213,7 @@ impl Session<'_> {
         let mut warnings = completeness::warnings_of(
             self.files,
             &SearchOutcome {
+                platform: self.platform(),
                 filter,
                 coverage,
                 taps: taps.as_deref(),
@@ -305,7 +314,7 @@ impl Session<'_> {
                     captures: captures.as_ref(),
                     now,
                 };
-                print::context(&context, &judge)
+                print::context(&context, self.platform(), &judge)
             }
         })?;
         if context.truncated {
@@ -316,6 +325,7 @@ impl Session<'_> {
         warn(completeness::warnings_of(
             self.files,
             &SearchOutcome {
+                platform: self.platform(),
                 filter: &completeness::scope_of(&context),
                 coverage: &context.coverage,
                 taps: taps.as_deref(),

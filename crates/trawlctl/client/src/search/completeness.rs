@@ -19,6 +19,7 @@ use trawl_search::join::{self, JOIN_WINDOW, shift};
 
 use super::describe::visible;
 use super::files::Files;
+use crate::Platform;
 pub use sensors::{blind_periods, describe, is_total};
 
 /// A tap that began this soon after the engine's oldest observation gets no warning of its own.
@@ -29,9 +30,10 @@ const HIDDEN_URLS: &str = "HTTPS hides its URLs; search for the name of the host
 
 /// A search, and what is known about its answer.
 pub struct SearchOutcome<'a> {
+    pub platform: Platform,
     pub filter: &'a Filter,
     pub coverage: &'a Coverage,
-    /// `None`: they cannot be listed.
+    /// `None` if the taps cannot be listed.
     pub taps: Option<&'a [NetworkTap]>,
     /// Whether nothing was found.
     pub is_empty: bool,
@@ -74,11 +76,7 @@ pub fn warnings_of(files: Option<&Files>, outcome: &SearchOutcome<'_>) -> Vec<St
         now: Timestamp::MAX,
         ..*outcome
     }));
-    warnings.extend(
-        unreadable(outcome.coverage)
-            .iter()
-            .map(|warning| visible(&format!("{warning}; {}", files.repair_advice()))),
-    );
+    warnings.extend(unreadable(outcome.coverage));
     if let Some(span) = report.span.as_ref().filter(|_| outcome.is_empty) {
         let is_outside = filter.since.is_some_and(|since| since > *span.end())
             || filter.until.is_some_and(|until| until <= *span.start());
@@ -136,6 +134,9 @@ fn retention(outcome: &SearchOutcome<'_>) -> Option<String> {
         return Some("there are no observations at all".into());
     };
     let earlier = match archives {
+        Some(_) if !outcome.platform.is_cluster() => {
+            "of earlier times, only alerts with an archived flow are known"
+        }
         Some(_) => "of earlier times, only alerts and drops with an archived flow are known",
         None => "nothing is known about earlier times",
     };
@@ -255,7 +256,9 @@ fn of_taps(outcome: &SearchOutcome<'_>, all: &[NetworkTap]) -> Vec<String> {
     let filter = outcome.filter;
     // Drops come from the worker, and need no tap.
     if filter.types == [ObservationType::ClusterFlow] && filter.taps.is_empty() {
-        return Vec::new();
+        let absent =
+            (outcome.platform == Platform::Machine).then(|| "only a cluster has records of this type".into());
+        return Vec::from_iter(absent);
     }
     if all.is_empty() {
         return vec!["there is no tap in this namespace, so no traffic is observed".into()];
@@ -275,7 +278,10 @@ fn of_taps(outcome: &SearchOutcome<'_>, all: &[NetworkTap]) -> Vec<String> {
             .flat_map(|tap| targets(tap))
             .any(|target| target.node_name == node.as_str())
         {
-            warnings.push(format!("no searched tap has a sensor on the node \"{node}\""));
+            warnings.push(match outcome.platform {
+                Platform::Cluster => format!("no searched tap has a sensor on the node \"{node}\""),
+                Platform::Machine => format!("no running sensor has the host name \"{node}\""),
+            });
         }
     }
     warnings.extend(new_tap_warnings(outcome, &taps));
@@ -328,13 +334,10 @@ fn missing_analyzer(outcome: &SearchOutcome<'_>, taps: &[&NetworkTap]) -> Option
                 Some("no searched tap runs Suricata, which raises the alerts".into())
             }
             // On one machine, Suricata's flows are stored as connections.
-            Connection
-                if taps
-                    .iter()
-                    .all(|tap| tap.namespace().as_deref() == Some(trawl_local::NAMESPACE)) =>
-            {
-                None
-            }
+            Connection if outcome.platform == Platform::Machine => None,
+            Certificate | Notice if outcome.platform == Platform::Machine => Some(format!(
+                "one machine stores no {type_} records, because only Zeek writes them"
+            )),
             Connection | Dns | Http | Tls | Certificate | File | Notice
                 if !analyzers().any(|all| all.zeek.enabled) =>
             {

@@ -6,6 +6,7 @@ mod merge;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 use std::path::PathBuf;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use jiff::{SignedDuration, Timestamp};
 use serde::{Deserialize, Serialize};
@@ -15,6 +16,7 @@ use trawl_view::table::counted;
 
 use super::Client;
 use super::describe::visible;
+use super::local::LocalRecords;
 use super::packets::{Judgement, Presence};
 use crate::Failure;
 
@@ -23,7 +25,7 @@ pub use merge::Packets;
 
 /// The tap of the records that are made from a file.
 pub const TAP: &str = "file";
-/// Their node. Neither is the name of the file, so that a record has the same ID in a copy of the file.
+/// The node of those records. Tap and node do not name the file, so that a record has the same ID in a copy of the file.
 pub const FROM_CAPTURE: &str = "capture";
 pub const FROM_LOG: &str = "log";
 
@@ -35,18 +37,29 @@ pub type Span = RangeInclusive<Timestamp>;
 
 /// A file or a directory, after its import.
 pub struct Files {
-    /// As the user typed it.
+    /// The path as the user typed it.
     pub path: PathBuf,
-    /// The directory of the records.
-    pub database: PathBuf,
+    pub database: Box<dyn CachedDatabase>,
     pub report: Report,
     pub captures: Vec<Content>,
     pub logs: Vec<Content>,
-    /// Keeps the database until it is dropped.
-    pub lease: Box<dyn Send + Sync>,
+    /// Set by the first search that finds damage. See [`Self::needs_import`].
+    pub is_discarded: AtomicBool,
 }
 
-/// What an import has found. The cache stores it beside the records.
+/// The records of an import, which stay in the cache while this value exists.
+pub trait CachedDatabase: Send + Sync {
+    /// The directory of the records.
+    fn path(&self) -> PathBuf;
+
+    /// Whether the directory has the files that the import wrote, each with its size and time.
+    fn is_unchanged(&self) -> bool;
+
+    /// Makes the next import read the user's files again.
+    fn discard(&self);
+}
+
+/// What an import has found. The cache stores the report beside the records.
 #[derive(Default, Serialize, Deserialize)]
 pub struct Report {
     /// The number of records of each type.
@@ -73,23 +86,25 @@ impl Files {
         visible(&self.path.to_string_lossy())
     }
 
+    /// Fails instead of answering from damaged records, and discards those.
     pub async fn search<T>(
         &self,
         ask: impl AsyncFnOnce(Client<'_>) -> Result<T, Failure>,
     ) -> Result<T, Failure> {
-        let result = ask(Client::local(vec![self.database.clone()])).await;
-        result.map_err(|failure| match failure.is_unreadable_records() {
-            true => failure.hint(self.repair_advice()),
-            false => failure,
+        let records = LocalRecords::of_files(&*self.database);
+        ask(Client::Local(records)).await.map_err(|failure| {
+            if !failure.is_unreadable_records() {
+                return failure;
+            }
+            self.database.discard();
+            self.is_discarded.store(true, Ordering::Relaxed);
+            failure.hint("the cache is damaged again after a new import; check its disk, or set XDG_CACHE_HOME to another directory")
         })
     }
 
-    /// What to do about damaged records.
-    pub fn repair_advice(&self) -> String {
-        visible(&format!(
-            "delete {}, and run the command again",
-            self.database.display()
-        ))
+    /// Whether a search has found the records damaged. The caller imports the files again, and repeats the search once.
+    pub fn needs_import(&self) -> bool {
+        self.is_discarded.load(Ordering::Relaxed)
     }
 
     /// What a search covers, as a part of a sentence.

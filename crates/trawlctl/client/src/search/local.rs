@@ -1,23 +1,25 @@
 //! Searches in the records of this machine's sensors or of a file, within this process.
 
-use std::path::PathBuf;
 use std::time::Duration;
 
 use jiff::Timestamp;
 use trawl_investigation::{Archives, Follower, Search, SourceError, Sources};
-use trawl_search::answer::{Records, Update};
+use trawl_search::answer::{Coverage, Records, Update};
 use trawl_search::archives::ArchiveQuery;
 use trawl_search::{Filter, Request};
 use trawl_search_sqlite::{Error, Store};
 
+use super::files::CachedDatabase;
 use crate::Failure;
 use crate::connect::Local;
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
-pub struct LocalRecords {
+pub struct LocalRecords<'a> {
     store: Store,
     archives: SensorArchives,
+    /// `None` for the records of sensors.
+    cache: Option<&'a dyn CachedDatabase>,
 }
 
 /// `None` for the records of a file.
@@ -30,12 +32,34 @@ impl Archives for SensorArchives {
     }
 }
 
-impl LocalRecords {
-    pub fn new(directories: Vec<PathBuf>, sensors: Option<Local>) -> Self {
+impl<'a> LocalRecords<'a> {
+    pub fn of_sensors(sensors: &Local) -> Self {
         Self {
-            store: Store::new(directories),
-            archives: SensorArchives(sensors),
+            store: Store::new(sensors.records()),
+            archives: SensorArchives(Some(sensors.clone())),
+            cache: None,
         }
+    }
+
+    pub fn of_files(cache: &'a dyn CachedDatabase) -> Self {
+        Self {
+            store: Store::new(vec![cache.path()]),
+            archives: SensorArchives(None),
+            cache: Some(cache),
+        }
+    }
+
+    /// Refuses an answer from a damaged cache, because a new import gives a whole answer. The records of a sensor cannot
+    /// be made again, so their damage stays a warning. `coverage` is `None` if no record has the requested ID.
+    pub fn check_cache(&self, coverage: Option<&Coverage>) -> Result<(), Failure> {
+        let Some(cache) = self.cache else { return Ok(()) };
+        let problem = match coverage.and_then(|coverage| coverage.damage.first()) {
+            Some(damage) => damage.as_str().to_owned(),
+            // A directory that was deleted looks like one without records.
+            None if !cache.is_unchanged() => format!("the files in {} have changed", cache.path().display()),
+            None => return Ok(()),
+        };
+        Err(Failure::new(super::describe::visible(&problem)).unreadable_records())
     }
 
     /// Like [`Self::search`], for the requests that also ask the archives.
@@ -53,8 +77,8 @@ impl LocalRecords {
         Ok(Search::new(&self.store, Timestamp::now()))
     }
 
-    pub fn follow(&self, filter: &Filter, cursor: Option<u64>) -> Arrivals {
-        Arrivals {
+    pub fn follow(&self, filter: &Filter, cursor: Option<u64>) -> LocalUpdates {
+        LocalUpdates {
             store: self.store.clone(),
             follower: Follower::new(filter, cursor, Timestamp::now()),
             pause: Duration::ZERO,
@@ -62,13 +86,13 @@ impl LocalRecords {
     }
 }
 
-pub struct Arrivals {
+pub struct LocalUpdates {
     store: Store,
     follower: Follower,
     pause: Duration,
 }
 
-impl Arrivals {
+impl LocalUpdates {
     pub async fn next(&mut self) -> Result<Update, Failure> {
         tokio::time::sleep(std::mem::replace(&mut self.pause, POLL_INTERVAL)).await;
         Ok(self.follower.poll(&self.store, Timestamp::now()).await?)

@@ -94,7 +94,7 @@ pub type Captures = HashMap<String, CaptureState>;
 /// An answer of the gateway, and the present state of the cluster.
 pub struct PacketJudge<'a> {
     pub index: &'a PacketIndex,
-    /// `None`: they cannot be listed. The same holds for `captures`.
+    /// `None` if the taps cannot be listed. The same holds for `captures`.
     pub taps: Option<&'a [NetworkTap]>,
     pub captures: Option<&'a Captures>,
     /// Present if the answer is from files, which then decide alone.

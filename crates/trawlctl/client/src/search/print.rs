@@ -21,7 +21,7 @@ use super::packets::{PacketJudge, Presence};
 use crate::capture::for_record::{self, Reach};
 use crate::cli::ReportFormat;
 use crate::resource::Description;
-use crate::{Failure, output};
+use crate::{Failure, Platform, output};
 
 const COLUMNS: [&str; 7] = ["TIME", "ID", "SENSOR", "TYPE", "FLOW", "PACKETS", "SUMMARY"];
 
@@ -114,7 +114,7 @@ pub(super) fn row(record: &Observation) -> [String; COLUMNS.len() - 1] {
 }
 
 /// One observation with the decision of the policies, the verdict on its packets, and its related records.
-pub fn context(context: &Context, judge: &PacketJudge<'_>) -> String {
+pub fn context(context: &Context, platform: Platform, judge: &PacketJudge<'_>) -> String {
     let (record, now) = (&context.observation, judge.now);
     let [_, id, sensor, type_, flow, summary] = row(record);
     let community_id = record.flow.as_ref().and_then(|flow| flow.community_id.as_ref());
@@ -125,9 +125,17 @@ pub fn context(context: &Context, judge: &PacketJudge<'_>) -> String {
         .time("Time", &Some(Time(record.event_time)))
         .field("Sensor", sensor)
         .field("Type", type_)
-        .field("Flow", flow)
-        .optional("Source pod", pod(Flow::source_pod))
-        .optional("Destination pod", pod(Flow::destination_pod))
+        .field("Flow", flow);
+    for (name, pod) in [
+        ("Source pod", pod(Flow::source_pod)),
+        ("Destination pod", pod(Flow::destination_pod)),
+    ] {
+        // A file can have the records that were saved from a cluster.
+        if platform.is_cluster() || pod.is_some() {
+            sheet.optional(name, pod);
+        }
+    }
+    sheet
         .optional("Community ID", community_id.map(|id| visible(id.as_str())))
         .field("Summary", summary);
     if let Details::Signature(alert) = &record.details {
@@ -356,7 +364,7 @@ mod tests {
         let mut subject = reports::context(record, &[]);
         let decision = json!({"decided_at": ago(8), "outcomes": [], "not_matched": 0});
         subject.decision = serde_json::from_value(decision).unwrap();
-        let text = context(&subject, &judge(None));
+        let text = context(&subject, Platform::Cluster, &judge(None));
         assert!(
             text.contains("(suspected duplicate)") && text.contains("no policy looked"),
             "{text}"
@@ -370,7 +378,7 @@ mod tests {
             for (name, value) in fields.as_object().unwrap() {
                 record["details"]["signature"][name] = value.clone();
             }
-            context(&reports::context(record, &[]), &judge(None))
+            context(&reports::context(record, &[]), Platform::Cluster, &judge(None))
         };
         let rule = "x".repeat(4000) + "\u{202e}";
         let text = sheet(
@@ -419,7 +427,7 @@ mod tests {
             alert(1, ago(9)),
             &[observation(2, ago(9), json!({"connection": {}}))],
         );
-        let text = context(&subject, &judge(None));
+        let text = context(&subject, Platform::Cluster, &judge(None));
         assert!(
             text.contains("no decision is stored") && text.contains("cannot be listed"),
             "{text}"
@@ -428,7 +436,7 @@ mod tests {
             json!({"policy": "severe\u{202e}", "outcome": "Created", "message": "", "capture": "auto-1"});
         let decision = json!({"decided_at": ago(8), "outcomes": [outcome], "not_matched": 0});
         subject.decision = serde_json::from_value(decision).unwrap();
-        let text = context(&subject, &judge(Some(&[tap(json!({}))])));
+        let text = context(&subject, Platform::Cluster, &judge(Some(&[tap(json!({}))])));
         for words in [
             r"severe\u{202e}: Created, capture auto-1",
             "reaches back to the start",

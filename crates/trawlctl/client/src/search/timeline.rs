@@ -54,6 +54,12 @@ impl<'a> RecordTimeline<'a> {
     }
 
     pub fn new(context: &'a Context, mut timeline: HostTimeline) -> Self {
+        // The packets of the record come from its context, so damage there also limits the timeline.
+        for damage in &context.coverage.damage {
+            if !timeline.coverage.damage.contains(damage) {
+                timeline.coverage.damage.push(damage.clone());
+            }
+        }
         for (id, mut stored) in context.packets.clone() {
             // Only the timeline has the periods of a context, but it may lack the rest.
             let described = timeline.packets.remove(&id).and_then(|known| known.archive);

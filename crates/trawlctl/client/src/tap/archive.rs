@@ -6,17 +6,23 @@ use trawl_coverage::storage::describe_loss;
 use trawl_disk::describe_expected_reach;
 use trawl_view::table::{age, bytes, or_dash};
 
+use crate::Platform;
 use crate::resource::Description;
 
-pub fn describe(description: &mut Description, archive: &FlowArchive, now: Timestamp) {
+pub fn describe(description: &mut Description, archive: &FlowArchive, platform: Platform, now: Timestamp) {
     let [used, limit] = [archive.bytes, archive.limit_bytes]
         .map(|count| or_dash(count.map(|count| bytes(count.unsigned_abs()))));
     let expected = describe_expected_reach(archive.expected_reach_seconds);
+    let host = if platform.is_cluster() {
+        "the node"
+    } else {
+        "this machine"
+    };
     description
         .field("Reach", reach(archive, now))
         .field(
             "Size",
-            format!("{used} of {limit}, for all taps of the node{expected}"),
+            format!("{used} of {limit}, for all taps of {host}{expected}"),
         )
         .field("Encrypted", archive.encrypted.unwrap_or(false));
     for loss in archive.losses.iter().map(describe_loss) {

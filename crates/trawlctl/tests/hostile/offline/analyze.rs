@@ -609,7 +609,7 @@ async fn home_networks_are_judged_for_each_address_family() {
     expect(
         &desk.analyze(&["--home-net=10.0.0.0/8,fd00::/8"]).await,
         0,
-        &[FOUND, "almost no packet of IPv6", "such as 2001:db8::/48"],
+        &[FOUND, "almost no packet of IPv6", "such as ::/0"],
     );
 }
 

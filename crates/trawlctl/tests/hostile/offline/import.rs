@@ -25,7 +25,7 @@ impl Desk {
         Self::new(&capture(&conversation()), RULE)
     }
 
-    /// It finds the installed Suricata only if the line has `--rules` or `--suricata`.
+    /// The command finds the installed Suricata only if the line has `--rules` or `--suricata`.
     fn command(&self, line: &str) -> Command {
         let mut command = trawlctl();
         command.current_dir(self.path("")).args(line.split(' '));
@@ -56,6 +56,21 @@ impl Desk {
         let all = fs::read_dir(self.path(".cache/trawlctl/files")).unwrap();
         all.filter(|entry| entry.as_ref().unwrap().path().is_dir())
             .count()
+    }
+
+    /// Changes each file of the cache whose name has this end. The times of the files stay, as on a failing disk.
+    fn damage_cache(&self, end: &str, change: fn(&mut Vec<u8>)) {
+        let all = walkdir::WalkDir::new(self.path(".cache")).into_iter().flatten();
+        let files = Vec::from_iter(all.filter(|entry| entry.path().to_string_lossy().ends_with(end)));
+        assert!(!files.is_empty(), "{end}");
+        for file in files {
+            let modified = file.metadata().unwrap().modified().unwrap();
+            let mut content = fs::read(file.path()).unwrap();
+            change(&mut content);
+            fs::write(file.path(), content).unwrap();
+            let file = fs::File::open(file.path()).unwrap();
+            file.set_modified(modified).unwrap();
+        }
     }
 
     fn gzip(&self, name: &str) {
@@ -129,6 +144,11 @@ async fn old_capture_has_alerts_requests_and_a_timeline_without_warnings() {
             "ran 1 rule",
         ],
     );
+
+    let shown = desk
+        .ask(&format!("search --id {id} --file x.pcapng {RULES}"))
+        .await;
+    assert!(!shown.out.contains("Source pod"), "{shown:?}");
 
     fs::remove_dir_all(desk.path(".cache")).unwrap();
     assert_eq!(
@@ -435,7 +455,7 @@ async fn file_without_records_is_an_error_that_names_the_cause() {
 }
 
 #[tokio::test]
-async fn unusable_cache_is_a_warning_and_damaged_records_are_made_again() {
+async fn unusable_cache_is_a_warning() {
     let desk = Desk::of_exploit();
     desk.write("eve.json", EVE);
     desk.write(".cache", "a file");
@@ -444,30 +464,140 @@ async fn unusable_cache_is_a_warning_and_damaged_records_are_made_again() {
         0,
         &["not cached", "file/log"],
     );
-    fs::remove_file(desk.path(".cache")).unwrap();
-    let expected = desk.records("search --file eve.json").await.len();
-    let all = walkdir::WalkDir::new(desk.path(".cache")).into_iter().flatten();
-    for file in all.filter(|entry| {
-        entry
-            .path()
-            .parent()
-            .is_some_and(|parent| parent.ends_with("records"))
-    }) {
-        fs::write(file.path(), vec![7; file.metadata().unwrap().len() as usize]).unwrap();
+}
+
+/// The end of a file's name, and what happens to the file.
+type Damage = (&'static str, fn(&mut Vec<u8>));
+
+const DATABASE_DAMAGES: [Damage; 6] = [
+    (".sqlite", |file| {
+        file.iter_mut()
+            .skip(8191)
+            .step_by(4096)
+            .for_each(|byte| *byte ^= 1)
+    }),
+    ("-wal", |file| {
+        file.iter_mut().rev().take(1).for_each(|byte| *byte ^= 1)
+    }),
+    (".sqlite", |file| file.fill(7)),
+    (".sqlite", Vec::clear),
+    ("-wal", |file| *file = vec![7; file.len().max(100)]),
+    ("-shm", |file| file.fill(7)),
+];
+
+#[tokio::test]
+async fn damaged_cache_is_rebuilt_by_the_next_command() {
+    let desk = Desk::of_exploit();
+    desk.write("eve.json", EVE);
+    let expected = desk.ask("search --file eve.json").await.out;
+    let id = desk.records("search --file eve.json").await[0]["id"].clone();
+    let timeline = format!("timeline {} --file eve.json", id.as_str().unwrap());
+    let expected_timeline = desk.ask(&timeline).await.out;
+    let of_report: [Damage; 2] = [
+        ("report.json", Vec::clear),
+        ("report.json", |file| {
+            let text = String::from_utf8_lossy(file);
+            *file = text.replace("\"warnings\":[]", "\"warnings\":[\"x\"]").into();
+        }),
+    ];
+    for (end, change) in DATABASE_DAMAGES.into_iter().chain(of_report) {
+        desk.damage_cache(end, change);
+        let done = desk.ask("search --file eve.json").await;
+        assert_eq!((done.code, &done.out), (0, &expected), "{end}: {done:?}");
+        assert!(!done.err.contains("warning"), "{end}: {done:?}");
+        desk.damage_cache(end, change);
+        expect(&desk.ask(&timeline).await, 0, &[&expected_timeline]);
     }
-    let done = desk.ask("search --file eve.json").await;
-    expect(&done, 1, &["run the command again"]);
-    fs::remove_dir_all(
-        done.err
-            .split("delete ")
-            .nth(1)
-            .unwrap()
-            .split(',')
-            .next()
-            .unwrap(),
-    )
-    .unwrap();
-    assert_eq!(desk.records("search --file eve.json").await.len(), expected);
+    desk.ask("search --file eve.json").await;
+    assert_eq!(desk.cache_entries(), 1);
+
+    // Standard input cannot be read again.
+    desk.damage_cache(".sqlite", |file| file.fill(7));
+    let piped = run_with_input(desk.command("search --file -"), EVE).await;
+    assert_eq!(piped.out, expected, "{piped:?}");
+}
+
+#[tokio::test]
+async fn damaged_cache_is_rebuilt_under_an_open_ui() -> Result<()> {
+    let desk = Desk::of_exploit();
+    desk.write("eve.json", EVE);
+    let id = desk.records("search --file eve.json").await[0]["id"].clone();
+    let ui = TestUi::start(desk.command("ui --no-browser eve.json")).await?;
+    let assert_is_whole = async |case: &str| {
+        let page = imported(&ui, "records").await.unwrap();
+        let is_whole = page.contains(id.as_str().unwrap()) && !page.contains("not searched");
+        assert!(is_whole, "{case}: {page}");
+    };
+    for (end, change) in DATABASE_DAMAGES {
+        desk.damage_cache(end, change);
+        assert_is_whole(end).await;
+    }
+    // A command does not wait for the UI to release the damaged entry.
+    desk.damage_cache("report.json", Vec::clear);
+    assert_eq!(desk.records("search --file eve.json").await[0]["id"], id);
+    assert_is_whole("replaced").await;
+    fs::remove_dir_all(desk.path(".cache"))?;
+    assert_is_whole("deleted").await;
+    Ok(())
+}
+
+#[tokio::test]
+async fn capture_dated_after_2038_keeps_its_times() {
+    let frames = Vec::from_iter(conversation().iter().map(|(_, ip)| ethernet(ip)));
+    let pcapng = |second: u64| {
+        let blocks = frames.iter().zip(0..);
+        let blocks =
+            blocks.flat_map(|(frame, n)| packet(second * 1_000_000_000 + n * 1000, frame, usize::MAX));
+        Vec::from_iter(head(&[]).into_iter().chain(blocks))
+    };
+    let pcap = |second: u32| {
+        let mut file = [0xa1b2_c3d4, 0x0004_0002, 0, 0, 65_535, 1]
+            .map(u32::to_le_bytes)
+            .concat();
+        for (frame, n) in frames.iter().zip(0..) {
+            let length = frame.len() as u32;
+            file.extend([second, n, length, length].map(u32::to_le_bytes).concat());
+            file.extend(frame);
+        }
+        file
+    };
+    for (file, time) in [
+        (pcap(2_200_000_000), "2039-09-18T23:06:40"),
+        (pcapng(5_000_000_000), "2128-06-11T08:53:20"),
+        (pcapng(18_000_000_000), "2540-05-25T08:00:00"),
+    ] {
+        let desk = Desk::new(&file, RULE);
+        for line in [
+            "search --file x.pcapng --rules a.rules",
+            "search --file x.pcapng",
+            "capture analyze x.pcapng --rules a.rules",
+        ] {
+            let records = desk.records(line).await;
+            let is_right = |record: &Value| record["event_time"].as_str().unwrap().starts_with(time);
+            assert!(
+                !records.is_empty() && records.iter().all(is_right),
+                "{line}: {records:?}"
+            );
+        }
+        let flags = format!("--file x.pcapng {RULES}");
+        expect(
+            &desk.ask(&format!("alerts --by-rule {flags}")).await,
+            0,
+            &["LOCAL new exploit"],
+        );
+        let id = desk.records(&format!("alerts {flags}")).await[0]["id"].clone();
+        let line = format!("timeline {} {flags}", id.as_str().unwrap());
+        expect(&desk.ask(&line).await, 0, &["GET a.example/exploit"]);
+        let ui = TestUi::start(desk.command(&format!("ui --no-browser x.pcapng {RULES}")))
+            .await
+            .unwrap();
+        assert!(
+            imported(&ui, "alerts")
+                .await
+                .unwrap()
+                .contains("LOCAL new exploit")
+        );
+    }
 }
 
 #[tokio::test]

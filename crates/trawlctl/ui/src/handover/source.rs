@@ -6,6 +6,7 @@ use jiff::Timestamp;
 use trawl_api::{CaptureJob, NetworkTap};
 use trawl_client::capture::for_record::{self, Plan, Reach, RecordFlow, Source};
 use trawl_client::capture::{self, CaptureSummary};
+use trawl_client::connect::Connected;
 use trawl_client::{Failure, output, resource, search};
 use trawl_search::answer::Context;
 use trawl_search::filter::Id;
@@ -17,7 +18,7 @@ use crate::download::has_artifact;
 const CAPTURE_TIMEOUT: Duration = Duration::from_secs(300);
 
 pub(super) struct CaptureRequest<'a> {
-    pub namespace: &'a str,
+    pub cluster: &'a Connected,
     pub id: Id,
     /// As for [`cut::job_name`].
     pub nonce: u32,
@@ -29,13 +30,15 @@ impl CaptureRequest<'_> {
     /// The capture that has the most of the flow, and warnings about that choice.
     pub(super) async fn capture(
         &self,
-        client: &kube::Client,
         gateway: &search::Client<'_>,
         context: &Context,
         taps: &[NetworkTap],
         show: output::Show,
     ) -> Result<(CaptureJob, Vec<String>), Failure> {
-        let (namespace, flow) = (self.namespace, RecordFlow::new(context, Timestamp::now()));
+        let Connected {
+            client, namespace, ..
+        } = self.cluster;
+        let flow = RecordFlow::new(context, Timestamp::now());
         let listed = flow.list(client, namespace).await;
         let plan = |context: &Context| {
             for_record::plan(
@@ -51,7 +54,7 @@ impl CaptureRequest<'_> {
         };
         let first = async {
             if let Some(capture) = existing(&flow, &captures, plan.as_ref().ok()) {
-                return Ok::<_, Failure>((stored_job(client, namespace, &capture.name, show).await?, None));
+                return Ok::<_, Failure>((stored_job(self.cluster, &capture.name, show).await?, None));
             }
             let mut plan = plan?;
             let prefix = if self.is_for_transcript {
@@ -66,7 +69,7 @@ impl CaptureRequest<'_> {
             // The plan says how far the history reaches.
             let submitted = cut::submit(client.clone(), namespace, plan, &name);
             let warnings = trawl_client::warnings::without("spec.preTrigger", submitted).await?;
-            Ok((stored_job(client, namespace, &name, show).await?, Some(warnings)))
+            Ok((stored_job(self.cluster, &name, show).await?, Some(warnings)))
         };
         // What a capture has is known only once it has ended.
         let summary = |job: &CaptureJob| CaptureSummary::of(job, Timestamp::now());
@@ -74,7 +77,7 @@ impl CaptureRequest<'_> {
             (Ok((job, planned)), best) if best.is_none_or(|best| !flow.displaces(best, &summary(&job))) => {
                 (job, planned)
             }
-            (_, Some(best)) => (resource::get(client, namespace, &best.name).await?, None),
+            (_, Some(best)) => (resource::get(self.cluster, &best.name).await?, None),
             (first, None) => first?,
         };
         let warnings = warnings(&flow, &captures, &summary(&job), planned);
@@ -127,23 +130,17 @@ fn warnings(
 }
 
 /// Waits until the capture has stored its file.
-async fn stored_job(
-    client: &kube::Client,
-    namespace: &str,
-    name: &str,
-    show: output::Show,
-) -> Result<CaptureJob, Failure> {
-    let job = resource::get(client, namespace, name).await?;
+async fn stored_job(cluster: &Connected, name: &str, show: output::Show) -> Result<CaptureJob, Failure> {
+    let job = resource::get(cluster, name).await?;
     if has_artifact(&job, Timestamp::now()) {
         return Ok(job);
     }
-    let followed =
-        tokio::time::timeout(CAPTURE_TIMEOUT, capture::follow(client, namespace, name, show)).await;
+    let followed = tokio::time::timeout(CAPTURE_TIMEOUT, capture::follow(cluster, name, show)).await;
     followed.map_err(|_| {
         Failure::new(format!("the capture {name} has not ended"))
             .hint(format!("see why: trawlctl capture describe {name}"))
     })??;
-    resource::get(client, namespace, name).await
+    resource::get(cluster, name).await
 }
 
 #[cfg(test)]

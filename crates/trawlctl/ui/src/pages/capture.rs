@@ -14,13 +14,14 @@ use crate::download::{FileState, has_artifact, is_past_retention};
 use crate::html::{self, Level, notice};
 use crate::ledger::Records;
 use crate::search_form::{Input, SearchForm, SearchPage};
-use trawl_client::Failure;
 use trawl_client::progress::Progress;
+use trawl_client::{Failure, Platform};
 
 const IN_THE_FILE: &str = "Timeline, losses, flows and protocols are in the capture file";
 
 pub fn of_job(
     job: &CaptureJob,
+    platform: Platform,
     cut_warnings: &[String],
     file_state: &FileState,
     records: &Records,
@@ -46,7 +47,7 @@ pub fn of_job(
         }
         div { (missing_content(job, file_state, now)) }
         form.actions aria-label="Actions" method="post" { @if has_artifact(job, now) { (buttons(job, file_state)) } }
-        (Evidence { job: Some(job), view, records, now, has_links: true }.content())
+        (Evidence { job: Some(job), platform: Some(platform), view, records, now, has_links: true }.content())
     }
 }
 
@@ -68,7 +69,7 @@ pub fn of_file(file_state: &FileState, records: &Records, now: Timestamp) -> Mar
         @match file_state {
             FileState::Read(view, _) => {
                 form.actions aria-label="Actions" action="report" { button formaction="transcript" { (transcript::BUTTON) } button { "Save report" } }
-                (Evidence { job: None, view: Some(view), records, now, has_links: true }.content())
+                (Evidence { job: None, platform: None, view: Some(view), records, now, has_links: true }.content())
             }
             FileState::Failed(failure) => (html::failure(failure)),
             FileState::Reading(progress) => (reading(progress)),

@@ -12,21 +12,21 @@ use crate::capture_row::{created, why};
 use crate::download::is_past_retention;
 use crate::html::{self, Level, badge, notice};
 use crate::ledger::Records;
-use trawl_client::connect::local::is_local;
+use trawl_client::Platform;
 
 pub fn content(evidence: &Evidence<'_>) -> Markup {
-    let job = evidence.job;
+    let (job, is_of_machine) = (evidence.job, evidence.platform == Some(Platform::Machine));
     html! {
         ol.chain {
-            @if let Some(job) = job { (request(job)) } @else { (step(Level::Unknown, "Request", None, html! { "The CaptureJob is not available without a cluster; see what the file says above." })) }
+            @if let Some(job) = job { (request(job)) } @else { (step(Level::Unknown, "Request", None, html! { "Only the file describes the request here; see what it says above." })) }
             (capture(evidence))
-            @if let Some(job) = job { (storage(job, evidence.now)) }
+            @if let Some(job) = job { (storage(job, is_of_machine, evidence.now)) }
             @match (evidence.view, evidence.verification()) {
                 (Some(view), Some(Verification { level, title, .. })) => (step(level, "Read on this machine", None, html! { (title) " " (hash(&view.measured().sha256)) })),
                 _ => (step(Level::Unknown, "Not read on this machine", None, html! { "Neither hash nor signature was checked here." })),
             }
         }
-        @if job.is_some_and(is_local) {
+        @if is_of_machine {
             p.muted { "One machine has no audit ledger. The log of its sensor names the user of each download." }
         } @else {
             h3 { "Ledger records" }
@@ -103,7 +103,7 @@ fn capture(evidence: &Evidence<'_>) -> Markup {
     }
 }
 
-fn storage(job: &CaptureJob, now: Timestamp) -> Markup {
+fn storage(job: &CaptureJob, is_of_machine: bool, now: Timestamp) -> Markup {
     let Some((status, artifact)) = job
         .status
         .as_ref()
@@ -116,7 +116,7 @@ fn storage(job: &CaptureJob, now: Timestamp) -> Markup {
     } else {
         "Kept until"
     };
-    let stored = if is_local(job) {
+    let stored = if is_of_machine {
         "Stored and signed by the sensor"
     } else {
         "Stored, and read back by the operator"

@@ -6,12 +6,14 @@ use maud::{Markup, html};
 
 use crate::html::{self, Level};
 use crate::watch::Snapshot;
+use trawl_client::Platform;
 use trawl_client::resource::Printable;
 
 pub fn content<T, K: Printable>(
     all: &Snapshot<T>,
     object: impl Fn(&T) -> &K,
     name: &str,
+    platform: Platform,
     now: Timestamp,
 ) -> Markup {
     let listing = match all {
@@ -20,7 +22,10 @@ pub fn content<T, K: Printable>(
     };
     let mut objects = listing.items.iter().map(|item| object(item));
     match objects.find(|object| object.name_any() == name) {
-        Some(found) => html::section("Spec and status", html::description(&found.describe(now))),
+        Some(found) => html::section(
+            "Spec and status",
+            html::description(&found.describe(platform, now)),
+        ),
         None => not_found::<K>(),
     }
 }

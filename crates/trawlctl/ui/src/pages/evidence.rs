@@ -16,7 +16,7 @@ use crate::chart;
 use crate::html::{self, Level, notice, number, section};
 use crate::ledger::Records;
 use trawl_client::resource::Printable;
-use trawl_client::{Failure, verify, view};
+use trawl_client::{Failure, Platform, verify, view};
 
 const MAX_FLOWS: usize = 15;
 const MAX_PROTOCOLS: usize = 12;
@@ -24,6 +24,8 @@ const MAX_PROTOCOLS: usize = 12;
 /// A job, the content of a file, or both.
 pub struct Evidence<'a> {
     pub job: Option<&'a CaptureJob>,
+    /// Where the job runs. `None` if no job is shown.
+    pub platform: Option<Platform>,
     pub view: Option<&'a View>,
     pub records: &'a Records,
     pub now: Timestamp,
@@ -52,7 +54,7 @@ impl Evidence<'_> {
             _ if self.check().is_err() => Verification {
                 level: Level::Bad,
                 title: "Verification failed.",
-                explanation: "The file is truncated, or differs from its manifest or from the status of its CaptureJob.",
+                explanation: "The file is truncated, or differs from its manifest or from the status of its capture.",
             },
             Some(SignatureCheck::Verified) => Verification {
                 level: Level::Good,
@@ -83,7 +85,9 @@ impl Evidence<'_> {
             div { @if let Some(view) = self.view { (self.file_content(view)) } }
             (section("Filter", self.filter()))
             (section("Chain of custody", chain::content(self)))
-            @if let Some(job) = self.job { (section("CaptureJob", html::description(&job.describe(self.now)))) }
+            @if let Some((job, platform)) = self.job.zip(self.platform) {
+                (section(if platform.is_cluster() { "CaptureJob" } else { "Request and status" }, html::description(&job.describe(platform, self.now))))
+            }
         }
     }
 

@@ -6,6 +6,7 @@ use trawl_view::table::age;
 
 use crate::cluster::CheckResults;
 use crate::html::{self, Level, badge};
+use trawl_client::Platform;
 use trawl_client::doctor::Outcome;
 
 /// The worst first.
@@ -16,7 +17,7 @@ const OUTCOMES: [(Outcome, Level, &str); 4] = [
     (Outcome::Ok, Level::Good, "ok"),
 ];
 
-pub fn content(results: Option<&CheckResults>, now: Timestamp) -> Markup {
+pub fn content(results: Option<&CheckResults>, platform: Platform, now: Timestamp) -> Markup {
     let Some(CheckResults { checks, ended }) = results else {
         return html::notice(Level::Unknown, "The checks are running…", html! {});
     };
@@ -33,7 +34,7 @@ pub fn content(results: Option<&CheckResults>, now: Timestamp) -> Markup {
         }
     };
     let table = html! {
-        p.muted { "The checks of " code { "trawlctl doctor" } " ran " (age(*ended, now)) " ago, with your permissions. On a cluster, the gateway is checked at the URL that the cluster publishes." }
+        p.muted { "The checks of " code { "trawlctl doctor" } " ran " (age(*ended, now)) " ago, with your permissions." @if platform.is_cluster() { " The gateway is checked at the URL that the cluster publishes." } }
         (html::table("checks", "Checks", &["Check", "Result", "What was found, and what to do"], rows))
     };
     html! {

@@ -103,7 +103,7 @@ fn switch_loss(view: &View, job: Option<&CaptureJob>) -> SwitchLoss {
     let Some(condition) = condition else {
         return SwitchLoss {
             lost: badge(Level::Unknown, "not known"),
-            meaning: "no annex with the counters of a PortMirror was read".into(),
+            meaning: "no annex with the counters of the switch was read".into(),
         };
     };
     let lost = match condition.status.as_str() {
@@ -114,7 +114,7 @@ fn switch_loss(view: &View, job: Option<&CaptureJob>) -> SwitchLoss {
     SwitchLoss {
         lost,
         meaning: format!(
-            "{}; from the CaptureJob, because no annex was read",
+            "{}; from the status of the capture, because no annex was read",
             condition.message
         ),
     }

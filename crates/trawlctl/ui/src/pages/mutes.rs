@@ -4,10 +4,10 @@ use jiff::Timestamp;
 use kube::ResourceExt;
 use maud::{Markup, html};
 use trawl_api::{Mute, NetworkTap};
-use trawl_client::Failure;
 use trawl_client::search::describe::visible;
 use trawl_client::tap::mute::preview::Preview;
 use trawl_client::tap::mute::{self, Change, status};
+use trawl_client::{Failure, Platform};
 use trawl_events::details::Details;
 use trawl_events::{AddresslessAlert, Observation};
 
@@ -65,6 +65,7 @@ pub fn reminder(taps: &[NetworkTap], now: Timestamp) -> Markup {
 pub struct MutePage<'a> {
     pub form: &'a MuteForm,
     pub tap: &'a NetworkTap,
+    pub platform: Platform,
     pub may_change: bool,
     /// `None` when the rule or the network is invalid.
     pub preview: Option<Preview>,
@@ -95,6 +96,8 @@ impl MutePage<'_> {
             (warnings(mute::revert_warning(tap)))
             @if let Some(found) = &self.preview { div #preview { (preview(found)) } }
             @match form.mute(now) {
+                // One machine has no manifest of the tap that could take the YAML.
+                _ if !self.platform.is_cluster() => {},
                 Ok(mute) => (yaml(tap, &Change::Mute(mute), now)),
                 Err(_) => (section("YAML", html! { p.muted { "Fill in the form and choose Preview to get the mute as YAML." } })),
             }
@@ -134,7 +137,6 @@ fn preview(preview: &Preview) -> Markup {
 pub fn yaml(tap: &NetworkTap, change: &Change, now: Timestamp) -> Markup {
     let content = match change.applied_to(tap, now) {
         Err(failure) => html::failure(&failure),
-        Ok(_) if trawl_client::connect::local::is_local(tap) => return html! {},
         Ok(mutes) => html! {
             p { "This is the tap's whole list after the change. Put it into the tap's manifest, or save it as mutes.yaml and apply it." }
             pre #yaml { (mute::yaml(&mutes)) }
@@ -218,6 +220,7 @@ mod tests {
             let page = MutePage {
                 form: &form(),
                 tap: &reports::tap(json!({})),
+                platform: Platform::Cluster,
                 may_change,
                 preview: None,
                 failure: None,

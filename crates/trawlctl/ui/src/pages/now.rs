@@ -15,9 +15,10 @@ use crate::decisions::PolicyHistory;
 use crate::html::{self, Level, badge, section};
 use crate::rates::TapHistory;
 use crate::watch::{Listing, Snapshot};
-use trawl_client::mirror;
+use trawl_client::{Platform, mirror};
 
 pub struct Objects {
+    pub platform: Platform,
     pub taps: Snapshot<TapHistory>,
     pub mirrors: Snapshot<PortMirror>,
     pub policies: Snapshot<PolicyHistory>,
@@ -28,8 +29,8 @@ pub fn content(objects: &Objects, now: Timestamp) -> Markup {
     html! {
         (part("Taps", "taps", &objects.taps, |listing| taps(listing, objects, now)))
         (part("Captures in progress", "captures", &objects.captures, in_progress))
-        (part("Armed policies", "policies", &objects.policies, |listing| armed(listing, now)))
-        (part("Mirrors", "mirrors", &objects.mirrors, |listing| mirrors(listing, now)))
+        (part("Armed policies", "policies", &objects.policies, |listing| armed(listing, objects.platform, now)))
+        @if objects.platform.is_cluster() { (part("Mirrors", "mirrors", &objects.mirrors, |listing| mirrors(listing, now))) }
     }
 }
 
@@ -66,7 +67,7 @@ fn in_progress(listing: &Listing<CaptureRow>) -> Markup {
     }
 }
 
-fn armed(listing: &Listing<PolicyHistory>, now: Timestamp) -> Markup {
+fn armed(listing: &Listing<PolicyHistory>, platform: Platform, now: Timestamp) -> Markup {
     let armed = Vec::from_iter(
         listing
             .items
@@ -88,12 +89,14 @@ fn armed(listing: &Listing<PolicyHistory>, now: Timestamp) -> Markup {
                 }
                 td { (policies::phase(policy)) }
                 td { @if let Some(time) = last_event { (age(time.0, now)) " ago" } @else { "none reported" } }
-                td.prose { (policies::proof(policy)) }
+                @if platform.is_cluster() { td.prose { (policies::proof(policy)) } }
             }
         }
     };
-    let columns = ["Policy", "Phase", "Last matching event", "Last proof"];
-    html! { (problems::notices(&found)) (html::table("policies", "Armed policies", &columns, rows)) }
+    let mut columns = vec!["Policy", "Phase", "Last matching event"];
+    // One machine runs no drills.
+    columns.extend(platform.is_cluster().then_some("Last proof"));
+    html! { (problems::notices(&found, platform)) (html::table("policies", "Armed policies", &columns, rows)) }
 }
 
 fn mirrors(listing: &Listing<PortMirror>, now: Timestamp) -> Markup {

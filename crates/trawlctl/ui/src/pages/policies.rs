@@ -14,6 +14,7 @@ use crate::connection::NoData;
 use crate::decisions::{self, DECISIONS, PolicyHistory};
 use crate::html::{self, Level, badge, number};
 use crate::watch::Snapshot;
+use trawl_client::Platform;
 use trawl_client::policy::current_phase;
 use trawl_client::resource::Printable;
 
@@ -22,12 +23,15 @@ const HOURS: usize = 24;
 pub fn content(
     policies: &Snapshot<PolicyHistory>,
     captures: &Snapshot<CaptureRow>,
+    platform: Platform,
     now: Timestamp,
 ) -> Markup {
     let form = html! {
         p {
             "Shows which recorded events would start a capture, and why the others would not. Open Suricata's "
-            code { "eve.json" } ", a tap's observations, or the output of " code { "hubble observe -o jsonpb" }
+            code { "eve.json" }
+            @if platform.is_cluster() { ", a tap's observations, or the output of " code { "hubble observe -o jsonpb" } }
+            @else { ", or the output of " code { "trawlctl alerts -o json" } }
             ". The file stays on this machine, and nothing is captured."
         }
         form method="post" action="dry-run" enctype="multipart/form-data" {
@@ -41,7 +45,7 @@ pub fn content(
             @match policies {
                 Err(why) => (html::placeholder("policies", why)),
                 Ok(listing) if listing.items.is_empty() => p { "There are no policies. Begin with one from " code { "deploy/samples" } "." },
-                Ok(listing) => @for history in &listing.items { (card(history, captures, now)) },
+                Ok(listing) => @for history in &listing.items { (card(history, captures, platform, now)) },
             }
         }
         (html::section("Dry run", form))
@@ -79,27 +83,32 @@ pub fn proof(policy: &CapturePolicy) -> Markup {
     badge(level, drill::describe(policy))
 }
 
-fn card(history: &PolicyHistory, captures: &Snapshot<CaptureRow>, now: Timestamp) -> Markup {
+fn card(
+    history: &PolicyHistory,
+    captures: &Snapshot<CaptureRow>,
+    platform: Platform,
+    now: Timestamp,
+) -> Markup {
     let policy = &history.policy;
     html! {
         section.card id=(anchor(policy)) {
             h2 { (policy.name_any()) " " (phase(policy)) }
-            p { (policy.spec.trigger.type_) " on " a href=(html::link("tap", &policy.spec.tap_ref.name)) { (policy.spec.tap_ref.name) } " · " (proof(policy)) }
-            (problems::notices(&of_policy(policy)))
-            div { (decision_table(history, now)) }
+            p { (policy.spec.trigger.type_) " on " a href=(html::link("tap", &policy.spec.tap_ref.name)) { (policy.spec.tap_ref.name) } @if platform.is_cluster() { " · " (proof(policy)) } }
+            (problems::notices(&of_policy(policy), platform))
+            div { (decision_table(history, platform, now)) }
             h3 { "Captures in the last " (HOURS) " hours" }
-            div { (capture_chart(policy, captures, now)) }
-            details { summary { "Spec and status of " (policy.name_any()) } (html::description(&policy.describe(now))) }
+            div { (capture_chart(policy, captures, platform, now)) }
+            details { summary { "Spec and status of " (policy.name_any()) } (html::description(&policy.describe(platform, now))) }
         }
     }
 }
 
-fn decision_table(history: &PolicyHistory, now: Timestamp) -> Markup {
+fn decision_table(history: &PolicyHistory, platform: Platform, now: Timestamp) -> Markup {
     let Some(totals) = decisions::counters(&history.policy) else {
         return html::notice(
             Level::Unknown,
             "No decisions are reported.",
-            html! { "Check that trawl-worker runs." },
+            html! { @if platform.is_cluster() { "Check that trawl-worker runs." } @else { "Check that the sensor runs." } },
         );
     };
     let rows = html! {
@@ -121,7 +130,12 @@ fn decision_table(history: &PolicyHistory, now: Timestamp) -> Markup {
     }
 }
 
-fn capture_chart(policy: &CapturePolicy, captures: &Snapshot<CaptureRow>, now: Timestamp) -> Markup {
+fn capture_chart(
+    policy: &CapturePolicy,
+    captures: &Snapshot<CaptureRow>,
+    platform: Platform,
+    now: Timestamp,
+) -> Markup {
     let listing = match captures {
         Ok(listing) if listing.total_while_loading.is_none() => listing,
         Ok(_) => return html::placeholder("captures", &NoData::Loading),
@@ -141,7 +155,7 @@ fn capture_chart(policy: &CapturePolicy, captures: &Snapshot<CaptureRow>, now: T
     html! {
         (chart::bars(&hours.map(Some), &format!("{sum} captures in {HOURS} hours")))
         small {
-            "One bar an hour, the newest on the right: " (sum) " in all, without drills and deleted ones. "
+            "One bar an hour, the newest on the right: " (sum) " in all, without " @if platform.is_cluster() { "drills and " } "deleted ones. "
             a href={ "captures?q=" (html::encode(&policy.name_any())) } { "List the captures of " (policy.name_any()) }
         }
     }
@@ -157,7 +171,13 @@ mod tests {
         for policy in trawl_testbed::reports::limited_policies() {
             assert!(phase(&policy).0.contains("warn"));
             let now = Timestamp::UNIX_EPOCH;
-            let page = card(&PolicyHistory::new(policy, None, now), &Err(NoData::Loading), now).0;
+            let page = card(
+                &PolicyHistory::new(policy, None, now),
+                &Err(NoData::Loading),
+                Platform::Cluster,
+                now,
+            )
+            .0;
             let (visible, _) = page.split_once("<details").unwrap();
             assert!(visible.contains("&lt;limit&gt; is reached"), "{visible}");
         }

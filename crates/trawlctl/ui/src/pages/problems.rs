@@ -1,6 +1,7 @@
 //! The problems of a tap or a policy on a page.
 
 use maud::{Markup, html};
+use trawl_client::Platform;
 use trawl_coverage::{Problem, Severity, worst};
 
 use crate::html::{self, Level};
@@ -15,7 +16,7 @@ pub fn level<'a>(problems: impl IntoIterator<Item = &'a Problem>) -> Level {
 }
 
 /// One notice for each kind and subject, however many nodes have it.
-pub fn notices(problems: &[Problem]) -> Markup {
+pub fn notices(problems: &[Problem], platform: Platform) -> Markup {
     let mut problems = Vec::from_iter(problems);
     problems.sort_by_key(|problem| (problem.rank(), &problem.subject));
     html! {
@@ -24,7 +25,7 @@ pub fn notices(problems: &[Problem]) -> Markup {
                 @let first = same[0];
                 (html::notice(level([first]), &format!("{}:", first.severity()), html! {
                     (first) @if same.len() > 1 { " (and " (same.len() - 1) " more)" }
-                    small { (html::capitalized(&first.advice())) "." }
+                    small { (html::capitalized(&platform.advice(first))) "." }
                 }))
             }
         }

@@ -109,11 +109,11 @@ pub fn diagram(
     html! {
         div.tap id={ "tap-" (name) } {
             h3 { a href=(page) { (name) } " " (badge(level, phase)) }
-            (problems::notices(&of_tap(tap, now)))
+            (problems::notices(&of_tap(tap, now), objects.platform))
             div.path {
                 (source(tap, objects, activity, now))
                 div {
-                    @if lanes.is_empty() { (html::notice(Level::Unknown, "No node has reported.", html! { "Rates and losses are unknown." })) }
+                    @if lanes.is_empty() { (html::notice(Level::Unknown, if objects.platform.is_cluster() { "No node has reported." } else { "The sensor has not reported." }, html! { "Rates and losses are unknown." })) }
                     @for (_, lane) in lanes.iter().take(MAX_NODES) { (lane) }
                     @if lanes.len() > MAX_NODES { p { a href=(page) { (lanes.len() - MAX_NODES) " more nodes of " (name) } ", none worse than these" } }
                 }
@@ -130,12 +130,16 @@ fn source(
     now: Timestamp,
 ) -> Markup {
     let Some(name) = tap.annotations().get(PORT_MIRROR_ANNOTATION) else {
+        let is_cluster = objects.platform.is_cluster();
         return match tap.spec.type_ {
-            TapType::NodeInterface => diagram_box(Level::Info, "Traffic of the nodes", html! {}),
+            TapType::NodeInterface if is_cluster => {
+                diagram_box(Level::Info, "Traffic of the nodes", html! {})
+            }
+            TapType::NodeInterface => diagram_box(Level::Info, "Traffic of this machine", html! {}),
             TapType::MirrorInterface => diagram_box(
                 Level::Unknown,
                 "Switch",
-                html! { small { "The tap names no PortMirror: ports and loss are unknown." } },
+                html! { small { @if is_cluster { "The tap names no PortMirror: ports and loss are unknown." } @else { "Its ports and loss are unknown." } } },
             ),
         };
     };

@@ -49,7 +49,7 @@ pub fn unread(query: &TranscriptQuery, job: &CaptureJob, file_state: &FileState,
     }
 }
 
-/// Reads `file`, of which `view` is the summary if it is a single capture. `known` are warnings from when it was created.
+/// Reads `file`. `view` is its summary, if the file is a single capture. `known` are warnings from its creation.
 pub fn content(
     query: &TranscriptQuery,
     job: Option<&CaptureJob>,
@@ -81,6 +81,7 @@ pub fn content(
     };
     let evidence = Evidence {
         job,
+        platform: None,
         view,
         records: &Records::Loading,
         now: Timestamp::UNIX_EPOCH,

@@ -13,7 +13,7 @@ use axum::routing::{MethodRouter, get, post};
 use http::{HeaderMap, StatusCode};
 use jiff::Timestamp;
 use kube::ResourceExt;
-use maud::Markup;
+use maud::{Markup, html};
 use serde::Deserialize;
 use tokio::io::AsyncWriteExt;
 
@@ -27,8 +27,8 @@ use crate::html::{self, Navigation, Page, Tab};
 use crate::pages::dry_run::{self, DryRun};
 use crate::pages::{capture, captures, describe, health, now, policies};
 use crate::report;
-use trawl_client::Failure;
 use trawl_client::policy::dry_run::Policies;
+use trawl_client::{Failure, Platform};
 
 /// Largest file of events for a dry run.
 const MAX_EVENTS_BYTES: usize = 1 << 30;
@@ -124,7 +124,10 @@ pub(super) fn page(cluster: &LiveCluster, tab: Tab, title: impl Into<String>, co
     let navigation = Navigation {
         tab,
         tabs: html::TABS,
-        subject: format!("{} / {}", connection.context, connection.namespace),
+        subject: match cluster.platform() {
+            Platform::Cluster => format!("{} / {}", connection.context, connection.namespace),
+            Platform::Machine => connection.context.clone(),
+        },
     };
     Page {
         navigation: Some(navigation),
@@ -133,8 +136,16 @@ pub(super) fn page(cluster: &LiveCluster, tab: Tab, title: impl Into<String>, co
     }
 }
 
+fn with_unlisted_sensors(cluster: &LiveCluster, list: &Markup) -> Markup {
+    html! {
+        @if !cluster.platform().is_cluster() { div { (html::warnings("The list is incomplete.", &cluster.unlisted_sensors())) } }
+        (list)
+    }
+}
+
 async fn now_page(cluster: AppState, _: PageQuery) -> Page {
     let objects = now::Objects {
+        platform: cluster.platform(),
         taps: cluster.taps.snapshot(),
         mirrors: cluster.mirrors.snapshot(),
         policies: cluster.policies.snapshot(),
@@ -153,6 +164,7 @@ async fn tap_page(cluster: AppState, PageQuery { name, .. }: PageQuery) -> Page 
         &cluster.taps.snapshot(),
         |reports| &reports.tap,
         &name,
+        cluster.platform(),
         Timestamp::now(),
     );
     page(&cluster, Tab::Now, format!("Tap {name}"), content)
@@ -163,6 +175,7 @@ async fn mirror_page(cluster: AppState, PageQuery { name, .. }: PageQuery) -> Pa
         &cluster.mirrors.snapshot(),
         |mirror| mirror,
         &name,
+        cluster.platform(),
         Timestamp::now(),
     );
     page(&cluster, Tab::Now, format!("Mirror {name}"), content)
@@ -175,7 +188,12 @@ async fn captures_page(cluster: AppState, query: PageQuery) -> Page {
         query.page,
         query.temporary,
     );
-    page(&cluster, Tab::Captures, "Captures", content)
+    page(
+        &cluster,
+        Tab::Captures,
+        "Captures",
+        with_unlisted_sensors(&cluster, &content),
+    )
 }
 
 async fn capture_page(cluster: AppState, PageQuery { name, .. }: PageQuery) -> Page {
@@ -194,7 +212,14 @@ async fn capture_page(cluster: AppState, PageQuery { name, .. }: PageQuery) -> P
             let cut_warnings = cluster.cut_warnings.of(&job);
             (
                 StatusCode::OK,
-                capture::of_job(&job, &cut_warnings, &file_state, &records, Timestamp::now()),
+                capture::of_job(
+                    &job,
+                    cluster.platform(),
+                    &cut_warnings,
+                    &file_state,
+                    &records,
+                    Timestamp::now(),
+                ),
             )
         }
         Ok(None) => (StatusCode::NOT_FOUND, describe::not_found::<CaptureJob>()),
@@ -215,13 +240,23 @@ async fn policies_page(cluster: AppState, _: PageQuery) -> Page {
     let content = policies::content(
         &cluster.policies.snapshot(),
         &cluster.captures.snapshot(),
+        cluster.platform(),
         Timestamp::now(),
     );
-    page(&cluster, Tab::Policies, "Policies", content)
+    page(
+        &cluster,
+        Tab::Policies,
+        "Policies",
+        with_unlisted_sensors(&cluster, &content),
+    )
 }
 
 async fn health_page(cluster: AppState, _: PageQuery) -> Page {
-    let content = health::content(cluster.checks().await.as_deref(), Timestamp::now());
+    let content = health::content(
+        cluster.checks().await.as_deref(),
+        cluster.platform(),
+        Timestamp::now(),
+    );
     page(&cluster, Tab::Health, "Health", content)
 }
 
@@ -256,7 +291,7 @@ async fn save_report(cluster: AppState, job: CaptureJob) -> Result<Response, Fai
     else {
         return Ok(to_capture(&job.name_any()));
     };
-    let report = report::render(Some(&job), &view, &cluster.ledger).await?;
+    let report = report::render(Some((&job, cluster.platform())), &view, &cluster.ledger).await?;
     Ok(attachment(&format!("{}.html", job.name_any()), report))
 }
 

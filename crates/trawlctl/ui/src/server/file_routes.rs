@@ -28,7 +28,7 @@ use crate::pages::{capture, files};
 use crate::report;
 use crate::search_form::{SearchForm, SearchPage};
 
-struct Shown {
+struct ShownFile {
     name: String,
     /// Present if the file is a single capture.
     capture: Option<CaptureFile>,
@@ -42,7 +42,7 @@ struct Packets {
     warnings: Vec<String>,
 }
 
-impl Shown {
+impl ShownFile {
     fn page(&self, tab: Tab, title: impl Into<String>, content: Markup) -> Page {
         let navigation = Navigation {
             tab,
@@ -103,12 +103,13 @@ impl Shown {
     /// The rule of the record, if that is an alert.
     async fn matched(&self, query: &TranscriptQuery) -> Option<AlertMatch> {
         let id = query.id.parse().ok()?;
-        let files = self.import.files().await?.ok()?;
-        let context = files
-            .search(async |client| client.context(id).await)
-            .await
-            .ok()??;
-        TranscriptQuery::of_record("", &context.observation)?.matched
+        let mut files = self.import.files().await?.ok()?;
+        let mut found = files.search(async |client| client.context(id).await).await;
+        if files.needs_import() {
+            files = self.import.files().await?.ok()?;
+            found = files.search(async |client| client.context(id).await).await;
+        }
+        TranscriptQuery::of_record("", &found.ok()??.observation)?.matched
     }
 }
 
@@ -127,14 +128,14 @@ pub fn file_routes(path: &Path, capture: Option<CaptureFile>, import: Import) ->
         .route("/transcript", get(transcript_page))
         .route("/body", get(save_body))
         .route("/report", get(save_report))
-        .with_state(Arc::new(Shown {
+        .with_state(Arc::new(ShownFile {
             name,
             capture,
             import,
         }))
 }
 
-async fn first_page(State(shown): State<Arc<Shown>>, headers: HeaderMap) -> Response {
+async fn first_page(State(shown): State<Arc<ShownFile>>, headers: HeaderMap) -> Response {
     if shown.capture.is_some() {
         return live(&headers, move || capture_page(shown.clone())).await;
     }
@@ -147,7 +148,7 @@ async fn first_page(State(shown): State<Arc<Shown>>, headers: HeaderMap) -> Resp
     }
 }
 
-async fn capture_page(shown: Arc<Shown>) -> Page {
+async fn capture_page(shown: Arc<ShownFile>) -> Page {
     let mut content = Markup::default();
     if let Some(file) = &shown.capture {
         let (file_state, records) = file.content().await;
@@ -156,25 +157,34 @@ async fn capture_page(shown: Arc<Shown>) -> Page {
     shown.page(Tab::File, &shown.name, content)
 }
 
-fn search_route(page: SearchPage) -> MethodRouter<Arc<Shown>> {
+fn search_route(page: SearchPage) -> MethodRouter<Arc<ShownFile>> {
     let tab = if page == SearchPage::Alerts {
         Tab::Alerts
     } else {
         Tab::Records
     };
-    get(async move |State(shown): State<Arc<Shown>>, Query(parameters)| {
-        let files = match shown.files(tab).await {
-            Ok(files) => files,
-            Err(response) => return *response,
-        };
-        let form = SearchForm::from_parameters(page, parameters).of_files(&files, Timestamp::now());
-        let frame = |tab, title, content| shown.page(tab, title, content);
-        respond(&search_page(Searched::Files(&files), &form, frame).await, false)
-    })
+    get(
+        async move |State(shown): State<Arc<ShownFile>>, Query(parameters)| {
+            let form = SearchForm::from_parameters(page, parameters);
+            let attempt = async || match shown.files(tab).await {
+                Ok(files) => {
+                    let form = form.clone().of_files(&files, Timestamp::now());
+                    let frame = |tab, title, content| shown.page(tab, title, content);
+                    let page = search_page(Searched::Files(&files), &form, frame).await;
+                    (respond(&page, false), files.needs_import())
+                }
+                Err(response) => (*response, false),
+            };
+            match attempt().await {
+                (_, true) => attempt().await.0,
+                (response, false) => response,
+            }
+        },
+    )
 }
 
 async fn transcript_page(
-    State(shown): State<Arc<Shown>>,
+    State(shown): State<Arc<ShownFile>>,
     Query(mut query): Query<TranscriptQuery>,
 ) -> Response {
     let Packets {
@@ -196,7 +206,7 @@ async fn transcript_page(
 }
 
 async fn save_body(
-    State(shown): State<Arc<Shown>>,
+    State(shown): State<Arc<ShownFile>>,
     Query(query): Query<TranscriptQuery>,
     Query(number): Query<BodyQuery>,
 ) -> Response {
@@ -206,7 +216,7 @@ async fn save_body(
     }
 }
 
-async fn save_report(State(shown): State<Arc<Shown>>) -> Response {
+async fn save_report(State(shown): State<Arc<ShownFile>>) -> Response {
     let Some(file) = &shown.capture else {
         return Redirect::to(".").into_response();
     };

@@ -94,7 +94,7 @@ async fn remove(State(cluster): State<AppState>, Query(form): Query<MuteForm>) -
             let content = html! {
                 (html::failure(&failure))
                 @if let (Ok(tap), Ok(change)) = (cached_tap(&cluster, &form.tap), change) {
-                    @if change.applied_to(&tap, now).is_ok() { (mutes::yaml(&tap, &change, now)) }
+                    @if cluster.platform().is_cluster() && change.applied_to(&tap, now).is_ok() { (mutes::yaml(&tap, &change, now)) }
                 }
                 p { a href="mutes" { "All mutes" } }
             };
@@ -109,13 +109,7 @@ async fn store(
 ) -> Result<Response, Failure> {
     let (connection, change) = (&cluster.connection, change?);
     // The name becomes part of a path.
-    let stored = mute::apply(
-        &connection.client(),
-        &connection.namespace,
-        &html::encode(name),
-        &change,
-    )
-    .await?;
+    let stored = mute::apply(&connection.connected(), &html::encode(name), &change).await?;
     let cached = async {
         while cached_tap(cluster, name).is_ok_and(|tap| tap.metadata.generation < stored.metadata.generation)
         {
@@ -157,7 +151,7 @@ async fn form_page(cluster: &LiveCluster, form: &MuteForm, failure: Option<Failu
         if let Ok(found) = &found {
             cluster.rule_names.insert_from(&[], found);
         }
-        Some(Preview::new(&tap, &scope, found, now))
+        Some(Preview::new(cluster.platform(), &tap, &scope, found, now))
     };
     let (preview, may_change) = tokio::join!(
         count,
@@ -171,6 +165,7 @@ async fn form_page(cluster: &LiveCluster, form: &MuteForm, failure: Option<Failu
     let page = MutePage {
         form,
         tap: &tap,
+        platform: cluster.platform(),
         may_change,
         preview,
         failure,

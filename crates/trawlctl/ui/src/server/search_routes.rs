@@ -29,13 +29,13 @@ use crate::html::{Level, Page, Tab, notice};
 use crate::pages::search::packets::{self, Packets};
 use crate::pages::search::{self, alerts, form, host, record, record_timeline, records};
 use crate::search_form::{Input, SearchForm, SearchPage};
-use trawl_client::Failure;
 use trawl_client::cli::PacketSource;
 use trawl_client::search::Client;
 use trawl_client::search::completeness::{self, SearchOutcome};
 use trawl_client::search::files::Files;
 use trawl_client::search::packets::{Captures, PacketJudge};
 use trawl_client::search::timeline::RecordTimeline;
+use trawl_client::{Failure, Platform};
 
 /// The answer to a search, as a page shows it.
 struct PageAnswer {
@@ -72,13 +72,20 @@ impl<'a> Searched<'a> {
         }
     }
 
-    fn state(self) -> Surroundings<'a> {
+    fn platform(self) -> Platform {
+        match self {
+            Self::Cluster(cluster) => cluster.platform(),
+            Self::Files(_) => Platform::Machine,
+        }
+    }
+
+    fn state(self) -> Snapshots<'a> {
         let cluster = match self {
             Self::Cluster(cluster) => cluster,
             Self::Files(files) => {
-                return Surroundings {
+                return Snapshots {
                     files: Some(files),
-                    ..Surroundings::default()
+                    ..Snapshots::default()
                 };
             }
         };
@@ -86,8 +93,8 @@ impl<'a> Searched<'a> {
             .captures
             .snapshot()
             .ok()
-            .filter(|all| all.total_while_loading.is_none());
-        Surroundings {
+            .filter(|all| all.total_while_loading.is_none() && cluster.unlisted_sensors().is_empty());
+        Snapshots {
             taps: cluster.tap_objects().ok(),
             captures: captures.map(|all| {
                 all.items
@@ -102,13 +109,13 @@ impl<'a> Searched<'a> {
 
 /// What an answer is judged by: the taps and captures in the caches, where they are complete, or the files.
 #[derive(Default)]
-struct Surroundings<'a> {
+struct Snapshots<'a> {
     taps: Option<Vec<NetworkTap>>,
     captures: Option<Captures>,
     files: Option<&'a Files>,
 }
 
-impl Surroundings<'_> {
+impl Snapshots<'_> {
     fn judge<'a>(&'a self, index: &'a PacketIndex, now: Timestamp) -> PacketJudge<'a> {
         PacketJudge {
             index,
@@ -195,6 +202,7 @@ pub(super) async fn search_page(
                 let mut warnings = completeness::warnings_of(
                     state.files,
                     &SearchOutcome {
+                        platform: searched.platform(),
                         filter: &found.filter,
                         coverage: &found.coverage,
                         taps: taps.as_deref(),
@@ -215,7 +223,7 @@ pub(super) async fn search_page(
     let tap_names = Vec::from_iter(taps.iter().flatten().map(ResourceExt::name_any));
     let content = html! {
         @if form.page != SearchPage::Record || status != StatusCode::OK {
-            (form::content(form, &tap_names, request.as_ref().err()))
+            (form::content(form, searched.platform(), &tap_names, request.as_ref().err()))
         }
         @if form.page == SearchPage::Alerts { (crate::pages::mutes::reminder(taps.as_deref().unwrap_or_default(), now)) }
         (content)
@@ -243,6 +251,7 @@ async fn find(
             let (state, coverage, is_empty) =
                 (searched.state(), summary.coverage.clone(), summary.total == 0);
             summary.coverage.blind_periods = completeness::blind_periods(&SearchOutcome {
+                platform: searched.platform(),
                 filter: &filter,
                 coverage: &coverage,
                 taps: state.taps.as_deref(),
@@ -335,6 +344,7 @@ async fn find_record(
             more_warnings = completeness::warnings_of(
                 state.files,
                 &SearchOutcome {
+                    platform: searched.platform(),
                     filter: &found.scope(),
                     coverage: &found.answer.coverage,
                     taps: state.taps.as_deref(),

@@ -69,7 +69,7 @@ pub fn judge(
         );
     }
     let Some(report) = report_of(tap, node) else {
-        return unknown("the tap has no report from this node");
+        return unknown("the tap has no report from this sensor");
     };
     let Some(from) = history_start(report, now) else {
         return unknown("the sensor does not report how far back it reaches");

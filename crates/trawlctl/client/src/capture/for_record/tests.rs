@@ -6,7 +6,7 @@ use trawl_fixtures::observations::{alert, observation};
 use super::*;
 use trawl_testbed::reports::{ago, context, tap};
 
-/// A connection that began and ended so many seconds ago.
+/// A connection that began and ended the given numbers of seconds ago.
 fn ended(start: i64, end: i64) -> Value {
     observation(
         2,

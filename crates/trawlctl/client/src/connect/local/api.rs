@@ -87,7 +87,7 @@ impl Local {
             ("GET", [plural]) => return self.list(plural, &parameters).await,
             ("GET", [plural, name]) => return self.get(plural, name).await,
             ("GET", ["capturejobs", name, leaf]) => return self.file(name, leaf, &parameters).await,
-            // A user who has reached the sensor may do all that it offers.
+            // A user who has reached the sensor may send every request.
             ("POST", [.., "selfsubjectaccessreviews"]) => {
                 return Ok(Json(json!({"spec": {}, "status": {"allowed": true}})).into_response());
             }

@@ -9,14 +9,12 @@ use serde_json::{Value, json};
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::UnixStream;
 use trawl_api::{ConditionType, NetworkTap, Reason, TapPhase};
-use trawl_local::{Answer, NAMESPACE, Refusal, Reply, Request, SOCKET, TAP_FILE};
+use trawl_local::{Answer, NAMESPACE, Refusal, Reply, Request, SOCKET, STATE, TAP_FILE};
 
 use super::Local;
 
 /// Shorter than the time that searches and pages wait for a list.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(8);
-const NOT_RUNNING: &str =
-    "is not running; start trawl-standalone, or fetch packets with trawl-standalone export";
 const MAX_ANSWER_BYTES: u64 = 64 << 20;
 
 /// The address of a socket has at most 107 bytes, and root must follow no link that the service has made.
@@ -34,6 +32,30 @@ async fn connect(path: &Path) -> io::Result<UnixStream> {
 #[cfg(not(target_os = "linux"))]
 async fn connect(path: &Path) -> io::Result<UnixStream> {
     UnixStream::connect(path).await
+}
+
+/// Why a sensor has not answered. The text follows the name of the sensor.
+#[derive(Debug, thiserror::Error)]
+enum NoAnswer {
+    #[error("is not running; start trawl-standalone, or fetch packets with trawl-standalone export")]
+    NotRunning,
+    #[error("has not answered within {ANSWER_TIMEOUT:?}; read its log")]
+    TimedOut,
+    #[error("denies access to {SOCKET}; run this with sudo")]
+    Denied,
+    #[error("gives no valid answer: {0}")]
+    Invalid(io::Error),
+}
+
+impl From<io::Error> for NoAnswer {
+    fn from(error: io::Error) -> Self {
+        match error.kind() {
+            ErrorKind::NotFound | ErrorKind::ConnectionRefused => Self::NotRunning,
+            ErrorKind::TimedOut => Self::TimedOut,
+            ErrorKind::PermissionDenied => Self::Denied,
+            _ => Self::Invalid(error),
+        }
+    }
 }
 
 #[derive(Debug)]
@@ -58,18 +80,19 @@ impl Sensor {
 
     /// Also returns the connection, which has the bytes of a file.
     pub async fn open(&self, request: &Request) -> Result<(Reply, BufReader<UnixStream>), Refusal> {
+        match self.exchange_in_time(request).await {
+            Ok((answer, rest)) => answer.map(|reply| (reply, rest)),
+            Err(cause) => Err(Refusal::new(Refusal::UNAVAILABLE, self.describe(&cause))),
+        }
+    }
+
+    fn describe(&self, cause: &NoAnswer) -> String {
+        format!("the sensor in {} {cause}", self.output.display())
+    }
+
+    async fn exchange_in_time(&self, request: &Request) -> Result<(Answer, BufReader<UnixStream>), NoAnswer> {
         let exchange = tokio::time::timeout(ANSWER_TIMEOUT, self.exchange(request)).await;
-        let problem = match exchange.unwrap_or_else(|_| Err(ErrorKind::TimedOut.into())) {
-            Ok((answer, rest)) => return answer.map(|reply| (reply, rest)),
-            Err(error) => match error.kind() {
-                ErrorKind::NotFound | ErrorKind::ConnectionRefused => NOT_RUNNING.into(),
-                ErrorKind::TimedOut => format!("has not answered within {ANSWER_TIMEOUT:?}; read its log"),
-                ErrorKind::PermissionDenied => format!("denies access to {SOCKET}; run this with sudo"),
-                _ => format!("gives no valid answer: {error}"),
-            },
-        };
-        let message = format!("the sensor in {} {problem}", self.output.display());
-        Err(Refusal::new(Refusal::UNAVAILABLE, message))
+        Ok(exchange.map_err(|_| NoAnswer::TimedOut)??)
     }
 
     async fn exchange(&self, request: &Request) -> io::Result<(Answer, BufReader<UnixStream>)> {
@@ -85,40 +108,39 @@ impl Sensor {
         Ok((serde_json::from_slice(&line)?, reader))
     }
 
-    /// The tap with its status. For a sensor that does not answer, the status says that.
+    /// The tap with its status. For a sensor that does not answer, the status names the cause.
     pub async fn tap(&self) -> Value {
-        match self.ask(&Request::Tap).await {
-            Ok(reply) => reply.value,
-            Err(refusal) => self.silent_tap(&refusal.message),
+        match self.exchange_in_time(&Request::Tap).await {
+            Ok((Ok(reply), _)) => reply.value,
+            Ok((Err(refusal), _)) => self.saved_tap(TapPhase::Pending, &refusal.message),
+            Err(cause @ NoAnswer::NotRunning) => self.saved_tap(TapPhase::Error, &self.describe(&cause)),
+            // A sensor that does not answer in time may still watch.
+            Err(cause) => self.saved_tap(TapPhase::Pending, &self.describe(&cause)),
         }
     }
 
-    fn silent_tap(&self, problem: &str) -> Value {
+    /// The tap as the sensor last saved it, with a status that names the problem.
+    fn saved_tap(&self, phase: TapPhase, problem: &str) -> Value {
         let saved = std::fs::read(self.output.join(TAP_FILE)).unwrap_or_default();
         let mut tap = match serde_json::from_slice::<NetworkTap>(&saved) {
             Ok(tap) => json!(tap),
             Err(_) => json!({
                 "metadata": {"name": self.output.file_name().unwrap_or_default().to_string_lossy(), "namespace": NAMESPACE},
-                "spec": {"type": "NodeInterface", "analyzers": {}},
+                "spec": {"type": "NodeInterface", "analyzers": {"suricata": {"enabled": true}}},
             }),
         };
-        // The sensor renews the file while it runs.
+        // A running sensor renews the file. A sensor that has never completed its start has only its state.
         let renewed = self
             .output
             .join(TAP_FILE)
             .metadata()
+            .or_else(|_| self.output.join(STATE).metadata())
             .and_then(|file| file.modified());
         let since = renewed.ok().and_then(|time| jiff::Timestamp::try_from(time).ok());
         let condition = json!({
             "type": ConditionType::WorkloadReady.as_str(), "status": "False", "reason": Reason::WorkloadUnavailable.as_str(),
             "message": problem, "lastTransitionTime": since.unwrap_or_default(),
         });
-        // A sensor that does not answer in time may still watch.
-        let phase = if problem.ends_with(NOT_RUNNING) {
-            TapPhase::Error
-        } else {
-            TapPhase::Pending
-        };
         tap["status"] = json!({
             "observedGeneration": tap["metadata"]["generation"], "phase": phase, "matchedTargets": 1,
             "readyTargets": 0, "conditions": [condition],

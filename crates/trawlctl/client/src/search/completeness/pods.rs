@@ -6,11 +6,15 @@ use trawl_events::details::ObservationType;
 use trawl_search::filter::selects;
 
 use super::{SearchOutcome, limited};
+use crate::Platform;
 
 pub(super) fn warnings(outcome: &SearchOutcome<'_>) -> Vec<String> {
     let filter = outcome.filter;
     if filter.pods.is_empty() {
         return Vec::new();
+    }
+    if outcome.platform == Platform::Machine {
+        return vec!["only the records of a cluster name pods; search by address".into()];
     }
     let names = |type_| {
         let taps = outcome.taps.into_iter().flatten();
@@ -75,6 +79,7 @@ mod tests {
                 count: 7,
             };
             let text = warnings(&SearchOutcome {
+                platform: Platform::Cluster,
                 filter: &Filter {
                     pods: vec!["shop/a".parse().unwrap()],
                     ..Filter::default()

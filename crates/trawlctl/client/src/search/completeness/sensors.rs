@@ -13,6 +13,7 @@ use trawl_search::filter::selects;
 use trawl_search::join::{JOIN_WINDOW, shift};
 
 use super::{SearchOutcome, limited, retains_eve_log, targets};
+use crate::Platform;
 
 /// The start of a present problem whose status states none.
 const UNKNOWN_START: Timestamp = Timestamp::MIN;
@@ -219,9 +220,9 @@ fn of_delivery(outcome: &SearchOutcome<'_>, tap: &NetworkTap) -> Vec<String> {
         let place = place(&name, &target.node_name);
         // The model cannot tell this from an installation without an engine.
         if target.search.is_none() && !trawl_coverage::is_stale(target, outcome.now) {
-            warnings.push(match tap.metadata.namespace.as_deref() {
-                Some(trawl_local::NAMESPACE) => format!("{place}: the sensor stores no records"),
-                _ => format!("{place}: the sensor does not deliver to the search engine"),
+            warnings.push(match outcome.platform {
+                Platform::Machine => format!("{place}: the sensor stores no records"),
+                Platform::Cluster => format!("{place}: the sensor does not deliver to the search engine"),
             });
         }
         // The gap is stored only when the engine is back.

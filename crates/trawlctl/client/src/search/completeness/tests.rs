@@ -5,6 +5,7 @@ use trawl_testbed::reports::{ago, blind, delivery, tap};
 
 /// A search of the last day, in an engine that reaches further.
 struct Case {
+    platform: Platform,
     filter: Filter,
     coverage: Coverage,
     taps: Option<Vec<NetworkTap>>,
@@ -13,6 +14,7 @@ struct Case {
 
 fn warnings_after(change: impl FnOnce(&mut Case)) -> Vec<String> {
     let mut case = Case {
+        platform: Platform::Cluster,
         filter: Filter {
             since: Some(ago(86_400)),
             ..Filter::default()
@@ -26,6 +28,7 @@ fn warnings_after(change: impl FnOnce(&mut Case)) -> Vec<String> {
     };
     change(&mut case);
     warnings(&SearchOutcome {
+        platform: case.platform,
         filter: &case.filter,
         coverage: &case.coverage,
         taps: case.taps.as_deref(),
@@ -49,6 +52,28 @@ fn lost(count: u64) -> Gap {
         count,
         cause: "the spool is full".into(),
     }
+}
+
+#[test]
+fn only_one_machine_has_connections_without_zeek() {
+    let search_connections = |case: &mut Case| {
+        let tap = &mut case.taps.as_mut().unwrap()[0];
+        (tap.metadata.namespace, tap.spec.analyzers.zeek.enabled) = (Some("local".into()), false);
+        case.filter.types = vec![ObservationType::Connection];
+    };
+    assert_warns("no searched tap runs Zeek", search_connections);
+    let on_one_machine = warnings_after(|case| {
+        search_connections(case);
+        case.platform = Platform::Machine;
+    });
+    assert_eq!(on_one_machine, [""; 0]);
+}
+
+#[test]
+fn damaged_records_are_a_warning() {
+    assert_warns("1.sqlite: bad page; its records were not searched", |case| {
+        case.coverage.damage = vec!["1.sqlite: bad page".into()];
+    });
 }
 
 #[test]

@@ -6,19 +6,19 @@ use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-/// It ends where the file ended when it was found, so that every pass over a growing file reads the same.
+/// The content ends where the file ended when the file was found, so that every pass over a growing file reads the same.
 #[derive(Clone)]
 pub struct Content {
     /// For messages.
     pub name: String,
     pub size: u64,
     offset: u64,
-    place: Place,
+    storage: Storage,
 }
 
 #[derive(Clone)]
-enum Place {
-    /// It is not kept open, because a directory can have more files than a process may open.
+enum Storage {
+    /// The file is not kept open, because a directory can have more files than a process may open.
     Path(PathBuf, Version),
     Temporary(Arc<File>),
 }
@@ -52,7 +52,7 @@ impl Content {
             name,
             size: version.size,
             offset: 0,
-            place: Place::Path(path.into(), version),
+            storage: Storage::Path(path.into(), version),
         })
     }
 
@@ -64,7 +64,7 @@ impl Content {
             name,
             size,
             offset: 0,
-            place: Place::Temporary(file.into()),
+            storage: Storage::Temporary(file.into()),
         })
     }
 
@@ -74,37 +74,39 @@ impl Content {
             name,
             size,
             offset: self.offset + offset,
-            place: self.place.clone(),
+            storage: self.storage.clone(),
         }
     }
 
     /// The path, if this is a whole file.
     pub fn path(&self) -> Option<&Path> {
-        match &self.place {
-            Place::Path(path, _) if self.offset == 0 => Some(path),
+        match &self.storage {
+            Storage::Path(path, _) if self.offset == 0 => Some(path),
             _ => None,
         }
     }
 
-    /// With the offset, it stands for the bytes. `None` for a stream.
+    /// The version and the offset, which together identify the bytes. `None` for a stream.
     pub fn version(&self) -> Option<(Version, u64)> {
-        match &self.place {
-            Place::Path(_, version) => Some((*version, self.offset)),
-            Place::Temporary(_) => None,
+        match &self.storage {
+            Storage::Path(_, version) => Some((*version, self.offset)),
+            Storage::Temporary(_) => None,
         }
     }
 
     pub fn has_changed(&self) -> bool {
-        match &self.place {
-            Place::Path(path, version) => !path.metadata().is_ok_and(|found| Version::of(&found) == *version),
-            Place::Temporary(_) => false,
+        match &self.storage {
+            Storage::Path(path, version) => {
+                !path.metadata().is_ok_and(|found| Version::of(&found) == *version)
+            }
+            Storage::Temporary(_) => false,
         }
     }
 
     pub fn file(&self) -> io::Result<Arc<File>> {
-        match &self.place {
-            Place::Path(path, _) => File::open(path).map(Arc::new),
-            Place::Temporary(file) => Ok(file.clone()),
+        match &self.storage {
+            Storage::Path(path, _) => File::open(path).map(Arc::new),
+            Storage::Temporary(file) => Ok(file.clone()),
         }
     }
 

@@ -56,7 +56,7 @@ impl Packets {
 impl Capture for Packets {
     fn reader(&self) -> Box<dyn Read + '_> {
         match &self.captures[..] {
-            // It keeps its comments, and the numbers of its packets.
+            // A single capture keeps its comments, and the numbers of its packets.
             [(_, only)] => Box::new(self.meter.count(only.reader())),
             all => Box::new(Merge {
                 unopened: all,

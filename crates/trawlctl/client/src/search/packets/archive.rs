@@ -67,7 +67,8 @@ fn fresh_report<'a>(
     let tap = taps
         .find(|found| found.name_any() == tap)
         .ok_or("its tap no longer exists")?;
-    let report = report_of(tap, record.target.node.as_str()).ok_or("the tap has no report from its node")?;
+    let report =
+        report_of(tap, record.target.node.as_str()).ok_or("the tap has no report from its sensor")?;
     match is_stale(report, now) {
         true => Err(format!(
             "the last report is {} old",

@@ -31,12 +31,12 @@ pub async fn mute(cluster_args: &ClusterArgs, args: &MuteArgs) -> Result<(), Fai
     let now = Timestamp::now();
     let mute = starting_at(now)?;
     let cluster = connect(cluster_args).await?;
-    let tap = resource::get(&cluster.client, &cluster.namespace, &args.scope.name).await?;
+    let tap = resource::get(&cluster, &args.scope.name).await?;
 
     let filter = preview::filter(&tap, &mute, now);
     let answer = tokio::time::timeout(PREVIEW_TIMEOUT, count(cluster_args, &args.gateway, &filter)).await;
     let answer = answer.unwrap_or_else(|_| Err(Failure::new("the search timed out")));
-    let preview = Preview::new(&tap, &mute, answer, now);
+    let preview = Preview::new(cluster.platform(), &tap, &mute, answer, now);
     note(&preview.sentence());
     warn(preview.warnings);
     run(
@@ -50,7 +50,7 @@ pub async fn mute(cluster_args: &ClusterArgs, args: &MuteArgs) -> Result<(), Fai
 
 pub async fn unmute(cluster_args: &ClusterArgs, args: &MuteScopeArgs) -> Result<(), Failure> {
     let cluster = connect(cluster_args).await?;
-    let tap = resource::get(&cluster.client, &cluster.namespace, &args.name).await?;
+    let tap = resource::get(&cluster, &args.name).await?;
     run(
         &cluster,
         &tap,
@@ -82,17 +82,19 @@ async fn run(
     if args.dry_run {
         return output::line(&yaml(&mutes));
     }
-    let stored = apply(&cluster.client, &cluster.namespace, name, change)
-        .await
-        .map_err(|failure| {
-            let advice = failure
-                .advice()
-                .map(|advice| format!("{advice}\n"))
-                .unwrap_or_default();
-            failure.hint(format!(
-                "{advice}--dry-run prints the change as YAML, for Git or for an administrator"
-            ))
-        })?;
+    let stored = apply(cluster, name, change).await.map_err(|failure| {
+        // One machine has no manifest of the tap that could take the YAML.
+        if !cluster.platform().is_cluster() {
+            return failure;
+        }
+        let advice = failure
+            .advice()
+            .map(|advice| format!("{advice}\n"))
+            .unwrap_or_default();
+        failure.hint(format!(
+            "{advice}--dry-run prints the change as YAML, for Git or for an administrator"
+        ))
+    })?;
     let done = match change {
         Change::Mute(mute) => format!("mutes {}", status::line(mute, now)),
         Change::Unmute(mute) => {
@@ -101,9 +103,16 @@ async fn run(
         }
     };
     warn(revert_warning(&stored));
-    output::line(&format!("{}/{name} {done}", NetworkTap::PREFIX))?;
-    note(&format!(
-        "to see whether the sensors have loaded the change: trawlctl tap describe {name}"
-    ));
+    output::line(&format!(
+        "{} {done}",
+        NetworkTap::reference(cluster.platform(), name)
+    ))?;
+    note(&match &cluster.local {
+        Some(local) => format!(
+            "to see whether the sensor has loaded the change: {} tap describe {name}",
+            local.command_prefix()
+        ),
+        None => format!("to see whether the sensors have loaded the change: trawlctl tap describe {name}"),
+    });
     Ok(())
 }

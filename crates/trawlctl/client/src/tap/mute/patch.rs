@@ -8,32 +8,27 @@ use trawl_api::{Mute, NetworkTap};
 
 use super::Change;
 use crate::admission::retrying;
-use crate::connect::api_failure;
+use crate::connect::{Connected, api_failure};
 use crate::{Failure, resource};
 
 const ATTEMPTS: usize = 10;
 
 /// Returns the tap as it is stored afterwards.
-pub async fn apply(
-    client: &Client,
-    namespace: &str,
-    name: &str,
-    change: &Change,
-) -> Result<NetworkTap, Failure> {
-    let mut tap: NetworkTap = resource::get(client, namespace, name).await?;
+pub async fn apply(cluster: &Connected, name: &str, change: &Change) -> Result<NetworkTap, Failure> {
+    let mut tap: NetworkTap = resource::get(cluster, name).await?;
     for _ in 0..ATTEMPTS {
         let mutes = change.applied_to(&tap, Timestamp::now())?;
-        let error = match replace_mutes(client, &tap, &mutes).await {
+        let error = match replace_mutes(&cluster.client, &tap, &mutes).await {
             Ok(stored) => return Ok(stored),
             Err(error) => error,
         };
-        let failure = api_failure("cannot change the mutes", namespace, &error);
+        let failure = api_failure("cannot change the mutes", &cluster.namespace, &error);
         // A failed test of a JSON patch has the same status as an invalid object.
         if !matches!(&error, kube::Error::Api(status) if [409, 422].contains(&status.code)) {
             return Err(failure);
         }
         let generation = tap.metadata.generation;
-        tap = resource::get(client, namespace, name).await?;
+        tap = resource::get(cluster, name).await?;
         if tap.metadata.generation == generation {
             return Err(failure);
         }

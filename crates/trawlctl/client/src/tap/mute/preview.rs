@@ -8,8 +8,8 @@ use trawl_search::Filter;
 use trawl_search::answer::AlertSummary;
 use trawl_search::join::shift;
 
-use crate::Failure;
 use crate::search::completeness::{self, SearchOutcome};
+use crate::{Failure, Platform};
 
 pub struct Preview {
     /// `None`: it is unknown.
@@ -30,7 +30,13 @@ pub fn filter(tap: &NetworkTap, mute: &Mute, now: Timestamp) -> Filter {
 }
 
 impl Preview {
-    pub fn new(tap: &NetworkTap, mute: &Mute, answer: Result<AlertSummary, Failure>, now: Timestamp) -> Self {
+    pub fn new(
+        platform: Platform,
+        tap: &NetworkTap,
+        mute: &Mute,
+        answer: Result<AlertSummary, Failure>,
+        now: Timestamp,
+    ) -> Self {
         let summary = match answer {
             Ok(summary) => summary,
             Err(failure) => {
@@ -41,6 +47,7 @@ impl Preview {
             }
         };
         let mut warnings = completeness::warnings(&SearchOutcome {
+            platform,
             filter: &Filter {
                 types: vec![ObservationType::Signature],
                 ..filter(tap, mute, now)

@@ -8,6 +8,8 @@ use trawl_testbed::reports::{self, ago};
 
 use super::preview::Preview;
 use super::*;
+use crate::Platform;
+use crate::connect::Connected;
 use crate::resource::Printable;
 
 fn mute(rule: u32, seconds_left: i64) -> Mute {
@@ -120,7 +122,7 @@ fn describe_names_every_silenced_rule_and_unknown_id() {
     let mut tap = tap(vec![mute(6, -5), mute(7, 30)], ago(0));
     tap.spec.analyzers.suricata.disabled_rules = Some(vec![8, 99]);
     tap.spec.analyzers.suricata.thresholds = Some(vec!["suppress gen_id 1, sig_id 9".into()]);
-    let text = Vec::from_iter(tap.describe(ago(0)).text().split_whitespace()).join(" ");
+    let text = Vec::from_iter(tap.describe(Platform::Cluster, ago(0)).text().split_whitespace()).join(" ");
     let expected = "Muted: rule 7 for all hosts until 2026-03-01T12:00:30Z (in 30s) \
         Expired: rule 6 for all hosts until 2026-03-01T11:59:55Z (5s ago) \
         Suppressed: suppress gen_id 1, sig_id 9 Disabled: 8, 99 Warning: no rule has the ID 99";
@@ -140,7 +142,7 @@ fn preview_says_zero_only_if_the_day_is_known() {
     tap.metadata.creation_timestamp = Some(Time(ago(90_000)));
     let host = scope(7, "10.0.0.5".parse().ok());
     assert_eq!(
-        Preview::new(&tap, &host, summary(0, 90_000), ago(0)).hidden,
+        Preview::new(Platform::Cluster, &tap, &host, summary(0, 90_000), ago(0)).hidden,
         Some(0)
     );
     for (answer, words) in [
@@ -150,7 +152,7 @@ fn preview_says_zero_only_if_the_day_is_known() {
         (summary(0, 60), "unknown"),
         (Err(Failure::new("no engine")), "unknown"),
     ] {
-        let preview = Preview::new(&tap, &mute(7, 1), answer, ago(0));
+        let preview = Preview::new(Platform::Cluster, &tap, &mute(7, 1), answer, ago(0));
         assert!(
             preview.sentence().contains(words),
             "{words}: {:?}",
@@ -164,6 +166,7 @@ fn search_names_the_mutes_of_its_rules_and_period() {
     let taps = [tap(vec![mute(6, -90_000), mute(7, -60)], ago(0))];
     let warning = |rule| {
         status::search_warning(&crate::search::completeness::SearchOutcome {
+            platform: Platform::Cluster,
             filter: &preview::filter(&taps[0], &scope(rule, None), ago(0)),
             coverage: &Default::default(),
             taps: Some(&taps),
@@ -207,8 +210,11 @@ async fn apply_with(answers: &[Option<&[u32]>]) -> Result<NetworkTap, Failure> {
         async { Ok::<_, Infallible>(response.unwrap()) }
     });
     apply(
-        &kube::Client::new(server, "n"),
-        "n",
+        &Connected {
+            client: kube::Client::new(server, "n"),
+            namespace: "n".into(),
+            local: None,
+        },
         "t",
         &Change::Mute(scope(7, None)),
     )

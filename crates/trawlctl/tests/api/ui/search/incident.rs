@@ -90,7 +90,7 @@ async fn end_history(scene: &Scene) -> Result<()> {
     Ok(())
 }
 
-/// Opens the transcript of connection 2 from the history, with so many frames. Returns its address and its capture.
+/// Opens the transcript of connection 2 from the history, with this number of frames. Returns its address and its capture.
 async fn open_connection_transcript(scene: &Scene, frames: usize) -> Result<(String, String)> {
     let transcript = click(scene, &address(&scene.ui.page(&record(2)).await?, "follow?")?).await?;
     let name = complete_with(scene, "look-", frames).await.name_any();

@@ -1,6 +1,7 @@
 //! The form of a search, with what the user has typed.
 
 use maud::{Markup, html};
+use trawl_client::Platform;
 use trawl_events::details::ObservationType;
 use trawl_search::request::InvalidRequest;
 
@@ -27,9 +28,19 @@ const SEVERITIES: [(&str, &str); 6] = [
 ];
 
 /// `taps` are offered, but other names are allowed: a deleted tap still has its records.
-pub fn content(form: &SearchForm, taps: &[String], invalid: Option<&InvalidRequest>) -> Markup {
+pub fn content(
+    form: &SearchForm,
+    platform: Platform,
+    taps: &[String],
+    invalid: Option<&InvalidRequest>,
+) -> Markup {
     let is_offered = |input: &&Input| {
-        !(form.is_of_files() && matches!(input, Input::Tap | Input::Pod) && form.get(**input).is_empty())
+        let applies = match input {
+            Input::Tap => !form.is_of_files(),
+            Input::Pod => platform.is_cluster(),
+            _ => true,
+        };
+        applies || !form.get(**input).is_empty()
     };
     let offered = form.page.inputs().iter().filter(is_offered);
     let (rare, common): (Vec<Input>, Vec<Input>) = offered.partition(|input| input.is_rare());
@@ -39,7 +50,7 @@ pub fn content(form: &SearchForm, taps: &[String], invalid: Option<&InvalidReque
                 @let is_invalid = invalid.is_some_and(|invalid| invalid.parameter == input.parameter());
                 div {
                     label for=(input.parameter()) { (label(form.page, *input)) }
-                    (control(form, *input, is_invalid))
+                    (control(form, platform, *input, is_invalid))
                 }
             }
         }
@@ -97,10 +108,14 @@ fn label(page: SearchPage, input: Input) -> &'static str {
     }
 }
 
-fn control(form: &SearchForm, input: Input, is_invalid: bool) -> Markup {
+fn control(form: &SearchForm, platform: Platform, input: Input, is_invalid: bool) -> Markup {
     let (name, value) = (input.parameter(), form.get(input));
     let types = ObservationType::ALL
         .iter()
+        // A file can have the records that were saved from a cluster.
+        .filter(|type_| {
+            **type_ != ObservationType::ClusterFlow || platform.is_cluster() || form.is_of_files()
+        })
         .map(|type_| (type_.as_str(), type_name(*type_)));
     let choices = match input {
         Input::Period if form.is_of_files() => {

@@ -113,7 +113,7 @@ impl Packets<'_> {
                         // Another nonce gives this job another name.
                         button formaction={ (action(!self.nonce)) "&source=history" } { (FROM_HISTORY) }
                     }
-                    span.muted { "Keeps them as evidence, in a CaptureJob in your name" }
+                    span.muted { "Keeps them as evidence, in a capture in your name" }
                 }
             } @else {
                 (notice(Level::Unknown, "You may not create captures.", html! { "Ask the administrator for a role that allows it, such as trawl-analyst." }))

@@ -35,7 +35,7 @@ pub struct TranscriptQuery {
     pub hex: bool,
     pub as_sent: bool,
     pub page: Option<u64>,
-    /// The rule of the record, for a file that does not state it.
+    /// The rule of the record, for a file that does not state the rule.
     #[serde(skip)]
     pub matched: Option<AlertMatch>,
 }
