@@ -155,7 +155,11 @@ fn views(site: &Site, kind: Kind) -> Vec<(&'static str, bool, String)> {
             doctor(site).iter().map(Check::text).collect(),
         ),
         ("tap list", of_tap, tap.row(now).concat()),
-        ("tap describe", of_tap, tap.describe(Platform::Cluster, now).text()),
+        (
+            "tap describe",
+            of_tap,
+            tap.describe(Platform::Cluster, now).text(),
+        ),
         (
             "policy list",
             of_policy,
