@@ -360,6 +360,20 @@ async fn rows_lost_with_the_log_are_named_until_they_are_read_again() {
 }
 
 #[tokio::test]
+async fn follower_names_damage_that_begins_later() {
+    let (directory, writer) = days(2, 1);
+    drop(writer);
+    let mut follower = trawl_investigation::Follower::new(&Filter::default(), None, at(DAY + 100));
+    let mut poll = async || {
+        let store = Store::new(vec![directory.path().into()]);
+        follower.poll(&store, at(DAY + 101)).await.unwrap().damage
+    };
+    assert_eq!(poll().await.len(), 0);
+    fs::write(directory.path().join("00000002.sqlite"), "no database").unwrap();
+    assert!(poll().await[0].as_str().contains("00000002.sqlite: "));
+}
+
+#[tokio::test]
 async fn id_in_a_damaged_file_is_not_called_unknown() {
     let (directory, writer) = days(2, 1);
     drop(writer);

@@ -417,6 +417,9 @@ pub struct Update {
     pub skipped: u64,
     /// Where the next request continues.
     pub cursor: u64,
+    /// As in [`Coverage::damage`]. Each update names the damage that it has met.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub damage: Vec<Text<512>>,
     /// The periods that have begun, lasted or ended meanwhile. A period can be in more than one update.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub blind_periods: Vec<BlindPeriod>,

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 use trawl_search::Filter;
-use trawl_search::answer::{BlindPeriod, Update};
+use trawl_search::answer::{BlindPeriod, Coverage, Update};
 use trawl_search::delivery::{MAX_RECEIPTS, Receipt};
 use trawl_search::join::shift;
 use trawl_search::plan::{Field, Grouping, Key, Measure, Order, Predicate, RowStore, Shape, Sort};
@@ -138,6 +138,7 @@ impl Follower {
         self.cursor = changed.keys().copied().fold(self.cursor, Receipt::max);
         self.counts.extend(changed);
         update.cursor = self.cursor;
+        update.damage = search.finish(Coverage::default()).damage;
         Ok(update)
     }
 }

@@ -96,6 +96,10 @@ fn of_filter(outcome: &SearchOutcome<'_>) -> impl Iterator<Item = String> {
         .chain(explanation.map(String::from))
 }
 
+pub fn describe_damage(damage: &str) -> String {
+    format!("{damage}; not all of its records were searched")
+}
+
 fn unreadable(coverage: &Coverage) -> Vec<String> {
     let count = coverage.unreadable;
     let rows =
@@ -103,7 +107,7 @@ fn unreadable(coverage: &Coverage) -> Vec<String> {
     let files = coverage
         .damage
         .iter()
-        .map(|damage| format!("{}; its records were not searched", damage.as_str()));
+        .map(|damage| describe_damage(damage.as_str()));
     limited(files.collect(), "damaged files")
         .into_iter()
         .chain(rows)

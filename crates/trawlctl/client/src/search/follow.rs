@@ -16,7 +16,7 @@ use trawl_util::backoff;
 
 use super::Updates;
 use super::command::Session;
-use super::completeness::describe;
+use super::completeness::{describe, describe_damage};
 use super::describe::visible;
 use super::packets::PacketJudge;
 use super::print::Printer;
@@ -50,6 +50,7 @@ pub async fn run(
         return Ok(());
     }
     let printed = session.print_warnings(filter, &records).await;
+    let mut damage = records.coverage.damage;
     let mut periods = RecentPeriods(records.coverage.blind_periods.into());
     let mut warnings = check_taps(session, filter, &periods, &printed).await;
     note("Following new records until Ctrl-C.");
@@ -57,6 +58,12 @@ pub async fn run(
     loop {
         if print(&stream.update, &mut seen, printer)?.is_break() {
             return Ok(());
+        }
+        for found in &stream.update.damage {
+            if !damage.contains(found) {
+                warn([describe_damage(found.as_str())]);
+                damage.push(found.clone());
+            }
         }
         warn(periods.update(&stream.update.blind_periods));
         if Instant::now() >= next_check {

@@ -71,9 +71,12 @@ fn only_one_machine_has_connections_without_zeek() {
 
 #[test]
 fn damaged_records_are_a_warning() {
-    assert_warns("1.sqlite: bad page; its records were not searched", |case| {
-        case.coverage.damage = vec!["1.sqlite: bad page".into()];
-    });
+    assert_warns(
+        "1.sqlite: bad page; not all of its records were searched",
+        |case| {
+            case.coverage.damage = vec!["1.sqlite: bad page".into()];
+        },
+    );
 }
 
 #[test]
