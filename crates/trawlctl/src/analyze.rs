@@ -14,7 +14,7 @@ mod suricata;
 pub use self::alerts::AlertTotals;
 pub use self::analyzer::Analyzer;
 pub use self::findings::{Analysis, first_lines};
-pub use self::packets::convert;
+pub use self::packets::{UNDATED, convert};
 pub use self::suricata::{Interrupts, Suricata};
 use crate::source::{Source, no_temporary_file, unreadable};
 use trawl_client::cli::{AnalyzeArgs, ClusterArgs};

@@ -71,6 +71,13 @@ impl Analyzer {
         Networks::choose(&self.args, tap, self.site.as_deref(), self.machine.as_ref())
     }
 
+    /// Networks with which rules fire in both directions. `None` if the user has named the networks.
+    pub fn all_networks(&self) -> Option<Networks> {
+        let is_named = !self.args.home_net.is_empty() || self.site.is_some();
+        let all = ["0.0.0.0/0", "::/0"].into_iter().filter_map(parse_network);
+        (!is_named).then(|| self.networks(Some(TapNetworks::with_home(all.collect()))))
+    }
+
     pub fn settings<'a>(&'a self, networks: &'a Networks, logs_protocols: bool) -> Settings<'a> {
         Settings {
             rules: &self.rules,

@@ -8,7 +8,7 @@ use trawl_view::table::counted;
 use super::alerts::{AlertTotals, MAX_ROWS};
 use super::messages::{Messages, RejectedRule};
 use super::networks::Networks;
-use super::packets::PacketSummary;
+use super::packets::{PacketSummary, UNDATED};
 use super::rules::RuleFile;
 
 /// Most lines of one kind.
@@ -231,6 +231,7 @@ impl Analysis<'_> {
                 "packet",
                 "truncated by the snaplen, so rules on content miss them",
             ),
+            (Some(self.packets.undated), "packet", UNDATED),
             (
                 Some(self.packets.tunnel_errors),
                 "tunnel datagram",

@@ -126,6 +126,15 @@ impl Addresses {
         samples.miss_among(1, networks.home.as_ref()?)
     }
 
+    /// Whether hardly a packet of any family is to or from HOME_NET, as in a capture of another site.
+    pub fn are_foreign(&self, networks: &Networks) -> bool {
+        networks.home.as_ref().is_some_and(|home| {
+            let is_home = |address: &IpAddr| home.iter().any(|network| network.contains(address));
+            let at_home = self.samples.iter().filter(|pair| pair.iter().any(is_home));
+            at_home.count() * 100 < self.samples.len()
+        })
+    }
+
     /// Whether there are packets, and none is between HOME_NET and EXTERNAL_NET.
     pub fn never_cross(&self) -> bool {
         self.unicast_packets > 0 && !self.may_cross

@@ -35,6 +35,9 @@ const SNAPLEN: u32 = 262_144;
 /// Bounds the memory for the directions of connections.
 const MAX_CONNECTIONS: usize = 500_000;
 pub const TCP: u8 = 6;
+/// Follows a number of packets in a warning.
+pub const UNDATED: &str =
+    "without a time between 1970 and 2554, and so with the time of the packet before, or of 1970";
 
 /// What the packets of a capture are like.
 #[derive(Debug, Default)]
@@ -48,6 +51,7 @@ pub struct PacketSummary {
     pub wrong_checksums: u64,
     pub gaps: Gaps,
     pub truncated: u64,
+    pub undated: u64,
     /// Of TZSP and of the tunnels that Suricata does not decode.
     pub tunnel_errors: u64,
     /// Packets that seem to be in a tunnel on a port that was not given.
@@ -147,6 +151,7 @@ fn write_pcapng(
             summary.untranslated.add(packet.link_type);
             continue;
         };
+        summary.undated += u64::from(packet.time_ns.is_none());
         // An alert at the time 0 would be invalid.
         micros = packet.time_ns.map_or(micros, |ns| ns / 1000).max(1);
         let stamp_ns = micros * 1000;

@@ -21,6 +21,7 @@ pub fn key(of_files: &Key, analyzer: &Analyzer) -> Result<Key, Failure> {
     let (mut key, networks) = (of_files.clone(), analyzer.networks(None));
     key.add(&analyzer.suricata.version);
     key.add(&networks.description);
+    key.add([u8::from(analyzer.all_networks().is_some())]);
     for (_, text) in analyzer.settings(&networks, true).files() {
         add_named_files(&mut key, &text, &mut BTreeSet::new());
         key.add(text);
@@ -71,7 +72,7 @@ pub async fn import(
     packets: Packets,
     mut database: Database,
 ) -> Result<Database, ImportError> {
-    let (networks, pcap, summary) = {
+    let (mut networks, pcap, mut summary) = {
         let networks = analyzer.networks(None);
         blocking(move || {
             let packets = packets.with_progress("preparing");
@@ -81,6 +82,13 @@ pub async fn import(
         })
         .await?
     };
+    if let Some(all) = analyzer
+        .all_networks()
+        .filter(|_| summary.addresses.are_foreign(&networks))
+    {
+        // The addresses were judged by the other networks.
+        (networks, summary.addresses) = (all, Default::default());
+    }
     let (settings, mut interrupts) = (analyzer.settings(&networks, true), Interrupts::listen()?);
     let run = analyzer
         .suricata

@@ -11,20 +11,22 @@ use trawl_client::search::files::{Content, Packets, Report, Span, extend};
 use trawl_decompress::Decompressor;
 use trawl_pcapng::{PacketReader, ReadError};
 use trawl_view::link::{self, LinkCounts};
+use trawl_view::table::counted;
 use trawl_view::{Caveats, LoadedManifest, SignatureCheck, View, header_comments};
 
 use super::inputs::{Capture, Inputs};
-use crate::analyze::first_lines;
+use crate::analyze::{UNDATED, first_lines};
 
 #[derive(Default)]
 struct Survey {
     packets: u64,
     undecoded: LinkCounts,
+    undated: u64,
     span: Option<Span>,
 }
 
 /// Returns the captures that have packets. `None` if there are none, but there are logs. An analysis has its own
-/// warning about link types.
+/// warnings about link types and times.
 pub fn survey(inputs: &Inputs, is_analyzed: bool, report: &mut Report) -> Result<Option<Packets>, Failure> {
     let meter = Meter::new(
         "reading",
@@ -44,6 +46,12 @@ pub fn survey(inputs: &Inputs, is_analyzed: bool, report: &mut Report) -> Result
             problems.push(format!(
                 "packets of {name} were left out because their link type is not decoded: {}",
                 survey.undecoded
+            ));
+        }
+        if survey.undated > 0 && !is_analyzed {
+            problems.push(format!(
+                "{name} has {} {UNDATED}",
+                counted(survey.undated, "packet")
             ));
         }
         let manifest = checked_manifest(capture);
@@ -104,6 +112,7 @@ impl Survey {
             if link::to_ethernet(packet.link_type, &packet.data).is_none() {
                 self.undecoded.add(packet.link_type);
             }
+            self.undated += u64::from(packet.time_ns.is_none());
             if let Some(time) = packet.time_ns.and_then(timestamp) {
                 extend(&mut self.span, time);
             }

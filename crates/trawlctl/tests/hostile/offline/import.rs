@@ -13,7 +13,7 @@ use trawl_testbed::ui::TestUi;
 use trawl_traffic::conversation::{Connection, Side, ethernet};
 
 use super::analyze::{Desk, RULE, capture, conversation, expect};
-use super::view::{START, head, packet};
+use super::view::{START, block, head, packet};
 use super::*;
 
 const EVE: &str = include_str!("../../../../formats/events/tests/data/eve/suricata7-web.json");
@@ -199,6 +199,20 @@ async fn killed_import_leaves_no_result_and_is_cleaned_up() {
     fs::remove_dir_all(work.path()).unwrap();
     expect(&desk.ask(&line).await, 0, &["LOCAL new exploit"]);
     assert_eq!(desk.cache_entries(), 1);
+}
+
+#[tokio::test]
+async fn capture_of_another_site_raises_its_alerts_without_flags() {
+    let desk = Desk::of_exploit();
+    desk.write("sensor/.state/x", "");
+    desk.write("sensor/suricata.rules", RULE);
+    desk.write("sensor/home-networks", "100.64.0.0/24\n");
+    let line = "alerts --file x.pcapng --suricata suricata --local=sensor";
+    let done = desk.ask(line).await;
+    expect(&done, 0, &["LOCAL new exploit", "HOME_NET 0.0.0.0/0,::/0"]);
+    assert!(!done.err.contains("warning"), "{}", done.err);
+    let named = desk.ask(&format!("{line} --home-net 100.64.0.0/24")).await;
+    expect(&named, 0, &["No record matches", "almost no packet of IPv4"]);
 }
 
 #[tokio::test]
@@ -474,10 +488,10 @@ const DATABASE_DAMAGES: [Damage; 6] = [
         file.iter_mut()
             .skip(8191)
             .step_by(4096)
-            .for_each(|byte| *byte ^= 1)
+            .for_each(|byte| *byte ^= 1);
     }),
     ("-wal", |file| {
-        file.iter_mut().rev().take(1).for_each(|byte| *byte ^= 1)
+        file.iter_mut().rev().take(1).for_each(|byte| *byte ^= 1);
     }),
     (".sqlite", |file| file.fill(7)),
     (".sqlite", Vec::clear),
@@ -539,6 +553,29 @@ async fn damaged_cache_is_rebuilt_under_an_open_ui() -> Result<()> {
     fs::remove_dir_all(desk.path(".cache"))?;
     assert_is_whole("deleted").await;
     Ok(())
+}
+
+#[tokio::test]
+async fn packets_without_a_time_are_named() {
+    let frames = Vec::from_iter(conversation().iter().map(|(_, ip)| ethernet(ip)));
+    // Without options, the interface counts microseconds, and so reaches the year 10,000.
+    let interface = block(1, &[1, 0, 0, 0, 0, 0, 0, 0]);
+    let section = block(
+        0x0A0D_0D0A,
+        &[&0x1A2B_3C4D_u32.to_le_bytes()[..], &[1, 0, 0, 0], &[0xff; 8]].concat(),
+    );
+    let packets = frames
+        .iter()
+        .flat_map(|frame| packet(253_402_300_800_000_000, frame, usize::MAX));
+    let desk = Desk::new(&[section, interface, packets.collect()].concat(), RULE);
+    let warning = format!("{} packets without a time between 1970 and 2554", frames.len());
+    for line in [
+        "search --file x.pcapng --rules a.rules",
+        "search --file x.pcapng",
+        "capture analyze x.pcapng --rules a.rules",
+    ] {
+        expect(&desk.ask(line).await, 0, &[&warning]);
+    }
 }
 
 #[tokio::test]
