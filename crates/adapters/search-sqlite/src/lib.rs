@@ -7,6 +7,7 @@
 
 mod checksums;
 mod columns;
+mod counter;
 mod partition;
 mod section;
 mod store;
@@ -34,7 +35,9 @@ pub enum Error {
     #[error("{} has format {version}, which only a newer Trawl reads", .path.display())]
     Newer { path: PathBuf, version: u32 },
     #[error("{}: its last {rows} records are missing, because its -wal file was damaged or removed", .path.display())]
-    LostRows { path: PathBuf, rows: i64 },
+    LostRows { path: PathBuf, rows: u64 },
+    #[error("{} was moved or deleted", .0.display())]
+    LostFile(PathBuf),
     #[error("no file of the records can be read: {0}")]
     Unreadable(String),
     #[error("no readable file has this record, but it may be in {0}")]

@@ -2,7 +2,7 @@
 
 use std::fs::{self, File, Permissions};
 use std::io;
-use std::os::unix::fs::{FileExt, MetadataExt, OpenOptionsExt, PermissionsExt};
+use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -12,12 +12,16 @@ use rusqlite::{Connection, OpenFlags};
 
 use crate::section::Section;
 use crate::stream::Stream;
-use crate::{Error, checksums};
+use crate::{Error, checksums, counter};
 
 const VERSION: u32 = 1;
 const SUFFIX: &str = ".sqlite";
+/// Has the number of the newest file, whose loss leaves no hole in the numbers.
+const NEWEST: &str = "newest";
+const WAL: &str = "-wal";
+const SHM: &str = "-shm";
 /// A reader that cannot write the directory needs SQLite's two files to exist, so they stay when the writer ends.
-const COMPANIONS: [&str; 3] = ["-wal", "-shm", ROWS];
+const COMPANIONS: [&str; 3] = [WAL, SHM, ROWS];
 /// Has the number of committed rows. SQLite takes damage in its log for the end of the log, and drops the later commits.
 const ROWS: &str = "-rows";
 const BUSY_TIMEOUT: Duration = Duration::from_secs(2);
@@ -36,6 +40,8 @@ pub struct Partition {
     /// Tells the file from a later one with its name.
     inode: u64,
 }
+
+pub type Inodes = [Option<u64>; 3];
 
 /// The one row of the table `state`.
 #[derive(Clone, Debug, Default)]
@@ -79,12 +85,31 @@ pub fn list(directory: &Path) -> Result<Vec<Partition>, Error> {
     Ok(partitions)
 }
 
+/// Like [`list`]. Also returns the error for a newest file that is gone.
+pub fn list_checked(directory: &Path) -> Result<(Vec<Partition>, Option<Error>), Error> {
+    let newest = counter::read(&directory.join(NEWEST));
+    let partitions = list(directory)?;
+    let is_lost = newest > partitions.last().map_or(0, |last| last.number);
+    Ok((
+        partitions,
+        is_lost.then(|| Error::LostFile(path_of(directory, newest))),
+    ))
+}
+
+pub fn write_newest(directory: &Path, number: u64) -> io::Result<()> {
+    counter::write(&directory.join(NEWEST), number)
+}
+
+fn path_of(directory: &Path, number: u64) -> PathBuf {
+    directory.join(format!("{number:08}{SUFFIX}"))
+}
+
 impl Partition {
     /// Makes an empty file, which no reader sees before it is complete.
     pub fn create(directory: &Path, number: u64, state: &State) -> Result<Self, Error> {
         let mut new = Self {
             number,
-            path: directory.join(format!("{number:08}{SUFFIX}")),
+            path: path_of(directory, number),
             inode: 0,
         };
         let draft = Self {
@@ -118,10 +143,10 @@ impl Partition {
         Ok(new)
     }
 
-    /// Whether the file still has its name, and its companions.
-    pub fn is_in_place(&self) -> bool {
-        fs::metadata(&self.path).is_ok_and(|file| file.ino() == self.inode)
-            && self.files().all(|path| path.exists())
+    /// Changes when the file or one of SQLite's companions is removed or replaced. A reader makes a missing companion anew.
+    pub fn inodes(&self) -> Inodes {
+        let paths = [self.path.clone(), self.companion(WAL), self.companion(SHM)];
+        paths.map(|path| fs::metadata(path).ok().map(|file| file.ino()))
     }
 
     pub fn open_to_read(&self) -> Result<Connection, Error> {
@@ -153,36 +178,30 @@ impl Partition {
         }
     }
 
-    /// Call it after the commit, so that the number is never ahead of the file.
-    pub fn write_row_count(&self, rows: i64) -> Result<(), Error> {
-        let file = File::options()
-            .write(true)
-            .create(true)
-            .truncate(false)
-            .mode(0o640)
-            .open(self.companion(ROWS));
-        file.and_then(|file| file.write_all_at([rows, !rows].map(i64::to_le_bytes).as_flattened(), 0))
-            .map_err(self.io_error())
+    pub fn write_row_count(&self, rows: u64) -> io::Result<()> {
+        counter::write(&self.companion(ROWS), rows)
     }
 
-    /// Call it before reading the file. `None` if the number is missing or damaged.
-    pub fn read_row_count(&self) -> Option<i64> {
-        let bytes = fs::read(self.companion(ROWS)).ok()?;
-        let ([rows, inverted], []) = bytes.as_chunks() else {
-            return None;
-        };
-        Some(i64::from_le_bytes(*rows)).filter(|rows| *rows == !i64::from_le_bytes(*inverted))
+    pub fn read_row_count(&self) -> u64 {
+        counter::read(&self.companion(ROWS))
     }
 
     /// Fails if these streams of the file have fewer rows than were `committed`.
-    pub fn check_row_count(&self, committed: Option<i64>, streams: &[Stream]) -> Result<(), Error> {
-        match committed.unwrap_or(0).saturating_sub(Stream::total_rows(streams)) {
-            ..=0 => Ok(()),
+    pub fn check_row_count(&self, committed: u64, streams: &[Stream]) -> Result<(), Error> {
+        match committed.saturating_sub(Stream::total_rows(streams).unsigned_abs()) {
+            0 => Ok(()),
             rows => Err(Error::LostRows {
                 path: self.path.clone(),
                 rows,
             }),
         }
+    }
+
+    /// Reads every page that is in use, and so checks its checksum.
+    pub fn check_pages(&self, connection: &Connection) -> Result<(), Error> {
+        connection
+            .query_row("SELECT count(*) FROM dbstat", [], |_| Ok(()))
+            .map_err(self.error())
     }
 
     /// With its companions.

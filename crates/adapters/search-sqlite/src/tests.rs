@@ -360,6 +360,49 @@ async fn rows_lost_with_the_log_are_named_until_they_are_read_again() {
 }
 
 #[tokio::test]
+async fn lost_newest_file_is_named_until_the_writer_starts() {
+    let (directory, writer) = days(2, 1);
+    drop(writer);
+    partition::list(directory.path()).unwrap()[1].delete().unwrap();
+    let damage = async || search(directory.path()).await.unwrap().coverage.damage;
+    assert!(
+        damage().await[0]
+            .as_str()
+            .ends_with("00000002.sqlite was moved or deleted")
+    );
+    let mut writer = Writer::open(directory.path()).unwrap();
+    assert_eq!(
+        (writer.take_damage().len(), writer.position()),
+        (1, Some(&[0][..]))
+    );
+    assert_eq!(damage().await.len(), 0);
+}
+
+#[test]
+fn writer_notices_a_replaced_log() {
+    let (directory, mut writer) = days(1, 1);
+    let log = directory.path().join("00000001.sqlite-wal");
+    fs::remove_file(&log).unwrap();
+    fs::write(&log, "").unwrap();
+    assert!(matches!(writer.commit(b"", at(200)), Err(Error::Removed(_))));
+}
+
+#[test]
+fn writer_continues_in_no_file_with_a_damaged_page() {
+    let (directory, writer) = days(2, 200);
+    drop(writer);
+    let path = directory.path().join("00000002.sqlite");
+    let mut file = fs::read(&path).unwrap();
+    *file.last_mut().unwrap() ^= 1;
+    fs::write(&path, file).unwrap();
+    let mut writer = Writer::open(directory.path()).unwrap();
+    assert_eq!(
+        (writer.take_damage().len(), writer.position()),
+        (1, Some(&[0][..]))
+    );
+}
+
+#[tokio::test]
 async fn follower_names_damage_that_begins_later() {
     let (directory, writer) = days(2, 1);
     drop(writer);

@@ -15,7 +15,7 @@ use trawl_search::plan::{Field, Row};
 use trawl_search::row::{Fields, ObservationFields, Sender};
 
 use crate::Error;
-use crate::partition::{self, Partition, State};
+use crate::partition::{self, Inodes, Partition, State};
 use crate::stream::{self, Stream};
 use batch::Batch;
 pub use expiry::{Limits, Usage};
@@ -34,7 +34,9 @@ pub struct Writer {
     /// As committed, but `whole_since` may be ahead.
     state: State,
     /// Committed to the open file.
-    rows: i64,
+    rows: u64,
+    /// Of the open file, when it was opened.
+    inodes: Inodes,
     batch: Batch,
     max_file_bytes: u64,
     damage: Vec<Error>,
@@ -56,24 +58,37 @@ impl Writer {
             open: None,
             state: State::default(),
             rows: 0,
+            inodes: Inodes::default(),
             batch: Batch::default(),
             max_file_bytes: MAX_FILE_BYTES,
             damage: Vec::new(),
         };
-        for (age, partition) in partition::list(directory)?.into_iter().rev().enumerate() {
+        let (partitions, lost) = partition::list_checked(directory)?;
+        if let Some(error) = lost {
+            // The position is that of the file before, so the caller adds the rows again.
+            writer.damage.push(error);
+            let _ = partition::write_newest(directory, partitions.last().map_or(0, |last| last.number));
+        }
+        for (age, partition) in partitions.into_iter().rev().enumerate() {
             let open = || {
                 let connection = partition.open_to_write()?;
+                if age == 0 {
+                    partition.check_pages(&connection)?;
+                }
                 let state = State::read(&connection).map_err(partition.error())?;
                 let streams = Stream::read_all(&connection).map_err(partition.error())?;
                 Ok::<_, Error>((state, streams, connection))
             };
             match open() {
                 Ok((state, streams, connection)) if age == 0 => {
-                    // The position went back with the rows, so the caller adds them again.
-                    let checked = partition.check_row_count(partition.read_row_count(), &streams);
-                    writer.damage.extend(checked.err());
-                    writer.rows = Stream::total_rows(&streams);
-                    partition.write_row_count(writer.rows)?;
+                    (writer.rows, writer.inodes) =
+                        (Stream::total_rows(&streams).unsigned_abs(), partition.inodes());
+                    // The position went back with lost rows, so the caller adds them again.
+                    if let Err(error) = partition.check_row_count(partition.read_row_count(), &streams) {
+                        writer.damage.push(error);
+                        // On a full disk, searches name the loss until the next commit.
+                        let _ = partition.write_row_count(writer.rows);
+                    }
                     (writer.state, writer.open) = (state, Some((partition, connection)));
                 }
                 Ok((state, ..)) => writer.state = state.carried_over(),
@@ -155,7 +170,7 @@ impl Writer {
     /// SQLite would go on writing to a file that no search finds.
     fn check_file(&self) -> Result<(), Error> {
         match &self.open {
-            Some((file, _)) if !file.is_in_place() => Err(Error::Removed(file.path.clone())),
+            Some((file, _)) if file.inodes() != self.inodes => Err(Error::Removed(file.path.clone())),
             _ => Ok(()),
         }
     }
@@ -190,6 +205,8 @@ impl Writer {
                     .map_or(1, |newest| newest.number + 1);
                 let file = Partition::create(&self.directory, number, &self.state)?;
                 let connection = file.open_to_write().inspect_err(|_| drop(file.delete()))?;
+                self.inodes = file.inodes();
+                let _ = partition::write_newest(&self.directory, number);
                 none.insert((file, connection))
             }
         };
@@ -205,9 +222,9 @@ impl Writer {
         };
         write().map_err(file.error())?;
         self.state = state;
-        self.rows += self.batch.len() as i64;
+        self.rows += self.batch.len() as u64;
         self.batch.clear();
-        // The rows are stored, and an earlier number raises no false alarm.
+        // The rows are stored even if this fails.
         let _ = file.write_row_count(self.rows);
         Ok(())
     }

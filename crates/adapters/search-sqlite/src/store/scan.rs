@@ -34,7 +34,7 @@ pub type Summaries = Mutex<HashMap<Partition, Arc<Summary>>>;
 
 pub struct Summary {
     state: State,
-    committed_rows: Option<i64>,
+    committed_rows: u64,
     streams: Vec<Stream>,
 }
 
@@ -90,7 +90,10 @@ impl<'a> Scan<'a> {
         };
         for directory in directories {
             let mut whole_since = None;
-            for (age, partition) in partition::list(directory)?.into_iter().rev().enumerate() {
+            let (partitions, lost) = partition::list_checked(directory)?;
+            scan.damage
+                .extend(lost.map(|error| (directory.clone(), error.to_string())));
+            for (age, partition) in partitions.into_iter().rev().enumerate() {
                 let known = summaries.lock().get(&partition).cloned();
                 let read = |connection: &Connection| {
                     // In this order, so that the streams have the committed rows, and the state has their base.

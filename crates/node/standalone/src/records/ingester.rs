@@ -130,7 +130,7 @@ impl Ingester {
         };
         let result = self.work(&mut writer, &mut reader, now, tick, is_last);
         for error in writer.take_damage() {
-            tracing::error!(%error, "a file of the records is damaged; continuing in a new one");
+            tracing::error!(%error, "a file of the records is damaged");
             self.show(
                 tick,
                 Problem::new(
