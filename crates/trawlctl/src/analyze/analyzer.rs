@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use ipnet::IpNet;
+use trawl_analyzer::settings::own_values;
 use trawl_client::Failure;
 use trawl_client::cli::{ClusterArgs, SuricataArgs};
 use trawl_client::connect::Local;
@@ -73,7 +74,8 @@ impl Analyzer {
 
     /// Networks with which rules fire in both directions. `None` if the user has named the networks.
     pub fn all_networks(&self) -> Option<Networks> {
-        let is_named = !self.args.home_net.is_empty() || self.site.is_some();
+        let is_named =
+            !self.args.home_net.is_empty() || own_values(self.site.as_slice(), "HOME_NET").next().is_some();
         let all = ["0.0.0.0/0", "::/0"].into_iter().filter_map(parse_network);
         (!is_named).then(|| self.networks(Some(TapNetworks::with_home(all.collect()))))
     }

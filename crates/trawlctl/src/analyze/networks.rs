@@ -126,12 +126,15 @@ impl Addresses {
         samples.miss_among(1, networks.home.as_ref()?)
     }
 
-    /// Whether hardly a packet of any family is to or from HOME_NET, as in a capture of another site.
+    /// Whether hardly a packet is to or from HOME_NET, as in a capture of another site. IPv4 decides if it occurs, because
+    /// all global IPv6 is at home by default.
     pub fn are_foreign(&self, networks: &Networks) -> bool {
+        let has_ipv4 = self.samples.iter().any(|[from, _]| from.is_ipv4());
+        let judged = self.samples.iter().filter(|[from, _]| from.is_ipv4() == has_ipv4);
         networks.home.as_ref().is_some_and(|home| {
             let is_home = |address: &IpAddr| home.iter().any(|network| network.contains(address));
-            let at_home = self.samples.iter().filter(|pair| pair.iter().any(is_home));
-            at_home.count() * 100 < self.samples.len()
+            let at_home = judged.clone().filter(|pair| pair.iter().any(is_home));
+            at_home.count() * 100 < judged.count()
         })
     }
 

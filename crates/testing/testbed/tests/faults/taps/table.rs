@@ -90,7 +90,7 @@ pub const TAP_ROWS: &[TapRow] = &[
     row("tap: Suricata stopped", Signal(Suricata, "STOP"), (Active, "AnalyzersHealthy", "stopped by a signal"), &[Sensor, Zeek]),
     row("tap: Zeek killed", Signal(Zeek, "KILL"), (Active, "AnalyzersHealthy", "killed by signal 9"), &[Sensor, Suricata]),
     row("tap: container of Suricata killed", ContainerSignal("KILL"), (Active, "AnalyzersHealthy", "ended with its container"), &[Sensor, Zeek]),
-    row("tap: image without the program", Image("localhost/trawl/pause:1"), (Degraded, "AnalyzerFailed", "no program zeek; correct analyzers.zeek.image"), &[]),
+    row("tap: image without the program", Image("localhost/trawl/pause:1"), (Degraded, "AnalyzerFailed", "cannot find the program zeek; correct analyzers.zeek.image"), &[]),
     row("tap: image cannot be pulled", Image("127.0.0.1:1/zeek:1"), (Degraded, "AnalyzerFailed", "ImagePull"), &[]),
     row("tap: name of a feed taken", FeedNameTaken, (Degraded, "AnalyzerFailed", "an interface zeek0 exists"), &[Sensor, Suricata]),
     row("tap: sensor killed", Signal(Sensor, "KILL"), (Active, "AnalyzersHealthy", ""), &[Suricata, Zeek]),
