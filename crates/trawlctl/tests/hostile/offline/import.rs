@@ -211,7 +211,7 @@ async fn capture_of_another_site_raises_its_alerts_without_flags() {
     let done = desk.ask(line).await;
     expect(&done, 0, &["LOCAL new exploit", "HOME_NET 0.0.0.0/0,::/0"]);
     assert!(!done.err.contains("warning"), "{}", done.err);
-    desk.write("other.yaml", "stream.reassembly.depth: 2mb\n");
+    desk.write("other.yaml", "%YAML 1.1\n---\nstream.reassembly.depth: 2mb\n");
     let configured = desk.ask(&format!("{line} --suricata-config other.yaml")).await;
     expect(&configured, 0, &["LOCAL new exploit"]);
     let named = desk.ask(&format!("{line} --home-net 100.64.0.0/24")).await;
