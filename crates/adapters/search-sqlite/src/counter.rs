@@ -5,7 +5,7 @@ use std::io;
 use std::os::unix::fs::{FileExt, PermissionsExt};
 use std::path::Path;
 
-/// Call it after what it counts is on disk. It is not flushed, because an earlier number raises no false alarm.
+/// Stores the number, once the counted data is on disk. Does not flush, because an earlier number raises no false alarm.
 pub fn write(path: &Path, number: u64) -> io::Result<()> {
     let file = File::options()
         .write(true)
@@ -16,7 +16,7 @@ pub fn write(path: &Path, number: u64) -> io::Result<()> {
     file.set_permissions(Permissions::from_mode(0o640))
 }
 
-/// Call it before reading what it counts. A missing or damaged file gives 0.
+/// Returns the number, or 0 for a missing or damaged file. Must precede the reading of the counted data.
 pub fn read(path: &Path) -> u64 {
     match fs::read(path).unwrap_or_default().as_chunks() {
         ([number, inverted], []) if u64::from_le_bytes(*number) == !u64::from_le_bytes(*inverted) => {

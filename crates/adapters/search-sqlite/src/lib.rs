@@ -42,7 +42,7 @@ pub enum Error {
     Unreadable(String),
     #[error("no readable file has this record, but it may be in {0}")]
     MayBeInDamage(String),
-    #[error("{} was moved or deleted while it was written", .0.display())]
+    #[error("{} was moved, deleted or truncated while it was written", .0.display())]
     Removed(PathBuf),
     #[error("the search of the records did not end within {} s", .0.as_secs())]
     TimedOut(Duration),

@@ -86,7 +86,7 @@ pub fn list(directory: &Path) -> Result<Vec<Partition>, Error> {
 }
 
 /// Like [`list`]. Also returns the error for a newest file that is gone.
-pub fn list_checked(directory: &Path) -> Result<(Vec<Partition>, Option<Error>), Error> {
+pub fn list_and_find_loss(directory: &Path) -> Result<(Vec<Partition>, Option<Error>), Error> {
     let newest = counter::read(&directory.join(NEWEST));
     let partitions = list(directory)?;
     let is_lost = newest > partitions.last().map_or(0, |last| last.number);
@@ -147,6 +147,11 @@ impl Partition {
     pub fn inodes(&self) -> Inodes {
         let paths = [self.path.clone(), self.companion(WAL), self.companion(SHM)];
         paths.map(|path| fs::metadata(path).ok().map(|file| file.ino()))
+    }
+
+    /// The bytes of the database without its companions.
+    pub fn length(&self) -> u64 {
+        fs::metadata(&self.path).map_or(0, |file| file.len())
     }
 
     pub fn open_to_read(&self) -> Result<Connection, Error> {

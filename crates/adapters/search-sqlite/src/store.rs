@@ -152,7 +152,7 @@ fn occurring(scan: &mut Scan, filter: &Predicate, key: Key, listed: &Listed) -> 
         for values in left.chunks(VALUES_PER_LOOKUP) {
             let with_them =
                 Predicate::any(fields.iter().map(|field| Predicate::OneOf(*field, values.into())));
-            scan.part(part, &filter.and(with_them), Order::Any, |row| {
+            scan.part_by_rare_values(part, &filter.and(with_them.clone()), &with_them, |row| {
                 stop_if(remove(&mut missing, row) && !values.iter().any(|value| missing.contains(value)))
             })?;
         }

@@ -134,6 +134,12 @@ impl Stream {
         streams.collect()
     }
 
+    /// The same as [`Self::total_rows`] of all streams, without parsing them.
+    pub fn read_total_rows(connection: &Connection) -> rusqlite::Result<i64> {
+        let mut query = connection.prepare_cached("SELECT coalesce(sum(rows), 0) FROM streams")?;
+        query.query_row([], |row| row.get(0))
+    }
+
     pub fn total_rows<'a>(streams: impl IntoIterator<Item = &'a Self>) -> i64 {
         streams.into_iter().map(|stream| stream.rows).sum()
     }

@@ -388,6 +388,26 @@ fn writer_notices_a_replaced_log() {
 }
 
 #[test]
+fn writer_leaves_a_file_that_was_truncated_under_it() {
+    for length in [0, 4096] {
+        let (directory, mut writer) = days(2, 200);
+        let file = fs::File::options()
+            .write(true)
+            .open(directory.path().join("00000002.sqlite"));
+        file.unwrap().set_len(length).unwrap();
+        assert!(matches!(
+            writer.commit(b"", at(DAY + 300)),
+            Err(Error::Removed(_))
+        ));
+        drop(writer);
+        let mut writer = Writer::open(directory.path()).unwrap();
+        // Either the log of the file has every page, or the rows are read again.
+        let is_whole = writer.take_damage().is_empty();
+        assert_eq!(writer.position(), Some(&[u8::from(is_whole)][..]), "{length}");
+    }
+}
+
+#[test]
 fn writer_continues_in_no_file_with_a_damaged_page() {
     let (directory, writer) = days(2, 200);
     drop(writer);

@@ -2,23 +2,24 @@
 
 mod batch;
 mod expiry;
+mod open_file;
 
 use std::fs::DirBuilder;
 use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 
 use jiff::Timestamp;
-use rusqlite::Connection;
 use serde_json::Value as Json;
 use trawl_events::Observation;
 use trawl_search::plan::{Field, Row};
 use trawl_search::row::{Fields, ObservationFields, Sender};
 
 use crate::Error;
-use crate::partition::{self, Inodes, Partition, State};
-use crate::stream::{self, Stream};
+use crate::partition::{self, Partition, State};
+use crate::stream;
 use batch::Batch;
 pub use expiry::{Limits, Usage};
+use open_file::OpenFile;
 
 /// A larger batch is faster, and takes more memory.
 const BATCH_BYTES: usize = 16 << 20;
@@ -30,13 +31,9 @@ const LAST_TIME: Timestamp = Timestamp::constant(253_402_100_000, 0);
 pub struct Writer {
     directory: PathBuf,
     /// Absent until the first commit needs a file, and after damage.
-    open: Option<(Partition, Connection)>,
+    open: Option<OpenFile>,
     /// As committed, but `whole_since` may be ahead.
     state: State,
-    /// Committed to the open file.
-    rows: u64,
-    /// Of the open file, when it was opened.
-    inodes: Inodes,
     batch: Batch,
     max_file_bytes: u64,
     damage: Vec<Error>,
@@ -57,50 +54,55 @@ impl Writer {
             directory: directory.into(),
             open: None,
             state: State::default(),
-            rows: 0,
-            inodes: Inodes::default(),
             batch: Batch::default(),
             max_file_bytes: MAX_FILE_BYTES,
             damage: Vec::new(),
         };
-        let (partitions, lost) = partition::list_checked(directory)?;
+        let (partitions, lost) = partition::list_and_find_loss(directory)?;
         if let Some(error) = lost {
             // The position is that of the file before, so the caller adds the rows again.
             writer.damage.push(error);
             let _ = partition::write_newest(directory, partitions.last().map_or(0, |last| last.number));
         }
-        for (age, partition) in partitions.into_iter().rev().enumerate() {
-            let open = || {
-                let connection = partition.open_to_write()?;
-                if age == 0 {
-                    partition.check_pages(&connection)?;
-                }
-                let state = State::read(&connection).map_err(partition.error())?;
-                let streams = Stream::read_all(&connection).map_err(partition.error())?;
-                Ok::<_, Error>((state, streams, connection))
-            };
-            match open() {
-                Ok((state, streams, connection)) if age == 0 => {
-                    (writer.rows, writer.inodes) =
-                        (Stream::total_rows(&streams).unsigned_abs(), partition.inodes());
-                    // The position went back with lost rows, so the caller adds them again.
-                    if let Err(error) = partition.check_row_count(partition.read_row_count(), &streams) {
-                        writer.damage.push(error);
-                        // On a full disk, searches name the loss until the next commit.
-                        let _ = partition.write_row_count(writer.rows);
-                    }
-                    (writer.state, writer.open) = (state, Some((partition, connection)));
-                }
-                Ok((state, ..)) => writer.state = state.carried_over(),
-                Err(error) if error.is_damage() => {
-                    writer.damage.push(error);
-                    continue;
-                }
-                Err(error) => return Err(error),
-            }
-            break;
-        }
+        writer.continue_after(partitions)?;
         Ok(writer)
+    }
+
+    /// Opens the newest of the files. If that is damaged, takes the state of the newest sound one.
+    fn continue_after(&mut self, mut partitions: Vec<Partition>) -> Result<(), Error> {
+        let Some(newest) = partitions.pop() else {
+            return Ok(());
+        };
+        match OpenFile::reopen(newest) {
+            Ok((file, state, loss)) => {
+                self.damage.extend(loss);
+                (self.open, self.state) = (Some(file), state);
+                return Ok(());
+            }
+            Err(error) => self.note_damage(error)?,
+        }
+        for partition in partitions.iter().rev() {
+            let state = partition
+                .open_to_write()
+                .and_then(|connection| State::read(&connection).map_err(partition.error()));
+            match state {
+                Ok(state) => {
+                    self.state = state.carried_over();
+                    break;
+                }
+                Err(error) => self.note_damage(error)?,
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns an error that is no damage.
+    fn note_damage(&mut self, error: Error) -> Result<(), Error> {
+        if !error.is_damage() {
+            return Err(error);
+        }
+        self.damage.push(error);
+        Ok(())
     }
 
     /// What the last commit was given.
@@ -154,7 +156,7 @@ impl Writer {
     /// The rows still wait, and the next commit stores them. After [`Error::Removed`] the position is void, so open the
     /// directory again.
     pub fn commit(&mut self, position: &[u8], now: Timestamp) -> Result<(), Error> {
-        self.check_file()?;
+        self.open.as_ref().map_or(Ok(()), OpenFile::check_unchanged)?;
         if self.is_file_complete(now) {
             self.close_file();
         }
@@ -167,14 +169,6 @@ impl Writer {
         }
     }
 
-    /// SQLite would go on writing to a file that no search finds.
-    fn check_file(&self) -> Result<(), Error> {
-        match &self.open {
-            Some((file, _)) if file.inodes() != self.inodes => Err(Error::Removed(file.path.clone())),
-            _ => Ok(()),
-        }
-    }
-
     /// Whether the next commit begins a new file. A file has the rows of one day, so that they expire together.
     pub fn is_file_complete(&self, now: Timestamp) -> bool {
         let first_day = self
@@ -184,30 +178,23 @@ impl Writer {
         let is_large = self
             .open
             .as_ref()
-            .is_some_and(|(file, _)| file.bytes() >= self.max_file_bytes);
+            .is_some_and(|file| file.partition.bytes() >= self.max_file_bytes);
         first_day.is_some_and(|day| is_large || day != stream::day(now))
     }
 
     /// What a reader or a full disk keeps in the file's log stays readable there.
     fn close_file(&mut self) {
-        if let Some((_, connection)) = self.open.take() {
-            let _ = connection.execute_batch("PRAGMA wal_checkpoint(TRUNCATE)");
+        if let Some(file) = self.open.take() {
+            let _ = file.connection.execute_batch("PRAGMA wal_checkpoint(TRUNCATE)");
         }
     }
 
     fn write(&mut self, position: &[u8], now: Timestamp) -> Result<(), Error> {
-        let (file, connection) = match &mut self.open {
-            Some(open) => open,
+        let file = match &mut self.open {
+            Some(file) => file,
             none => {
-                (self.state, self.rows) = (self.state.carried_over(), 0);
-                let number = partition::list(&self.directory)?
-                    .last()
-                    .map_or(1, |newest| newest.number + 1);
-                let file = Partition::create(&self.directory, number, &self.state)?;
-                let connection = file.open_to_write().inspect_err(|_| drop(file.delete()))?;
-                self.inodes = file.inodes();
-                let _ = partition::write_newest(&self.directory, number);
-                none.insert((file, connection))
+                self.state = self.state.carried_over();
+                none.insert(OpenFile::create(&self.directory, &self.state)?)
             }
         };
         let mut state = State {
@@ -215,17 +202,15 @@ impl Writer {
             ..self.state.clone()
         };
         let mut write = || {
-            let transaction = connection.transaction()?;
+            let transaction = file.connection.transaction()?;
             self.batch.write(&transaction, &mut state, now.as_microsecond())?;
             state.write(&transaction)?;
             transaction.commit()
         };
-        write().map_err(file.error())?;
+        write().map_err(file.partition.error())?;
         self.state = state;
-        self.rows += self.batch.len() as u64;
+        file.count_commit(self.batch.len() as u64);
         self.batch.clear();
-        // The rows are stored even if this fails.
-        let _ = file.write_row_count(self.rows);
         Ok(())
     }
 }

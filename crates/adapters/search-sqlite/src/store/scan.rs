@@ -26,21 +26,51 @@ const MAX_OPEN_FILES: usize = 16;
 const ROWS_PER_TIME_CHECK: u64 = 4096;
 /// The candidates of the cheap terms that are tested before the index is asked for all terms.
 const FIRST_CANDIDATES: u64 = 2000;
+/// Values with more rows than this are not rare.
+const RARE_CANDIDATES: u64 = 500;
 
 /// The open files of one thread.
 pub type Connections = HashMap<Partition, Connection>;
-/// Of the files that the writer has completed.
+/// As they were last read.
 pub type Summaries = Mutex<HashMap<Partition, Arc<Summary>>>;
 
 pub struct Summary {
     state: State,
     committed_rows: u64,
-    streams: Vec<Stream>,
+    streams: Arc<Vec<Stream>>,
+    /// Whether a later file existed, so that this one no longer changes.
+    is_final: bool,
+}
+
+impl Summary {
+    /// Takes the streams of the `known` summary if no row has come since.
+    fn read(
+        partition: &Partition,
+        connection: &Connection,
+        known: Option<&Self>,
+        is_final: bool,
+    ) -> rusqlite::Result<Self> {
+        // First, so that the streams have the committed rows.
+        let committed_rows = partition.read_row_count();
+        let snapshot = connection.unchecked_transaction()?;
+        let state = State::read(&snapshot)?;
+        let rows = Stream::read_total_rows(&snapshot)?;
+        let streams = match known.filter(|known| Stream::total_rows(known.streams.iter()) == rows) {
+            Some(known) => known.streams.clone(),
+            None => Arc::new(Stream::read_all(&snapshot)?),
+        };
+        Ok(Self {
+            state,
+            committed_rows,
+            streams,
+            is_final,
+        })
+    }
 }
 
 /// One section of one file.
 #[derive(Clone)]
-pub struct Part {
+pub struct FileSection {
     partition: Arc<Partition>,
     section: Section,
     summary: Arc<Summary>,
@@ -48,7 +78,7 @@ pub struct Part {
     pub whole_since: Option<Timestamp>,
 }
 
-impl Part {
+impl FileSection {
     pub fn streams(&self) -> impl Iterator<Item = &Stream> + Clone {
         self.numbered_streams().map(|(stream, _)| stream)
     }
@@ -64,7 +94,7 @@ impl Part {
 pub struct Place(pub usize, pub i64);
 
 pub struct Scan<'a> {
-    pub parts: Vec<Part>,
+    pub parts: Vec<FileSection>,
     connections: &'a mut Connections,
     damage: BTreeMap<PathBuf, String>,
     /// A file could not be opened, for a cause that is not in the file.
@@ -90,33 +120,25 @@ impl<'a> Scan<'a> {
         };
         for directory in directories {
             let mut whole_since = None;
-            let (partitions, lost) = partition::list_checked(directory)?;
+            let (partitions, lost) = partition::list_and_find_loss(directory)?;
             scan.damage
                 .extend(lost.map(|error| (directory.clone(), error.to_string())));
             for (age, partition) in partitions.into_iter().rev().enumerate() {
                 let known = summaries.lock().get(&partition).cloned();
                 let read = |connection: &Connection| {
-                    // In this order, so that the streams have the committed rows, and the state has their base.
-                    let committed_rows = partition.read_row_count();
-                    let streams = Stream::read_all(connection)?;
-                    Ok(Arc::new(Summary {
-                        committed_rows,
-                        streams,
-                        state: State::read(connection)?,
-                    }))
+                    Summary::read(&partition, connection, known.as_deref(), age > 0).map(Arc::new)
                 };
-                let Some(summary) = known.or_else(|| scan.read(&partition, read)) else {
+                let unchanged = known.clone().filter(|known| known.is_final);
+                let Some(summary) = unchanged.or_else(|| scan.read(&partition, read)) else {
                     continue;
                 };
                 if let Err(error) = partition.check_row_count(summary.committed_rows, &summary.streams) {
                     scan.damage.insert(partition.path.clone(), error.to_string());
                 }
-                if age > 0 {
-                    summaries.lock().insert(partition.clone(), summary.clone());
-                }
+                summaries.lock().insert(partition.clone(), summary.clone());
                 whole_since = whole_since.max(summary.state.whole_since);
                 let partition = Arc::new(partition);
-                scan.parts.extend(Section::ALL.map(|section| Part {
+                scan.parts.extend(Section::ALL.map(|section| FileSection {
                     partition: partition.clone(),
                     section,
                     summary: summary.clone(),
@@ -177,7 +199,7 @@ impl<'a> Scan<'a> {
 
     /// Each with the best time that a matching row can have.
     fn ranked_parts(&self, filter: &Predicate, order: Order) -> Vec<(Timestamp, usize)> {
-        let best_time = |part: &Part| {
+        let best_time = |part: &FileSection| {
             let streams = part
                 .streams()
                 .filter(|stream| stream.judge(filter) != Some(false));
@@ -234,12 +256,43 @@ impl<'a> Scan<'a> {
         index: usize,
         filter: &Predicate,
         order: Order,
+        take: impl FnMut(&StoredRow) -> ControlFlow<()>,
+    ) -> Result<(), Error> {
+        let lookups = candidates(filter, &self.parts[index]);
+        self.among(index, lookups, filter, order, take)
+    }
+
+    /// The same in any order, for a `filter` that has a term with many rows and a `rare` part. The index joins those slowly,
+    /// so it is first asked for the rare part alone.
+    pub fn part_by_rare_values(
+        &mut self,
+        index: usize,
+        filter: &Predicate,
+        rare: &Predicate,
+        take: impl FnMut(&StoredRow) -> ControlFlow<()>,
+    ) -> Result<(), Error> {
+        let part = &self.parts[index];
+        let alone = candidates(rare, part)
+            .into_iter()
+            .take(1)
+            .map(|(rows, _)| (rows, RARE_CANDIDATES));
+        let lookups = alone.chain(candidates(filter, part)).collect();
+        self.among(index, lookups, filter, Order::Any, take)
+    }
+
+    /// Each of the `lookups` continues where the one before has reached its number of rows.
+    fn among(
+        &mut self,
+        index: usize,
+        lookups: Vec<(Candidates, u64)>,
+        filter: &Predicate,
+        order: Order,
         mut take: impl FnMut(&StoredRow) -> ControlFlow<()>,
     ) -> Result<(), Error> {
         let part = &self.parts[index];
         let (table, (mut first, mut last)) = (part.section.table(), key_range(filter, &part.summary.state));
         let direction = if order == Order::Newest { "DESC" } else { "" };
-        for (candidates, most) in candidates(filter, part) {
+        for (candidates, most) in lookups {
             let next = match candidates {
                 Candidates::None => None,
                 Candidates::All => {
@@ -287,7 +340,7 @@ impl<'a> Scan<'a> {
         filter: &Predicate,
         mut take: impl FnMut(&StoredRow) -> ControlFlow<()>,
     ) -> Result<Option<i64>, Error> {
-        let Part {
+        let FileSection {
             partition, summary, ..
         } = self.parts[index].clone();
         // For each stream that is met, the parts of the filter that it does not decide. `None` if no row of it matches.
@@ -362,7 +415,7 @@ fn key_range(filter: &Predicate, state: &State) -> (i64, i64) {
 
 /// What to ask the index in turn, each with the most rows to take of it. Terms with many rows are slow to combine with others,
 /// and most scans end before they are needed.
-fn candidates(filter: &Predicate, part: &Part) -> Vec<(Candidates, u64)> {
+fn candidates(filter: &Predicate, part: &FileSection) -> Vec<(Candidates, u64)> {
     let selected = Vec::from_iter(
         part.numbered_streams()
             .filter(|(stream, _)| stream.judge(filter) != Some(false)),

@@ -106,9 +106,9 @@ impl Writer {
             // Later files have connections that began earlier, and these must not make that time look stored.
             let newest = times.map_or(Some(now), |times| times.newest_row.min(Some(times.writes.last)));
             self.state.whole_since = self.state.whole_since.max(newest);
-            if let Some((_, connection)) = &self.open {
+            if let Some(file) = &self.open {
                 // On a full disk, the first commit after the deletion writes the state.
-                let _ = self.state.write(connection);
+                let _ = self.state.write(&file.connection);
             }
             bytes = bytes.saturating_sub(file.bytes());
             file.delete()?;
