@@ -75,7 +75,6 @@ impl Samples {
         home: &[IpNet],
         propose: fn(&[[IpAddr; 2]]) -> Option<IpNet>,
     ) -> Option<Miss> {
-        let is_home = |address: &IpAddr| home.iter().any(|network| network.contains(address));
         let missed = |is_ipv4: bool| {
             let family = self
                 .pairs
@@ -83,8 +82,7 @@ impl Samples {
                 .rev()
                 .filter(|[from, _]| from.is_ipv4() == is_ipv4);
             let pairs = Vec::from_iter(family.take(JUDGED_SAMPLES).copied());
-            let matching = pairs.iter().filter(|pair| pair.iter().any(is_home)).count();
-            (pairs.len() >= min_samples && matching * 100 < pairs.len()).then(|| propose(&pairs))?
+            (pairs.len() >= min_samples && are_foreign(&pairs, home)).then(|| propose(&pairs))?
         };
         let (families, networks) = match (missed(true), missed(false)) {
             (None, None) => return None,
@@ -94,6 +92,12 @@ impl Samples {
         };
         Some(Miss { families, networks })
     }
+}
+
+/// Whether less than 1 % of these sources and destinations have an end in `home`.
+pub fn are_foreign(pairs: &[[IpAddr; 2]], home: &[IpNet]) -> bool {
+    let is_home = |address: &IpAddr| home.iter().any(|network| network.contains(address));
+    pairs.iter().filter(|pair| pair.iter().any(is_home)).count() * 100 < pairs.len()
 }
 
 /// Traffic that the home networks do not fit, in the words of a status.

@@ -8,7 +8,6 @@ mod feed_choice;
 pub mod image_check;
 mod input_names;
 mod monitor;
-mod platform;
 mod program;
 mod report;
 mod rule_check;
@@ -17,6 +16,7 @@ pub mod state;
 mod suricata;
 pub mod tasks;
 mod timing;
+mod wording;
 mod zeek;
 
 use std::path::Path;
@@ -34,13 +34,13 @@ use content::ContentState;
 pub use context::{AlertState, Context, Link};
 use control::Control;
 pub use feed::name as feed_name;
-use platform::Platform;
 use program::Program;
 pub use report::AnalyzerReport;
 use site::SiteLayer;
 use state::state_directory;
 use tasks::{on_thread, then_cancel};
 pub use timing::Timing;
+use trawl_coverage::Platform;
 
 /// Runs an analyzer until `stop`. Then terminates it, and reads its last records.
 ///
@@ -124,7 +124,7 @@ pub async fn run_on_one_machine(
 ) -> anyhow::Result<()> {
     let mut program = Program::new(spec, &context.volumes);
     program.library = context.volumes.programs().join(trawl_feed::LIBRARY);
-    (program.scratch, program.platform) = (scratch.into(), Platform::OneMachine);
+    (program.scratch, program.platform) = (scratch.into(), Platform::Machine);
     control(
         context,
         program,

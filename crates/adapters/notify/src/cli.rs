@@ -173,6 +173,7 @@ impl Source for Machine {
             problems: report.problems.clone(),
             nodes: Vec::new(),
             command: "sudo trawl-standalone status".into(),
+            platform: trawl_coverage::Platform::Machine,
         }])
     }
 }

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use jiff::{SignedDuration, Timestamp};
 use serde::{Deserialize, Serialize};
 use trawl_api::AnalyzerName;
-use trawl_coverage::{Kind, Problem, Severity};
+use trawl_coverage::{Kind, Platform, Problem, Severity};
 
 use crate::message::{Message, MessageKind, line};
 
@@ -20,6 +20,7 @@ pub struct TapCoverage {
     pub nodes: Vec<String>,
     /// The command that shows the problems.
     pub command: String,
+    pub platform: Platform,
 }
 
 /// The two kinds of outages.
@@ -194,7 +195,7 @@ fn start(
         time: now,
         tap: Some(tap.name.clone()),
         summary: line(&format!("Tap {} {words}{extent}: {}", tap.name, problem.kind)),
-        detail: format!("{}; {}", line(&problem.to_string()), problem.advice()),
+        detail: format!("{}; {}", line(&problem.to_string()), tap.platform.advice(problem)),
         commands: vec![tap.command.clone()],
         capture: None,
         alerts: None,
@@ -305,6 +306,7 @@ mod tests {
                         .map(|node| format!("n{node}")),
                 ),
                 command: String::new(),
+                platform: Platform::Cluster,
             });
             let now = Timestamp::from_second(30 * step as i64).unwrap();
             messages.extend(outages.update(outage_kind, tap.as_slice(), SignedDuration::from_mins(1), now));

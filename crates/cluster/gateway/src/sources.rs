@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use http::StatusCode;
 use trawl_investigation::{Archives, SourceError};
-use trawl_search::answer::{Coverage, Records};
+use trawl_search::answer::Records;
 use trawl_search::archives::{ArchiveQuery, SEARCH_PATH};
 use trawl_search_engine::{Engine, EngineError};
 use trawl_worker_client::{Refused, WorkerClient};
@@ -43,10 +43,7 @@ impl WorkerArchives {
             .downcast_ref::<Refused>()
             .is_some_and(|refused| refused.status == StatusCode::NOT_FOUND);
         let problem = format!("the worker is unavailable: {}", error.root_cause());
-        (!has_none).then(|| Records {
-            coverage: Coverage::of_archive("", "", Some(&problem)),
-            ..Records::default()
-        })
+        (!has_none).then(|| Records::of_unavailable_archives(&problem))
     }
 }
 
@@ -75,6 +72,7 @@ impl From<SourceError<EngineError>> for ApiError {
 mod tests {
     use k8s_openapi::jiff::Timestamp;
     use trawl_search::Filter;
+    use trawl_search::answer::Coverage;
     use trawl_search::filter::{ARCHIVED_TYPES, Id};
 
     use super::*;

@@ -137,6 +137,7 @@ impl Cluster {
             command: self.command("tap describe", &name),
             name,
             nodes,
+            platform: trawl_coverage::Platform::Cluster,
         }
     }
 

@@ -15,6 +15,7 @@ pub mod disk;
 mod kind;
 mod link;
 pub mod mirror;
+mod platform;
 mod policy;
 mod problem;
 mod report;
@@ -23,6 +24,7 @@ mod tap;
 
 pub use kind::{Area, Kind, Severity};
 pub use link::{DEFAULT_MAX_SILENCE, LinkMonitor, is_timeout_of_daemon};
+pub use platform::Platform;
 pub use policy::{of_policy, of_policy_condition};
 pub use problem::{Problem, Tracker, accept, sort, worst};
 pub use report::{list_problems, of_analyzer, of_report, outage_of};

@@ -102,11 +102,6 @@ impl Problem {
     pub fn is_same(&self, other: &Self) -> bool {
         (self.kind, &self.node, &self.subject) == (other.kind, &other.node, &other.subject)
     }
-
-    /// Its effect, and then its remedy.
-    pub fn advice(&self) -> String {
-        format!("{}; {}", self.kind.effect(), self.kind.remedy())
-    }
 }
 
 /// Such as `sensor-1/Suricata: NoRules since 2026-08-29T02:10:00Z: no rules are loaded`.

@@ -127,6 +127,14 @@ fn uncovered_periods(coverage: &Coverage, now: Timestamp) -> Vec<Range<Timestamp
 }
 
 impl Records {
+    /// The answer for archives that could not be asked.
+    pub fn of_unavailable_archives(problem: &str) -> Self {
+        Self {
+            coverage: Coverage::of_archive("", "", Some(problem)),
+            ..Self::default()
+        }
+    }
+
     /// The time before which records were cut off.
     fn cut_at(&self) -> Option<Timestamp> {
         Some(self.observations.last().filter(|_| self.truncated)?.event_time)

@@ -1,7 +1,7 @@
 //! The ways in which the problems of one instance are shown.
 
 use serde::Serialize;
-use trawl_coverage::{Problem, Severity, worst};
+use trawl_coverage::{Platform, Problem, Severity, worst};
 
 pub const WARNING_EXIT_CODE: u8 = 3;
 
@@ -21,7 +21,10 @@ fn state(problems: &[Problem]) -> &'static str {
 /// The state, and each problem with its start, effect and remedy.
 pub fn text(problems: &[Problem]) -> String {
     problems.iter().fold(state(problems).into(), |text, problem| {
-        let (effect, remedy) = (problem.kind.effect(), problem.kind.remedy());
+        let (effect, remedy) = (
+            Platform::Machine.effect(problem.kind),
+            Platform::Machine.remedy(problem.kind),
+        );
         if problem.accepted {
             return format!("{text}\n  accepted: {problem}");
         }
@@ -33,8 +36,8 @@ pub fn json(problems: &[Problem]) -> serde_json::Value {
     let entries = Vec::from_iter(problems.iter().map(|problem| ProblemEntry {
         problem,
         severity: problem.severity(),
-        effect: problem.kind.effect(),
-        remedy: problem.kind.remedy(),
+        effect: Platform::Machine.effect(problem.kind),
+        remedy: Platform::Machine.remedy(problem.kind),
     }));
     serde_json::json!({"state": state(problems), "problems": entries})
 }

@@ -16,7 +16,6 @@ pub mod lint;
 pub mod login;
 pub mod mirror;
 pub mod output;
-mod platform;
 pub mod policy;
 pub mod progress;
 pub mod resource;
@@ -30,4 +29,4 @@ pub mod view;
 pub mod warnings;
 
 pub use failure::Failure;
-pub use platform::Platform;
+pub use trawl_coverage::Platform;

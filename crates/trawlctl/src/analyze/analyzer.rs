@@ -72,12 +72,15 @@ impl Analyzer {
         Networks::choose(&self.args, tap, self.site.as_deref(), self.machine.as_ref())
     }
 
-    /// Networks with which rules fire in both directions. `None` if the user has named the networks.
-    pub fn all_networks(&self) -> Option<Networks> {
-        let is_named =
-            !self.args.home_net.is_empty() || own_values(self.site.as_slice(), "HOME_NET").next().is_some();
+    /// Whether the user has named HOME_NET for this run, by a flag or in `--config`.
+    pub fn has_named_home_net(&self) -> bool {
+        !self.args.home_net.is_empty() || own_values(self.site.as_slice(), "HOME_NET").next().is_some()
+    }
+
+    /// Has every address at home, for a capture of another site.
+    pub fn all_networks(&self) -> Networks {
         let all = ["0.0.0.0/0", "::/0"].into_iter().filter_map(parse_network);
-        (!is_named).then(|| self.networks(Some(TapNetworks::with_home(all.collect()))))
+        self.networks(Some(TapNetworks::with_home(all.collect())))
     }
 
     pub fn settings<'a>(&'a self, networks: &'a Networks, logs_protocols: bool) -> Settings<'a> {

@@ -131,11 +131,11 @@ impl Addresses {
     pub fn are_foreign(&self, networks: &Networks) -> bool {
         let has_ipv4 = self.samples.iter().any(|[from, _]| from.is_ipv4());
         let judged = self.samples.iter().filter(|[from, _]| from.is_ipv4() == has_ipv4);
-        networks.home.as_ref().is_some_and(|home| {
-            let is_home = |address: &IpAddr| home.iter().any(|network| network.contains(address));
-            let at_home = judged.clone().filter(|pair| pair.iter().any(is_home));
-            at_home.count() * 100 < judged.count()
-        })
+        let judged = Vec::from_iter(judged.copied());
+        networks
+            .home
+            .as_ref()
+            .is_some_and(|home| home_networks::are_foreign(&judged, home))
     }
 
     /// Whether there are packets, and none is between HOME_NET and EXTERNAL_NET.

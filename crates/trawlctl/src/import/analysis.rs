@@ -21,7 +21,7 @@ pub fn key(of_files: &Key, analyzer: &Analyzer) -> Result<Key, Failure> {
     let (mut key, networks) = (of_files.clone(), analyzer.networks(None));
     key.add(&analyzer.suricata.version);
     key.add(&networks.description);
-    key.add([u8::from(analyzer.all_networks().is_some())]);
+    key.add([u8::from(analyzer.has_named_home_net())]);
     for (_, text) in analyzer.settings(&networks, true).files() {
         add_named_files(&mut key, &text, &mut BTreeSet::new());
         key.add(text);
@@ -82,12 +82,9 @@ pub async fn import(
         })
         .await?
     };
-    if let Some(all) = analyzer
-        .all_networks()
-        .filter(|_| summary.addresses.are_foreign(&networks))
-    {
+    if !analyzer.has_named_home_net() && summary.addresses.are_foreign(&networks) {
         // The addresses were judged by the other networks.
-        (networks, summary.addresses) = (all, Default::default());
+        (networks, summary.addresses) = (analyzer.all_networks(), Default::default());
     }
     let (settings, mut interrupts) = (analyzer.settings(&networks, true), Interrupts::listen()?);
     let run = analyzer

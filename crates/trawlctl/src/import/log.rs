@@ -41,7 +41,8 @@ impl Losses {
     fn skip(&mut self, line: u64, cause: String) {
         let (count, first) = self.skipped.entry(cause).or_default();
         *count += 1;
-        if first.len() < NAMED_LINES {
+        // Records that end with a CR alone share the number of their line.
+        if first.len() < NAMED_LINES && first.last() != Some(&line) {
             first.push(line);
         }
     }

@@ -162,7 +162,7 @@ async fn wait_for_program(program: &Program, state: &watch::Sender<ContentState>
             Err(ClientError::Unavailable(_)) => sleep(Duration::from_millis(200)).await,
             Err(problem @ ClientError::CannotStart(_)) => {
                 let needs_root = problem.is_permission_denied() && !program.spec.has_net_raw;
-                let advice = program.platform.repair_program(program.spec.name, needs_root);
+                let advice = super::wording::repair_program(program.platform, program.spec.name, needs_root);
                 let problem = format!("{problem}; {advice}");
                 state.send_modify(|state| state.problem = Some(problem));
                 sleep(Duration::from_secs(5)).await;

@@ -18,14 +18,15 @@ use super::content::ContentState;
 use super::context::AlertState;
 use super::feed::FeedState;
 use super::feed_choice::FeedChoice;
-use super::platform::{Platform, Terms};
 use super::timing::Timing;
+use super::wording::Wording;
 use crate::blindness::Blindness;
 use crate::home_networks::Miss;
 use crate::logs::LogState;
 use backlog::Backlog;
 use losses::Losses;
 use rings::RingProgress;
+use trawl_coverage::Platform;
 
 /// Continues "it ...".
 pub const KILLED: &str = "was killed before it had written its open connections";
@@ -121,7 +122,7 @@ impl Monitor {
             losses: Losses::default(),
             rings: RingProgress::default(),
             backlog: Backlog::default(),
-            blindness: Blindness::new(platform.terms().remedies),
+            blindness: Blindness::new(Wording::of(platform).remedies),
         }
     }
 
@@ -140,11 +141,11 @@ impl Monitor {
             Process::Unknown(_) => Action::Wait,
             Process::Failed(cause) => self.record_failure(cause.clone(), f.now),
             Process::Absent if self.started.is_some() => {
-                let Terms {
+                let Wording {
                     container,
                     check_memory,
                     ..
-                } = self.platform.terms();
+                } = Wording::of(self.platform);
                 self.record_failure(format!("ended with its {container} ({check_memory})"), f.now)
             }
             Process::Absent if can_start && !self.is_backing_off(f.now) => {

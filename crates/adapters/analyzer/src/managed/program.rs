@@ -15,10 +15,10 @@ use trawl_content::rules::SkippedRule;
 use trawl_content::{CURRENT, ContentError, Origins, STAGED, network, tree};
 use trawl_supervisor::{Client, ClientError, Exit, Invocation, ProcessState, ProcessStatus, STDOUT};
 
-use super::platform::Platform;
 use super::state::SCRATCH;
 use super::{feed, rule_check, site, suricata, zeek};
 use crate::home_networks;
+use trawl_coverage::Platform;
 
 const SUCCESS: ProcessState = ProcessState::Exited(Exit::Code(0));
 pub(super) const CHECK_KILLED: &str =

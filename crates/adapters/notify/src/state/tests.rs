@@ -97,6 +97,7 @@ fn slow_receiver_holds_back_no_other_and_gets_an_outage_first() {
         problems: vec![Problem::new(Kind::Silent, "")],
         nodes: Vec::new(),
         command: String::new(),
+        platform: trawl_coverage::Platform::Cluster,
     };
     state.update_taps(&[tap], &CONFIG, at(1200));
     assert_eq!(state.waiting("b").next().unwrap().kind, MessageKind::SensorBlind);

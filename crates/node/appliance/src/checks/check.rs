@@ -1,6 +1,6 @@
 //! One line of the status.
 
-use trawl_coverage::Problem;
+use trawl_coverage::{Platform, Problem};
 
 use crate::notes::Outcome;
 
@@ -79,7 +79,7 @@ impl Check {
             .iter()
             .map(|Finding { object, problem, .. }| match problem.accepted {
                 true => format!("{object}: accepted: {problem}"),
-                false => format!("{object}: {problem}; {}", problem.advice()),
+                false => format!("{object}: {problem}; {}", Platform::Cluster.advice(problem)),
             });
         Vec::from_iter(findings.chain(self.warning.clone()).chain(own)).join("\n")
     }

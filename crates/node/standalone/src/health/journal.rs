@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use trawl_coverage::{Kind, Problem};
+use trawl_coverage::{Kind, Platform, Problem};
 
 const REPEAT_INTERVAL: Duration = Duration::from_secs(60);
 const WARNING_INTERVAL: Duration = Duration::from_secs(600);
@@ -24,7 +24,10 @@ impl Journal {
     pub fn log(&mut self, problems: &[Problem], now: Instant) {
         for (stage, problem) in self.update(problems, now) {
             let (kind, subject) = (problem.kind.as_str(), problem.subject.as_deref());
-            let (effect, remedy) = (problem.kind.effect(), problem.kind.remedy());
+            let (effect, remedy) = (
+                Platform::Machine.effect(problem.kind),
+                Platform::Machine.remedy(problem.kind),
+            );
             match (stage, problem.kind) {
                 (Stage::Ended, _) => tracing::info!(kind, subject, ?stage, "{kind} has ended"),
                 (Stage::Continues, _) if problem.accepted => {}

@@ -15,7 +15,7 @@ use std::sync::{Arc, Once};
 
 use trawl_artifact::signature::TrustedKeys;
 use trawl_local::{NAMESPACE, RECORDS, Request, SERVICE_OUTPUTS, STATE};
-use trawl_search::answer::{Coverage, Records};
+use trawl_search::answer::Records;
 use trawl_search::archives::ArchiveQuery;
 
 use crate::cli::ClusterArgs;
@@ -107,12 +107,8 @@ impl Local {
         let mut all = None::<Records>;
         for answer in answers {
             let found = answer.and_then(|reply| Ok(serde_json::from_value(reply.value)?));
-            let found = found.unwrap_or_else(|refusal| {
-                Some(Records {
-                    coverage: Coverage::of_archive("", "", Some(&refusal.message)),
-                    ..Records::default()
-                })
-            });
+            let found =
+                found.unwrap_or_else(|refusal| Some(Records::of_unavailable_archives(&refusal.message)));
             if let Some(found) = found {
                 all.get_or_insert_default()
                     .merge(found, query.limit, jiff::Timestamp::now());

@@ -7,10 +7,11 @@ use std::time::{Duration, Instant};
 use trawl_api::AnalyzerState::{self, ContentStale, Degraded, Failed, Running, Starting};
 use trawl_config::pods::Analyzer;
 
-use super::{Facts, KILLED, Monitor, Process, Terms};
+use super::{Facts, KILLED, Monitor, Process, Wording};
 use crate::blindness::Blindness;
 use crate::managed::feed::FeedState;
 use crate::managed::feed_choice::FeedChoice;
+use crate::managed::wording::with_installation_advice;
 use crate::timed_message::TimedMessage;
 
 /// How long a loss keeps an analyzer unhealthy, so that the status and the metrics are sure to show it.
@@ -37,7 +38,7 @@ impl Monitor {
         let problem = (self.cannot_run(f))
             .or_else(|| self.logs_problem(f))
             .or_else(|| self.not_analyzing(f))
-            .or_else(|| content_missing(f, &self.blindness, &self.platform.terms()))
+            .or_else(|| content_missing(f, &self.blindness, &Wording::of(self.platform)))
             .or_else(|| self.input_problem(f))
             .or_else(|| {
                 let reason = (self.recent_loss(f))
@@ -69,7 +70,8 @@ impl Monitor {
             FeedChoice::Impossible(reason) => {
                 return Some((
                     Failed,
-                    self.platform.with_installation_advice(
+                    with_installation_advice(
+                        self.platform,
                         format!("it cannot use shared memory, because {reason}"),
                         &format!("set analyzers.{}.feed in trawl.yaml to auto", self.analyzer),
                     ),
@@ -81,7 +83,7 @@ impl Monitor {
             match (&f.process, &f.feed, &f.content.current, &f.content.problem) {
                 (Process::Unknown(_), ..) if self.started.is_none() && f.now - self.created < MAX_DELAY => (
                     Starting,
-                    format!("waiting for its {}", self.platform.terms().container),
+                    format!("waiting for its {}", Wording::of(self.platform).container),
                 ),
                 (Process::Unknown(problem), ..) | (_, _, None, Some(problem)) => (Failed, problem.clone()),
                 (_, FeedState::Closed(problem), ..) => (Failed, format!("it has no feed: {problem}")),
@@ -100,11 +102,11 @@ impl Monitor {
         } else if is_behind {
             "the sensor is behind with reading the analyzer's logs, and loses records when their volume is full; check the node's disk and CPU".into()
         } else if f.logs.volume_full_at.is_some_and(|at| f.now - at < RECENT) {
-            let Terms {
+            let Wording {
                 log_volume,
                 enlarge_log_volume,
                 ..
-            } = self.platform.terms();
+            } = Wording::of(self.platform);
             format!(
                 "its {log_volume} was full in the last minute, and records were lost; {enlarge_log_volume}"
             )
@@ -160,7 +162,7 @@ impl Monitor {
         let message = self.stopped_log(f)?;
         Some(format!(
             "{message}; check the paths of the content's logs, and {}",
-            self.platform.terms().restart
+            Wording::of(self.platform).restart
         ))
     }
 
@@ -190,13 +192,13 @@ impl Monitor {
     }
 
     fn recent_loss(&self, f: &Facts) -> Option<String> {
-        let Terms {
+        let Wording {
             add_cpu,
             reduce_load,
             feed_filter,
             restart,
             ..
-        } = self.platform.terms();
+        } = Wording::of(self.platform);
         if self.rings.has_unread_ring(f) {
             return Some(format!(
                 "{} rings of its feed have no reader; remove the thread settings from its content",
@@ -229,12 +231,12 @@ impl Monitor {
 
     /// What needs attention although nothing is being lost.
     fn warning(&self, f: &Facts) -> Option<Problem> {
-        let Terms {
+        let Wording {
             home_networks,
             add_cpu,
             site_settings,
             ..
-        } = self.platform.terms();
+        } = Wording::of(self.platform);
         // First, because a site can accept every other warning, and only one is shown.
         if let Some(miss) = &f.no_home_traffic {
             return Some((Running, miss.reason(home_networks)));
@@ -284,8 +286,11 @@ impl Monitor {
         } else if f.content.is_checking_site {
             format!("checking and loading new {site_settings}")
         } else if let Some(missed) = self.losses.recently_missed() {
-            self.platform.with_installation_advice(
-                format!("it missed {missed} packets in the last 10 minutes, because its rings filled up while it started"),
+            with_installation_advice(
+                self.platform,
+                format!(
+                    "it missed {missed} packets in the last 10 minutes, because its rings filled up while it started"
+                ),
                 &format!("raise analyzers.{}.ringMiB in trawl.yaml", self.analyzer),
             )
         } else if let Some(warning) = self.blindness.warning(f.now) {
@@ -316,13 +321,13 @@ fn recent<'a>(f: &Facts, event: &'a Option<TimedMessage>) -> Option<&'a str> {
     (f.now - *at < WARNING_DURATION).then_some(message)
 }
 
-fn content_missing(f: &Facts, blindness: &Blindness, terms: &Terms) -> Option<Problem> {
+fn content_missing(f: &Facts, blindness: &Blindness, wording: &Wording) -> Option<Problem> {
     let current = f.content.current.as_ref()?;
     let reason = if !f.content.is_complete {
         let present = [
             current.upstream.as_ref().map(|_| "upstream content"),
             current.overlay.as_ref().map(|_| "the overlay"),
-            current.site.as_ref().map(|_| terms.site_layer),
+            current.site.as_ref().map(|_| wording.site_layer),
         ];
         let layers = match &Vec::from_iter(present.into_iter().flatten())[..] {
             [] => "no content".into(),
@@ -333,7 +338,7 @@ fn content_missing(f: &Facts, blindness: &Blindness, terms: &Terms) -> Option<Pr
             None => "a layer of its content is still being fetched or loaded".into(),
         }
     } else if let Some(problem) = f.content.problem.as_ref().filter(|_| f.content.lacks_site) {
-        format!("running without the newest {}: {problem}", terms.site_settings)
+        format!("running without the newest {}: {problem}", wording.site_settings)
     } else {
         blindness.missing_rules()?
     };

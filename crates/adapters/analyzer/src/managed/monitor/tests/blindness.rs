@@ -133,7 +133,7 @@ fn alerts_beyond_the_limit_of_a_packet_are_mentioned() {
 #[test]
 fn one_machine_is_told_its_own_flags() {
     let mut f = Fixture::new();
-    f.monitor.platform = Platform::OneMachine;
+    f.monitor.platform = Platform::Machine;
     (f.facts.content.lacks_site, f.facts.content.problem) = (true, Some("invalid rule".into()));
     f.expect(false, ContentStale, "the newest files of --rules: invalid rule");
 }

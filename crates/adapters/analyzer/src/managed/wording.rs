@@ -1,6 +1,7 @@
 //! The advice that differs between a cluster and one machine, because their users change other settings.
 
 use trawl_config::pods::Analyzer;
+use trawl_coverage::Platform;
 
 use crate::blindness::Remedies;
 
@@ -20,15 +21,8 @@ const MACHINE_REMEDIES: Remedies = Remedies {
     ..CLUSTER_REMEDIES
 };
 
-/// Where an analyzer runs.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Platform {
-    Cluster,
-    OneMachine,
-}
-
 /// The parts of an analyzer's reasons that name a setting or a place.
-pub struct Terms {
+pub struct Wording {
     pub remedies: &'static Remedies,
     /// What the supervisor runs in.
     pub container: &'static str,
@@ -45,10 +39,10 @@ pub struct Terms {
     pub restart: &'static str,
 }
 
-impl Platform {
-    pub fn terms(self) -> Terms {
-        match self {
-            Self::Cluster => Terms {
+impl Wording {
+    pub fn of(platform: Platform) -> Self {
+        match platform {
+            Platform::Cluster => Self {
                 remedies: &CLUSTER_REMEDIES,
                 container: "container",
                 log_volume: "log volume",
@@ -62,7 +56,7 @@ impl Platform {
                 reduce_load: "give it a filter, a cutOff or cutEncrypted",
                 restart: "delete the pod",
             },
-            Self::OneMachine => Terms {
+            Platform::Machine => Self {
                 remedies: &MACHINE_REMEDIES,
                 container: "supervisor",
                 log_volume: "disk",
@@ -78,22 +72,22 @@ impl Platform {
             },
         }
     }
+}
 
-    /// Adds `advice` about `trawl.yaml` to a reason. One machine has no such file.
-    pub fn with_installation_advice(self, reason: String, advice: &str) -> String {
-        match self {
-            Self::Cluster => format!("{reason}; {advice}"),
-            Self::OneMachine => reason,
-        }
+/// Adds `advice` about `trawl.yaml` to a reason. One machine has no such file.
+pub fn with_installation_advice(platform: Platform, reason: String, advice: &str) -> String {
+    match platform {
+        Platform::Cluster => format!("{reason}; {advice}"),
+        Platform::Machine => reason,
     }
+}
 
-    /// What to do about a program that cannot start. `may_need_root` if a permission was denied.
-    pub fn repair_program(self, name: Analyzer, may_need_root: bool) -> String {
-        let correct = format!("correct analyzers.{name}.image or .command in trawl.yaml");
-        match self {
-            Self::Cluster if may_need_root => correct + ", or set .feed to veth if it must run as root",
-            Self::Cluster => correct,
-            Self::OneMachine => format!("install {name} again"),
-        }
+/// What to do about a program that cannot start. `may_need_root` if a permission was denied.
+pub fn repair_program(platform: Platform, name: Analyzer, may_need_root: bool) -> String {
+    let correct = format!("correct analyzers.{name}.image or .command in trawl.yaml");
+    match platform {
+        Platform::Cluster if may_need_root => correct + ", or set .feed to veth if it must run as root",
+        Platform::Cluster => correct,
+        Platform::Machine => format!("install {name} again"),
     }
 }

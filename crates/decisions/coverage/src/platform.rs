@@ -1,6 +1,6 @@
-//! Whether the objects come from a cluster or from the sensors of this machine. Messages and pages choose their words by it.
+//! Whether a sensor runs on a cluster or on one machine. Messages and pages choose their words by it.
 
-use trawl_coverage::{Kind, Problem};
+use crate::{Kind, Problem};
 
 /// A namespace does not tell the platform, because a cluster can have a namespace `local` too.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
