@@ -5,11 +5,15 @@ mod digest;
 mod duration;
 mod limits;
 mod network;
+mod pasted;
 mod sanitize;
+mod time;
 mod wire_names;
 
 pub use digest::{is_sha256, sha256_from_hex, short_digest};
 pub use duration::{format_duration, parse_duration};
 pub use limits::{MAX_MESSAGE_BYTES, clean};
 pub use network::{parse_cidr, parse_network};
+pub use pasted::{refang, split_list, unwrap_pasted};
 pub use sanitize::{REDACTED, sanitize};
+pub use time::TypedTime;
