@@ -3,6 +3,7 @@
 mod client;
 pub mod command;
 pub mod completeness;
+pub mod decisions;
 pub mod describe;
 pub mod fields;
 pub mod files;

@@ -7,6 +7,7 @@ mod body;
 mod cluster_routes;
 mod file_routes;
 mod mute_routes;
+mod packet_routes;
 mod search_routes;
 
 pub use cluster_routes::cluster_routes;

@@ -7,7 +7,6 @@ use trawl_events::details::{Connection, Details, Log};
 use trawl_events::text::{Text, TextList};
 use trawl_events::values::Severity;
 use trawl_events::{AddresslessAlert, Observation};
-use trawl_search::answer::PolicyOutcome;
 use trawl_view::table::{bytes, duration_ns};
 
 use super::fields::{self, Field};
@@ -128,17 +127,6 @@ fn log_parts(log: &Log) -> Vec<Option<String>> {
         .chain(fields)
         .map(Some)
         .collect()
-}
-
-/// The message of an outcome, for a place that names its capture anyway. `None` when it says nothing more.
-pub fn outcome_reason(outcome: &PolicyOutcome) -> Option<String> {
-    match (outcome.message.as_str(), &outcome.capture) {
-        ("", _) => None,
-        (message, None) => Some(message.into()),
-        (message, Some(name)) => {
-            (message != name.as_str()).then(|| message.replace(name.as_str(), "that capture"))
-        }
-    }
 }
 
 /// Control characters, and those that are invisible or change the direction of the text around them.

@@ -11,10 +11,11 @@ use trawl_events::Observation;
 use trawl_events::details::{Details, ObservationType};
 use trawl_events::observation::Flow;
 use trawl_events::pod::Pod;
-use trawl_search::answer::{Archived, Context, Join, PolicyOutcome};
+use trawl_search::answer::{Context, Join};
 use trawl_view::table::{self, or_dash};
 
-use super::describe::{outcome_reason, summary, visible, visible_json};
+use super::decisions;
+use super::describe::{summary, visible, visible_json};
 use super::fields;
 use super::files::Files;
 use super::packets::{PacketJudge, Presence};
@@ -157,7 +158,7 @@ pub fn context(context: &Context, platform: Platform, judge: &PacketJudge<'_>) -
 }
 
 fn add_packets(sheet: &mut Description, context: &Context, judge: &PacketJudge<'_>) {
-    for decision in decisions(context) {
+    for decision in decisions::lines(context) {
         sheet.field("Policy", visible(&decision));
     }
     let stored = judge.judge(&context.observation);
@@ -230,45 +231,6 @@ fn rule(record: &Observation) -> Option<String> {
         "Rule:\n  {}",
         Vec::from_iter(lines.into_iter().flatten()).join("\n  ")
     ))
-}
-
-fn decisions(context: &Context) -> Vec<String> {
-    let archived = context
-        .packets
-        .get(&context.observation.id)
-        .and_then(|stored| stored.archive.as_ref());
-    let was_archived = archived.is_some_and(Archived::was_stored);
-    let outcome = |outcome: &PolicyOutcome| {
-        let capture = outcome
-            .capture
-            .as_ref()
-            .map(|name| format!(", capture {}", name.as_str()));
-        let message = outcome_reason(outcome);
-        let warning = match outcome.outcome.as_str() {
-            "RateLimited" if !was_archived => "; warning: this policy did not capture the event",
-            _ => "",
-        };
-        format!(
-            "{}: {}{}{}{warning}",
-            outcome.policy.as_str(),
-            outcome.outcome.as_str(),
-            capture.unwrap_or_default(),
-            message.map(|text| format!(" ({text})")).unwrap_or_default()
-        )
-    };
-    match (&context.decision, context.observation.observation_type) {
-        (Some(decision), _) if decision.outcomes.is_empty() => {
-            vec![match decision.not_matched {
-                0 => "no policy looked at it".into(),
-                count => format!("none of {count} matched"),
-            }]
-        }
-        (Some(decision), _) => decision.outcomes.iter().map(outcome).collect(),
-        (None, ObservationType::Signature | ObservationType::ClusterFlow) => {
-            vec!["no decision is stored".into()]
-        }
-        (None, _) => Vec::new(),
-    }
 }
 
 fn packets(context: &Context, taps: Option<&[NetworkTap]>, now: Timestamp) -> String {
@@ -403,22 +365,6 @@ mod tests {
                 "{caveat}"
             );
         }
-    }
-
-    #[test]
-    fn decision_names_its_capture_once() {
-        let mut subject = reports::context(alert(1, ago(9)), &[]);
-        let outcomes = ["auto-1", "covered by auto-1"]
-            .map(|message| json!({"policy": "p", "outcome": "O", "message": message, "capture": "auto-1"}));
-        let decision = json!({"decided_at": ago(8), "outcomes": outcomes, "not_matched": 0});
-        subject.decision = serde_json::from_value(decision).unwrap();
-        assert_eq!(
-            decisions(&subject),
-            [
-                "p: O, capture auto-1",
-                "p: O, capture auto-1 (covered by that capture)"
-            ]
-        );
     }
 
     #[test]

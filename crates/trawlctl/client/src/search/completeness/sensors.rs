@@ -12,7 +12,8 @@ use trawl_search::answer::{BlindPeriod, Gap};
 use trawl_search::filter::selects;
 use trawl_search::join::{JOIN_WINDOW, shift};
 
-use super::{SearchOutcome, limited, retains_eve_log, targets};
+use super::analyzers::retains_eve_log;
+use super::{SearchOutcome, limited, targets};
 use crate::Platform;
 
 /// The start of a present problem whose status states none.

@@ -1,0 +1,80 @@
+//! What the policies have decided on an alert or a drop, as text.
+
+use trawl_events::details::ObservationType;
+use trawl_search::answer::{Archived, Context, PolicyOutcome};
+
+/// One line for each policy.
+pub fn lines(context: &Context) -> Vec<String> {
+    let archived = context
+        .packets
+        .get(&context.observation.id)
+        .and_then(|stored| stored.archive.as_ref());
+    let was_archived = archived.is_some_and(Archived::was_stored);
+    let outcome = |outcome: &PolicyOutcome| {
+        let capture = outcome
+            .capture
+            .as_ref()
+            .map(|name| format!(", capture {}", name.as_str()));
+        let message = outcome_reason(outcome);
+        let warning = match outcome.outcome.as_str() {
+            "RateLimited" if !was_archived => "; warning: this policy did not capture the event",
+            _ => "",
+        };
+        format!(
+            "{}: {}{}{}{warning}",
+            outcome.policy.as_str(),
+            outcome.outcome.as_str(),
+            capture.unwrap_or_default(),
+            message.map(|text| format!(" ({text})")).unwrap_or_default()
+        )
+    };
+    match (&context.decision, context.observation.observation_type) {
+        (Some(decision), _) if decision.outcomes.is_empty() => {
+            vec![match decision.not_matched {
+                0 => "no policy looked at it".into(),
+                count => format!("none of {count} matched"),
+            }]
+        }
+        (Some(decision), _) => decision.outcomes.iter().map(outcome).collect(),
+        (None, ObservationType::Signature | ObservationType::ClusterFlow) => {
+            vec!["no decision is stored".into()]
+        }
+        (None, _) => Vec::new(),
+    }
+}
+
+/// The message of an outcome, for a place that names its capture anyway. `None` when it says nothing more.
+pub fn outcome_reason(outcome: &PolicyOutcome) -> Option<String> {
+    match (outcome.message.as_str(), &outcome.capture) {
+        ("", _) => None,
+        (message, None) => Some(message.into()),
+        (message, Some(name)) => {
+            (message != name.as_str()).then(|| message.replace(name.as_str(), "that capture"))
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+    use trawl_fixtures::observations::alert;
+    use trawl_testbed::reports::{self, ago};
+
+    use super::*;
+
+    #[test]
+    fn decision_names_its_capture_once() {
+        let mut subject = reports::context(alert(1, ago(9)), &[]);
+        let outcomes = ["auto-1", "covered by auto-1"]
+            .map(|message| json!({"policy": "p", "outcome": "O", "message": message, "capture": "auto-1"}));
+        let decision = json!({"decided_at": ago(8), "outcomes": outcomes, "not_matched": 0});
+        subject.decision = serde_json::from_value(decision).unwrap();
+        assert_eq!(
+            lines(&subject),
+            [
+                "p: O, capture auto-1",
+                "p: O, capture auto-1 (covered by that capture)"
+            ]
+        );
+    }
+}
