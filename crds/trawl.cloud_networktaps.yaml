@@ -164,7 +164,7 @@ spec:
                         description: "Whether the analyzer runs. Absent: false."
                         type: boolean
                       extraLogs:
-                        description: "Further logs of Zeek or EVE types of Suricata that become observations, such as ssh or intel; \"*\" means all, and an empty list none. Absent: the most useful logs of Zeek, and no further type of Suricata."
+                        description: "Further logs of Zeek or EVE types of Suricata that become observations, such as ssh or intel; \"*\" means all, and an empty list none. Absent: the most useful logs of Zeek. Without Zeek, Suricata also logs connections, DNS, HTTP, TLS, files and DHCP, unless its list is empty."
                         items:
                           maxLength: 64
                           type: string
@@ -460,7 +460,7 @@ spec:
                         description: "Whether the analyzer runs. Absent: false."
                         type: boolean
                       extraLogs:
-                        description: "Further logs of Zeek or EVE types of Suricata that become observations, such as ssh or intel; \"*\" means all, and an empty list none. Absent: the most useful logs of Zeek, and no further type of Suricata."
+                        description: "Further logs of Zeek or EVE types of Suricata that become observations, such as ssh or intel; \"*\" means all, and an empty list none. Absent: the most useful logs of Zeek. Without Zeek, Suricata also logs connections, DNS, HTTP, TLS, files and DHCP, unless its list is empty."
                         items:
                           maxLength: 64
                           type: string

@@ -11,5 +11,5 @@ area_cuts() {
   set_up "cuts: programs" test_programs
   set_up "cuts: Suricata 8" export_suricata_8
   [ -n "$SHORT" ] || export TRAWL_CUT_SECONDS=600
-  run_step cuts nextest_of 'test(/^(cuts|detection)::/)' --profile hours --test analyzers
+  run_step cuts nextest_of 'test(/^(cuts|detection|protocols)::/)' --profile hours --test analyzers
 }

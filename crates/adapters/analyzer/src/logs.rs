@@ -36,6 +36,9 @@ use volume::LogVolume;
 
 /// The alerts of drills, beside Suricata's log.
 pub const DRILL_LOG: &str = "drill.json";
+/// The used share of the volume from which a reader that is behind skips protocol records. They share a file with the
+/// alerts, and any host can cause one with each packet. Alerts would wait behind them, and be lost with a full volume.
+const OVERLOAD_USAGE: f64 = 0.25;
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// The progress of a [`LogReader`].
@@ -64,6 +67,8 @@ pub struct LogState {
     /// When nothing was left to read.
     pub caught_up_at: Option<Instant>,
     pub volume_full_at: Option<Instant>,
+    /// When a protocol record was last skipped, so that alerts did not wait.
+    pub skipped_at: Option<Instant>,
     /// Used share of the volume, from 0 to 1.
     pub volume_usage: Option<f64>,
     /// Whether Suricata still writes to a renamed file.
@@ -93,6 +98,7 @@ struct Records<W> {
     normalizer: Normalizer,
     output: Output<W>,
     state: LogState,
+    is_overloaded: bool,
 }
 
 impl<W: Write> LogReader<W> {
@@ -116,6 +122,7 @@ impl<W: Write> LogReader<W> {
                 normalizer: Normalizer::new(origin),
                 output: Output::new(output, sink),
                 state,
+                is_overloaded: false,
             },
             mutes: None,
         }
@@ -140,6 +147,12 @@ impl<W: Write> LogReader<W> {
     /// Chooses the further logs that become observations.
     pub(crate) fn retaining(mut self, retained: Retained) -> Self {
         self.records.normalizer = self.records.normalizer.retaining(retained);
+        self
+    }
+
+    /// Also reads Suricata's records of connections and protocols.
+    pub(crate) fn adding_protocols(mut self) -> Self {
+        self.records.normalizer = self.records.normalizer.adding_protocols();
         self
     }
 
@@ -197,6 +210,7 @@ impl<W: Write> LogReader<W> {
                 .map(str::to_owned)
         });
         state.records = self.records.normalizer.counters;
+        self.records.is_overloaded = has_more && state.volume_usage.is_some_and(|used| used > OVERLOAD_USAGE);
         Ok(has_more)
     }
 
@@ -232,6 +246,12 @@ impl<W: Write> Records<W> {
                 None,
             );
         };
+        if self.is_overloaded
+            && let Some(time) = self.normalizer.time_of_protocol_record(bytes)
+        {
+            self.state.skipped_at = Some(Instant::now());
+            return self.output.sink.skip(time);
+        }
         let counters = self.normalizer.counters;
         match self.normalizer.normalize(format, bytes, now) {
             Ok(Normalized::Observation(mut observation)) => {

@@ -84,6 +84,9 @@ pub async fn run(
         logs: spec.extra_logs.clone(),
         sensitive: spec.include_sensitive_fields,
     });
+    if spec.logs_protocols {
+        reader = reader.adding_protocols();
+    }
     if name == Analyzer::Suricata {
         let note = Note::open(state.join(format!("{name}-mutes.txt")));
         reader.set_mutes(Mutes::new(context.mutes.clone(), note));

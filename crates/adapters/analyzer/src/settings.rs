@@ -30,6 +30,8 @@ pub fn suricata<'a>(
             // Otherwise these lack the method and the status, and the server name.
             "http" => "\n        - http: {extended: yes}".into(),
             "tls" => "\n        - tls: {extended: yes, ja4: on}".into(),
+            // Otherwise only acknowledgements are logged, which can lack the name of the client.
+            "dhcp" => "\n        - dhcp: {extended: yes}".into(),
             "files" => "\n        - files: {force-hash: [sha256]}".into(),
             _ => format!("\n        - {}", serde_json::json!(name)),
         })

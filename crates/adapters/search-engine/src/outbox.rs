@@ -247,7 +247,8 @@ impl Outbox {
         (BATCH_BYTES as u64).min(self.batches_bytes / 24)
     }
 
-    fn count_lost(&self, loss: Loss, count: u64, span: Span) {
+    /// Counts observations that will never be added, and tells later searches of the gap.
+    pub fn count_lost(&self, loss: Loss, count: u64, span: Span) {
         if count == 0 {
             return;
         }

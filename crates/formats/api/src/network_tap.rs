@@ -139,6 +139,15 @@ pub struct AnalyzerSelection {
     pub external_networks: Option<Vec<String>>,
 }
 
+impl AnalyzerSelection {
+    /// Whether Suricata writes the records of connections and protocols, in the place of Zeek.
+    #[must_use]
+    pub fn suricata_logs_protocols(&self) -> bool {
+        let is_declined = self.suricata.extra_logs.as_ref().is_some_and(Vec::is_empty);
+        self.suricata.enabled && !self.zeek.enabled && !is_declined
+    }
+}
+
 /// One analyzer.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
@@ -181,7 +190,8 @@ pub struct AnalyzerConfig {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cut_encrypted: Option<bool>,
     /// Further logs of Zeek or EVE types of Suricata that become observations, such as ssh or intel; "*" means all, and an
-    /// empty list none. Absent: the most useful logs of Zeek, and no further type of Suricata.
+    /// empty list none. Absent: the most useful logs of Zeek. Without Zeek, Suricata also logs connections, DNS, HTTP, TLS,
+    /// files and DHCP, unless its list is empty.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub extra_logs: Option<Vec<String>>,
     /// Whether observations of extraLogs keep fields that can contain credentials or payload. Absent: false.

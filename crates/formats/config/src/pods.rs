@@ -75,6 +75,9 @@ pub struct FlowDetails {
     /// The hosts whose other flows are added to such a file. Empty for none.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub context_hosts: Vec<std::net::IpAddr>,
+    /// Matches the flows of these hosts that are left out.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub context_exclusion: Option<String>,
     /// Whether the rule or its protocol involves other flows. Absent when that is not known.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub needs_other_flows: Option<bool>,
@@ -187,6 +190,9 @@ pub struct AnalyzerSpec {
     pub cut_encrypted: bool,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub extra_logs: Option<Vec<String>>,
+    /// Whether this Suricata writes the records of connections and protocols, in the place of Zeek.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub logs_protocols: bool,
     pub include_sensitive_fields: bool,
 }
 
@@ -204,6 +210,7 @@ impl AnalyzerSpec {
             cut_off_bytes: None,
             cut_encrypted: false,
             extra_logs: None,
+            logs_protocols: false,
             include_sensitive_fields: false,
         }
     }

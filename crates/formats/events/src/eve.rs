@@ -15,6 +15,8 @@ use serde_json::{Map, Value};
 pub use self::blindness::Blindness;
 pub use self::packet::LoggedFrame;
 pub use self::payload::AlertPayload;
+pub use self::protocols::PROTOCOL_LOGS;
+pub(crate) use self::protocols::Protocols;
 use crate::details::{Details, Weird};
 use crate::extra_logs::Retained;
 use crate::extra_logs::bounded::LogBuilder;
@@ -51,19 +53,22 @@ pub fn after_torn_record(line: &str) -> Option<&str> {
     Fields::from_json(rest).is_ok().then_some(rest)
 }
 
-pub fn parse(line: &str, retained: &Retained, reads_protocols: bool) -> Result<Record, Rejection> {
+pub(crate) fn parse(line: &str, retained: &Retained, protocols: &Protocols) -> Result<Record, Rejection> {
     let record = Fields::from_json(&line[line.len() - without_prefix(line.as_bytes()).len()..])?;
     let time =
         time::from_iso(&record.required::<Cow<str>>("timestamp")?).ok_or(Rejection::Field("timestamp"))?;
     let name = record.required::<Cow<str>>("event_type")?;
-    if reads_protocols && let Some(parsed) = protocols::parse(&name, time, &record) {
+    let is_protocol = protocols.includes(&name);
+    if is_protocol && let Some(parsed) = protocols::parse(&name, time, &record) {
         return parsed;
     }
     let details = match name.as_ref() {
         "alert" => return alert::parse(&record, time),
         "anomaly" => Details::Weird(anomaly(&record.required("anomaly")?)),
         "stats" => return statistics(&record.required("stats")?).map(Record::Statistics),
-        name if retained.includes(name, &[]) => return Ok(extra_log(name, time, &record, retained)),
+        name if is_protocol || retained.includes(name, &[]) => {
+            return Ok(extra_log(name, time, &record, retained));
+        }
         _ => return Err(Rejection::Unsupported),
     };
     Ok(Record::Event {

@@ -31,7 +31,7 @@ pub mod values;
 mod zeek;
 
 pub use addressless::AddresslessAlert;
-pub use eve::{AlertPayload, Blindness, LoggedFrame, without_prefix};
+pub use eve::{AlertPayload, Blindness, LoggedFrame, PROTOCOL_LOGS, without_prefix};
 pub use extra_logs::{DEFAULT_ZEEK_LOGS, Retained};
 pub use normalizer::{Counters, Format, Normalized, Normalizer, Origin};
 pub use observation::Observation;

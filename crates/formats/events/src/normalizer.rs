@@ -7,6 +7,7 @@ use sha2::{Digest, Sha256};
 
 use crate::details::{Details, ObservationType};
 use crate::duplicates::DuplicateDetector;
+use crate::eve::Protocols;
 use crate::extra_logs::Retained;
 use crate::observation::{
     Duplication, ID_DIGITS, Observation, SchemaVersion, Source, SourceKind, Tap, Target,
@@ -42,13 +43,13 @@ impl Format {
             .lines()
             .take_while(|line| line.starts_with('#'))
         {
-            let _ = self.parse(line, &Retained::default(), false);
+            let _ = self.parse(line, &Retained::default(), &Protocols::default());
         }
     }
 
-    fn parse(&mut self, line: &str, retained: &Retained, reads_protocols: bool) -> Result<Record, Rejection> {
+    fn parse(&mut self, line: &str, retained: &Retained, protocols: &Protocols) -> Result<Record, Rejection> {
         match self {
-            Self::Eve => eve::parse(line, retained, reads_protocols),
+            Self::Eve => eve::parse(line, retained, protocols),
             Self::Zeek { log, columns, types } => zeek::parse(log, columns, types, line, retained),
         }
     }
@@ -125,8 +126,7 @@ pub struct Normalizer {
     pub counters: Counters,
     duplicates: DuplicateDetector,
     retained: Retained,
-    /// Whether Suricata's flows and transactions get the types of Zeek's.
-    reads_protocols: bool,
+    protocols: Protocols,
     payload: AlertPayload,
 }
 
@@ -137,21 +137,33 @@ impl Normalizer {
             counters: Counters::default(),
             duplicates: DuplicateDetector::default(),
             retained: Retained::default(),
-            reads_protocols: false,
+            protocols: Protocols::default(),
             payload: AlertPayload::default(),
         }
     }
 
-    /// For a Suricata without Zeek beside it, whose records then stand in for Zeek's.
+    /// For the log of a Suricata on one machine, which no tap describes.
     pub fn with_protocols(origin: Origin) -> Self {
-        let logs = ["dhcp", "ftp", "krb5", "quic", "rdp", "smb", "smtp", "ssh"];
+        let logs = ["ftp", "krb5", "quic", "rdp", "smb", "smtp", "ssh"];
+        let retained = Retained {
+            logs: Some(logs.map(String::from).into()),
+            sensitive: false,
+        };
+        Self::new(origin).retaining(retained).adding_protocols()
+    }
+
+    /// Also reads the [`PROTOCOL_LOGS`](crate::PROTOCOL_LOGS) that are not retained yet, as the types that Zeek's have.
+    #[must_use]
+    pub fn adding_protocols(self) -> Self {
         Self {
-            reads_protocols: true,
-            ..Self::new(origin).retaining(Retained {
-                logs: Some(logs.map(String::from).into()),
-                sensitive: false,
-            })
+            protocols: Protocols::without(&self.retained),
+            ..self
         }
+    }
+
+    /// The time of a record that only [`Self::adding_protocols`] reads. It is far faster than [`Self::normalize`].
+    pub fn time_of_protocol_record(&self, line: &[u8]) -> Option<Timestamp> {
+        self.protocols.time_of(line)
     }
 
     /// Chooses the further logs that become observations.
@@ -174,7 +186,7 @@ impl Normalizer {
         // The strict check is several times faster.
         let text = str::from_utf8(line).map_or_else(|_| String::from_utf8_lossy(line), Cow::Borrowed);
         let result = format
-            .parse(&text, &self.retained, self.reads_protocols)
+            .parse(&text, &self.retained, &self.protocols)
             .and_then(|record| self.wrap(record, line, now));
         self.count(&result);
         // Suricata has written invalid JSON for odd values in traffic, such as NaN. Zeek's JSON is always valid.

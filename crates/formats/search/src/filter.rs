@@ -95,7 +95,7 @@ impl Filter {
 
     /// Whether this analyzer writes observations that can match. `None` stands for any analyzer of a sensor.
     pub fn depends_on(&self, analyzer: Option<&str>) -> bool {
-        use ObservationType::{ClusterFlow, Log, Signature, Weird};
+        use ObservationType::{ClusterFlow, Connection, Log, Signature, Weird};
         let types = match self.types.as_slice() {
             [] => ObservationType::ALL,
             types => types,
@@ -105,7 +105,7 @@ impl Filter {
             Signature => analyzer != Some("Zeek"),
             _ if needs_alerts => false,
             ClusterFlow => false,
-            Weird | Log => true,
+            Connection | Weird | Log => true,
             _ if type_.eve_log().is_some() => true,
             _ => analyzer != Some("Suricata"),
         })

@@ -8,8 +8,9 @@ use trawl_events::details::ObservationType;
 use trawl_events::event::Event;
 use trawl_events::{AlertPayload, Observation};
 use trawl_policy::archive::{ArchiveOutcome, ArchiveRequest};
+use trawl_search::delivery::Span;
 use trawl_search::row;
-use trawl_search_engine::outbox::Outbox;
+use trawl_search_engine::outbox::{Loss, Outbox};
 use trawl_tap::Archiver;
 
 use crate::alerts::AlertQueue;
@@ -66,6 +67,12 @@ impl Sink for Destinations {
         }
         if !observation.is_drill() && self.outbox.may_have_engine() {
             row::write_sensor_observation(observation, &mut self.rows);
+        }
+    }
+
+    fn skip(&mut self, time: Timestamp) {
+        if self.outbox.may_have_engine() {
+            self.outbox.count_lost(Loss::Skipped, 1, Span::at(time));
         }
     }
 

@@ -31,8 +31,6 @@ use crate::captured::Captured;
 use crate::health::{CHECK_INTERVAL, Part, Reports};
 use supervisor::OwnSupervisor;
 
-/// The EVE types that become records.
-pub const PROTOCOL_LOGS: [&str; 5] = ["dns", "fileinfo", "flow", "http", "tls"];
 /// The directory holds Unix sockets, whose paths have at most 107 bytes.
 const MAX_DIRECTORY_BYTES: usize = 64;
 /// The log is on disk, where `--never-record` allows no payload.
@@ -254,7 +252,7 @@ fn analyzer_spec(args: &Args, volumes: &Volumes) -> anyhow::Result<AnalyzerSpec>
         filter: args.feed.feed_filter.clone(),
         cut_off_bytes: args.feed.cut_off,
         cut_encrypted: args.feed.cut_encrypted,
-        extra_logs: Some(PROTOCOL_LOGS.map(String::from).into()),
+        logs_protocols: true,
         ..AnalyzerSpec::new(name, settings)
     })
 }

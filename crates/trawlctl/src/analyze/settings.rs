@@ -51,8 +51,8 @@ outputs:
       filename: eve.json
       community-id: true
       types: [{alert: {packet: yes, metadata: {rule: {raw: yes}}}}, stats, {anomaly: {types: {applayer: yes}}},
-        flow, dns, {http: {extended: yes}}, http2, {tls: {extended: yes, ja4: on}}, quic, ssh, smtp, ftp, smb, krb5, rdp, dhcp,
-        {files: {force-hash: [md5, sha1, sha256]}}]
+        flow, dns, {http: {extended: yes}}, http2, {tls: {extended: yes, ja4: on}}, quic, ssh, smtp, ftp, smb, krb5, rdp,
+        {dhcp: {extended: yes}}, {files: {force-hash: [md5, sha1, sha256]}}]
 ";
 /// Read after `--config`, with one of the two above.
 /// The limits on bodies are here because any other setting of libhtp in `--config` would restore them.

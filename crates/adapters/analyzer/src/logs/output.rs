@@ -15,6 +15,9 @@ pub trait Sink: Send {
     /// Gets each observation before it is written, because a write can wait for the disk.
     fn observe(&mut self, _observation: &Observation, _payload: AlertPayload) {}
 
+    /// Counts a protocol record of this time that was not read, so that alerts did not wait.
+    fn skip(&mut self, _time: Timestamp) {}
+
     /// Follows the last observation of a read that began at this time.
     fn end_read(&mut self, _began: Timestamp) {}
 

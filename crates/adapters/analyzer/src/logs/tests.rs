@@ -195,3 +195,35 @@ fn error_in_a_script_of_zeek_itself_is_a_warning() {
     assert_eq!(state.last_error, None);
     assert!(state.last_warning.unwrap().message.contains("no such index"));
 }
+
+#[test]
+fn overloaded_reader_skips_protocol_records_and_no_alert() {
+    struct Skipped(std::sync::mpsc::Sender<Timestamp>);
+    impl Sink for Skipped {
+        fn skip(&mut self, time: Timestamp) {
+            self.0.send(time).unwrap();
+        }
+
+        fn store(&mut self, _: &[u8]) {}
+    }
+    let (f, (sender, skipped)) = (Fixture::new(Analyzer::Suricata), std::sync::mpsc::channel());
+    let (cursors, origin) = (f.1.path().join("cursors"), Origin::local("t", "n"));
+    let sink = Box::new(Skipped(sender));
+    let mut reader = LogReader::new(f.0, f.log(""), cursors, origin, io::sink(), sink).adding_protocols();
+    let mut log = fs::File::create(f.log("eve.json")).unwrap();
+    let mut counts_after_more = |is_overloaded| {
+        log.write_all(&fs::read(recorded("eve/suricata8-web.json")).unwrap())
+            .unwrap();
+        reader.records.is_overloaded = is_overloaded;
+        while reader.read().unwrap() {}
+        assert!(!reader.records.is_overloaded);
+        let LogState {
+            records, skipped_at, ..
+        } = reader.records.state;
+        assert_eq!(skipped_at.is_some(), is_overloaded);
+        let alerts = records.by_type[ObservationType::Signature as usize];
+        (alerts, records.accepted - alerts, skipped.try_iter().count())
+    };
+    assert_eq!(counts_after_more(false), (1, 7, 0));
+    assert_eq!(counts_after_more(true), (2, 7, 7));
+}

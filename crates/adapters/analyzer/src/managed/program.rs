@@ -87,6 +87,18 @@ impl Program {
         home_networks::of_site(&listed, &files)
     }
 
+    /// The types of the protocol records that the `outputs` of the current content leave out.
+    pub fn unlisted_protocol_types(&self) -> Vec<&'static str> {
+        let has_outputs = |text: &String| text.lines().any(|line| line.starts_with("outputs:"));
+        // Suricata reads them in the opposite order, and the last `outputs` replace the others.
+        let files = ["site.yaml", "suricata.yaml"].into_iter();
+        let text = files
+            .filter(|_| self.spec.logs_protocols)
+            .filter_map(|file| fs::read_to_string(self.config.join(CURRENT).join(file)).ok())
+            .find(has_outputs);
+        suricata::unlisted_protocol_types(&text.unwrap_or_default())
+    }
+
     /// The first file of Suricata's current content that has this setting, apart from the generated ones.
     fn own_setting(&self, key: &str) -> Option<String> {
         let current = self.config.join(CURRENT);

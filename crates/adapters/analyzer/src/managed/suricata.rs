@@ -13,7 +13,7 @@ use serde_json::json;
 use trawl_config::pods::AnalyzerSpec;
 use trawl_content::ContentError;
 use trawl_content::rules::CheckLog;
-use trawl_events::{category, references};
+use trawl_events::{PROTOCOL_LOGS, category, references};
 use trawl_supervisor::Output;
 
 use super::program::{GeneratedFile, loadable};
@@ -47,10 +47,9 @@ fn eve_types(log: &str) -> &str {
 
 /// The generated `suricata.yaml`.
 pub fn main_configuration(spec: &AnalyzerSpec) -> String {
-    let names = spec
-        .extra_logs
-        .iter()
-        .flatten()
+    let extra_logs = spec.extra_logs.iter().flatten().map(String::as_str);
+    let names = extra_logs
+        .chain(PROTOCOL_LOGS.into_iter().filter(|_| spec.logs_protocols))
         .flat_map(|log| eve_types(log).split(' '));
     let types: std::collections::BTreeSet<_> = names
         .filter(|name| !["alert", "anomaly", "stats"].contains(name))
@@ -65,6 +64,24 @@ pub fn mentions(text: &str, word: &str) -> bool {
             .next()
             .is_some_and(|setting| setting.contains(word))
     })
+}
+
+/// The types of the protocol records that the `outputs` of this configuration file do not name.
+pub fn unlisted_protocol_types(text: &str) -> Vec<&'static str> {
+    let settings = text.lines().filter_map(|line| line.split('#').next());
+    let mut from_outputs = settings.skip_while(|line| !line.starts_with("outputs:"));
+    let Some(first) = from_outputs.next() else {
+        return Vec::new();
+    };
+    let outputs = from_outputs.take_while(|line| !line.starts_with(char::is_alphabetic));
+    let words = outputs
+        .chain([first])
+        .flat_map(|line| line.split(|c: char| !c.is_alphanumeric() && c != '-'));
+    let words = Vec::from_iter(words);
+    let types = PROTOCOL_LOGS
+        .iter()
+        .filter_map(|log| eve_types(log).split(' ').next());
+    types.filter(|name| !words.contains(name)).collect()
 }
 
 /// The files that Trawl generates for content with these `files`.
@@ -307,6 +324,27 @@ mod tests {
             "{text}"
         );
         assert!(mentions(&text, "af-packet") && !mentions("a: 1 # af-packet", "af-packet"));
+    }
+
+    #[test]
+    fn protocol_logs_are_configured_once_beside_the_named_ones() {
+        use trawl_config::analyzers::AnalyzerSettings;
+        use trawl_config::pods::Analyzer::Suricata;
+        let mut spec = AnalyzerSpec::new(Suricata, AnalyzerSettings::new(Suricata));
+        assert_eq!(unlisted_protocol_types(&main_configuration(&spec)).len(), 6);
+        (spec.logs_protocols, spec.extra_logs) = (true, Some(vec!["dns".into(), "ssh".into()]));
+        let text = main_configuration(&spec);
+        assert_eq!(unlisted_protocol_types(&text), [""; 0]);
+        for type_ in ["- dhcp: {extended: yes}", "- \"dns\"", "- \"flow\"", "- \"ssh\""] {
+            assert_eq!(text.matches(type_).count(), 1, "{type_}");
+        }
+    }
+
+    #[test]
+    fn only_own_outputs_can_lack_protocol_types() {
+        assert_eq!(unlisted_protocol_types("flow: {memcap: 1gb}"), [""; 0]);
+        let own = "outputs:\n- eve-log:\n    types: [alert, dhcp, dns, files, {http: {}}] # tls\n- tls-store: {}\nflow: {}";
+        assert_eq!(unlisted_protocol_types(own), ["flow", "tls"]);
     }
 
     #[test]

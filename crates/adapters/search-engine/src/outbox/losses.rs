@@ -17,6 +17,8 @@ pub enum Loss {
     SpoolDeleted,
     #[error("the search engine discarded them, as it does with times outside its retention")]
     Discarded,
+    #[error("the sensor skipped protocol records, to keep up with the alerts")]
+    Skipped,
 }
 
 #[derive(Clone, Copy, Debug)]

@@ -126,6 +126,7 @@ impl WorkloadBuilder<'_> {
                 cut_off_bytes: requested.cut_off.as_ref().map(ByteSize::bytes),
                 cut_encrypted: requested.cut_encrypted.unwrap_or(false),
                 extra_logs: requested.extra_logs.clone(),
+                logs_protocols: name == Analyzer::Suricata && tap.suricata_logs_protocols(),
                 include_sensitive_fields: requested.include_sensitive_fields.unwrap_or(false),
                 overlay: requested
                     .custom_content
@@ -271,6 +272,38 @@ fn threads(analyzer: Analyzer, cpus: u32, memory_bytes: u64) -> u32 {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn suricata_logs_protocols_unless_the_tap_has_zeek_or_declines() {
+        let yaml = trawl_fixtures::stored::text("b9d0b08/trawl-directory.yaml");
+        let config = Installation::from_yaml(&yaml).unwrap();
+        let sample = include_str!("../../../../../deploy/samples/networktap-mirror.yaml");
+        let mut tap: trawl_api::NetworkTap = serde_saphyr::from_str(sample).unwrap();
+        for (has_zeek, extra_logs, expected) in [
+            (true, None, &[false, false][..]),
+            (false, None, &[true]),
+            (false, Some(vec!["ssh".into()]), &[true]),
+            (false, Some(Vec::new()), &[false]),
+        ] {
+            let analyzers = &mut tap.spec.analyzers;
+            (analyzers.zeek.enabled, analyzers.suricata.extra_logs) = (has_zeek, extra_logs);
+            let builder = WorkloadBuilder {
+                config: &config,
+                name: "a",
+                uid: "b",
+                revision: &Revision::wanted(&tap, &config.analyzers, None),
+                owner: OwnerReference::default(),
+                spec: &tap.spec,
+                source: tap.spec.source().unwrap(),
+                store_node: None,
+            };
+            let specs = builder.analyzers().0;
+            assert_eq!(
+                Vec::from_iter(specs.iter().map(|spec| spec.logs_protocols)),
+                expected
+            );
+        }
+    }
 
     #[test]
     fn zeek_gets_a_process_for_each_cpu_that_its_memory_allows() {

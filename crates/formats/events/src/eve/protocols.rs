@@ -6,11 +6,14 @@ use jiff::Timestamp;
 use serde_json::{Map, Value};
 
 use crate::details::{Connection, Details, Log, eve_logs};
+use crate::extra_logs::Retained;
 use crate::extra_logs::sensitive::{Disclosure, disclosure};
 use crate::fields::{Fields, Raw};
 use crate::observation::SourceKind;
 use crate::record::{Record, Rejection};
 
+/// The EVE types that a Suricata logs in the place of Zeek. `dhcp` has no type of its own, and becomes a `log` record.
+pub const PROTOCOL_LOGS: [&str; 6] = ["dhcp", "dns", "fileinfo", "flow", "http", "tls"];
 const DNS_PORT: u16 = 53;
 /// The fields of these records that can quote a credential.
 const FREE_TEXT: [&str; 4] = [
@@ -19,6 +22,34 @@ const FREE_TEXT: [&str; 4] = [
     "http.http_user_agent",
     "fileinfo.filename",
 ];
+
+/// The EVE types that are read in the place of Zeek's logs.
+#[derive(Default)]
+pub(crate) struct Protocols(Vec<&'static str>);
+
+impl Protocols {
+    /// All but the `retained` ones, which stay `log` records because their consumers rely on that.
+    pub fn without(retained: &Retained) -> Self {
+        let names = PROTOCOL_LOGS.into_iter().chain(["http2"]);
+        Self(names.filter(|name| !retained.includes(name, &[])).collect())
+    }
+
+    pub fn includes(&self, name: &str) -> bool {
+        self.0.contains(&name)
+    }
+
+    /// The time of the line's record, if it has one of these types. The line is not parsed, which would take too long.
+    /// Traffic cannot imitate a key, because the quotes in a string are escaped.
+    pub fn time_of(&self, line: &[u8]) -> Option<Timestamp> {
+        let line = str::from_utf8(line).ok()?;
+        let value = |key| Some(line.split_once(key)?.1.split_once('"')?.0);
+        let name = value(r#""event_type":""#).filter(|name| self.includes(name))?;
+        crate::time::from_iso(value(match name {
+            "flow" => r#""start":""#,
+            _ => r#""timestamp":""#,
+        })?)
+    }
+}
 
 /// `None` for another type of event.
 pub(super) fn parse(name: &str, time: Timestamp, record: &Fields) -> Option<Result<Record, Rejection>> {

@@ -65,3 +65,63 @@ fn transactions_keep_no_credential() {
         assert!(!text.contains(token) && !text.contains("secret"), "{text}");
     }
 }
+
+fn on_tap(extra_logs: &[&str]) -> Normalizer {
+    let retained = Retained {
+        logs: Some(extra_logs.iter().map(ToString::to_string).collect()),
+        sensitive: false,
+    };
+    let normalizer = Normalizer::new(Origin::local("t", "n"));
+    normalizer.retaining(retained).adding_protocols()
+}
+
+#[test]
+fn log_that_a_tap_names_stays_one_log_record() {
+    let types = |extra_logs| {
+        let records = read(on_tap(extra_logs), "eve/suricata8-web.json");
+        Vec::from_iter(records.iter().map(|record| record.observation_type.as_str()))
+    };
+    let typed = types(&["ssh"]);
+    assert!(typed.contains(&"dns") && typed.contains(&"http") && !typed.contains(&"log"));
+    let expected = typed.iter().map(|name| if *name == "dns" { "log" } else { name });
+    assert_eq!(types(&["dns"]), Vec::from_iter(expected));
+    let all = types(&["*"]);
+    assert!(all.len() == typed.len() && all.iter().all(|name| ["log", "signature"].contains(name)));
+}
+
+#[test]
+fn dhcp_has_the_name_and_the_address_of_the_client() {
+    let records = read(on_tap(&[]), "eve/dhcp.json");
+    assert_eq!(records, with_protocols("eve/dhcp.json"));
+    let [request, ack] = [0, 1].map(|at| json!(records[at])["details"]["log"].take());
+    assert_eq!([&request["name"], &ack["name"]], ["dhcp"; 2]);
+    let (request, ack) = (&request["fields"]["dhcp"], &ack["fields"]["dhcp"]);
+    assert_eq!([&request["hostname"], &ack["hostname"]], ["desk-11"; 2]);
+    assert_eq!([&request["requested_ip"], &ack["assigned_ip"]], ["192.0.2.11"; 2]);
+    println!("{}\n{}", json!(records[0]), json!(records[1]));
+}
+
+#[test]
+fn time_without_parsing_is_that_of_the_record_and_never_of_an_alert() {
+    let (mut normalizer, mut found) = (on_tap(&["tls"]), 0);
+    let files = ["protocols", "suricata7-web", "suricata8-web", "dhcp", "eve"];
+    for line in files.iter().flat_map(|file| lines(&format!("eve/{file}.json"))) {
+        let Some(time) = normalizer.time_of_protocol_record(line.as_bytes()) else {
+            continue;
+        };
+        let Ok(Normalized::Observation(record)) =
+            normalizer.normalize(&mut Format::Eve, line.as_bytes(), time)
+        else {
+            continue;
+        };
+        found += 1;
+        assert_eq!(record.event_time, time, "{line}");
+        assert!(!["signature", "weird", "tls"].contains(&record.shown_type().as_str()));
+    }
+    assert!(found > 12, "{found}");
+    let imitation = json!({"alert": {"payload": r#""event_type":"dns""#}, "event_type": "alert", "timestamp": "2026-12-17T15:05:45Z"});
+    assert_eq!(
+        normalizer.time_of_protocol_record(imitation.to_string().as_bytes()),
+        None
+    );
+}

@@ -6,6 +6,7 @@ mod cuts;
 mod detection;
 #[path = "../support/pod.rs"]
 mod pod;
+mod protocols;
 mod rules;
 mod suricata;
 mod updates;

@@ -33,7 +33,6 @@ use super::{admission, share_with_group};
 use crate::Args;
 use crate::captured::find_attachment;
 use crate::health::Reports;
-use crate::managed::PROTOCOL_LOGS;
 use crate::misses::MissRecord;
 use crate::mutes::Mutes;
 
@@ -82,7 +81,6 @@ impl LocalTap {
             analyzers: AnalyzerSelection {
                 suricata: AnalyzerConfig {
                     enabled: true,
-                    extra_logs: Some(PROTOCOL_LOGS.map(String::from).into()),
                     ..AnalyzerConfig::default()
                 },
                 home_networks: unless_empty(args.managed.home_net.iter().map(ToString::to_string).collect()),

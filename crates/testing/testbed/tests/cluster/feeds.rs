@@ -73,16 +73,8 @@ async fn workers_share_the_flows_and_get_only_what_is_selected() -> Result<()> {
     Ok(())
 }
 
-#[tokio::test]
-async fn suricata_writes_all_eve_types_with_every_address_at_home() -> Result<()> {
-    let cluster = Cluster::from_env().await?;
-    let tap = TestTap::create(&cluster, "all-eve", |spec| {
-        spec["analyzers"]["zeek"]["enabled"] = json!(false);
-        spec["analyzers"]["homeNetworks"] = json!(["0.0.0.0/0"]);
-        spec["analyzers"]["suricata"]["extraLogs"] = json!(["*", "netflow"]);
-    })
-    .await?;
-    tap.wait_active().await?;
+/// A request with a secret in its URL, and its response.
+fn fetch_page(tap: &TestTap) -> Result<()> {
     let mut connection = Connection::new(1);
     let mut packets = connection.open().to_vec();
     packets.push(connection.send(Side::Client, b"GET /a;id=s3cr3t HTTP/1.1\r\nHost: a\r\n\r\n"));
@@ -93,6 +85,38 @@ async fn suricata_writes_all_eve_types_with_every_address_at_home() -> Result<()
     for (_, packet) in &packets {
         sender.send(&ethernet(packet))?;
     }
+    Ok(())
+}
+
+#[tokio::test]
+async fn tap_without_zeek_has_protocol_records() -> Result<()> {
+    let cluster = Cluster::from_env().await?;
+    let without_zeek = |spec: &mut serde_json::Value| spec["analyzers"]["zeek"]["enabled"] = json!(false);
+    let tap = TestTap::create(&cluster, "no-zeek", without_zeek).await?;
+    tap.wait_active().await?;
+    fetch_page(&tap)?;
+    for type_ in ["http", "file"] {
+        let search = format!("search --tap {} --type {type_}", tap.name);
+        let found = crate::search::wait_found(&cluster, &search, 1).await?;
+        let printed = Vec::from_iter(tap.observations(type_)?.into_iter().map(|(_, record)| record));
+        ensure!(found.len() == 1 && printed == found, "{printed:?} {found:?}");
+        ensure!(!found[0].to_string().contains("s3cr3t"), "{found:?}");
+    }
+    ensure!(tap.observations("log")?.is_empty());
+    Ok(())
+}
+
+#[tokio::test]
+async fn suricata_writes_all_eve_types_with_every_address_at_home() -> Result<()> {
+    let cluster = Cluster::from_env().await?;
+    let tap = TestTap::create(&cluster, "all-eve", |spec| {
+        spec["analyzers"]["zeek"]["enabled"] = json!(false);
+        spec["analyzers"]["homeNetworks"] = json!(["0.0.0.0/0"]);
+        spec["analyzers"]["suricata"]["extraLogs"] = json!(["*", "netflow"]);
+    })
+    .await?;
+    tap.wait_active().await?;
+    fetch_page(&tap)?;
     tap.wait_observations("log", 80, 1).await?;
     let names = async || {
         let logs = tap.observations("log")?.into_iter();
@@ -103,6 +127,7 @@ async fn suricata_writes_all_eve_types_with_every_address_at_home() -> Result<()
     })
     .await?;
     ensure!(!details.contains("s3cr3t"), "{details}");
+    ensure!(tap.observations("http")?.is_empty() && tap.observations("file")?.is_empty());
     Ok(())
 }
 

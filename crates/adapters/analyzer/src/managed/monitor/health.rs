@@ -44,6 +44,7 @@ impl Monitor {
                 let reason = (self.recent_loss(f))
                     .or_else(|| self.hidden_traffic(f))
                     .or_else(|| self.lost_records(f))
+                    .or_else(|| skipped_records(f))
                     .or_else(|| self.failed_script(f));
                 reason.map(|reason| (Degraded, reason))
             });
@@ -310,6 +311,11 @@ impl Monitor {
     fn if_suricata<'a>(&self, problem: &'a Option<TimedMessage>) -> Option<&'a TimedMessage> {
         problem.as_ref().filter(|_| self.analyzer == Analyzer::Suricata)
     }
+}
+
+fn skipped_records(f: &Facts) -> Option<String> {
+    f.logs.skipped_at.filter(|at| f.now - *at < RECENT)?;
+    Some("the sensor skipped protocol records in the last minute, to keep up with the alerts; check the node's CPU, or filter the analyzer's traffic".into())
 }
 
 fn is_silent(since: Instant, f: &Facts) -> bool {

@@ -188,7 +188,8 @@ fn new_feed_or_configuration_restarts_without_a_failure() {
 #[test]
 fn losses_degrade_for_a_minute() {
     type Change = fn(&mut Facts);
-    let cases: [(Change, &str); 4] = [
+    let cases: [(Change, &str); 5] = [
+        (|f| f.logs.skipped_at = Some(f.now), "skipped protocol records"),
         (|f| f.logs.statistics.drops = Some(500), "lost 50 %"),
         (|f| f.feed_status.as_mut().unwrap().dropped = 1000, "lost 50 %"),
         (|f| f.logs.volume_full_at = Some(f.now), "log volume was full"),

@@ -6,29 +6,38 @@ use trawl_events::details::ObservationType;
 use super::{HIDDEN_URLS, SearchOutcome};
 use crate::Platform;
 
-pub(super) fn retains_eve_log(tap: &NetworkTap, name: &str) -> bool {
-    let suricata = &tap.spec.analyzers.suricata;
-    suricata.enabled
-        && suricata
-            .extra_logs
-            .iter()
-            .flatten()
-            .any(|log| log == name || log == "*")
+/// Whether the tap's Suricata writes records that a search for this type finds.
+pub(super) fn suricata_writes(tap: &NetworkTap, type_: ObservationType) -> bool {
+    use ObservationType::{Certificate, Connection, Notice};
+    let analyzers = &tap.spec.analyzers;
+    let is_named = |name| {
+        let mut logs = analyzers.suricata.extra_logs.iter().flatten();
+        logs.any(|log| log == name || log == "*")
+    };
+    analyzers.suricata.enabled
+        && match (type_, type_.eve_log()) {
+            // A flow that the tap names is a `log` record.
+            (Connection, _) => analyzers.suricata_logs_protocols() && !is_named("flow"),
+            (Certificate | Notice, _) => false,
+            (_, Some(log)) => analyzers.suricata_logs_protocols() || is_named(log),
+            (_, None) => true,
+        }
 }
 
 /// Why records may lack the hash, URL or JA4 that is searched for.
 pub(super) fn missing_indicator(outcome: &SearchOutcome<'_>, taps: &[&NetworkTap]) -> Option<&'static str> {
+    use ObservationType::{File, Http, Tls};
     let filter = outcome.filter;
-    let lacks = |log| {
+    let lacks = |type_| {
         taps.iter()
-            .any(|tap| !tap.spec.analyzers.zeek.enabled && !retains_eve_log(tap, log))
+            .any(|tap| !tap.spec.analyzers.zeek.enabled && !suricata_writes(tap, type_))
     };
-    if !filter.ja4.is_empty() && taps.iter().any(|tap| !retains_eve_log(tap, "tls")) {
-        Some("only alerts have a JA4 on a tap without tls in Suricata's extraLogs")
-    } else if !filter.hashes.is_empty() && lacks("fileinfo") {
-        Some("a tap without Zeek, and without fileinfo in Suricata's extraLogs, has no hashes of files")
-    } else if !filter.urls.is_empty() && lacks("http") {
-        Some("only alerts have a URL on a tap without Zeek, and without http in Suricata's extraLogs")
+    if !filter.ja4.is_empty() && taps.iter().any(|tap| !suricata_writes(tap, Tls)) {
+        Some("only alerts have a JA4 on a tap whose Suricata logs no TLS; add tls to Suricata's extraLogs")
+    } else if !filter.hashes.is_empty() && lacks(File) {
+        Some("a tap without Zeek has no hashes of files while Suricata's extraLogs is an empty list")
+    } else if !filter.urls.is_empty() && lacks(Http) {
+        Some("only alerts have a URL on a tap without Zeek while Suricata's extraLogs is an empty list")
     } else if !filter.urls.is_empty() && outcome.is_empty {
         Some(HIDDEN_URLS)
     } else {
@@ -39,33 +48,24 @@ pub(super) fn missing_indicator(outcome: &SearchOutcome<'_>, taps: &[&NetworkTap
 pub(super) fn missing_analyzer(outcome: &SearchOutcome<'_>, taps: &[&NetworkTap]) -> Option<String> {
     use ObservationType::{Certificate, Connection, Dns, File, Http, Notice, Signature, Tls};
     let analyzers = || taps.iter().map(|tap| &tap.spec.analyzers);
-    let is_retained = |log| taps.iter().any(|tap| retains_eve_log(tap, log));
-    outcome
-        .filter
-        .types
-        .iter()
-        .filter(|_| !taps.is_empty())
-        .find_map(|type_| match type_ {
-            Signature if !analyzers().any(|all| all.suricata.enabled) => {
-                Some("no searched tap runs Suricata, which raises the alerts".into())
-            }
-            // On one machine, Suricata's flows are stored as connections.
-            Connection if outcome.platform == Platform::Machine => None,
-            Certificate | Notice if outcome.platform == Platform::Machine => Some(format!(
-                "one machine stores no {type_} records, because only Zeek writes them"
-            )),
-            Connection | Dns | Http | Tls | Certificate | File | Notice
-                if !analyzers().any(|all| all.zeek.enabled) =>
-            {
-                let cause = format!("no searched tap runs Zeek, which writes the {type_} records");
-                match type_.eve_log() {
-                    None => Some(cause),
-                    Some(log) if !is_retained(log) => {
-                        Some(format!("{cause}, or has {log} in Suricata's extraLogs"))
-                    }
-                    Some(_) => None,
-                }
-            }
-            _ => None,
-        })
+    let mut types = outcome.filter.types.iter().filter(|_| !taps.is_empty());
+    types.find_map(|type_| match type_ {
+        _ if taps.iter().any(|tap| suricata_writes(tap, *type_)) => None,
+        Signature => Some("no searched tap runs Suricata, which raises the alerts".into()),
+        _ if analyzers().any(|all| all.zeek.enabled) => None,
+        Certificate | Notice if outcome.platform == Platform::Machine => Some(format!(
+            "one machine stores no {type_} records, because only Zeek writes them"
+        )),
+        Certificate | Notice => Some(format!(
+            "no searched tap runs Zeek, which writes the {type_} records"
+        )),
+        Connection if analyzers().any(|all| all.suricata_logs_protocols()) => Some(
+            "no searched tap runs Zeek, and Suricata's connections are log records while its extraLogs has flow or *"
+                .into(),
+        ),
+        Connection | Dns | Http | Tls | File => Some(format!(
+            "no searched tap runs Zeek, and Suricata writes no {type_} records while its extraLogs is an empty list"
+        )),
+        _ => None,
+    })
 }

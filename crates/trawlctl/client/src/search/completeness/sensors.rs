@@ -12,7 +12,7 @@ use trawl_search::answer::{BlindPeriod, Gap};
 use trawl_search::filter::selects;
 use trawl_search::join::{JOIN_WINDOW, shift};
 
-use super::analyzers::retains_eve_log;
+use super::analyzers::suricata_writes;
 use super::{SearchOutcome, limited, targets};
 use crate::Platform;
 
@@ -172,9 +172,7 @@ fn is_of_unused_suricata(outcome: &SearchOutcome<'_>, period: &BlindPeriod) -> b
         return false;
     };
     let mut written = outcome.filter.clone();
-    written
-        .types
-        .retain(|type_| type_.eve_log().is_none_or(|log| retains_eve_log(tap, log)));
+    written.types.retain(|type_| suricata_writes(tap, *type_));
     written.types.is_empty() || !written.depends_on(Some(analyzer))
 }
 

@@ -55,21 +55,6 @@ fn lost(count: u64) -> Gap {
 }
 
 #[test]
-fn only_one_machine_has_connections_without_zeek() {
-    let search_connections = |case: &mut Case| {
-        let tap = &mut case.taps.as_mut().unwrap()[0];
-        (tap.metadata.namespace, tap.spec.analyzers.zeek.enabled) = (Some("local".into()), false);
-        case.filter.types = vec![ObservationType::Connection];
-    };
-    assert_warns("no searched tap runs Zeek", search_connections);
-    let on_one_machine = warnings_after(|case| {
-        search_connections(case);
-        case.platform = Platform::Machine;
-    });
-    assert_eq!(on_one_machine, [""; 0]);
-}
-
-#[test]
 fn damaged_records_are_a_warning() {
     assert_warns(
         "1.sqlite: bad page; not all of its records were searched",
@@ -195,7 +180,9 @@ fn reports_taps_nodes_and_analyzers_that_are_missing() {
     assert_warns("node \"typo\"", |case| {
         case.filter.nodes = vec!["typo".parse().unwrap()];
     });
-    assert_warns("runs Zeek", |case| case.filter.types = vec![ObservationType::Dns]);
+    assert_warns("runs Zeek", |case| {
+        case.filter.types = vec![ObservationType::Notice];
+    });
     assert_warns("(TapNotReady)", |case| {
         case.taps.as_mut().unwrap()[0].status = None;
     });
@@ -306,24 +293,43 @@ fn present_problem_is_named_once_and_only_where_it_matters() {
     }
 }
 
+fn set_analyzers(case: &mut Case, has_zeek: bool, extra_logs: Option<&[&str]>) {
+    let analyzers = &mut case.taps.as_mut().unwrap()[0].spec.analyzers;
+    analyzers.zeek.enabled = has_zeek;
+    analyzers.suricata.extra_logs = extra_logs.map(|logs| logs.iter().map(ToString::to_string).collect());
+}
+
 #[test]
 fn logs_of_suricata_replace_zeek() {
-    let search = |type_| {
+    use ObservationType::{Certificate, Connection, Dns, File, Http, Tls};
+    let search = |type_, extra_logs: Option<&'static [&str]>| {
         move |case: &mut Case| {
-            case.taps.as_mut().unwrap()[0].spec.analyzers.suricata.extra_logs = Some(vec!["dns".into()]);
+            set_analyzers(case, false, extra_logs);
             case.filter.types = vec![type_];
         }
     };
-    assert_eq!(warnings_after(search(ObservationType::Dns)), [""; 0]);
-    assert_warns("fileinfo in Suricata's extraLogs", search(ObservationType::File));
+    for type_ in [Connection, Dns, Http, Tls, File] {
+        assert_eq!(warnings_after(search(type_, None)), [""; 0]);
+        assert_eq!(warnings_after(search(type_, Some(&["ssh", "dns"]))), [""; 0]);
+        assert_warns("extraLogs is an empty list", search(type_, Some(&[])));
+    }
+    assert_warns("connections are log records", search(Connection, Some(&["*"])));
+    assert_warns("no searched tap runs Zeek", search(Certificate, None));
 }
 
 #[test]
 fn blind_suricata_concerns_only_the_logs_that_it_writes() {
-    for (log, count) in [("dns", 1), ("ssh", 0)] {
+    use ObservationType::{Connection, Dns};
+    for (has_zeek, log, type_, count) in [
+        (true, "dns", Dns, 1),
+        (true, "ssh", Dns, 0),
+        (true, "ssh", Connection, 0),
+        (false, "ssh", Dns, 1),
+        (false, "ssh", Connection, 1),
+    ] {
         let found = warnings_after(|case| {
-            case.taps.as_mut().unwrap()[0].spec.analyzers.suricata.extra_logs = Some(vec![log.into()]);
-            case.filter.types = vec![ObservationType::Dns];
+            set_analyzers(case, has_zeek, Some(&[log]));
+            case.filter.types = vec![type_];
             case.coverage.blind_periods = vec![blind("AnalyzerDown", 600, 300)];
             case.coverage.blind_periods[0].analyzer = Some("Suricata".into());
         });

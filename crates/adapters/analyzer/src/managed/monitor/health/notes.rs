@@ -19,6 +19,12 @@ pub fn add(reason: Option<String>, content: &ContentState) -> Option<String> {
     if content.is_state_temporary && TEMPORARY_STATE.len() <= room(&parts) {
         parts.push(TEMPORARY_STATE.into());
     }
+    if !content.unlisted_types.is_empty() {
+        let types = content.unlisted_types.join(", ");
+        let note =
+            format!("searches find no records of {types}: add these types to the outputs of its content");
+        parts.extend((note.len() <= room(&parts)).then_some(note));
+    }
     (!parts.is_empty()).then(|| parts.join(SEPARATOR))
 }
 
@@ -62,6 +68,13 @@ mod tests {
             );
             assert_eq!(trawl_api::sanitize(&reason), reason);
         }
+    }
+
+    #[test]
+    fn protocol_types_that_own_outputs_lack_are_named() {
+        let mut content = content(0);
+        content.unlisted_types = vec!["flow", "tls"];
+        assert!(add(None, &content).unwrap().contains("no records of flow, tls:"));
     }
 
     #[test]
