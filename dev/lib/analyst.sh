@@ -7,8 +7,9 @@ render_tap() {
     -e "s/^  name: .*/  name: $TAP/" -e 's/\(requests: {cpu:\) 250m/\1 100m/' "$DEV_DIR/../deploy/samples/networktap-mirror.yaml"
 }
 
-# render_office_tap: the same with the network of the office, which is in no private range.
-render_office_tap() { render_tap | sed 's|# homeNetworks:.*|homeNetworks: [192.0.2.0/24]|'; }
+# render_office_tap: the same with the network of the office, which is in no private range. It has no Zeek, because
+# these clusters have only a stand-in, so Suricata logs the protocols.
+render_office_tap() { render_tap | sed -e 's|# homeNetworks:.*|homeNetworks: [192.0.2.0/24]|' -e '/^    zeek:/,$d'; }
 
 # render_denial_policy: the sample, for the tap of the demo and with a short capture.
 render_denial_policy() {

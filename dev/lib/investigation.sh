@@ -7,6 +7,13 @@ show_command() {
   as_analyst "$@" 2>&1 | sed 's/^/  | /'
 }
 
+# show_records FLAG...: shows the newest records of a search; fails unless it finds some.
+show_records() {
+  POLL_SECONDS=1 wait_for 60 "the records of 'search $*'" '' has_records "$@"
+  show_command search "$@" --limit 2
+}
+has_records() { [ -n "$(as_analyst search "$@" --limit 1 -o json 2>"$S/search.err")" ]; }
+
 # alerting_host: prints the source of the newest severe alert; fails while there is none.
 alerting_host() { as_analyst alerts --severity 1 -o json | jq -ers 'last.flow.source.ip'; }
 
