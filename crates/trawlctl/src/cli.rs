@@ -110,7 +110,7 @@ Examples:
     /// Explain a capture filter (BPF), or test it on a pcap file. Needs no cluster
     #[command(subcommand)]
     Filter(FilterCommand),
-    /// List the records of the audit ledger, or verify its integrity. Needs no cluster
+    /// List the records of the audit ledger, or verify its integrity
     #[command(subcommand)]
     Audit(trawl_client::audit::args::AuditCommand),
     /// Plan, create and check the S3 buckets and their access policies. Needs no cluster

@@ -119,8 +119,8 @@ async fn run(cli: Cli) -> Result<(), Failure> {
         Command::Lint(args) => lint::run(cluster_args, args),
         Command::Filter(FilterCommand::Explain(args)) => filter::explain(&args),
         Command::Filter(FilterCommand::Test(args)) => filter::test(&args),
-        Command::Audit(AuditCommand::List(args)) => audit::list(args).await,
-        Command::Audit(AuditCommand::Verify(args)) => audit::verify(args).await,
+        Command::Audit(AuditCommand::List(args)) => audit::list(cluster_args, args).await,
+        Command::Audit(AuditCommand::Verify(args)) => audit::verify(cluster_args, args).await,
         Command::Store(command) => store::run(command).await,
         Command::Keys(KeysCommand::Generate { out }) => {
             keys::generate(cluster_args.namespace.as_deref(), &out)

@@ -1,70 +1,36 @@
 //! `trawlctl audit`: lists the records of a ledger, and verifies its integrity.
 
 pub mod args;
+mod filter;
+mod installed;
 pub mod ledger;
+mod list;
 
 use std::io::BufReader;
 
-use futures::TryStreamExt as _;
 use jiff::Timestamp;
 use serde_json::json;
-use trawl_audit::{BucketReport, Locks, Record};
-use trawl_text::clean;
+use trawl_audit::{BucketReport, Locks};
+use trawl_view::table::counted;
 
+use crate::cli::ClusterArgs;
 use crate::{Failure, output};
-use args::{ListArgs, VerifyArgs};
-use ledger::LedgerSource;
-
-/// Prints records.
-pub async fn list(args: ListArgs) -> Result<(), Failure> {
-    let wanted = |record: &Record| {
-        args.since.is_none_or(|since| record.entry.recorded_at >= since)
-            && args.action.is_none_or(|action| record.entry.action == action)
-    };
-    let print = |record: &Record| match args.output {
-        _ if !wanted(record) => Ok(()),
-        Some(_) => {
-            let text = serde_json::to_string(record);
-            output::line(&text.map_err(|e| Failure::new(format!("cannot write JSON: {e}")))?)
-        }
-        None => output::line(&row(record)),
-    };
-    match LedgerSource::of(&args.ledger)? {
-        LedgerSource::File(path) => {
-            let file = std::fs::File::open(&path).map_err(|e| unread(&path.display(), &e))?;
-            let mut outcome = Ok(());
-            let mut each = |record: Record| {
-                if outcome.is_ok() {
-                    outcome = print(&record);
-                }
-            };
-            trawl_audit::read_records(BufReader::new(file), &mut each)
-                .map_err(|e| unread(&path.display(), &e))?;
-            outcome
-        }
-        LedgerSource::Bucket(bucket) => {
-            let mut records = bucket
-                .records(args.since)
-                .map_err(|e| unread(&"the bucket", &e))?;
-            while let Some(record) = records.try_next().await.map_err(|e| unread(&"the bucket", &e))? {
-                print(&record)?;
-            }
-            Ok(())
-        }
-    }
-}
+use args::VerifyArgs;
+use ledger::{Ledger, OpenLedger};
+pub use list::list;
 
 /// Verifies a ledger and prints every problem.
-pub async fn verify(args: VerifyArgs) -> Result<(), Failure> {
-    match LedgerSource::of(&args.ledger)? {
-        LedgerSource::File(path) => {
-            let report = trawl_audit::verify(&path).map_err(|e| unread(&path.display(), &e))?;
+pub async fn verify(cluster_args: &ClusterArgs, args: VerifyArgs) -> Result<(), Failure> {
+    let ledger = Ledger::open(cluster_args, &args.ledger).await?;
+    match &ledger.content {
+        OpenLedger::File(file) => {
+            let report = trawl_audit::verify_reader(BufReader::new(file)).map_err(|e| ledger.unread(&e))?;
             if args.output.is_some() {
                 return output::json(&json!({
                     "records": report.records, "unfinishedBytes": report.unfinished, "last": report.last_hash,
                 }));
             }
-            output::line(&format!("{} records, whole", report.records))?;
+            output::line(&format!("{}, whole", counted(report.records, "record")))?;
             if report.records > 0 {
                 output::line(&format!("SHA-256 of the last line: {}", report.last_hash))?;
             }
@@ -76,12 +42,9 @@ pub async fn verify(args: VerifyArgs) -> Result<(), Failure> {
             }
             Ok(())
         }
-        LedgerSource::Bucket(bucket) => {
+        OpenLedger::Bucket(bucket) => {
             let report = bucket.verify(Timestamp::now()).await;
-            print_report(
-                &report.map_err(|e| unread(&"the bucket", &e))?,
-                args.output.is_some(),
-            )
+            print_report(&report.map_err(|e| ledger.unread(&e))?, args.output.is_some())
         }
     }
 }
@@ -106,9 +69,12 @@ fn print_report(report: &BucketReport, as_json: bool) -> Result<(), Failure> {
         for finding in &report.findings {
             output::line(&format!("{}: {}", finding.key, finding.problem))?;
         }
-        let BucketReport { records, writers, .. } = report;
+        let (records, chains) = (
+            counted(report.records, "record"),
+            counted(report.writers as u64, "chain"),
+        );
         let state = if report.found == 0 { "whole" } else { "not whole" };
-        output::line(&format!("{records} records in {writers} chains, {state}"))?;
+        output::line(&format!("{records} in {chains}, {state}"))?;
         if locked + expired > 0 {
             output::line(&format!(
                 "{locked} records are locked, and the locks of {expired} have expired"
@@ -116,34 +82,22 @@ fn print_report(report: &BucketReport, as_json: bool) -> Result<(), Failure> {
         }
         if unchecked > 0 {
             output::line(&format!(
-                "the locks of {unchecked} records were not checked: that needs s3:GetObjectRetention"
+                "the locks of {} were not checked: that needs s3:GetObjectRetention",
+                counted(unchecked, "record")
             ))?;
         }
         if report.unfinished > 0 {
-            output::line(&format!("{} claims without a record yet", report.unfinished))?;
+            output::line(&format!(
+                "{} without a record yet",
+                counted(report.unfinished, "claim")
+            ))?;
         }
     }
     match report.found {
         0 => Ok(()),
-        n => Err(Failure::new(format!("the ledger is not whole: {n} problems"))),
+        n => Err(Failure::new(format!(
+            "the ledger is not whole: {}",
+            counted(n, "problem")
+        ))),
     }
-}
-
-fn row(record: &Record) -> String {
-    let entry = &record.entry;
-    let name = &entry.resource.name;
-    format!(
-        "{}  {}  {}  {}  {}/{}  {}",
-        entry.recorded_at,
-        entry.action,
-        entry.decision,
-        clean(&entry.actor.username, 256),
-        entry.resource.kind,
-        if name.is_empty() { "-" } else { name },
-        entry.message
-    )
-}
-
-fn unread(what: &dyn std::fmt::Display, error: &dyn std::fmt::Display) -> Failure {
-    Failure::new(format!("{what}: {error}"))
 }

@@ -146,7 +146,7 @@ async fn audit_verify_names_changed_and_removed_records_in_a_bucket() {
     assert_eq!((none.code, none.out.as_str()), (0, ""), "{none:?}");
     let whole = bucket.audit(&["verify"]).await;
     assert_eq!(whole.code, 0, "{whole:?}");
-    assert!(whole.out.contains("4 records in 1 chains, whole"), "{whole:?}");
+    assert!(whole.out.contains("4 records in 1 chain, whole"), "{whole:?}");
 
     let changed = bucket.file(&records[1].ledger_key);
     let text = std::fs::read_to_string(&changed).expect("record");
@@ -214,7 +214,7 @@ async fn audit_verify_names_the_changed_line_of_a_file() {
     assert!(
         listed
             .out
-            .contains("artifact.download  allowed  alice  CaptureJob/evidence"),
+            .contains("download  allowed  alice  CaptureJob/evidence"),
         "{listed:?}"
     );
     assert_eq!(audit("verify").await.code, 0);

@@ -20,7 +20,7 @@ type Objects = Arc<Mutex<BTreeMap<String, Bytes>>>;
 pub struct TestBucket {
     pub objects: Objects,
     pub credentials: tempfile::TempDir,
-    endpoint: String,
+    pub endpoint: String,
 }
 
 impl TestBucket {

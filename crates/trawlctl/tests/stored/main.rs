@@ -1,5 +1,6 @@
 //! What earlier versions have stored opens whole. The files are in `testing/fixtures/stored`.
 
+mod audit_list;
 mod bucket;
 mod captures;
 mod documents;

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand, ValueHint};
-use jiff::Timestamp;
+use trawl_text::TypedTime;
 
 use crate::cli::ReportFormat;
 
@@ -11,14 +11,19 @@ use crate::cli::ReportFormat;
 #[derive(Debug, Subcommand)]
 pub enum AuditCommand {
     /// List the audit records in chronological order
-    #[command(after_help = "Examples:
-  trawlctl audit list --config trawl.yaml --credentials-dir auditor/
-  trawlctl audit list --file ledger.jsonl --action capturejob.transition
+    #[command(after_help = "\
+The ledger is found by the configuration in the cluster. A bucket needs --credentials-dir. A file in
+the operator's pod is read with kubectl exec. One machine has no ledger.
 
+--user, --name and --action take lists, and may be repeated.
+
+Examples:
   # Who downloaded what today?
-  trawlctl audit list --config trawl.yaml --credentials-dir auditor/ --since 2026-01-01T00:00:00Z \\
-    --action artifact.download -o json |
-    jq -r 'select(.resource.kind == \"CaptureJob\") | [.actor.username, .resource.name] | @tsv'")]
+  trawlctl audit list --action download --since today
+
+  trawlctl audit list --user alice --action search --since 2026-03-01 --until 2026-03-07
+  trawlctl audit list --name manual-x7k2p --credentials-dir auditor/ -o json
+  trawlctl audit list --file ledger.jsonl --action capturejob.transition")]
     List(ListArgs),
     /// Verify that no audit record was changed, removed, inserted, reordered or left without an object lock
     #[command(after_help = "\
@@ -37,6 +42,7 @@ s3:GetObjectRetention to check the locks.
 Exit codes: 0 the ledger is intact, 1 it is damaged or could not be read, 2 wrong usage.
 
 Examples:
+  trawlctl audit verify
   trawlctl audit verify --config trawl.yaml --credentials-dir auditor/
   trawlctl audit verify --file ledger.jsonl")]
     Verify(VerifyArgs),
@@ -73,12 +79,8 @@ pub struct LedgerArgs {
 pub struct ListArgs {
     #[command(flatten)]
     pub ledger: LedgerArgs,
-    /// Only records at or after this time, such as 2026-03-01T12:00:00Z, or 7d for a week ago
-    #[arg(long, value_name = "TIME", value_parser = |text: &str| crate::search::parse_time(text, Timestamp::now()))]
-    pub since: Option<Timestamp>,
-    /// Only records of this action, such as artifact.download
-    #[arg(long, value_name = "ACTION", value_parser = action)]
-    pub action: Option<trawl_audit::Action>,
+    #[command(flatten)]
+    pub filter: FilterArgs,
     /// Output format; json prints one record per line
     #[arg(long, short, value_enum)]
     pub output: Option<ReportFormat>,
@@ -93,7 +95,25 @@ pub struct VerifyArgs {
     pub output: Option<ReportFormat>,
 }
 
-fn action(text: &str) -> Result<trawl_audit::Action, String> {
-    serde_json::from_value(text.into())
-        .map_err(|_| "unknown action; docs/operate/audit.md lists the actions".to_owned())
+/// Which records.
+#[derive(Debug, Args)]
+#[command(next_help_heading = "Records")]
+pub struct FilterArgs {
+    /// Only records of this user. A prefix such as system:serviceaccount:NAMESPACE: and a mail domain may be left out
+    #[arg(long, value_name = "USER")]
+    pub user: Vec<String>,
+    /// Only records about this capture, tap, policy or mirror, by its name or UID, or searches for the record with this
+    /// ID. The first four or more digits of an ID or UID are enough
+    #[arg(long, value_name = "NAME|ID")]
+    pub name: Vec<String>,
+    /// Only records of this action, such as download, search or networktap.update. artifact.download selects both
+    /// downloads and searches
+    #[arg(long, value_name = "ACTION")]
+    pub action: Vec<String>,
+    /// Only records at or after this time, such as 7d, yesterday, 2026-03-01 or 2026-03-01T12:00:00Z
+    #[arg(long, value_name = "TIME", allow_hyphen_values = true)]
+    pub since: Option<TypedTime>,
+    /// Only records up to this time. A date includes its whole day
+    #[arg(long, value_name = "TIME", allow_hyphen_values = true)]
+    pub until: Option<TypedTime>,
 }
