@@ -7,16 +7,17 @@ use std::str::FromStr;
 use trawl_filter::protocol_name;
 use trawl_view::flow::{Endpoint, FlowKey, format_endpoint};
 
-use crate::packet::{ICMP6, has_ports};
+use crate::packet::{ICMP6, IGMP, has_ports};
 
-const EXPECTED: &str =
-    "expected a protocol and up to two endpoints, such as 'tcp 192.0.2.1:40000 198.51.100.1:80'";
+const EXPECTED: &str = "expected a protocol, and up to two addresses and ports, such as 443 or 'tcp 192.0.2.1:40000 198.51.100.1:80'";
 
-/// A protocol and up to two endpoints, in any order. What is left out matches anything, and so does port 0.
+/// A protocol, up to two endpoints and up to two ports, in any order. What is left out matches anything, and so does port 0.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct FlowPattern {
     pub protocol: Option<u8>,
     pub ends: [Option<Endpoint>; 2],
+    /// Each is the port of either end.
+    pub ports: [Option<u16>; 2],
 }
 
 impl FlowPattern {
@@ -29,7 +30,9 @@ impl FlowPattern {
                 wanted.0.to_canonical() == address && (wanted.1 == port || wanted.1 == 0 || ignores_ports)
             })
         };
+        let has_port = |port: &u16| [flow.low.1, flow.high.1].contains(port);
         self.protocol.is_none_or(|protocol| protocol == flow.protocol)
+            && self.ports.iter().flatten().all(has_port)
             && (fits(0, flow.low) && fits(1, flow.high) || fits(1, flow.low) && fits(0, flow.high))
     }
 
@@ -37,7 +40,7 @@ impl FlowPattern {
     pub(crate) fn exact(&self) -> Option<FlowKey> {
         let protocol = self.protocol.filter(|protocol| has_ports(*protocol))?;
         let [a, b] = [self.ends[0]?, self.ends[1]?].map(|(address, port)| (address.to_canonical(), port));
-        (a.1 != 0 && b.1 != 0).then_some(FlowKey {
+        (a.1 != 0 && b.1 != 0 && self.ports == [None; 2]).then_some(FlowKey {
             protocol,
             low: a.min(b),
             high: a.max(b),
@@ -50,6 +53,7 @@ impl From<FlowKey> for FlowPattern {
         Self {
             protocol: Some(flow.protocol),
             ends: [Some(flow.low), Some(flow.high)],
+            ports: [None; 2],
         }
     }
 }
@@ -58,31 +62,37 @@ impl FromStr for FlowPattern {
     type Err = &'static str;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        let (mut pattern, text) = (Self::default(), text.to_lowercase());
-        for word in text
-            .split([' ', ','])
-            .filter(|word| !["", "->", "→", "ip"].contains(word))
+        let (mut pattern, mut previous) = (Self::default(), "");
+        let mut words = trawl_text::split_list(&text.to_lowercase());
+        words.retain(|word| !["->", "→"].contains(&word.as_str()));
+        // Analyzers write a protocol without a name as its number, before two endpoints.
+        if let [number, ends @ ..] = &words[..]
+            && number.parse::<u8>().is_ok()
+            && ends.len() == 2
+            && ends.iter().all(|end| endpoint(end).is_some())
         {
-            if let Some(endpoint) = endpoint(word) {
-                *pattern
-                    .ends
-                    .iter_mut()
-                    .find(|end| end.is_none())
-                    .ok_or(EXPECTED)? = Some(endpoint);
-            } else if word.parse::<u16>().is_ok() && (word == text.trim() || pattern != Self::default()) {
-                return Err(
-                    "expected a port with its address, such as 192.0.2.1:80, or a protocol, such as 'ip 47'",
-                );
-            } else if pattern
-                .protocol
-                .replace(protocol(word).ok_or(EXPECTED)?)
-                .is_some()
-            {
-                return Err(EXPECTED);
+            previous = "ip";
+        }
+        for word in &words {
+            match (endpoint(word), word.parse::<u16>()) {
+                _ if word == "ip" || word == "port" => {}
+                (Some(endpoint), _) => insert(&mut pattern.ends, endpoint)?,
+                (_, Ok(port @ 1..)) if previous != "ip" => insert(&mut pattern.ports, port)?,
+                (_, Ok(0)) if previous != "ip" => return Err(EXPECTED),
+                _ => insert(
+                    std::slice::from_mut(&mut pattern.protocol),
+                    protocol(word).ok_or(EXPECTED)?,
+                )?,
             }
+            previous = word;
         }
         (pattern != Self::default()).then_some(pattern).ok_or(EXPECTED)
     }
+}
+
+fn insert<T>(places: &mut [Option<T>], value: T) -> Result<(), &'static str> {
+    *places.iter_mut().find(|place| place.is_none()).ok_or(EXPECTED)? = Some(value);
+    Ok(())
 }
 
 fn endpoint(word: &str) -> Option<Endpoint> {
@@ -95,6 +105,7 @@ fn endpoint(word: &str) -> Option<Endpoint> {
 fn protocol(word: &str) -> Option<u8> {
     match word {
         "icmpv6" | "ipv6-icmp" => Some(ICMP6),
+        "igmp" => Some(IGMP),
         _ => (0..=u8::MAX)
             .find(|number| protocol_name(*number) == Some(word))
             .or(word.parse().ok()),
@@ -105,9 +116,14 @@ impl fmt::Display for FlowPattern {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let protocol = self
             .protocol
-            .map(|number| protocol_name(number).map_or(number.to_string(), str::to_owned));
+            .map(|number| protocol_name(number).map_or_else(|| format!("ip {number}"), str::to_owned));
         let ends = self.ends.into_iter().flatten().map(format_endpoint);
-        f.write_str(&Vec::from_iter(protocol.into_iter().chain(ends)).join(" "))
+        let ports = self
+            .ports
+            .into_iter()
+            .flatten()
+            .map(|port| format!("port {port}"));
+        f.write_str(&Vec::from_iter(protocol.into_iter().chain(ends).chain(ports)).join(" "))
     }
 }
 

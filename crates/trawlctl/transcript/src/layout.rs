@@ -28,6 +28,8 @@ pub enum Row {
 #[derive(Clone, Debug)]
 pub struct Line {
     pub side: Side,
+    /// The number of the packet in which the line begins.
+    pub packet: u64,
     /// Has no control character but tabs, and none that hides or reorders text.
     pub text: String,
     /// The part of `text` that belongs to what the alert has matched.
@@ -39,6 +41,15 @@ pub struct Line {
 }
 
 impl Row {
+    /// The packet in which a line or a note begins.
+    pub fn packet(&self) -> Option<u64> {
+        match self {
+            Self::Turn(_) => None,
+            Self::Line(line) => Some(line.packet),
+            Self::Note(origin, _) => Some(origin.packet),
+        }
+    }
+
     pub fn is_match(&self) -> bool {
         match self {
             Self::Turn(_) => false,
@@ -58,6 +69,7 @@ pub struct Layout<'a> {
     /// Takes their place within an aside.
     aside_offset: Option<u64>,
     line: Vec<u8>,
+    first_packet: u64,
     matched: Option<Range<usize>>,
 }
 
@@ -75,6 +87,7 @@ impl<'a> Layout<'a> {
             offsets: [0; 2],
             aside_offset: None,
             line: Vec::new(),
+            first_packet: 0,
             matched: None,
         }
     }
@@ -95,10 +108,10 @@ impl<'a> Layout<'a> {
         }
         let offset = &mut self.offsets[origin.side as usize];
         match content {
-            Content::Data(bytes) => self.append(bytes, origin.is_match)?,
+            Content::Data(bytes) => self.append(bytes, origin)?,
             Content::Aside(bytes) => {
                 self.aside_offset = Some(0);
-                self.append(bytes, origin.is_match)?;
+                self.append(bytes, origin)?;
                 self.end_line()?;
                 self.aside_offset = None;
             }
@@ -112,7 +125,7 @@ impl<'a> Layout<'a> {
         }
     }
 
-    fn append(&mut self, bytes: &[u8], is_match: bool) -> ControlFlow<()> {
+    fn append(&mut self, bytes: &[u8], origin: Origin) -> ControlFlow<()> {
         for &byte in bytes {
             let continues_character = byte & 0xc0 == 0x80;
             let limit = if self.is_hex {
@@ -123,7 +136,10 @@ impl<'a> Layout<'a> {
             if self.line.len() >= limit {
                 self.end_line()?;
             }
-            if is_match {
+            if self.line.is_empty() {
+                self.first_packet = origin.packet;
+            }
+            if origin.is_match {
                 let at = self.line.len();
                 self.matched.get_or_insert(at..at).end = at + 1;
             }
@@ -167,6 +183,7 @@ impl<'a> Layout<'a> {
         self.line.clear();
         (self.sink)(Row::Line(Line {
             side,
+            packet: self.first_packet,
             text,
             matched,
             contents,

@@ -7,6 +7,7 @@ use trawl_proof::Segment;
 use trawl_view::flow::{Endpoint, FlowKey};
 
 pub const ICMP: u8 = 1;
+pub const IGMP: u8 = 2;
 pub const TCP: u8 = 6;
 pub const UDP: u8 = 17;
 pub const ICMP6: u8 = 58;

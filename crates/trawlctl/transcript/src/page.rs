@@ -18,10 +18,34 @@ pub struct Page {
     pub earlier_problems: usize,
 }
 
+impl Page {
+    /// The first row that begins in this packet or a later one.
+    pub fn row_at(&self, packet: u64) -> Option<&Row> {
+        self.rows.iter().find(|row| row.packet() >= Some(packet))
+    }
+}
+
 impl Transcript {
     /// The page with this number, or the last one. Without a number, the page of the highlight, or else the first.
     pub fn page(&self, capture: &dyn Capture, format: Format, number: Option<u64>) -> Result<Page, Error> {
         let wanted = number.or(self.highlight.is_none().then_some(1));
+        self.first_page(capture, format, |page| match wanted {
+            Some(wanted) => page.number >= wanted,
+            None => page.rows.iter().any(Row::is_match),
+        })
+    }
+
+    /// The page on which this packet begins, or the last one. Every format has other pages, but the same packets.
+    pub fn page_at(&self, capture: &dyn Capture, format: Format, packet: u64) -> Result<Page, Error> {
+        self.first_page(capture, format, |page| page.row_at(packet).is_some())
+    }
+
+    fn first_page(
+        &self,
+        capture: &dyn Capture,
+        format: Format,
+        is_wanted: impl Fn(&Page) -> bool,
+    ) -> Result<Page, Error> {
         let mut page = Page {
             number: 1,
             rows: Vec::new(),
@@ -31,10 +55,7 @@ impl Transcript {
         let mut bytes = 0;
         self.rows(capture, format, &mut |row| {
             if page.rows.len() >= PAGE_ROWS || bytes >= PAGE_BYTES {
-                page.has_more = wanted.map_or_else(
-                    || page.rows.iter().any(Row::is_match),
-                    |wanted| page.number >= wanted,
-                );
+                page.has_more = is_wanted(&page);
                 if page.has_more {
                     return ControlFlow::Break(());
                 }

@@ -283,8 +283,8 @@ impl Transcript {
             return Err(error(flow.into()));
         }
         let found = better([best, current]).ok_or(Error::NoConnection(seen.number))?;
-        let is_only_of_flow =
-            seen.number == 1 && wanted.stated_flow.is_some_and(|stated| stated.matches(&flow));
+        let is_stated_flow = wanted.stated_flow.is_some_and(|stated| stated.matches(&flow));
+        let is_only_of_flow = seen.number == 1 && is_stated_flow;
         let is_of_alert = wanted.trusts_mark && (found.rank == Rank::Marked || is_only_of_flow);
         let alert = AlertMatch::of_file(&comments)
             .or_else(|| wanted.states_alert.then(AlertMatch::default))
@@ -336,6 +336,7 @@ impl Transcript {
             warnings,
             damage: damage.err().map(|error| error.to_string()),
             is_open: flow.protocol == TCP && !found.bounds.is_finished && !found.bounds.is_reset,
+            has_event: alert.is_some() || wanted.digest.is_some() || wanted.trusts_mark && is_stated_flow,
             start_ns: found.start_ns,
             has_handshake: opener.is_some(),
             bounds: found.bounds,

@@ -94,6 +94,7 @@ fn rows_of(transcript: &Transcript, file: &dyn Capture, format: Format) -> Strin
                 matched,
                 contents,
                 is_aside,
+                ..
             }) => {
                 if let Some(range) = matched {
                     text.insert(range.end, ']');

@@ -19,12 +19,13 @@ pub fn write_text(
         .start()
         .map(|time| format!(", from {time:.3}"))
         .unwrap_or_default();
-    let head = format!(
-        "# {} {client} -> {server}{start}\n# trigger: {}\n",
-        transcript.flow.protocol_name(),
-        transcript.describe_trigger()
-    );
-    let _ = write(&head);
+    let _ = write(&format!(
+        "# {} {client} -> {server}{start}\n",
+        transcript.flow.protocol_name()
+    ));
+    if let Some(trigger) = transcript.describe_trigger() {
+        let _ = write(&format!("# trigger: {trigger}\n"));
+    }
     if let Some(matched) = transcript.matched() {
         let _ = write(&describe_match(&matched));
     }

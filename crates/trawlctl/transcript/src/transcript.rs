@@ -36,6 +36,8 @@ pub struct Transcript {
     pub damage: Option<String>,
     /// Whether this is a TCP connection whose end the file lacks.
     pub is_open: bool,
+    /// Whether an alert or another trigger is about this flow.
+    pub(crate) has_event: bool,
     pub(crate) start_ns: Option<u64>,
     pub(crate) has_handshake: bool,
     pub(crate) bounds: Bounds,
@@ -80,14 +82,15 @@ impl Transcript {
         format!("packet {}{}", origin.packet, since.unwrap_or_default())
     }
 
-    pub fn describe_trigger(&self) -> String {
+    /// `None` for a connection that no event is about.
+    pub fn describe_trigger(&self) -> Option<String> {
         match self.trigger {
             Some(Trigger {
                 packet,
                 is_by_time: false,
-            }) => format!("packet {packet}"),
-            Some(Trigger { packet, .. }) => format!("packet {packet}, the last before the event"),
-            None => "not identified in this connection".into(),
+            }) => Some(format!("packet {packet}")),
+            Some(Trigger { packet, .. }) => Some(format!("packet {packet}, the last before the event")),
+            None => self.has_event.then(|| "not identified in this connection".into()),
         }
     }
 

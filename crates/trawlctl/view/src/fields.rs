@@ -9,7 +9,7 @@ use trawl_artifact::shortfall::{Class, Scope, Shape, Shortfall};
 use trawl_artifact::verify::timestamp;
 use trawl_text::clean;
 
-use crate::table::{bytes, duration_ns, or_dash};
+use crate::table::{bytes, counted, duration_ns, or_dash};
 use crate::tally::PacketComment;
 use crate::{View, link};
 
@@ -301,8 +301,10 @@ fn shortfalls(fields: &mut Vec<Field>, manifest: &Manifest) {
     }
     if let Some(disk) = &manifest.disk {
         let from_disk = format!(
-            "{} packets until {}; lost there {}",
-            disk.packets, disk.until, disk.lost
+            "{} until {}; lost there {}",
+            counted(disk.packets, "packet"),
+            disk.until,
+            disk.lost
         );
         field(fields, "From disk", from_disk);
     }
@@ -435,8 +437,8 @@ fn file(fields: &mut Vec<Field>, view: &View) {
         fields,
         "File",
         format!(
-            "{} packets{cut}, {} on the wire; {} bytes ({}) in the file",
-            count.packets,
+            "{}{cut}, {} on the wire; {} bytes ({}) in the file",
+            counted(count.packets, "packet"),
             bytes(count.bytes),
             measured.size_bytes,
             bytes(measured.size_bytes)

@@ -18,6 +18,11 @@ impl Vlans {
         Self(std::array::from_fn(|_| ids.next().unwrap_or(0)))
     }
 
+    /// Keeps as many ids as a flow has.
+    pub fn from_ids(ids: &[u16]) -> Self {
+        Self(std::array::from_fn(|place| ids.get(place).copied().unwrap_or(0)))
+    }
+
     pub fn ids(&self) -> &[u16] {
         &self.0[..self.0.partition_point(|id| *id != 0)]
     }

@@ -34,6 +34,33 @@ pub struct Flow {
     pub last_ns: Option<u64>,
 }
 
+impl Flow {
+    pub fn new(key: FlowKey, vlans: Vlans, initiator: Endpoint) -> Self {
+        Self {
+            key,
+            vlans,
+            initiator,
+            count: Count::default(),
+            first_ns: None,
+            last_ns: None,
+        }
+    }
+
+    /// Counts one packet.
+    pub fn add(&mut self, from: Endpoint, bytes: u64, time_ns: Option<u64>) {
+        self.count.add(bytes);
+        if time_ns.is_some_and(|time| self.first_ns.is_none_or(|first| time < first)) {
+            (self.first_ns, self.initiator) = (time_ns, from);
+        }
+        self.last_ns = self.last_ns.max(time_ns);
+    }
+
+    /// Sorts the largest first, and equal ones in a fixed order.
+    pub fn rank(&self) -> impl Ord + use<> {
+        (std::cmp::Reverse(self.count.bytes), self.key, self.vlans)
+    }
+}
+
 /// All flows. When the table is full, the smaller half is merged into one sum.
 #[derive(Debug)]
 pub struct Flows {
@@ -65,19 +92,9 @@ impl Flows {
         if self.table.len() == self.most && !self.table.contains_key(&(key, vlans)) {
             self.shrink();
         }
-        let flow = self.table.entry((key, vlans)).or_insert(Flow {
-            key,
-            vlans,
-            initiator: from,
-            count: Count::default(),
-            first_ns: time_ns,
-            last_ns: time_ns,
-        });
-        flow.count.add(bytes);
-        if time_ns.is_some_and(|time| flow.first_ns.is_none_or(|first| time < first)) {
-            (flow.first_ns, flow.initiator) = (time_ns, from);
-        }
-        flow.last_ns = flow.last_ns.max(time_ns);
+        let flow = self.table.entry((key, vlans));
+        flow.or_insert_with(|| Flow::new(key, vlans, from))
+            .add(from, bytes, time_ns);
     }
 
     fn shrink(&mut self) {
@@ -101,9 +118,8 @@ impl Flows {
     /// The largest by bytes, equal ones in a fixed order; then the sum of all others.
     pub fn largest(&self, most: usize) -> (Vec<Flow>, Count) {
         let mut all: Vec<Flow> = self.table.values().copied().collect();
-        let rank = |flow: &Flow| (std::cmp::Reverse(flow.count.bytes), flow.key, flow.vlans);
         if most < all.len() {
-            all.select_nth_unstable_by_key(most, rank);
+            all.select_nth_unstable_by_key(most, Flow::rank);
         }
         let mut others = self.rest;
         for flow in all.iter().skip(most) {
@@ -111,8 +127,13 @@ impl Flows {
             others.bytes += flow.count.bytes;
         }
         all.truncate(most);
-        all.sort_unstable_by_key(rank);
+        all.sort_unstable_by_key(Flow::rank);
         (all, others)
+    }
+
+    /// Every flow; `None` when there were too many to keep.
+    pub fn all(&self) -> Option<&HashMap<(FlowKey, Vlans), Flow>> {
+        self.number().map(|_| &self.table)
     }
 
     /// Number of flows; `None` when there were too many to tell.

@@ -17,7 +17,7 @@ use crate::tally::Tally;
 use crate::{Count, Slices};
 
 /// Bytes that are read at once.
-const READ_SIZE: usize = 256 * 1024;
+pub(crate) const READ_SIZE: usize = 256 * 1024;
 
 /// A manifest with the state of its signature.
 #[derive(Clone, Debug)]

@@ -75,7 +75,8 @@ async fn names_the_cause_when_bytes_cannot_be_had() {
         ),
         (&["--body", "2"], 1, "", "the connection has 1"),
         (&["--flow", "udp"], 1, "", "has no packet of the flow udp"),
-        (&["--flow", "port 80"], 2, "", "--flow: expected"),
+        (&["--flow", "40001", "--raw", "client"], 1, "onethree", "lacks 3 bytes"),
+        (&["--flow", "port 65536"], 2, "", "--flow: expected"),
     ] {
         let done = follow(args).await;
         assert!(

@@ -128,23 +128,63 @@ fn pattern_reads_what_it_prints_and_refuses_the_rest() {
     for text in [
         "tcp 192.0.2.1:1 192.0.2.2:2",
         "icmp6 ::1 ::2",
-        "47 10.0.0.1",
+        "ip 47 10.0.0.1",
+        "udp port 53",
         "[::1]:53",
     ] {
         assert_eq!(text.parse::<FlowPattern>().unwrap().to_string(), text);
     }
-    for text in ["", "tcp udp", "::1 ::2 ::3", "example.org", "10.0.0.1:65536"] {
+    for text in [
+        "",
+        "tcp udp",
+        "::1 ::2 ::3",
+        "example.org",
+        "10.0.0.1:65536",
+        "0",
+        "65536",
+        "1 2 3",
+        "port",
+    ] {
         assert!(text.parse::<FlowPattern>().is_err(), "{text}");
     }
 }
 
 #[test]
-fn port_is_not_taken_for_a_protocol() {
-    for text in ["80", "443", "tcp 80", "10.0.0.1 80"] {
-        assert!(
-            text.parse::<FlowPattern>().unwrap_err().contains("a port"),
-            "{text}"
-        );
+fn port_alone_chooses_a_flow() {
+    let file = pcapng(&frames(), 0, &[]);
+    for text in [
+        "1111",
+        "tcp 1111",
+        "port 1111",
+        "192.0.2[.]1 1111",
+        "80 1111",
+        "80 192.0.2.1:1111",
+    ] {
+        assert_eq!(render(&file, &flow(text), TEXT), ">ab", "{text}");
     }
-    assert_eq!("ip 47".parse::<FlowPattern>().unwrap().protocol, Some(47));
+    let error = |text| Transcript::find(&file, &flow(text)).unwrap_err();
+    assert!(matches!(error("80"), Error::SeveralFlows(flows) if flows.len() == 2));
+    assert_eq!(error("111").to_string(), "has no packet of the flow port 111");
+}
+
+#[test]
+fn number_is_a_protocol_after_ip_or_before_two_addresses() {
+    for text in ["ip 47", "47 10.0.0.1 -> 10.0.0.2"] {
+        let pattern: FlowPattern = text.parse().unwrap();
+        assert_eq!((pattern.protocol, pattern.ports), (Some(47), [None; 2]), "{text}");
+    }
+}
+
+#[test]
+fn only_the_flow_of_an_event_reports_a_missing_trigger() {
+    let trigger = |port| {
+        Transcript::find(&file(0), &flow(port))
+            .unwrap()
+            .describe_trigger()
+    };
+    assert_eq!(
+        trigger("2222").as_deref(),
+        Some("not identified in this connection")
+    );
+    assert_eq!(trigger("1111"), None);
 }

@@ -51,6 +51,26 @@ fn pages_have_each_line_once_and_open_at_the_trigger() {
 }
 
 #[test]
+fn packet_is_the_same_place_in_text_and_in_hex() {
+    let lines = Vec::from_iter((0..2500).map(|number| format!("{number:047}\n")));
+    let segments = Vec::from_iter(lines.iter().map(|line| (SERVER, line.as_bytes())));
+    let file = pcapng(&exchange(&segments), 0, &[]);
+    let transcript = Transcript::find(&file, &Selection::default()).unwrap();
+    let packet = transcript.page(&file, TEXT, Some(3)).unwrap().rows[1]
+        .packet()
+        .unwrap();
+    for (is_hex, number) in [(true, 7), (false, 3)] {
+        let page = transcript
+            .page_at(&file, Format { is_hex, ..TEXT }, packet)
+            .unwrap();
+        assert_eq!(
+            (page.number, page.row_at(packet).unwrap().packet()),
+            (number, Some(packet))
+        );
+    }
+}
+
+#[test]
 fn page_counts_the_problems_before_it() {
     let mut frames = exchange(&[(CLIENT, b"lost"), (CLIENT, &[b'\n'; 1500]), (CLIENT, b"trigger")]);
     frames.remove(3);

@@ -209,8 +209,11 @@ fn conversation(query: &TranscriptQuery, transcript: &Transcript, page: &Page) -
                     }
                     small {
                         @if let Some(start) = transcript.start() { (html::time(start)) " · " }
-                        "Packets: " (number(transcript.packets)) " · Trigger: "
-                        @if transcript.trigger.is_some() { a href=(query.link_with(|_| {})) { (transcript.describe_trigger()) } } @else { (transcript.describe_trigger()) }
+                        "Packets: " (number(transcript.packets))
+                        @if let Some(trigger) = transcript.describe_trigger() {
+                            " · Trigger: "
+                            @if transcript.trigger.is_some() { a href=(query.link_with(|_| {})) { (trigger) } } @else { (trigger) }
+                        }
                     }
                 }
                 div.switch role="group" aria-label="Format" {

@@ -29,8 +29,8 @@ pub struct FollowArgs {
     /// input
     #[arg(value_name = "ID|NAME|FILE", value_hint = ValueHint::FilePath)]
     pub capture: PathBuf,
-    /// Flow to follow, such as 'tcp 192.0.2.7:51234 198.51.100.1:80', or a part that only one flow has. Default: the
-    /// flow of the capture's trigger, or else its only flow
+    /// Flow to follow, such as 'tcp 192.0.2.7:51234 198.51.100.1:80', or a part that only one flow has, such as a
+    /// port. Default: the flow of the capture's trigger, or else its only flow
     #[arg(long, value_name = "FLOW")]
     pub flow: Option<String>,
     /// Leave out frames with other VLAN tags; may be repeated for stacked tags

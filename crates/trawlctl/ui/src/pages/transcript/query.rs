@@ -64,6 +64,7 @@ impl TranscriptQuery {
                 let is_real = alert.is_none_or(|alert| alert.unverified_ip != Some(end.ip));
                 is_real.then(|| (end.ip.get(), end.port.map_or(0, Port::get)))
             }),
+            ..FlowPattern::default()
         };
         let vlans = alert.map_or(flow.vlan.as_slice(), |alert| &alert.vlan);
         let late = alert.filter(|alert| alert.late == Some(true));
