@@ -121,6 +121,10 @@ spec:
                 x-kubernetes-validations:
                 - message: must be a duration from 1s to 1h, such as 30s, 5m or 1h
                   rule: "self.matches(r'^([0-9]{1,5}d|0|(([0-9]{1,10}(\\.[0-9]{0,9})?|\\.[0-9]{1,9})(ns|us|µs|μs|ms|s|m|h))+)$') && (self.endsWith('d') ? int(self.substring(0, self.size() - 1)) >= 1 && int(self.substring(0, self.size() - 1)) <= 0 : duration(self) >= duration('1s') && duration(self) <= duration('3600s'))"
+              excludeFromContext:
+                description: "Filter in tcpdump syntax for the flows that the context leaves out, also inside tunnels. The manifest states it. It has no effect without withContext, and none on the flow of forEvent. Absent: none. Immutable."
+                maxLength: 1024
+                type: string
               filter:
                 description: "Capture filter in pcap syntax with numeric addresses, for example host 10.0.0.50 and tcp port 443; printable ASCII, at most 1024 bytes. Absent or empty: all packets. Immutable."
                 maxLength: 1024
@@ -723,6 +727,12 @@ spec:
             - fieldPath: .filter
               message: "must be printable ASCII on one line: no tabs, no line breaks, no other characters"
               rule: "!has(self.filter) || self.filter.matches(r'^[\\x20-\\x7e]*$')"
+            - fieldPath: .excludeFromContext
+              message: "must be at most 1024 bytes: name networks instead of many hosts"
+              rule: "!has(self.excludeFromContext) || size(bytes(self.excludeFromContext)) <= 1024"
+            - fieldPath: .excludeFromContext
+              message: "must be printable ASCII on one line: no tabs, no line breaks, no other characters"
+              rule: "!has(self.excludeFromContext) || self.excludeFromContext.matches(r'^[\\x20-\\x7e]*$')"
             - fieldPath: .targetNode
               message: is required when requestType is Manual
               reason: FieldValueRequired
@@ -816,6 +826,11 @@ spec:
               rule: >-
                 has(self.withContext) == has(oldSelf.withContext) && (!has(self.withContext) ||
                 self.withContext == oldSelf.withContext)
+            - fieldPath: .excludeFromContext
+              message: "is immutable: leave it as it was and create another CaptureJob"
+              rule: >-
+                has(self.excludeFromContext) == has(oldSelf.excludeFromContext) &&
+                (!has(self.excludeFromContext) || self.excludeFromContext == oldSelf.excludeFromContext)
             - fieldPath: .deduplicationKey
               message: "is immutable: leave it as it was and create another CaptureJob"
               rule: >-

@@ -25,9 +25,9 @@ pub(crate) async fn compile_off_thread(text: String, options: Options) -> Result
     }
 }
 
-/// Compiles the `neverRecord` of a request on a blocking thread.
-pub(crate) async fn compile_exclusion(text: String) -> Result<Option<Exclusion>, ErrorReply> {
-    let refusal = |code, message: &str| ErrorReply::for_field(code, "neverRecord", message);
+/// Compiles the exclusion in this field of a request on a blocking thread.
+pub(crate) async fn compile_exclusion(field: &str, text: String) -> Result<Option<Exclusion>, ErrorReply> {
+    let refusal = |code, message: &str| ErrorReply::for_field(code, field, message);
     let compiled = tokio::task::spawn_blocking(move || Exclusion::compile_widened(&text)).await;
     compiled
         .map_err(|_| refusal(ErrorCode::Internal, "compiling the filter failed unexpectedly"))?

@@ -10,6 +10,7 @@ use crate::findings::Findings;
 use crate::{Kind, Request, Rules, adoption, capture_settings, legal_hold, metadata, spec};
 
 const FILTER: &str = "spec.filter";
+const EXCLUSION: &str = "spec.excludeFromContext";
 const RETENTION: &str = "spec.retention";
 
 /// Validates a job that is created or changed.
@@ -67,6 +68,7 @@ fn creation(rules: &Rules, request: &Request, new: &CaptureJobSpec, findings: &m
         .into_iter()
         .for_each(|problem| findings.add(problem));
     filter(new, findings);
+    exclusion(new, findings);
     capture_settings::retention(rules, new.effective_retention(), findings);
     capture_settings::tap(request.tap, findings);
     capture_settings::snaplen("spec.snaplen", new.snaplen, findings);
@@ -100,6 +102,17 @@ fn filter(new: &CaptureJobSpec, findings: &mut Findings) {
                 findings.warn(FILTER, &warning.to_string());
             }
         }
+    }
+}
+
+fn exclusion(new: &CaptureJobSpec, findings: &mut Findings) {
+    let Some(text) = new.effective_exclusion().filter(|_| !findings.has(EXCLUSION)) else {
+        return;
+    };
+    if let Err(error) = trawl_filter::Exclusion::compile(text) {
+        findings.problem(EXCLUSION, error.to_string());
+    } else if let Some(ambiguity) = trawl_filter::Ambiguity::of(text) {
+        findings.problem(EXCLUSION, ambiguity.to_string());
     }
 }
 
@@ -158,6 +171,10 @@ fn changed(new: &CaptureJobSpec, old: &CaptureJobSpec) -> Vec<&'static str> {
         ("forEvent", new.for_event != old.for_event),
         ("fromArchive", new.from_archive != old.from_archive),
         ("withContext", new.with_context != old.with_context),
+        (
+            "excludeFromContext",
+            new.exclude_from_context != old.exclude_from_context,
+        ),
         (
             "otherFlowsPreTrigger",
             new.other_flows_pre_trigger != old.other_flows_pre_trigger,

@@ -63,6 +63,7 @@ pub(super) fn build(wanted: &WantedCapture<'_>) -> Result<CaptureJob, Failure> {
         for_event: None,
         from_archive: None,
         with_context: None,
+        exclude_from_context: None,
         deduplication_key: Some(format!("sha256:{hash}")),
     };
     let mut problems = spec.validate();

@@ -114,6 +114,10 @@ pub struct CaptureJobSpec {
     /// minutes after it. It has no effect without fromArchive. Absent: false. Immutable.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub with_context: Option<bool>,
+    /// Filter in tcpdump syntax for the flows that the context leaves out, also inside tunnels. The manifest states it. It
+    /// has no effect without withContext, and none on the flow of forEvent. Absent: none. Immutable.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub exclude_from_context: Option<String>,
     /// Key that identifies duplicate requests for the same evidence, as sha256:<64 lower-case hex digits>. Required
     /// when requestType is Policy, forbidden otherwise. Immutable.
     #[serde(default, skip_serializing_if = "Option::is_none")]

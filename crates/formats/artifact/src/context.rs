@@ -22,6 +22,26 @@ pub struct ContextPart {
     pub packets: u64,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub gaps: Vec<ContextGap>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub excluded: Option<ExcludedFlows>,
+}
+
+/// The flows that the requester had left out of a context. No other count of the manifest includes their packets.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct ExcludedFlows {
+    pub filter: String,
+    /// Includes the packets that could not be decoded far enough to test them.
+    pub packets: u64,
+}
+
+impl ExcludedFlows {
+    /// Has no control characters.
+    pub fn sentence(&self) -> String {
+        let (filter, count) = (trawl_text::clean(&self.filter, 2048), self.packets);
+        let packets = if count == 1 { "packet" } else { "packets" };
+        format!("on request, the context leaves out the flows that match \"{filter}\": {count} {packets}")
+    }
 }
 
 /// A period in which the context lacks flows of one host.

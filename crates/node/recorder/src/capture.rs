@@ -121,6 +121,7 @@ async fn attempt(
                 fingerprint: event.into(),
                 capture: request,
                 context: request::context(job),
+                context_exclusion: request::context_exclusion(job),
             };
             client.export_flow(export, file).await
         }

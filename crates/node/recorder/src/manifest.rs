@@ -3,7 +3,7 @@
 use jiff::Timestamp;
 use trawl_artifact::Measured;
 use trawl_artifact::archive::{ArchivePart, Authentication, Unfollowed};
-use trawl_artifact::context::{ContextGap, ContextPart};
+use trawl_artifact::context::{ContextGap, ContextPart, ExcludedFlows};
 use trawl_artifact::manifest::{self, Bounds, FilterExpansion, MANIFEST_SCHEMA, Manifest, Versions};
 use trawl_artifact::omission::{Omission, OmissionCause};
 use trawl_artifact::outcome::{Outcome, StopReason};
@@ -77,7 +77,7 @@ pub(crate) fn build(
             .and_then(|summary| summary.disk.as_ref())
             .map(|disk| disk_part(disk, time)),
         archive: run.notes.archive.map(|part| archive_part(part, time)),
-        context: run.notes.context.as_ref().map(|part| context_part(part, time)),
+        context: (run.notes.context.as_ref()).map(|part| context_part(spec, part, time)),
         omissions: run
             .notes
             .omissions
@@ -140,7 +140,12 @@ fn archive_part(part: trawl_control::ArchivePart, time: impl Fn(u64) -> Timestam
     }
 }
 
-fn context_part(part: &trawl_control::ContextPart, time: impl Fn(u64) -> Timestamp) -> ContextPart {
+fn context_part(
+    spec: &RecordingSpec,
+    part: &trawl_control::ContextPart,
+    time: impl Fn(u64) -> Timestamp,
+) -> ContextPart {
+    let excluded = crate::request::context_exclusion(spec).zip(part.excluded_packets);
     let gaps = part.gaps.iter().map(|gap| ContextGap {
         host: gap.host,
         cause: cause(gap.cause),
@@ -155,6 +160,7 @@ fn context_part(part: &trawl_control::ContextPart, time: impl Fn(u64) -> Timesta
         flow_from: time(part.flow_from_ns),
         packets: part.packets,
         gaps: gaps.collect(),
+        excluded: excluded.map(|(filter, packets)| ExcludedFlows { filter, packets }),
     }
 }
 

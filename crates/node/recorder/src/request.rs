@@ -151,6 +151,11 @@ pub fn context(job: &RecordingSpec) -> Option<trawl_control::ContextRequest> {
     (!hosts.is_empty()).then_some(trawl_control::ContextRequest { hosts, time_ns })
 }
 
+/// The filter of the flows that this context leaves out.
+pub(crate) fn context_exclusion(job: &RecordingSpec) -> Option<String> {
+    job.trigger_packet.as_ref()?.details.context_exclusion.clone()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

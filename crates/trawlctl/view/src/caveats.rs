@@ -29,9 +29,11 @@ impl Caveats {
         };
         let stated =
             verdict.and_then(|verdict| verdict.warning().or_else(|| verdict.remarks_beside(&shortfalls)));
+        let excluded =
+            manifest.and_then(|manifest| Some(manifest.context.as_ref()?.excluded.as_ref()?.sentence()));
         Self {
             warnings: stated.into_iter().chain(sentences(false)).collect(),
-            notes: sentences(true),
+            notes: excluded.into_iter().chain(sentences(true)).collect(),
         }
     }
 

@@ -105,6 +105,7 @@ pub(crate) async fn export(
         fingerprint,
         capture,
         context,
+        context_exclusion,
     }: ExportFlow,
     fd: Option<PeerFd>,
 ) -> Result<(), ErrorReply> {
@@ -112,6 +113,8 @@ pub(crate) async fn export(
     context.iter().try_for_each(validate_context)?;
     let output = output::check(fd).await?;
     let compiled = CompiledRequest::new(capture).await?;
+    let exclusion =
+        filter::compile_exclusion("contextExclusion", context_exclusion.unwrap_or_default()).await?;
     send_reply(connection, &Reply::FilterAccepted).await;
     let (tap, job) = (
         compiled.request.tap.clone(),
@@ -143,7 +146,7 @@ pub(crate) async fn export(
                 now_ns,
             )
         });
-        let context = context.transpose()?;
+        let context = context.transpose()?.map(|context| context.without(exclusion));
         let spec = compiled.spec_on(flow.event.interface.clone(), None);
         let exported = export_flow(&flow, context.as_ref(), &spec, File::from(output.take()), now_ns);
         let started = Started {

@@ -85,7 +85,8 @@ impl Registry {
     pub async fn attach(&self, request: Attach) -> Result<Arc<Attachment>, ErrorReply> {
         let interfaces = Interfaces::of_request(&request)?;
         let limits = self.default_limits.for_request(&request);
-        let exclusion = filter::compile_exclusion(request.never_record.clone().unwrap_or_default()).await?;
+        let never_record = request.never_record.clone().unwrap_or_default();
+        let exclusion = filter::compile_exclusion("neverRecord", never_record).await?;
         let mut refusals = self.opening.lock().await;
         let exclusion = self.exclusion_for(&request, &interfaces, exclusion)?;
         if let Some(attachment) = self.join(&request, &interfaces, limits) {

@@ -125,11 +125,21 @@ async fn export_with(
     port: u16,
     context: Option<trawl_control::ContextRequest>,
 ) -> Result<(Ended, Vec<u32>), ClientError> {
+    export_without(host, port, context, None).await
+}
+
+async fn export_without(
+    host: &TestHost,
+    port: u16,
+    context: Option<trawl_control::ContextRequest>,
+    exclusion: Option<&str>,
+) -> Result<(Ended, Vec<u32>), ClientError> {
     let path = host.path("export.pcapng");
     let request = ExportFlow {
         fingerprint: port.to_string(),
         capture: capture("t", "", 1000),
         context,
+        context_exclusion: exclusion.map(Into::into),
     };
     let (mut replies, _) = host
         .client()

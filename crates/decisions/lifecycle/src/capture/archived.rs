@@ -17,9 +17,13 @@ pub(super) fn why_not_as_requested(spec: &CaptureJobSpec, manifest: &Manifest) -
     let lacks_context =
         spec.has_context() && manifest.context.is_none() && manifest.outcome == Outcome::Succeeded;
     let no_context = "the file has no context; the event names no host";
+    let is_unfiltered = (spec.effective_exclusion().zip(manifest.context.as_ref()))
+        .is_some_and(|(_, context)| context.excluded.is_none());
+    let unfiltered = "the sensor has not applied excludeFromContext; upgrade it";
     why_not_the_flow(manifest)
         .filter(|_| spec.is_from_archive())
         .or(lacks_context.then_some(no_context))
+        .or(is_unfiltered.then_some(unfiltered))
 }
 
 /// States what a file without faults covers of its flow.

@@ -96,6 +96,7 @@ impl Fixture {
             for_event: None,
             from_archive: None,
             with_context: None,
+            exclude_from_context: None,
             other_flows_pre_trigger: None,
         };
         let mut fixture = Self {

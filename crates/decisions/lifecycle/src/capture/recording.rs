@@ -113,6 +113,7 @@ fn trigger_packet(event: &TriggerSnapshot, spec: &CaptureJobSpec) -> Option<Trig
                 .flatten()
                 .filter(|address| spec.has_context() && Some(*address) != unverified)
                 .collect(),
+            context_exclusion: spec.effective_exclusion().map(Into::into),
             needs_other_flows: alert.and_then(|alert| alert.needs_other_flows),
             rule: rule.cloned(),
             // An observation cuts a rule before the first character that exceeds the limit.

@@ -10,6 +10,7 @@ pub fn overlay(root: &mut SchemaNode<'_>) {
     shared::local_ref(&mut spec.at("tapRef"));
     shared::name(&mut spec.at("targetNode"));
     shared::filter(&mut spec, ".filter");
+    shared::filter(&mut spec, ".excludeFromContext");
     shared::duration(&mut spec.at("duration"), limits::CAPTURE_DURATION);
     shared::snaplen(&mut spec.at("snaplen"));
     shared::max_size(&mut spec.at("maxSize"));
@@ -62,6 +63,7 @@ fn immutable(spec: &mut SchemaNode<'_>) {
         ".forEvent",
         ".fromArchive",
         ".withContext",
+        ".excludeFromContext",
         ".deduplicationKey",
     ] {
         shared::immutable(

@@ -22,6 +22,7 @@ impl CaptureJobSpec {
             problems.name("spec.targetNode", node);
         }
         problems.filter("spec.filter", self.filter.as_deref());
+        problems.filter("spec.excludeFromContext", self.exclude_from_context.as_deref());
         problems.duration("spec.duration", &self.duration, limits::CAPTURE_DURATION);
         problems.snaplen("spec.snaplen", self.snaplen);
         problems.max_size("spec.maxSize", &self.max_size);
@@ -101,6 +102,12 @@ impl CaptureJobSpec {
     /// Whether the archived flow comes with the other flows of its hosts.
     pub fn has_context(&self) -> bool {
         self.is_from_archive() && self.with_context == Some(true)
+    }
+
+    /// `excludeFromContext`, unless it has no effect.
+    pub fn effective_exclusion(&self) -> Option<&str> {
+        let filter = self.exclude_from_context.as_deref()?.trim();
+        (self.has_context() && !filter.is_empty()).then_some(filter)
     }
 
     /// How long the artifact is kept; the default where the spec says nothing.

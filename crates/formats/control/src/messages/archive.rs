@@ -180,6 +180,9 @@ pub struct ExportFlow {
     pub capture: Capture,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub context: Option<ContextRequest>,
+    /// Matches the flows that the context leaves out.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub context_exclusion: Option<String>,
 }
 
 /// Asks for the next archived events of a tap, in no order of time.

@@ -72,6 +72,9 @@ pub struct ContextPart {
     /// The packets that are not of that flow.
     pub packets: u64,
     pub gaps: Vec<ContextGap>,
+    /// The packets that the exclusion of the request has left out. Absent without an exclusion.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub excluded_packets: Option<u64>,
 }
 
 /// A period in which a context lacks flows of one host.

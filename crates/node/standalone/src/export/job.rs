@@ -46,6 +46,7 @@ pub fn build(
         for_event: Some(Box::new(alert.trigger.clone())),
         from_archive: Some(true),
         with_context: with_context.then_some(true),
+        exclude_from_context: None,
         deduplication_key: None,
     };
     let mut job = CaptureJob::new(&name(alert, with_context), spec);

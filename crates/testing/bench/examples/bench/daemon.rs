@@ -161,6 +161,7 @@ impl Daemon {
                 fingerprint,
                 capture,
                 context,
+                context_exclusion: None,
             };
             let (mut replies, _cancel) = client.export_flow(request, File::create(path)?).await?;
             while let Some(reply) = replies.next().await? {

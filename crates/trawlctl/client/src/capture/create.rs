@@ -304,6 +304,7 @@ async fn job_on_tap(args: &CreateArgs, connected: &Connected) -> Result<CaptureJ
         for_event: None,
         from_archive: None,
         with_context: None,
+        exclude_from_context: None,
         other_flows_pre_trigger: None,
     };
     Ok(CaptureJob {

@@ -1,4 +1,4 @@
-use std::io::{self, BufRead, IsTerminal, Write};
+use std::io::{self, IsTerminal};
 use std::time::Duration;
 
 use kube::api::{DeleteParams, Preconditions};
@@ -83,8 +83,7 @@ fn describe_loss(job: &CaptureJob) -> String {
 }
 
 fn confirmed(jobs: &[CaptureJob]) -> Result<bool, Failure> {
-    let stdin = io::stdin();
-    if !stdin.is_terminal() {
+    if !io::stdin().is_terminal() {
         return Err(Failure::usage(
             "deleting evidence needs a confirmation, and standard input is not a terminal",
         )
@@ -94,13 +93,7 @@ fn confirmed(jobs: &[CaptureJob]) -> Result<bool, Failure> {
     for job in jobs {
         eprintln!("  {}", describe_loss(job));
     }
-    eprint!("Delete? [y/N] ");
-    let mut answer = String::new();
-    let read = io::stderr()
-        .flush()
-        .and_then(|()| stdin.lock().read_line(&mut answer));
-    read.map_err(|error| Failure::new(format!("cannot read the confirmation: {error}")))?;
-    Ok(matches!(answer.trim(), "y" | "Y" | "yes"))
+    output::confirm("Delete?")
 }
 
 /// Waits until the object is removed: the operator has then deleted its Job, its file and its manifest.

@@ -210,6 +210,7 @@ pub fn plan_with(
         for_event: None,
         from_archive: None,
         with_context: None,
+        exclude_from_context: None,
         other_flows_pre_trigger: None,
     };
     let unnamed = event::name_in(&mut spec, record).err();

@@ -180,16 +180,21 @@ impl Parts for CaptureJob {
 
     fn result(&self, description: &mut Description) {
         let status = self.status.clone().unwrap_or_default();
+        let (started, ended) = (&status.started_at, &status.capture_ended_at);
+        let [first, second] = match super::times_of_the_past(&status) {
+            Some(_) => [("Window ended at", ended), ("Read at", started)],
+            None => [("Started at", started), ("Ended at", ended)],
+        };
         description
             .section("Result")
             .optional("Interface", status.resolved_interface.clone())
             .time("Requested at", &status.requested_at)
-            .time("Started at", &status.started_at)
-            .time("Ended at", &status.capture_ended_at)
+            .time(first.0, first.1)
+            .time(second.0, second.1)
             .time("Completed at", &status.completed_at)
             .time("Kept until", &status.retention_deadline)
             .optional("Packets", status.packet_count)
-            .optional("Size", status.size_bytes)
+            .optional("Size", status.size_bytes.map(|size| format!("{size} bytes")))
             .optional("SHA-256", status.sha256.clone());
         let stop = stop_reason(&status);
         // An export has no duration that could stop it.
@@ -222,6 +227,20 @@ mod tests {
 
     use super::*;
     use crate::resource::tests::assert_columns;
+
+    #[test]
+    fn capture_of_the_past_does_not_end_before_its_start() {
+        let job: CaptureJob = serde_json::from_value(json!({
+            "metadata": {}, "spec": {"tapRef": {"name": "t"}, "duration": "10s", "maxSize": "1Mi"},
+            "status": {"startedAt": "2026-03-01T08:17:31Z", "captureEndedAt": "2026-03-01T08:17:27Z"},
+        }))
+        .expect("job");
+        let description = job.describe(crate::Platform::Cluster, jiff::Timestamp::UNIX_EPOCH);
+        let fields = description.sections().iter().flat_map(|section| &section.fields);
+        let times = fields.filter(|(_, value)| value.contains("T08:17"));
+        let times = Vec::from_iter(times.map(|(name, value)| format!("{name} {}", &value[11..19])));
+        assert_eq!(times, ["Window ended at 08:17:27", "Read at 08:17:31"]);
+    }
 
     #[test]
     fn capture_without_status_shows_dashes() {

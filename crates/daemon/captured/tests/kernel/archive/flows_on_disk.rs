@@ -94,6 +94,13 @@ async fn late_alert_finds_its_flow_and_its_context_from_before_a_restart() {
     let (ended, numbers) = export_with(&host, 80, Some(context.clone())).await.unwrap();
     let exported = ended.notes.context.unwrap();
     assert_eq!((numbers.len(), exported.packets), (30, 20));
+    // An exclusion never takes the flow of the event.
+    for (filter, excluded) in [("port 445", 10), ("host 10.0.0.1", 20), ("port 9", 0)] {
+        let shaped = export_without(&host, 80, Some(context.clone()), Some(filter)).await;
+        let (ended, numbers) = shaped.unwrap();
+        let stated = ended.notes.context.unwrap().excluded_packets;
+        assert_eq!((numbers.len() as u64, stated), (30 - excluded, Some(excluded)));
+    }
     let tap = capture("t", "", 1000).tap;
     let described = host
         .client()

@@ -6,6 +6,7 @@ use std::ops::Range;
 use std::time::{Duration, Instant};
 
 use trawl_control::{ContextDescription, ContextGap, ContextPart, ContextRequest, OmissionCause};
+use trawl_filter::Exclusion;
 use trawl_history::Packet;
 use trawl_history::archive::{Archive, FlowPart, Gap, LookupError, TapKey};
 use trawl_pcapng::write;
@@ -38,6 +39,7 @@ pub struct ExportedContext {
     evicted: Vec<Periods>,
     pub(in crate::archive) is_authenticated: bool,
     is_unstored: bool,
+    exclusion: Option<Exclusion>,
 }
 
 /// `flow_from_ns` is where the event's flow begins. `past` is `None` if the tap is not attached and has no flow history
@@ -120,10 +122,25 @@ pub fn read_context(
         evicted,
         is_authenticated,
         is_unstored,
+        exclusion: None,
     })
 }
 
 impl ExportedContext {
+    /// Leaves out the packets that `exclusion` matches, or cannot test.
+    #[must_use]
+    pub fn without(self, exclusion: Option<Exclusion>) -> Self {
+        Self { exclusion, ..self }
+    }
+
+    /// Sorts the packets by time, because a later fragment gets the verdict on its first. Returns how many it has removed.
+    fn sort_and_exclude(&self, packets: &mut Vec<Packet<'_>>) -> Option<u64> {
+        packets.sort_by_key(|packet| packet.stamp_ns);
+        let (mut exclusion, before) = (self.exclusion.clone()?, packets.len());
+        packets.retain(|packet| !exclusion.excludes(packet.bytes, packet.wire_length));
+        Some((before - packets.len()) as u64)
+    }
+
     /// What a file with room for all of it would state.
     pub fn describe(&self) -> ContextDescription {
         ContextDescription {
@@ -143,6 +160,7 @@ impl ExportedContext {
         let own: HashSet<_> = flow.iter().copied().map(identity).collect();
         let mut packets = distinct_packets(&Vec::from_iter(self.parts.iter().flatten()));
         packets.retain(|packet| self.window.contains(&packet.stamp_ns) && !own.contains(&identity(*packet)));
+        let excluded = self.sort_and_exclude(&mut packets);
         packets.sort_by_key(|packet| packet.stamp_ns.abs_diff(self.event_ns));
         let mut kept = self.window.clone();
         for packet in &mut packets {
@@ -157,7 +175,8 @@ impl ExportedContext {
             room = left;
         }
         packets.retain(|packet| kept.contains(&packet.stamp_ns));
-        packets.sort_by_key(|packet| packet.stamp_ns);
+        // The limits may have cut a header or removed a first fragment, and a reader must be able to test every packet.
+        let untestable = self.sort_and_exclude(&mut packets).unwrap_or(0);
         let gaps = self.hosts.iter().enumerate().flat_map(|(place, host)| {
             self.gaps(place, &kept).into_iter().map(|gap| ContextGap {
                 host: *host,
@@ -174,6 +193,7 @@ impl ExportedContext {
             flow_from_ns,
             packets: packets.len() as u64,
             gaps: gaps.collect(),
+            excluded_packets: excluded.map(|count| count + untestable),
         };
         (packets, part)
     }

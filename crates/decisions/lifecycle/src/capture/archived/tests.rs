@@ -154,12 +154,38 @@ fn export_with_context_needs_both_its_flow_and_its_context() {
             flow_from: at(0),
             packets,
             gaps: Vec::new(),
+            excluded: None,
         });
         fixture.artifact = ArtifactFact::Verified(artifact.into());
         assert_eq!(
             fixture.decide().status.unwrap().phase.unwrap().to_string(),
             expected
         );
+    }
+}
+
+#[test]
+fn export_fails_unless_its_manifest_states_the_exclusion() {
+    for (stated, expected) in [
+        ("null", "Failed"),
+        (r#"{"filter": "port 53", "packets": 0}"#, "Completed"),
+    ] {
+        let (mut fixture, mut artifact) = (export(), verified(Outcome::Succeeded));
+        (fixture.spec.with_context, fixture.spec.exclude_from_context) = (Some(true), Some("port 53".into()));
+        (artifact.manifest.archive, artifact.manifest.packet_count) = (Some(ArchivePart::default()), 9);
+        artifact.manifest.context = Some(ContextPart {
+            hosts: Vec::new(),
+            from: at(0),
+            until: at(1),
+            requested_until: at(1),
+            flow_from: at(0),
+            packets: 0,
+            gaps: Vec::new(),
+            excluded: serde_json::from_str(stated).unwrap(),
+        });
+        fixture.artifact = ArtifactFact::Verified(artifact.into());
+        let phase = fixture.decide().status.unwrap().phase.unwrap();
+        assert_eq!(phase.to_string(), expected);
     }
 }
 
@@ -192,6 +218,7 @@ fn gap_in_the_context_does_not_read_as_a_gap_in_the_flow() {
             flow_from: at(0),
             packets: 6,
             gaps: vec![gap],
+            excluded: None,
         });
         fixture.artifact = ArtifactFact::Verified(artifact.into());
         let status = fixture.decide().status.unwrap();

@@ -82,6 +82,7 @@ fn context_gets_a_new_file_for_packets_or_its_end() {
             flow_from: at(0),
             packets: 0,
             gaps: Vec::new(),
+            excluded: None,
         });
         flow
     };
