@@ -222,7 +222,11 @@ impl Decider<'_> {
         }
         worker.metrics.count_event(event, outcomes, not_matched, now);
         if let Some(search) = &worker.search {
-            search.add(event, outcomes, not_matched, now);
+            // Drops can be many, so their decision is stored only when a policy has selected them.
+            let is_stored = matches!(event.kind, EventKind::Alert { .. }) || !outcomes.is_empty();
+            let decision =
+                is_stored.then(|| worker.state.lock().engine.stored_decision(event, outcomes, now));
+            search.add(event, decision.as_ref());
         }
         if outcomes
             .iter()

@@ -7,8 +7,8 @@ use std::time::Duration;
 use jiff::Timestamp;
 use parking_lot::Mutex;
 use tokio_util::sync::CancellationToken;
-use trawl_events::event::{Event, EventKind};
-use trawl_policy::{Outcome, Policy};
+use trawl_events::event::Event;
+use trawl_search::answer::Decision;
 use trawl_search::delivery::Usage;
 use trawl_search::filter::Id;
 use trawl_search::row;
@@ -71,22 +71,14 @@ impl Search {
         }
     }
 
-    /// Stores a decided event. An alert itself comes from its sensor. Drops can be many, so their decision is stored only
-    /// when a policy has looked at their values.
-    pub(crate) fn add(
-        &self,
-        event: &Event,
-        outcomes: &[(Arc<Policy>, Outcome)],
-        not_matched: usize,
-        now: Timestamp,
-    ) {
+    /// Stores a decided event. An alert itself comes from its sensor.
+    pub(crate) fn add(&self, event: &Event, decision: Option<&Decision>) {
         let mut rows = Vec::new();
         if let Some(drop) = event.drop_observation(&self.namespace) {
             row::write_observation(&drop, &mut rows);
         }
-        if matches!(event.kind, EventKind::Alert { .. }) || !outcomes.is_empty() {
-            let decision = trawl_policy::stored_decision(outcomes, not_matched, now);
-            row::write_decision(Id(event.id), event.time, &decision, &mut rows);
+        if let Some(decision) = decision {
+            row::write_decision(Id(event.id), event.time, decision, &mut rows);
         }
         self.outbox.add(&rows);
     }

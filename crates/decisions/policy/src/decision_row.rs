@@ -9,13 +9,22 @@ use crate::{Outcome, Policy};
 
 /// Keeps the row of a decision far below the limit of a store for a line.
 const MAX_OUTCOMES: usize = 64;
+/// Every alert has a decision, so these bound the cost of a flood of alerts that no policy selects.
+const MAX_MISMATCHES: usize = 16;
 
-/// `not_matched` counts the other policies that looked at the event.
-pub fn stored_decision(outcomes: &[(Arc<Policy>, Outcome)], not_matched: usize, now: Timestamp) -> Decision {
+/// `policies` counts all that looked at the event.
+pub(super) fn of(
+    outcomes: &[(Arc<Policy>, Outcome)],
+    mismatches: impl Iterator<Item = (Arc<Policy>, Outcome)>,
+    policies: usize,
+    now: Timestamp,
+) -> Decision {
+    let mismatches = Vec::from_iter(mismatches.take(MAX_MISMATCHES));
+    let listed = outcomes.iter().take(MAX_OUTCOMES).chain(&mismatches);
     Decision {
         decided_at: now,
-        outcomes: outcomes.iter().take(MAX_OUTCOMES).map(policy_outcome).collect(),
-        not_matched: not_matched as u64,
+        outcomes: listed.map(policy_outcome).collect(),
+        not_matched: policies.saturating_sub(outcomes.len() + mismatches.len()) as u64,
     }
 }
 

@@ -8,11 +8,12 @@ use trawl_api::names::{CAPTURE_NUMBER_ANNOTATION, EVENT_ID_ANNOTATION};
 use trawl_api::{CaptureJob, CapturePolicyStatus, Decisions};
 use trawl_artifact::join::{Coverage, JoinRequest};
 use trawl_events::event::Event;
+use trawl_search::answer::Decision;
 
 use super::decide::{awaited_capture, join_request, wanted_capture};
 use super::index::Index;
 use super::known_events::KnownEvents;
-use super::{DecisionHistory, Failure, Outcome, Policy, decide};
+use super::{DecisionHistory, Failure, Outcome, Policy, decide, decision_row};
 use crate::clock::is_from_the_future;
 
 /// What one policy has decided since it was created.
@@ -240,7 +241,31 @@ impl Engine {
             counts.matching += 1;
             counts.add_trigger(Some(event.time.min(now)), now);
         }
-        source.policies.saturating_sub(outcomes.len())
+        source.policies.len().saturating_sub(outcomes.len())
+    }
+
+    /// What searches show of an event: its `outcomes`, and why the other policies of its source did not select it. The
+    /// time and the size do not grow with the number of policies.
+    pub fn stored_decision(
+        &mut self,
+        event: &Event,
+        outcomes: &[(Arc<Policy>, Outcome)],
+        now: Timestamp,
+    ) -> Decision {
+        let positions = self
+            .index
+            .of_event(event)
+            .map_or(&[][..], |source| &source.policies);
+        let mismatches = positions.iter().filter_map(|position| {
+            let policy = &self.policies[*position];
+            let mismatch = policy.mismatch(event)?;
+            // A policy can change between its decision and this call.
+            let has_outcome = outcomes
+                .iter()
+                .any(|(other, _)| other.reference.uid == policy.reference.uid);
+            (!has_outcome).then(|| (policy.clone(), Outcome::NotMatched(mismatch)))
+        });
+        decision_row::of(outcomes, mismatches, positions.len(), now)
     }
 
     /// All steps at once, where every job counts as created and never fills its file.

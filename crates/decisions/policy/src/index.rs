@@ -14,8 +14,8 @@ pub(super) struct SourceIndex {
     by_severity: HashMap<i32, Vec<usize>>,
     by_namespace: HashMap<String, Vec<usize>>,
     by_reason: HashMap<String, Vec<usize>>,
-    /// The number of its policies.
-    pub policies: usize,
+    /// All of its policies, in order.
+    pub policies: Vec<usize>,
     /// Events since the counts of its policies were brought up to date.
     pub events: i64,
 }
@@ -40,7 +40,7 @@ impl Index {
                 .for_each(|value| index.entry(value.clone()).or_default().push(position));
         }
         let source = self.of_policy(policy);
-        source.policies += 1;
+        source.policies.push(position);
         match (
             &policy.spec.trigger.suricata_alert,
             &policy.spec.trigger.hubble_drop,

@@ -40,7 +40,6 @@ mod window;
 pub mod witness;
 
 pub use decide::decide;
-pub use decision_row::stored_decision;
 pub use engine::{Counts, Engine, FailedDecision};
 pub use filter::{RenderedFilter, flow_filter, selects_by_ports};
 pub use history::DecisionHistory;

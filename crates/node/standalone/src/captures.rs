@@ -327,11 +327,9 @@ impl Captures {
 
     fn finish(&mut self, decided: Undecided<bool>) {
         let (event, now) = (&decided.event, Timestamp::now());
-        let not_matched = self.engine.finish(event, &decided.outcomes, now);
-        self.rows.add_decision(
-            event,
-            &trawl_policy::stored_decision(&decided.outcomes, not_matched, now),
-        );
+        self.engine.finish(event, &decided.outcomes, now);
+        let decision = self.engine.stored_decision(event, &decided.outcomes, now);
+        self.rows.add_decision(event, &decision);
         let outcomes = self.engine.with_mismatches(event, decided.outcomes, now);
         self.other_interfaces
             .count(outcomes.iter().map(|(_, outcome)| outcome));

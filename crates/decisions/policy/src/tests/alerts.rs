@@ -208,3 +208,27 @@ fn priority_above_4_does_not_match_higher_severities() {
     engine.update_counts();
     assert_eq!(engine.counts("p").decisions.not_matched, 3);
 }
+
+#[test]
+fn stored_decision_has_the_reasons_of_a_bounded_number_of_policies() {
+    let stored = |others: usize| {
+        let minor = json!({"trigger": {"suricataAlert": {"severities": [3]}}});
+        let mut objects =
+            Vec::from_iter((0..others).map(|n| object(ON_ALERTS, &format!("p{n:03}"), minor.clone())));
+        objects.push(object(ON_ALERTS, "selects", json!({"armed": false})));
+        objects.push(object(ON_DROPS, "of-drops", json!({})));
+        let (mut engine, event) = (engine_of(&objects), alert(0, json!({})));
+        let outcomes = engine.evaluate(&event, at(0)).unwrap();
+        engine.stored_decision(&event, &outcomes, at(0))
+    };
+    let (few, many) = (stored(1), stored(500));
+    let lines = (few.outcomes.iter()).map(|found| [found.policy.as_str(), found.message.as_str()].join(": "));
+    assert_eq!(
+        Vec::from_iter(lines),
+        ["selects: the policy is not armed", "p000: not in severities"]
+    );
+    assert_eq!(
+        (few.not_matched, many.outcomes.len(), many.not_matched),
+        (0, 17, 484)
+    );
+}
