@@ -281,10 +281,14 @@ pub fn api_failure(what: &str, namespace: &str, error: &kube::Error) -> Failure 
     match error {
         kube::Error::Api(status) => {
             let failure = Failure::new(format!("{what}: {}", status.message));
+            if let (400..500, Some(advice)) = (status.code, crate::roles::advice(&status.message)) {
+                return failure
+                    .missing_role()
+                    .hint(format!("{advice}, in namespace {namespace}"));
+            }
             match status.code {
                 401 => failure.hint("the API server did not accept your credentials; check the kubeconfig"),
-                403 => failure
-                    .hint("ask for the permission in this namespace, or choose another with -n or --context"),
+                403 => failure.hint("ask the administrator, or choose another namespace with -n or --context"),
                 404 => failure.hint(format!("namespace: {namespace}; choose another with -n NAME")),
                 500..600 => failure.hint(
                     "the admission webhook failed and nothing was changed; try again, and check that trawl-operator \

@@ -20,6 +20,7 @@ pub mod policy;
 pub mod progress;
 pub mod resource;
 pub mod restore;
+pub mod roles;
 pub mod search;
 pub mod tap;
 pub mod text_file;

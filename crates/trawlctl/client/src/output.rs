@@ -39,6 +39,15 @@ pub fn warn(warnings: impl IntoIterator<Item = impl Display>) {
     }
 }
 
+/// Asks a question on standard error, and reads whether the answer is yes.
+pub fn confirm(question: &str) -> Result<bool, Failure> {
+    let mut answer = String::new();
+    write!(io::stderr(), "{question} [y/N] ")
+        .and_then(|()| io::stdin().read_line(&mut answer))
+        .map_err(|error| Failure::new(format!("cannot read the confirmation: {error}")))?;
+    Ok(matches!(answer.trim(), "y" | "Y" | "yes"))
+}
+
 pub fn json<T: Serialize>(value: &T) -> Result<(), Failure> {
     let text = serde_json::to_string_pretty(value);
     line(&text.map_err(|error| Failure::new(format!("cannot write JSON: {error}")))?)

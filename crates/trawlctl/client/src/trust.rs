@@ -138,6 +138,12 @@ pub async fn trusted_keys(
         if cluster.local().is_some() {
             return failure;
         }
+        // A key would not help: every role that may download may also read the keys.
+        if let Some(advice) = failure.advice().filter(|_| failure.is_missing_role()) {
+            return Failure::new("you may not read the installation's public keys, which a download needs")
+                .missing_role()
+                .hint(advice);
+        }
         Failure::new(format!(
             "no public key to verify the signature of the manifest: {failure}"
         ))
@@ -149,13 +155,15 @@ pub async fn trusted_keys(
 pub async fn installation_keys(client: &Client, namespace: &str) -> Result<TrustedKeys, Failure> {
     let maps: Api<ConfigMap> = Api::namespaced(client.clone(), namespace);
     let map = maps.get_opt(CONFIG_MAP).await.map_err(|error| {
-        let failure = api_failure(&format!("the ConfigMap {CONFIG_MAP} cannot be read"), namespace, &error);
+        let failure = api_failure(
+            &format!("the ConfigMap {CONFIG_MAP} cannot be read"),
+            namespace,
+            &error,
+        );
         match error {
-            kube::Error::Api(status) if status.code == 403 => failure.missing_role().hint(format!(
-                "ask the administrator for the verb get on the ConfigMap {CONFIG_MAP} in namespace {namespace}, \
-                 which the role trawl-analyst has"
-            )),
-            kube::Error::Api(status) if status.code >= 500 => failure.hint("the API server failed; try again"),
+            kube::Error::Api(status) if status.code >= 500 => {
+                failure.hint("the API server failed; try again")
+            }
             _ => failure,
         }
     })?;

@@ -19,13 +19,16 @@ use super::cut::CutWarnings;
 use super::decisions::PolicyHistory;
 use super::download::{Downloader, FileState};
 use super::ledger::{self, Ledger, RecordFilter, Records};
+use super::pages::dry_run::RecentRuns;
 use super::rates::TapHistory;
 use super::rule_names::RuleNames;
 use super::watch::WatchCache;
 use trawl_client::cli::{ClusterArgs, GatewayArgs};
 use trawl_client::connect::Cluster;
 use trawl_client::doctor::Check;
+use trawl_client::download::TokenSource;
 use trawl_client::progress::Progress;
+use trawl_client::roles::Permission;
 use trawl_client::search::Client;
 use trawl_client::{Failure, Platform};
 
@@ -51,6 +54,7 @@ pub struct LiveCluster {
     pub ledger: Ledger,
     pub cut_warnings: CutWarnings,
     pub rule_names: RuleNames,
+    pub dry_runs: RecentRuns,
     jobs: Mutex<HashMap<String, FetchedJob>>,
     checks: Cached<CheckResults>,
     /// LRU cache, most recently used last.
@@ -92,6 +96,7 @@ impl LiveCluster {
             checks: Cached::new(CHECKS_MAX_AGE),
             cut_warnings: CutWarnings::default(),
             rule_names: RuleNames::default(),
+            dry_runs: RecentRuns::default(),
             jobs: Mutex::default(),
             open_captures: Mutex::default(),
             connection,
@@ -161,6 +166,12 @@ Platform::Cluster => "check whether the command that makes the token waits for a
 Platform::Machine => "search a shorter period, and see what the page Health says",
 })
         })?
+    }
+
+    /// Whether to offer the downloads of a capture. A token may belong to another user than the kubeconfig.
+    pub async fn may_download(&self, name: &str) -> bool {
+        !matches!(self.downloader.tokens, TokenSource::Kubeconfig)
+            || self.connection.may_cached(Permission::DOWNLOAD, name).await
     }
 
     pub async fn checks(&self) -> Option<Arc<CheckResults>> {

@@ -1,7 +1,8 @@
 //! The client of the API server, made anew from the kubeconfig after failures: a new login needs no restart.
 
+use std::collections::HashMap;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use k8s_openapi::api::authorization::v1::SelfSubjectAccessReview;
 use kube::api::PostParams;
@@ -15,6 +16,7 @@ use trawl_kube::client::with_response_timeout;
 use trawl_client::cli::ClusterArgs;
 use trawl_client::connect::{Cluster, Connected, Local, Proxies, causes, local};
 use trawl_client::doctor::{self, Check};
+use trawl_client::roles::Permission;
 use trawl_client::{Failure, Platform};
 
 /// An API server that has not begun its answer by then counts as unavailable.
@@ -24,6 +26,8 @@ const READ_TIMEOUT: Duration = Duration::from_secs(30);
 /// Least time between two new clients. Each runs the exec plugin, if there is one, which may open a login page.
 const RENEWAL_PAUSE: Duration = Duration::from_secs(2);
 const PLUGIN_RENEWAL_PAUSE: Duration = Duration::from_secs(30);
+/// How long a live page, which renders each second, relies on an access review.
+const REVIEW_MAX_AGE: Duration = Duration::from_secs(15);
 
 pub struct Connection {
     pub context: String,
@@ -35,6 +39,8 @@ pub struct Connection {
     args: ClusterArgs,
     client: Mutex<Client>,
     failed: Notify,
+    /// Recent answers, by permission and name of the object.
+    reviews: Mutex<HashMap<String, (Instant, bool)>>,
 }
 
 /// Why objects cannot be shown.
@@ -64,6 +70,7 @@ impl Connection {
             },
             client: Mutex::new(with_response_timeout(cluster.client().await?, RESPONSE_TIMEOUT)),
             failed: Notify::new(),
+            reviews: Mutex::default(),
         });
         tokio::spawn(connection.clone().renew_after_failures());
         Ok(connection)
@@ -95,7 +102,9 @@ impl Connection {
 
     /// Whether the user has a right. False only if the API server says so; without an answer, the attempt decides.
     pub async fn may(&self, verb: &str, resource: &str, name: Option<&str>) -> bool {
-        let right = json!({"group": GROUP, "resource": resource, "name": name, "verb": verb, "namespace": self.namespace});
+        let (resource, subresource) = resource.split_once('/').unwrap_or((resource, ""));
+        let right = json!({"group": GROUP, "resource": resource, "subresource": subresource, "name": name, "verb": verb,
+            "namespace": self.namespace});
         let review =
             serde_json::from_value(json!({"spec": {"resourceAttributes": right}})).unwrap_or_default();
         let reviews = Api::<SelfSubjectAccessReview>::all(self.client());
@@ -104,6 +113,22 @@ impl Connection {
             .ok()
             .and_then(|answer| answer.status)
             .is_none_or(|status| status.allowed)
+    }
+
+    /// Like [`Self::may`], with an answer that is at most [`REVIEW_MAX_AGE`] old.
+    pub async fn may_cached(&self, Permission { verb, resource, .. }: Permission<'_>, name: &str) -> bool {
+        let key = format!("{verb} {resource} {name}");
+        let known = {
+            let mut reviews = self.reviews.lock();
+            reviews.retain(|_, (at, _)| at.elapsed() < REVIEW_MAX_AGE);
+            reviews.get(&key).copied()
+        };
+        if let Some((_, is_allowed)) = known {
+            return is_allowed;
+        }
+        let is_allowed = self.may(verb, resource, Some(name)).await;
+        self.reviews.lock().insert(key, (Instant::now(), is_allowed));
+        is_allowed
     }
 
     /// The kubeconfig as it is now.

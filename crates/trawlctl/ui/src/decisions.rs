@@ -10,21 +10,31 @@ use super::watch::CacheEntry;
 /// Length of the history.
 const MINUTES: i64 = 60;
 
-/// Name and meaning of each decision, in the order of [`counters`].
-pub const DECISIONS: [(&str, &str); 7] = [
-    ("Captured", "the event started a capture"),
+/// Name, stored outcome and meaning of each decision, in the order of [`counters`].
+pub const DECISIONS: [(&str, &str, &str); 7] = [
+    ("Captured", "Created", "the event started a capture"),
     (
         "Not matched",
+        "NotMatched",
         "the trigger does not select it, or the threshold was not reached",
     ),
-    ("Duplicate", "another capture has its packets"),
-    ("Cooldown", "a repeat that no capture is known to have"),
+    ("Duplicate", "Duplicate", "another capture has its packets"),
+    (
+        "Cooldown",
+        "Cooldown",
+        "a repeat that no capture is known to have",
+    ),
     (
         "Rate limited",
+        "RateLimited",
         "the hourly limit, or the share of its rule or source, was reached",
     ),
-    ("Failed", "it matched, and no capture could be made"),
-    ("Archive only", "it matched a policy that only archives flows"),
+    ("Failed", "Failed", "it matched, and no capture could be made"),
+    (
+        "Archive only",
+        "ArchiveOnly",
+        "it matched a policy that only archives flows",
+    ),
 ];
 
 pub fn counters(policy: &CapturePolicy) -> Option<[i64; DECISIONS.len()]> {

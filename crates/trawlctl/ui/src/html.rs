@@ -9,6 +9,7 @@ use trawl_view::Field;
 use super::connection::NoData;
 use trawl_client::Failure;
 use trawl_client::resource::Description;
+use trawl_client::roles::{self, Permission};
 
 pub const STYLE: &str = include_str!("style.css");
 pub const SCRIPT: &str = include_str!("live.js");
@@ -37,6 +38,7 @@ pub enum Tab {
     Records,
     Captures,
     Policies,
+    Mutes,
     Health,
     File,
 }
@@ -53,6 +55,7 @@ pub const TABS: &[(Tab, &str, &str)] = &[
     (Tab::Records, "Records", "records"),
     (Tab::Captures, "Captures", "captures"),
     (Tab::Policies, "Policies", "policies"),
+    (Tab::Mutes, "Mutes", "mutes"),
     (Tab::Health, "Health", "health"),
 ];
 
@@ -93,7 +96,8 @@ impl Page {
         Self { status, ..self }
     }
 
-    /// The part that live updates replace. They match elements by ID or position, so what comes and goes has a wrapper.
+    /// The part that live updates replace. They match elements by ID, action or position, so each row has an ID, and
+    /// what comes and goes has a wrapper.
     pub fn main(&self) -> Markup {
         html! {
             main #main {
@@ -212,10 +216,21 @@ pub fn placeholder(what: &str, why: &NoData) -> Markup {
             html! { "See the error above." },
         ),
         NoData::Denied(message) => {
-            let details = html! { "Ask the administrator for a role that allows it." p.muted { (message) } };
-            notice(Level::Unknown, &format!("You may not see {what}."), details)
+            let details =
+                roles::advice(message).map_or_else(|| message.clone(), |advice| capitalized(&advice) + ".");
+            notice(
+                Level::Unknown,
+                &format!("You may not see {what}."),
+                html! { (details) },
+            )
         }
     }
+}
+
+/// Stands in place of the buttons that need `permission`.
+pub fn not_allowed(action: &str, permission: Permission<'_>) -> Markup {
+    let advice = html! { (capitalized(&permission.advice())) "." };
+    notice(Level::Unknown, &format!("You may not {action}."), advice)
 }
 
 /// A table that scrolls sideways where the window is too narrow. `kind` is its class in the stylesheet.
@@ -270,6 +285,12 @@ pub fn description(description: &Description) -> Markup {
 /// A time in UTC, to the second.
 pub fn time(time: Timestamp) -> Markup {
     html! { time datetime=(format!("{time:.0}")) { (time.strftime("%F %T UTC")) } }
+}
+
+/// Such as `1 event` or `1,200 events`.
+pub fn counted(count: impl ToString, noun: &str) -> String {
+    let count = number(count);
+    format!("{count} {noun}{}", if count == "1" { "" } else { "s" })
 }
 
 /// A number with its thousands separated: `12,345`.

@@ -4,6 +4,9 @@ const connection = document.getElementById("connection");
 const SILENT = "trawlctl ui does not answer, so this page is not current. If it has ended, start it again and open its new link.";
 let source, watchdog, isPaused = false;
 
+// A link, button or form is matched by what it does, so that the one with the focus never becomes another.
+const identity = (node) => (node.attributes ? ["id", "href", "action", "formaction"].map((name) => node.getAttribute(name) ?? "").join(" ").trim() : "");
+
 // Changes only what differs, so that focus, selection, typed text and open details stay.
 function patch(old, fresh) {
   if (old.nodeName !== fresh.nodeName) return old.replaceWith(fresh);
@@ -12,8 +15,9 @@ function patch(old, fresh) {
   for (const { name } of [...old.attributes]) if (name !== "open" && !fresh.hasAttribute(name)) old.removeAttribute(name);
   for (const { name, value } of fresh.attributes) if (old.getAttribute(name) !== value) old.setAttribute(name, value);
   const children = [...old.childNodes];
-  const unnamed = children.filter((child) => !child.id);
-  const pairs = [...fresh.childNodes].map((child) => [child.id ? children.find(({ id }) => id === child.id) : unnamed.shift(), child]);
+  const unpaired = new Map(children.map((child) => [identity(child), []]));
+  children.forEach((child) => unpaired.get(identity(child)).push(child));
+  const pairs = [...fresh.childNodes].map((child) => [unpaired.get(identity(child))?.shift(), child]);
   children.filter((child) => !pairs.some(([kept]) => kept === child)).forEach((child) => child.remove());
   pairs.forEach(([kept, child], index) => {
     if (old.childNodes[index] !== (kept ?? child)) old.insertBefore(kept ?? child, old.childNodes[index] ?? null);

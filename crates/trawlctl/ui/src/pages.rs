@@ -10,6 +10,9 @@ pub mod files;
 pub mod handover;
 pub mod health;
 mod losses;
+#[cfg(test)]
+mod markup;
+pub mod missed;
 pub mod mutes;
 pub mod now;
 pub mod policies;

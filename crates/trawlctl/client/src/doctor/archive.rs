@@ -28,7 +28,7 @@ pub fn summary(taps: &[NetworkTap], now: Timestamp) -> Option<Check> {
     let advice = "see trawlctl tap describe NAME, and docs/investigate/archive.md";
     match warnings.is_empty() {
         true => (!healthy.is_empty()).then(|| Check::ok(NAME, line(&healthy))),
-        false => Some(Check::warn(NAME, line(&warnings), advice)),
+        false => Some(Check::warn(NAME, warnings.join("; "), advice)),
     }
 }
 

@@ -2,7 +2,7 @@ use serde::Serialize;
 use trawl_text::clean;
 
 /// Longest sentence of a check, in bytes.
-const MAX_TEXT: usize = 600;
+const MAX_TEXT: usize = 8192;
 
 /// How a check ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
@@ -73,7 +73,8 @@ impl Check {
             kube::Error::Api(status) if status.code == 403 => Self::skip(
                 name,
                 format!("not checked: you may not read {what}"),
-                "run this as an administrator to have it checked",
+                crate::roles::advice(&status.message)
+                    .unwrap_or_else(|| "run this as an administrator to have it checked".into()),
             ),
             kube::Error::Api(status) => Self::fail(
                 name,

@@ -11,9 +11,9 @@ use crate::Platform;
 
 pub const TAPS: &str = "taps";
 pub const POLICIES: &str = "policies";
-/// Problems that a check shows whole. It names only the kinds of the others.
-const MAX_SHOWN: usize = 2;
-const MAX_LINE_BYTES: usize = 220;
+/// Every kind of problem is shown, with this many of its taps or policies.
+const MAX_OF_A_KIND: usize = 5;
+const MAX_LINE_BYTES: usize = 440;
 
 pub fn check_taps(
     taps: &[NetworkTap],
@@ -79,12 +79,20 @@ fn of_problems(
 ) -> Option<Check> {
     lines.sort_by_key(|(_, problem)| problem.rank());
     let (_, worst) = lines.first()?;
-    let (shown, others) = lines.split_at(lines.len().min(MAX_SHOWN));
-    let room = MAX_LINE_BYTES * MAX_SHOWN / shown.len();
-    let mut parts = Vec::from_iter(shown.iter().map(|(line, _)| trawl_text::clean(line, room)));
-    let mut kinds = Vec::from_iter(others.iter().map(|(_, problem)| problem.kind.as_str()));
-    kinds.dedup();
-    parts.extend((!others.is_empty()).then(|| format!("and {} more: {}", others.len(), kinds.join(", "))));
+    let mut parts = Vec::new();
+    for same in lines.chunk_by(|(_, a), (_, b)| a.kind == b.kind) {
+        let (shown, others) = same.split_at(same.len().min(MAX_OF_A_KIND));
+        parts.extend(
+            shown
+                .iter()
+                .map(|(line, _)| trawl_text::clean(line, MAX_LINE_BYTES)),
+        );
+        parts.extend(
+            others
+                .first()
+                .map(|(_, problem)| format!("{} in {} places in all", problem.kind, same.len())),
+        );
+    }
     let advice = format!("{}; see trawlctl {noun} describe NAME", platform.advice(worst));
     Some(match worst.severity() {
         Severity::Blind => Check::fail(name, parts.join("; "), advice),
@@ -109,12 +117,32 @@ mod tests {
         let check = &check_taps(&taps, Platform::Cluster, None, ago(0))[0];
         assert_eq!(check.outcome, Outcome::Fail);
         assert!(
-            check.found.contains("NoReport since") && check.found.ends_with("FramesDoubled"),
+            check.found.contains("NoReport since")
+                && check.found.ends_with("FramesDoubled in 20 places in all"),
             "{check:?}"
         );
         assert_eq!(
             check_taps(&[], Platform::Cluster, None, ago(0))[0].outcome,
             Outcome::Warn
+        );
+    }
+
+    #[test]
+    fn no_kind_of_problem_is_only_counted() {
+        let kinds = ["FramesDoubled", "LinkDown", "PacketLoss"];
+        let problems =
+            kinds.map(|kind| json!({"kind": kind, "since": ago(60), "message": format!("about {kind}")}));
+        let check = &check_taps(
+            &[tap(json!({"problems": problems}))],
+            Platform::Cluster,
+            None,
+            ago(0),
+        )[0];
+        assert!(
+            kinds
+                .iter()
+                .all(|kind| check.found.contains(&format!("about {kind}"))),
+            "{check:?}"
         );
     }
 

@@ -217,7 +217,7 @@ fn advice(status: StatusCode) -> &'static str {
              kubectl -n trawl-system create token SERVICEACCOUNT --audience trawl-artifact-gateway"
         }
         StatusCode::FORBIDDEN => {
-            "ask the administrator for the verb get on capturejobs/download in this namespace"
+            "ask the administrator for the role trawl-analyst, which grants get on capturejobs/download"
         }
         StatusCode::NOT_FOUND => {
             "check the name with: trawlctl capture list; if the capture is listed, its file is missing from the store"

@@ -9,6 +9,7 @@ use trawl_ticket::{DownloadTicket, WRONG_USER_MESSAGE};
 use super::response::TransferError;
 use super::token::{ADVICE, Token};
 use crate::connect::api_failure;
+use crate::roles::Permission;
 use crate::search::PERMISSION_HINT;
 
 /// Advice for a user whom RBAC keeps from tickets or from the service proxy.
@@ -96,9 +97,7 @@ pub fn explain(namespace: &str, purpose: &Purpose, error: &kube::Error) -> Trans
         (_, Some(Rejection::WrongUser)) => retry(failure.hint(format!(
             "the API server describes you differently in each request; give a token instead, {ADVICE}"
         ))),
-        (_, Some(Rejection::DownloadForbidden)) => failure
-            .hint("ask the administrator for the verb get on capturejobs/download in this namespace")
-            .into(),
+        (_, Some(Rejection::DownloadForbidden)) => failure.hint(Permission::DOWNLOAD.advice()).into(),
         (_, Some(Rejection::SearchForbidden)) => failure.hint(PERMISSION_HINT).into(),
         (_, Some(Rejection::TooLarge)) => failure
             .hint("ask the administrator which admission webhook adds labels or annotations to DownloadTickets")

@@ -1,7 +1,7 @@
 //! What the policies have decided on an alert or a drop, as text.
 
 use trawl_events::details::ObservationType;
-use trawl_search::answer::{Archived, Context, PolicyOutcome};
+use trawl_search::answer::{Archived, Context, Decision, PolicyOutcome};
 
 /// One line for each policy.
 pub fn lines(context: &Context) -> Vec<String> {
@@ -28,18 +28,27 @@ pub fn lines(context: &Context) -> Vec<String> {
             message.map(|text| format!(" ({text})")).unwrap_or_default()
         )
     };
-    match (&context.decision, context.observation.observation_type) {
-        (Some(decision), _) if decision.outcomes.is_empty() => {
-            vec![match decision.not_matched {
-                0 => "no policy looked at it".into(),
-                count => format!("none of {count} matched"),
-            }]
+    match (&context.decision, context.observation.shown_type()) {
+        (Some(decision), _) => {
+            let lines = decision.outcomes.iter().map(outcome);
+            lines.chain(unlisted(decision)).collect()
         }
-        (Some(decision), _) => decision.outcomes.iter().map(outcome).collect(),
         (None, ObservationType::Signature | ObservationType::ClusterFlow) => {
             vec!["no decision is stored".into()]
         }
         (None, _) => Vec::new(),
+    }
+}
+
+/// Accounts for the policies whose reason is not stored. Earlier releases stored only their number.
+pub fn unlisted(decision: &Decision) -> Option<String> {
+    const WHY: &str = "trawlctl policy test says why";
+    match (decision.outcomes.is_empty(), decision.not_matched) {
+        (true, 0) => Some("no policy looked at it".into()),
+        (true, count) => Some(format!("none of {count} matched; {WHY}")),
+        (false, 0) => None,
+        (false, 1) => Some(format!("1 other policy did not match; {WHY}")),
+        (false, count) => Some(format!("{count} other policies did not match; {WHY}")),
     }
 }
 
@@ -61,6 +70,20 @@ mod tests {
     use trawl_testbed::reports::{self, ago};
 
     use super::*;
+
+    #[test]
+    fn every_policy_has_its_reason_or_is_counted() {
+        let lines = |outcomes: &serde_json::Value, count| {
+            let mut subject = reports::context(alert(1, ago(9)), &[]);
+            let decision = json!({"decided_at": ago(8), "outcomes": outcomes, "not_matched": count});
+            subject.decision = serde_json::from_value(decision).unwrap();
+            lines(&subject).join("|")
+        };
+        let reason = json!([{"policy": "p", "outcome": "NotMatched", "message": "not in severities"}]);
+        assert_eq!(lines(&reason, 0), "p: NotMatched (not in severities)");
+        assert!(lines(&reason, 3).contains("severities)|3 other policies did not match"));
+        assert!(lines(&json!([]), 2).starts_with("none of 2 matched"));
+    }
 
     #[test]
     fn decision_names_its_capture_once() {

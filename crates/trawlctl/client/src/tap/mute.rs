@@ -14,10 +14,12 @@ use serde_json::json;
 use trawl_api::limits::MAX_MUTES;
 use trawl_api::{Mute, NetworkTap};
 use trawl_search::filter::Network;
+use trawl_search::typed;
+use trawl_text::{parse_cidr, parse_network, refang, short_digest, unwrap_pasted};
 
 use crate::Failure;
 use crate::search::describe::visible;
-pub use patch::apply;
+pub use patch::{apply, user};
 
 pub const DEFAULT_DURATION: &str = "7d";
 /// Expired mutes that stay in the list, so that the next shift sees why a rule is back.
@@ -49,6 +51,61 @@ pub fn scope(rule: u32, network: Option<Network>) -> Mute {
     }
 }
 
+/// Reads the host or network that a user has typed; `None` for all hosts. The error names the input `network`.
+pub fn parse_hosts(text: &str) -> Result<Option<Network>, Failure> {
+    let invalid = |problem: &dyn std::fmt::Display| Failure::invalid_input("network", problem);
+    if text.trim().is_empty() {
+        return Ok(None);
+    }
+    let [end] = &typed::ends(text).map_err(|error| invalid(&error))?[..] else {
+        return Err(invalid(
+            &"a mute has one host or one CIDR block; add a mute for each",
+        ));
+    };
+    // Both would silence more than the user has named.
+    let network = end.network;
+    if end.port.is_some() {
+        return Err(invalid(&format_args!(
+            "a mute covers every port; write {network}"
+        )));
+    }
+    match parse_cidr(&refang(&unwrap_pasted(text))).filter(|typed| *typed != typed.trunc()) {
+        Some(typed) => Err(invalid(&format_args!(
+            "write {} for that host, or {network} for its whole block",
+            typed.addr()
+        ))),
+        None => Ok(Some(network)),
+    }
+}
+
+/// Like [`parse_hosts`], but also takes a block with host bits, as the mute of a manifest may have.
+pub fn parse_hosts_of_existing(text: &str) -> Result<Option<Network>, Failure> {
+    parse_hosts(text).or_else(|failure| text.trim().parse().map(Some).map_err(|_| failure))
+}
+
+/// The mute of the tap, expired or not, for the rule and the hosts of `scope`.
+pub fn find<'a>(tap: &'a NetworkTap, scope: &Mute) -> Option<&'a Mute> {
+    tap.mutes().iter().find(|mute| mute.has_scope_of(scope))
+}
+
+/// The active mutes of the rule of `scope` that cover some of its hosts.
+pub fn overlapping<'a>(tap: &'a NetworkTap, scope: &Mute, now: Timestamp) -> Vec<&'a Mute> {
+    let hosts = |mute: &Mute| mute.network.as_deref().and_then(parse_network);
+    let overlaps = |mute: &Mute| {
+        let both = hosts(mute).zip(hosts(scope));
+        both.is_none_or(|(a, b)| a.contains(&b) || b.contains(&a))
+    };
+    let active = tap.mutes().iter().filter(|mute| !mute.is_expired(now));
+    active
+        .filter(|mute| mute.rule_id == scope.rule_id && overlaps(mute))
+        .collect()
+}
+
+/// Identifies a mute with its reason and its end, so that an action can name the one that the user has seen.
+pub fn version(mute: &Mute) -> String {
+    short_digest(json!(mute).to_string())
+}
+
 /// Adds the reason and the duration that a user has typed. An error begins with the name of its input.
 pub fn complete(scope: Mute, reason: &str, duration: &str, now: Timestamp) -> Result<Mute, Failure> {
     let invalid = || {
@@ -78,7 +135,38 @@ pub fn complete(scope: Mute, reason: &str, duration: &str, now: Timestamp) -> Re
     }
 }
 
+/// Who asks for a change.
+#[derive(Clone, Debug, Default)]
+pub struct Requester {
+    /// `None` if the name is unknown.
+    pub user: Option<String>,
+    /// The [`version`] of the mute that the user has agreed to replace or to lift.
+    pub confirmed: Option<String>,
+}
+
 impl Change {
+    /// The mute that this change would replace or lift without the requester's consent.
+    pub fn unconfirmed<'a>(
+        &self,
+        tap: &'a NetworkTap,
+        requester: &Requester,
+        now: Timestamp,
+    ) -> Option<&'a Mute> {
+        let (Self::Mute(new) | Self::Unmute(new)) = self;
+        let old = find(tap, new).filter(|old| requester.confirmed != Some(version(old)))?;
+        let end = |mute: &Mute| mute.until.as_ref().map_or(Timestamp::MAX, |until| until.0);
+        let is_unconfirmed = match self {
+            Self::Unmute(_) => requester.confirmed.is_some(),
+            Self::Mute(_) if old == new || old.is_expired(now) => false,
+            Self::Mute(_) => match tap.mute_authors().of(old).zip(requester.user.as_deref()) {
+                Some((author, user)) => author != user,
+                // Without both names, only a repetition is known to undo nobody's work.
+                None => old.reason != new.reason || end(new) < end(old),
+            },
+        };
+        is_unconfirmed.then_some(old)
+    }
+
     /// The mutes of the tap after this change.
     pub fn applied_to(&self, tap: &NetworkTap, now: Timestamp) -> Result<Vec<Mute>, Failure> {
         let (Self::Mute(mute) | Self::Unmute(mute)) = self;
@@ -86,9 +174,6 @@ impl Change {
         let listing = format!("see its mutes: trawlctl tap describe {name}");
         mutes.retain(|other| !other.has_scope_of(mute));
         match self {
-            Self::Unmute(_) if mutes.len() == tap.mutes().len() => {
-                return Err(Failure::new(format!("tap {name} has no mute of {mute}")).hint(listing));
-            }
             Self::Unmute(_) => return Ok(mutes),
             Self::Mute(_) if !tap.spec.analyzers.suricata.enabled => {
                 return Err(Failure::new(format!(

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::io::BufRead;
 
 use maud::{Markup, html};
+use parking_lot::Mutex;
 
 use crate::html::{self, Level, number, section};
 use trawl_client::Failure;
@@ -11,6 +12,28 @@ use trawl_client::policy::dry_run::{Finding, Policies, Totals};
 
 /// Rows of each table.
 const MAX_ROWS: usize = 200;
+const MAX_RECENT: usize = 8;
+
+/// The pages of the last dry runs by their numbers, so that reloading one needs no second upload.
+#[derive(Default)]
+pub struct RecentRuns(Mutex<BTreeMap<u64, Markup>>);
+
+impl RecentRuns {
+    /// Returns the number of the run.
+    pub fn add(&self, run: &DryRun) -> u64 {
+        let (content, mut runs) = (run.content(), self.0.lock());
+        let number = runs.last_key_value().map_or(1, |(last, _)| last + 1);
+        runs.insert(number, content);
+        if runs.len() > MAX_RECENT {
+            runs.pop_first();
+        }
+        number
+    }
+
+    pub fn get(&self, number: u64) -> Option<Markup> {
+        self.0.lock().get(&number).cloned()
+    }
+}
 
 #[derive(Default)]
 pub struct DryRun {

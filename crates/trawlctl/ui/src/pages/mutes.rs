@@ -4,15 +4,16 @@ use jiff::Timestamp;
 use kube::ResourceExt;
 use maud::{Markup, html};
 use trawl_api::{Mute, NetworkTap};
+use trawl_client::roles::Permission;
 use trawl_client::search::describe::visible;
 use trawl_client::tap::mute::preview::Preview;
-use trawl_client::tap::mute::{self, Change, status};
+use trawl_client::tap::mute::{self, Change, Requester, status};
 use trawl_client::{Failure, Platform};
+use trawl_events::Observation;
 use trawl_events::details::Details;
-use trawl_events::{AddresslessAlert, Observation};
 
 use crate::html::{self, Level, badge, notice, section};
-use crate::mute_form::{MuteForm, link};
+use crate::mute_form::{MuteForm, link, link_to_renew};
 use crate::rule_names::RuleNames;
 
 /// The entries of a record's list that mute its rule and share its page.
@@ -27,7 +28,7 @@ pub fn record_actions(record: &Observation) -> Markup {
     hosts.dedup();
     html! {
         dt { "Share" } dd { code.command { "trawlctl ui --open " (record.id) } }
-        @if let Details::Signature(alert) = &record.details {
+        @if let Details::Signature(alert) = &*record.typed_details() {
             @let all = mute::scope(alert.rule_id, None);
             dt { "Mute" }
             @if alert.generator_id.is_some_and(|id| id != 1) {
@@ -43,20 +44,20 @@ pub fn record_actions(record: &Observation) -> Markup {
                 }
                 dd { a href=(link("mute", tap, &all)) { "Mute this rule for all hosts" } }
             }
-        } @else if let Some(alert) = AddresslessAlert::of(record) {
-            dt { "Mute" } dd { a href=(link("mute", tap, &mute::scope(alert.signature_id, None))) { "Mute this rule for all hosts" } }
         }
     }
 }
 
-/// Links a list of alerts to the mutes.
+/// Links a page about these taps to their mutes.
 pub fn reminder(taps: &[NetworkTap], now: Timestamp) -> Markup {
     let mutes = || taps.iter().flat_map(NetworkTap::mutes);
     let expired = mutes().filter(|mute| mute.is_expired(now)).count();
     html! {
         @if mutes().next().is_some() {
-            p #mute-count {
-                a href="mutes" { "Mutes" } ": " (mutes().count() - expired) " active, " (expired) " expired."
+            @let active = mutes().count() - expired;
+            p.mute-count {
+                a href="mutes" { (html::counted(active, "active mute")) }
+                @if expired > 0 { ", and " (expired) " expired" } "."
             }
         }
     }
@@ -67,6 +68,8 @@ pub struct MutePage<'a> {
     pub tap: &'a NetworkTap,
     pub platform: Platform,
     pub may_change: bool,
+    /// `None` if the name is unknown.
+    pub user: Option<String>,
     /// `None` when the rule or the network is invalid.
     pub preview: Option<Preview>,
     pub failure: Option<Failure>,
@@ -75,23 +78,43 @@ pub struct MutePage<'a> {
 impl MutePage<'_> {
     pub fn content(&self, now: Timestamp) -> Markup {
         let Self { form, tap, .. } = self;
+        let scope = form.scope().ok();
+        let existing = scope.as_ref().and_then(|scope| mute::find(tap, scope));
+        let existing = existing.filter(|mute| !mute.is_expired(now));
+        let requester = Requester {
+            user: self.user.clone(),
+            confirmed: None,
+        };
+        let planned = form.mute(now).ok().or(scope);
+        let needs_consent =
+            planned.is_some_and(|new| Change::Mute(new).unconfirmed(tap, &requester, now).is_some());
         html! {
             p {
                 "On tap " a href=(html::link("tap", &form.tap)) { (form.tap) } ", a muted rule raises no alerts, "
                 "so it starts no captures and archives no flows. " a href="mutes" { "All mutes" }
             }
             @if let Some(failure) = &self.failure { div #problem role="alert" { (html::failure(failure)) } }
+            @if let Some(old) = existing {
+                div #existing { (notice(Level::Warn, "This replaces a mute.", html! { (sentence(&status::line_with_author(tap, old, now))) })) }
+            }
             form.card.filters #mute action="mute" {
                 input type="hidden" name="tap" value=(form.tap);
                 (self.input("rule", "Rule ID", &form.rule, ""))
                 (self.input("network", "Host or network", &form.network, "all hosts"))
                 (self.input("reason", "Reason", &form.reason, ""))
                 (self.input("duration", "Duration", form.duration(), "12h, 7d or forever"))
-                button formnovalidate { "Preview" }
-                @if self.may_change { button.primary formmethod="post" { "Mute" } }
+                button formnovalidate name="preview" { "Preview" }
+                @if self.may_change {
+                    @if let Some(old) = existing.filter(|_| needs_consent) {
+                        button.primary formmethod="post" name="confirmed" value=(mute::version(old)) { "Replace that mute" }
+                    } @else {
+                        button.primary formmethod="post" { "Mute" }
+                    }
+                }
             }
             @if !self.may_change {
-                (notice(Level::Unknown, "You may not change this tap.", html! { "Give the YAML below to an administrator." }))
+                (html::not_allowed("change this tap", Permission::CHANGE_TAP))
+                p { "A user who has that role can also apply the YAML below." }
             }
             (warnings(mute::revert_warning(tap)))
             @if let Some(found) = &self.preview { div #preview { (preview(found)) } }
@@ -149,22 +172,52 @@ pub fn yaml(tap: &NetworkTap, change: &Change, now: Timestamp) -> Markup {
     section("YAML", content)
 }
 
-/// The mutes of all taps.
-pub fn list(taps: &[NetworkTap], names: &RuleNames, now: Timestamp) -> Markup {
+/// The mutes of all taps, each with whether the user may change it. `last` names the mute of the user's last action.
+pub fn list(taps: &[(NetworkTap, bool)], last: &MuteForm, names: &RuleNames, now: Timestamp) -> Markup {
+    let acted_on = taps.iter().find(|(tap, _)| tap.name_any() == last.tap);
     html! {
+        div #result role="status" { @if let Some((tap, _)) = acted_on { (result(tap, last, now)) } }
         p.muted { "To mute a rule, open one of its " a href="alerts" { "alerts" } "." }
-        @for tap in taps { (section(&format!("Tap {}", tap.name_any()), of_tap(tap, names, now))) }
+        @for (tap, may_change) in taps {
+            div id={ "tap-" (tap.name_any()) } { (section(&format!("Tap {}", tap.name_any()), of_tap(tap, *may_change, names, now))) }
+        }
     }
 }
 
-fn of_tap(tap: &NetworkTap, names: &RuleNames, now: Timestamp) -> Markup {
+/// Says what holds now for the rule and the hosts of the last action, so that it stays true on a live page.
+fn result(tap: &NetworkTap, last: &MuteForm, now: Timestamp) -> Markup {
+    let (Ok(scope), name) = (last.existing_scope(), tap.name_any()) else {
+        return html! {};
+    };
+    if let Some(mute) = mute::find(tap, &scope).filter(|mute| !mute.is_expired(now)) {
+        return notice(
+            Level::Info,
+            &format!("Tap {name} mutes {scope}."),
+            html! {
+                @if let Some(until) = &mute.until { "That ends at " (html::time(until.0)) "." } @else { "That never ends by itself." }
+            },
+        );
+    }
+    notice(
+        Level::Info,
+        &format!("Tap {name} no longer has a mute of {scope}."),
+        html! {
+            @for other in mute::overlapping(tap, &scope, now) { "It still mutes " (other) ". " }
+            @let (reason, duration) = (html::encode(&last.reason), html::encode(last.duration()));
+            a href={ (link("mute", &name, &scope)) "&reason=" (reason) "&duration=" (duration) } { "Mute it again" }
+        },
+    )
+}
+
+fn of_tap(tap: &NetworkTap, may_change: bool, names: &RuleNames, now: Timestamp) -> Markup {
     const COLUMNS: [&str; 7] = ["Rule", "Hosts", "State", "Until", "Reason", "Muted by", "Actions"];
     let authors = tap.mute_authors();
     let (name, is_confirmed) = (tap.name_any(), status::unconfirmed(tap, now).is_none());
     let rows = html! {
         @for mute in tap.mutes().iter().rev() {
             @let is_expired = mute.is_expired(now);
-            tr {
+            @let version = mute::version(mute);
+            tr id={ "mute-" (name) "-" (version) } {
                 th.prose scope="row" { (mute.rule_id) @if let Some(name) = names.of(mute.rule_id) { small { (visible(&name)) } } }
                 td { (mute.network.as_deref().unwrap_or("all")) }
                 td {
@@ -179,9 +232,11 @@ fn of_tap(tap: &NetworkTap, names: &RuleNames, now: Timestamp) -> Markup {
                 td.prose.wide { (visible(mute.reason.as_deref().unwrap_or("-"))) }
                 td.prose { @if let Some(user) = authors.of(mute) { (visible(user)) } @else { span.muted { "not recorded" } } }
                 td {
-                    form aria-label={ (name) ", rule " (mute.rule_id) ", " (mute.network.as_deref().unwrap_or("all hosts")) } method="post" action=(link("unmute", &name, mute)) {
-                        button { @if is_expired { "Remove" } @else { "Unmute" } }
-                        a href=(link("mute", &name, mute)) { "Renew" }
+                    form aria-label={ (name) ", rule " (mute.rule_id) ", " (mute.network.as_deref().unwrap_or("all hosts")) } method="post" action={ (link("unmute", &name, mute)) "&confirmed=" (version) } {
+                        @if may_change { button { @if is_expired { "Remove" } @else { "Unmute" } } }
+                        a href=(link_to_renew("mute", &name, mute, now)) {
+                            @if !may_change { "Propose a change" } @else if mute.until.is_some() { "Renew" } @else { "Change" }
+                        }
                     }
                 }
             }
@@ -192,6 +247,7 @@ fn of_tap(tap: &NetworkTap, names: &RuleNames, now: Timestamp) -> Markup {
         @if tap.mutes().is_empty() { p { "This tap has no mutes." } }
         @else {
             (html::table("mutes", &format!("Mutes of tap {name}"), &COLUMNS, rows))
+            @if !may_change { (html::not_allowed("lift these mutes", Permission::CHANGE_TAP)) }
             @if let Some(warning) = mute::revert_warning(tap) { p.muted { (sentence(&warning)) } }
         }
         p.muted { a href=(html::link("tap", &name)) { "The tap's page" } " also lists its thresholds and disabled rules." }
@@ -222,6 +278,7 @@ mod tests {
                 tap: &reports::tap(json!({})),
                 platform: Platform::Cluster,
                 may_change,
+                user: None,
                 preview: None,
                 failure: None,
             };
@@ -243,16 +300,42 @@ mod tests {
         }
         .mute(ago(0));
         tap.spec.analyzers.suricata.mutes = Some(vec![mute.unwrap()]);
-        let text = of_tap(&tap, &RuleNames::default(), ago(0)).0;
+        let text = of_tap(&tap, true, &RuleNames::default(), ago(0)).0;
         assert!(
             text.contains(">Unconfirmed<") && !text.contains("<script"),
             "{text}"
         );
         assert!(
-            of_tap(&tap, &RuleNames::default(), ago(-30))
+            of_tap(&tap, true, &RuleNames::default(), ago(-30))
                 .0
                 .contains(">Expired<")
         );
+    }
+
+    #[test]
+    fn row_keeps_its_id_until_its_mute_changes() {
+        let ids = |reasons: &[(&str, &str)]| {
+            let mut tap = reports::tap(json!({}));
+            let mute = |(rule, reason): &(&str, &str)| {
+                MuteForm {
+                    rule: (*rule).into(),
+                    reason: (*reason).into(),
+                    ..form()
+                }
+                .mute(ago(0))
+                .unwrap()
+            };
+            tap.spec.analyzers.suricata.mutes = Some(reasons.iter().map(mute).collect());
+            let text = of_tap(&tap, true, &RuleNames::default(), ago(0)).0;
+            Vec::from_iter(
+                text.split("<tr id=")
+                    .skip(1)
+                    .map(|row| row.split('>').next().unwrap().to_owned()),
+            )
+        };
+        let (one, two) = (ids(&[("7", "a")]), ids(&[("7", "a"), ("8", "a")]));
+        assert!(two.len() == 2 && two[1] == one[0] && two[0] != one[0], "{two:?}");
+        assert_ne!(ids(&[("7", "b")]), one);
     }
 
     #[test]

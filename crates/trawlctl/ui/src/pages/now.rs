@@ -63,7 +63,7 @@ fn in_progress(listing: &Listing<CaptureRow>) -> Markup {
     html! {
         div { (captures::incomplete(listing)) }
         @if let Some(first) = rows.chunks(PAGE_SIZE).next() { (captures::table(first)) } @else { p { "No capture is in progress." } }
-        @if rows.len() > PAGE_SIZE { p { "And " (html::number(rows.len() - PAGE_SIZE)) " older ones." } }
+        @if rows.len() > PAGE_SIZE { p { a href="captures" { "All " (html::number(rows.len())) " are on the page Captures." } } }
     }
 }
 
@@ -82,7 +82,7 @@ fn armed(listing: &Listing<PolicyHistory>, platform: Platform, now: Timestamp) -
     let rows = html! {
         @for policy in armed {
             @let last_event = policy.status.as_ref().and_then(|status| status.last_trigger_time.as_ref());
-            tr {
+            tr id=(policies::anchor(policy)) {
                 th scope="row" {
                     a href={ "policies#" (html::encode(&policies::anchor(policy))) } { (policy.name_any()) }
                     small { "on " (policy.spec.tap_ref.name) }
@@ -106,7 +106,7 @@ fn mirrors(listing: &Listing<PortMirror>, now: Timestamp) -> Markup {
     let rows = html! {
         @for found in &listing.items {
             @let verified = found.status.as_ref().and_then(|status| status.last_verified_time.as_ref());
-            tr {
+            tr id={ "mirror-" (found.name_any()) } {
                 th scope="row" { a href=(html::link("mirror", &found.name_any())) { (found.name_any()) } }
                 td.prose { (mirror::problem(found, now).map_or_else(|| badge(Level::Good, "Active"), |problem| badge(Level::Warn, problem))) }
                 td.prose { (tap_diagram::ports(found)) }

@@ -5,14 +5,17 @@ use kube::ResourceExt;
 use maud::{Markup, html};
 use trawl_api::{CapturePolicy, PolicyPhase};
 use trawl_coverage::{Kind, of_policy};
+use trawl_events::details::ObservationType;
 use trawl_policy::drill;
 
+use super::missed::MissedQuery;
 use super::problems;
 use crate::capture_row::CaptureRow;
 use crate::chart;
 use crate::connection::NoData;
 use crate::decisions::{self, DECISIONS, PolicyHistory};
 use crate::html::{self, Level, badge, number};
+use crate::search_form::{Input, SearchForm, SearchPage};
 use crate::watch::Snapshot;
 use trawl_client::Platform;
 use trawl_client::policy::current_phase;
@@ -48,7 +51,7 @@ pub fn content(
                 Ok(listing) => @for history in &listing.items { (card(history, captures, platform, now)) },
             }
         }
-        (html::section("Dry run", form))
+        @if !matches!(policies, Err(NoData::Denied(_))) { (html::section("Dry run", form)) }
     }
 }
 
@@ -112,13 +115,17 @@ fn decision_table(history: &PolicyHistory, platform: Platform, now: Timestamp) -
         );
     };
     let rows = html! {
-        @for (index, (name, meaning)) in DECISIONS.into_iter().enumerate() {
+        @for (index, (name, outcome, meaning)) in DECISIONS.into_iter().enumerate() {
             @let series = history.series(index, now);
             @let watched = || series.iter().flatten().copied();
             @let sum = watched().fold(0, u64::saturating_add);
             tr {
                 th.prose scope="row" { (name) small { (meaning) } }
-                td { (number(totals[index])) }
+                td {
+                    @if totals[index] == 0 { "0" } @else {
+                        a href=(events_link(&history.policy, outcome)) aria-label={ (name) ": " (number(totals[index])) } { (number(totals[index])) }
+                    }
+                }
                 td { (chart::bars(&series, &format!("{name}: {sum} in the {} minutes that were watched", watched().count()))) }
                 td { (number(sum)) }
             }
@@ -127,6 +134,21 @@ fn decision_table(history: &PolicyHistory, platform: Platform, now: Timestamp) -
     html! {
         (html::table("counts", "Decisions", &["Decision", "Total", "Per minute, last hour", "Sum of the bars"], rows))
         small { "Trawl keeps only totals. Shaded minutes have no data, because trawlctl ui was not running or not connected." }
+    }
+}
+
+/// The page that lists what a policy has counted under an outcome.
+fn events_link(policy: &CapturePolicy, outcome: &str) -> String {
+    let (name, tap) = (policy.name_any(), &policy.spec.tap_ref.name);
+    match outcome {
+        "Created" | "Duplicate" => format!("captures?q={}", html::encode(&name)),
+        "NotMatched" if policy.spec.trigger.suricata_alert.is_some() => {
+            SearchForm::new(SearchPage::Alerts).with(Input::Tap, tap).link()
+        }
+        "NotMatched" => SearchForm::new(SearchPage::Records)
+            .with(Input::Type, ObservationType::ClusterFlow.as_str())
+            .link(),
+        _ => MissedQuery::of_policy(&name, outcome).link(),
     }
 }
 
@@ -153,7 +175,7 @@ fn capture_chart(
     }
     let sum: u64 = hours.iter().sum();
     html! {
-        (chart::bars(&hours.map(Some), &format!("{sum} captures in {HOURS} hours")))
+        (chart::bars(&hours.map(Some), &format!("{} in {HOURS} hours", html::counted(sum, "capture"))))
         small {
             "One bar an hour, the newest on the right: " (sum) " in all, without " @if platform.is_cluster() { "drills and " } "deleted ones. "
             a href={ "captures?q=" (html::encode(&policy.name_any())) } { "List the captures of " (policy.name_any()) }

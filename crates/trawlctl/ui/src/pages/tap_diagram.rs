@@ -15,7 +15,7 @@ use trawl_coverage::{Area, Kind, Problem, of_node, of_tap};
 use trawl_view::table::{age, si};
 
 use super::now::Objects;
-use super::problems;
+use super::{missed, mutes, problems};
 use crate::capture_row::{CaptureRow, is_in_progress};
 use crate::connection::NoData;
 use crate::decisions::PolicyHistory;
@@ -23,6 +23,7 @@ use crate::html::{self, Level, badge, number};
 use crate::rates::{self, Interval, Loss, TapHistory};
 use crate::watch::Snapshot;
 use trawl_client::policy::current_phase;
+use trawl_client::roles::Permission;
 use trawl_client::{mirror, tap};
 
 /// Nodes that are drawn of one tap, the worst first.
@@ -39,7 +40,7 @@ pub struct Activity<'a> {
 }
 
 /// By the name of the tap; or why that is not known, in a few words.
-type Activities<'a> = Result<HashMap<&'a str, Activity<'a>>, &'static str>;
+type Activities<'a> = Result<HashMap<&'a str, Activity<'a>>, String>;
 
 impl<'a> Activity<'a> {
     pub fn by_tap(captures: &'a Snapshot<CaptureRow>, now: Timestamp) -> Activities<'a> {
@@ -67,11 +68,13 @@ impl<'a> Activity<'a> {
     }
 }
 
-fn short_reason(why: &NoData) -> &'static str {
+fn short_reason(why: &NoData) -> String {
     match why {
-        NoData::Loading => "loading",
-        NoData::Denied(_) => "hidden by RBAC",
-        NoData::Failed(_) => "unavailable",
+        NoData::Loading => "loading".into(),
+        NoData::Denied(message) => Permission::missing_in(message)
+            .and_then(|missing| missing.role())
+            .map_or("denied".into(), |role| format!("needs the role {role}")),
+        NoData::Failed(_) => "unavailable".into(),
     }
 }
 
@@ -101,7 +104,7 @@ pub fn diagram(
     let activity = activities
         .as_ref()
         .map(|all| all.get(name.as_str()).unwrap_or(&idle))
-        .map_err(|why| *why);
+        .map_err(String::as_str);
     let (level, phase) = state(tap, now);
     let mut lanes = Vec::from_iter(reports.intervals().map(|interval| lane(interval, now)));
     lanes.sort_by_key(|(level, _)| Reverse(*level));
@@ -110,6 +113,7 @@ pub fn diagram(
         div.tap id={ "tap-" (name) } {
             h3 { a href=(page) { (name) } " " (badge(level, phase)) }
             (problems::notices(&of_tap(tap, now), objects.platform))
+            div { (mutes::reminder(std::slice::from_ref(tap), now)) }
             div.path {
                 (source(tap, objects, activity, now))
                 div {
@@ -148,7 +152,7 @@ fn source(
         all.items
             .iter()
             .find(|found| found.name_any() == *name)
-            .ok_or("not found")
+            .ok_or("not found".into())
     });
     let (level, ports) = match found {
         Ok(found) => {
@@ -306,7 +310,7 @@ fn measured_edge(level: Level, rate: Markup, loss: Option<Loss>, is_stale: bool)
 /// The last edge, whose loss is the events that matched a policy and got no capture, and the last box.
 fn captures(tap: &str, objects: &Objects, activity: Result<&Activity<'_>, &str>) -> Markup {
     let (level, loss) = missed_events(tap, &objects.policies)
-        .unwrap_or_else(|why| (Level::Unknown, format!("missed events: {why}")));
+        .unwrap_or_else(|why| (Level::Unknown, html! { "missed events: " (why) }));
     html! {
         @match activity {
             Ok(activity) => {
@@ -324,7 +328,7 @@ fn captures(tap: &str, objects: &Objects, activity: Result<&Activity<'_>, &str>)
     }
 }
 
-fn missed_events(tap: &str, policies: &Snapshot<PolicyHistory>) -> Result<(Level, String), &'static str> {
+fn missed_events(tap: &str, policies: &Snapshot<PolicyHistory>) -> Result<(Level, Markup), String> {
     let all = policies
         .as_ref()
         .map_err(short_reason)?
@@ -346,12 +350,16 @@ fn missed_events(tap: &str, policies: &Snapshot<PolicyHistory>) -> Result<(Level
         )
     };
     if !armed.iter().all(is_counting) {
-        return Err("unknown, a policy is not ready");
+        return Err("unknown, a policy is not ready".into());
     }
-    Ok((
-        if missed == 0 { Level::Good } else { Level::Warn },
-        format!("{} events missed in all", number(missed)),
-    ))
+    let words = format!("{} missed in all", html::counted(missed, "event"));
+    Ok(match missed {
+        0 => (Level::Good, html! { (words) }),
+        _ => (
+            Level::Warn,
+            html! { a href=(missed::MissedQuery::of_tap(tap).link()) { (words) } },
+        ),
+    })
 }
 
 fn diagram_box(level: Level, title: &str, details: Markup) -> Markup {

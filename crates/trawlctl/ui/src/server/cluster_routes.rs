@@ -25,7 +25,7 @@ use crate::connection::NoData;
 use crate::download::{FileState, file_name, has_artifact};
 use crate::html::{self, Navigation, Page, Tab};
 use crate::pages::dry_run::{self, DryRun};
-use crate::pages::{capture, captures, describe, health, now, policies};
+use crate::pages::{capture, captures, describe, health, mutes, now, policies};
 use crate::report;
 use trawl_client::policy::dry_run::Policies;
 use trawl_client::{Failure, Platform};
@@ -66,10 +66,13 @@ pub fn cluster_routes(cluster: LiveCluster) -> Router {
         .route("/report", action(save_report))
         .route(
             "/dry-run",
-            post(dry_run).layer(DefaultBodyLimit::max(MAX_EVENTS_BYTES)),
+            post(dry_run)
+                .get(show_dry_run)
+                .layer(DefaultBodyLimit::max(MAX_EVENTS_BYTES)),
         )
         .merge(search_routes::routes())
         .merge(super::mute_routes::routes())
+        .merge(super::missed_routes::routes())
         .with_state(Arc::new(cluster))
 }
 
@@ -167,6 +170,11 @@ async fn tap_page(cluster: AppState, PageQuery { name, .. }: PageQuery) -> Page 
         cluster.platform(),
         Timestamp::now(),
     );
+    let tap = cluster.taps.get(&name).ok().flatten();
+    let content = html! {
+        div { @if let Some(history) = tap { (mutes::reminder(std::slice::from_ref(&history.tap), Timestamp::now())) } }
+        (content)
+    };
     page(&cluster, Tab::Now, format!("Tap {name}"), content)
 }
 
@@ -218,6 +226,7 @@ async fn capture_page(cluster: AppState, PageQuery { name, .. }: PageQuery) -> P
                     &cut_warnings,
                     &file_state,
                     &records,
+                    cluster.may_download(&name).await,
                     Timestamp::now(),
                 ),
             )
@@ -296,12 +305,34 @@ async fn save_report(cluster: AppState, job: CaptureJob) -> Result<Response, Fai
 }
 
 async fn dry_run(State(cluster): State<AppState>, form: Multipart) -> Response {
-    let (status, content) = match evaluate_upload(&cluster, form).await {
-        Ok(run) => (StatusCode::OK, run.content()),
-        Err(failure) => (StatusCode::UNPROCESSABLE_ENTITY, dry_run::failed(&failure)),
-    };
+    match evaluate_upload(&cluster, form).await {
+        Ok(run) => Redirect::to(&format!("dry-run?run={}", cluster.dry_runs.add(&run))).into_response(),
+        Err(failure) => dry_run_page(
+            &cluster,
+            StatusCode::UNPROCESSABLE_ENTITY,
+            dry_run::failed(&failure),
+        ),
+    }
+}
+
+#[derive(Deserialize)]
+struct DryRunQuery {
+    run: Option<u64>,
+}
+
+async fn show_dry_run(State(cluster): State<AppState>, Query(query): Query<DryRunQuery>) -> Response {
+    match query.run.and_then(|number| cluster.dry_runs.get(number)) {
+        Some(content) => dry_run_page(&cluster, StatusCode::OK, content),
+        None => {
+            let failure = Failure::new("the result of this dry run is not kept");
+            dry_run_page(&cluster, StatusCode::NOT_FOUND, dry_run::failed(&failure))
+        }
+    }
+}
+
+fn dry_run_page(cluster: &LiveCluster, status: StatusCode, content: Markup) -> Response {
     respond(
-        &page(&cluster, Tab::Policies, "Dry run", content).with_status(status),
+        &page(cluster, Tab::Policies, "Dry run", content).with_status(status),
         false,
     )
 }
@@ -323,6 +354,7 @@ async fn evaluate_upload(cluster: &LiveCluster, mut form: Multipart) -> Result<D
     events.flush().await.map_err(|error| not_received(&error))?;
     let mut events = events.into_std().await;
     events.rewind().map_err(|error| not_received(&error))?;
+    cluster.wait_until_loaded().await;
     let listing = cluster
         .policies
         .snapshot()

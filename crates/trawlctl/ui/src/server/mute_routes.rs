@@ -12,15 +12,16 @@ use kube::ResourceExt;
 use maud::{Markup, html};
 use trawl_api::NetworkTap;
 use trawl_client::Failure;
+use trawl_client::roles::Permission;
 use trawl_client::tap::mute::preview::{self, Preview};
-use trawl_client::tap::mute::{self, Change};
+use trawl_client::tap::mute::{self, Change, Requester};
 
 use super::cluster_routes::{AppState, page};
 use super::search_routes::refuse_prefetch;
 use super::{is_event_stream, live, respond};
 use crate::cluster::LiveCluster;
-use crate::html::{self, Tab};
-use crate::mute_form::MuteForm;
+use crate::html::{self, Page, Tab};
+use crate::mute_form::{MuteForm, link, link_to_renew};
 use crate::pages::describe::not_found;
 use crate::pages::mutes::{self, MutePage};
 
@@ -37,7 +38,7 @@ pub fn routes() -> Router<AppState> {
         .route("/unmute", post(remove))
 }
 
-async fn list(State(cluster): State<AppState>, headers: HeaderMap) -> Response {
+async fn list(State(cluster): State<AppState>, Query(last): Query<MuteForm>, headers: HeaderMap) -> Response {
     if let Some(refusal) = refuse_prefetch(&headers) {
         return refusal;
     }
@@ -45,14 +46,26 @@ async fn list(State(cluster): State<AppState>, headers: HeaderMap) -> Response {
     if !is_event_stream(&headers) {
         crate::rule_names::fetch(&cluster).await;
     }
-    let render = move || {
-        let content = match cluster.tap_objects() {
-            Ok(taps) => mutes::list(&taps, &cluster.rule_names, Timestamp::now()),
-            Err(why) => html::placeholder("the taps", &why),
-        };
-        std::future::ready(page(&cluster, Tab::Alerts, "Mutes", content))
+    live(&headers, move || list_page(cluster.clone(), last.clone())).await
+}
+
+async fn list_page(cluster: AppState, last: MuteForm) -> Page {
+    let content = match cluster.tap_objects() {
+        Ok(taps) => {
+            let connection = &cluster.connection;
+            let with_right = taps.into_iter().map(|tap| async move {
+                let may_change = tap.mutes().is_empty()
+                    || connection
+                        .may_cached(Permission::CHANGE_TAP, &tap.name_any())
+                        .await;
+                (tap, may_change)
+            });
+            let taps = futures::future::join_all(with_right).await;
+            mutes::list(&taps, &last, &cluster.rule_names, Timestamp::now())
+        }
+        Err(why) => html::placeholder("the taps", &why),
     };
-    live(&headers, render).await
+    page(&cluster, Tab::Mutes, "Mutes", content)
 }
 
 async fn show_form(
@@ -79,15 +92,15 @@ async fn add(State(cluster): State<AppState>, body: String) -> Response {
     let Some(Ok(Query(form))) = uri.as_ref().map(Query::<MuteForm>::try_from_uri) else {
         return (StatusCode::BAD_REQUEST, "The form is malformed or too long.\n").into_response();
     };
-    match store(&cluster, &form.tap, form.mute(Timestamp::now()).map(Change::Mute)).await {
+    match store(&cluster, &form, form.mute(Timestamp::now()).map(Change::Mute)).await {
         Ok(response) => response,
         Err(failure) => form_page(&cluster, &form, Some(failure)).await,
     }
 }
 
 async fn remove(State(cluster): State<AppState>, Query(form): Query<MuteForm>) -> Response {
-    let change = form.scope().map(Change::Unmute);
-    store(&cluster, &form.tap, change.clone())
+    let change = form.existing_scope().map(Change::Unmute);
+    store(&cluster, &form, change.clone())
         .await
         .unwrap_or_else(|failure| {
             let now = Timestamp::now();
@@ -104,12 +117,25 @@ async fn remove(State(cluster): State<AppState>, Query(form): Query<MuteForm>) -
 
 async fn store(
     cluster: &LiveCluster,
-    name: &str,
+    form: &MuteForm,
     change: Result<Change, Failure>,
 ) -> Result<Response, Failure> {
-    let (connection, change) = (&cluster.connection, change?);
+    let (connected, name, change) = (cluster.connection.connected(), form.tap.as_str(), change?);
+    let requester = Requester {
+        user: mute::user(&connected).await,
+        confirmed: form.confirmed.clone(),
+    };
+    let (Change::Mute(scope) | Change::Unmute(scope)) = &change;
+    // The next page offers to restore a mute that was lifted.
+    let before = cached_tap(cluster, name).ok();
+    let next = match before.as_ref().and_then(|tap| mute::find(tap, scope)) {
+        Some(old) if matches!(change, Change::Unmute(_)) => {
+            link_to_renew("mutes", name, old, Timestamp::now())
+        }
+        _ => link("mutes", name, scope),
+    };
     // The name becomes part of a path.
-    let stored = mute::apply(&connection.connected(), &html::encode(name), &change).await?;
+    let stored = mute::apply(&connected, &html::encode(name), &change, &requester).await?;
     let cached = async {
         while cached_tap(cluster, name).is_ok_and(|tap| tap.metadata.generation < stored.metadata.generation)
         {
@@ -117,7 +143,7 @@ async fn store(
         }
     };
     let _ = tokio::time::timeout(CACHE_TIMEOUT, cached).await;
-    Ok(Redirect::to("mutes").into_response())
+    Ok(Redirect::to(&next).into_response())
 }
 
 /// The error stands in place of the tap.
@@ -142,7 +168,7 @@ async fn form_page(cluster: &LiveCluster, form: &MuteForm, failure: Option<Failu
         let scope = form.scope().ok()?;
         let filter = preview::filter(&tap, &scope, now);
         let search = cluster.search(async |client| client.alerts(&filter).await);
-        let found = match form.duration.is_some() && failure.is_none() {
+        let found = match form.preview.is_some() && failure.is_none() {
             true => search.await,
             false => tokio::time::timeout(PREVIEW_TIMEOUT, search)
                 .await
@@ -153,8 +179,10 @@ async fn form_page(cluster: &LiveCluster, form: &MuteForm, failure: Option<Failu
         }
         Some(Preview::new(cluster.platform(), &tap, &scope, found, now))
     };
-    let (preview, may_change) = tokio::join!(
+    let connected = cluster.connection.connected();
+    let (preview, user, may_change) = tokio::join!(
         count,
+        mute::user(&connected),
         cluster.connection.may("patch", "networktaps", Some(&form.tap))
     );
     let status = if failure.is_some() {
@@ -167,6 +195,7 @@ async fn form_page(cluster: &LiveCluster, form: &MuteForm, failure: Option<Failu
         tap: &tap,
         platform: cluster.platform(),
         may_change,
+        user,
         preview,
         failure,
     };
@@ -175,7 +204,7 @@ async fn form_page(cluster: &LiveCluster, form: &MuteForm, failure: Option<Failu
 
 fn answer(cluster: &LiveCluster, title: &str, content: Markup, status: StatusCode) -> Response {
     respond(
-        &page(cluster, Tab::Alerts, title, content).with_status(status),
+        &page(cluster, Tab::Mutes, title, content).with_status(status),
         false,
     )
 }

@@ -216,7 +216,7 @@ pub fn admission(dry_run: &DryRun, pods: Option<&OperatorPods>, network: &Networ
         DryRun::Forbidden => Check::skip(
             ADMISSION,
             "not checked: you may not create CaptureJobs",
-            AS_ADMINISTRATOR,
+            crate::roles::Permission::new("create", "capturejobs").advice(),
         ),
         DryRun::Other(error) => Check::of_error(ADMISSION, "a dry run of a CaptureJob", error),
         DryRun::CallFailed { kind, reason } => {

@@ -6,18 +6,43 @@ use kube::{Client, Resource, ResourceExt};
 use serde_json::json;
 use trawl_api::{Mute, NetworkTap};
 
-use super::Change;
+use super::{Change, Requester, find, status};
 use crate::admission::retrying;
 use crate::connect::{Connected, api_failure};
+use crate::download::ticket::whoami;
 use crate::{Failure, resource};
 
 const ATTEMPTS: usize = 10;
 
-/// Returns the tap as it is stored afterwards.
-pub async fn apply(cluster: &Connected, name: &str, change: &Change) -> Result<NetworkTap, Failure> {
+/// The name under which this user's mutes are recorded. `None` if it cannot be found.
+pub async fn user(cluster: &Connected) -> Option<String> {
+    match cluster.local {
+        Some(_) => uzers::get_effective_username()?.into_string().ok(),
+        None => whoami(&cluster.client).await.ok()?.username,
+    }
+}
+
+/// Returns the tap as it is stored afterwards. Lifting a mute that does not exist changes nothing.
+pub async fn apply(
+    cluster: &Connected,
+    name: &str,
+    change: &Change,
+    requester: &Requester,
+) -> Result<NetworkTap, Failure> {
     let mut tap: NetworkTap = resource::get(cluster, name).await?;
     for _ in 0..ATTEMPTS {
-        let mutes = change.applied_to(&tap, Timestamp::now())?;
+        let now = Timestamp::now();
+        if let Some(other) = change.unconfirmed(&tap, requester, now) {
+            let other = status::line_with_author(&tap, other, now);
+            return Err(Failure::new(format!(
+                "nothing was changed, because tap {name} has another mute: {other}"
+            ))
+            .hint("repeat the action if that mute is to go"));
+        }
+        if matches!(change, Change::Unmute(scope) if find(&tap, scope).is_none()) {
+            return Ok(tap);
+        }
+        let mutes = change.applied_to(&tap, now)?;
         let error = match replace_mutes(&cluster.client, &tap, &mutes).await {
             Ok(stored) => return Ok(stored),
             Err(error) => error,

@@ -46,7 +46,7 @@ impl Preview {
                 };
             }
         };
-        let mut warnings = completeness::warnings(&SearchOutcome {
+        let warnings = completeness::warnings(&SearchOutcome {
             platform,
             filter: &Filter {
                 types: vec![ObservationType::Signature],
@@ -57,12 +57,6 @@ impl Preview {
             is_empty: summary.total == 0,
             now,
         });
-        // They are stored as logs, which a search by rule does not find.
-        if summary.total == 0 && mute.network.is_none() {
-            warnings.push(
-                "no alert with IP addresses was found, and alerts without them cannot be counted".into(),
-            );
-        }
         Self {
             hidden: (summary.total > 0 || warnings.is_empty()).then_some(summary.total),
             warnings,

@@ -14,7 +14,7 @@ use crate::search::describe::visible;
 
 const IDS_PER_LINE: usize = 10;
 /// Most mutes that the warning of a search names.
-const MAX_NAMED: usize = 3;
+const MAX_NAMED: usize = 10;
 
 /// Why the mutes of the spec may not be those in force. `None` when every sensor reports that it has loaded them.
 pub fn unconfirmed(tap: &NetworkTap, now: Timestamp) -> Option<String> {
@@ -67,15 +67,22 @@ pub fn line(mute: &Mute, now: Timestamp) -> String {
     visible(&format!("{mute} {end}{}", reason.unwrap_or_default()))
 }
 
+/// The mute with its author, where one is recorded.
+pub fn line_with_author(tap: &NetworkTap, mute: &Mute, now: Timestamp) -> String {
+    match tap.mute_authors().of(mute) {
+        Some(user) => format!("{} (by {})", line(mute, now), visible(user)),
+        None => line(mute, now),
+    }
+}
+
 /// Adds a section, if the tap silences a rule.
 pub fn describe(description: &mut Description, tap: &NetworkTap, now: Timestamp) {
     let suricata = &tap.spec.analyzers.suricata;
-    let (mut fields, authors) = (Vec::new(), tap.mute_authors());
+    let mut fields = Vec::new();
     for mute in tap.mutes().iter().rev() {
-        let author = authors.of(mute).map(|user| format!(" (by {})", visible(user)));
         fields.push((
             if mute.is_expired(now) { "Expired" } else { "Muted" },
-            line(mute, now) + &author.unwrap_or_default(),
+            line_with_author(tap, mute, now),
         ));
     }
     for line in suricata.thresholds.iter().flatten() {
@@ -136,7 +143,7 @@ pub fn search_warning(outcome: &SearchOutcome<'_>) -> Option<String> {
     }
     if found.len() > MAX_NAMED {
         let more = found.drain(MAX_NAMED..).len();
-        found.push(format!("and {more} more"));
+        found.push(format!("and {more} more, which trawlctl tap describe lists"));
     }
     (!found.is_empty()).then(|| format!("mutes may have hidden alerts: {}", found.join(", ")))
 }

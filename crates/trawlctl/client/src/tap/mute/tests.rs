@@ -71,7 +71,70 @@ fn change_concerns_only_the_same_rule_and_hosts() {
         [mute(7, 60), host.clone()]
     );
     assert_eq!(after(Change::Unmute(host)).unwrap(), [mute(7, 60)]);
-    assert!(after(Change::Unmute(scope(8, None))).is_err());
+    assert_eq!(after(Change::Unmute(scope(8, None))).unwrap(), tap.mutes());
+}
+
+#[test]
+fn typed_hosts_are_never_widened() {
+    let read = |text| parse_hosts(text).map(|hosts| hosts.map(|hosts| hosts.to_string()));
+    for (text, hosts) in [
+        (" 192.0.2[.]22 ", "192.0.2.22"),
+        ("192.0.2.*", "192.0.2.0/24"),
+        ("2001:db8::/32", "2001:db8::/32"),
+    ] {
+        assert_eq!(read(text), Ok(Some(hosts.into())));
+    }
+    for (text, words) in [
+        ("192.0.2.22/8", "192.0.2.22 for that host, or 192.0.0.0/8"),
+        ("192.0.2[.]22/8", "192.0.0.0/8"),
+        ("192.0.2.22:9000", "every port"),
+        ("192.0.2.1, 192.0.2.9", "one host"),
+        (",", "network:"),
+    ] {
+        assert!(read(text).unwrap_err().to_string().contains(words), "{text}");
+    }
+    assert_eq!(
+        parse_hosts_of_existing("192.0.2.22/8"),
+        parse_hosts("192.0.0.0/8")
+    );
+}
+
+#[test]
+fn only_the_mute_of_a_colleague_needs_a_confirmation() {
+    let needs = |old: &Mute, author: Option<&str>, change: Change, confirmed: Option<&Mute>| {
+        let (mut tap, mut authors) = (tap(vec![old.clone()], ago(0)), trawl_api::MuteAuthors::default());
+        author.into_iter().for_each(|author| authors.insert(old, author));
+        tap.annotations_mut().insert(
+            trawl_api::names::MUTED_BY_ANNOTATION.into(),
+            authors.to_annotation(),
+        );
+        let requester = Requester {
+            user: Some("ana".into()),
+            confirmed: confirmed.map(version),
+        };
+        change.unconfirmed(&tap, &requester, ago(0)).is_some()
+    };
+    let (permanent, short) = (scope(7, None), mute(7, 10));
+    let set = |mute: &Mute| Change::Mute(mute.clone());
+    assert!(needs(&permanent, Some("bob"), set(&short), None));
+    assert!(
+        needs(&permanent, Some("bob"), set(&short), Some(&mute(7, 99))),
+        "it has changed since"
+    );
+    assert!(needs(&permanent, None, set(&short), None));
+    assert!(!needs(&permanent, Some("bob"), set(&short), Some(&permanent)));
+    assert!(!needs(&permanent, Some("ana"), set(&short), None));
+    assert!(!needs(&permanent, Some("bob"), set(&permanent), None));
+    assert!(
+        !needs(&mute(7, -1), Some("bob"), set(&short), None),
+        "it has expired"
+    );
+    assert!(!needs(&short, None, set(&mute(7, 11)), None), "a double click");
+    let lift = || Change::Unmute(scope(7, None));
+    assert!(
+        needs(&permanent, Some("bob"), lift(), Some(&short))
+            && !needs(&short, Some("bob"), lift(), Some(&short))
+    );
 }
 
 #[test]
@@ -146,7 +209,7 @@ fn preview_says_zero_only_if_the_day_is_known() {
         Some(0)
     );
     for (answer, words) in [
-        (summary(0, 90_000), "unknown"),
+        (summary(0, 90_000), "hidden 0 alerts"),
         (summary(6, 90_000), "hidden 6 alerts"),
         (summary(6, 60), "hidden at least 6 alerts"),
         (summary(0, 60), "unknown"),
@@ -217,6 +280,7 @@ async fn apply_with(answers: &[Option<&[u32]>]) -> Result<NetworkTap, Failure> {
         },
         "t",
         &Change::Mute(scope(7, None)),
+        &Requester::default(),
     )
     .await
 }

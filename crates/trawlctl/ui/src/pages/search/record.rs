@@ -12,9 +12,9 @@ use trawl_search::answer::{Context, Decision, Join};
 use trawl_search::join::shift;
 
 use super::{nothing_stored, observation, references};
-use crate::html::{self, Level, badge, notice, number, section};
+use crate::html::{self, Level, badge, notice, section};
 use crate::search_form::{Input, SearchForm, SearchPage};
-use trawl_client::search::decisions::outcome_reason;
+use trawl_client::search::decisions::{outcome_reason, unlisted};
 use trawl_client::search::describe::visible;
 use trawl_client::search::fields::rule_caveat;
 use trawl_client::search::files;
@@ -24,7 +24,7 @@ const HALF_DAY: SignedDuration = SignedDuration::from_hours(12);
 
 pub fn title(record: &Observation) -> String {
     let type_ = observation::type_name(record.shown_type());
-    match (&record.details, &record.flow) {
+    match (&*record.typed_details(), &record.flow) {
         (Details::Signature(alert), _) => format!("{type_}: {}", visible(alert.message.as_str())),
         (_, Some(flow)) => format!("{type_}: {} → {}", flow.source, flow.destination),
         _ => type_.into(),
@@ -32,14 +32,21 @@ pub fn title(record: &Observation) -> String {
 }
 
 /// `packets` is the content of that section, and `timeline` is the section about the minutes around the record.
-pub fn content(context: &Context, packets: Markup, timeline: &Markup, judge: &PacketJudge<'_>) -> Markup {
+pub fn content(
+    context: &Context,
+    packets: Markup,
+    timeline: &Markup,
+    judge: &PacketJudge<'_>,
+    form: &SearchForm,
+) -> Markup {
     let (record, has_sensors) = (&context.observation, judge.files.is_none());
     let period = period_with(record.event_time, judge);
-    let is_event = matches!(record.details, Details::Signature(_) | Details::ClusterFlow(_));
+    let typed = record.typed_details();
+    let is_event = matches!(*typed, Details::Signature(_) | Details::ClusterFlow(_));
     html! {
         div.columns {
-            @match &record.details {
-                Details::Signature(alert) => (section("Rule", rule(alert, &period))),
+            @match &*typed {
+                Details::Signature(alert) => (section("Rule", rule(alert, &period, form))),
                 _ => (section("Details", details(record))),
             }
             (section("Flow", flow(record, &period, has_sensors)))
@@ -72,7 +79,7 @@ fn details(record: &Observation) -> Markup {
     }
 }
 
-fn rule(alert: &Signature, period: &SearchForm) -> Markup {
+fn rule(alert: &Signature, period: &SearchForm, form: &SearchForm) -> Markup {
     const SHOWN: [&str; 11] = [
         "rule",
         "rule_truncated",
@@ -91,7 +98,7 @@ fn rule(alert: &Signature, period: &SearchForm) -> Markup {
         dl.long {
             dt { "Rule" }
             dd { (alert.rule_id) @if let Some(revision) = alert.revision { ", revision " (revision) } " · " a href=(alerts.link()) { "Alerts of this rule" } }
-            dd { a href=(period.on(SearchPage::Alerts).hiding(alert.rule_id).link()) { "Hide this rule" } " in the list of alerts" }
+            dd { a href=(period.on(SearchPage::Alerts).with(Input::ExcludeRule, form.get(Input::ExcludeRule)).hiding(alert.rule_id).link()) { "Hide this rule" } " in the list of alerts" }
             dt { "Severity" } dd { (observation::severity(alert.severity.get())) }
             @if !alert.category.as_str().is_empty() { dt { "Category" } dd { (alert.category.as_str()) } }
             dt { "References" }
@@ -177,7 +184,7 @@ fn related(context: &Context, period: &SearchForm, has_sensors: bool) -> Markup 
             tr {
                 td { (observation::precise_time(record.event_time)) }
                 td { (observation::kind(record)) }
-                th.prose.wide scope="row" { (observation::summary(record)) }
+                th.prose.wide scope="row" { (observation::summary(record, period)) }
                 td { (observation::flow(record.flow.as_ref(), period)) }
                 td { (join(related.join)) }
             }
@@ -218,7 +225,7 @@ fn decision(decision: Option<&Decision>) -> Markup {
                 _ => Level::Info,
             };
             tr {
-                th scope="row" { (outcome.policy.as_str()) }
+                th scope="row" { a href={ "policies#policy-" (html::encode(outcome.policy.as_str())) } { (outcome.policy.as_str()) } }
                 td { (badge(level, outcome.outcome.as_str())) }
                 td.prose.wide { (outcome_reason(outcome).unwrap_or_default()) }
                 td { @if let Some(name) = &outcome.capture { a href=(html::link("capture", name.as_str())) { (name.as_str()) } } @else { span.muted { "none" } } }
@@ -226,14 +233,13 @@ fn decision(decision: Option<&Decision>) -> Markup {
         }
     };
     html! {
-        @if decision.outcomes.is_empty() {
-            p { "No policy matched." }
-        } @else {
+        @if decision.outcomes.iter().all(|outcome| outcome.outcome.as_str() == "NotMatched") { p { "No policy matched." } }
+        @if !decision.outcomes.is_empty() {
             (html::table("", "Decisions", &["Policy", "Outcome", "Why", "Capture"], rows))
         }
         small {
             "Decided at " (html::time(decision.decided_at)) "."
-            @if decision.not_matched > 0 { " Other policies that looked at it and did not match: " (number(decision.not_matched)) "." }
+            @if let Some(rest) = unlisted(decision) { " " (html::capitalized(&rest)) "." }
         }
     }
 }
