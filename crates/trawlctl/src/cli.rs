@@ -200,10 +200,10 @@ mod tests {
     }
 
     #[test]
-    fn date_without_a_time_is_refused_with_an_example() {
-        let line = "trawlctl capture legal-hold j --reason r --until 2031-01-01";
+    fn hold_until_a_past_time_is_refused_with_an_example() {
+        let line = "trawlctl capture legal-hold j --reason r --until 30d";
         let error = Cli::try_parse_from(line.split(' ')).expect_err("refused");
-        assert!(error.to_string().contains("such as 2030-01-01T00:00:00Z"));
+        assert!(error.to_string().contains("such as 2030-01-01"));
     }
 
     #[test]

@@ -10,7 +10,7 @@ use trawl_client::search::describe::visible;
 use trawl_client::search::files::{Files, Packets};
 use trawl_client::search::packets::Presence;
 use trawl_client::{Failure, capture, output, resource};
-use trawl_search::filter::Id;
+use trawl_search::filter::IdPrefix;
 use trawl_transcript::{
     Capture, Error, Extract, FlowPattern, Format, Selection, Side, Transcript, write_text,
 };
@@ -59,7 +59,15 @@ pub async fn run(cluster_args: &ClusterArgs, args: &FollowArgs) -> Result<(), Fa
     if import::with_files(cluster_args, &args.file, print_from_files).await? {
         return Ok(());
     }
-    let source = match id.filter(|_| !args.capture.is_file()) {
+    let id = match args
+        .capture
+        .to_str()
+        .filter(|_| id.is_some() && !args.capture.exists())
+    {
+        Some(text) => Source::record_named(cluster_args, text).await,
+        None => None,
+    };
+    let source = match id {
         Some(id) => {
             let (source, flow) = Source::of_record(cluster_args, id, &args.gateway).await?;
             selection.flow = selection
@@ -86,7 +94,8 @@ pub async fn run(cluster_args: &ClusterArgs, args: &FollowArgs) -> Result<(), Fa
 }
 
 /// Completes `selection` with the flow of a record, and returns the packets that have this flow.
-async fn select_record(files: &Files, id: Id, selection: &mut Selection) -> Result<Packets, Failure> {
+async fn select_record(files: &Files, id: IdPrefix, selection: &mut Selection) -> Result<Packets, Failure> {
+    let id = files.search(async |client| client.resolve(id).await).await?;
     let context = files.search(async |client| client.context(id).await).await?;
     let record = context.ok_or_else(|| files.unknown_id(id))?.observation;
     let query =

@@ -16,7 +16,7 @@ use trawl_client::search::describe::visible;
 use trawl_client::trust::{self, Trust};
 use trawl_client::{Failure, view};
 use trawl_events::observation::Flow;
-use trawl_search::filter::Id;
+use trawl_search::filter::IdPrefix;
 use trawl_view::{Caveats, header_comments};
 
 /// Enough of a file to hold its section header, even in a compression with large blocks.
@@ -49,10 +49,21 @@ impl Source {
         }
     }
 
+    /// The ID that `text` is or begins, unless it may be the name of a capture.
+    pub async fn record_named(cluster_args: &ClusterArgs, text: &str) -> Option<IdPrefix> {
+        let whole = text.parse().ok().filter(|id: &IdPrefix| id.whole().is_some());
+        if whole.is_some() {
+            return whole;
+        }
+        // A download with a token needs no cluster.
+        let connected = Cluster::load(cluster_args).ok()?.connect().await.ok()?;
+        trawl_ui::handover::record_named(&connected, text).await
+    }
+
     /// Downloads the capture that has the most of a record's flow. Also returns that flow.
     pub async fn of_record(
         cluster_args: &ClusterArgs,
-        id: Id,
+        id: IdPrefix,
         gateway: &GatewayArgs,
     ) -> Result<(Self, Option<Flow>), Failure> {
         let (cluster, tokens) = (Cluster::load(cluster_args)?, TokenSource::choose(&gateway.route)?);

@@ -312,30 +312,6 @@ fn duration(text: &str) -> Result<GoDuration, String> {
     GoDuration::from_input(text).map_err(|error| error.to_string())
 }
 
-/// A time that was given as an age, such as `-10m`, or as a date.
-#[derive(Clone, Debug)]
-pub struct PastTime {
-    pub time: jiff::Timestamp,
-    /// The age of a date is rounded up to whole seconds.
-    pub age: GoDuration,
-}
-
-fn past_time(text: &str) -> Result<PastTime, String> {
-    // One instant for all flags, so that `--from -2m --to -1m` is exactly a minute.
-    static NOW: std::sync::LazyLock<jiff::Timestamp> = std::sync::LazyLock::new(jiff::Timestamp::now);
-    let advice = "write how long ago, such as -10m, or a time with its zone, such as 2026-03-01T12:00:00Z";
-    if let Some(age) = text.strip_prefix('-') {
-        let age = duration(age)?;
-        let time = NOW.checked_sub(age.get()).map_err(|_| advice)?;
-        return Ok(PastTime { time, age });
-    }
-    let time: jiff::Timestamp = text.parse().map_err(|_| advice)?;
-    match time.duration_until(jiff::Timestamp::now()).as_secs_f64().ceil() {
-        seconds @ 1.0.. => duration(&format!("{seconds}s")).map(|age| PastTime { time, age }),
-        _ => Err("must be in the past".into()),
-    }
-}
-
 fn size(text: &str) -> Result<ByteSize, String> {
     ByteSize::parse(text).map_err(|error| error.to_string())
 }

@@ -1,9 +1,11 @@
 //! The tar file in which an incident is handed over: `docs/reference/formats.md`. No name in it comes from the network.
 
+mod exclusion;
 mod index;
 #[cfg(test)]
 mod tests;
 
+use std::fmt;
 use std::fs::File;
 use std::io::{self, Read, Write};
 use std::os::unix::fs::FileExt;
@@ -15,9 +17,13 @@ use trawl_search::filter::Id;
 
 use crate::Failure;
 
-pub use index::{Entry, IndexError, index};
+pub use exclusion::{FlowExclusion, Remains};
+pub use index::{CaptureEntries, Entry, IndexError, captures, index};
 
-/// A file of the archive, in the order in which they are written.
+/// The most captures in one archive.
+pub const MAX_CAPTURES: usize = 16;
+
+/// A kind of file in the archive, in the order in which they are written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Part {
     Readme,
@@ -38,9 +44,46 @@ trawl_text::wire_names! {
 }
 
 impl Part {
+    /// This file of the capture with this number, from 0.
+    pub fn of(self, capture: usize) -> Member {
+        Member { part: self, capture }
+    }
+
     /// Whether the signature of the manifest covers it.
     pub fn is_signed(self) -> bool {
         matches!(self, Self::Manifest | Self::Capture)
+    }
+}
+
+/// A file of the archive.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Member {
+    pub part: Part,
+    /// Which capture the file belongs to, from 0. It is 0 for the files of the whole archive.
+    pub capture: usize,
+}
+
+impl Member {
+    fn all() -> impl Iterator<Item = Self> {
+        Part::ALL.iter().flat_map(|part| {
+            let count = if *part >= Part::Annex { MAX_CAPTURES } else { 1 };
+            (0..count).map(|capture| part.of(capture))
+        })
+    }
+}
+
+impl From<Part> for Member {
+    fn from(part: Part) -> Self {
+        part.of(0)
+    }
+}
+
+impl fmt::Display for Member {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.part.as_str().split_once('.') {
+            Some((stem, end)) if self.capture > 0 => write!(f, "{stem}-{}.{end}", self.capture + 1),
+            _ => f.write_str(self.part.as_str()),
+        }
     }
 }
 
@@ -49,32 +92,34 @@ pub fn name(id: Id) -> String {
     format!("trawl-{:.8}", id.to_string())
 }
 
-/// Writes the archive of the record `id`.
+/// Writes the archive that is named after `id`.
 pub fn write(
     id: Id,
-    documents: &[(Part, Vec<u8>)],
-    capture: &File,
+    documents: &[(Member, Vec<u8>)],
+    captures: &[&File],
     now: Timestamp,
     output: impl Write,
 ) -> io::Result<()> {
     let mut builder = Builder::new(output);
-    let mut append = |part: Part, size: u64, content: &mut dyn Read| {
+    let mut append = |member: Member, size: u64, content: &mut dyn Read| {
         builder.append(
-            &header(&name(id), part, size, now.as_second().unsigned_abs())?,
+            &header(&name(id), member, size, now.as_second().unsigned_abs())?,
             content,
         )
     };
-    for (part, content) in documents {
-        append(*part, content.len() as u64, &mut content.as_slice())?;
+    for (member, content) in documents {
+        append(*member, content.len() as u64, &mut content.as_slice())?;
     }
-    append(Part::Capture, capture.metadata()?.len(), &mut &*capture)?;
+    for (number, mut capture) in captures.iter().copied().enumerate() {
+        append(Part::Capture.of(number), capture.metadata()?.len(), &mut capture)?;
+    }
     builder.into_inner()?.flush()
 }
 
 /// The only kind of header that [`index`] accepts, so a change here refuses stored archives.
-fn header(directory: &str, part: Part, size: u64, mtime: u64) -> io::Result<Header> {
+fn header(directory: &str, member: Member, size: u64, mtime: u64) -> io::Result<Header> {
     let mut header = Header::new_ustar();
-    header.set_path(format!("{directory}/{part}"))?;
+    header.set_path(format!("{directory}/{member}"))?;
     header.set_size(size);
     header.set_mode(0o600);
     header.set_uid(0);

@@ -1,103 +1,155 @@
 //! `trawlctl capture verify`: succeeds if a trusted key signed the manifest of a capture, and the capture matches it.
 
 mod evidence;
+mod print;
 
 use std::fs::File;
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 
-use serde_json::json;
 use trawl_api::{CaptureJob, ConditionType};
 use trawl_artifact::manifest::Manifest;
-use trawl_artifact::verify::{compare, timestamp};
+use trawl_artifact::verify::compare;
 use trawl_artifact::{Measured, Verifier};
 use trawl_text::clean;
 
 use crate::cli::{ClusterArgs, VerifyArgs};
 use crate::connect::connect;
 use crate::download::manifest_path;
-use crate::handover::Part;
 use crate::progress::Progress;
 use crate::trust::Trust;
 use crate::{Failure, output, resource};
-use evidence::Evidence;
-use trawl_view::table::{bytes, or_dash};
+use evidence::{Capture, Evidence};
 use trawl_view::{Caveats, LoadedManifest, SignatureCheck, View, header_comments};
 
 /// Measures the file, compares, reports; fails when anything disagrees, or no trusted key has signed it.
 pub async fn run(cluster_args: &ClusterArgs, args: VerifyArgs) -> Result<(), Failure> {
-    let evidence = Evidence::open(&args)?;
-    let is_signed = check_signature(&evidence, &args, Trust::required(&args.trust, cluster_args)?).await;
+    let (evidence, trust) = (
+        Evidence::open(&args)?,
+        Trust::required(&args.trust, cluster_args)?,
+    );
     let job = match &args.job {
         Some(name) => Some(resource::get::<CaptureJob>(&connect(cluster_args).await?, name).await?),
         None => None,
     };
-    let measured = tokio::task::block_in_place(|| {
-        let (capture, size) = evidence.capture()?;
-        let capture = measure(capture, size)?;
-        let archive = evidence.archive()?.map(|archive| measure(archive, size));
-        Ok((capture, archive.transpose()?))
+    let mut captures = Vec::new();
+    for capture in &evidence.captures {
+        let is_signed = check_signature(capture, &args, &trust).await;
+        let found = tokio::task::block_in_place(|| check(&evidence, capture, job.as_ref(), is_signed));
+        captures.push(found.map_err(|error| unreadable(&args.file, &error))?);
+    }
+    let archive = tokio::task::block_in_place(|| {
+        let measure = |archive: &File| measure(archive, Some(archive.metadata()?.len()));
+        evidence.archive()?.map(measure).transpose()
     });
-    let (measured, archive) = measured.map_err(|error| unreadable(&args.file, &error))?;
-    let mut problems = differences(evidence.manifest.as_ref(), job.as_ref(), &measured);
-    let advice = match &is_signed {
-        Err(failure) if problems.is_empty() => failure.advice(),
-        _ if evidence.manifest.is_some() || job.is_some() => Some(evidence.advice()),
-        _ => None,
-    };
-    problems.extend(is_signed.as_ref().err().map(ToString::to_string));
-    let (comments, capture) = (
-        &measured.salvageable.comments,
-        evidence.capture().map(|(file, _)| file),
-    );
-    let caveats = match (&evidence.manifest, &job) {
-        _ if !problems.is_empty() => Caveats::default(),
-        (Some(manifest), _) => caveats_by_manifest(comments, capture, manifest),
-        (None, Some(job)) => caveats_by_status(comments, job),
-        (None, None) => Caveats::of_comments(comments, None),
-    };
     let findings = Findings {
-        is_signed: is_signed == Ok(true),
-        measured,
-        archive,
-        problems,
-        caveats,
+        archive: archive.map_err(|error| unreadable(&args.file, &error))?,
+        captures,
     };
     match args.output {
-        Some(_) => output::json(&report(&args.file, &evidence, &findings))?,
-        None => output::line(&text(&args, &evidence, &findings))?,
+        Some(_) => output::json(&print::json(&args.file, &evidence, &findings))?,
+        None => output::line(&print::text(&args, &evidence, &findings))?,
     }
-    if !findings.problems.is_empty() {
-        return Err(failed(&args.file, &findings.problems.join("; ")).hint(
-            advice.unwrap_or("trawlctl capture view shows what can be read of it; it also reads pcap files"),
-        ));
+    if let Some(first) = findings.captures.iter().find(|found| !found.problems.is_empty()) {
+        let problems = findings.sentences(|found| &found.problems).join("; ");
+        let otherwise = "trawlctl capture view shows what can be read of it; it also reads pcap files";
+        return Err(failed(&args.file, &problems).hint(first.advice.as_deref().unwrap_or(otherwise)));
     }
-    findings.caveats.print();
-    match (args.output, findings.is_signed) {
-        (Some(_), _) => Ok(()),
-        (None, true) => {
+    findings.caveats().print();
+    match (args.output, findings.is_signed(), findings.captures.len()) {
+        (Some(_), ..) => Ok(()),
+        (None, true, 1) => {
             output::line("verified: the capture matches its manifest, and a trusted key signed that")
         }
-        (None, false) => {
+        (None, true, count) => output::line(&format!(
+            "verified: each of the {count} captures matches its manifest, and a trusted key signed that"
+        )),
+        (None, false, _) => {
             output::line("valid: no signature was checked, so anyone could have written this file")
         }
     }
 }
 
-struct Findings {
-    /// The capture, also if it is inside a handover archive.
-    measured: Measured,
+struct Findings<'a> {
+    captures: Vec<CheckedCapture<'a>>,
     /// Size and hash of the handover archive.
     archive: Option<Measured>,
+}
+
+struct CheckedCapture<'a> {
+    capture: &'a Capture,
+    measured: Measured,
     /// Whether a trusted key signed the manifest, which the file may differ from.
     is_signed: bool,
     problems: Vec<String>,
+    advice: Option<String>,
     caveats: Caveats,
 }
 
+impl<'a> Findings<'a> {
+    fn is_signed(&self) -> bool {
+        self.captures.iter().all(|found| found.is_signed)
+    }
+
+    /// These sentences of all captures. Each names its capture, if there are several.
+    fn sentences<'s>(&'s self, of: impl Fn(&'s CheckedCapture<'a>) -> &'s Vec<String>) -> Vec<String> {
+        let named = self.captures.iter().flat_map(|found| {
+            let entry = found.capture.entry.filter(|_| self.captures.len() > 1);
+            let prefix = entry
+                .map(|entry| format!("{}: ", entry.member))
+                .unwrap_or_default();
+            of(found)
+                .iter()
+                .map(move |sentence| format!("{prefix}{sentence}"))
+        });
+        named.collect()
+    }
+
+    fn caveats(&self) -> Caveats {
+        Caveats {
+            warnings: self.sentences(|found| &found.caveats.warnings),
+            notes: self.sentences(|found| &found.caveats.notes),
+        }
+    }
+}
+
+fn check<'a>(
+    evidence: &Evidence,
+    capture: &'a Capture,
+    job: Option<&CaptureJob>,
+    is_signed: Result<bool, Failure>,
+) -> io::Result<CheckedCapture<'a>> {
+    let (file, size) = evidence.read(capture)?;
+    let (measured, manifest) = (measure(file, size)?, capture.manifest.as_ref());
+    let mut problems = differences(manifest, job, &measured);
+    let advice = match &is_signed {
+        Err(failure) if problems.is_empty() => failure.advice(),
+        _ if manifest.is_some() || job.is_some() => Some(evidence.advice()),
+        _ => None,
+    };
+    problems.extend(is_signed.as_ref().err().map(ToString::to_string));
+    let comments = &measured.salvageable.comments;
+    let caveats = match (manifest, job) {
+        _ if !problems.is_empty() => Caveats::default(),
+        (Some(manifest), _) => {
+            caveats_by_manifest(comments, evidence.read(capture).map(|(file, _)| file), manifest)
+        }
+        (None, Some(job)) => caveats_by_status(comments, job),
+        (None, None) => Caveats::of_comments(comments, None),
+    };
+    Ok(CheckedCapture {
+        capture,
+        is_signed: is_signed == Ok(true),
+        advice: advice.map(Into::into),
+        measured,
+        problems,
+        caveats,
+    })
+}
+
 /// Whether a trusted key signed the manifest. It is false only with `--no-signature-check`.
-async fn check_signature(evidence: &Evidence, args: &VerifyArgs, trust: Trust) -> Result<bool, Failure> {
-    match (&evidence.manifest, trust) {
+async fn check_signature(capture: &Capture, args: &VerifyArgs, trust: &Trust) -> Result<bool, Failure> {
+    match (&capture.manifest, trust) {
         (_, Trust::Unchecked) => Ok(false),
         (Some(manifest), trust) => Ok(trust.check(manifest).await? == SignatureCheck::Verified),
         (None, _) => Err(
@@ -253,126 +305,6 @@ pub fn compare_with_status(job: &CaptureJob, measured: &Measured) -> Vec<String>
         }
     }
     found
-}
-
-/// The names of the parts of a handover that a trusted key has signed, and those of the others.
-fn parts(evidence: &Evidence, findings: &Findings) -> Option<[Vec<&'static str>; 2]> {
-    let is_verified = findings.is_signed && findings.problems.is_empty();
-    let names = |is_signed| {
-        let parts = evidence.entries.iter().map(|entry| entry.part);
-        Vec::from_iter(
-            parts
-                .filter(|part| (is_verified && part.is_signed()) == is_signed)
-                .map(Part::as_str),
-        )
-    };
-    (!evidence.entries.is_empty()).then(|| [true, false].map(names))
-}
-
-fn text(args: &VerifyArgs, evidence: &Evidence, findings: &Findings) -> String {
-    let (path, measured) = (&args.file, &findings.measured);
-    let file = &measured.salvageable;
-    let manifest = evidence.manifest.as_ref().map(|_| {
-        let signature = match (findings.problems.is_empty(), findings.is_signed) {
-            (true, true) => ", signature verified",
-            (true, false) => ", signature not checked",
-            (false, _) => "",
-        };
-        format!("{}{signature}", evidence.manifest_name)
-    });
-    let references = Vec::from_iter(
-        manifest
-            .into_iter()
-            .chain(args.job.iter().map(|job| format!("status of {job}"))),
-    );
-    let compared_with = if references.is_empty() {
-        "nothing".into()
-    } else {
-        references.join("; ")
-    };
-    let parts = parts(evidence, findings)
-        .filter(|[signed, _]| !signed.is_empty())
-        .map(|[signed, others]| {
-            format!(
-                "\nsigned:        {}\nnot signed:    {}",
-                signed.join(", "),
-                others.join(", ")
-            )
-        });
-    let stamp = |ns: Option<u64>| or_dash(ns.and_then(timestamp));
-    let names: Vec<String> = file
-        .interfaces
-        .iter()
-        .map(|interface| clean(&or_dash(interface.name.clone()), 256))
-        .collect();
-    let size_and_hash = |label: &str, of: &Measured| {
-        let (size, hash) = (format!("{label}size:"), format!("{label}sha256:"));
-        format!(
-            "{size:<15}{} bytes ({})\n{hash:<15}{}",
-            of.size_bytes,
-            bytes(of.size_bytes),
-            of.sha256
-        )
-    };
-    let sizes_and_hashes = match &findings.archive {
-        Some(archive) => [size_and_hash("tar ", archive), size_and_hash("pcapng ", measured)].join("\n"),
-        None => size_and_hash("", measured),
-    };
-    [
-        format!("file:          {}", path.display()),
-        sizes_and_hashes,
-        format!(
-            "packets:       {} ({} cut to snaplen)",
-            file.packets, file.truncated_packets
-        ),
-        format!(
-            "interfaces:    {}",
-            if names.is_empty() {
-                "-".into()
-            } else {
-                names.join(", ")
-            }
-        ),
-        format!("first packet:  {}", stamp(file.first_packet_ns)),
-        format!("last packet:   {}", stamp(file.last_packet_ns)),
-        format!("compared with: {compared_with}{}", parts.unwrap_or_default()),
-    ]
-    .join("\n")
-}
-
-fn report(path: &Path, evidence: &Evidence, findings: &Findings) -> serde_json::Value {
-    let Findings {
-        measured,
-        archive,
-        is_signed,
-        problems,
-        caveats,
-    } = findings;
-    let file = &measured.salvageable;
-    // With --no-signature-check, a file without problems is neither verified nor wrong.
-    let verified = (*is_signed || !problems.is_empty()).then_some(problems.is_empty());
-    let mut report = json!({
-        "file": path.display().to_string(),
-        "sizeBytes": measured.size_bytes,
-        "sha256": measured.sha256,
-        "packetCount": file.packets,
-        "truncatedPackets": file.truncated_packets,
-        "firstPacket": file.first_packet_ns.and_then(timestamp).map(|time| time.to_string()),
-        "lastPacket": file.last_packet_ns.and_then(timestamp).map(|time| time.to_string()),
-        "wellFormed": measured.contents.is_ok(),
-        "verified": verified,
-        "signatureChecked": is_signed,
-        "problems": problems,
-        "warnings": caveats.warnings,
-        "notes": caveats.notes,
-    });
-    if let Some(archive) = archive {
-        report["tar"] = json!({"sizeBytes": archive.size_bytes, "sha256": archive.sha256});
-    }
-    if let Some([signed, others]) = parts(evidence, findings) {
-        (report["signedParts"], report["unsignedParts"]) = (json!(signed), json!(others));
-    }
-    report
 }
 
 #[cfg(test)]

@@ -1,9 +1,9 @@
-//! Finds the capture and the records in a handover archive. Its rules are unsigned, and are not run.
+//! Finds the captures and the records in a handover archive. Its rules are unsigned, and are not run.
 
 use std::path::Path;
 
 use trawl_client::Failure;
-use trawl_client::handover::{self, IndexError, Part};
+use trawl_client::handover::{self, Entry, IndexError, Part};
 use trawl_client::search::describe::visible;
 use trawl_client::search::files::Content;
 use trawl_decompress::Decompressor;
@@ -11,7 +11,7 @@ use trawl_decompress::Decompressor;
 use super::inputs::Capture;
 use crate::source::unreadable;
 
-pub fn open(path: &Path, mut archive: Content) -> Result<(Capture, Option<Content>), Failure> {
+pub fn open(path: &Path, mut archive: Content) -> Result<(Vec<Capture>, Option<Content>), Failure> {
     let failed = |error| unreadable(path.display(), error);
     let unpacked = Decompressor::new(archive.reader()).map_err(failed)?;
     if unpacked.compression().is_some() {
@@ -28,14 +28,12 @@ pub fn open(path: &Path, mut archive: Content) -> Result<(Capture, Option<Conten
         IndexError::Read(error) => failed(error),
         IndexError::Refused(problem) => refused(&problem),
     })?;
-    let find = |part: Part| {
-        let entry = entries.iter().find(|entry| entry.part == part)?;
-        Some(archive.part(part.to_string(), entry.offset, entry.size))
-    };
-    let require = |part| find(part).ok_or_else(|| refused(&format!("it has no {part}")));
-    let capture = Capture {
-        content: require(Part::Capture)?,
-        manifest: Some(require(Part::Manifest)?),
-    };
-    Ok((capture, find(Part::Records)))
+    let content = |entry: &Entry| archive.part(entry.member.to_string(), entry.offset, entry.size);
+    let captures = handover::captures(&entries).map_err(|problem| refused(&problem))?;
+    let captures = captures.iter().map(|entries| Capture {
+        content: content(&entries.capture),
+        manifest: Some(content(&entries.manifest)),
+    });
+    let records = entries.iter().find(|entry| entry.member.part == Part::Records);
+    Ok((captures.collect(), records.map(content)))
 }

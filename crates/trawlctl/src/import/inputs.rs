@@ -91,9 +91,9 @@ impl Inputs {
         match kind(&content).map_err(failed)? {
             Kind::Capture => inputs.add_capture(content).map_err(failed)?,
             Kind::Archive => {
-                let (capture, records) = handover::open(path, content)?;
+                let (captures, records) = handover::open(path, content)?;
                 (inputs.captures, inputs.logs, inputs.is_handover) =
-                    (vec![capture], Vec::from_iter(records), true);
+                    (captures, Vec::from_iter(records), true);
             }
             // The first record of a log may come late, and the import of a log names the first line that is wrong.
             Kind::Log | Kind::Other => inputs.logs.push(content),

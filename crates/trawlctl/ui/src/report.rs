@@ -52,13 +52,7 @@ pub(super) async fn render(
     ledger: &Ledger,
 ) -> Result<String, Failure> {
     let (job, platform) = job.unzip();
-    let filter = job
-        .map(RecordFilter::of_job)
-        .or_else(|| view.manifest().map(RecordFilter::of_manifest));
-    let records = ledger.clone().read(filter, None).await;
-    if let Records::Failed(failure, _) = records {
-        return Err(failure);
-    }
+    let records = audit_records(job, view, ledger).await?;
     let evidence = Evidence {
         job,
         platform,
@@ -68,6 +62,21 @@ pub(super) async fn render(
         has_links: false,
     };
     Ok(report::document(&evidence, view).0)
+}
+
+/// What the ledger has on a capture.
+pub(super) async fn audit_records(
+    job: Option<&CaptureJob>,
+    view: &View,
+    ledger: &Ledger,
+) -> Result<Records, Failure> {
+    let filter = job
+        .map(RecordFilter::of_job)
+        .or_else(|| view.manifest().map(RecordFilter::of_manifest));
+    match ledger.clone().read(filter, None).await {
+        Records::Failed(failure, _) => Err(failure),
+        records => Ok(records),
+    }
 }
 
 async fn read_file(cluster_args: &ClusterArgs, args: &ReportArgs) -> Result<View, Failure> {

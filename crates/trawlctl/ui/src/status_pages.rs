@@ -70,7 +70,7 @@ impl CapturePages {
                 .1
                 .0,
             readme: readme_caveats(&view.caveats()),
-            handover: handover::content(&view.caveats(), "", "").0,
+            handover: handover::ready(&view.caveats(), 0).0,
         }
     }
 }

@@ -20,6 +20,12 @@ libfuzzer_sys::fuzz_target!(|bytes: &[u8]| {
     for entry in &entries {
         let mut content = entry.open(Cursor::new(&archive)).unwrap();
         assert_eq!(io::copy(&mut content, &mut io::sink()).unwrap(), entry.size);
-        assert_eq!(entries.iter().filter(|other| other.part == entry.part).count(), 1);
+        assert_eq!(
+            entries
+                .iter()
+                .filter(|other| other.member == entry.member)
+                .count(),
+            1
+        );
     }
 });

@@ -5,9 +5,10 @@ use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::api::{ObjectMeta, PostParams};
 use kube::{Api, ResourceExt};
-use trawl_api::{CaptureJob, CaptureJobSpec, LocalRef, NetworkTap, RequestType, TargetStatus};
+use trawl_api::{CaptureJob, CaptureJobSpec, GoDuration, LocalRef, NetworkTap, RequestType, TargetStatus};
 use trawl_search::answer::Context;
-use trawl_search::filter::Id;
+use trawl_search::filter::IdPrefix;
+use trawl_text::TypedTime;
 
 use super::for_record::{self, Overrides, Plan, Reach, RecordFlow};
 use super::watch::follow;
@@ -37,6 +38,8 @@ pub async fn create(cluster_args: &ClusterArgs, mut args: CreateArgs) -> Result<
             "--observations - and --token-stdin cannot both read standard input",
         ));
     }
+    // Before any request, so that a wrong time is the first error.
+    past_period(&args, Timestamp::now())?;
     let download = args
         .download
         .as_deref()
@@ -197,7 +200,7 @@ fn demanded_source(args: &CreateArgs) -> Result<Option<PacketSource>, Failure> {
 
 /// Plans the capture of the flow of an observation, and says what the archive or the history has of it.
 async fn plan_for(
-    id: Id,
+    id: IdPrefix,
     args: &CreateArgs,
     cluster: &Cluster,
     tokens: &TokenSource,
@@ -207,6 +210,7 @@ async fn plan_for(
         Some(path) => (observation_file::context(path, id)?, None),
         None => {
             let gateway = search::Client::new(&args.gateway.route, tokens, Some(cluster), namespace).await?;
+            let id = gateway.resolve(id).await?;
             (
                 gateway.context(id).await?.ok_or_else(|| search::unknown_id(id))?,
                 Some(gateway),
@@ -295,7 +299,7 @@ async fn job_on_tap(args: &CreateArgs, connected: &Connected) -> Result<CaptureJ
         duration: args.duration.clone(),
         snaplen: 0,
         max_size: max_size.clone(),
-        pre_trigger: args.from.as_ref().map(|from| from.age.clone()),
+        pre_trigger: None,
         start_time: None,
         retention: None,
         policy_ref: None,
@@ -319,6 +323,7 @@ async fn job_on_tap(args: &CreateArgs, connected: &Connected) -> Result<CaptureJ
 
 /// Applies the flags that hold with and without `--for`.
 fn with_bounds(mut job: CaptureJob, args: CreateArgs) -> Result<CaptureJob, Failure> {
+    let period = past_period(&args, Timestamp::now())?;
     if args.name.is_some() {
         (job.metadata.name, job.metadata.generate_name) = (args.name, None);
     }
@@ -329,13 +334,47 @@ fn with_bounds(mut job: CaptureJob, args: CreateArgs) -> Result<CaptureJob, Fail
         retention: args.retention,
         ..job.spec
     };
-    if let Some((from, to)) = args.from.zip(args.to) {
-        let length = Duration::try_from(from.time.duration_until(to.time))
-            .map_err(|_| Failure::usage("--to must be later than --from"))?;
-        (job.spec.set_period(Time(from.time), length))
-            .map_err(|problem| Failure::usage(format!("--from and --to: {problem}")))?;
+    match period {
+        Some(PastPeriod::Last(age)) => job.spec.pre_trigger = Some(age),
+        Some(PastPeriod::From(from, length)) => (job.spec.set_period(Time(from), length))
+            .map_err(|problem| Failure::usage(format!("--from and --to: {problem}")))?,
+        None => {}
     }
     Ok(job)
+}
+
+/// What `--from` and `--to` name.
+enum PastPeriod {
+    /// Reaches until the request.
+    Last(GoDuration),
+    From(Timestamp, Duration),
+}
+
+fn past_period(args: &CreateArgs, now: Timestamp) -> Result<Option<PastPeriod>, Failure> {
+    let (Some(from), to) = TypedTime::period(args.from, args.to, now, now) else {
+        return Ok(None);
+    };
+    let age = Duration::try_from(from.duration_until(now))
+        .map_err(|_| Failure::usage("--from must be in the past"))?;
+    let Some(to) = to else {
+        let text = match args.from {
+            Some(TypedTime::Ago(age)) if age.subsec_nanos() > 0 => format!("{}ms", age.as_millis()),
+            _ => format!("{}s", age.as_secs_f64().ceil()),
+        };
+        let age = GoDuration::parse(&text).map_err(|error| Failure::usage(format!("--from: {error}")))?;
+        return Ok(Some(PastPeriod::Last(age)));
+    };
+    // The present day is named by its end.
+    if to > now
+        && args
+            .to
+            .is_some_and(|to| to.start(now) > now || to.start(now) == to.end(now))
+    {
+        return Err(Failure::usage("--to must be in the past"));
+    }
+    let length = Duration::try_from(from.duration_until(to.min(now)));
+    let length = length.map_err(|_| Failure::usage("--to must be later than --from"))?;
+    Ok(Some(PastPeriod::From(from, length)))
 }
 
 /// The node of a tap that reports exactly one.
@@ -417,11 +456,26 @@ mod tests {
             let window = [start - spec.effective_pre_trigger(), start + spec.duration.get()];
             assert_eq!(window.map(|time| time.to_string()), [from, to]);
         }
-        assert!(spec("--from=-31d --to=-1d").is_some());
+        for (flags, seconds) in [
+            ("--from=-31d --to=-1d", 30 * 86_400),
+            ("--from=yesterday --to=yesterday", 86_400),
+            ("--from=2020-03-01T08:05 --to=8:10", 300),
+            ("--from=10m --to=now", 600),
+            ("--from=10m --duration=1s", 601),
+        ] {
+            let spec = spec(flags).unwrap();
+            assert_eq!(
+                (spec.effective_pre_trigger() + spec.duration.get()).as_secs(),
+                seconds,
+                "{flags}"
+            );
+        }
         for bad in [
             "--from=-1m --to=-2m",
             "--from=-32d --to=-1d",
             "--to=-1m",
+            "--from=2999-01-01",
+            "--from=1m --to=2999-01-01",
             "--from=-2m --to=-1m --duration=5s",
         ] {
             assert!(spec(bad).is_none(), "{bad}");

@@ -80,10 +80,7 @@ fn apply(
     });
     // Between nodes, most pod networks use VXLAN, Geneve or IP in IP.
     args.tunnels = true;
-    let begin = args
-        .from
-        .as_ref()
-        .and_then(|time| now.checked_sub(time.age.get()).ok());
+    let begin = trawl_text::TypedTime::period(args.from, args.to, now, now).0;
     let started = status
         .start_time
         .filter(|started| begin.is_some_and(|begin| begin < started.0));

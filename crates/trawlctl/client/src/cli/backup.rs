@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use clap::{Args, ValueHint};
 use jiff::Timestamp;
 
-use super::capture::time_with_zone;
+use super::capture::end_of_hold;
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
@@ -57,7 +57,7 @@ pub struct RestoreArgs {
     #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
     pub config: Option<PathBuf>,
     /// Also restore the captures whose hold is unknown or whose retention is over, and hold them until this time
-    #[arg(long, value_name = "TIME", value_parser = time_with_zone)]
+    #[arg(long, value_name = "TIME", value_parser = end_of_hold)]
     pub hold_until: Option<Timestamp>,
     /// Succeed even if an existing object differs from the backup. Such an object is never overwritten
     #[arg(long)]

@@ -3,17 +3,19 @@
 mod follow;
 
 use std::path::PathBuf;
+use std::str::FromStr;
 
 use clap::builder::{ArgPredicate, PossibleValuesParser};
 use clap::{ArgGroup, Args, Subcommand, ValueEnum, ValueHint};
 use jiff::Timestamp;
 use trawl_api::{ByteSize, GoDuration, JobPhase};
 use trawl_events::pod::Pod;
-use trawl_search::filter::Id;
+use trawl_search::filter::IdPrefix;
+use trawl_text::TypedTime;
 
 use super::{
-    AnalyzeArgs, HandoverArgs, ListArgs, NameArgs, ObjectFormat, PastTime, ReportArgs, ReportFormat,
-    TunnelPortArgs, duration, past_time, size,
+    AnalyzeArgs, HandoverArgs, ListArgs, NameArgs, ObjectFormat, ReportArgs, ReportFormat, TunnelPortArgs,
+    duration, size,
 };
 use crate::trust::KeyArgument;
 
@@ -83,9 +85,9 @@ Examples:
         --gateway https://trawl.example.org --gateway-ca ca.crt"
     )]
     Download(Box<DownloadArgs>),
-    /// Write one archive on an alert: its signed capture with the context, the rules, the records and a report
+    /// Write one archive on an incident: signed captures of its alerts, the rules, the records and a report
     Handover(Box<HandoverArgs>),
-    /// Check that a trusted key signed a pcapng file, or the capture in a handover archive
+    /// Check that a trusted key signed a pcapng file, or each capture in a handover archive
     #[command(after_help = "\
 Exits with 0 only if the file matches its manifest, and a trusted key signed that manifest. The
 keys of this machine's trawl-standalone and of your kubeconfig's cluster are trusted. A key in the
@@ -198,8 +200,8 @@ pub struct LegalHoldArgs {
     /// Reason for the hold, such as a case number; at most 256 bytes
     #[arg(long, value_name = "TEXT", required_unless_present = "lift")]
     pub reason: Option<String>,
-    /// When the hold ends, such as 2030-01-01T00:00:00Z
-    #[arg(long, value_name = "TIME", value_parser = time_with_zone, required_unless_present = "lift")]
+    /// When the hold ends, such as 2030-01-01T00:00:00Z, or 2030-01-01 for the end of that day in UTC
+    #[arg(long, value_name = "TIME", value_parser = end_of_hold, required_unless_present = "lift")]
     pub until: Option<Timestamp>,
     /// Lift the hold now
     #[arg(long, conflicts_with_all = ["reason", "until"])]
@@ -232,9 +234,9 @@ pub struct CreateArgs {
     /// Name of the capture. Default: a generated name that begins with "manual-"
     pub name: Option<String>,
     /// Extract the flow of this alert or other record from the archive or the packet history; trawlctl alerts and search
-    /// print the IDs. Sets the tap, node, filter, start time, size and --tunnels, and a duration of 1s
+    /// print the IDs, whose start is enough. Sets the tap, node, filter, start time, size and --tunnels, and a duration of 1s
     #[arg(long = "for", value_name = "ID", conflicts_with_all = ["filter", "from"])]
-    pub record: Option<Id>,
+    pub record: Option<IdPrefix>,
     /// With --for: read the record from this log of a sensor instead of the search engine; - is standard input
     #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath, requires = "record")]
     pub observations: Option<PathBuf>,
@@ -283,14 +285,14 @@ pub struct CreateArgs {
     /// retention.ceiling, which is 30d unless it was lowered
     #[arg(long, value_name = "TIME", value_parser = duration)]
     pub retention: Option<GoDuration>,
-    /// Start the capture at a past time, such as -10m or 2026-03-01T12:00:00Z, with what the node's histories and archive
+    /// Start the capture at a past time, such as 10m, 08:05 (UTC) or 2026-03-01T12:00:00Z, with what the node's histories and archive
     /// have; at most 30d before its end
-    #[arg(long, value_name = "TIME", value_parser = past_time, allow_hyphen_values = true)]
-    pub from: Option<PastTime>,
+    #[arg(long, value_name = "TIME", value_parser = TypedTime::from_str, allow_hyphen_values = true)]
+    pub from: Option<TypedTime>,
     /// With --from: end the capture at this past time, instead of --duration after the request
-    #[arg(long, value_name = "TIME", value_parser = past_time, allow_hyphen_values = true)]
+    #[arg(long, value_name = "TIME", value_parser = TypedTime::from_str, allow_hyphen_values = true)]
     #[arg(requires = "from", conflicts_with_all = ["duration", "record"])]
-    pub to: Option<PastTime>,
+    pub to: Option<TypedTime>,
     /// Wait until the capture ends, as trawlctl capture watch does
     #[arg(long)]
     pub wait: bool,
@@ -435,7 +437,14 @@ pub struct DeleteArgs {
     pub timeout: GoDuration,
 }
 
-pub(super) fn time_with_zone(text: &str) -> Result<Timestamp, &'static str> {
-    text.parse()
-        .map_err(|_| "write a date, a time and its zone, such as 2030-01-01T00:00:00Z")
+/// A hold lasts through a named day. An age or a time of day names the past, which no hold can end in.
+pub(super) fn end_of_hold(text: &str) -> Result<Timestamp, &'static str> {
+    match text.parse() {
+        Ok(time @ (TypedTime::At(_) | TypedTime::Day(_) | TypedTime::DaysAgo(0))) => {
+            Ok(time.end(Timestamp::now()))
+        }
+        _ => Err(
+            "write a date, such as 2030-01-01, 2030-01-01 08:05 (both in UTC) or 2030-01-01T09:05:00+01:00",
+        ),
+    }
 }

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use clap::{Args, ValueHint};
-use trawl_search::filter::Id;
+use trawl_search::filter::IdPrefix;
 
 use super::{GatewayArgs, ImportArgs, TunnelPortArgs};
 use crate::audit::args::LedgerArgs;
@@ -43,9 +43,9 @@ pub struct UiArgs {
     /// A capture, an EVE log of Suricata, a directory of either, or a handover to show instead of the sensors
     #[arg(id = "capture_file", value_name = "FILE", value_hint = ValueHint::AnyPath)]
     pub file: Option<PathBuf>,
-    /// Begin at the page of the alert or other record with this ID
+    /// Begin at the page of the alert or other record with this ID, or this start of an ID
     #[arg(long, value_name = "ID")]
-    pub open: Option<Id>,
+    pub open: Option<IdPrefix>,
     /// Print the link without opening it in $BROWSER or with xdg-open
     #[arg(long)]
     pub no_browser: bool,
@@ -105,19 +105,31 @@ pub struct ReportArgs {
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
-Creates a capture of the record's flow, with the context of an archived alert, and writes a tar
-file. It has the capture, its manifest and public key, the timeline, the records, the rules and a
-report. Only the capture and its manifest are signed. The recipient checks it with trawlctl
-capture verify, which needs no cluster.
+Creates a capture of each record's flow, with the context of an archived alert, and writes a tar
+file. It has the captures, their manifests and public key, the timelines, the records, the rules
+and a report. Only the captures and their manifests are signed. The recipient checks it with
+trawlctl capture verify, which needs no cluster.
 
 You need the permissions to search, to create a capture and to download it. To add the audit
 records to the report, give the flags of the ledger, as for trawlctl audit list.
 
-Example:
-  trawlctl capture handover 5f0c9a7e1b2d4c6e8a0b1c2d3e4f5a6b -o incident.tar")]
+Examples:
+  trawlctl capture handover 5f0c9a7e -o incident.tar
+
+  # Two alerts and a stored capture, with a note and without the flows of one host
+  trawlctl capture handover 5f0c9a7e 3b1f09aa manual-x7k2p --exclude 'host 198.51.100.9' \\
+    --note notes.md -o incident.tar")]
 pub struct HandoverArgs {
-    /// ID of an alert or another record; trawlctl alerts and search print the IDs
-    pub id: Id,
+    /// Up to 16 IDs of alerts or other records, and names of captures. The start of an ID is enough
+    #[arg(value_name = "ID|NAME", required = true)]
+    pub items: Vec<String>,
+    /// Leave these flows out of the packets, records and timelines: addresses, networks, a pasted flow, or a filter such
+    /// as 'port 53'; may be repeated. The archive states the filter
+    #[arg(long, value_name = "FLOWS")]
+    pub exclude: Vec<String>,
+    /// Text file of at most 64 KiB, which the README and the report begin with
+    #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
+    pub note: Option<PathBuf>,
     /// File to write; it must not exist
     #[arg(long, short, value_name = "FILE", value_hint = ValueHint::FilePath)]
     pub output: PathBuf,

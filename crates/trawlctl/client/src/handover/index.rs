@@ -8,16 +8,16 @@ use std::io::{self, BufReader, ErrorKind, Read, Seek, SeekFrom, Take};
 
 use tar::Header;
 
-use super::{Part, header};
+use super::{Member, Part, header};
 
 const BLOCK: u64 = 512;
 /// The largest number of a ustar header. `tar` fails on some later times.
 const MAX_MTIME: u64 = 0o777_7777_7777;
 
-/// Where the content of a part is.
+/// Where the content of a member is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Entry {
-    pub part: Part,
+    pub member: Member,
     pub offset: u64,
     pub size: u64,
 }
@@ -47,7 +47,7 @@ impl From<io::Error> for IndexError {
     }
 }
 
-/// The entries of an archive as [`super::write`] writes it. Each part is there at most once.
+/// The entries of an archive as [`super::write`] writes it. Each member is there at most once.
 pub fn index(mut archive: impl Read + Seek) -> Result<Vec<Entry>, IndexError> {
     let length = archive.seek(SeekFrom::End(0))?;
     archive.rewind()?;
@@ -69,14 +69,14 @@ pub fn index(mut archive: impl Read + Seek) -> Result<Vec<Entry>, IndexError> {
                 "is outside the archive's directory; if trawlctl capture handover did not write this archive, unpack it and verify its capture file",
             ));
         }
-        let part = Part::ALL.iter().copied().find(|part| part.as_str() == name);
-        let part = part.ok_or_else(|| {
+        let member = Member::all().find(|member| member.to_string() == name);
+        let member = member.ok_or_else(|| {
             refusal("is no file that Trawl writes, so the archive was changed or packed again")
         })?;
-        if entries.iter().any(|entry| entry.part == part) {
+        if entries.iter().any(|entry| entry.member == member) {
             return Err(refusal("is there twice"));
         }
-        let size = size_if_unchanged(found, directory, part).ok_or_else(|| {
+        let size = size_if_unchanged(found, directory, member).ok_or_else(|| {
             refusal("has a header that Trawl does not write, so the archive was changed or packed again")
         })?;
         let offset = archive.stream_position()?;
@@ -89,7 +89,7 @@ pub fn index(mut archive: impl Read + Seek) -> Result<Vec<Entry>, IndexError> {
         if !is_zero(padding) {
             return Err(refusal("has data after its end"));
         }
-        entries.push(Entry { part, offset, size });
+        entries.push(Entry { member, offset, size });
     }
     // The end marker has two blocks. `tar` stops there, but other programs read on.
     archive.read_exact(&mut block)?;
@@ -101,9 +101,32 @@ pub fn index(mut archive: impl Read + Seek) -> Result<Vec<Entry>, IndexError> {
     Ok(entries)
 }
 
-fn size_if_unchanged(found: &Header, directory: &str, part: Part) -> Option<u64> {
+/// A capture of the archive, and its manifest.
+#[derive(Clone, Copy, Debug)]
+pub struct CaptureEntries {
+    pub capture: Entry,
+    pub manifest: Entry,
+}
+
+/// At least one capture. The error says which file is missing.
+pub fn captures(entries: &[Entry]) -> Result<Vec<CaptureEntries>, String> {
+    let find = |member| {
+        let entry = entries.iter().copied().find(|entry| entry.member == member);
+        entry.ok_or_else(|| format!("it has no {member}"))
+    };
+    let last = entries.iter().map(|entry| entry.member.capture).max();
+    let pairs = (0..=last.unwrap_or(0)).map(|number| {
+        Ok(CaptureEntries {
+            capture: find(Part::Capture.of(number))?,
+            manifest: find(Part::Manifest.of(number))?,
+        })
+    });
+    pairs.collect()
+}
+
+fn size_if_unchanged(found: &Header, directory: &str, member: Member) -> Option<u64> {
     let (size, mtime) = (found.entry_size().ok()?, found.mtime().ok()?);
-    let expected = header(directory, part, size, mtime.min(MAX_MTIME)).ok()?;
+    let expected = header(directory, member, size, mtime.min(MAX_MTIME)).ok()?;
     (expected.as_bytes() == found.as_bytes()).then_some(size)
 }
 

@@ -8,11 +8,14 @@ fn written() -> Vec<u8> {
     let (mut capture, mut archive) = (tempfile::tempfile().unwrap(), Vec::new());
     capture.write_all(&[7; 2000]).unwrap();
     capture.rewind().unwrap();
-    let documents = [(Part::Readme, b"text".to_vec()), (Part::Manifest, b"{}".to_vec())];
+    let documents = [
+        (Part::Readme.into(), b"text".to_vec()),
+        (Part::Manifest.into(), b"{}".to_vec()),
+    ];
     write(
         Id(0xabc << 116),
         &documents,
-        &capture,
+        &[&capture],
         Timestamp::UNIX_EPOCH,
         &mut archive,
     )
@@ -22,7 +25,7 @@ fn written() -> Vec<u8> {
 
 fn unpacked(archive: &[u8]) -> Result<Vec<Part>, String> {
     let entries = index(Cursor::new(archive)).map_err(|error| error.to_string())?;
-    Ok(entries.iter().map(|entry| entry.part).collect())
+    Ok(entries.iter().map(|entry| entry.member.part).collect())
 }
 
 #[test]
@@ -52,6 +55,9 @@ fn an_entry_that_could_replace_a_part_is_refused() {
             "a header that Trawl does not write",
         ),
         ("trawl-abc00000/report.html", EntryType::XHeader, "packed again"),
+        ("trawl-abc00000/capture-1.pcapng", EntryType::Regular, "no file"),
+        ("trawl-abc00000/capture-02.pcapng", EntryType::Regular, "no file"),
+        ("trawl-abc00000/report-2.html", EntryType::Regular, "no file"),
         ("../capture.pcapng", EntryType::Regular, "outside"),
         ("other/capture.pcapng", EntryType::Regular, "outside"),
         ("/\x1b[2J", EntryType::Regular, "\\u{1b}"),
@@ -102,9 +108,35 @@ fn tar_unpacks_exactly_the_parts_of_each_accepted_archive() {
                 .unwrap()
                 .read_to_end(&mut content)
                 .unwrap();
-            assert_eq!(name, format!("trawl-abc00000/{}", entry.part));
+            assert_eq!(name, format!("trawl-abc00000/{}", entry.member));
             assert_eq!(std::fs::read(directory.path().join(name)).unwrap(), content);
         }
     }
     assert!(accepted > 0);
+}
+
+#[test]
+fn each_capture_needs_its_manifest_and_each_manifest_its_capture() {
+    let file = tempfile::tempfile().unwrap();
+    for (manifests, files, expected) in [
+        (&[0, 1][..], 2, Ok(2)),
+        (&[0], 2, Err("it has no capture-2.pcapng.manifest.json")),
+        (&[0, 2], 1, Err("it has no capture-2.pcapng")),
+        (&[], 0, Err("it has no capture.pcapng")),
+    ] {
+        let documents = manifests
+            .iter()
+            .map(|number| (Part::Manifest.of(*number), Vec::new()));
+        let (documents, mut archive) = (Vec::from_iter(documents), Vec::new());
+        write(
+            Id(1),
+            &documents,
+            &vec![&file; files],
+            Timestamp::UNIX_EPOCH,
+            &mut archive,
+        )
+        .unwrap();
+        let found = captures(&index(Cursor::new(archive)).unwrap());
+        assert_eq!(found.map(|all| all.len()), expected.map_err(String::from));
+    }
 }

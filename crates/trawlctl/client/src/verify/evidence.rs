@@ -1,4 +1,4 @@
-//! Opens what is verified: a capture file with the manifest beside it, or both inside a handover archive.
+//! Opens what is verified: a capture file with the manifest beside it, or each such pair inside a handover archive.
 
 use std::fs::File;
 use std::io::{self, Read, Seek};
@@ -11,19 +11,26 @@ use trawl_text::clean;
 
 use super::unreadable;
 use crate::cli::VerifyArgs;
-use crate::handover::{self, Entry, IndexError, Part};
+use crate::handover::{self, CaptureEntries, Entry, IndexError};
 use crate::{Failure, view};
 
 const ASK_AGAIN: &str = "do not rely on this archive; ask its sender for it again";
 
 pub struct Evidence {
     file: File,
+    /// At least one.
+    pub captures: Vec<Capture>,
+    /// Empty for a capture file.
+    pub entries: Vec<Entry>,
+}
+
+pub struct Capture {
     /// Its signature is not checked yet.
     pub manifest: Option<Manifest>,
     /// For messages.
     pub manifest_name: String,
-    /// Empty for a capture file.
-    pub entries: Vec<Entry>,
+    /// `None` for a capture file.
+    pub entry: Option<Entry>,
 }
 
 impl Evidence {
@@ -33,10 +40,14 @@ impl Evidence {
             return Self::of_handover(file, args);
         }
         let path = view::find_manifest(&args.file, args.manifest.as_deref());
-        Ok(Self {
-            file,
+        let capture = Capture {
             manifest: path.as_deref().map(view::read_manifest).transpose()?,
             manifest_name: path.unwrap_or_default().display().to_string(),
+            entry: None,
+        };
+        Ok(Self {
+            file,
+            captures: vec![capture],
             entries: Vec::new(),
         })
     }
@@ -52,31 +63,30 @@ impl Evidence {
             IndexError::Read(error) => unreadable(&args.file, &error),
             IndexError::Refused(problem) => refused(problem),
         })?;
-        let find = |part| {
-            let entry = entries.iter().find(|entry| entry.part == part);
-            entry.ok_or_else(|| refused(format!("it has no {part}")))
+        let read = |CaptureEntries { capture, manifest }| {
+            let mut json = Vec::new();
+            manifest
+                .open(&file)
+                .and_then(|content| content.take(MAX_MANIFEST_BYTES + 1).read_to_end(&mut json))
+                .map_err(|error| unreadable(&args.file, &error))?;
+            Ok(Capture {
+                manifest: Some(Manifest::from_json(&json).map_err(|error| refused(error.to_string()))?),
+                manifest_name: "its manifest".into(),
+                entry: Some(capture),
+            })
         };
-        find(Part::Capture)?;
-        let mut json = Vec::new();
-        find(Part::Manifest)?
-            .open(&file)
-            .and_then(|content| content.take(MAX_MANIFEST_BYTES + 1).read_to_end(&mut json))
-            .map_err(|error| unreadable(&args.file, &error))?;
+        let captures = handover::captures(&entries).map_err(refused)?;
+        let captures = captures.into_iter().map(read).collect::<Result<_, Failure>>()?;
         Ok(Self {
             file,
-            manifest: Some(Manifest::from_json(&json).map_err(|error| refused(error.to_string()))?),
-            manifest_name: "its manifest".into(),
+            captures,
             entries,
         })
     }
 
-    fn capture_entry(&self) -> Option<&Entry> {
-        self.entries.iter().find(|entry| entry.part == Part::Capture)
-    }
-
-    /// The bytes of the capture, and their number if it is known. A pipe can be read only once.
-    pub fn capture(&self) -> io::Result<(io::Take<&File>, Option<u64>)> {
-        if let Some(entry) = self.capture_entry() {
+    /// The bytes of a capture, and their number if it is known. A pipe can be read only once.
+    pub fn read(&self, capture: &Capture) -> io::Result<(io::Take<&File>, Option<u64>)> {
+        if let Some(entry) = &capture.entry {
             return Ok((entry.open(&self.file)?, Some(entry.size)));
         }
         let found = self.file.metadata()?;
@@ -91,15 +101,13 @@ impl Evidence {
 
     /// The bytes of the whole handover archive. `None` for a capture file.
     pub fn archive(&self) -> io::Result<Option<&File>> {
-        let archive = self
-            .capture_entry()
-            .map(|_| (&self.file).rewind().map(|()| &self.file));
+        let archive = (self.entries.first()).map(|_| (&self.file).rewind().map(|()| &self.file));
         archive.transpose()
     }
 
-    /// What to do if the capture differs from its manifest.
+    /// What to do if a capture differs from its manifest.
     pub fn advice(&self) -> &'static str {
-        self.capture_entry().map_or(view::GET_AGAIN, |_| ASK_AGAIN)
+        self.entries.first().map_or(view::GET_AGAIN, |_| ASK_AGAIN)
     }
 }
 

@@ -138,7 +138,7 @@ async fn old_capture_has_alerts_requests_and_a_timeline_without_warnings() {
         &done,
         0,
         &[
-            "No record since",
+            "Searched alerts since",
             "outside the file",
             "from 2023-11-14",
             "ran 1 rule",
@@ -669,9 +669,9 @@ async fn handover_keeps_the_senders_ids_and_is_refused_if_changed() -> Result<()
     let mut other = sent.clone();
     (other["id"], other["flow"]["source"]["port"]) = (Id(2).to_string().into(), 9.into());
     let documents = [
-        (Part::Records, format!("{sent}\n{other}\n").into()),
+        (Part::Records.into(), format!("{sent}\n{other}\n").into()),
         (
-            Part::Manifest,
+            Part::Manifest.into(),
             signed_json(manifest("ns", "x", "uid", &fs::read(desk.path("x.pcapng"))?)),
         ),
     ];
@@ -679,7 +679,7 @@ async fn handover_keeps_the_senders_ids_and_is_refused_if_changed() -> Result<()
     handover::write(
         Id(1),
         &documents,
-        &fs::File::open(desk.path("x.pcapng"))?,
+        &[&fs::File::open(desk.path("x.pcapng"))?],
         jiff::Timestamp::now(),
         &mut archive,
     )?;

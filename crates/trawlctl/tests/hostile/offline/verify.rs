@@ -36,9 +36,19 @@ impl Case {
         case.write(FILE, content);
         case.write(MANIFEST, &json);
         case.write("public-key", &case.key);
-        let documents = [(Part::PublicKey, case.key.clone().into()), (Part::Manifest, json)];
+        let documents = [
+            (Part::PublicKey.into(), case.key.clone().into()),
+            (Part::Manifest.into(), json),
+        ];
         let (capture, mut archive) = (fs::File::open(case.path(FILE)).unwrap(), Vec::new());
-        handover::write(Id(1), &documents, &capture, jiff::Timestamp::now(), &mut archive).unwrap();
+        handover::write(
+            Id(1),
+            &documents,
+            &[&capture],
+            jiff::Timestamp::now(),
+            &mut archive,
+        )
+        .unwrap();
         case.write(ARCHIVE, archive);
         case
     }
@@ -335,4 +345,40 @@ async fn handover_fails_if_tar_unpacks_another_capture_or_none() {
             false => case.assert_fails(&args, "do not rely on this archive").await,
         }
     }
+}
+
+#[tokio::test]
+async fn every_capture_of_an_archive_must_match_and_be_signed() {
+    let case = Case::new();
+    let flags = [ARCHIVE, "--manifest-key", PUBLIC_KEY];
+    let contents = [pcapng(2), pcapng(3)];
+    let signed = |content: &[u8]| signed_json(manifest("ns", "x", "uid", content));
+    let write = |second_manifest: Vec<u8>| {
+        let files = contents.each_ref().map(|content| {
+            case.write(&content.len().to_string(), content);
+            fs::File::open(case.path(&content.len().to_string())).unwrap()
+        });
+        let documents = [
+            (Part::Manifest.of(0), signed(&contents[0])),
+            (Part::Manifest.of(1), second_manifest),
+        ];
+        let mut archive = Vec::new();
+        handover::write(
+            Id(1),
+            &documents,
+            &files.each_ref(),
+            jiff::Timestamp::now(),
+            &mut archive,
+        )
+        .unwrap();
+        case.write(ARCHIVE, archive);
+    };
+    write(signed(&contents[1]));
+    case.assert_verified(&flags).await;
+    let done = case.capture(&[&["verify"], &flags[..]].concat()).await;
+    assert!(done.out.contains("each of the 2 captures"), "{done:?}");
+    write(signed(&contents[0]));
+    case.assert_fails(&flags, "capture-2.pcapng: ").await;
+    write(fs::read(case.path(MANIFEST)).unwrap());
+    case.assert_fails(&flags, "not trusted").await;
 }

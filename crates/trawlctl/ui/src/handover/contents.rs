@@ -6,14 +6,15 @@ use std::io::{self, BufWriter, Seek, Write};
 use jiff::Timestamp;
 use trawl_client::Failure;
 use trawl_client::download::PartFile;
-use trawl_client::handover::{self, Part};
+use trawl_client::handover::{self, Member};
 use trawl_search::filter::Id;
 use trawl_view::Caveats;
 
 pub struct Contents {
+    /// The archive is named after it.
     pub id: Id,
-    pub documents: Vec<(Part, Vec<u8>)>,
-    pub capture: File,
+    pub documents: Vec<(Member, Vec<u8>)>,
+    pub captures: Vec<File>,
     /// What the README says that the handover lacks.
     pub caveats: Caveats,
 }
@@ -46,18 +47,18 @@ impl Contents {
     }
 
     pub fn into_temporary_file(self) -> Result<File, Failure> {
-        let written = tempfile::tempfile().and_then(|mut archive| {
-            self.write(&archive)?;
-            archive.rewind().map(|()| archive)
-        });
+        let written = tempfile::tempfile().and_then(|archive| self.write(&archive).map(|()| archive));
         written.map_err(|error| temporary_file_failure(&error))
     }
 
-    fn write(mut self, output: impl Write) -> io::Result<()> {
-        self.capture.rewind()?;
+    fn write(self, output: impl Write) -> io::Result<()> {
+        self.captures
+            .iter()
+            .try_for_each(|mut capture| capture.rewind())?;
+        let captures = Vec::from_iter(&self.captures);
         let output = BufWriter::with_capacity(256 << 10, output);
         tokio::task::block_in_place(|| {
-            handover::write(self.id, &self.documents, &self.capture, Timestamp::now(), output)
+            handover::write(self.id, &self.documents, &captures, Timestamp::now(), output)
         })
     }
 }

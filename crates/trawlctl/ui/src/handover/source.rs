@@ -7,15 +7,30 @@ use trawl_api::{CaptureJob, NetworkTap};
 use trawl_client::capture::for_record::{self, Plan, Reach, RecordFlow, Source};
 use trawl_client::capture::{self, CaptureSummary};
 use trawl_client::connect::Connected;
-use trawl_client::{Failure, output, resource, search};
+use trawl_client::handover::FlowExclusion;
+use trawl_client::{Failure, resource, search};
 use trawl_search::answer::Context;
-use trawl_search::filter::Id;
+use trawl_search::filter::{Id, IdPrefix};
 
+use super::Show;
 use crate::cut;
 use crate::download::has_artifact;
 
 /// Longer than a capture may wait for its pod.
 const CAPTURE_TIMEOUT: Duration = Duration::from_secs(300);
+/// A download needs only the gateway, so an unreachable API server must not stop it.
+const LOOKUP_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The ID that `text` is or begins. The start of an ID gives way to a capture of that name, also to one that may exist.
+pub async fn record_named(cluster: &Connected, text: &str) -> Option<IdPrefix> {
+    let id: IdPrefix = text.parse().ok()?;
+    if id.whole().is_some() {
+        return Some(id);
+    }
+    let jobs = kube::Api::<CaptureJob>::namespaced(cluster.client.clone(), &cluster.namespace);
+    let found = tokio::time::timeout(LOOKUP_TIMEOUT, jobs.get_opt(text)).await;
+    matches!(found, Ok(Ok(None))).then_some(id)
+}
 
 pub(super) struct CaptureRequest<'a> {
     pub cluster: &'a Connected,
@@ -24,16 +39,30 @@ pub(super) struct CaptureRequest<'a> {
     pub nonce: u32,
     /// Whether a new capture is only to be read, and so is temporary and has no context.
     pub is_for_transcript: bool,
+    /// What the context of a new capture leaves out.
+    pub exclusion: Option<&'a FlowExclusion>,
+    /// Whether the existing captures are passed over.
+    pub needs_new: bool,
 }
 
 impl CaptureRequest<'_> {
+    /// The name of the capture, if a new one is made.
+    pub(super) fn new_name(&self) -> String {
+        let prefix = if self.is_for_transcript {
+            "follow"
+        } else {
+            "handover"
+        };
+        cut::job_name(prefix, self.id, self.nonce)
+    }
+
     /// The capture that has the most of the flow, and warnings about that choice.
     pub(super) async fn capture(
         &self,
         gateway: &search::Client<'_>,
         context: &Context,
         taps: &[NetworkTap],
-        show: output::Show,
+        show: Show<'_>,
     ) -> Result<(CaptureJob, Vec<String>), Failure> {
         let Connected {
             client, namespace, ..
@@ -49,6 +78,7 @@ impl CaptureRequest<'_> {
         };
         let plan = for_record::best_plan(context, None, plan, |id| gateway.context(id)).await;
         let captures = match listed {
+            _ if self.needs_new => Vec::new(),
             Err(_) if plan.as_ref().is_ok_and(Plan::is_known_to_be_archived) => Vec::new(),
             listed => listed?,
         };
@@ -57,15 +87,15 @@ impl CaptureRequest<'_> {
                 return Ok::<_, Failure>((stored_job(self.cluster, &capture.name, show).await?, None));
             }
             let mut plan = plan?;
-            let prefix = if self.is_for_transcript {
+            if self.is_for_transcript {
                 plan.make_temporary();
-                "follow"
             } else {
                 // Without a stored context, the flow history may still have one.
                 plan.add_context();
-                "handover"
-            };
-            let name = cut::job_name(prefix, self.id, self.nonce);
+            }
+            let exclusion = self.exclusion.filter(|_| plan.job.spec.has_context());
+            plan.job.spec.exclude_from_context = exclusion.map(|exclusion| exclusion.text().into());
+            let name = self.new_name();
             // The plan says how far the history reaches.
             let submitted = cut::submit(client.clone(), namespace, plan, &name);
             let warnings = trawl_client::warnings::without("spec.preTrigger", submitted).await?;
@@ -130,7 +160,11 @@ fn warnings(
 }
 
 /// Waits until the capture has stored its file.
-async fn stored_job(cluster: &Connected, name: &str, show: output::Show) -> Result<CaptureJob, Failure> {
+pub(super) async fn stored_job(
+    cluster: &Connected,
+    name: &str,
+    show: Show<'_>,
+) -> Result<CaptureJob, Failure> {
     let job = resource::get(cluster, name).await?;
     if has_artifact(&job, Timestamp::now()) {
         return Ok(job);

@@ -25,7 +25,7 @@ Examples:
   trawlctl capture follow x.pcapng --flow 192.0.2.7:51234 --hex
   trawlctl capture follow x.pcapng --body 1 > download.bin")]
 pub struct FollowArgs {
-    /// ID of a record, name of a capture, a pcapng or pcap file (may be compressed with gzip or zstd), or - for standard
+    /// ID of a record or its start, name of a capture, a pcapng or pcap file (may be compressed with gzip or zstd), or - for standard
     /// input
     #[arg(value_name = "ID|NAME|FILE", value_hint = ValueHint::FilePath)]
     pub capture: PathBuf,

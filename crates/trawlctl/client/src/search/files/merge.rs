@@ -100,6 +100,14 @@ impl Merge<'_> {
         let Some((key, (packet, reader))) = self.open.pop_first() else {
             return Ok(None);
         };
+        // The contexts of two alerts overlap, and a packet that both files have was sent once.
+        let is_copy = |other: &Packet| other.time_ns.is_some() && other.data == packet.data;
+        let same_time = (key.0, isize::MIN)..=(key.0, isize::MAX);
+        for (key, (_, reader)) in
+            Vec::from_iter(self.open.extract_if(same_time, |_, (other, _)| is_copy(other)))
+        {
+            self.advance(key, reader);
+        }
         self.advance(key, reader);
         Ok(Some((key.0, packet)))
     }

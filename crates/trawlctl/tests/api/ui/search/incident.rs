@@ -117,6 +117,41 @@ async fn flow_is_fetched_anew_until_it_has_ended() -> Result<()> {
     Ok(())
 }
 
+/// Sends the form of a handover, and returns the address of its progress.
+async fn begin_handover(scene: &Scene, form: String) -> Result<String> {
+    let response = scene
+        .ui
+        .request(Method::POST, "handover")
+        .body(form)
+        .send()
+        .await?;
+    Ok(response.headers()["location"].to_str()?.to_owned())
+}
+
+/// Reloads that page for as long as it asks for it.
+async fn outcome(scene: &Scene, progress: &str) -> Result<String> {
+    let load = async || scene.ui.request(Method::GET, progress).send().await.unwrap();
+    let has_ended = |response: &reqwest::Response| !response.headers().contains_key("refresh");
+    Ok(trawl_fixtures::wait::until("the handover", load, has_ended)
+        .await
+        .text()
+        .await?)
+}
+
+/// Follows the link on the page of a record, and sends the form as it is.
+async fn hand_over(scene: &Scene, number: u128) -> Result<String> {
+    let form = scene
+        .ui
+        .page(&address(&scene.ui.page(&record(number)).await?, "handover?")?)
+        .await?;
+    assert!(form.contains(&format!("{}</textarea>", Id(number))), "{form}");
+    outcome(
+        scene,
+        &begin_handover(scene, format!("items={}", Id(number))).await?,
+    )
+    .await
+}
+
 /// Presses the button of the page that says that a handover is ready.
 async fn save_handover(scene: &Scene, page: &str) -> Result<reqwest::Response> {
     let request = scene.ui.request(Method::POST, &address(page, "save-handover?")?);
@@ -136,7 +171,7 @@ async fn packets_that_only_a_temporary_capture_has_can_be_handed_over_and_kept()
         refusal.contains("has the packets until") && refusal.contains("Open the temporary capture"),
         "{refusal}"
     );
-    let ready = post(&address(&scene.ui.page(&record(2)).await?, "handover?")?).await?;
+    let ready = hand_over(&scene, 2).await?;
     assert!(ready.contains("is a temporary one"), "{ready}");
     let archive = save_handover(&scene, &ready).await?.text().await?;
     assert!(
@@ -163,14 +198,7 @@ async fn partial_file_of_a_failed_capture_is_handed_over_when_nothing_else_is_le
     let uid = scene.jobs().await?[0].uid().unwrap();
     scene.site.fail_with_partial_file(&name, &uid).await;
     end_history(&scene).await?;
-    let button = address(&scene.ui.page(&record(2)).await?, "handover?")?;
-    let ready = scene
-        .ui
-        .request(Method::POST, &button)
-        .send()
-        .await?
-        .text()
-        .await?;
+    let ready = hand_over(&scene, 2).await?;
     assert!(ready.contains("The capture is partial"), "{ready}");
     let archive = save_handover(&scene, &ready).await?.text().await?;
     assert!(
@@ -301,8 +329,7 @@ async fn later_cut_with_fewer_packets_displaces_no_earlier_one() -> Result<()> {
     end_history(&scene).await?;
     let page = scene.ui.page(&record(2)).await?;
     assert!(address(&page, "follow?")?.contains(&names[0]), "{page}");
-    let request = scene.ui.request(Method::POST, &address(&page, "handover?")?);
-    let ready = request.send().await?.text().await?;
+    let ready = hand_over(&scene, 2).await?;
     let archive = save_handover(&scene, &ready).await?.text().await?;
     assert!(
         archive.contains(MARK) && !archive.contains(&names[1]),
@@ -315,15 +342,11 @@ async fn later_cut_with_fewer_packets_displaces_no_earlier_one() -> Result<()> {
 async fn archive_is_verified_without_a_cluster_and_not_after_a_change() -> Result<()> {
     let engine = TestEngine::start();
     let scene = incident(&engine).await?;
-    let button = address(&scene.ui.page(&record(1)).await?, "handover?")?;
-    let (response, job) = tokio::join!(
-        scene.ui.request(Method::POST, &button).send(),
-        complete(&scene, "handover-")
-    );
+    let (ready, job) = tokio::join!(hand_over(&scene, 1), complete(&scene, "handover-"));
     assert!(!job.is_temporary() && job.spec.has_context());
-    let ready = response?.error_for_status()?.text().await?;
+    let ready = ready?;
     let mut archive = save_handover(&scene, &ready).await?.bytes().await?.to_vec();
-    assert!(save_handover(&scene, &ready).await.is_err(), "it is saved once");
+    assert_eq!(save_handover(&scene, &ready).await?.bytes().await?, archive);
     let path = scene.site.dir.path().join("incident.tar");
     std::fs::write(&path, &archive)?;
     let run = |program: &str, args: &[&str]| {
@@ -390,5 +413,36 @@ async fn archive_is_verified_without_a_cluster_and_not_after_a_change() -> Resul
     std::fs::write(&path, &archive)?;
     let (succeeded, text) = verify(&[]);
     assert!(!succeeded && text.contains("sha256"), "{text}");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn handover_shows_its_progress_and_refuses_flows_that_the_sensor_left_in() -> Result<()> {
+    let engine = TestEngine::start();
+    let scene = incident(&engine).await?;
+    let form = |exclude: &str| format!("items={}&exclude={exclude}&note=%3Cb%3Ecall+me", Id(1));
+    let refusal = outcome(&scene, &begin_handover(&scene, form("port+443")).await?).await?;
+    assert!(
+        refusal.contains("itself") && refusal.contains("&lt;b&gt;call me"),
+        "{refusal}"
+    );
+    assert!(scene.jobs().await?.is_empty());
+
+    let progress = begin_handover(&scene, form("port+50000")).await?;
+    assert_eq!(begin_handover(&scene, form("port+50000")).await?, progress);
+    let page = async || scene.ui.page(&progress).await.unwrap();
+    trawl_fixtures::wait::until("the steps", page, |page| {
+        page.contains("waiting for the operator")
+    })
+    .await;
+    // The stored file has both flows, as that of a sensor which ignores the filter.
+    let job = complete(&scene, "handover-").await;
+    assert_eq!(job.spec.effective_exclusion(), Some("port 50000"));
+    let refusal = outcome(&scene, &progress).await?;
+    assert!(
+        refusal.contains("a signed capture cannot be changed"),
+        "{refusal}"
+    );
+    assert!(!refusal.contains("save-handover"), "{refusal}");
     Ok(())
 }

@@ -7,8 +7,8 @@ use trawl_search::answer::Context;
 
 use crate::capture_row::CaptureRow;
 use crate::html::{self, Level, badge, capitalized, notice};
-use crate::pages::captures;
 use crate::pages::transcript::{self, TranscriptQuery};
+use crate::pages::{captures, handover};
 use crate::record_captures::{captures_of, rows_of};
 use crate::watch::{Listing, Snapshot};
 use trawl_client::Failure;
@@ -41,7 +41,11 @@ impl Packets<'_> {
                 .is_ok_and(|plan| plan.verdict.ends_with(&found.reason))
         };
         html! {
-            @if let Some(button) = self.transcript_button(&context.observation, &flow) { (button) }
+            @let button = self.transcript_button(&context.observation, &flow);
+            @if let Some(button) = &button { (button) }
+            @if self.may_create && (button.is_some() || self.plan.as_ref().is_ok_and(|plan| plan.reach != Reach::Gone)) {
+                p { a href=(handover::link(&context.observation.id)) { "Hand over as one archive" } }
+            }
             @if let Some(found) = self.stored.as_ref().filter(is_new) { p { (presence(found.presence)) " " (capitalized(&found.reason)) "." } }
             @match self.captures {
                 Ok(listing) => (existing(listing, &flow)),
@@ -76,9 +80,6 @@ impl Packets<'_> {
         Some(html! {
             form.actions aria-label="Transcript" method="post" action=(if may_capture { query.action_with_capture(self.nonce) } else { query.action() }) {
                 button.primary { (transcript::BUTTON) }
-                @if self.may_create {
-                    button formaction={ "handover?id=" (html::encode(&record.id)) "&nonce=" (self.nonce) } { "Hand over as one archive" }
-                }
                 span.muted { "Each download is logged with your name" }
             }
         })
@@ -198,7 +199,8 @@ mod tests {
         let query = TranscriptQuery::of_record("", &kept.observation).unwrap();
         plan.job.annotations_mut().extend(query.annotations());
         let row = CaptureRow::new(plan.job, None, ago(0));
-        assert!(row.matches(&["50000"]) && !row.matches(&["44321"]));
+        let is_found = |port| row.matches(&crate::flow_search::FlowSearch::new(port));
+        assert!(is_found("50000") && !is_found("44321"));
         let listing = Listing {
             items: [row.into()].into(),
             total_while_loading: None,
