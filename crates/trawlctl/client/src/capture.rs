@@ -24,3 +24,9 @@ pub use watch::{NO_PACKETS, follow, is_empty, waiting_for, watch};
 pub fn event_of(spec: &trawl_api::CaptureJobSpec) -> Option<&trawl_api::TriggerSnapshot> {
     spec.trigger.as_ref().or(spec.for_event.as_deref())
 }
+
+/// The end of the window and the later start of the capture, if the capture was read from the history after its window.
+pub fn times_of_the_past(status: &trawl_api::CaptureJobStatus) -> Option<(jiff::Timestamp, jiff::Timestamp)> {
+    let (ended, started) = (status.capture_ended_at.as_ref()?.0, status.started_at.as_ref()?.0);
+    (ended < started).then_some((ended, started))
+}

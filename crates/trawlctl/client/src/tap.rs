@@ -10,7 +10,7 @@ use trawl_coverage::{Kind, is_stale, of_tap, storage};
 
 use crate::Platform;
 use crate::resource::{Description, Printable};
-use trawl_view::table::{age, bytes, or_dash};
+use trawl_view::table::{age, bytes, counted, or_dash};
 
 impl Printable for NetworkTap {
     const SINGULAR: &'static str = "tap";
@@ -224,9 +224,9 @@ pub fn reported_interfaces(target: &TargetStatus) -> String {
     let each = target.interfaces.iter().map(|one| {
         let problem = one.problem.as_ref().map(|problem| format!("; {problem}"));
         format!(
-            "{} ({} packets{})",
+            "{} ({}{})",
             one.name,
-            one.packets_observed,
+            counted(one.packets_observed.unsigned_abs(), "packet"),
             problem.unwrap_or_default()
         )
     });
@@ -267,11 +267,11 @@ pub fn disk_history(disk: &DiskHistory) -> String {
         .map(|problem| format!("; {problem}"))
         .unwrap_or_default();
     format!(
-        "{} of {}{}, {} packets lost{encrypted}{problem}",
+        "{} of {}{}, {} lost{encrypted}{problem}",
         size(disk.bytes),
         size(disk.limit_bytes),
         trawl_disk::describe_expected_reach(disk.expected_reach_seconds),
-        disk.lost_packets
+        counted(disk.lost_packets.unsigned_abs(), "packet")
     )
 }
 

@@ -1,21 +1,24 @@
 //! What the list keeps of each capture: a fraction of the object.
 
+mod search;
+
 use std::cmp::Reverse;
 
 use futures::{StreamExt, TryStreamExt, stream};
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::{Api, Client, ResourceExt};
-use trawl_api::names::{FLOW_ANNOTATION, OBSERVATION_ANNOTATION, REQUESTER_ANNOTATION};
+use trawl_api::names::{EVENT_ID_ANNOTATION, FLOW_ANNOTATION, OBSERVATION_ANNOTATION, REQUESTER_ANNOTATION};
 use trawl_api::{
     CaptureJob, ConditionType, FlowSnapshot, ImmutablePolicyReference, JobPhase, adopted_uid, conditions,
 };
 use trawl_policy::drill;
 
+use super::flow_search::FlowSearch;
+use super::pages::captures::row_text;
 use super::watch::{CacheEntry, Preview};
-use trawl_client::capture::{
-    CaptureSummary, NO_PACKETS, event_of, flow_in_context, is_empty, list_warning, waiting_for,
-};
+use search::SearchIndex;
+use trawl_client::capture::{CaptureSummary, event_of, flow_in_context, is_empty, list_warning, waiting_for};
 use trawl_client::search::describe::visible;
 use trawl_client::search::packets::CaptureState;
 
@@ -53,8 +56,7 @@ pub struct CaptureRow {
     pub mirror: Option<Box<Condition>>,
     pub summary: CaptureSummary,
     pub state: CaptureState,
-    /// All that can be searched for, in lower case.
-    search_text: String,
+    index: SearchIndex,
 }
 
 impl CacheEntry for CaptureRow {
@@ -71,6 +73,9 @@ impl CacheEntry for CaptureRow {
             .annotations()
             .get(FLOW_ANNOTATION)
             .map(|flow| visible(flow).replace(" -> ", " → "));
+        let ids = [EVENT_ID_ANNOTATION, OBSERVATION_ANNOTATION]
+            .map(|name| job.annotations().get(name)?.parse().ok());
+        let fingerprint = event_of(&job.spec).map(|event| event.fingerprint.clone());
         let (spec, status) = (job.spec, job.status.unwrap_or_default());
         let is_from_archive = spec.is_from_archive();
         // The event and the filter of such a capture are those of the alert, and not of the kept flow.
@@ -100,37 +105,22 @@ impl CacheEntry for CaptureRow {
             .pre_trigger
             .map(|time| format!("{time} before, "))
             .unwrap_or_default();
-        let (time, window) = (
-            trigger_time.to_string(),
-            match is_from_archive {
-                true if is_in_context => "the context of an alert, from the archive".into(),
-                true if summary.has_context => "its flow and context, from the archive".into(),
-                true => "its flow, from the archive".into(),
-                false => format!("{before}{} after", spec.duration),
-            },
-        );
-        let words = [
+        let window = match is_from_archive {
+            true if is_in_context => "the context of an alert, from the archive".into(),
+            true if summary.has_context => "its flow and context, from the archive".into(),
+            true => "its flow, from the archive".into(),
+            false => format!("{before}{} after", spec.duration),
+        };
+        let time = format!("{trigger_time} {trigger_time:.0}");
+        let unshown = [
             Some(time.as_str()),
-            Some(&window),
-            Some(name.as_str()),
-            Some(&why),
-            Some(&spec.tap_ref.name),
             spec.target_node.as_deref(),
             requester.as_deref(),
-            policy.as_ref().map(|policy| policy.name.as_str()),
             filter.as_deref(),
-            flow.as_deref(),
-            summary.record.as_deref(),
-            status.phase.map(JobPhase::as_str),
-            reason.as_deref(),
-            warning.as_ref().map(|warning| warning.reason.as_str()),
-            is_empty.then_some(NO_PACKETS),
             status.sha256.as_deref(),
         ];
-        let search_text = Vec::from_iter(words.into_iter().flatten())
-            .join(" ")
-            .to_lowercase();
-        Self {
+        let unshown = Vec::from_iter(unshown.into_iter().flatten()).join(" ");
+        let mut row = Self {
             trigger_time,
             window,
             resource_version: job.metadata.resource_version,
@@ -154,8 +144,12 @@ impl CacheEntry for CaptureRow {
             is_empty,
             summary,
             state: CaptureState::of(&status),
-            search_text,
-        }
+            index: SearchIndex::default(),
+        };
+        let text = format!("{} {unshown}", row_text(&row));
+        let ids = ids.into_iter().flatten().collect();
+        row.index = SearchIndex::new(&row.name, &text, row.flow.as_deref(), ids, fingerprint);
+        row
     }
 
     /// The newest captures and the newest of those in progress. A list of 10,000 whole objects takes many seconds.
@@ -186,9 +180,8 @@ impl CacheEntry for CaptureRow {
 }
 
 impl CaptureRow {
-    /// Whether the row has all of these words, which are in lower case.
-    pub fn matches(&self, words: &[&str]) -> bool {
-        words.iter().all(|word| self.search_text.contains(word))
+    pub fn matches(&self, search: &FlowSearch) -> bool {
+        self.index.matches(search)
     }
 }
 

@@ -10,6 +10,7 @@
 //! | `download`, `ledger`, `cached` | what is fetched on demand |
 //! | `search_form`, `cut` | what a user searches for, and the capture for a record |
 //! | `look` | which capture a transcript comes from |
+//! | `flow_search` | what a user searches for in a list of flows or captures |
 //! | `mute_form` | what a user types to mute a rule |
 //! | `pages`, `html`, `chart` | HTML and SVG from all that, without I/O |
 //! | `report`, `handover` | `trawlctl capture report` and `trawlctl capture handover` |
@@ -24,6 +25,7 @@ mod cut;
 mod decisions;
 mod download;
 mod file;
+mod flow_search;
 mod guard;
 pub mod handover;
 mod html;

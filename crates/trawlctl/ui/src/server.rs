@@ -31,7 +31,6 @@ use axum::response::{Html, IntoResponse, Redirect, Response};
 use axum::routing::get;
 use http::{HeaderMap, HeaderValue, StatusCode, header};
 use tokio_util::io::ReaderStream;
-use trawl_client::Failure;
 
 use super::guard::{Access, Session};
 use super::html::{self, Page};
@@ -62,7 +61,6 @@ pub fn guarded(routes: Router, session: Arc<Session>) -> Router {
         get(move || async move { ([(header::CONTENT_TYPE, media_type)], text) })
     };
     let routes = routes
-        .layer(middleware::map_response(explain_rejection))
         .route("/style.css", asset("text/css; charset=utf-8", html::STYLE))
         .route("/live.js", asset("text/javascript; charset=utf-8", html::SCRIPT))
         .layer(middleware::map_response(rejections::explain));
@@ -103,37 +101,6 @@ async fn guard(
             .insert(name, HeaderValue::from_static(value));
     }
     response
-}
-
-/// Turns the bare answer to a wrong method or a malformed query into a page.
-async fn explain_rejection(response: Response) -> Response {
-    let media_type = response.headers().get(header::CONTENT_TYPE);
-    let is_page = media_type.is_some_and(|found| found.as_bytes().starts_with(b"text/html"));
-    let (status, allow) = (response.status(), response.headers().get(header::ALLOW).cloned());
-    let failure = match status {
-        _ if is_page => return response,
-        StatusCode::METHOD_NOT_ALLOWED => {
-            Failure::new("this address belongs to a button, and cannot be opened")
-                .hint("nothing was done; go back and press the button")
-        }
-        StatusCode::BAD_REQUEST => {
-            let text = axum::body::to_bytes(response.into_body(), CHUNK_BYTES)
-                .await
-                .unwrap_or_default();
-            let text = String::from_utf8_lossy(&text);
-            let problem = text
-                .trim()
-                .trim_start_matches("Failed to deserialize query string: ");
-            Failure::new(format!("this address is not valid: {problem}")).hint("correct it, or go back")
-        }
-        _ => return response,
-    };
-    let content = maud::html! { (html::failure(&failure)) p { a href="." { "First page" } } };
-    let page = respond(
-        &Page::new("Cannot open this page", content).with_status(status),
-        false,
-    );
-    (allow.map(|allow| [(header::ALLOW, allow)]), page).into_response()
 }
 
 fn is_event_stream(headers: &HeaderMap) -> bool {

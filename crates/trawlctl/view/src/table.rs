@@ -83,6 +83,15 @@ pub fn counted(count: u64, noun: &str) -> String {
     format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
 }
 
+/// `1 packet has`, `2 packets have`.
+pub fn packets_have(count: u64) -> String {
+    format!(
+        "{} {}",
+        counted(count, "packet"),
+        if count == 1 { "has" } else { "have" }
+    )
+}
+
 /// The value, or `-` where nothing was reported: an absent number is not a zero.
 pub fn or_dash<T: ToString>(value: Option<T>) -> String {
     value.map_or_else(|| "-".into(), |value| value.to_string())

@@ -2,6 +2,7 @@
 
 use trawl_filter::decode::Problem;
 
+use crate::table::{counted, packets_have};
 use crate::{Caveats, View};
 
 impl View {
@@ -29,8 +30,8 @@ impl View {
         let untranslated = &self.tally.untranslated;
         if untranslated.total() > 0 {
             warnings.push(format!(
-                "{} packets are counted but belong to no flow, because their link type, or what it carries, is not decoded: {untranslated}",
-                untranslated.total()
+                "{} no flow, because the link type, or what it carries, is not decoded: {untranslated}",
+                packets_have(untranslated.total())
             ));
         }
         warnings.extend(self.tally.unknown_ether_types.warning(self.tally.count.packets));
@@ -40,12 +41,17 @@ impl View {
             let packets = packets - if *problem == Problem::Malformed { sliced } else { 0 };
             if packets > 0 {
                 warnings.push(format!(
-                    "{packets} packets have {problem}, so their flow may be wrong or missing"
+                    "{} {problem}, so the flow may be wrong or missing",
+                    packets_have(packets)
                 ));
             }
         }
         for (port, packets) in &self.tally.unknown_tunnels {
-            warnings.push(format!("{packets} packets seem to be in a tunnel on UDP port {port}; pass --tunnel-port {port} to see the flows inside"));
+            let (verb, packets) = (
+                if *packets == 1 { "seems" } else { "seem" },
+                counted(*packets, "packet"),
+            );
+            warnings.push(format!("{packets} {verb} to be in a tunnel on UDP port {port}; pass --tunnel-port {port} to see the flows inside"));
         }
         warnings
     }

@@ -75,7 +75,12 @@ async fn names_the_cause_when_bytes_cannot_be_had() {
         ),
         (&["--body", "2"], 1, "", "the connection has 1"),
         (&["--flow", "udp"], 1, "", "has no packet of the flow udp"),
-        (&["--flow", "40001", "--raw", "client"], 1, "onethree", "lacks 3 bytes"),
+        (
+            &["--flow", "40001", "--raw", "client"],
+            1,
+            "onethree",
+            "lacks 3 bytes",
+        ),
         (&["--flow", "port 65536"], 2, "", "--flow: expected"),
     ] {
         let done = follow(args).await;
@@ -115,6 +120,46 @@ async fn page_shows_payload_as_text() -> Result<()> {
         other.contains("lacks 3 bytes") && other.contains("6f 6e 65") && !other.contains("<mark"),
         "{other}"
     );
+    Ok(())
+}
+
+#[tokio::test]
+async fn page_of_a_file_leads_to_all_of_its_flows() -> Result<()> {
+    let ui = show(FILE).await?;
+    assert!(
+        ui.page("")
+            .await?
+            .contains(r#"href="transcript?list=true">All flows"#)
+    );
+    assert!(
+        ui.page("transcript?list=true")
+            .await?
+            .contains("2 flows, the largest first")
+    );
+    assert!(
+        ui.page("transcript?name=&list=true&q=40001")
+            .await?
+            .contains("1 of 2 flows")
+    );
+    Ok(())
+}
+
+#[tokio::test]
+async fn wrong_address_gets_a_page_that_names_the_cause() -> Result<()> {
+    let ui = show(FILE).await?;
+    for (address, status, words) in [
+        ("transcript?page=abc", 400, "page must be a whole number"),
+        ("transcript?page=99999999999999999999", 400, "is too large"),
+        ("transcript?hex=yes", 400, "must be true or false"),
+        ("transcript?time=noon", 400, "must be a time"),
+        ("body", 400, "missing field"),
+        ("follow", 405, "belongs to a button"),
+    ] {
+        let response = ui.request(Method::GET, address).send().await?;
+        assert_eq!(response.status(), status, "{address}");
+        let page = response.text().await?;
+        assert!(page.contains("<main") && page.contains(words), "{page}");
+    }
     Ok(())
 }
 

@@ -1,22 +1,32 @@
 //! The page Captures: a list to search, the newest first.
 
+#[cfg(test)]
+mod tests;
+
 use std::cmp::Reverse;
 
 use maud::{Markup, html};
 use trawl_api::JobPhase;
+use trawl_client::Failure;
 use trawl_view::table::bytes;
 
 use super::warning::Warning;
 use crate::capture_row::{CaptureRow, PAGE_SIZE};
-use crate::html::{self, Level, badge, number};
+use crate::flow_search::FlowSearch;
+use crate::html::{self, Level, badge, counted, number};
 use crate::watch::{Listing, Snapshot};
+
+const NO_PHASE: &str = "No status yet";
+const NO_REQUESTER: &str = "not recorded";
+const NO_FILTER: &str = "all packets";
+const NO_SIZE: &str = "not known";
 
 pub fn content(captures: &Snapshot<CaptureRow>, query: &str, page: usize, shows_temporary: bool) -> Markup {
     html! {
         div.card {
             form role="search" action="captures" {
                 label for="search" { "Search" }
-                input #search type="search" name="q" value=(query) placeholder="name, address, person, alert, tap, phase, date, hash";
+                input #search type="search" name="q" value=(query) placeholder="name, address, port, alert or its ID, person, date, hash";
                 button.primary { "Search" }
             }
             @match captures {
@@ -28,9 +38,12 @@ pub fn content(captures: &Snapshot<CaptureRow>, query: &str, page: usize, shows_
 }
 
 fn results(listing: &Listing<CaptureRow>, query: &str, page: usize, shows_temporary: bool) -> Markup {
-    let lower_case = query.to_lowercase();
-    let words = Vec::from_iter(lower_case.split_whitespace());
-    let mut found = newest_first(listing, |row| row.matches(&words));
+    let search = FlowSearch::new(query);
+    let mut found = newest_first(listing, |row| row.matches(&search));
+    // The message of a rule may have such a word, as in a version number.
+    if let Some(problem) = search.bad_address().filter(|_| found.is_empty()) {
+        return html::failure(&Failure::usage(problem));
+    }
     let temporary = found.iter().filter(|row| row.is_temporary).count();
     found.retain(|row| shows_temporary || !row.is_temporary);
     let pages = found.len().div_ceil(PAGE_SIZE).max(1);
@@ -46,8 +59,9 @@ fn results(listing: &Listing<CaptureRow>, query: &str, page: usize, shows_tempor
     html! {
         div { (incomplete(listing)) }
         p.muted {
-            @if !words.is_empty() {
-                (number(found.len())) " of " (number(listing.items.len())) " captures have all of these words."
+            @if !search.words.is_empty() {
+                (number(found.len())) " of " (counted(listing.items.len(), "capture"))
+                @if listing.items.len() == 1 { " has" } @else { " have" } " all of these words."
             } @else if found.is_empty() {
                 "There are no captures" @if temporary > 0 { " to keep" } ". Make one with " code { "trawlctl capture create" } ", or arm a policy."
             } @else {
@@ -101,18 +115,18 @@ pub fn table(rows: &[&CaptureRow]) -> Markup {
                     @match (&row.policy, &row.requester) {
                         (Some(policy), _) => { "Policy " (policy.name) }
                         (None, Some(requester)) => (requester),
-                        (None, None) => span.muted { "not recorded" },
+                        (None, None) => span.muted { (NO_REQUESTER) },
                     }
                 }
                 td.prose { (row.why) small {
                         @match (&row.flow, &row.filter) {
                             (Some(flow), _) => (flow),
                             (None, Some(filter)) => code { (filter) },
-                            (None, None) => "all packets",
+                            (None, None) => (NO_FILTER),
                         }
                     } }
                 td { (html::time(row.trigger_time)) small { (row.window) } }
-                td { @if let Some(size) = row.size { (bytes(size)) } @else { span.muted { "not known" } } }
+                td { @if let Some(size) = row.size { (bytes(size)) } @else { span.muted { (NO_SIZE) } } }
             }
         }
     };
@@ -124,6 +138,28 @@ pub fn table(rows: &[&CaptureRow]) -> Markup {
     )
 }
 
+/// What [`table`] shows of a row besides its name, its flow and its filter.
+pub fn row_text(row: &CaptureRow) -> String {
+    let who = match &row.policy {
+        Some(policy) => format!("Policy {}", policy.name),
+        None => row.requester.as_deref().unwrap_or(NO_REQUESTER).into(),
+    };
+    let parts = [
+        Some(format!("on {}", row.tap)),
+        row.is_temporary.then(|| "temporary".into()),
+        Some(row.phase.map_or(NO_PHASE, JobPhase::as_str).into()),
+        row.reason.clone(),
+        Warning::of_row(row).map(|warning| format!("{} {}", warning.title, warning.reason)),
+        Some(who),
+        Some(row.why.clone()),
+        (row.flow.is_none() && row.filter.is_none()).then(|| NO_FILTER.into()),
+        Some(row.trigger_time.strftime("%F %T UTC").to_string()),
+        Some(row.window.clone()),
+        Some(row.size.map_or(NO_SIZE.into(), bytes)),
+    ];
+    Vec::from_iter(parts.into_iter().flatten()).join(" ")
+}
+
 pub fn phase(phase: Option<JobPhase>) -> Markup {
     let level = match phase {
         Some(JobPhase::Completed) => Level::Good,
@@ -131,5 +167,5 @@ pub fn phase(phase: Option<JobPhase>) -> Markup {
         Some(JobPhase::Pending | JobPhase::Capturing | JobPhase::Storing) => Level::Info,
         Some(JobPhase::Expired) | None => Level::Unknown,
     };
-    badge(level, phase.map_or("No status yet", JobPhase::as_str))
+    badge(level, phase.map_or(NO_PHASE, JobPhase::as_str))
 }

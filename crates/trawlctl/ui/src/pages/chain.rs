@@ -74,8 +74,16 @@ fn capture(evidence: &Evidence<'_>) -> Markup {
             (hash(&manifest.sha256))
             small { @if let Some(signature) = &manifest.signature { "Key " code { (signature.public_key) } } @else { "It has no signature." } }
         };
+        let place = html! { "On " (manifest.node) ", interface " (manifest.interface) };
+        if manifest.ended_at < manifest.started_at {
+            return of_the_past(
+                manifest.ended_at,
+                manifest.started_at,
+                html! { (place) br; (signed) },
+            );
+        }
         return html! {
-            (step(Level::Info, "Capture started", Some(manifest.started_at), html! { "On " (manifest.node) ", interface " (manifest.interface) }))
+            (step(Level::Info, "Capture started", Some(manifest.started_at), place))
             (step(Level::Info, "Capture ended, manifest written", Some(manifest.ended_at), signed))
         };
     }
@@ -91,6 +99,13 @@ fn capture(evidence: &Evidence<'_>) -> Markup {
         .runner_result
         .as_ref()
         .and_then(|result| result.sha256.as_deref());
+    if let Some((ended, started)) = trawl_client::capture::times_of_the_past(status) {
+        return of_the_past(
+            ended,
+            started,
+            html! { @if let Some(sha256) = reported { (hash(sha256)) } },
+        );
+    }
     html! {
         @if let Some(started) = &status.started_at {
             (step(Level::Info, "Capture started", Some(started.0), html! { @if let Some(node) = &job.spec.target_node { "On " (node) } }))
@@ -100,6 +115,14 @@ fn capture(evidence: &Evidence<'_>) -> Markup {
         @if let Some(ended) = &status.capture_ended_at {
             (step(Level::Info, "Capture ended", Some(ended.0), html! { @if let Some(sha256) = reported { (hash(sha256)) } }))
         }
+    }
+}
+
+/// The steps of a capture whose window was over when it started.
+fn of_the_past(ended: Timestamp, started: Timestamp, details: Markup) -> Markup {
+    html! {
+        (step(Level::Info, "Window ended", Some(ended), html! {}))
+        (step(Level::Info, "Read from the history", Some(started), details))
     }
 }
 

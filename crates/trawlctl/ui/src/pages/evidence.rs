@@ -7,9 +7,9 @@ use trawl_api::CaptureJob;
 use trawl_artifact::manifest::Manifest;
 use trawl_artifact::verdict::Verdict;
 use trawl_view::table::bytes;
-use trawl_view::{Caveats, FlowTable, SignatureCheck, View};
+use trawl_view::{Caveats, SignatureCheck, View};
 
-use super::transcript::{TranscriptQuery, flow_form};
+use super::transcript::{TranscriptQuery, flows};
 use super::warning::Warning;
 use super::{chain, losses, timeline};
 use crate::chart;
@@ -110,7 +110,7 @@ impl Evidence<'_> {
             }
             dl.tiles {
                 div.card { dt { "Packets" } dd { (number(view.count().packets)) } }
-                div.card { dt { "File" } dd { (bytes(view.measured().size_bytes)) } }
+                div.card { dt { "File size" } dd { (bytes(view.measured().size_bytes)) } }
                 div.card { dt { "Covered" } dd {
                     @if view.claim_warnings().is_empty() { (timeline::coverage(manifest)) } @else { (html::badge(Level::Warn, "not proved")) }
                 } }
@@ -184,34 +184,18 @@ fn protocols(view: &View) -> Markup {
     };
     html! {
         (html::table("counts", "Protocols", &["Protocol", "Packets", "On the wire", "Share of bytes"], rows))
-        @if all.len() > MAX_PROTOCOLS { p.muted { "And " (all.len() - MAX_PROTOCOLS) " smaller ones." } }
+        @if all.len() > MAX_PROTOCOLS { p.muted { "And " (html::counted(all.len() - MAX_PROTOCOLS, "smaller one")) "." } }
     }
 }
 
 /// With the `name` of the capture, which is empty for a local file, each flow links to its transcript.
 fn flows(view: &View, name: Option<&str>) -> Markup {
-    let FlowTable {
-        columns,
-        rows,
-        keys,
-        notes,
-    } = view.flows(MAX_FLOWS);
-    if rows.is_empty() {
+    let largest = view.flows(MAX_FLOWS);
+    if largest.rows.is_empty() {
         return html! { p { "The file has no IP packets." } };
     }
-    let columns = Vec::from_iter(columns.iter().copied().chain(name.map(|_| "Payload")));
-    let rows = html! {
-        @for (row, (flow, vlans)) in rows.iter().zip(keys) {
-            tr {
-                @for cell in row { td { (cell) } }
-                @if let Some(name) = name { td { a href=(TranscriptQuery::of_flow(name, flow.into(), vlans.ids()).link()) { "Transcript" } } }
-            }
-        }
-    };
     html! {
-        (html::table("flows", "Largest flows", &columns, rows))
-        small { "First and Last count from the first packet of the file." }
-        @for note in notes { p.muted { (html::capitalized(&note)) } }
-        @if let Some(name) = name { (flow_form(&TranscriptQuery { name: name.into(), ..TranscriptQuery::default() })) }
+        (flows::table("Largest flows", &largest, name.map(TranscriptQuery::of_list).as_ref()))
+        @if let Some(name) = name { (flows::form(name, "")) }
     }
 }

@@ -5,6 +5,7 @@ use trawl_client::search::describe::visible;
 use trawl_client::search::files::Files;
 use trawl_view::table::bytes;
 
+use super::transcript::flows;
 use crate::html::{self, Level, capitalized, notice, section};
 use crate::search_form::SearchPage;
 
@@ -30,6 +31,7 @@ pub fn overview(files: &Files) -> Markup {
             (method(files))
             p { a href=(SearchPage::Alerts.path()) { "Show the alerts" } " · " a href=(SearchPage::Records.path()) { "Search all records" } }
         }))
+        @if !files.captures.is_empty() { (section("Flows", flows::form("", ""))) }
         (section("Files", html::table("", "Files", &["Name", "Kind", "Size", "Packets"], rows)))
     }
 }

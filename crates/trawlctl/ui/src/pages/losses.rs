@@ -18,7 +18,7 @@ pub fn total(manifest: Option<&Manifest>) -> Markup {
         .loss_balance
         .is_some_and(|balance| balance.lost_ring.and(balance.lost_nic).is_some());
     match lost {
-        _ if !uncounted(manifest).is_empty() => badge(Level::Warn, html! { "at least " (number(lost)) }),
+        _ if !uncounted(manifest).is_empty() => partly_counted(lost),
         0 if !is_measured => badge(Level::Unknown, "0 where measured"),
         _ if !is_measured => badge(Level::Bad, html! { "at least " (number(lost)) }),
         _ => count(Some(lost)),
@@ -43,7 +43,7 @@ pub fn content(view: &View, manifest: Option<&Manifest>, job: Option<&CaptureJob
     );
     let lost_history = match history.len() {
         1 => count(Some(balance.lost_history)),
-        _ => badge(Level::Warn, html! { "at least " (number(balance.lost_history)) }),
+        _ => partly_counted(balance.lost_history),
     };
     let rows = html! {
         (row("Switch", switch.lost, &switch.meaning))
@@ -55,9 +55,9 @@ pub fn content(view: &View, manifest: Option<&Manifest>, job: Option<&CaptureJob
     html! {
         (html::table("counts", "Loss by stage", &["Stage", "Packets lost", "Meaning"], rows))
         p.muted {
-            "Of " (number(balance.seen)) " packets, the filter left out " (number(balance.filtered)) " and matched " (number(balance.matched)) "; "
-            @if let Some(duplicates) = balance.duplicates { (number(duplicates)) " were duplicates; " }
-            (number(balance.written)) " were written."
+            "Of " (html::counted(balance.seen, "packet")) ", the filter left out " (number(balance.filtered)) " and matched " (number(balance.matched)) "; "
+            @if let Some(duplicates) = balance.duplicates { (number(duplicates)) @if duplicates == 1 { " was a duplicate; " } @else { " were duplicates; " } }
+            (number(balance.written)) @if balance.written == 1 { " was" } @else { " were" } " written."
         }
     }
 }
@@ -69,6 +69,14 @@ fn uncounted(manifest: &Manifest) -> Vec<String> {
         is_loss && found.period.is_some() && found.shape() != Shape::Start
     });
     uncounted.sentences()
+}
+
+/// The loss of a stage whose counter does not cover all that is missing.
+fn partly_counted(lost: u64) -> Markup {
+    match lost {
+        0 => badge(Level::Warn, "not counted"),
+        _ => badge(Level::Warn, html! { "at least " (number(lost)) }),
+    }
 }
 
 fn count(lost: Option<u64>) -> Markup {
@@ -117,5 +125,34 @@ fn switch_loss(view: &View, job: Option<&CaptureJob>) -> SwitchLoss {
             "{}; from the status of the capture, because no annex was read",
             condition.message
         ),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use jiff::Timestamp;
+    use trawl_artifact::manifest::{DiskPart, Gap};
+    use trawl_fixtures::capture::{manifest, pcapng};
+
+    use super::*;
+
+    #[test]
+    fn loss_without_a_count_is_not_shown_as_zero() {
+        let mut manifest = manifest("ns", "x", "uid", &pcapng(1));
+        let (from, until): (Timestamp, _) = (manifest.covered_from, manifest.covered_until());
+        let quarter = until.duration_since(from) / 4;
+        let gaps = vec![Gap {
+            from: from + quarter,
+            until: until - quarter,
+        }];
+        manifest.disk = Some(DiskPart {
+            until,
+            packets: 0,
+            lost: 0,
+            cut_off: None,
+            encrypted: None,
+            gaps,
+        });
+        assert_eq!(total(Some(&manifest)).0, badge(Level::Warn, "not counted").0);
     }
 }

@@ -1,6 +1,7 @@
 //! The transcript of one flow of a capture.
 
-mod matched;
+pub mod flows;
+pub mod matched;
 mod query;
 
 use http::StatusCode;
@@ -24,6 +25,8 @@ pub use query::TranscriptQuery;
 pub const BUTTON: &str = "Show the transcript";
 /// Number of rows that fit on a screen. The browser scrolls to a highlight below those rows.
 const ROWS_ON_SCREEN: usize = 30;
+/// The ID of the row that a reader had before a change of the format.
+const PLACE: &str = "place";
 
 /// Stands in place of the transcript until the file of the job is read.
 pub fn unread(query: &TranscriptQuery, job: &CaptureJob, file_state: &FileState, now: Timestamp) -> Markup {
@@ -42,7 +45,7 @@ pub fn unread(query: &TranscriptQuery, job: &CaptureJob, file_state: &FileState,
         } @else {
             @if let FileState::Failed(failure) = file_state { (html::failure(failure)) }
             form.actions method="post" action=(query.action()) {
-                button.primary { (BUTTON) }
+                button.primary { @if query.list { "List the flows" } @else { (BUTTON) } }
                 span.muted { "Downloads the capture, which is logged with your name" }
             }
         }
@@ -57,27 +60,10 @@ pub fn content(
     file: &dyn Capture,
     known: &[String],
 ) -> (StatusCode, Markup) {
-    let verified = check(job, view);
-    let found = verified.and_then(|()| query.selection()).map(|selection| {
-        let transcript = Transcript::find(file, &selection)?;
-        let page = transcript.page(file, query.format(), query.page)?;
-        Ok(conversation(query, &transcript, &page))
-    });
-    let (status, content) = match found {
-        Ok(Ok(content)) => (StatusCode::OK, content),
-        Ok(Err(error @ Error::SeveralFlows(_))) => (StatusCode::OK, choice(query, &error)),
-        Ok(Err(Error::Read(error))) => (
-            StatusCode::UNPROCESSABLE_ENTITY,
-            html::failure(&Failure::new(format!(
-                "{}: {error}",
-                view.map_or("the capture", View::name)
-            ))),
-        ),
-        Ok(Err(error)) => (StatusCode::NOT_FOUND, choice(query, &error)),
-        Err(failure) => (
-            StatusCode::UNPROCESSABLE_ENTITY,
-            html! { (html::failure(&failure)) (flow_form(query)) },
-        ),
+    let (status, content) = match check(job, view) {
+        Err(failure) => (StatusCode::UNPROCESSABLE_ENTITY, html::failure(&failure)),
+        Ok(()) if query.list => flows::content(query, view, file),
+        Ok(()) => of_flow(query, view, file),
     };
     let evidence = Evidence {
         job,
@@ -144,6 +130,7 @@ pub fn actions(query: &TranscriptQuery, job: &CaptureJob, nonce: u32) -> Markup 
         alert: String::new(),
         connection: None,
         page: None,
+        at: None,
         ..query.clone()
     };
     html! {
@@ -160,39 +147,63 @@ pub fn actions(query: &TranscriptQuery, job: &CaptureJob, nonce: u32) -> Markup 
     }
 }
 
-fn choice(query: &TranscriptQuery, error: &Error) -> Markup {
-    html! {
-        (notice(Level::Unknown, &format!("The file {error}."), html! {}))
-        @if let Error::SeveralFlows(flows) = error {
-            (html::section("First flows", html! {
-                ul { @for flow in flows { li { a href=(query.link_with(|query| query.flow = flow.to_string())) { (flow) } } } }
-            }))
+/// The transcript, or else the flows to choose from.
+fn of_flow(query: &TranscriptQuery, view: Option<&View>, file: &dyn Capture) -> (StatusCode, Markup) {
+    let found = query.selection().map(|selection| {
+        let transcript = Transcript::find(file, &selection)?;
+        let page = match query.at {
+            Some(packet) => transcript.page_at(file, query.format(), packet)?,
+            None => transcript.page(file, query.format(), query.page)?,
+        };
+        Ok(conversation(query, &transcript, &page))
+    });
+    let says = |error: &Error| notice(Level::Unknown, &format!("The file {error}."), html! {});
+    let (status, problem) = match found {
+        Ok(Ok(content)) => return (StatusCode::OK, content),
+        Ok(Err(error @ Error::SeveralFlows(_))) => {
+            let matching = TranscriptQuery {
+                q: query.flow.clone(),
+                page: None,
+                ..query.clone()
+            };
+            let (status, list) = flows::content(&matching, view, file);
+            return (status, html! { (says(&error)) (list) });
         }
-        (flow_form(query))
-    }
-}
-
-pub fn flow_form(query: &TranscriptQuery) -> Markup {
-    html! {
-        form.actions aria-label="Follow a flow" action="transcript" {
-            input type="hidden" name="name" value=(query.name);
-            label for="flow" { "Another flow" }
-            input #flow type="search" name="flow" value=(query.flow) placeholder="tcp 192.0.2.7:51234 198.51.100.1:80" required;
-            button { "Follow" }
+        Ok(Err(Error::Read(error))) => {
+            let name = view.map_or("the capture", View::name);
+            let failure = Failure::new(format!("{name}: {error}"));
+            return (StatusCode::UNPROCESSABLE_ENTITY, html::failure(&failure));
         }
-    }
+        Ok(Err(error)) => (StatusCode::NOT_FOUND, says(&error)),
+        Err(failure) => (StatusCode::UNPROCESSABLE_ENTITY, html::failure(&failure)),
+    };
+    (
+        status,
+        html! { (problem) (flows::form(&query.name, &query.flow)) },
+    )
 }
 
 fn conversation(query: &TranscriptQuery, transcript: &Transcript, page: &Page) -> Markup {
+    // The pages of another format begin elsewhere. Without a place, a transcript opens at its match or its start.
+    let is_default = query.page.is_none() && query.at.is_none();
+    let first_packet = page.rows.iter().find_map(Row::packet);
+    let place = query.at.or(first_packet).filter(|_| !is_default);
     let option = |label, is_current: bool, change: fn(&mut TranscriptQuery)| {
-        html! { a href=(query.link_with(change)) aria-current=[is_current.then_some("true")] { (label) } }
+        let link = query.link_with(|query| {
+            change(query);
+            query.at = place;
+        });
+        html! { a href={ (link) @if place.is_some() { "#" (PLACE) } } aria-current=[is_current.then_some("true")] { (label) } }
     };
     let far_match = page
         .rows
         .iter()
         .position(Row::is_match)
-        .filter(|at| *at > ROWS_ON_SCREEN && query.page.is_none());
-    let focus = far_match.map(|at| &page.rows[at]);
+        .filter(|at| *at > ROWS_ON_SCREEN && is_default);
+    let focus = Focus {
+        far_match: far_match.map(|at| &page.rows[at]),
+        place: query.at.and_then(|packet| page.row_at(packet)),
+    };
     html! {
         (warnings(&transcript.warnings))
         @if let Some(damage) = &transcript.damage { (notice(Level::Bad, "The file was read only in part:", html! { (damage) "." })) }
@@ -248,12 +259,20 @@ fn pager(noun: &str, current: u64, has_more: bool, link: impl Fn(u64) -> String)
     }
 }
 
-/// The browser scrolls to the row `focus`.
-fn turn(query: &TranscriptQuery, transcript: &Transcript, rows: &[Row], focus: Option<&Row>) -> Markup {
+/// The rows to which the browser scrolls.
+#[derive(Clone, Copy)]
+struct Focus<'a> {
+    far_match: Option<&'a Row>,
+    place: Option<&'a Row>,
+}
+
+fn turn(query: &TranscriptQuery, transcript: &Transcript, rows: &[Row], focus: Focus<'_>) -> Markup {
     let [Row::Turn(origin), rows @ ..] = rows else {
         return html! {};
     };
-    let has_focus = |row| focus.is_some_and(|focus| std::ptr::eq(focus, row));
+    let has_focus = |row| focus.far_match.is_some_and(|focus| std::ptr::eq(focus, row));
+    let anchor =
+        |row| html! { @if focus.place.is_some_and(|place| std::ptr::eq(place, row)) { span id=(PLACE) {} } };
     let is_one_block =
         |a: &Row, b: &Row| matches!((a, b), (Row::Line(a), Row::Line(b)) if a.is_aside == b.is_aside);
     html! {
@@ -264,7 +283,7 @@ fn turn(query: &TranscriptQuery, transcript: &Transcript, rows: &[Row], focus: O
                     @match &block[0] {
                         row @ Row::Note(origin, note) => {
                             @let text = capitalized(&note.describe(*origin)) + ".";
-                            p.note.problem[note.is_problem()] { @if origin.is_match { (mark(html! { (text) }, has_focus(row))) } @else { (text) }
+                            p.note.problem[note.is_problem()] { (anchor(row)) @if origin.is_match { (mark(html! { (text) }, has_focus(row))) } @else { (text) }
                                 @if let Note::Body { number, .. } = note {
                                     " " a href=(query.body_link(*number)) aria-label={ "Save body " (number) } { "Save" }
                                 } }
@@ -273,7 +292,7 @@ fn turn(query: &TranscriptQuery, transcript: &Transcript, rows: &[Row], focus: O
                             pre.aside[first.is_aside] {
                                 // HTML drops a line break right after the tag.
                                 "\n"
-                                @for row in block { @if let Row::Line(shown) = row { (line(shown, has_focus(row))) "\n" } }
+                                @for row in block { @if let Row::Line(shown) = row { (anchor(row)) (line(shown, has_focus(row))) "\n" } }
                             }
                         }
                         Row::Turn(_) => {}

@@ -100,6 +100,7 @@ mod tests {
     use trawl_pcapng::write::{FileHeader, header};
 
     use super::*;
+    use crate::flow_search::FlowSearch;
     use crate::watch::CacheEntry;
 
     #[test]
@@ -116,7 +117,7 @@ mod tests {
             for warning in [Warning::of(Some(&job), None), Warning::of_row(&row)] {
                 assert_eq!(warning.map(|warning| warning.reason).as_deref(), expected);
             }
-            assert_eq!(row.matches(&["nopackets"]), expected.is_some());
+            assert_eq!(row.matches(&FlowSearch::new("nopackets")), expected.is_some());
         }
     }
 

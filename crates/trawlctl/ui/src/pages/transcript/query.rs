@@ -35,6 +35,12 @@ pub struct TranscriptQuery {
     pub hex: bool,
     pub as_sent: bool,
     pub page: Option<u64>,
+    /// The number of a packet, whose page is shown.
+    pub at: Option<u64>,
+    /// Whether the flows that match `q` are listed in place of a transcript, beginning `after` a flow.
+    pub list: bool,
+    pub q: String,
+    pub after: String,
     /// The rule of the record, for a file that does not state the rule.
     #[serde(skip)]
     pub matched: Option<AlertMatch>,
@@ -46,6 +52,15 @@ impl TranscriptQuery {
             name: name.into(),
             flow: flow.to_string(),
             vlan: Vec::from_iter(vlans.iter().map(u16::to_string)).join(","),
+            ..Self::default()
+        }
+    }
+
+    /// The list of all flows of a capture.
+    pub fn of_list(name: &str) -> Self {
+        Self {
+            name: name.into(),
+            list: true,
             ..Self::default()
         }
     }
@@ -87,6 +102,7 @@ impl TranscriptQuery {
 
     pub fn title(&self) -> String {
         match self.message.as_str() {
+            _ if self.list => "Flows".into(),
             "" => "Transcript".into(),
             message => format!("Transcript: {}", visible(message)),
         }
@@ -123,10 +139,21 @@ impl TranscriptQuery {
     pub fn link_with(&self, change: impl FnOnce(&mut Self)) -> String {
         let mut changed = Self {
             page: None,
+            at: None,
             ..self.clone()
         };
         change(&mut changed);
         changed.link()
+    }
+
+    /// The transcript of a listed flow.
+    pub fn flow_link(&self, flow: FlowPattern, vlans: &[u16]) -> String {
+        let Self { flow, vlan, .. } = Self::of_flow("", flow, vlans);
+        self.link_with(|query| {
+            (query.flow, query.vlan, query.list) = (flow, vlan, false);
+            query.q.clear();
+            query.after.clear();
+        })
     }
 
     /// Where a form posts to download the capture and then show the transcript.
