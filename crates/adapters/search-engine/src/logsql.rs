@@ -6,7 +6,8 @@ use std::fmt::{Display, Write};
 
 use jiff::Timestamp;
 use trawl_search::delivery::Check;
-use trawl_search::plan::{Detail, Field, Predicate};
+use trawl_search::filter::Id;
+use trawl_search::plan::{Detail, Field, Predicate, Value};
 use trawl_search::row::FORMAT;
 
 /// The fields of a stream, whose rows the engine keeps together, and skips in a search for others.
@@ -58,7 +59,40 @@ pub fn rows(predicate: &Predicate) -> String {
     format!("{{{streams}}}{rest}")
 }
 
+/// The fields that the rows of alerts without addresses lack up to 0.4.0, each with its key in the details.
+const IN_DETAILS: [(Field, &str); 2] = [(Field::RuleId, "signature_id"), (Field::Severity, "severity")];
+
 fn condition(predicate: &Predicate) -> String {
+    match in_details(predicate) {
+        Some(older) => format!(
+            "({} OR {})",
+            of_fields(predicate),
+            of_fields(&Predicate::addressless_alerts().and(older))
+        ),
+        None => of_fields(predicate),
+    }
+}
+
+/// The same test of the details, for a field of [`IN_DETAILS`].
+fn in_details(predicate: &Predicate) -> Option<Predicate> {
+    let among = |field: &Field, numbers: &mut dyn Iterator<Item = u64>| {
+        let (_, key) = IN_DETAILS.iter().find(|(own, _)| own == field)?;
+        Some(Predicate::details(Detail::Number(
+            key,
+            numbers.flat_map(u32::try_from).collect(),
+        )))
+    };
+    match predicate {
+        Predicate::OneOf(field, values) => among(field, &mut values.iter().filter_map(Value::number)),
+        // Only the lowest severities are a range, which has no end.
+        Predicate::Between(field @ Field::Severity, range) => {
+            among(field, &mut (0..*range.start())).map(Predicate::negated)
+        }
+        _ => None,
+    }
+}
+
+fn of_fields(predicate: &Predicate) -> String {
     let joined =
         |parts: &[Predicate], word| format!("({})", Vec::from_iter(parts.iter().map(condition)).join(word));
     match predicate {
@@ -90,6 +124,13 @@ fn condition(predicate: &Predicate) -> String {
             let pattern = format!(r"\.{}$", regex::escape(below.as_str()));
             format!("(name:={} OR name:~{})", quote(below), quote(pattern))
         }
+        Predicate::NameLike(pattern) => format!("(name:* name:~{})", quote(&pattern.0)),
+        // The end of such a range is not a part of it.
+        Predicate::Ids(range) => format!(
+            "id:string_range({}, {})",
+            quote(Id(*range.start())),
+            quote(format_args!("{}0", Id(*range.end())))
+        ),
         Predicate::Log(names) => {
             let start = |log| format!("_msg:={}*", quote(format_args!(r#"{{"log":{{"name":"{log}""#)));
             format!("({})", Vec::from_iter(names.iter().map(start)).join(" OR "))

@@ -4,14 +4,19 @@ use std::collections::HashSet;
 use std::time::Duration;
 
 use jiff::{SignedDuration, Timestamp};
+use trawl_search::delivery::Span;
+use trawl_search::filter::Position;
 use trawl_search::join::shift;
-use trawl_search::plan::{Found, Grouping, Key, Listed, Order, Plan, Predicate, RowStore, Shape};
+use trawl_search::plan::{Field, Found, Grouping, Key, Listed, Order, Plan, Predicate, RowStore, Shape};
+use trawl_search::row::Fields;
 
 use crate::engine::{Engine, EngineError};
 use crate::logsql::{self, groups};
 
 /// Groupings of more rows are computed one at a time, if their rows were counted.
 const MAX_CONCURRENT_ROWS: u64 = 25_000;
+/// Most rows of one time that a query asks for.
+const ROWS_PER_PART: usize = 1000;
 
 impl RowStore for Engine {
     type Error = EngineError;
@@ -26,7 +31,7 @@ impl RowStore for Engine {
     ) -> Result<Found, EngineError> {
         let matching = logsql::rows(filter);
         match shape {
-            Shape::Records { order, limit } => self.records(&matching, *order, *limit, *timeout).await,
+            Shape::Records { order, limit } => self.records(filter, *order, *limit, *timeout).await,
             Shape::One => self.query(&first(&matching, Order::Any, 1), *timeout).await,
             Shape::Rows { order, limit } => self.query(&first(&matching, *order, *limit), *timeout).await,
             Shape::Groups(grouping) => self.groups(filter, grouping, *timeout).await,
@@ -41,21 +46,74 @@ impl Engine {
     /// Removing repeats in the engine would make it read every row. So the query is repeated with more rows.
     async fn records(
         &self,
-        matching: &str,
+        filter: &Predicate,
         order: Order,
         limit: usize,
         timeout: Duration,
     ) -> Result<Found, EngineError> {
-        let mut wanted = limit + limit / 4 + 2;
+        let (matching, mut wanted) = (logsql::rows(filter), limit + limit / 4 + 2);
         loop {
-            let mut found = self.query(&first(matching, order, wanted), timeout).await?;
-            let (has_more, mut seen) = (found.rows.len() >= wanted, HashSet::new());
-            found.rows.retain(|row| seen.insert(row.get("id").cloned()));
+            let mut found = self.query(&first(&matching, order, wanted), timeout).await?;
+            let has_more = found.rows.len() >= wanted;
+            sort_once_each(&mut found.rows, order);
+            let time = |row: Option<&Fields>| Some(position(row?)?.time);
+            let last = time(found.rows.last()).filter(|_| has_more && order != Order::Any);
+            // The engine has chosen among the rows of the last time, and the answer needs some of those.
+            if let Some(last) = last.filter(|last| {
+                found.rows.len() > limit && time(found.rows.get(limit.saturating_sub(1))) == Some(*last)
+            }) {
+                found.rows.retain(|row| time(Some(row)) != Some(last));
+                let same_time = filter.and(Predicate::within(Span::at(last)));
+                found.rows.extend(
+                    self.by_id(&same_time, order, limit + 1 - found.rows.len(), timeout)
+                        .await?,
+                );
+            }
             if found.rows.len() > limit || found.is_cut || !has_more {
                 return Ok(cut(found, limit));
             }
             wanted *= 4;
         }
+    }
+
+    /// At least the first `wanted` rows of one time, in the order of their IDs. The engine sorts runs of digits as numbers,
+    /// so this divides the IDs until each part fits into an answer.
+    async fn by_id(
+        &self,
+        same_time: &Predicate,
+        order: Order,
+        wanted: usize,
+        timeout: Duration,
+    ) -> Result<Vec<Fields>, EngineError> {
+        let (mut parts, mut rows) = (vec![0..=u128::MAX], Vec::new());
+        while let Some(part) = parts.pop().filter(|_| rows.len() < wanted) {
+            let matching = logsql::rows(&same_time.and(Predicate::Ids(part.clone())));
+            let mut found = self
+                .query(&first(&matching, Order::Any, ROWS_PER_PART), timeout)
+                .await?;
+            let is_whole = part.start() == part.end() || (found.rows.len() < ROWS_PER_PART && !found.is_cut);
+            sort_once_each(&mut found.rows, order);
+            let Some(middle) = found
+                .rows
+                .get(found.rows.len() / 2)
+                .and_then(position)
+                .filter(|_| !is_whole)
+            else {
+                rows.extend(found.rows);
+                continue;
+            };
+            let middle = middle.id.0;
+            let mut thirds = [
+                middle.checked_sub(1).map(|end| *part.start()..=end),
+                Some(middle..=middle),
+                middle.checked_add(1).map(|start| start..=*part.end()),
+            ];
+            if order == Order::Oldest {
+                thirds.reverse();
+            }
+            parts.extend(thirds.into_iter().flatten().filter(|third| !third.is_empty()));
+        }
+        Ok(rows)
     }
 
     async fn groups(
@@ -109,6 +167,22 @@ impl Engine {
             end = start.map(|start| shift(start, SignedDuration::from_secs(seconds)));
         }
         Ok((end, most - room))
+    }
+}
+
+fn position(row: &Fields) -> Option<Position> {
+    Some(Position {
+        time: row.get(Field::Time.name())?.parse().ok()?,
+        id: row.get(Field::Id.name())?.parse().ok()?,
+    })
+}
+
+fn sort_once_each(rows: &mut Vec<Fields>, order: Order) {
+    let mut seen = HashSet::new();
+    rows.retain(|row| seen.insert(row.get(Field::Id.name()).cloned()));
+    rows.sort_by_cached_key(position);
+    if order == Order::Newest {
+        rows.reverse();
     }
 }
 

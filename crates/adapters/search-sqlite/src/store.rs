@@ -103,8 +103,12 @@ fn first(
     let wanted = limit + usize::from(each_id_once);
     let (mut threshold, mut hits, mut ids) = (Threshold::new(order, wanted), Vec::new(), HashSet::new());
     scan.in_order(filter, &mut threshold, |row, place| {
-        let is_new = !each_id_once || ids.insert(row.get(Field::Id).map(Value::into_owned));
-        hits.extend(is_new.then_some((row.time, place)));
+        let id = match row.get(Field::Id) {
+            Some(Value::Id(id)) => Some(id),
+            _ => None,
+        };
+        let is_new = !each_id_once || ids.insert(id);
+        hits.extend(is_new.then_some((row.time, id, place)));
         is_new
     })?;
     hits.sort_unstable();
@@ -112,7 +116,7 @@ fn first(
         hits.reverse();
     }
     let mut rows = Vec::new();
-    for (_, place) in hits.iter().take(limit) {
+    for (.., place) in hits.iter().take(limit) {
         rows.extend(scan.fetch(*place)?);
     }
     Ok(Found {

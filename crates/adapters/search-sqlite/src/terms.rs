@@ -4,7 +4,7 @@
 
 use std::net::IpAddr;
 
-use trawl_search::filter::Network;
+use trawl_search::filter::{Id, Network};
 use trawl_search::plan::{Detail, Field, Predicate, Row, Value, indicators};
 
 /// The fields with one term for their value.
@@ -185,6 +185,7 @@ impl Lookup {
             Predicate::Among(field, listed) => self.values(*field, listed.values.iter()),
             Predicate::Between(Field::Receipt, range) => self.receipts_since(*range.start()),
             Predicate::InNetwork(field, network) => self.network(*field, *network),
+            Predicate::Ids(range) => Self::ids(Id(*range.start()), Id(*range.end())),
             Predicate::NameOrBelow(name) => {
                 self.values(Field::Name, [&Value::from(name.as_str())].into_iter())
             }
@@ -192,7 +193,7 @@ impl Lookup {
                 (Detail::Hash(_) | Detail::Ja4(_), Some(text)) => {
                     Candidates::term(|term| push_text(term, 'h', &text))
                 }
-                (Detail::Path(_), Some(path)) => self.prefix(|term| push_path(term, &path)),
+                (Detail::Path(_), Some(path)) if path.len() > 1 => self.prefix(|term| push_path(term, &path)),
                 _ => Candidates::All,
             },
             _ => Candidates::All,
@@ -209,6 +210,21 @@ impl Lookup {
             Some("") => Candidates::All,
             _ => Candidates::term(|term| push_value(term, field, value)),
         }))
+    }
+
+    /// Few rows share even four digits of an ID, so this prefix is cheap.
+    fn ids(least: Id, greatest: Id) -> Candidates {
+        let common = (least.0 ^ greatest.0).leading_zeros() as usize / 4;
+        if common < 4 {
+            return Candidates::All;
+        }
+        Candidates::term(|term| {
+            push_value(term, Field::Id, &Value::Id(least));
+            if " i".len() + common < term.len() {
+                term.truncate(" i".len() + common);
+                term.push('*');
+            }
+        })
     }
 
     fn network(&self, field: Field, network: Network) -> Candidates {

@@ -1,13 +1,11 @@
 //! Parses and formats times, durations, sizes and rates.
 
-use std::time::Duration;
-
 use bytesize::ByteSize;
 use jiff::Timestamp;
 use trawl_control::validation::MAX_HISTORY_BYTES;
 use trawl_dataplane::clock;
 use trawl_history::DiskSpace;
-use trawl_text::parse_duration;
+use trawl_text::TypedTime;
 
 /// Parses `52428800`, `50Mi`, `50M`, `1Gi`.
 pub(crate) fn parse_size(text: &str) -> Result<u64, String> {
@@ -37,18 +35,21 @@ pub(crate) fn parse_disk_space(text: &str) -> Result<DiskSpace, String> {
     }
 }
 
-/// Parses `now`, `-10m` and `2026-03-01T12:00:00Z` into nanoseconds since the epoch.
-pub(crate) fn parse_time(text: &str) -> Result<u64, String> {
-    const ADVICE: &str = "not a time; write now, how long ago such as -10m, or a time with its zone such as 2026-03-01T12:00:00Z";
-    let ago = match text.strip_prefix('-') {
-        Some(duration) => parse_duration(duration)?,
-        None if text == "now" => Duration::ZERO,
-        None => {
-            let time: Timestamp = text.parse().map_err(|_| ADVICE)?;
-            return Ok(time.as_nanosecond().clamp(0, u64::MAX.into()) as u64);
-        }
-    };
-    Ok(u128::from(clock::realtime_ns()).saturating_sub(ago.as_nanos()) as u64)
+/// Parses the start of a period into nanoseconds since the epoch.
+pub(crate) fn parse_start(text: &str) -> Result<u64, &'static str> {
+    parse_time(text, TypedTime::start)
+}
+
+/// The same for its end.
+pub(crate) fn parse_end(text: &str) -> Result<u64, &'static str> {
+    parse_time(text, TypedTime::end)
+}
+
+fn parse_time(text: &str, resolve: fn(TypedTime, Timestamp) -> Timestamp) -> Result<u64, &'static str> {
+    let now = Timestamp::from_nanosecond(clock::realtime_ns().into()).unwrap_or_default();
+    Ok(resolve(text.parse()?, now)
+        .as_nanosecond()
+        .clamp(0, u64::MAX.into()) as u64)
 }
 
 /// Nanoseconds since the epoch as `2026-03-01T12:00:00.000Z`.
@@ -113,12 +114,13 @@ mod tests {
 
     #[test]
     fn times_are_absolute_or_in_the_past() {
-        assert_eq!(parse_time("1970-01-01T01:00:01.5+01:00"), Ok(1_500_000_000));
-        let (earlier, now) = (parse_time("-10m").unwrap(), parse_time("now").unwrap());
+        assert_eq!(parse_start("1970-01-01T01:00:01.5+01:00"), Ok(1_500_000_000));
+        let (earlier, now) = (parse_start("-10m").unwrap(), parse_start("now").unwrap());
         assert!((600..660).contains(&((now - earlier) / 1_000_000_000)));
-        assert_eq!(parse_time("-9999999h"), Ok(0));
-        for bad in ["", "10m", "-", "2026-03-01T12:00:00", "yesterday"] {
-            assert!(parse_time(bad).is_err(), "{bad}");
+        assert_eq!(parse_end("1970-01-01"), Ok(86_400_000_000_000));
+        assert_eq!(parse_start("-9999999h"), Ok(0));
+        for bad in ["", "10", "-", "01/03/2026"] {
+            assert!(parse_start(bad).is_err(), "{bad}");
         }
     }
 

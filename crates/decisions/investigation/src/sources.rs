@@ -48,7 +48,7 @@ impl<S: RowStore, A: Archives> Sources<S, A> {
         self.store.as_ref().ok_or(SourceError::NoStore)
     }
 
-    /// Without a store, only a search for alerts or drops has an answer.
+    /// Without a store, only a search for alerts, drops or an ID has an answer.
     ///
     /// # Errors
     /// There is no store, or a plan failed.
@@ -74,7 +74,9 @@ impl<S: RowStore, A: Archives> Sources<S, A> {
     }
 
     async fn archived_records(&self, filter: &Filter, limit: usize, now: Timestamp) -> Option<Records> {
-        if filter.types.is_empty() || !filter.types.iter().all(|type_| ARCHIVED_TYPES.contains(type_)) {
+        let is_archived =
+            !filter.types.is_empty() && filter.types.iter().all(|type_| ARCHIVED_TYPES.contains(type_));
+        if !is_archived && filter.id.is_none() {
             return None;
         }
         let query = ArchiveQuery::for_uncovered_times(&Records::default(), filter, limit, now)?;

@@ -1,5 +1,6 @@
 //! The answers of the gateway's search API, as JSON. All text in them comes from the network or from rules.
 
+use std::borrow::Cow;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -8,7 +9,7 @@ use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 use trawl_artifact::archive::ArchiveOutcome;
 use trawl_events::Observation;
-use trawl_events::details::{Details, ObservationType, Signature};
+use trawl_events::details::{ObservationType, Signature};
 use trawl_events::text::Text;
 
 use crate::filter::{Filter, selects};
@@ -169,6 +170,9 @@ pub struct StoredPackets {
     /// The CaptureJobs that had its flow already.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub joined: Vec<Text>,
+    /// The outcomes of the armed policies that matched it and name no capture.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub uncaptured: Vec<PolicyOutcome>,
 }
 
 impl StoredPackets {
@@ -279,11 +283,8 @@ pub struct RuleCount {
 
 impl RuleCount {
     /// The details of the newest alert.
-    pub fn alert(&self) -> Option<&Signature> {
-        match &self.newest.details {
-            Details::Signature(alert) => Some(alert),
-            _ => None,
-        }
+    pub fn alert(&self) -> Option<Cow<'_, Signature>> {
+        self.newest.alert()
     }
 }
 
@@ -328,9 +329,9 @@ pub enum Join {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Decision {
     pub decided_at: Timestamp,
-    /// One for each policy whose trigger lists the values of the event.
+    /// One for each policy whose trigger lists the values of the event, then one for each of the first 16 others.
     pub outcomes: Vec<PolicyOutcome>,
-    /// The number of other policies that looked at the event.
+    /// The number of policies that did not match the event, and are not in `outcomes`.
     pub not_matched: u64,
 }
 

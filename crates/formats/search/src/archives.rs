@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::Filter;
 use crate::answer::{Coverage, Records};
-use crate::filter::{ARCHIVED_TYPES, Id};
+use crate::filter::{ARCHIVED_TYPES, Id, Position};
 use crate::join::shift;
 use crate::plan::{Field, Predicate};
 
@@ -73,8 +73,12 @@ impl ArchiveQuery {
     ) -> Option<Self> {
         let has_events = ARCHIVED_TYPES.into_iter().any(|type_| filter.includes(type_));
 
-        let since = found.cut_at().max(filter.since).unwrap_or(Timestamp::UNIX_EPOCH);
-        let until = filter.until.unwrap_or(Timestamp::MAX);
+        let since = found
+            .cut_at()
+            .map(|last| last.time)
+            .max(filter.since)
+            .unwrap_or(Timestamp::UNIX_EPOCH);
+        let until = filter.end().unwrap_or(Timestamp::MAX);
         let mut uncovered = uncovered_periods(&found.coverage, now);
         uncovered.sort_by_key(|period| Reverse(period.end));
         let mut periods: Vec<Range<Timestamp>> = Vec::new();
@@ -135,9 +139,12 @@ impl Records {
         }
     }
 
-    /// The time before which records were cut off.
-    fn cut_at(&self) -> Option<Timestamp> {
-        Some(self.observations.last().filter(|_| self.truncated)?.event_time)
+    /// The last record, if older ones were cut off.
+    pub fn cut_at(&self) -> Option<Position> {
+        self.observations
+            .last()
+            .filter(|_| self.truncated)
+            .map(Position::of)
     }
 
     /// Adds the records that it lacks, and keeps the newest `limit`. The result has no hole where one list was cut.
@@ -147,10 +154,11 @@ impl Records {
         self.observations.extend(other.observations);
         let mut ids = HashSet::new();
         self.observations.retain(|record| ids.insert(record.id.clone()));
-        self.observations.sort_by_key(|record| Reverse(record.event_time));
+        self.observations
+            .sort_by_key(|record| Reverse(Position::of(record)));
         let unbroken = self
             .observations
-            .partition_point(|record| Some(record.event_time) >= cut_at);
+            .partition_point(|record| Some(Position::of(record)) >= cut_at);
         self.truncated |= other.truncated || unbroken > limit;
         for cut in self.observations.drain(unbroken.min(limit)..) {
             ids.remove(&cut.id);

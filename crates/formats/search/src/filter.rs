@@ -1,19 +1,21 @@
 //! What a search selects. Every value is parsed into a type, so none can become syntax of the engine.
 
+mod ends;
+mod ids;
 mod indicators;
 mod predicate;
 
 use std::fmt;
-use std::net::IpAddr;
 use std::str::FromStr;
 
-use ipnet::IpNet;
-use jiff::Timestamp;
+use jiff::{SignedDuration, Timestamp};
 use trawl_events::Observation;
 use trawl_events::details::ObservationType;
 use trawl_events::pod::Pod;
 use trawl_events::text::Text;
 
+pub use ends::{End, Network, Ports};
+pub use ids::{Id, IdPrefix, Position};
 pub use indicators::{FileHash, Url};
 
 /// Most values of one field of a [`Filter`].
@@ -28,6 +30,9 @@ pub struct Filter {
     pub since: Option<Timestamp>,
     /// The first `event_time` that is too late.
     pub until: Option<Timestamp>,
+    /// The last record of the page before.
+    pub before: Option<Position>,
+    pub id: Option<IdPrefix>,
     /// Names of NetworkTaps.
     pub taps: Vec<Word>,
     pub nodes: Vec<Word>,
@@ -35,12 +40,12 @@ pub struct Filter {
     pub severities: Vec<u8>,
     pub rules: Vec<u32>,
     /// Either end of the flow.
-    pub addresses: Vec<Network>,
+    pub addresses: Vec<End>,
     /// The end that `addresses` does not match; either end without `addresses`.
-    pub peers: Vec<Network>,
+    pub peers: Vec<End>,
     /// Either end of the flow.
-    pub ports: Vec<u16>,
-    /// The DNS query, TLS server name or HTTP host: this name, or one below it.
+    pub ports: Vec<Ports>,
+    /// The DNS query, TLS server name or HTTP host: this name, or one below it. A `*` stands for any text.
     pub names: Vec<Name>,
     pub community_ids: Vec<Word>,
     /// Either end of the flow.
@@ -58,8 +63,8 @@ pub struct Filter {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Exclusions {
     pub rules: Vec<u32>,
-    pub addresses: Vec<Network>,
-    pub ports: Vec<u16>,
+    pub addresses: Vec<End>,
+    pub ports: Vec<Ports>,
     pub names: Vec<Name>,
     pub messages: Vec<Word>,
 }
@@ -72,6 +77,14 @@ pub const ARCHIVED_TYPES: [ObservationType; 3] = [EVENT_TYPES[0], EVENT_TYPES[1]
 pub const MESSAGE_TYPES: [ObservationType; 2] = [ObservationType::Signature, ObservationType::Notice];
 
 impl Filter {
+    /// The first time that is too late for this page.
+    pub fn end(&self) -> Option<Timestamp> {
+        let of_page = self
+            .before
+            .map(|last| crate::join::shift(last.time, SignedDuration::from_nanos(1)));
+        self.until.into_iter().chain(of_page).min()
+    }
+
     /// Whether this type is searched.
     pub fn includes(&self, type_: ObservationType) -> bool {
         self.types.is_empty() || self.types.contains(&type_)
@@ -120,8 +133,20 @@ pub fn selects(words: &[Word], name: &str) -> bool {
 /// Why a text is no value of a filter. It does not repeat the text.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ValueError {
-    #[error("not an IP address, or a network such as 192.0.2.0/24")]
+    #[error("not an IP address, an address with its port, or a network such as 192.0.2.0/24")]
     Network,
+    #[error("not a port from 1 to 65535, or a range such as 9000-9100")]
+    Port,
+    #[error("not the number of a rule")]
+    Rule,
+    #[error("not a number from 1 to 255")]
+    Severity,
+    #[error("not a JA4 fingerprint such as t13d1516h2_8daaf6152771_e5627efa2ab1; records have no JA3")]
+    Ja4,
+    #[error("not a community ID such as 1:LQU9qZlK+B5F3KDmev6m5PMibrg=")]
+    CommunityId,
+    #[error("not a pod in the form NAMESPACE/NAME")]
+    Pod,
     #[error("must have 1 to 256 bytes")]
     Length,
     #[error("not an MD5, SHA-1 or SHA-256 hash, which has 32, 40 or 64 hex digits")]
@@ -132,6 +157,10 @@ pub enum ValueError {
     Url,
     #[error("not the id of an observation, which has 32 hex digits")]
     Id,
+    #[error("not the id of a record, which has 32 hex digits, or at least its first 4")]
+    IdPrefix,
+    #[error("not the place of a record, as the page before has stated it")]
+    Position,
     #[error(
         "not one of signature, connection, dns, http, tls, certificate, file, notice, weird, cluster_flow and log"
     )]
@@ -146,49 +175,6 @@ pub fn parse_type(text: &str) -> Result<ObservationType, ValueError> {
     let name = if text == "alert" { "signature" } else { text };
     let mut types = ObservationType::ALL.iter().copied();
     types.find(|type_| type_.as_str() == name).ok_or(ValueError::Type)
-}
-
-/// An address or a network, in the canonical form that observations have.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Network(IpNet);
-
-impl Network {
-    pub fn get(self) -> IpNet {
-        self.0
-    }
-
-    /// The address, if the network has only one.
-    pub fn host(self) -> Option<IpAddr> {
-        (self.0.prefix_len() == self.0.max_prefix_len()).then(|| self.0.addr())
-    }
-}
-
-impl From<IpAddr> for Network {
-    fn from(address: IpAddr) -> Self {
-        Self(address.to_canonical().into())
-    }
-}
-
-impl FromStr for Network {
-    type Err = ValueError;
-
-    fn from_str(text: &str) -> Result<Self, ValueError> {
-        let network = trawl_text::parse_network(text).ok_or(ValueError::Network)?;
-        // Without its host bits, an IPv4-mapped network has a prefix of at least 96.
-        Ok(Self(match (network, network.addr().to_canonical()) {
-            (IpNet::V6(_), mapped @ IpAddr::V4(_)) => IpNet::new_assert(mapped, network.prefix_len() - 96),
-            _ => network,
-        }))
-    }
-}
-
-impl fmt::Display for Network {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self.host() {
-            Some(address) => address.fmt(f),
-            None => self.0.fmt(f),
-        }
-    }
 }
 
 /// Any text that is compared as a whole. Control characters become spaces, as they do in observations.
@@ -247,71 +233,15 @@ impl fmt::Display for Name {
     }
 }
 
-/// The `id` of an observation.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub struct Id(pub u128);
-
-impl FromStr for Id {
-    type Err = ValueError;
-
-    fn from_str(text: &str) -> Result<Self, ValueError> {
-        let is_whole = text.len() == 32 && text.bytes().all(|byte| byte.is_ascii_hexdigit());
-        let number = u128::from_str_radix(text, 16).ok().filter(|_| is_whole);
-        number.map(Self).ok_or(ValueError::Id)
-    }
-}
-
-impl fmt::Display for Id {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{:032x}", self.0)
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn networks_take_the_form_of_stored_addresses() {
-        for (text, canonical) in [
-            ("192.0.2.7", "192.0.2.7"),
-            ("192.0.2.7/32", "192.0.2.7"),
-            ("192.0.2.7/24", "192.0.2.0/24"),
-            ("::ffff:192.0.2.7", "192.0.2.7"),
-            ("::ffff:192.0.2.7/120", "192.0.2.0/24"),
-            ("::ffff:192.0.2.7/95", "::fffe:0:0/95"),
-            ("2001:DB8:0::1/32", "2001:db8::/32"),
-        ] {
-            assert_eq!(text.parse::<Network>().unwrap().to_string(), canonical);
-        }
-        for text in [
-            "",
-            "10.0.0",
-            "010.0.0.1/8",
-            "10.0.0.0/33",
-            "fe80::1%eth0",
-            "10.0.0.1 OR *",
-        ] {
-            assert_eq!(text.parse::<Network>(), Err(ValueError::Network), "{text}");
-        }
-    }
 
     #[test]
     fn message_about_types_names_them_all() {
         for type_ in ObservationType::ALL {
             assert_eq!(parse_type(type_.as_str()), Ok(*type_));
             assert!(ValueError::Type.to_string().contains(type_.as_str()));
-        }
-    }
-
-    #[test]
-    fn id_needs_all_its_digits() {
-        assert_eq!(
-            "0A".repeat(16).parse::<Id>().unwrap().to_string(),
-            "0a".repeat(16)
-        );
-        for text in ["0a".to_owned(), format!("+{}", "a".repeat(31)), "g".repeat(32)] {
-            assert_eq!(text.parse::<Id>(), Err(ValueError::Id));
         }
     }
 }

@@ -3,6 +3,7 @@
 //! | module | has |
 //! |---|---|
 //! | [`filter`], [`request`] | what a user asks the gateway, as typed values and as a URL |
+//! | [`typed`] | the same as people type and paste it |
 //! | [`answer`] | what the gateway answers |
 //! | [`plan`] | what a search asks of a store, whichever that is |
 //! | [`archives`] | how the sensors' archives add the alerts that the engine lacks |
@@ -22,6 +23,7 @@ pub mod plan;
 pub mod request;
 pub mod row;
 pub mod timeline;
+pub mod typed;
 
 pub use filter::Filter;
 pub use request::Request;

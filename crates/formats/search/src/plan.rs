@@ -10,7 +10,7 @@ use std::time::Duration;
 use jiff::Timestamp;
 
 use crate::row::Fields;
-pub use details::{Detail, DetailPattern, Extraction, HASH, PATH, SUBTYPES, indicators};
+pub use details::{Detail, DetailPattern, Extraction, HASH, NamePattern, PATH, SUBTYPES, indicators};
 pub use field::{Field, Row, Value};
 pub use predicate::Predicate;
 
@@ -32,7 +32,7 @@ pub struct Plan {
 
 #[derive(Clone, Debug)]
 pub enum Shape {
-    /// Whole rows, each `id` once.
+    /// Whole rows, each `id` once, in the order of their [`Position`](crate::filter::Position).
     Records { order: Order, limit: usize },
     /// Any one row. A store that finds none fails if it could not read all of its rows.
     One,

@@ -70,7 +70,7 @@ pub struct InvalidRequest {
     pub is_unknown: bool,
 }
 
-fn invalid(parameter: &str, problem: impl Display) -> InvalidRequest {
+pub fn invalid(parameter: &str, problem: impl Display) -> InvalidRequest {
     InvalidRequest {
         parameter: trawl_text::clean(parameter, 32),
         problem: problem.to_string(),
@@ -186,6 +186,8 @@ impl Query {
     fn filter(&mut self, filter: &Filter) -> &mut Self {
         self.add("since", filter.since)
             .add("until", filter.until)
+            .add("before", filter.before)
+            .add("id", filter.id)
             .add("tap", &filter.taps)
             .add("node", &filter.nodes)
             .add("type", &filter.types)
@@ -266,14 +268,11 @@ impl Parameters {
     }
 
     fn filter(&mut self) -> Result<Filter, InvalidRequest> {
-        let severity = |text: &str| {
-            text.parse()
-                .map(NonZeroU8::get)
-                .or(Err("not a number from 1 to 255"))
-        };
-        let rule = |text: &str| text.parse().or(Err("not the number of a rule"));
-        let port = |text: &str| text.parse().or(Err("not a number up to 65535"));
+        let severity = |text: &str| text.parse().map(NonZeroU8::get).or(Err(ValueError::Severity));
+        let rule = |text: &str| text.parse().or(Err(ValueError::Rule));
         Ok(Filter {
+            before: self.one("before", str::parse)?,
+            id: self.one("id", str::parse)?,
             taps: self.all("tap", str::parse)?,
             nodes: self.all("node", str::parse)?,
             types: self.all("type", parse_type)?,
@@ -281,7 +280,7 @@ impl Parameters {
             rules: self.all("rule", rule)?,
             addresses: self.all("address", str::parse)?,
             peers: self.all("peer", str::parse)?,
-            ports: self.all("port", port)?,
+            ports: self.all("port", str::parse)?,
             names: self.all("name", str::parse)?,
             community_ids: self.all("community_id", community_id)?,
             pods: self.all("pod", str::parse)?,
@@ -292,7 +291,7 @@ impl Parameters {
             excluded: Exclusions {
                 rules: self.all("exclude_rule", rule)?,
                 addresses: self.all("exclude_address", str::parse)?,
-                ports: self.all("exclude_port", port)?,
+                ports: self.all("exclude_port", str::parse)?,
                 names: self.all("exclude_name", str::parse)?,
                 messages: self.all("exclude_message", str::parse)?,
             },
@@ -324,8 +323,8 @@ mod tests {
 
     #[test]
     fn every_parameter_survives_the_url() {
-        let filter = "since=2026-08-29T10%3A00%3A00Z&until=2026-08-29T11%3A00%3A00.5Z&tap=a&tap=b&node=n&type=dns\
-            &severity=1&rule=7&address=10.0.0.0%2F8&peer=2001%3Adb8%3A%3A1&port=53&name=example.com&community_id=1%3Aa%2Bb%3D\
+        let filter = "since=2026-08-29T10%3A00%3A00Z&until=2026-08-29T11%3A00%3A00.5Z&id=0a0a&tap=a&tap=b&node=n&type=dns\
+            &severity=1&rule=7&address=10.0.0.0%2F8&peer=2001%3Adb8%3A%3A1&peer=%5B%3A%3A1%5D%3A80&port=53&port=1-9&name=example.com&community_id=1%3Aa%2Bb%3D\
             &pod=a%2Fb&message=a+b&exclude_rule=8&exclude_address=10.0.0.1&exclude_port=22&exclude_name=a.example&exclude_message=c";
         for (kind, query) in [
             (Kind::Records, format!("{filter}&limit=5")),

@@ -143,10 +143,7 @@ pub fn write_sensor_observation(observation: &Observation, output: &mut Vec<u8>)
 
 fn sensor_row(observation: &Observation) -> ObservationRow<'_> {
     let details = &observation.details;
-    let alert = match details {
-        Details::Signature(alert) => Some(alert),
-        _ => None,
-    };
+    let alert = observation.alert();
     ObservationRow {
         _time: observation.event_time,
         observation_type: observation.observation_type,
@@ -158,8 +155,8 @@ fn sensor_row(observation: &Observation) -> ObservationRow<'_> {
         interface: observation.target.interface.as_str(),
         flow: observation.flow.as_ref(),
         duplication: observation.duplication,
-        rule_id: alert.map(|alert| alert.rule_id),
-        severity: alert.map(|alert| alert.severity.get()),
+        rule_id: alert.as_ref().map(|alert| alert.rule_id),
+        severity: alert.as_ref().map(|alert| alert.severity.get()),
         name: host_name(details).map(Name::canonical),
         bytes: payload_bytes(details),
         _msg: to_json(details),
@@ -285,8 +282,9 @@ fn logged_name(log: &Log) -> Option<&str> {
 }
 
 pub(crate) fn without_port(host: &str) -> &str {
-    match host.split_once(':') {
-        Some((name, port)) if port.parse::<u16>().is_ok() => name,
+    let is_host = |name: &str| name.ends_with(']') || !name.contains(':');
+    match host.rsplit_once(':') {
+        Some((name, port)) if is_host(name) && port.parse::<u16>().is_ok() => name,
         _ => host,
     }
 }

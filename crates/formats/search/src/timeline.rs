@@ -1,9 +1,11 @@
 //! What one host did in the minutes around a time. The engine folds the repeats, and this module chooses the rows.
 
+pub mod names;
+mod sweep;
 #[cfg(test)]
 mod tests;
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::hash::Hash;
 use std::net::IpAddr;
 
@@ -12,10 +14,14 @@ use serde::{Deserialize, Serialize};
 use trawl_control::context_time_ns;
 use trawl_events::Observation;
 use trawl_events::details::Details;
+use trawl_events::values::Port;
 
 use crate::answer::{Archived, Coverage, PacketIndex};
-use crate::filter::Id;
+use crate::filter::{End, Filter, Id, Ports, Position, Url};
 use crate::join::shift;
+use crate::row::host_name;
+use names::ObservedName;
+pub use sweep::{Sweep, fold_sweeps};
 
 /// How far a timeline reaches in each direction. The context of an alert reaches as far.
 pub const REACH: SignedDuration = SignedDuration::from_mins(10);
@@ -25,6 +31,8 @@ pub const MEMORY: SignedDuration = SignedDuration::from_hours(7 * 24);
 pub const MAX_ENTRIES: usize = 200;
 /// Most records behind a timeline, unless one second has more.
 const MAX_RECORDS: u64 = 50_000;
+/// Probes get one row for this number of rows of each other kind, so that a beacon to a new peer still shows.
+const TURNS_PER_PROBE: usize = 8;
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct HostTimeline {
@@ -39,6 +47,12 @@ pub struct HostTimeline {
     pub entries: Vec<Entry>,
     /// The records of the period that no entry stands for.
     pub omitted: u64,
+    /// The names that a sensor saw for the addresses of the entries.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub names: BTreeMap<IpAddr, Vec<ObservedName>>,
+    /// Whether the search for those names has failed or was cut.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub lacks_names: bool,
     pub packets: PacketIndex,
     pub coverage: Coverage,
 }
@@ -94,10 +108,70 @@ pub struct Entry {
     pub last: Timestamp,
     pub new_name: bool,
     pub new_peer: bool,
+    /// Present if the records went to many addresses or ports.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub sweep: Option<Sweep>,
+}
+
+impl Entry {
+    /// A record without its repeats.
+    pub fn of(observation: Observation) -> Self {
+        Self {
+            count: 1,
+            last: observation.event_time,
+            observation,
+            new_name: false,
+            new_peer: false,
+            sweep: None,
+        }
+    }
+
+    /// The narrowest search that finds all of its records.
+    pub fn filter(&self) -> Filter {
+        let (record, details) = (&self.observation, self.observation.typed_details());
+        let mut filter = Filter {
+            since: Some(record.event_time),
+            until: Some(shift(self.last, SignedDuration::from_nanos(1))),
+            types: vec![details.observation_type()],
+            rules: Vec::from_iter(record.alert().map(|alert| alert.rule_id)),
+            ..Filter::default()
+        };
+        if let Some(flow) = &record.flow {
+            let (addresses, ports) = self.sweep.map_or((1, 1), |sweep| (sweep.addresses, sweep.ports));
+            let [source, destination] = [flow.source, flow.destination].map(|end| end.port.map(Port::get));
+            // The client's port differs among the records, and is usually the higher one.
+            let service = source.min(destination);
+            filter.addresses = vec![flow.source.ip.get().into()];
+            filter
+                .peers
+                .extend((addresses == 1).then(|| End::from(flow.destination.ip.get())));
+            filter
+                .ports
+                .extend(service.filter(|_| ports == 1).map(Ports::from));
+        }
+        if record.alert().is_none() {
+            filter
+                .names
+                .extend(host_name(&details).and_then(|name| name.parse().ok()));
+        }
+        match &*details {
+            Details::Http(http) => {
+                let path = http.path.as_ref().filter(|path| path.as_str().starts_with('/'));
+                filter
+                    .urls
+                    .extend(path.and_then(|path| path.as_str().parse::<Url>().ok()));
+            }
+            Details::File(file) => filter
+                .hashes
+                .extend(file.sha256.as_ref().and_then(|hash| hash.as_str().parse().ok())),
+            _ => {}
+        }
+        filter
+    }
 }
 
 /// The same before its first record is fetched.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Group {
     pub first_id: String,
     /// The type, with the rule of an alert or the name of a log.
@@ -105,6 +179,12 @@ pub struct Group {
     /// Empty if the records have none. The same holds for `peer`.
     pub name: String,
     pub peer: String,
+    pub source: Option<IpAddr>,
+    pub protocol: String,
+    pub service: Option<u16>,
+    /// Whether its records are connections with hardly any data.
+    pub is_probe: bool,
+    pub sweep: Option<Sweep>,
     pub count: u64,
     pub first: Timestamp,
     pub last: Timestamp,
@@ -160,22 +240,33 @@ pub fn period(time: Timestamp, reach: SignedDuration) -> (Timestamp, Timestamp) 
 }
 
 /// At most [`MAX_ENTRIES`] groups. Kinds take turns, and so do the names and peers of a kind, so that no flood displaces
-/// the rest. What is new goes first, and then what is nearest to `time`.
+/// the rest. What is new goes first, and then what is nearest to `time`. Connections with data go before probes.
 pub fn choose(mut groups: Vec<Group>, time: Timestamp) -> Vec<Group> {
+    let is_lone_probe = |group: &Group| group.is_probe && group.sweep.is_none();
+    let kind = |group: &Group| (group.kind.clone(), group.is_probe, group.sweep.is_some());
     groups.sort_by_key(|group| (!(group.new_name || group.new_peer), group.distance(time)));
-    let groups = take_turns(groups, |group| {
-        (group.kind.clone(), group.name.clone(), group.peer.clone())
+    let groups = take_turns(
+        groups,
+        |group| (kind(group), group.name.clone(), group.peer.clone()),
+        |_| 1,
+    );
+    let mut groups = take_turns(groups, kind, |group| {
+        if is_lone_probe(group) { TURNS_PER_PROBE } else { 1 }
     });
-    let mut groups = take_turns(groups, |group| group.kind.clone());
     groups.truncate(MAX_ENTRIES);
     groups
 }
 
-fn take_turns<K: Eq + Hash>(groups: Vec<Group>, key: impl Fn(&Group) -> K) -> Vec<Group> {
-    let mut turns = HashMap::<K, usize>::new();
+/// `turns` is the number of turns that a group waits after the one before it with the same `key`.
+fn take_turns<K: Eq + Hash>(
+    groups: Vec<Group>,
+    key: impl Fn(&Group) -> K,
+    turns: impl Fn(&Group) -> usize,
+) -> Vec<Group> {
+    let mut last_turns = HashMap::<K, usize>::new();
     let mut numbered = Vec::from_iter(groups.into_iter().map(|group| {
-        let turn = turns.entry(key(&group)).or_default();
-        *turn += 1;
+        let turn = last_turns.entry(key(&group)).or_default();
+        *turn += turns(&group);
         (*turn, group)
     }));
     numbered.sort_by_key(|(turn, _)| *turn);
@@ -194,6 +285,7 @@ pub fn entries(groups: &[Group], records: Vec<Observation>) -> Vec<Entry> {
             last: group.last,
             new_name: group.new_name,
             new_peer: group.new_peer,
+            sweep: group.sweep,
         })
     };
     let mut entries = Vec::from_iter(records.into_iter().filter_map(entry));
@@ -207,6 +299,6 @@ pub fn entries(groups: &[Group], records: Vec<Observation>) -> Vec<Entry> {
     };
     let lookups = Vec::from_iter(entries.iter().filter_map(lookup));
     entries.retain(|entry| !matches!(lookup(entry), Some((name, resolver, false)) if lookups.contains(&(name.clone(), resolver, true))));
-    entries.sort_by_key(|entry| entry.observation.event_time);
+    entries.sort_by_key(|entry| Position::of(&entry.observation));
     entries
 }

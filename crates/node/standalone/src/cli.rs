@@ -12,8 +12,9 @@ use jiff::Timestamp;
 use trawl_api::limits::ACCEPTABLE_PROBLEMS;
 use trawl_control::validation::{HISTORY_MS, MAX_HISTORY_BYTES, check_cut_off};
 use trawl_coverage::Kind;
+use trawl_search::filter::IdPrefix;
 use trawl_serve::logs::LogArgs;
-use trawl_text::parse_duration;
+use trawl_text::{TypedTime, parse_duration};
 
 /// The log of the Suricata that Debian installs.
 pub const DEFAULT_EVE: &str = "/var/log/suricata/eve.json";
@@ -278,18 +279,18 @@ pub struct ExportArgs {
     /// The output directory of the trawl-standalone that has archived the flows
     #[arg(short, long, value_name = "DIR")]
     pub output: PathBuf,
-    /// Selects one alert. --list shows the IDs, and the log has them in the field "event"
-    #[arg(long = "for", value_name = "ID", group = "alerts", value_parser = alert_id)]
-    pub id: Option<String>,
-    /// Selects all alerts from this time on: an age such as 2h or 3d, or a time such as 2026-08-29T19:30:00Z
-    #[arg(long, value_name = "TIME", group = "alerts", value_parser = past_time)]
+    /// Selects one alert by its ID, or by the first digits of that. --list shows the IDs, and the log has them in the field "event"
+    #[arg(long = "for", value_name = "ID", group = "alerts")]
+    pub id: Option<IdPrefix>,
+    /// Selects all alerts from this time on: an age such as 2h or 3d, yesterday, or a time such as '2026-08-29 19:30' (UTC)
+    #[arg(long, value_name = "TIME", group = "alerts", value_parser = past_start)]
     pub since: Option<Timestamp>,
     /// Selects packets instead of alerts: all that the histories and the archive have from --since on, and that match this
     /// filter, also inside tunnels. The file ends at 1Gi
     #[arg(long, value_name = "EXPR", value_parser = filter, conflicts_with_all = ["id", "context", "list"])]
     pub filter: Option<String>,
     /// With --filter: the end of the period, in the same forms as --since [default: now]
-    #[arg(long, value_name = "TIME", requires = "filter", value_parser = past_time)]
+    #[arg(long, value_name = "TIME", requires = "filter", value_parser = past_end)]
     #[arg(default_value = "0s", hide_default_value = true, conflicts_with_all = ["id", "context", "list"])]
     pub until: Timestamp,
     /// Adds the starts of the other flows of the alert's hosts, from ten minutes before it to ten minutes after it.
@@ -307,12 +308,6 @@ pub struct ExportArgs {
     pub socket: Option<PathBuf>,
     #[command(flatten)]
     pub logs: LogArgs,
-}
-
-pub fn alert_id(text: &str) -> Result<String, &'static str> {
-    (text.len() == 32 && text.bytes().all(|byte| byte.is_ascii_hexdigit()))
-        .then(|| text.to_ascii_lowercase())
-        .ok_or("must be 32 hexadecimal digits; --since 1d --list shows the IDs")
 }
 
 /// The name becomes part of a unit and of paths.
@@ -339,7 +334,8 @@ fn url(text: &str) -> Result<String, &'static str> {
 }
 
 fn network(text: &str) -> Result<IpNet, &'static str> {
-    trawl_text::parse_network(text).ok_or("must be an address or a CIDR block, such as 192.0.2.0/24")
+    trawl_text::parse_network(&trawl_text::refang(text))
+        .ok_or("must be an address or a CIDR block, such as 192.0.2.0/24")
 }
 
 fn suricata_memory(text: &str) -> Result<u64, &'static str> {
@@ -348,17 +344,19 @@ fn suricata_memory(text: &str) -> Result<u64, &'static str> {
         .ok_or("must be 256Mi to 1024Gi, such as 4Gi")
 }
 
-fn past_time(text: &str) -> Result<Timestamp, &'static str> {
-    // One instant for all flags, so that `--since 30d` is not longer than the longest period.
-    static NOW: LazyLock<Timestamp> = LazyLock::new(Timestamp::now);
-    let now = *NOW;
-    let time = match parse_duration(text) {
-        Ok(age) => now.checked_sub(age),
-        Err(_) => text.parse(),
-    };
-    time.ok()
-        .filter(|time| *time <= now)
-        .ok_or("must be an age such as 2h or 3d, or a past time with its zone, such as 2026-08-29T19:30:00Z")
+/// One instant for all flags, so that `--since 30d` is not longer than the longest period.
+static NOW: LazyLock<Timestamp> = LazyLock::new(Timestamp::now);
+
+fn past_start(text: &str) -> Result<Timestamp, &'static str> {
+    Some(text.parse::<TypedTime>()?.start(*NOW))
+        .filter(|time| *time <= *NOW)
+        .ok_or("must be a past time")
+}
+
+/// A day that has not ended counts until now.
+fn past_end(text: &str) -> Result<Timestamp, &'static str> {
+    past_start(text)?;
+    Ok(text.parse::<TypedTime>()?.end(*NOW).min(*NOW))
 }
 
 fn filter(text: &str) -> Result<String, String> {

@@ -149,9 +149,16 @@ async fn export_alerts(source: ArchiveSource, args: &ExportArgs) -> anyhow::Resu
     let (taps, mut listing, mut counts) = (Vec::from_iter(source.taps().cloned()), Listing::default(), None);
     for tap in &taps {
         listing
-            .read_tap(&daemon, tap, args.id.as_deref(), args.since)
+            .read_tap(&daemon, tap, args.id, args.since)
             .await
             .context("cannot read the archive")?;
+    }
+    if let Some(prefix) = args.id.filter(|id| id.whole().is_none() && !args.list) {
+        let count = listing.alerts.len();
+        ensure!(
+            count <= 1,
+            "the IDs of {count} alerts begin with {prefix}; add --list to see them"
+        );
     }
     if args.list {
         listing.lines().for_each(|line| print(&line));

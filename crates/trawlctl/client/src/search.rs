@@ -8,13 +8,12 @@ pub mod describe;
 pub mod fields;
 pub mod files;
 mod follow;
+mod layout;
 mod local;
 pub mod packets;
 mod print;
 mod rules;
-mod time;
 pub mod timeline;
 
 pub use client::{Client, PERMISSION_HINT, Updates, unknown_id};
-pub use print::json_line;
-pub use time::parse_time;
+pub use print::{json_line, row};

@@ -1,17 +1,20 @@
 //! What the user has typed into the form of a search. It becomes a request, and the links to other searches.
 
+#[cfg(test)]
+mod tests;
+
 use std::collections::BTreeMap;
+use std::fmt::Display;
 use std::net::IpAddr;
 use std::ops::Range;
 
-use jiff::civil::DateTime;
-use jiff::tz::Offset;
-use jiff::{SignedDuration, Timestamp};
+use jiff::Timestamp;
 use trawl_client::search::files::Files;
-use trawl_search::Request;
-use trawl_search::join::shift;
-use trawl_search::request::{InvalidRequest, Kind};
-use trawl_text::{format_duration, parse_duration};
+use trawl_events::details::ObservationType;
+use trawl_search::filter::{IdPrefix, Position};
+use trawl_search::request::{InvalidRequest, invalid};
+use trawl_search::{Filter, Request, typed};
+use trawl_text::{TypedTime, format_duration, parse_duration, split_list};
 
 use super::html::encode;
 
@@ -26,6 +29,19 @@ pub enum SearchPage {
     Host,
     Records,
     Record,
+    Timeline,
+}
+
+/// What a page is asked for.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum PageSearch {
+    Alerts(Filter),
+    Records(Filter),
+    /// The filter has the period.
+    Host(IpAddr, Filter),
+    /// With the host of its timeline, if the user has chosen one.
+    Record(IdPrefix, Option<IpAddr>),
+    Timeline(IpAddr, Timestamp),
 }
 
 /// An input of the form.
@@ -33,7 +49,9 @@ pub enum SearchPage {
 pub enum Input {
     Id,
     Period,
+    Since,
     Until,
+    Time,
     Tap,
     Type,
     Severity,
@@ -53,6 +71,8 @@ pub enum Input {
     ExcludePort,
     ExcludeName,
     ExcludeMessage,
+    /// Only links have it.
+    Before,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -66,6 +86,15 @@ pub struct SearchForm {
     file_period: Option<Range<Timestamp>>,
 }
 
+impl PageSearch {
+    pub fn filter(&self) -> Option<&Filter> {
+        match self {
+            Self::Alerts(filter) | Self::Records(filter) | Self::Host(_, filter) => Some(filter),
+            Self::Record(..) | Self::Timeline(..) => None,
+        }
+    }
+}
+
 impl SearchPage {
     pub fn path(self) -> &'static str {
         match self {
@@ -73,6 +102,7 @@ impl SearchPage {
             Self::Host => "host",
             Self::Records => "records",
             Self::Record => "record",
+            Self::Timeline => "timeline",
         }
     }
 
@@ -81,11 +111,14 @@ impl SearchPage {
         match self {
             Self::Alerts => &[
                 Period,
+                Since,
                 Until,
                 Tap,
                 Severity,
                 Rule,
                 Address,
+                Peer,
+                Port,
                 Pod,
                 Name,
                 Message,
@@ -97,9 +130,10 @@ impl SearchPage {
                 ExcludeName,
                 ExcludeMessage,
             ],
-            Self::Host => &[Address, Period, Until],
+            Self::Host => &[Address, Period, Since, Until],
             Self::Records => &[
                 Period,
+                Since,
                 Until,
                 Tap,
                 Type,
@@ -120,17 +154,11 @@ impl SearchPage {
                 ExcludePort,
                 ExcludeName,
                 ExcludeMessage,
+                Before,
             ],
-            Self::Record => &[Id, Address],
-        }
-    }
-
-    fn kind(self) -> Kind {
-        match self {
-            Self::Alerts => Kind::Alerts,
-            Self::Host => Kind::Host,
-            Self::Records => Kind::Records,
-            Self::Record => Kind::Context,
+            // The page of a record hands the hidden rules back to the list.
+            Self::Record => &[Id, Address, ExcludeRule],
+            Self::Timeline => &[Address, Time],
         }
     }
 }
@@ -141,7 +169,10 @@ impl Input {
         match self {
             Self::Id => "id",
             Self::Period => "period",
+            Self::Since => "since",
             Self::Until => "until",
+            Self::Time => "time",
+            Self::Before => "before",
             Self::Tap => "tap",
             Self::Type => "type",
             Self::Severity => "severity",
@@ -195,7 +226,7 @@ impl SearchForm {
         {
             let input = page.inputs().iter().find(|input| input.parameter() == name);
             match input.filter(|input| !form.values.contains_key(input)) {
-                Some(input) => form = form.with(*input, value),
+                Some(input) => drop(form.values.insert(*input, value)),
                 None => form.unexpected_parameter = form.unexpected_parameter.or(Some(name)),
             }
         }
@@ -204,9 +235,8 @@ impl SearchForm {
 
     /// Makes the whole of the files the default period, and their end the default end.
     pub fn of_files(self, files: &Files, now: Timestamp) -> Self {
-        let (first, last) = files.report.span.clone().unwrap_or(now..=now).into_inner();
         Self {
-            file_period: Some(first..shift(last, SignedDuration::from_secs(1))),
+            file_period: Some(files.period(now)),
             ..self
         }
     }
@@ -217,6 +247,7 @@ impl SearchForm {
 
     pub fn get(&self, input: Input) -> &str {
         let default = match input {
+            Input::Period if self.values.contains_key(&Input::Since) => return "",
             Input::Period if self.is_of_files() => WHOLE_FILE,
             Input::Period => DEFAULT_PERIOD,
             _ => "",
@@ -224,7 +255,9 @@ impl SearchForm {
         self.values.get(&input).map_or(default, String::as_str)
     }
 
+    /// Another search begins with its first page.
     pub fn with(mut self, input: Input, value: impl ToString) -> Self {
+        self.values.remove(&Input::Before);
         self.values.insert(input, value.to_string());
         self.values.retain(|_, value| !value.is_empty());
         self
@@ -232,13 +265,15 @@ impl SearchForm {
 
     /// The same search without the alerts of this rule.
     pub fn hiding(self, rule: u32) -> Self {
-        let rule = rule.to_string();
         let others = |input| {
-            let ids = self.get(input).split(',').map(str::trim);
-            ids.filter(|id| !id.is_empty() && *id != rule)
+            split_list(self.get(input))
+                .into_iter()
+                .filter_map(|id| typed::rule(&id).ok())
+                .filter(|id| *id != rule)
         };
-        let selected = Vec::from_iter(others(Input::Rule)).join(",");
-        let hidden = Vec::from_iter(others(Input::ExcludeRule).chain([rule.as_str()])).join(",");
+        let list = |ids: Vec<u32>| Vec::from_iter(ids.iter().map(u32::to_string)).join(",");
+        let selected = list(others(Input::Rule).collect());
+        let hidden = list(others(Input::ExcludeRule).chain([rule]).collect());
         self.with(Input::Rule, selected).with(Input::ExcludeRule, hidden)
     }
 
@@ -246,23 +281,57 @@ impl SearchForm {
     pub fn without_exclusions(&self) -> Option<Self> {
         let mut all = self.clone();
         all.values.retain(|input, _| !input.is_exclusion());
-        (all != *self).then_some(all)
+        (all != *self && self.page != SearchPage::Record).then(|| all.with(Input::Before, ""))
     }
 
     /// The same search in the `seconds` before `until`.
     pub fn during(self, seconds: i64, until: Timestamp) -> Self {
         let period = std::time::Duration::from_secs(seconds.try_into().unwrap_or(0));
-        self.with(Input::Period, format_duration(period)).until(until)
+        self.with(Input::Since, "")
+            .with(Input::Period, format_duration(period))
+            .until(until)
     }
 
     pub fn until(self, until: Timestamp) -> Self {
-        self.with(Input::Until, until.strftime("%F %T%.f"))
+        self.with(Input::Until, as_typed(until))
+    }
+
+    /// The same search from `since` and before `until`.
+    pub fn between(self, since: Timestamp, until: Timestamp) -> Self {
+        self.with(Input::Period, "")
+            .with(Input::Since, as_typed(since))
+            .until(until)
+    }
+
+    /// The page after the record at `last`. It keeps the period of `searched`, although an age has moved on.
+    pub fn next_page(self, searched: &Filter, last: Position) -> Self {
+        let [since, until] =
+            [searched.since, searched.until].map(|time| time.map(as_typed).unwrap_or_default());
+        self.with(Input::Period, "")
+            .with(Input::Since, since)
+            .with(Input::Until, until)
+            .with(Input::Before, last)
+    }
+
+    /// The records of a filter that has at most one value of each kind.
+    pub fn of_records(filter: Filter) -> Self {
+        let parameters = Request::Alerts { filter }.parameters().into_iter();
+        Self::from_parameters(
+            SearchPage::Records,
+            parameters.map(|(name, value)| (name.into(), value)).collect(),
+        )
+    }
+
+    pub fn of_timeline(address: IpAddr, time: Timestamp) -> Self {
+        Self::new(SearchPage::Timeline)
+            .with(Input::Address, address)
+            .with(Input::Time, as_typed(time))
     }
 
     /// The values that `page` has inputs for.
     pub fn on(&self, page: SearchPage) -> Self {
         let mut values = self.values.clone();
-        values.retain(|input, _| page.inputs().contains(input));
+        values.retain(|input, _| page.inputs().contains(input) && *input != Input::Before);
         Self {
             values,
             ..Self::new(page)
@@ -280,7 +349,7 @@ impl SearchForm {
         }
     }
 
-    pub fn request(&self, now: Timestamp) -> Result<Request, InvalidRequest> {
+    pub fn search(&self, now: Timestamp) -> Result<PageSearch, InvalidRequest> {
         // Ignoring it would widen the search.
         if let Some(name) = &self.unexpected_parameter {
             return Err(invalid(
@@ -288,63 +357,63 @@ impl SearchForm {
                 "not a parameter of this page, or given more than once",
             ));
         }
-        let mut pairs = Vec::new();
-        for input in self.page.inputs() {
-            let (name, text) = (input.parameter(), self.get(*input));
-            match input {
-                Input::Period => pairs.push(pair("since", self.start(now)?)),
-                Input::Until => pairs.extend(self.end()?.map(|until| pair(name, until))),
-                _ if text.is_empty() => {}
-                // It chooses the host of the timeline, which is a second request.
-                Input::Address if self.page == SearchPage::Record => self.timeline_host().map(drop)?,
-                // Messages, and names on the wire, can have commas and spaces.
-                Input::Name | Input::ExcludeName | Input::Message | Input::ExcludeMessage | Input::Url => {
-                    pairs.push(pair(name, text.trim()));
-                }
-                _ => pairs.extend(text.split(',').map(|value| pair(name, value.trim()))),
+        let host = || self.parse(Input::Address, typed::address);
+        let required_host = || host()?.ok_or_else(|| invalid("address", "required"));
+        Ok(match self.page {
+            SearchPage::Alerts => PageSearch::Alerts(self.filter(now, &[ObservationType::Signature])?),
+            SearchPage::Records => PageSearch::Records(self.filter(now, &[])?),
+            SearchPage::Host => PageSearch::Host(required_host()?, self.filter(now, &[])?),
+            SearchPage::Record => {
+                let id = self.parse(Input::Id, str::parse)?;
+                PageSearch::Record(id.ok_or_else(|| invalid("id", "required"))?, host()?)
+            }
+            SearchPage::Timeline => {
+                let time = typed::time(self.parse(Input::Time, str::parse)?, now, self.end_of_files())?;
+                PageSearch::Timeline(required_host()?, time)
+            }
+        })
+    }
+
+    fn parse<T, E: Display>(
+        &self,
+        input: Input,
+        parse: impl Fn(&str) -> Result<T, E>,
+    ) -> Result<Option<T>, InvalidRequest> {
+        let parsed = self.values.get(&input).map(|text| parse(text)).transpose();
+        parsed.map_err(|error| invalid(input.parameter(), error))
+    }
+
+    fn end_of_files(&self) -> Option<Timestamp> {
+        self.file_period.as_ref().map(|whole| whole.end)
+    }
+
+    fn filter(&self, now: Timestamp, types: &[ObservationType]) -> Result<Filter, InvalidRequest> {
+        let (since, until) = (
+            self.parse(Input::Since, str::parse)?,
+            self.parse(Input::Until, str::parse)?,
+        );
+        let (since, until) = TypedTime::period(since, until, now, self.end_of_files().unwrap_or(now));
+        let until = until.or(self.end_of_files().filter(|end| since < Some(*end)));
+        // The times in a file are not compared with the clock.
+        let present = if self.is_of_files() { Timestamp::MAX } else { now };
+        let mut filter = Filter {
+            since: Some(since.map_or_else(|| self.start(until.unwrap_or(now).min(present)), Ok)?),
+            until,
+            types: types.into(),
+            ..Filter::default()
+        };
+        for (input, text) in &self.values {
+            if !matches!(input, Input::Period | Input::Since | Input::Until) {
+                filter.add_typed(input.parameter(), text)?;
             }
         }
-        Request::parse(self.page.kind(), &pairs.join("&"))
+        filter.check(present).map(|()| filter)
     }
 
-    /// The host whose timeline the page of a record shows, if the user has chosen one.
-    pub fn timeline_host(&self) -> Result<Option<IpAddr>, InvalidRequest> {
-        let typed = self.values.get(&Input::Address);
-        typed
-            .map(|text| {
-                text.trim()
-                    .parse()
-                    .map_err(|_| invalid("address", "not an IP address"))
-            })
-            .transpose()
-    }
-
-    fn typed_end(&self) -> Result<Option<Timestamp>, InvalidRequest> {
-        let Some(text) = self.values.get(&Input::Until) else {
-            return Ok(None);
-        };
-        let text = text.trim().trim_end_matches(" UTC");
-        let in_utc = || Offset::UTC.to_timestamp(text.parse::<DateTime>().ok()?).ok();
-        let until = text
-            .parse()
-            .ok()
-            .or_else(in_utc)
-            .filter(|until| *until > Timestamp::UNIX_EPOCH);
-        until
-            .map(Some)
-            .ok_or_else(|| invalid("until", "not a time such as 2026-08-29 12:00"))
-    }
-
-    fn end(&self) -> Result<Option<Timestamp>, InvalidRequest> {
-        Ok(self
-            .typed_end()?
-            .or(self.file_period.as_ref().map(|whole| whole.end)))
-    }
-
-    fn start(&self, now: Timestamp) -> Result<Timestamp, InvalidRequest> {
+    /// The start of the chosen period that ends at `end`.
+    fn start(&self, end: Timestamp) -> Result<Timestamp, InvalidRequest> {
         if let (Some(whole), WHOLE_FILE) = (&self.file_period, self.get(Input::Period)) {
-            let is_before_file = self.end()?.is_some_and(|end| end <= whole.start);
-            return Ok(if is_before_file {
+            return Ok(if end <= whole.start {
                 Timestamp::UNIX_EPOCH
             } else {
                 whole.start
@@ -353,114 +422,17 @@ impl SearchForm {
         let period = parse_duration(self.get(Input::Period)).ok();
         let period = period.filter(|period| !period.is_zero());
         let period = period.ok_or_else(|| invalid("period", "not a duration such as 15m, 6h or 7d"))?;
-        let start = self.end()?.unwrap_or(now).checked_sub(period);
-        Ok(start.unwrap_or_default().max(Timestamp::UNIX_EPOCH))
+        Ok(end
+            .checked_sub(period)
+            .unwrap_or_default()
+            .max(Timestamp::UNIX_EPOCH))
     }
+}
+
+fn as_typed(time: Timestamp) -> String {
+    time.strftime("%F %T%.f").to_string()
 }
 
 fn pair(name: &str, value: impl ToString) -> String {
     format!("{name}={}", encode(&value.to_string()))
-}
-
-fn invalid(parameter: &str, problem: &str) -> InvalidRequest {
-    InvalidRequest {
-        parameter: trawl_text::clean(parameter, 32),
-        problem: problem.into(),
-        is_unknown: false,
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    const NOW: Timestamp = Timestamp::constant(1_800_000_000, 0);
-
-    fn request(page: SearchPage, parameters: &[(&str, &str)]) -> Result<String, String> {
-        let parameters = parameters
-            .iter()
-            .map(|(name, value)| ((*name).into(), (*value).into()));
-        let request = SearchForm::from_parameters(page, parameters.collect()).request(NOW);
-        request
-            .map(|request| request.query())
-            .map_err(|error| error.parameter)
-    }
-
-    #[test]
-    fn empty_form_searches_the_last_day() {
-        let query = request(SearchPage::Alerts, &[("rule", ""), ("until", " ")]);
-        assert_eq!(query.unwrap(), "since=2027-01-14T08%3A00%3A00Z");
-    }
-
-    #[test]
-    fn period_ends_at_a_time_in_utc_or_with_an_offset() {
-        for until in [
-            "2027-01-01 12:00",
-            "2027-01-01 12:00:00 UTC",
-            "2027-01-01T13:00:00+01:00",
-        ] {
-            assert_eq!(
-                request(SearchPage::Alerts, &[("period", "1h30m"), ("until", until)]).unwrap(),
-                "since=2027-01-01T10%3A30%3A00Z&until=2027-01-01T12%3A00%3A00Z"
-            );
-        }
-    }
-
-    #[test]
-    fn commas_separate_values_except_in_a_name() {
-        let query = request(
-            SearchPage::Alerts,
-            &[("severity", "1, 2"), ("name", "a,b&rule=1")],
-        );
-        assert!(
-            query
-                .unwrap()
-                .ends_with("&severity=1&severity=2&name=a%2Cb%26rule%3D1")
-        );
-    }
-
-    #[test]
-    fn refusal_names_the_input() {
-        for (page, name, value) in [
-            (SearchPage::Alerts, "period", "0h"),
-            (SearchPage::Alerts, "period", "é"),
-            (SearchPage::Alerts, "until", "yesterday"),
-            (SearchPage::Alerts, "until", "1960-01-01"),
-            (SearchPage::Alerts, "address", "192.0.2.1 OR *"),
-            (SearchPage::Alerts, "adress", "192.0.2.1"),
-            (SearchPage::Host, "address", "192.0.2.0/24"),
-            (SearchPage::Records, "port", "80,"),
-            (SearchPage::Record, "id", "7"),
-        ] {
-            assert_eq!(request(page, &[(name, value)]), Err(name.into()), "{value}");
-        }
-        let repeated = request(SearchPage::Alerts, &[("rule", "1"), ("rule", "2")]);
-        assert_eq!(repeated, Err("rule".into()));
-    }
-
-    #[test]
-    fn hidden_rules_add_up_and_reach_the_request() {
-        let all = SearchForm::new(SearchPage::Alerts).with(Input::Message, "a, b");
-        let form = all.clone().with(Input::Rule, 7).hiding(7).hiding(8).hiding(8);
-        let query = form.request(NOW).unwrap().query();
-        assert!(
-            query.ends_with("Z&message=a%2C+b&exclude_rule=7&exclude_rule=8"),
-            "{query}"
-        );
-        assert_eq!(all.without_exclusions(), None);
-        assert_eq!(form.without_exclusions(), Some(all));
-    }
-
-    #[test]
-    fn link_keeps_what_the_other_page_has_inputs_for() {
-        let form = SearchForm::new(SearchPage::Alerts)
-            .with(Input::Rule, 7)
-            .during(900, NOW);
-        assert_eq!(
-            form.on(SearchPage::Host)
-                .with(Input::Address, "2001:db8::1")
-                .link(),
-            "host?period=15m&until=2027-01-15%2008%3A00%3A00&address=2001%3Adb8%3A%3A1"
-        );
-    }
 }

@@ -3,7 +3,7 @@
 use trawl_events::details::ObservationType::{Dns, Http, Signature, Tls};
 use trawl_search::plan::{Extraction, Field, Grouping, HASH, Key, Measure, PATH, Predicate, SUBTYPES, Sort};
 
-use super::{condition, name, quote};
+use super::{IN_DETAILS, condition, name, quote};
 
 /// The query for the groups of the `matching` rows. It asks for one group beyond the limit.
 pub fn query(matching: &str, grouping: &Grouping) -> String {
@@ -31,6 +31,15 @@ pub fn derive(keys: &[Key]) -> String {
     };
     let pipes = keys.iter().map(|&key| match key {
         Key::Field(Field::Subtype) => SUBTYPES.iter().map(|subtype| extract(subtype, key)).collect(),
+        Key::Field(field @ (Field::RuleId | Field::Severity)) => {
+            let keys = IN_DETAILS.iter().filter(|(own, _)| *own == field);
+            let patterns =
+                keys.map(|(_, detail)| quote(format_args!(r#""{detail}":(?P<{}>[0-9]+)"#, key.name())));
+            let rows = condition(&Predicate::addressless_alerts());
+            patterns
+                .map(|pattern| format!(" | extract_regexp if ({rows}) {pattern} from _msg"))
+                .collect()
+        }
         Key::Field(_) | Key::Bucket(_) | Key::EitherAddress => String::new(),
         Key::Peer(host) => {
             set(Predicate::TRUE, "<flow.source.ip>", key)

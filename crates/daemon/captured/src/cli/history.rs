@@ -132,10 +132,10 @@ pub(crate) struct ListArgs {
 #[derive(Debug, Args)]
 pub(crate) struct QueryArgs {
     /// Start of the window: so long ago, such as -10m, or a time such as 2026-03-01T12:00:00Z.
-    #[arg(long, value_name = "TIME", allow_hyphen_values = true, value_parser = quantity::parse_time)]
+    #[arg(long, value_name = "TIME", allow_hyphen_values = true, value_parser = quantity::parse_start)]
     pub from: u64,
     /// End of the window, in the same forms as --from.
-    #[arg(long, value_name = "TIME", default_value = "now", allow_hyphen_values = true, value_parser = quantity::parse_time)]
+    #[arg(long, value_name = "TIME", default_value = "now", allow_hyphen_values = true, value_parser = quantity::parse_end)]
     pub to: u64,
     /// Only packets that match; without it, all.
     #[arg(long, short, value_name = "EXPR")]

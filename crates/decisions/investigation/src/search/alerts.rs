@@ -76,7 +76,14 @@ impl<S: RowStore> Search<'_, S> {
                 count: value(row, Measure::Records)?,
             })
         };
-        Ok(self.groups(matching, by_address, read).await?.items)
+        Ok(self
+            .groups(
+                &matching.and(Predicate::Present(Field::SourceIp)),
+                by_address,
+                read,
+            )
+            .await?
+            .items)
     }
 }
 

@@ -173,7 +173,7 @@ fn lookups(flow: &Flow, span: Span) -> Predicate {
             Predicate::eve_dns_responses(),
         ]);
         let typed = at(Field::SourceIp).and(Predicate::types(&[Dns]));
-        Predicate::any([typed, as_log]).and(Predicate::details(Detail::Address(server.ip.get())))
+        Predicate::any([typed, as_log]).and(Predicate::details(Detail::Addresses(vec![server.ip.get()])))
     };
     Predicate::all([
         Predicate::types(&[Dns, Log]),

@@ -89,8 +89,13 @@ fn index(events: &HashMap<&str, &Observation>, rows: &[Fields], now: Timestamp) 
 
 fn add_decision(stored: &mut StoredPackets, decision: Decision) {
     let matched = stored.matched.get_or_insert(false);
-    for PolicyOutcome { outcome, capture, .. } in decision.outcomes {
-        *matched |= !["NotMatched", "Disarmed"].contains(&outcome.as_str());
+    for found in decision.outcomes {
+        let has_matched = !["NotMatched", "Disarmed"].contains(&found.outcome.as_str());
+        *matched |= has_matched;
+        if has_matched && found.capture.is_none() && !stored.uncaptured.contains(&found) {
+            stored.uncaptured.push(found.clone());
+        }
+        let PolicyOutcome { outcome, capture, .. } = found;
         let names = match outcome.as_str() {
             "Created" => &mut stored.captures,
             _ => &mut stored.joined,

@@ -3,12 +3,11 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use jiff::SignedDuration;
 use trawl_events::Observation;
-use trawl_events::details::{Details, ObservationType};
+use trawl_events::details::ObservationType;
 use trawl_search::Filter;
 use trawl_search::answer::{Ranking, RuleCount};
-use trawl_search::join::shift;
+use trawl_search::filter::Position;
 use trawl_search::plan::{Field, Grouping, Key, Measure, Predicate, RowStore, Shape, Sort};
 use trawl_search::row::{self, Fields};
 
@@ -55,14 +54,11 @@ impl<S: RowStore> Search<'_, S> {
         }
         let mut older = filter.clone();
         older.types = vec![ObservationType::Signature];
-        older.until = Some(shift(
-            listed.items.last()?.event_time,
-            SignedDuration::from_nanos(1),
-        ));
-        let shown = listed.items.iter().filter_map(|record| match &record.details {
-            Details::Signature(alert) => Some(alert.rule_id),
-            _ => None,
-        });
+        older.before = Some(Position::of(listed.items.last()?));
+        let shown = listed
+            .items
+            .iter()
+            .filter_map(|record| Some(record.alert()?.rule_id));
         older.excluded.rules.extend(BTreeSet::from_iter(shown));
         self.rules(&older.predicate(), UNLISTED_RULES, UNLISTED_TIMEOUT)
             .await

@@ -25,6 +25,11 @@ const TYPES: [ObservationType; 8] = [Signature, Connection, Dns, Http, Tls, File
 const KIND: [Field; 3] = [Field::Type, Field::RuleId, Field::Subtype];
 /// The groups nearest in time that are fetched: of one kind, name and peer; of one kind; and in all.
 const GROUPS: [usize; 3] = [10, 1000, 5000];
+const PROBE_GROUPS: usize = 5000;
+/// The most bytes of a connection without data. Suricata counts whole frames, and a handshake with its end has about 500.
+const PROBE_FRAME_BYTES: u64 = 600;
+/// Zeek counts payload, of which a ping or a datagram to a closed port has some.
+const PROBE_DATAGRAM_BYTES: u64 = 200;
 /// After this time, the timeline is answered without saying what is new.
 const COMPARISON_TIMEOUT: Duration = Duration::from_secs(3);
 
@@ -35,6 +40,19 @@ fn of_host(address: IpAddr, (since, until): (Timestamp, Timestamp)) -> Predicate
         Predicate::During(since, until),
         Predicate::any([Field::SourceIp, Field::DestinationIp].map(|side| Predicate::address(side, address))),
     ])
+}
+
+fn probes() -> Predicate {
+    let above = |bytes: u64| Predicate::Between(Field::Bytes, bytes + 1..=u64::MAX);
+    let has_payload = Predicate::any([
+        above(PROBE_DATAGRAM_BYTES),
+        Predicate::texts(Field::Protocol, ["tcp"]).and(above(0)),
+    ]);
+    let has_data = Predicate::any([
+        above(PROBE_FRAME_BYTES),
+        Predicate::of_suricata().negated().and(has_payload),
+    ]);
+    Predicate::types(&[Connection]).and(has_data.negated())
 }
 
 impl<S: RowStore> Search<'_, S> {
@@ -65,25 +83,42 @@ impl<S: RowStore> Search<'_, S> {
             measures: vec![Measure::Records],
             ..Grouping::default()
         };
-        let (mut groups, total, coverage) = try_join!(
-            self.groups(&during, repeats(address, time), |row| read_group(row, address)),
+        // Apart, so that a sweep displaces nothing in the store either.
+        let (of_probes, of_others) = (during.and(probes()), during.and(probes().negated()));
+        let read_probe = |row: &Fields| {
+            Some(Group {
+                is_probe: true,
+                ..read_group(row, address)?
+            })
+        };
+        let (others, probes, total, coverage) = try_join!(
+            self.groups(&of_others, repeats(address, time), |row| read_group(row, address)),
+            self.groups(&of_probes, repeated_probes(address, time), read_probe),
             self.groups(&during, all, |row| value::<u64>(row, Measure::Records)),
             self.coverage(&filter)
         )?;
-        let compared_since = self.mark_new(address, period, &coverage, &mut groups.items).await;
-        let groups = timeline::choose(groups.items, time);
+        let mut groups = timeline::fold_sweeps(others.items, GROUPS[1]);
+        groups.extend(timeline::fold_sweeps(probes.items, PROBE_GROUPS));
+        let compared_since = self.mark_new(address, period, &coverage, &mut groups).await;
+        let groups = timeline::choose(groups, time);
         let ids = groups.iter().filter_map(|group| Field::Id.parse(&group.first_id));
         let chosen = during.and(Predicate::one_of(Field::Id, ids));
         let records = self.first(&chosen, Order::Oldest, groups.len()).await?.items;
         let total: u64 = total.items.iter().sum();
+        let (packets, (names, lacks_names)) = join!(
+            self.packets(&chosen, &records),
+            self.observed_names(address, period, time, &records)
+        );
         Ok(HostTimeline {
+            names,
+            lacks_names,
             address,
             since,
             until,
             shortened: reach < REACH,
             compared_since,
             omitted: total.saturating_sub(groups.iter().map(|group| group.count).sum()),
-            packets: self.packets(&chosen, &records).await?,
+            packets: packets?,
             entries: timeline::entries(&groups, records),
             coverage: self.finish(coverage),
         })
@@ -173,6 +208,19 @@ fn repeats(host: IpAddr, time: Timestamp) -> Grouping {
     }
 }
 
+fn repeated_probes(host: IpAddr, time: Timestamp) -> Grouping {
+    Grouping {
+        keys: [
+            keys([Field::Type, Field::SourceIp, Field::Protocol]),
+            vec![Key::Peer(host), Key::Service],
+        ]
+        .concat(),
+        shares: Vec::new(),
+        limit: Some(PROBE_GROUPS),
+        ..repeats(host, time)
+    }
+}
+
 fn read_group(row: &Fields, host: IpAddr) -> Option<Group> {
     Some(Group {
         first_id: value::<Id>(row, Measure::FirstId)?.to_string(),
@@ -182,7 +230,9 @@ fn read_group(row: &Fields, host: IpAddr) -> Option<Group> {
         count: value(row, Measure::Records)?,
         first: value(row, Measure::Earliest)?,
         last: value(row, Measure::Latest)?,
-        new_name: false,
-        new_peer: false,
+        source: value(row, Field::SourceIp),
+        protocol: text(row, Field::Protocol).into(),
+        service: value(row, Key::Service),
+        ..Group::default()
     })
 }

@@ -8,7 +8,9 @@ use std::mem::swap;
 
 use serde_json::Value;
 
+use super::Signature;
 use super::{Details, Dns, File, Http, Log, ObservationType, Tls};
+use crate::AddresslessAlert;
 use crate::Observation;
 use crate::observation::SourceKind;
 use crate::text::{Text, authority, http_path};
@@ -33,7 +35,9 @@ impl Observation {
     /// The details, with a `log` record of Suricata converted to its own type if it has one.
     pub fn typed_details(&self) -> Cow<'_, Details> {
         let converted = match (&self.details, self.source.kind) {
-            (Details::Log(log), SourceKind::Suricata) => convert(log),
+            (Details::Log(log), SourceKind::Suricata) => {
+                convert(log).or_else(|| AddresslessAlert::signature(log).map(Details::Signature))
+            }
             _ => None,
         };
         converted.map_or(Cow::Borrowed(&self.details), Cow::Owned)
@@ -44,6 +48,10 @@ impl Observation {
         let Cow::Owned(details) = self.typed_details() else {
             return;
         };
+        // The schema has no alert without a flow.
+        if self.flow.is_none() && details.observation_type().needs_flow() {
+            return;
+        }
         if self.is_from_resolver()
             && let Some(flow) = &mut self.flow
         {
@@ -54,6 +62,17 @@ impl Observation {
         }
         self.observation_type = details.observation_type();
         self.details = details;
+    }
+
+    /// The details of an alert, with or without addresses.
+    pub fn alert(&self) -> Option<Cow<'_, Signature>> {
+        match &self.details {
+            Details::Signature(alert) => Some(Cow::Borrowed(alert)),
+            Details::Log(log) if self.source.kind == SourceKind::Suricata => {
+                AddresslessAlert::signature(log).map(Cow::Owned)
+            }
+            _ => None,
+        }
     }
 
     /// Whether it is a DNS response whose source is the resolver, as Suricata 8 logs it.

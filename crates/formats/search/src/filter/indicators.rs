@@ -27,29 +27,29 @@ impl fmt::Display for FileHash {
     }
 }
 
-/// A host, the start of a path, or both. Records have no scheme and no query, so these are dropped, and so is the port.
+/// A host, the start of a path, or both. Records have no query, so that is dropped, and so is the port.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Url {
     pub host: Option<Name>,
     pub path: Option<Word>,
+    /// HTTPS hides its paths, so every TLS connection to the host matches too.
+    pub is_https: bool,
 }
 
 impl FromStr for Url {
     type Err = ValueError;
 
     fn from_str(text: &str) -> Result<Self, ValueError> {
-        let text = text.split(['?', '#', ';']).next().unwrap_or_default();
-        let rest = text
+        let (scheme, rest) = text
             .split_once("://")
-            .filter(|(scheme, _)| !scheme.contains('/'))
-            .map_or(text, |(_, rest)| rest);
+            .filter(|(scheme, _)| !scheme.contains(['/', '?']))
+            .unwrap_or(("", text));
+        let rest = rest.split(['?', '#', ';']).next().unwrap_or_default();
         let (authority, path) = rest.split_at(rest.find('/').unwrap_or(rest.len()));
-        // Reports write example[.]com, so that no program makes a link of it.
-        let mut host = authority.rsplit('@').next().unwrap_or_default().to_owned();
-        while host.contains("[.]") {
-            host = host.replace("[.]", ".");
-        }
+        let host = authority.rsplit('@').next().unwrap_or_default();
         let host = without_port(host.trim_end_matches('.'));
+        // A search takes the start of a path.
+        let path = trawl_text::clean(path, 256);
         if rest.is_empty() {
             return Err(ValueError::Url);
         }
@@ -62,13 +62,17 @@ impl FromStr for Url {
                 .then(|| path.parse())
                 .transpose()
                 .or(Err(ValueError::Url))?,
+            is_https: !authority.is_empty() && scheme.eq_ignore_ascii_case("https"),
         })
     }
 }
 
 impl fmt::Display for Url {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.host.iter().try_for_each(|host| write!(f, "http://{host}"))?;
+        let scheme = if self.is_https { "https" } else { "http" };
+        self.host
+            .iter()
+            .try_for_each(|host| write!(f, "{scheme}://{host}"))?;
         self.path.iter().try_for_each(|path| path.fmt(f))
     }
 }
@@ -81,8 +85,8 @@ mod tests {
     fn a_url_keeps_what_records_have_of_it() {
         for (typed, kept) in [
             (
-                "hxxps://user:pw@Evil[.]Example.:8443/Stage/2.bin?id=1#top",
-                "http://evil.example/Stage/2.bin",
+                "HTTPS://user:pw@Evil.Example.:8443/Stage/2.bin?id=1#top",
+                "https://evil.example/Stage/2.bin",
             ),
             ("evil.example", "http://evil.example"),
             ("/go/http://a", "/go/http://a"),

@@ -4,8 +4,11 @@ use trawl_events::details::ObservationType;
 use trawl_events::pod::Pod;
 use trawl_events::values::Severity;
 
-use super::{Filter, MESSAGE_TYPES, Name, Network, Url, Word};
+use super::{End, Filter, MESSAGE_TYPES, Name, Ports, Position, Url, Word};
 use crate::plan::{Detail, Field, Predicate};
+
+const SOURCE: [Field; 2] = [Field::SourceIp, Field::SourcePort];
+const DESTINATION: [Field; 2] = [Field::DestinationIp, Field::DestinationPort];
 
 /// A field of a filter without values selects everything.
 fn if_given<T>(values: &[T], select: impl FnOnce(&[T]) -> Predicate) -> Predicate {
@@ -29,24 +32,23 @@ impl Filter {
     /// The observations that match.
     pub fn predicate(&self) -> Predicate {
         let direction = |first, second| {
-            let at = |field, wanted| if_given(wanted, |wanted| networks(field, wanted));
+            let at = |side, wanted| if_given(wanted, |wanted| ends(side, wanted));
             Predicate::all([at(first, &self.addresses), at(second, &self.peers)])
         };
         Predicate::all([
             self.readable_types(),
-            Predicate::period(self.since, self.until),
+            Predicate::period(self.since, self.end()),
+            any_of(self.before.as_slice(), older_than),
+            any_of(self.id.as_slice(), |prefix| Predicate::Ids(prefix.range())),
             self.sensors(),
             words(Field::CommunityId, &self.community_ids),
             if_given(&self.rules, rules),
             if_given(&self.severities, severities),
-            Predicate::any([
-                direction(Field::SourceIp, Field::DestinationIp),
-                direction(Field::DestinationIp, Field::SourceIp),
-            ]),
+            Predicate::any([direction(SOURCE, DESTINATION), direction(DESTINATION, SOURCE)]),
             if_given(&self.ports, ports),
             self.pods(),
             if_given(&self.names, names),
-            if_given(&self.messages, |parts| self.messages_with(parts)),
+            if_given(&self.messages, messages_with),
             any_of(&self.hashes, |hash| {
                 Predicate::details(Detail::Hash(hash.to_string()))
             }),
@@ -81,7 +83,12 @@ impl Filter {
             [] => ObservationType::ALL,
             types => types,
         };
-        let logs = Vec::from_iter(types.iter().filter_map(|type_| type_.eve_log()));
+        let log = |type_: &ObservationType| {
+            type_
+                .eve_log()
+                .or((*type_ == ObservationType::Signature).then_some("alert"))
+        };
+        let logs = Vec::from_iter(types.iter().filter_map(log));
         if logs.is_empty() || types.contains(&ObservationType::Log) {
             return Predicate::types(types);
         }
@@ -93,39 +100,39 @@ impl Filter {
 
     fn exclusions(&self) -> Predicate {
         let excluded = &self.excluded;
-        let of_addressless = match excluded.rules.is_empty() {
-            true => Predicate::FALSE,
-            false => self.addressless(Detail::Number("signature_id", excluded.rules.clone())),
-        };
         Predicate::any([
             rules(&excluded.rules),
-            of_addressless,
-            networks(Field::SourceIp, &excluded.addresses),
-            networks(Field::DestinationIp, &excluded.addresses),
+            ends(SOURCE, &excluded.addresses),
+            ends(DESTINATION, &excluded.addresses),
             ports(&excluded.ports),
             names(&excluded.names),
-            self.messages_with(&excluded.messages),
+            messages_with(&excluded.messages),
         ])
     }
+}
 
-    fn messages_with(&self, parts: &[Word]) -> Predicate {
-        if parts.is_empty() {
-            return Predicate::FALSE;
-        }
-        let under = |key| Detail::Contains(key, parts.iter().map(Word::to_string).collect());
-        Predicate::any([
-            Predicate::types(&MESSAGE_TYPES).and(Predicate::details(under("message"))),
-            self.addressless(under("signature")),
-        ])
+fn messages_with(parts: &[Word]) -> Predicate {
+    if parts.is_empty() {
+        return Predicate::FALSE;
     }
+    let under = |key| Predicate::details(Detail::Contains(key, parts.iter().map(Word::to_string).collect()));
+    Predicate::any([
+        Predicate::types(&MESSAGE_TYPES).and(under("message")),
+        Predicate::addressless_alerts().and(under("signature")),
+    ])
+}
 
-    /// An alert without addresses is a `log` record, with the field names of EVE.
-    fn addressless(&self, detail: Detail) -> Predicate {
-        match self.includes(ObservationType::Log) {
-            true => Predicate::eve_logs(["alert"]).and(Predicate::details(detail)),
-            false => Predicate::FALSE,
-        }
-    }
+fn older_than(last: &Position) -> Predicate {
+    let lower_id = last
+        .id
+        .0
+        .checked_sub(1)
+        .map(|greatest| Predicate::Ids(0..=greatest));
+    Predicate::any(
+        [Predicate::period(None, Some(last.time))]
+            .into_iter()
+            .chain(lower_id),
+    )
 }
 
 fn rules(rules: &[u32]) -> Predicate {
@@ -144,30 +151,46 @@ fn severities(wanted: &[u8]) -> Predicate {
     )
 }
 
-fn networks(field: Field, networks: &[Network]) -> Predicate {
-    Predicate::any(
-        networks
-            .iter()
-            .map(|network| Predicate::in_network(field, *network)),
-    )
+fn ends([address, port]: [Field; 2], ends: &[End]) -> Predicate {
+    Predicate::any(ends.iter().map(|end| {
+        let at_port = any_of(end.port.as_slice(), |number| Predicate::numbers(port, [*number]));
+        Predicate::in_network(address, end.network).and(at_port)
+    }))
 }
 
-fn ports(ports: &[u16]) -> Predicate {
+fn ports(ports: &[Ports]) -> Predicate {
+    let (single, ranges): (Vec<Ports>, Vec<Ports>) =
+        ports.iter().partition(|ports| ports.first == ports.last);
     Predicate::any(
         [Field::SourcePort, Field::DestinationPort]
-            .map(|field| Predicate::numbers(field, ports.iter().copied())),
+            .into_iter()
+            .flat_map(|field| {
+                let ranges = ranges
+                    .iter()
+                    .map(move |range| Predicate::Between(field, range.first.into()..=range.last.into()));
+                ranges.chain([Predicate::numbers(field, single.iter().map(|port| port.first))])
+            }),
     )
 }
 
 fn names(names: &[Name]) -> Predicate {
-    Predicate::any(names.iter().cloned().map(Predicate::NameOrBelow))
+    Predicate::any(names.iter().map(Predicate::name))
 }
 
 /// An HTTP request, or an alert on one.
-fn url(Url { host, path }: &Url) -> Predicate {
-    let path = path.as_ref().map_or("/", Word::as_str);
-    any_of(host.as_slice(), |host| {
-        Predicate::texts(Field::Name, [host.as_str()])
-    })
-    .and(Predicate::details(Detail::Path(path.into())))
+fn url(Url { host, path, is_https }: &Url) -> Predicate {
+    let of_host = any_of(host.as_slice(), |host| match host.as_str().contains('*') {
+        true => Predicate::name(host),
+        false => Predicate::texts(Field::Name, [host.as_str()]),
+    });
+    let request = Predicate::details(Detail::Path(path.as_ref().map_or("/", Word::as_str).into()));
+    let handshakes = [
+        Predicate::types(&[ObservationType::Tls]),
+        Predicate::types(&[ObservationType::Log]).and(Predicate::Log(vec!["tls", "quic"])),
+        Predicate::types(&[ObservationType::Signature])
+            .and(Predicate::details(Detail::Path(String::new())).negated()),
+    ];
+    of_host.and(Predicate::any(
+        handshakes.into_iter().filter(|_| *is_https).chain([request]),
+    ))
 }

@@ -1,4 +1,4 @@
-//! What searches find in the JSON text of details. The patterns mean the same in Rust and in Go.
+//! What searches find in names, and in the JSON text of details. The patterns mean the same in Rust and in Go.
 //!
 //! No text can imitate a key, because JSON escapes the quotes in a string.
 
@@ -11,8 +11,12 @@ use trawl_events::details::EVE_DNS_RESPONSES;
 use trawl_events::details::ObservationType::{self, Dns, File, Http, Log, Notice};
 
 use super::{Field, Row, Value};
+use crate::filter::Name;
 
 const HASH_KEYS: &str = "md5|sha1|sha256";
+const IN_STRING: &str = r#"(?:[^"\\]|\\.)*"#;
+/// A further `*` in a path or a message stands for itself, so that the pattern fits into a query.
+const MAX_WILDCARDS: usize = 3;
 const JA4_KEY: &str = "ja4";
 /// Suricata's own record has the path under `url`.
 const PATH_KEYS: &str = "path|url";
@@ -21,14 +25,14 @@ const PATH_KEYS: &str = "path|url";
 pub enum Detail {
     Hash(String),
     Ja4(String),
-    /// The start of the path of an HTTP request.
+    /// The start of the path of an HTTP request. Here and in `Contains`, a `*` stands for any text.
     Path(String),
     /// The string under the key contains one of the parts, in any case.
     Contains(&'static str, Vec<String>),
     /// The number under the key is one of these.
     Number(&'static str, Vec<u32>),
-    /// Any string is this address.
-    Address(IpAddr),
+    /// Any string is one of these addresses.
+    Addresses(Vec<IpAddr>),
     /// The `type` that Suricata gives a DNS response.
     DnsResponse,
 }
@@ -36,19 +40,30 @@ pub enum Detail {
 impl Detail {
     pub fn pattern(&self) -> String {
         let literal = |text: &str| escape(&in_json(text));
+        let glob = |text: &str| {
+            Vec::from_iter(
+                text.trim_end_matches('*')
+                    .splitn(MAX_WILDCARDS + 1, '*')
+                    .map(literal),
+            )
+            .join(IN_STRING)
+        };
         match self {
             Self::Hash(hash) => format!(r#""(?:{HASH_KEYS})":"{}""#, literal(hash)),
             Self::Ja4(fingerprint) => format!(r#""{JA4_KEY}":"{}""#, literal(fingerprint)),
-            Self::Path(start) => format!(r#""(?:{PATH_KEYS})":"{}"#, literal(start)),
+            Self::Path(start) => format!(r#""(?:{PATH_KEYS})":"{}"#, glob(start)),
             Self::Contains(key, parts) => {
-                let parts = Vec::from_iter(parts.iter().map(|part| literal(part))).join("|");
-                format!(r#""{key}":"(?:[^"\\]|\\.)*(?i:{parts})"#)
+                let parts = Vec::from_iter(parts.iter().map(|part| glob(part))).join("|");
+                format!(r#""{key}":"{IN_STRING}(?i:{parts})"#)
             }
             Self::Number(key, numbers) => {
                 let numbers = Vec::from_iter(numbers.iter().map(u32::to_string)).join("|");
                 format!(r#""{key}":(?:{numbers})[,}}]"#)
             }
-            Self::Address(address) => format!(r#""{}""#, literal(&address.to_string())),
+            Self::Addresses(all) => {
+                let all = Vec::from_iter(all.iter().map(|address| literal(&address.to_string())));
+                format!(r#""(?:{})""#, all.join("|"))
+            }
             Self::DnsResponse => format!(r#""type":"(?:{})""#, EVE_DNS_RESPONSES.join("|")),
         }
     }
@@ -56,9 +71,10 @@ impl Detail {
     /// Text that the details of every match have as whole words, or for a path as the start of a string.
     pub fn literal(&self) -> Option<String> {
         match self {
-            Self::Hash(text) | Self::Ja4(text) | Self::Path(text) => Some(in_json(text)),
-            Self::Address(address) => Some(address.to_string()),
-            Self::Contains(..) | Self::Number(..) | Self::DnsResponse => None,
+            Self::Hash(text) | Self::Ja4(text) => Some(in_json(text)),
+            Self::Path(text) => text.split('*').next().map(in_json),
+            Self::Addresses(all) if all.len() == 1 => Some(all[0].to_string()),
+            Self::Addresses(_) | Self::Contains(..) | Self::Number(..) | Self::DnsResponse => None,
         }
     }
 }
@@ -66,6 +82,20 @@ impl Detail {
 /// The text as it stands in a string of JSON. Details have no control characters.
 fn in_json(text: &str) -> String {
     text.replace('\\', r"\\").replace('"', r#"\""#)
+}
+
+/// Matches a name with a `*`, and the names below it.
+#[derive(Clone, Debug)]
+pub struct NamePattern(pub Regex);
+
+impl NamePattern {
+    pub(super) fn new(name: &Name) -> Self {
+        let pattern = Vec::from_iter(name.as_str().split('*').map(escape)).join(".*");
+        Self(
+            Regex::new(&format!(r"(?:^|\.){pattern}$"))
+                .expect("the name is escaped, and its size is limited"),
+        )
+    }
 }
 
 /// A [`Detail`] that is compiled at its first use.

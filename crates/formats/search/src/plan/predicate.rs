@@ -7,7 +7,7 @@ use std::sync::Arc;
 use jiff::{SignedDuration, Timestamp};
 use trawl_events::details::ObservationType;
 
-use super::{Detail, DetailPattern, Field, Listed, Row, Value};
+use super::{Detail, DetailPattern, Field, Listed, NamePattern, Row, Value};
 use crate::delivery::Span;
 use crate::filter::{Name, Network};
 use crate::join::shift;
@@ -25,7 +25,9 @@ pub enum Predicate {
     InNetwork(Field, Network),
     /// From the first time, and before the second.
     During(Timestamp, Timestamp),
+    Ids(RangeInclusive<u128>),
     NameOrBelow(Name),
+    NameLike(Arc<NamePattern>),
     /// A `log` record with one of these names.
     Log(Vec<&'static str>),
     /// A `dns` record with a response code.
@@ -122,6 +124,23 @@ impl Predicate {
         Self::During(span.first, shift(span.last, SignedDuration::from_nanos(1)))
     }
 
+    /// This name, or one below it. A `*` stands for any text.
+    pub fn name(name: &Name) -> Self {
+        let Some((_, end)) = name.as_str().rsplit_once('*') else {
+            return Self::NameOrBelow(name.clone());
+        };
+        // An index knows the whole labels at the end.
+        let domain = end.split_once('.').and_then(|(_, domain)| domain.parse().ok());
+        domain
+            .map_or(Self::TRUE, Self::NameOrBelow)
+            .and(Self::NameLike(Arc::new(NamePattern::new(name))))
+    }
+
+    /// They are `log` records with the field names of EVE.
+    pub fn addressless_alerts() -> Self {
+        Self::eve_logs(["alert"])
+    }
+
     pub fn details(detail: Detail) -> Self {
         Self::Details(Arc::new(DetailPattern::new(detail)))
     }
@@ -140,7 +159,7 @@ impl Predicate {
         Self::all([Self::of_suricata(), Self::any([Self::Answered, as_log])])
     }
 
-    fn of_suricata() -> Self {
+    pub fn of_suricata() -> Self {
         Self::texts(Field::SourceKind, ["Suricata"])
     }
 
@@ -181,6 +200,11 @@ impl Predicate {
                 own.strip_suffix(name.as_str())
                     .is_some_and(|rest| rest.is_empty() || rest.ends_with('.'))
             }),
+            Self::NameLike(pattern) => has_text(Field::Name, &|own| pattern.0.is_match(own)),
+            Self::Ids(range) => has(
+                Field::Id,
+                &|value| matches!(value, Value::Id(id) if range.contains(&id.0)),
+            ),
             Self::Log(names) => {
                 row.is(Field::Type, "log") && has_text(Field::Subtype, &|own| names.contains(&own))
             }

@@ -3,7 +3,6 @@
 use std::cell::OnceCell;
 
 use trawl_events::Observation;
-use trawl_events::details::Details;
 use trawl_events::observation::{Duplication, SourceKind};
 use trawl_events::text::Text;
 
@@ -33,10 +32,6 @@ impl Row for ObservationFields<'_> {
     fn get(&self, field: Field) -> Option<Value<'_>> {
         let record = self.observation;
         let flow = record.flow.as_ref();
-        let alert = match &record.details {
-            Details::Signature(alert) => Some(alert),
-            _ => None,
-        };
         let pods = || flow?.pods.as_deref();
         let (source_pod, destination_pod) = (|| pods()?.source.as_ref(), || pods()?.destination.as_ref());
         let number = |number: u32| Some(Value::Number(number.into()));
@@ -81,8 +76,8 @@ impl Row for ObservationFields<'_> {
             Field::Duplication => record
                 .duplication
                 .map(|Duplication::Suspected| "Suspected".into()),
-            Field::RuleId => number(alert?.rule_id),
-            Field::Severity => number(alert?.severity.get().into()),
+            Field::RuleId => number(record.alert()?.rule_id),
+            Field::Severity => number(record.alert()?.severity.get().into()),
             Field::Name => Some(Name::canonical(host_name(&record.details)?))
                 .filter(|name| !name.is_empty())
                 .map(Value::from),

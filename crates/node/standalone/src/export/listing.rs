@@ -11,10 +11,10 @@ use trawl_control::{
 use trawl_policy::archive::ArchivedEvent;
 use trawl_policy::fingerprint;
 use trawl_recorder::request::tap_identity;
+use trawl_search::filter::{Id, IdPrefix};
 
 use super::job;
 use crate::ExportArgs;
-use crate::cli::alert_id;
 
 #[derive(Clone)]
 pub struct ListedAlert {
@@ -37,20 +37,22 @@ impl Listing {
         &mut self,
         daemon: &Client,
         tap: &ObjectIdentity,
-        id: Option<&str>,
+        id: Option<IdPrefix>,
         since: Option<Timestamp>,
     ) -> Result<(), ClientError> {
         let mut next = Some(0);
         while let Some(cursor) = next {
             let request = ListArchive {
                 tap: tap_identity(tap),
-                fingerprint: id.map(fingerprint),
+                fingerprint: id
+                    .and_then(IdPrefix::whole)
+                    .map(|id| fingerprint(&id.to_string())),
                 since_ns: since_ns(since),
                 until_ns: None,
                 cursor,
             };
             let page = daemon.list_archive(request).await?;
-            page.events.iter().for_each(|event| self.add(tap, event));
+            page.events.iter().for_each(|event| self.add(tap, event, id));
             self.unreadable += page.unreadable;
             next = page.next;
         }
@@ -58,13 +60,16 @@ impl Listing {
     }
 
     /// An alert that several policies have archived gets the longest retention.
-    fn add(&mut self, tap: &ObjectIdentity, listed: &ListedEvent) {
+    fn add(&mut self, tap: &ObjectIdentity, listed: &ListedEvent, wanted: Option<IdPrefix>) {
         let alert = serde_json::from_str::<ArchivedEvent>(&listed.description).ok();
         // Any client of the daemon can store a description, and the ID becomes a file name.
-        let Some(alert) = alert.filter(|alert| alert_id(&alert.id).is_ok()) else {
+        let Some((id, alert)) = alert.and_then(|alert| Some((alert.id.parse::<Id>().ok()?, alert))) else {
             self.unreadable += 1;
             return;
         };
+        if wanted.is_some_and(|prefix| !prefix.matches(id)) {
+            return;
+        }
         if listed.has_packets {
             self.with_packets.insert(alert.id.clone());
         }
@@ -149,10 +154,10 @@ pub async fn archive_status(daemon: &Client, tap: &ObjectIdentity) -> Result<Arc
 }
 
 pub fn not_found(taps: &[ObjectIdentity], args: &ExportArgs) -> String {
-    let selection = args
-        .id
-        .clone()
-        .unwrap_or_else(|| format!("since {:.0}", args.since.unwrap_or_default()));
+    let selection = args.id.map_or_else(
+        || format!("since {:.0}", args.since.unwrap_or_default()),
+        |id| id.to_string(),
+    );
     format!(
         "the archive of {} has no alert {selection}; it has only the alerts of archiving policies that it could store, until they expire or give way",
         Vec::from_iter(taps.iter().map(|tap| tap.name.as_str())).join(" and ")

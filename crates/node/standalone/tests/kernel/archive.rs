@@ -68,6 +68,7 @@ fn alert_just_before_shutdown_is_exported_without_a_daemon() {
     running.terminate();
     let listed = machine.export("--since 1h --list", 0, "udp 10.9.0.1:1 -> 10.9.0.2:53  rule 1");
     let id = &listed[..32];
+    machine.export(&format!("--for {} --list", &id[..8]), 0, id);
     assert!(
         machine
             .printed()
@@ -207,8 +208,8 @@ fn export_says_why_it_found_nothing() {
     machine.export("--since 1h", 1, "not an output directory");
     assert!(!machine.path(NEAR).exists());
     machine.export("", 2, "--for <ID>|--since <TIME>");
-    machine.export("--for ../x", 2, "32 hexadecimal digits");
-    machine.export("--since yesterday", 2, "must be an age");
+    machine.export("--for ../x", 2, "32 hex digits");
+    machine.export("--since 01/02/2026", 2, "not a time");
 
     fs::write(machine.path("key"), [1; 32]).unwrap();
     let running = machine.start(machine.with_own_daemon().env("TRAWL_ARCHIVE_KEY", "key"));

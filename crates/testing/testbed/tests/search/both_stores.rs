@@ -222,7 +222,10 @@ impl Generator {
         let address = self.address();
         let bits = if address.contains(':') { 128 } else { 32 };
         let prefix = self.pick(&[bits, bits, bits, bits - 3, bits / 2 - 1, bits / 2, 0]);
-        format!("{address}/{prefix}")
+        match self.rng.u8(..4) {
+            0 => format!("[{address}/{prefix}]:{}", self.port()),
+            _ => format!("{address}/{prefix}"),
+        }
     }
 
     fn filter(&mut self) -> String {
@@ -231,7 +234,7 @@ impl Generator {
         for _ in 0..self.rng.usize(..4) {
             let name = self.name();
             let part = |text: String, skipped| text.chars().skip(skipped).collect::<String>();
-            let (name, value) = match self.rng.u8(..16) {
+            let (name, value) = match self.rng.u8(..20) {
                 0 => ("since", self.time().to_string()),
                 1 => ("until", self.time().to_string()),
                 2 => ("type", self.pick(ObservationType::ALL).to_string()),
@@ -264,6 +267,24 @@ impl Generator {
                 ),
                 13 => ("ja4", self.ja4()),
                 14 => ("community_id", format!("1:{}=", self.skewed(5000))),
+                15 => (
+                    self.pick(&["port", "exclude_port"]),
+                    format!("80-{}", self.port().max(80)),
+                ),
+                16 => (
+                    self.pick(&["name", "exclude_name"]),
+                    self.pick(&["www1*.example", "*site3*", "a.*|(.ex*", "*"]).into(),
+                ),
+                17 => (
+                    "url",
+                    self.pick(&[
+                        "https://www1.site1.example/page",
+                        "http://*.site1.example/*/1",
+                        "/a/*/paths",
+                    ])
+                    .into(),
+                ),
+                18 => (self.pick(&["message", "exclude_message"]), "local*a".into()),
                 _ => ("pod", format!("shop/web-{}", self.skewed(4))),
             };
             if !names.iter().any(|other| ["since", "until"].contains(other))

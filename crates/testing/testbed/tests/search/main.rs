@@ -10,9 +10,12 @@ mod filters;
 mod noise;
 mod packets;
 mod pages;
+mod paging;
 mod pods;
 mod stored;
 mod suricata;
+mod timeline;
+mod two_stores;
 
 use jiff::{SignedDuration, Timestamp};
 use serde_json::Value;

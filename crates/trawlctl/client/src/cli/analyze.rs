@@ -86,5 +86,6 @@ impl ImportArgs {
 }
 
 fn network(text: &str) -> Result<IpNet, &'static str> {
-    parse_network(text.trim()).ok_or("expected an address or a CIDR block, such as 192.0.2.0/24")
+    parse_network(&trawl_text::refang(text))
+        .ok_or("expected an address or a CIDR block, such as 192.0.2.0/24")
 }

@@ -11,22 +11,24 @@ use tokio::time::{sleep, timeout};
 use trawl_api::gateway::RefusalReason;
 use trawl_investigation::SourceError;
 use trawl_search::answer::{AlertSummary, Context, HostSummary, Records, Update};
-use trawl_search::filter::Id;
+use trawl_search::filter::{Id, IdPrefix};
 use trawl_search::request::PATH_SEGMENT;
 use trawl_search::timeline::HostTimeline;
 use trawl_search::{Filter, Request};
 use trawl_text::clean;
 
-use super::describe::visible;
+use super::describe::{summary, visible};
 use super::local::{LocalRecords, LocalUpdates};
 use crate::Failure;
-use crate::cli::RouteArgs;
+use crate::cli::{RouteArgs, invalid_search};
 use crate::connect::Cluster;
 use crate::download::{
     Connection, Credentials, Purpose, Refusal, Route, Target, TokenSource, TransferError, describe_error,
     find_routes,
 };
 
+/// Most records that are named for a prefix of their IDs.
+const AMBIGUOUS_IDS: usize = 5;
 /// Most bytes of an answer, and of one update.
 const MAX_ANSWER_BYTES: usize = 64 << 20;
 /// Time for the body of an answer, and for one update.
@@ -101,6 +103,46 @@ impl<'a> Client<'a> {
                 local.check_cache(Some(&found.coverage)).map(|()| found)
             }
         }
+    }
+
+    /// The ID of the only record that begins with `prefix`. `None`: there is none.
+    pub async fn find_id(&self, prefix: IdPrefix) -> Result<Option<Id>, Failure> {
+        if let whole @ Some(_) = prefix.whole() {
+            return Ok(whole);
+        }
+        let filter = Filter {
+            id: Some(prefix),
+            ..Filter::default()
+        };
+        let found = self.records(&filter, AMBIGUOUS_IDS).await?;
+        match found.observations.as_slice() {
+            [] => Ok(None),
+            [record] => Ok(record.id.parse().ok()),
+            records => {
+                let lines = records
+                    .iter()
+                    .map(|record| format!("{} {:.0} {}", record.id, record.event_time, summary(record)));
+                let more = found.truncated.then(|| "and older ones".into());
+                let lines = Vec::from_iter(lines.chain(more)).join("\n");
+                Err(
+                    Failure::usage(format!("the IDs of several records begin with {prefix}"))
+                        .hint(format!("give more of the digits:\n{lines}")),
+                )
+            }
+        }
+    }
+
+    /// The [`Self::context`] of the only record whose ID begins with `prefix`.
+    pub async fn context_by_prefix(&self, prefix: IdPrefix) -> Result<Option<Context>, Failure> {
+        match self.find_id(prefix).await? {
+            Some(id) => self.context(id).await,
+            None => Ok(None),
+        }
+    }
+
+    /// Like [`Self::find_id`], but fails if there is none.
+    pub async fn resolve(&self, prefix: IdPrefix) -> Result<Id, Failure> {
+        self.find_id(prefix).await?.ok_or_else(|| unknown_id(prefix))
     }
 
     /// One observation and what belongs to it. `None`: no stored observation has this id.
@@ -181,7 +223,7 @@ impl<'a> Client<'a> {
 pub(super) fn check(request: &Request) -> Result<(), Failure> {
     match Request::parse(request.kind(), &request.query()) {
         Ok(_) => Ok(()),
-        Err(error) => Err(Failure::usage(format!("the search is invalid: {error}"))),
+        Err(error) => Err(invalid_search(error)),
     }
 }
 
@@ -238,7 +280,7 @@ impl Gateway<'_> {
 }
 
 /// The failure for an id that [`Client::context`] did not find.
-pub fn unknown_id(id: Id) -> Failure {
+pub fn unknown_id(id: impl std::fmt::Display) -> Failure {
     Failure::new(format!("there is no observation with the id {id}"))
         .hint("it may be too old, not delivered yet, or only in the archive of a sensor that does not answer; trawlctl search lists ids")
 }

@@ -2,25 +2,28 @@
 
 use std::ops::ControlFlow;
 
-use jiff::{SignedDuration, Timestamp};
+use jiff::Timestamp;
 use kube::ResourceExt;
 use trawl_api::{CapturePolicy, NetworkTap};
 use trawl_coverage::Kind;
 use trawl_events::details::ObservationType;
 use trawl_search::Filter;
 use trawl_search::answer::{Context, Coverage, PacketIndex, Records};
-use trawl_search::filter::Id;
-use trawl_search::join::shift;
+use trawl_search::filter::IdPrefix;
 use trawl_search::request::MAX_LIMIT;
+use trawl_search::typed;
 
 use super::completeness::{self, SearchOutcome};
 use super::describe::visible;
 use super::files::Files;
+use super::layout::terminal_width;
 use super::packets::{Captures, PacketJudge};
 use super::print::{self, Printer};
 use super::timeline::RecordTimeline;
 use super::{Client, follow, rules, unknown_id};
-use crate::cli::{AlertsArgs, ClusterArgs, QueryArgs, ReportFormat, RouteArgs, SearchArgs, TimelineArgs};
+use crate::cli::{
+    AlertsArgs, ClusterArgs, QueryArgs, ReportFormat, RouteArgs, SearchArgs, TimelineArgs, invalid_search,
+};
 use crate::connect::Cluster;
 use crate::download::{Installation, TokenSource};
 use crate::output::{self, note, warn};
@@ -36,9 +39,10 @@ pub async fn alerts(
     args: &AlertsArgs,
     files: Option<&Files>,
 ) -> Result<(), Failure> {
+    let alerts = ["alert".into()];
     let task = match args.by_rule {
         true => Task::ListRules(&args.query),
-        false => Task::List(&args.query, &[ObservationType::Signature]),
+        false => Task::List(&args.query, &alerts),
     };
     run(cluster_args, &args.gateway, files, args.output, task).await
 }
@@ -71,9 +75,9 @@ pub async fn timeline(
 
 enum Task<'a> {
     Timeline(&'a TimelineArgs),
-    List(&'a QueryArgs, &'a [ObservationType]),
+    List(&'a QueryArgs, &'a [String]),
     ListRules(&'a QueryArgs),
-    Show(Id),
+    Show(IdPrefix),
 }
 
 async fn run(
@@ -109,13 +113,16 @@ async fn perform(session: &Session<'_>, format: Option<ReportFormat>, task: Task
         Task::Timeline(args) => return session.show_timeline(args).await,
         Task::Show(id) => return session.show(id, format).await,
         Task::ListRules(query) => return session.list_rules(query, format).await,
-        Task::List(query, types) => (query, query.filter(types)),
+        Task::List(query, types) => (query, query.filter(types, session.end_of_files())?),
     };
     let mut printer = Printer::new(format);
     if query.follow {
         return follow::run(session, &filter, query.limit, &mut printer).await;
     }
     let records = session.client.records(&filter, query.limit).await?;
+    if records.observations.is_empty() {
+        session.check_taps(&filter, &records.coverage).await?;
+    }
     if session.print(&records, &mut printer).await?.is_continue() {
         session.print_warnings(&filter, &records).await;
     }
@@ -138,33 +145,50 @@ impl Session<'_> {
         }
     }
 
-    async fn context(&self, id: Id) -> Result<Context, Failure> {
-        let found = self.client.context(id).await?;
+    /// The time after the last record of the files that are searched.
+    fn end_of_files(&self) -> Option<Timestamp> {
+        self.files.map(|files| files.period(Timestamp::now()).end)
+    }
+
+    async fn context(&self, prefix: IdPrefix) -> Result<Context, Failure> {
+        let found = self.client.context_by_prefix(prefix).await?;
         found.ok_or_else(|| {
             self.files
-                .map_or_else(|| unknown_id(id), |files| files.unknown_id(id))
+                .map_or_else(|| unknown_id(prefix), |files| files.unknown_id(prefix))
         })
     }
 
-    fn note_no_match(&self, filter: &Filter, coverage: &Coverage) {
-        let since = filter
-            .since
-            .map(|since| format!(" since {since:.0}"))
-            .unwrap_or_default();
-        let Some(files) = self.files else {
-            let types = Vec::from_iter(coverage.stored_types.iter().map(|type_| type_.as_str())).join(", ");
-            let stored = (!types.is_empty()).then(|| format!(" These types are stored: {types}."));
-            return note(&format!(
-                "No stored observation{since} matches.{}",
-                stored.unwrap_or_default()
-            ));
+    /// Refuses an empty answer for a tap that does not exist.
+    async fn check_taps(&self, filter: &Filter, coverage: &Coverage) -> Result<(), Failure> {
+        let taps = match self.files {
+            None if !filter.taps.is_empty() => self.list::<NetworkTap>().await,
+            _ => Some(Vec::new()),
         };
-        note(&format!("No record{since} matches. {}.", files.description()));
-        files
-            .report
-            .notes
-            .iter()
-            .for_each(|line| note(&visible(&format!("note: {line}"))));
+        completeness::check_taps(filter, coverage, taps.as_deref()).map_err(invalid_search)
+    }
+
+    fn note_searched(&self, filter: &Filter, coverage: &Coverage, is_empty: bool) {
+        note(&visible(&format!("Searched {}.", typed::describe(filter))));
+        match self.files {
+            _ if !is_empty => {}
+            Some(files) => {
+                note(&format!("No record matches. {}.", files.description()));
+                files
+                    .report
+                    .notes
+                    .iter()
+                    .for_each(|line| note(&visible(&format!("note: {line}"))));
+            }
+            None => {
+                let types =
+                    Vec::from_iter(coverage.stored_types.iter().map(|type_| type_.as_str())).join(", ");
+                let stored = (!types.is_empty()).then(|| format!(" These types are stored: {types}."));
+                note(&format!(
+                    "No stored observation matches.{}",
+                    stored.unwrap_or_default()
+                ));
+            }
+        }
     }
 
     async fn list<K: Printable>(&self) -> Option<Vec<K>> {
@@ -228,10 +252,8 @@ impl Session<'_> {
     /// Says on standard error that a list is empty, cut or incomplete. Returns the warnings of the last kind.
     pub async fn print_warnings(&self, filter: &Filter, records: &Records) -> Vec<String> {
         let is_empty = records.observations.is_empty();
-        if is_empty {
-            self.note_no_match(filter, &records.coverage);
-        }
-        warn(cut_warning(records));
+        self.note_searched(filter, &records.coverage, is_empty);
+        warn(cut_warning(filter, records));
         if records.truncated && filter.includes(ObservationType::Signature) {
             warn(rules::unlisted_warnings(records.unlisted_rules.as_ref()));
         }
@@ -241,7 +263,7 @@ impl Session<'_> {
     }
 
     async fn list_rules(&self, query: &QueryArgs, format: Option<ReportFormat>) -> Result<(), Failure> {
-        let filter = query.filter(&[ObservationType::Signature]);
+        let filter = query.filter(&["alert".into()], self.end_of_files())?;
         // Without a start, the gateway would count one day instead of all time.
         let since = filter.since.or(Some(Timestamp::UNIX_EPOCH));
         let summary = self
@@ -253,14 +275,15 @@ impl Session<'_> {
             .await?;
         let text = match format {
             Some(ReportFormat::Json) => Vec::from_iter(summary.rules.iter().map(print::json_line)).join("\n"),
-            None => rules::table(&summary.rules),
+            None => rules::table(&summary.rules, terminal_width()),
         };
         let is_empty = summary.rules.is_empty();
         if is_empty {
-            self.note_no_match(&filter, &summary.coverage);
+            self.check_taps(&filter, &summary.coverage).await?;
         } else if output::line_while_open(&text)?.is_break() {
             return Ok(());
         }
+        self.note_searched(&filter, &summary.coverage, is_empty);
         if summary.rules_truncated {
             warn([format!(
                 "the result is cut to the {} most severe rules; narrow the search to see the others",
@@ -272,8 +295,19 @@ impl Session<'_> {
     }
 
     async fn show_timeline(&self, args: &TimelineArgs) -> Result<(), Failure> {
-        let context = self.context(args.id).await?;
-        let found = RecordTimeline::fetch(&self.client, &context, args.address).await?;
+        let context = match args.id {
+            Some(id) => Some(self.context(id).await?),
+            None => None,
+        };
+        let found = match (&context, args.address) {
+            (Some(context), address) => RecordTimeline::fetch(&self.client, context, address).await?,
+            (None, Some(address)) => {
+                let time =
+                    typed::time(args.at, Timestamp::now(), self.end_of_files()).map_err(invalid_search)?;
+                Some(RecordTimeline::of_host(&self.client, address, time).await?)
+            }
+            (None, None) => None,
+        };
         let found = found
             .ok_or_else(|| Failure::usage("this record names no host").hint("name one with --address"))?;
         let (taps, captures) = tokio::join!(self.list::<NetworkTap>(), self.captures(found.packets()));
@@ -286,8 +320,11 @@ impl Session<'_> {
         };
         output::line(&match args.output {
             Some(ReportFormat::Json) => print::json_line(&found.answer),
-            None => found.text(&judge),
+            None => found.text(&judge, terminal_width()),
         })?;
+        if found.answer.entries.is_empty() {
+            self.note_searched(&found.scope(), &found.answer.coverage, true);
+        }
         warn(found.limits());
         warn(
             self.warnings(
@@ -300,7 +337,7 @@ impl Session<'_> {
         Ok(())
     }
 
-    async fn show(&self, id: Id, format: Option<ReportFormat>) -> Result<(), Failure> {
+    async fn show(&self, id: IdPrefix, format: Option<ReportFormat>) -> Result<(), Failure> {
         let context = self.context(id).await?;
         let (taps, now) = (self.list::<NetworkTap>().await, Timestamp::now());
         output::line(&match format {
@@ -354,20 +391,19 @@ fn limit_warning(policy: &CapturePolicy) -> Option<String> {
     )))
 }
 
-fn cut_warning(records: &Records) -> Option<String> {
-    // Other records can have the time of the oldest one, so the next search includes that time.
-    let oldest = records.observations.last().map(|record| record.event_time);
-    let until = oldest.map(|time| {
-        format!(
-            "add --until {} for the older ones, ",
-            shift(time, SignedDuration::from_nanos(1))
-        )
+fn cut_warning(filter: &Filter, records: &Records) -> Option<String> {
+    // The next page keeps the period, although an age has moved on.
+    let since = filter.since.map(|since| format!("--since {since} "));
+    let until = filter.until.map(|until| format!("--until {until} "));
+    let next = records.cut_at().map(|last| {
+        let period: String = since.into_iter().chain(until).collect();
+        format!("for the older ones, repeat the search with {period}--before {last}, or ")
     });
     records.truncated.then(|| {
         format!(
-            "the result is cut to the newest {}; {}raise --limit up to {MAX_LIMIT}, or narrow the search",
+            "the result is cut to the newest {}; {}raise --limit up to {MAX_LIMIT}",
             records.observations.len(),
-            until.unwrap_or_default()
+            next.unwrap_or_default()
         )
     })
 }

@@ -9,14 +9,17 @@ mod sensors;
 #[cfg(test)]
 mod tests;
 
+use std::collections::BTreeSet;
+
 use jiff::{SignedDuration, Timestamp};
 use kube::ResourceExt;
 use trawl_api::{NetworkTap, TargetStatus};
 use trawl_events::details::ObservationType;
 use trawl_search::Filter;
 use trawl_search::answer::{ArchiveProblem, Context, Coverage, Gap};
-use trawl_search::filter::{MESSAGE_TYPES, selects};
+use trawl_search::filter::selects;
 use trawl_search::join::{self, JOIN_WINDOW, shift};
+use trawl_search::request::{InvalidRequest, invalid};
 
 use super::describe::visible;
 use super::files::Files;
@@ -46,7 +49,6 @@ pub struct SearchOutcome<'a> {
 pub fn warnings(outcome: &SearchOutcome<'_>) -> Vec<String> {
     let coverage = outcome.coverage;
     let mut warnings = Vec::from_iter(retention(outcome));
-    warnings.extend(of_filter(outcome));
     warnings.extend(limited(coverage.gaps.iter().map(gap).collect(), "losses"));
     let problems = coverage.archives.iter().flat_map(|archives| &archives.problems);
     warnings.extend(limited(
@@ -73,29 +75,17 @@ pub fn warnings_of(files: Option<&Files>, outcome: &SearchOutcome<'_>) -> Vec<St
     };
     let (filter, report) = (outcome.filter, &files.report);
     let mut warnings = files.warnings();
-    // The times in a file are not compared with the clock.
-    warnings.extend(of_filter(&SearchOutcome {
-        now: Timestamp::MAX,
-        ..*outcome
-    }));
     warnings.extend(unreadable(outcome.coverage));
     if let Some(span) = report.span.as_ref().filter(|_| outcome.is_empty) {
         let is_outside = filter.since.is_some_and(|since| since > *span.end())
             || filter.until.is_some_and(|until| until <= *span.start());
         warnings
             .extend(is_outside.then(|| format!("the period is outside the file: {}", files.description())));
-        if !filter.urls.is_empty() {
+        if filter.urls.iter().any(|url| !url.is_https) {
             warnings.push(HIDDEN_URLS.into());
         }
     }
     warnings
-}
-
-fn of_filter(outcome: &SearchOutcome<'_>) -> impl Iterator<Item = String> {
-    let explanation = cannot_match(outcome).filter(|_| outcome.is_empty);
-    wildcard(outcome.filter)
-        .into_iter()
-        .chain(explanation.map(String::from))
 }
 
 pub fn describe_damage(damage: &str) -> String {
@@ -188,42 +178,29 @@ fn archive_problem(ArchiveProblem { tap, node, message }: &ArchiveProblem) -> St
     format!("alerts in {place} may be missing: {}", message.as_str())
 }
 
-/// A name on the wire can have a `*`, so it is not refused.
-fn wildcard(filter: &Filter) -> Option<String> {
-    let is_pattern = |name: &str| name.starts_with('*') || name.ends_with('*');
-    filter
-        .names
+/// Refuses a search of taps that neither exist nor have stored a record. `taps` is `None` if they cannot be listed.
+pub fn check_taps(
+    filter: &Filter,
+    coverage: &Coverage,
+    taps: Option<&[NetworkTap]>,
+) -> Result<(), InvalidRequest> {
+    let Some(taps) = taps.filter(|_| !filter.taps.is_empty()) else {
+        return Ok(());
+    };
+    let known: BTreeSet<String> = taps
         .iter()
-        .chain(&filter.excluded.names)
-        .any(|name| is_pattern(name.as_str()))
-        .then(|| {
-            "a * in a name is not a wildcard, and matches only itself; example.com also finds all names below it"
-                .into()
-        })
-}
-
-/// Why the filter itself explains an empty answer.
-fn cannot_match(outcome: &SearchOutcome<'_>) -> Option<&'static str> {
-    let filter = outcome.filter;
-    let needs_alerts = !filter.severities.is_empty() || !filter.rules.is_empty();
-    if needs_alerts && !filter.includes(ObservationType::Signature) {
-        Some("only alerts have a severity and a rule, and the searched types do not include them")
-    } else if !filter.messages.is_empty()
-        && !filter.includes(ObservationType::Log)
-        && !MESSAGE_TYPES.iter().any(|type_| filter.includes(*type_))
-    {
-        Some("only alerts and notices have a message, and the searched types do not include them")
-    } else if !filter.rules.is_empty()
-        && filter
-            .rules
-            .iter()
-            .all(|rule| filter.excluded.rules.contains(rule))
-    {
-        Some("every searched rule is also excluded")
-    } else if filter.since.is_some_and(|since| since > outcome.now) {
-        Some("the period begins in the future")
-    } else {
-        None
+        .map(ResourceExt::name_any)
+        .chain(coverage.taps_stored_since.keys().cloned())
+        .collect();
+    match known.is_empty() || known.iter().any(|name| selects(&filter.taps, name)) {
+        true => Ok(()),
+        false => Err(invalid(
+            "tap",
+            visible(&format!(
+                "no tap has this name; there are {}",
+                Vec::from_iter(known).join(", ")
+            )),
+        )),
     }
 }
 

@@ -3,10 +3,10 @@
 use std::fmt::{Display, Write};
 
 use serde_json::Value;
+use trawl_events::Observation;
 use trawl_events::details::{Connection, Details, Log};
 use trawl_events::text::{Text, TextList};
 use trawl_events::values::Severity;
-use trawl_events::{AddresslessAlert, Observation};
 use trawl_view::table::{bytes, duration_ns};
 
 use super::fields::{self, Field};
@@ -18,11 +18,7 @@ const MAX_CHARS: usize = 300;
 
 /// What an observation says, without its time and its flow.
 pub fn summary(observation: &Observation) -> String {
-    let parts = match AddresslessAlert::of(observation) {
-        Some(alert) => alert_parts(alert.signature_id, alert.severity, &alert.signature),
-        None => parts(&observation.typed_details()),
-    };
-    let parts = parts.into_iter().flatten();
+    let parts = parts(&observation.typed_details()).into_iter().flatten();
     let mut line = Vec::from_iter(parts.filter(|part| !part.is_empty())).join(" ");
     if let Some((end, _)) = line.char_indices().nth(MAX_CHARS) {
         line.replace_range(end.., "...");

@@ -86,6 +86,12 @@ impl Files {
         visible(&self.path.to_string_lossy())
     }
 
+    /// From the first record until after the last.
+    pub fn period(&self, now: Timestamp) -> std::ops::Range<Timestamp> {
+        let (first, last) = self.report.span.clone().unwrap_or(now..=now).into_inner();
+        first..shift(last, SignedDuration::from_secs(1))
+    }
+
     /// Fails instead of answering from damaged records, and discards those.
     pub async fn search<T>(
         &self,

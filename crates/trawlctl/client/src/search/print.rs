@@ -18,6 +18,7 @@ use super::decisions;
 use super::describe::{summary, visible, visible_json};
 use super::fields;
 use super::files::Files;
+use super::layout::{Table, terminal_width};
 use super::packets::{PacketJudge, Presence};
 use crate::capture::for_record::{self, Reach};
 use crate::cli::ReportFormat;
@@ -29,13 +30,15 @@ const COLUMNS: [&str; 7] = ["TIME", "ID", "SENSOR", "TYPE", "FLOW", "PACKETS", "
 /// Prints observations in batches.
 pub struct Printer {
     format: Option<ReportFormat>,
-    /// The widest cell of each column so far. `None` before the head is printed.
-    widths: Option<[usize; COLUMNS.len()]>,
+    table: Table,
 }
 
 impl Printer {
     pub fn new(format: Option<ReportFormat>) -> Self {
-        Self { format, widths: None }
+        Self {
+            format,
+            table: Table::new(&COLUMNS, terminal_width()),
+        }
     }
 
     /// JSON lines are plain observations.
@@ -64,29 +67,11 @@ impl Printer {
         records: impl Iterator<Item = &'a Observation>,
         judge: &PacketJudge<'_>,
     ) -> Vec<String> {
-        let mut rows = Vec::from_iter(records.map(|record| {
+        self.table.lines(Vec::from_iter(records.map(|record| {
             let [time, id, sensor, type_, flow, summary] = row(record);
             let packets = or_dash(judge.judge(record).map(|found| found.presence));
-            [time, id, sensor, type_, flow, packets, summary]
-        }));
-        if rows.is_empty() {
-            return Vec::new();
-        }
-        if self.widths.is_none() {
-            rows.insert(0, COLUMNS.map(String::from));
-        }
-        let widths = self.widths.get_or_insert_default();
-        for (column, cell) in rows.iter().flat_map(|row| row.iter().enumerate()) {
-            widths[column] = widths[column].max(cell.chars().count());
-        }
-        let line = |row: &[String; COLUMNS.len()]| {
-            let cells = row
-                .iter()
-                .zip(*widths)
-                .map(|(cell, width)| format!("{cell:<width$}"));
-            Vec::from_iter(cells).join("   ").trim_end().to_owned()
-        };
-        rows.iter().map(line).collect()
+            vec![time, id, sensor, type_, flow, packets, summary]
+        })))
     }
 }
 
@@ -95,7 +80,7 @@ pub fn json_line(value: &impl Serialize) -> String {
 }
 
 /// All columns but `PACKETS`.
-pub(super) fn row(record: &Observation) -> [String; COLUMNS.len() - 1] {
+pub fn row(record: &Observation) -> [String; COLUMNS.len() - 1] {
     let tap = Some(record.tap.name.as_str()).filter(|name| !name.is_empty());
     let type_ = match record.shown_type() {
         ObservationType::Signature => "alert",
@@ -139,7 +124,7 @@ pub fn context(context: &Context, platform: Platform, judge: &PacketJudge<'_>) -
     sheet
         .optional("Community ID", community_id.map(|id| visible(id.as_str())))
         .field("Summary", summary);
-    if let Details::Signature(alert) = &record.details {
+    if let Some(alert) = record.alert() {
         for reference in alert.references.iter().flatten() {
             sheet.field("Reference", visible(reference.as_str()));
         }
@@ -220,12 +205,10 @@ fn add_details(sheet: &mut Description, record: &Observation) {
 
 /// The text of an alert's rule, which can be longer than a value of the sheet.
 fn rule(record: &Observation) -> Option<String> {
-    let Details::Signature(alert) = &record.details else {
-        return None;
-    };
+    let alert = record.alert()?;
     let lines = [
         alert.rule.as_ref().map(|text| visible(text.as_str())),
-        fields::rule_caveat(alert),
+        fields::rule_caveat(&alert),
     ];
     Some(format!(
         "Rule:\n  {}",
@@ -302,7 +285,10 @@ mod tests {
     #[test]
     fn later_batches_keep_the_columns_and_have_no_head() {
         let record = |value| serde_json::from_value::<Observation>(value).unwrap();
-        let mut printer = Printer::new(None);
+        let mut printer = Printer {
+            format: None,
+            table: Table::new(&COLUMNS, None),
+        };
         assert_eq!(printer.table_lines([].iter(), &judge(None)), [""; 0]);
         let first = printer.table_lines(
             [record(observation(

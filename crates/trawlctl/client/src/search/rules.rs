@@ -1,12 +1,12 @@
 //! Alerts grouped by rule, as text.
 
 use trawl_search::answer::{Ranking, RuleCount};
-use trawl_view::table;
 
 use super::describe::{summary, visible};
+use super::layout::Table;
 
-/// One row for each rule.
-pub fn table(rules: &[RuleCount]) -> String {
+/// One row for each rule. `width` is that of a terminal.
+pub fn table(rules: &[RuleCount], width: Option<usize>) -> String {
     let rows = rules.iter().filter_map(|rule| {
         let alert = rule.alert()?;
         Some(vec![
@@ -18,8 +18,8 @@ pub fn table(rules: &[RuleCount]) -> String {
             visible(alert.message.as_str()),
         ])
     });
-    let columns = ["SEVERITY", "RULE", "ALERTS", "NEWEST", "ID", "MESSAGE"];
-    table::render(&columns, &Vec::from_iter(rows))
+    let columns = &["SEVERITY", "RULE", "ALERTS", "NEWEST", "ID", "MESSAGE"];
+    Table::new(columns, width).lines(rows.collect()).join("\n")
 }
 
 /// Names the rules of which a cut list shows no alert. `None` stands for rules that the gateway has not stated.
@@ -56,7 +56,7 @@ mod tests {
 
     #[test]
     fn row_leads_to_the_newest_alert_of_its_rule() {
-        let text = table(&ranking(false).items);
+        let text = table(&ranking(false).items, None);
         let row = Vec::from_iter(text.lines().nth(1).unwrap().split_whitespace());
         let id = format!("{:032x}", 1);
         assert_eq!(

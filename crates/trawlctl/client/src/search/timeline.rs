@@ -5,6 +5,7 @@ mod tests;
 
 use std::net::IpAddr;
 
+use jiff::Timestamp;
 use kube::ResourceExt;
 use trawl_events::Observation;
 use trawl_events::details::Details;
@@ -12,23 +13,26 @@ use trawl_search::Filter;
 use trawl_search::answer::{Archived, Context, HostPeriod, PacketIndex};
 use trawl_search::join;
 use trawl_search::timeline::{self, Entry, HostTimeline, REACH, archived_copy, context_middle};
-use trawl_view::table::{self, or_dash};
+use trawl_view::table::or_dash;
 
 use super::describe::{summary, visible};
+use super::layout::Table;
 use super::packets::{Judgement, PacketJudge, Presence, archive};
 use super::{Client, print};
 use crate::Failure;
 use crate::capture::for_record::{self, Reach};
 
-/// The timeline around one record.
+/// The timeline of a host around one record, or around a time.
 pub struct RecordTimeline<'a> {
-    pub record: &'a Observation,
+    pub record: Option<&'a Observation>,
     pub answer: HostTimeline,
+    /// The row of the record, if that is of the host and no entry begins with it.
+    own: Option<Entry>,
 }
 
 pub struct Row<'a> {
     pub entry: &'a Entry,
-    /// The first record of the entry, or the record of the timeline if that is among its repeats.
+    /// The first record of the entry.
     pub record: &'a Observation,
     pub is_own: bool,
     pub packets: Judgement,
@@ -68,10 +72,25 @@ impl<'a> RecordTimeline<'a> {
             }
             timeline.packets.insert(id, stored);
         }
+        let record = &context.observation;
+        let is_shown = timeline
+            .entries
+            .iter()
+            .any(|entry| entry.observation.id == record.id);
+        let is_of_host = hosts(record).is_some_and(|hosts| hosts.contains(&timeline.address));
         Self {
-            record: &context.observation,
+            record: Some(record),
+            own: (is_of_host && !is_shown).then(|| Entry::of(record.clone())),
             answer: timeline,
         }
+    }
+
+    pub async fn of_host(client: &Client<'_>, address: IpAddr, time: Timestamp) -> Result<Self, Failure> {
+        Ok(Self {
+            record: None,
+            answer: client.timeline(address, time, None).await?,
+            own: None,
+        })
     }
 
     pub fn packets(&self) -> &PacketIndex {
@@ -90,20 +109,31 @@ impl<'a> RecordTimeline<'a> {
 
     /// Whether an export of the record can have other flows of its hosts.
     pub fn has_context(&self) -> bool {
-        archived_copy(self.record, self.packets()).is_some_and(has_context)
+        self.record
+            .and_then(|record| archived_copy(record, self.packets()))
+            .is_some_and(has_context)
     }
 
     /// `judge` has the index of [`Self::packets`].
     pub fn rows(&self, judge: &PacketJudge<'_>) -> Vec<Row<'_>> {
         let records = self.answer.entries.iter().map(|entry| &entry.observation);
-        let alerts = [self.record].into_iter().chain(records).filter_map(|alert| {
+        let alerts = self.record.into_iter().chain(records).filter_map(|alert| {
             let copy = archived_copy(alert, self.packets()).filter(|copy| has_context(copy))?;
             let found = archive::judge(alert, self.packets().get(&alert.id)?, judge.taps, judge.now);
             (found.presence <= Presence::Partial).then_some((alert, copy))
         });
         let alerts = Vec::from_iter(alerts);
-        let entries = self.answer.entries.iter();
-        entries.map(|entry| self.row(entry, &alerts, judge)).collect()
+        let mut entries = Vec::from_iter(&self.answer.entries);
+        if let Some(own) = &self.own {
+            entries.insert(
+                entries.partition_point(|entry| entry.observation.event_time <= own.last),
+                own,
+            );
+        }
+        entries
+            .into_iter()
+            .map(|entry| self.row(entry, &alerts, judge))
+            .collect()
     }
 
     /// `alerts` are those that the archive still has with a context.
@@ -113,8 +143,8 @@ impl<'a> RecordTimeline<'a> {
         alerts: &[(&'r Observation, &Archived)],
         judge: &PacketJudge<'_>,
     ) -> Row<'r> {
-        let is_own = is_among(self.record, entry);
-        let record = if is_own { self.record } else { &entry.observation };
+        let record = &entry.observation;
+        let is_own = self.record.is_some_and(|own| own.id == record.id);
         // The file of another alert has neither the whole flow nor what matched.
         let own_alert = alerts
             .iter()
@@ -146,11 +176,13 @@ impl<'a> RecordTimeline<'a> {
             until,
             shortened,
             omitted,
+            lacks_names,
             ..
         } = &self.answer;
         let limits = [
             shortened.then(|| format!("the host has too many records, so the timeline covers only {} s", until.duration_since(*since).as_secs())),
             (*omitted > 0).then(|| format!("{omitted} records are left out of the timeline; it prefers what is new, rare and near in time")),
+            lacks_names.then(|| "addresses may lack names, because there are too many lookups".into()),
         ];
         limits.into_iter().flatten().collect()
     }
@@ -163,11 +195,13 @@ impl<'a> RecordTimeline<'a> {
         }
     }
 
-    pub fn text(&self, judge: &PacketJudge<'_>) -> String {
+    /// `width` is that of a terminal.
+    pub fn text(&self, judge: &PacketJudge<'_>, width: Option<usize>) -> String {
         let rows = self.rows(judge).into_iter().map(|row| {
             let [time, id, _, type_, flow, _] = print::row(row.record);
             let new = row.novelties().join(",");
             let summary = [
+                row.entry.sweep.map(|sweep| format!("{sweep}; the first:")),
                 Some(summary(row.record)),
                 row.file_hash().map(|hash| visible(&format!("sha256 {hash}"))),
             ];
@@ -186,14 +220,30 @@ impl<'a> RecordTimeline<'a> {
         });
         let HostTimeline { address, since, .. } = &self.answer;
         let until = self.answer.elapsed_until(judge.now);
-        let table = table::render(
-            &["TIME", "ID", "TYPE", "FLOW", "COUNT", "NEW", "PACKETS", "SUMMARY"],
-            &Vec::from_iter(rows),
-        );
-        format!(
-            "Host {address} from {since:.0} to {until:.0}\n{}\n\n{table}",
+        let columns = &["TIME", "ID", "TYPE", "FLOW", "COUNT", "NEW", "PACKETS", "SUMMARY"];
+        let table = Table::new(columns, width).lines(rows.collect()).join("\n");
+        let names = self
+            .answer
+            .names
+            .keys()
+            .filter_map(|address| Some(vec![address.to_string(), self.names_of(*address)?]));
+        let names = Table::new(&["ADDRESS", "OBSERVED NAMES"], width)
+            .lines(names.collect())
+            .join("\n");
+        let text = format!(
+            "Host {address} from {since:.0} to {until:.0}\n{}\n\n{table}\n\n{names}",
             self.novelty()
-        )
+        );
+        text.trim_end().into()
+    }
+
+    /// Such as `a.example (DNS, TLS), desk (DHCP)`.
+    pub fn names_of(&self, address: IpAddr) -> Option<String> {
+        let names = self.answer.names.get(&address)?.iter().map(|observed| {
+            let sources = Vec::from_iter(observed.seen_in.iter().map(|source| source.as_str()));
+            format!("{} ({})", observed.name.as_str(), sources.join(", "))
+        });
+        Some(visible(&Vec::from_iter(names).join(", ")))
     }
 }
 
@@ -219,26 +269,6 @@ fn hosts(record: &Observation) -> Option<[IpAddr; 2]> {
         .flow
         .as_ref()
         .map(|flow| [flow.source.ip.get(), flow.destination.ip.get()])
-}
-
-fn is_among(
-    record: &Observation,
-    Entry {
-        observation: first, ..
-    }: &Entry,
-) -> bool {
-    let service = |record: &Observation| {
-        record
-            .flow
-            .as_ref()
-            .map(|flow| (flow.protocol.clone(), flow.source.port.min(flow.destination.port)))
-    };
-    match (&record.details, &first.details) {
-        (Details::Signature(own), Details::Signature(other)) => {
-            own.rule_id == other.rule_id && hosts(record) == hosts(first) && service(record) == service(first)
-        }
-        _ => record.id == first.id,
-    }
 }
 
 /// Without a stored context, the flow history may still have one.

@@ -5,6 +5,8 @@ pub mod form;
 pub mod host;
 mod observation;
 pub mod packets;
+#[cfg(test)]
+mod properties;
 pub mod record;
 pub mod record_timeline;
 pub mod records;
@@ -17,6 +19,8 @@ mod timeline;
 use jiff::Timestamp;
 use maud::{Markup, PreEscaped, html};
 
+use trawl_search::{Filter, typed};
+
 use crate::html::{self, Level, notice};
 use crate::search_form::SearchForm;
 use trawl_client::Failure;
@@ -27,11 +31,17 @@ fn nothing_stored(what: &str) -> Markup {
     html! { p.muted { "There is no stored " (what) "." } }
 }
 
-/// An answer, below the time of its search and the warnings about what it lacks.
-pub fn answer(form: &SearchForm, warnings: &[String], content: &Markup, now: Timestamp) -> Markup {
+/// An answer, below what was searched and the warnings about what it lacks.
+pub fn answer(
+    form: &SearchForm,
+    searched: Option<&Filter>,
+    warnings: &[String],
+    content: &Markup,
+    now: Timestamp,
+) -> Markup {
     let page = html! {
         p.muted {
-            "Searched at " (html::time(now)) ". This page does not update itself. "
+            "Searched " @if let Some(filter) = searched { (typed::describe(filter)) ", " } "at " (html::time(now)) ". This page does not update itself. "
             a href=(form.link()) { "Search again" }
         }
         @if let Some(all) = form.without_exclusions() {

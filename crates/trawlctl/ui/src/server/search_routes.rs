@@ -12,9 +12,10 @@ use kube::ResourceExt;
 use maud::{Markup, html};
 use trawl_api::NetworkTap;
 use trawl_events::details::ObservationType;
+use trawl_search::Filter;
 use trawl_search::answer::{Coverage, PacketIndex};
-use trawl_search::filter::Id;
-use trawl_search::{Filter, Request};
+use trawl_search::filter::IdPrefix;
+use trawl_search::request::DEFAULT_LIMIT;
 
 use super::cluster_routes::{AppState, page};
 use super::respond;
@@ -23,7 +24,7 @@ use crate::cut;
 use crate::html::{Level, Page, Tab, notice};
 use crate::pages::search::packets::{self, Packets};
 use crate::pages::search::{self, alerts, form, host, record, record_timeline, records};
-use crate::search_form::{SearchForm, SearchPage};
+use crate::search_form::{PageSearch, SearchForm, SearchPage};
 use trawl_client::search::Client;
 use trawl_client::search::completeness::{self, SearchOutcome};
 use trawl_client::search::files::Files;
@@ -56,6 +57,13 @@ impl<'a> Searched<'a> {
         match self {
             Self::Cluster(cluster) => cluster.search(ask).await,
             Self::Files(files) => files.search(ask).await,
+        }
+    }
+
+    async fn may_create(self) -> bool {
+        match self {
+            Self::Cluster(cluster) => cut::may_create(&cluster.connection).await,
+            Self::Files(_) => true,
         }
     }
 
@@ -120,6 +128,7 @@ pub fn routes() -> Router<AppState> {
         .route("/host", search_route(SearchPage::Host))
         .route("/records", search_route(SearchPage::Records))
         .route("/record", search_route(SearchPage::Record))
+        .route("/timeline", search_route(SearchPage::Timeline))
         .merge(super::packet_routes::routes())
 }
 
@@ -154,17 +163,26 @@ pub(super) async fn search_page(
 ) -> Page {
     let (now, state) = (Timestamp::now(), searched.state());
     let taps = &state.taps;
-    let request = form.request(now);
+    let mut request = form.search(now);
+    let found = match &request {
+        Ok(request) => find(searched, request, form, now).await,
+        Err(_) => Ok(None),
+    };
+    if let Ok(Some(found @ PageAnswer { is_empty: true, .. })) = &found {
+        let listed = taps.as_deref().or(state.files.map(|_| &[][..]));
+        request = completeness::check_taps(&found.filter, &found.coverage, listed).and(request);
+    }
     let (tab, mut title) = match (form.page, &request) {
-        (_, Ok(Request::Host { address, .. })) => (Tab::Records, format!("Host {address}")),
+        (_, Ok(PageSearch::Host(address, _))) => (Tab::Records, format!("Host {address}")),
         (SearchPage::Alerts, _) => (Tab::Alerts, "Alerts".into()),
         (SearchPage::Host, _) => (Tab::Records, "Host".into()),
         (SearchPage::Records, _) => (Tab::Records, "Records".into()),
         (SearchPage::Record, _) => (Tab::Records, "Record".into()),
+        (SearchPage::Timeline, _) => (Tab::Records, "Timeline".into()),
     };
     let (status, content) = match &request {
         Err(invalid) => (StatusCode::BAD_REQUEST, form::problem(form.page, invalid)),
-        Ok(request) => match find(searched, request, form, now).await {
+        Ok(request) => match found {
             Err(failure) => (StatusCode::BAD_GATEWAY, search::failed(form, &failure)),
             Ok(None) => {
                 let (title, details) = match searched {
@@ -199,7 +217,7 @@ pub(super) async fn search_page(
                 title = found.title.unwrap_or(title);
                 (
                     StatusCode::OK,
-                    search::answer(form, &warnings, &found.content, now),
+                    search::answer(form, request.filter(), &warnings, &found.content, now),
                 )
             }
         },
@@ -219,19 +237,15 @@ pub(super) async fn search_page(
 /// `None` when no record has the ID.
 async fn find(
     searched: Searched<'_>,
-    request: &Request,
+    request: &PageSearch,
     form: &SearchForm,
     now: Timestamp,
 ) -> Result<Option<PageAnswer>, Failure> {
     Ok(Some(match request.clone() {
-        Request::Alerts { filter } => {
+        PageSearch::Alerts(filter) => {
             let mut summary = searched
                 .search(async |client| client.alerts(&filter).await)
                 .await?;
-            let filter = Filter {
-                types: vec![ObservationType::Signature],
-                ..filter
-            };
             let (state, coverage, is_empty) =
                 (searched.state(), summary.coverage.clone(), summary.total == 0);
             summary.coverage.blind_periods = completeness::blind_periods(&SearchOutcome {
@@ -251,9 +265,9 @@ async fn find(
                 filter,
             }
         }
-        Request::Records { filter, limit } => {
+        PageSearch::Records(filter) => {
             let found = searched
-                .search(async |client| client.records(&filter, limit).await)
+                .search(async |client| client.records(&filter, DEFAULT_LIMIT).await)
                 .await?;
             PageAnswer {
                 title: None,
@@ -269,11 +283,7 @@ async fn find(
                 filter,
             }
         }
-        Request::Host {
-            address,
-            since,
-            until,
-        } => {
+        PageSearch::Host(address, Filter { since, until, .. }) => {
             let summary = searched
                 .search(async |client| client.host(address, since, until).await)
                 .await?;
@@ -291,30 +301,37 @@ async fn find(
                 },
             }
         }
-        Request::Context { id } => {
-            return find_record(searched, id, form.timeline_host().unwrap_or_default(), now).await;
-        }
-        Request::Follow { .. } | Request::Timeline { .. } => {
-            return Err(Failure::new("no page has this search"));
+        PageSearch::Record(id, host) => return find_record(searched, id, host, form, now).await,
+        PageSearch::Timeline(address, time) => {
+            let ask = searched.search(async |client| RecordTimeline::of_host(&client, address, time).await);
+            let (found, may_create) = tokio::join!(ask, searched.may_create());
+            let (found, state) = (found?, searched.state());
+            PageAnswer {
+                title: None,
+                more_warnings: Vec::new(),
+                content: record_timeline::content(
+                    &found,
+                    &state.judge(found.packets(), now),
+                    may_create.then(cut::new_nonce),
+                ),
+                is_empty: found.answer.entries.is_empty(),
+                filter: found.scope(),
+                coverage: found.answer.coverage,
+            }
         }
     }))
 }
 
 async fn find_record(
     searched: Searched<'_>,
-    id: Id,
+    id: IdPrefix,
     host: Option<IpAddr>,
+    form: &SearchForm,
     now: Timestamp,
 ) -> Result<Option<PageAnswer>, Failure> {
-    let may_create = async {
-        match searched {
-            Searched::Cluster(cluster) => cut::may_create(&cluster.connection).await,
-            Searched::Files(_) => true,
-        }
-    };
     let (context, may_create) = tokio::join!(
-        searched.search(async |client| client.context(id).await),
-        may_create
+        searched.search(async |client| client.context_by_prefix(id).await),
+        searched.may_create()
     );
     let Some(context) = context? else {
         return Ok(None);
@@ -362,7 +379,7 @@ async fn find_record(
     };
     Ok(Some(PageAnswer {
         title: Some(record::title(&context.observation)),
-        content: record::content(&context, packets, &timeline, &judge),
+        content: record::content(&context, packets, &timeline, &judge, form),
         more_warnings,
         filter: completeness::scope_of(&context),
         is_empty: false,

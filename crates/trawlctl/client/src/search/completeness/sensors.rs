@@ -116,13 +116,19 @@ pub fn describe(periods: &[BlindPeriod]) -> String {
         1 => format!("from {:.0} to {:.0}", first.from, last.to),
         count => format!("in {count} periods between {:.0} and {:.0}", first.from, last.to),
     };
+    // A message says what happens, and then what to do about it now.
+    let message = last.message.as_str();
+    let cause = message
+        .split_once("; ")
+        .filter(|_| !last.ongoing)
+        .map_or(message, |(cause, _)| cause);
     format!(
         "{}{} {effect} {time} ({}{}): {}",
         analyzer.unwrap_or_default(),
         place(last.tap.as_str(), last.node.as_str()),
         last.kind.as_str(),
         if last.intermittent { ", intermittent" } else { "" },
-        last.message.as_str()
+        cause
     )
 }
 

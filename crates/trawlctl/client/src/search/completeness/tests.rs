@@ -207,21 +207,40 @@ fn ignores_sensors_that_were_not_searched() {
 }
 
 #[test]
-fn says_that_a_star_is_no_wildcard() {
-    assert_warns("not a wildcard", |case| {
-        case.filter.names = vec!["*.example.com".parse().unwrap()];
-    });
+fn refuses_a_tap_that_neither_exists_nor_has_records() {
+    let coverage = Coverage {
+        taps_stored_since: [("deleted".into(), ago(60))].into(),
+        ..Coverage::default()
+    };
+    let check = |name: &str, taps| {
+        let filter = Filter {
+            taps: vec![name.parse().unwrap()],
+            ..Filter::default()
+        };
+        check_taps(&filter, &coverage, taps).map_err(|error| error.to_string())
+    };
+    let taps = [tap(json!({}))];
+    assert_eq!(
+        [
+            check("deleted", Some(&taps)),
+            check("north-south", Some(&taps)),
+            check("typo", None)
+        ],
+        [Ok(()), Ok(()), Ok(())]
+    );
+    assert_eq!(
+        check("typo", Some(&taps)).unwrap_err(),
+        "tap: no tap has this name; there are deleted, north-south"
+    );
 }
 
 #[test]
-fn explains_a_filter_that_cannot_match() {
-    assert_warns("in the future", |case| {
-        (case.filter.since, case.is_empty) = (Some(ago(-60)), true);
-    });
-    assert_warns("only alerts have", |case| {
-        (case.filter.since, case.is_empty) = (Some(ago(60)), true);
-        (case.filter.types, case.filter.rules) = (vec![ObservationType::ClusterFlow], vec![7]);
-    });
+fn past_outage_has_no_advice_for_the_present() {
+    let mut period = blind("Silent", 3000, 1200);
+    period.message = "no packet arrives; check the mirror".into();
+    assert!(describe(&[period.clone()]).ends_with("(Silent): no packet arrives"));
+    period.ongoing = true;
+    assert!(describe(&[period]).ends_with("check the mirror"));
 }
 
 #[test]

@@ -30,6 +30,31 @@ fn rows(has_context: bool, periods: &Value, history_seconds: i64) -> String {
 }
 
 #[test]
+fn repeat_that_was_asked_for_follows_the_first_alert_of_its_row() {
+    let context = reports::context(alert(1, ago(100)), &[]);
+    let entries = [(alert(2, ago(300)), 5), (alert(3, ago(50)), 1)]
+        .map(|(record, count)| json!({"observation": record, "count": count, "last": ago(0), "new_name": false, "new_peer": false}));
+    let timeline = json!({"address": CLIENT, "since": ago(700), "until": ago(0), "shortened": false, "entries": entries,
+        "omitted": 0, "packets": {}, "coverage": context.coverage});
+    let timeline = RecordTimeline::new(&context, from_value(timeline).unwrap());
+    let judge = PacketJudge {
+        files: None,
+        index: timeline.packets(),
+        taps: None,
+        captures: None,
+        now: ago(0),
+    };
+    let rows = timeline
+        .rows(&judge)
+        .into_iter()
+        .map(|row| (row.record.event_time, row.is_own));
+    assert_eq!(
+        Vec::from_iter(rows),
+        [(ago(300), false), (ago(100), true), (ago(50), false)]
+    );
+}
+
+#[test]
 fn row_is_in_a_context_only_where_the_sensor_says_so() {
     let near = json!([{"host": CLIENT, "since": ago(1100), "until": ago(400)}]);
     let of_stranger = json!([{"host": "10.9.9.9", "since": ago(1600), "until": ago(400)}]);

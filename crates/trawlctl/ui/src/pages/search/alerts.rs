@@ -1,7 +1,10 @@
 //! The page Alerts: by rule, by host, over time, and the newest.
 
+use std::net::IpAddr;
+
 use maud::{Markup, html};
 use trawl_search::answer::AlertSummary;
+use trawl_search::typed;
 
 use super::{nothing_stored, observation, rules, timeline};
 use crate::chart;
@@ -15,7 +18,7 @@ pub fn content(summary: &AlertSummary, judge: &PacketJudge<'_>, form: &SearchFor
         1 => "1 alert".into(),
         total => format!("{} alerts", number(total)),
     };
-    let all = form.on(SearchPage::Records).with(Input::Type, "signature");
+    let all = observation::alerts(form);
     html! {
         @if summary.total > 0 {
             div.columns.unequal {
@@ -41,12 +44,19 @@ pub fn content(summary: &AlertSummary, judge: &PacketJudge<'_>, form: &SearchFor
     }
 }
 
+/// The alerts of a search that also have this host.
+fn of_host(form: &SearchForm, host: IpAddr) -> SearchForm {
+    let searched = typed::ends(form.get(Input::Address)).unwrap_or_default();
+    let is_peer = !searched.is_empty() && !searched.iter().any(|end| end.network.get().contains(&host));
+    observation::alerts(form).with(if is_peer { Input::Peer } else { Input::Address }, host)
+}
+
 fn hosts(summary: &AlertSummary, form: &SearchForm) -> Markup {
     let rows = html! {
         @for host in &summary.hosts {
             tr {
                 th scope="row" { (observation::host(host.address, form)) }
-                td { (number(host.count)) }
+                td { (observation::count(host.count, format_args!("of host {}", host.address), &of_host(form, host.address))) }
                 td { (chart::share(host.count as f64 / summary.total as f64)) }
             }
         }

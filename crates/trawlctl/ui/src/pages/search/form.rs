@@ -38,6 +38,8 @@ pub fn content(
         let applies = match input {
             Input::Tap => !form.is_of_files(),
             Input::Pod => platform.is_cluster(),
+            Input::Before => return false,
+            Input::ExcludeRule if form.page == SearchPage::Record => return false,
             _ => true,
         };
         applies || !form.get(**input).is_empty()
@@ -84,12 +86,17 @@ fn label(page: SearchPage, input: Input) -> &'static str {
     match input {
         Input::Id => "Record ID",
         Input::Period => "Period",
+        Input::Since => "From (UTC)",
         Input::Until => "Until (UTC)",
+        Input::Time => "Around (UTC)",
+        Input::Before => "Page",
         Input::Tap => "Tap",
         Input::Type => "Type",
         Input::Severity => "Severity",
         Input::Rule => "Rule ID",
-        Input::Address if matches!(page, SearchPage::Host | SearchPage::Record) => "Address",
+        Input::Address if matches!(page, SearchPage::Host | SearchPage::Record | SearchPage::Timeline) => {
+            "Address"
+        }
         Input::Address => "Address or network",
         Input::Peer => "Other end",
         Input::Port => "Port",
@@ -135,11 +142,11 @@ fn control(form: &SearchForm, platform: Platform, input: Input, is_invalid: bool
     html! {
         @if choices.is_empty() {
             input id=(name) name=(name) value=(value) type="text" spellcheck="false" autocapitalize="none"
-                list=[(input == Input::Tap).then_some("taps")] placeholder=[(input == Input::Until).then_some(end)]
+                list=[(input == Input::Tap).then_some("taps")] placeholder=[matches!(input, Input::Until | Input::Time).then_some(end)]
                 aria-invalid=[invalid] aria-describedby=[described_by];
         } @else {
             select id=(name) name=(name) aria-invalid=[invalid] aria-describedby=[described_by] {
-                @if choices.iter().all(|(choice, _)| *choice != value) { option value=(value) selected { (value) } }
+                @if choices.iter().all(|(choice, _)| *choice != value) { option value=(value) selected { @if value.is_empty() { "set by From" } @else { (value) } } }
                 @for (choice, text) in choices { option value=(choice) selected[choice == value] { (text) } }
             }
         }

@@ -6,7 +6,7 @@ use trawl_search::answer::{HostSummary, NameCount, Peer, Ranking};
 use trawl_view::table::bytes;
 
 use super::{nothing_stored, observation, rules};
-use crate::html::{self, Level, notice, number, section};
+use crate::html::{self, Level, notice, section};
 use crate::search_form::{Input, SearchForm, SearchPage};
 use trawl_client::search::packets::PacketJudge;
 
@@ -34,10 +34,21 @@ pub fn content(host: &HostSummary, judge: &PacketJudge<'_>, form: &SearchForm) -
             observation::table(title, &ranking.items, judge, form),
         )
     };
+    let newest_records = host
+        .alerts
+        .items
+        .first()
+        .into_iter()
+        .chain(host.connections.items.first());
+    let last_seen = newest_records
+        .map(|record| record.event_time)
+        .max()
+        .unwrap_or(host.until);
     html! {
         p {
             "From " (html::time(host.since)) " to " (html::time(host.until)) ". A connection appears after it has ended. "
             a href=(own.link()) { "All records of this host" }
+            " · " a href=(SearchForm::of_timeline(host.address, last_seen).link()) { "Timeline" }
         }
         @if !host.alerts.items.is_empty() {
             (section("Alerts by rule", rules::table(&host.rules.items, host.rules.truncated, &alerts)))
@@ -92,7 +103,7 @@ fn peers(label: &str, peers: &[Peer], connections: &SearchForm) -> Markup {
             tr {
                 th scope="row" { (observation::host(peer.address, connections)) }
                 td { (peer.protocol.as_str()) " " (port) }
-                td { a.count href=(between.link()) aria-label={ (number(peer.connections)) " with " (peer.address) " " (port) } { (number(peer.connections)) } }
+                td { (observation::count(peer.connections, format_args!("with {} {port}", peer.address), &between)) }
                 td { @if let Some(count) = peer.bytes { (bytes(count)) } @else { span.muted { "not known" } } }
                 td { (peer.last.strftime("%F %T")) }
             }
@@ -113,7 +124,7 @@ fn names(names: &[NameCount], own: &SearchForm) -> Markup {
             tr {
                 th.prose.wide scope="row" { a href=(records.link()) { (name.name.as_str()) } }
                 td { (observation::type_name(name.observation_type)) }
-                td { (number(name.count)) }
+                td { (observation::count(name.count, "records of this name", &records)) }
                 td { (name.last.strftime("%F %T")) }
             }
         }

@@ -6,7 +6,7 @@ use jiff::Timestamp;
 use maud::{Markup, html};
 use serde_json::Value;
 use trawl_events::Observation;
-use trawl_events::details::{Details, ObservationType};
+use trawl_events::details::ObservationType;
 use trawl_events::observation::{Endpoint, Flow};
 use trawl_events::pod::Pod;
 
@@ -33,10 +33,20 @@ pub fn type_name(type_: ObservationType) -> &'static str {
     }
 }
 
-pub fn link(observation: &Observation) -> String {
-    SearchForm::new(SearchPage::Record)
-        .with(Input::Id, &observation.id)
-        .link()
+/// The page of a record, as a link from the results of `form`.
+pub fn link(observation: &Observation, form: &SearchForm) -> String {
+    let page = SearchForm::new(SearchPage::Record).with(Input::Id, &observation.id);
+    page.with(Input::ExcludeRule, form.get(Input::ExcludeRule)).link()
+}
+
+/// A number of records, as a link to them. `what` tells a screen reader which they are.
+pub fn count(count: u64, what: impl std::fmt::Display, records: &SearchForm) -> Markup {
+    html! { a.count href=(records.link()) aria-label={ (number(count)) " " (what) } { (number(count)) } }
+}
+
+/// The alerts of `form` as a list of records.
+pub fn alerts(form: &SearchForm) -> SearchForm {
+    form.on(SearchPage::Records).with(Input::Type, "signature")
 }
 
 pub fn severity(severity: u8) -> Markup {
@@ -86,18 +96,18 @@ pub fn precise_time(time: Timestamp) -> Markup {
 pub fn kind(observation: &Observation) -> Markup {
     html! {
         (type_name(observation.shown_type()))
-        @if let Details::Signature(alert) = &observation.details { " " (severity(alert.severity.get())) }
+        @if let Some(alert) = observation.alert() { " " (severity(alert.severity.get())) }
     }
 }
 
 /// What it says in one line, as a link to its page.
-pub fn summary(observation: &Observation) -> Markup {
-    let text = match &observation.details {
-        Details::Signature(alert) => alert.message.as_str().into(),
-        _ => describe::summary(observation),
-    };
+pub fn summary(observation: &Observation, form: &SearchForm) -> Markup {
+    let text = observation.alert().map_or_else(
+        || describe::summary(observation),
+        |alert| alert.message.as_str().into(),
+    );
     html! {
-        a href=(link(observation)) { @if text.trim().is_empty() { "no details" } @else { (text) } }
+        a href=(link(observation, form)) { @if text.trim().is_empty() { "no details" } @else { (text) } }
         @if observation.duplication.is_some() { small { (badge(Level::Unknown, "suspected duplicate")) } }
     }
 }
@@ -116,7 +126,7 @@ pub fn table(
             tr {
                 td { (precise_time(observation.event_time)) }
                 td { (kind(observation)) }
-                th.prose.wide scope="row" { (summary(observation)) }
+                th.prose.wide scope="row" { (summary(observation, form)) }
                 td { (flow(observation.flow.as_ref(), form)) }
                 @if has_taps { td { (observation.tap.name.as_str()) } }
                 @if has_events { td { @if let Some(found) = stored { span title=(found.reason) { (presence(found.presence)) } } } }

@@ -1,11 +1,11 @@
 //! A plain list of the records that match a search.
 
-use jiff::SignedDuration;
 use maud::{Markup, html};
 use trawl_events::details::ObservationType;
 use trawl_search::Filter;
 use trawl_search::answer::Records;
-use trawl_search::join::shift;
+
+use trawl_view::table::counted;
 
 use super::{nothing_stored, observation, rules};
 use crate::html::{Level, notice, number, section};
@@ -15,6 +15,10 @@ use trawl_client::search::packets::PacketJudge;
 pub fn content(records: &Records, filter: &Filter, judge: &PacketJudge<'_>, form: &SearchForm) -> Markup {
     let count = number(records.observations.len());
     let title = match records.observations.len() {
+        1.. if filter.before.is_some() => format!(
+            "The next {}",
+            counted(records.observations.len() as u64, "record")
+        ),
         _ if records.truncated => format!("The newest {count} records"),
         0 => "No stored record matches".into(),
         1 => "1 record".into(),
@@ -24,10 +28,7 @@ pub fn content(records: &Records, filter: &Filter, judge: &PacketJudge<'_>, form
         @if records.truncated {
             (notice(Level::Warn, "This list was cut.", html! {
                 "More records match. "
-                @if let Some(oldest) = records.observations.last() {
-                    // The end of a period is not part of it, and other records can have the time of the last row.
-                    a href=(form.clone().until(shift(oldest.event_time, SignedDuration::from_nanos(1))).link()) { "Older records" }
-                }
+                @if let Some(last) = records.cut_at() { a href=(form.clone().next_page(filter, last).link()) { "Older records" } }
                 @if records.unlisted_rules.is_none() && filter.includes(ObservationType::Signature) {
                     p { "It may lack all alerts of some rules. " a href=(form.on(SearchPage::Alerts).link()) { "Show the alerts by rule" } }
                 }

@@ -4,7 +4,7 @@ use maud::{Markup, html};
 use trawl_search::answer::RuleCount;
 
 use super::observation;
-use crate::html::{self, number};
+use crate::html;
 use crate::search_form::{Input, SearchForm};
 
 pub fn table(rules: &[RuleCount], is_truncated: bool, form: &SearchForm) -> Markup {
@@ -18,8 +18,8 @@ pub fn table(rules: &[RuleCount], is_truncated: bool, form: &SearchForm) -> Mark
                         a href=(form.clone().with(Input::Rule, alert.rule_id).link()) { (message.unwrap_or("no message")) }
                         small { (alert.rule_id) @if !alert.category.as_str().is_empty() { " · " (alert.category.as_str()) } }
                     }
-                    td { (number(rule.count)) }
-                    td { a href=(observation::link(&rule.newest)) { (html::time(rule.newest.event_time)) } }
+                    td { (observation::count(rule.count, format_args!("of rule {}", alert.rule_id), &observation::alerts(form).with(Input::Rule, alert.rule_id))) }
+                    td { a href=(observation::link(&rule.newest, form)) { (html::time(rule.newest.event_time)) } }
                     td { a href=(form.clone().hiding(alert.rule_id).link()) aria-label={ "Hide rule " (alert.rule_id) } { "Hide" } }
                 }
             }

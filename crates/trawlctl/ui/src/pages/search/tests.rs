@@ -58,6 +58,7 @@ fn alert_page(fields: Value, captures: &Snapshot<CaptureRow>) -> String {
         packets.content(&context, NOW),
         &Markup::default(),
         &judge,
+        &SearchForm::new(SearchPage::Record),
     )
     .0
 }
@@ -200,6 +201,7 @@ fn warnings_and_answers_hide_and_reorder_nothing() {
     let content = html! { "<b>\u{202e}gpj.exe" };
     let page = answer(
         &SearchForm::new(SearchPage::Alerts),
+        None,
         &["tap <i>\u{200b}".into()],
         &content,
         NOW,
@@ -288,5 +290,23 @@ fn host_groups_its_alerts_and_says_what_was_not_counted() {
         "host?period=1h&amp;until=2027-01-15%2007%3A00%3A00",
     ] {
         assert!(page(&host).contains(part) && !quiet.contains(part), "{part}");
+    }
+}
+
+#[test]
+fn alert_without_addresses_shows_its_rule_and_its_decision() {
+    use trawl_events::{Format, Normalized, Normalizer, Origin};
+    let line = include_bytes!("../../../../tests/data/logs/no-address.json");
+    let read = Normalizer::new(Origin::local("t", "n")).normalize(&mut Format::Eve, line.trim_ascii(), NOW);
+    let Ok(Normalized::Observation(record)) = read else {
+        panic!("no record");
+    };
+    let page = alert_page(json!({"observation": record}), &listing(Vec::new()));
+    for words in [
+        "Alerts of this rule",
+        "Mute this rule for all hosts",
+        "Decision of the policies",
+    ] {
+        assert!(page.contains(words), "{words}: {page}");
     }
 }

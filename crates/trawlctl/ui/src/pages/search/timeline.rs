@@ -5,9 +5,10 @@ use maud::{Markup, html};
 use trawl_search::answer::{AlertSummary, Bucket};
 use trawl_search::join::shift;
 
+use super::observation;
 use crate::chart::{bar_height, percent};
 use crate::html::{self, number};
-use crate::search_form::SearchForm;
+use crate::search_form::{Input, SearchForm};
 use trawl_client::search::completeness::{describe, is_total};
 
 const SEVERITIES: [&str; 5] = [
@@ -74,7 +75,7 @@ pub fn content(summary: &AlertSummary, form: &SearchForm) -> Markup {
         ul.legend {
             @for (index, name) in SEVERITIES.iter().enumerate() {
                 @let count: u64 = summary.timeline.iter().map(|bucket| bucket.by_severity[index]).sum();
-                @if count > 0 { li { (swatch(&fill(index))) (name) ": " strong { (number(count)) } } }
+                @if count > 0 { li { (swatch(&fill(index))) (name) ": " strong { (observation::count(count, format_args!("of {name}"), &of_severity(form, index))) } } }
             }
             @if !chart.incomplete().is_empty() {
                 li { svg aria-hidden="true" height="14" { rect.unobserved width="14" height="14" {} } "Shaded: not stored, or stored with losses" }
@@ -87,6 +88,11 @@ pub fn content(summary: &AlertSummary, form: &SearchForm) -> Markup {
         }
         @if summary.total > 0 { details { summary { "The values of this chart" } (chart.table()) } }
     }
+}
+
+/// A search for severity 4 includes the lower ones, so both of the last two lead there.
+fn of_severity(form: &SearchForm, index: usize) -> SearchForm {
+    observation::alerts(form).with(Input::Severity, (index + 1).min(4))
 }
 
 fn total(bucket: &Bucket) -> u64 {
@@ -121,10 +127,14 @@ impl Chart<'_> {
         ((second - self.start) as f64 / self.length() as f64).clamp(0.0, 1.0)
     }
 
-    /// The page of the alerts of one bar.
-    fn link(&self, bucket: &Bucket) -> String {
+    /// The search for the alerts of one bar. The first and the last bar can reach out of the period.
+    fn bar(&self, bucket: &Bucket) -> SearchForm {
         let end = shift(bucket.start, SignedDuration::from_secs(self.step));
-        self.form.clone().during(self.step, end).link()
+        let has_end = !self.form.get(Input::Until).is_empty();
+        let end = if has_end { end.min(self.summary.until) } else { end };
+        self.form
+            .clone()
+            .between(bucket.start.max(self.summary.since), end)
     }
 
     /// The parts of the width in which the engine lacks observations.
@@ -181,7 +191,7 @@ impl Chart<'_> {
                 @for bucket in buckets.iter().filter(|bucket| total(bucket) > 0) {
                     @let (x, heights) = (percent(self.share(bucket.start.as_second())), stack(bucket, highest));
                     // The keyboard reaches the same links in the table.
-                    a href=(self.link(bucket)) tabindex="-1" {
+                    a href=(self.bar(bucket).link()) tabindex="-1" {
                         title { (bucket.start.strftime("%F %T UTC")) ": " (number(total(bucket))) }
                         rect.column x=(x) width=(percent(width)) y=(PLOT_TOP) height=(BASELINE - PLOT_TOP) {}
                         @for (index, height) in heights.iter().enumerate().filter(|(_, height)| **height > 0) {
@@ -216,8 +226,10 @@ impl Chart<'_> {
         let rows = html! {
             @for bucket in self.summary.timeline.iter().filter(|bucket| total(bucket) > 0) {
                 tr {
-                    th scope="row" { a href=(self.link(bucket)) { (html::time(bucket.start)) } }
-                    @for count in bucket.by_severity { td { (number(count)) } }
+                    th scope="row" { a href=(self.bar(bucket).link()) { (html::time(bucket.start)) } }
+                    @for (index, count) in bucket.by_severity.into_iter().enumerate() {
+                        td { @if count > 0 { (observation::count(count, format_args!("of {}", SEVERITIES[index]), &of_severity(&self.bar(bucket), index))) } @else { "0" } }
+                    }
                 }
             }
         };

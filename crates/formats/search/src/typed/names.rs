@@ -1,0 +1,109 @@
+//! Names, URLs and messages.
+//!
+//! On the wire these can have any character, also those that separate or defang values. So a text is searched both as
+//! it was probably meant and as it is.
+
+use std::str::FromStr;
+use std::sync::LazyLock;
+
+use regex::{Captures, Regex};
+use trawl_text::{clean, refang, split_list, unwrap_pasted};
+
+use crate::filter::{Name, Url, ValueError, Word};
+
+/// Undoes what a table does to a text: it writes hidden characters as `\u{202e}`, and cuts it with dots.
+fn as_stored(shown: &str) -> String {
+    static ESCAPE: LazyLock<Regex> =
+        LazyLock::new(|| Regex::new(r"\\u\{([0-9a-f]{2,6})\}").expect("a fixed pattern"));
+    let text = ESCAPE.replace_all(shown.trim(), |escape: &Captures<'_>| {
+        let character = u32::from_str_radix(&escape[1], 16).ok().and_then(char::from_u32);
+        character
+            .filter(|c| !c.is_ascii_graphic())
+            .map_or(escape[0].into(), String::from)
+    });
+    match text.strip_suffix("...").or(text.strip_suffix('…')) {
+        Some(start) => format!("{start}*"),
+        None => text.into(),
+    }
+}
+
+fn with_literal<T: FromStr<Err = ValueError> + PartialEq>(
+    mut meant: Vec<T>,
+    literal: &str,
+) -> Result<Vec<T>, ValueError> {
+    match literal.parse() {
+        Ok(literal) if !meant.contains(&literal) => meant.push(literal),
+        Err(error) if meant.is_empty() => return Err(error),
+        _ => {}
+    }
+    Ok(meant)
+}
+
+/// The name on the wire, if the text can be that of a host.
+fn in_ascii(name: &str) -> Option<Name> {
+    let is_plain = name
+        .chars()
+        .all(|c| c.is_alphanumeric() || matches!(c, '-' | '_' | '.' | '*'));
+    match name.is_ascii() {
+        _ if !is_plain => None,
+        true => name.parse().ok(),
+        false => idna::domain_to_ascii(name).ok()?.parse().ok(),
+    }
+}
+
+/// The host of a name, a URL or a mail address. Every search by name includes the names below it.
+fn host(value: &str) -> Option<Name> {
+    let host = value.parse::<Url>().ok()?.host?;
+    in_ascii(host.as_str().trim_start_matches("*.").trim_start_matches('.'))
+}
+
+pub fn names(text: &str) -> Result<Vec<Name>, ValueError> {
+    let literal = as_stored(text);
+    let values = split_list(&literal);
+    // Between spaces, a word without a dot is a part of a name or of a sentence, and no top-level domain.
+    let has_only_commas = values.len()
+        == literal
+            .split([',', ';'])
+            .filter(|part| !part.trim().is_empty())
+            .count();
+    let hosts = values.iter().map(|value| host(value));
+    let is_list = has_only_commas && hosts.clone().all(|host| host.is_some());
+    let meant = hosts
+        .flatten()
+        .filter(|host| is_list || host.as_str().contains('.'));
+    with_literal(meant.collect(), &literal)
+}
+
+pub fn urls(text: &str) -> Result<Vec<Url>, ValueError> {
+    // Quotes around a scheme are no part of a host.
+    let literal = as_stored(&if text.contains("://") {
+        unwrap_pasted(text)
+    } else {
+        text.into()
+    });
+    // A path can have commas, so only white space or the next scheme ends a URL.
+    let list = refang(&literal)
+        .replace(",http", " http")
+        .replace(";http", " http");
+    let values = list
+        .split_whitespace()
+        .map(|value| unwrap_pasted(value.trim_end_matches([',', ';'])));
+    let meant = values
+        .filter(|value| value.contains(['.', '/']))
+        .filter_map(|value| {
+            let url: Url = value.parse().ok()?;
+            let host = url.host.map(|host| in_ascii(host.as_str()).unwrap_or(host));
+            Some(Url { host, ..url })
+        });
+    with_literal(meant.collect(), &literal)
+}
+
+pub fn messages(text: &str) -> Result<Vec<Word>, ValueError> {
+    static SUMMARY: LazyLock<Regex> =
+        LazyLock::new(|| Regex::new(r"^rule \d+, severity \d+: ").expect("a fixed pattern"));
+    let part = |text: &str| clean(as_stored(&SUMMARY.replace(text, "")).trim_matches('*'), 256);
+    with_literal(
+        Vec::from_iter(part(&unwrap_pasted(text)).parse()),
+        &part(text.trim()),
+    )
+}
