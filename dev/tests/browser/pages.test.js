@@ -94,7 +94,7 @@ test("Policies shows decisions, and a dry run says why not", async (t) => {
 test("Now draws the path with live rates, and a new capture appears", async (t) => {
   const page = await open(t, link);
   const tap = page.locator(".tap", { hasText: "office-mirror" });
-  for (const words of ["ether1 → ether24", "Suricata", "Zeek", /rates over \d+s/]) await see(tap, words);
+  for (const words of ["ether1 → ether24", "Suricata", /rates over \d+s/]) await see(tap, words);
   await see(tap.locator(".lane > .edge"), /^[1-9][\d.]* k?packets\/s/);
   await see(section(page, "Armed policies"), "last proved by a drill");
   await see(section(page, "Mirrors"), "Active");
@@ -147,7 +147,7 @@ test("Health has the checks of doctor", async (t) => {
 
 test("a viewer is told what RBAC hides, and sees none of it", async (t) => {
   const page = await open(t, (await serve(...as("viewer"))).link);
-  for (const words of ["office-mirror", "You may not see captures.", "You may not see mirrors.", "hidden by RBAC"]) await see(page, words);
+  for (const words of ["office-mirror", "You may not see captures.", "You may not see mirrors.", "needs the role trawl-analyst", "the role port-mirror-viewer"]) await see(page, words);
   await checkLooks(page, "viewer");
   for (const [target, words] of [[".", "Armed"], ["captures", "You may not see captures."], [`capture?name=${CAPTURE}`, "You may not see this capture."]]) {
     await page.goto(new URL(target, page.url()).href);

@@ -108,3 +108,17 @@ test("a mute silences its rule until it expires", async (t) => {
   await mute.getByRole("button", { name: "Remove" }).click();
   await see(section(page, "Tap office-mirror"), "This tap has no mutes.");
 });
+
+test("a new mute does not take the focus from Unmute", async (t) => {
+  const mute = (rule) => trawlctl("tap", "mute", "office-mirror", rule, "--reason", `reason ${rule}`, ...as("admin"));
+  await mute(SEVERE_RULE);
+  const page = await open(t, (await serve(...as("admin"))).link);
+  await follow(page, page.getByRole("link", { name: "1 active mute" }), "Mutes");
+  await page.getByRole("button", { name: "Unmute" }).focus();
+  await mute(WITNESS_RULE);
+  await see(page, `reason ${WITNESS_RULE}`);
+  await page.keyboard.press("Enter");
+  await see(page.locator("#result"), `no longer has a mute of rule ${SEVERE_RULE}`);
+  await page.getByRole("row", { name: `reason ${WITNESS_RULE}` }).getByRole("button", { name: "Unmute" }).click();
+  await see(section(page, "Tap office-mirror"), "This tap has no mutes.");
+});

@@ -31,6 +31,8 @@ mod managed;
 mod notifications;
 #[path = "kernel/own_suricata.rs"]
 mod own_suricata;
+#[path = "kernel/pages.rs"]
+mod pages;
 #[path = "kernel/passive_tap.rs"]
 mod passive_tap;
 #[path = "kernel/period.rs"]

@@ -115,6 +115,12 @@ impl Failure {
         self.hint.as_deref()
     }
 
+    /// The message and what to do next, for a place that has one line.
+    pub fn with_advice(&self) -> String {
+        self.advice()
+            .map_or_else(|| self.message.clone(), |advice| format!("{self}; {advice}"))
+    }
+
     /// Writes the failure to standard error and returns its exit code.
     pub fn report(&self) -> ExitCode {
         let (level, code) = match self.cause {

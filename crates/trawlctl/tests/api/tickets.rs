@@ -266,7 +266,7 @@ async fn user_without_the_permission_is_told_which_one() {
             done.code == 1
                 && done
                     .err
-                    .contains("ask the administrator for the verb get on capturejobs/download"),
+                    .contains("role trawl-analyst, which grants get on capturejobs/download"),
             "{done:?}"
         );
     }

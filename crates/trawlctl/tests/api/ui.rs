@@ -1,6 +1,7 @@
 //! `trawlctl ui` against a real API server and a gateway: live pages, permissions, outages, downloads.
 
 mod load;
+mod roles;
 mod search;
 
 use std::path::Path;
@@ -347,7 +348,7 @@ async fn missed_events_are_zero_only_while_the_policy_counts() -> Result<()> {
     for (phase, failed, words) in [
         ("Armed", 0, "0 events missed"),
         ("Degraded", 0, "a policy is not ready"),
-        ("Armed", 3, "3 events missed"),
+        ("Armed", 1, "missed?tap=north-south\">1 event missed"),
     ] {
         let decisions = trawl_api::Decisions {
             failed,

@@ -8,12 +8,12 @@ use super::*;
 
 const ARCHIVED: &str = r#""archived":"#;
 
-fn rule(port: u16) -> String {
+pub(super) fn rule(port: u16) -> String {
     format!("alert udp $HOME_NET any -> any {port} (msg:\"marker\"; priority:1; sid:{port};)\n")
 }
 
 impl Machine {
-    fn start_managed(&self, rules: &str, flags: &[&str]) -> Running {
+    pub(super) fn start_managed(&self, rules: &str, flags: &[&str]) -> Running {
         fs::set_permissions(self.root.path(), PermissionsExt::from_mode(0o755)).unwrap();
         fs::write(self.path("local.rules"), rules).unwrap();
         let mut command = self.standalone();

@@ -50,7 +50,7 @@ impl<'a> Applier<'a> {
             Some(_) => self.problem(&format!("{id} differs from the backup; delete it to get the saved copy, or accept it with --keep-existing")),
             None => {
                 if let Err(failure) = self.create(saved.clone(), "created").await {
-                    self.problem(&failure.to_string());
+                    self.problem(&failure.with_advice());
                 }
             }
         }

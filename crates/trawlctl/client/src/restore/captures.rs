@@ -67,7 +67,7 @@ pub async fn restore(applier: &mut Applier<'_>, steps: Vec<(ObjectId, Step)>) {
         };
         match result {
             Ok(()) => adopting.extend(adopts.then_some(id)),
-            Err(failure) => applier.problem(&failure.to_string()),
+            Err(failure) => applier.problem(&failure.with_advice()),
         }
     }
     if without_capture > 0 {
@@ -79,7 +79,7 @@ pub async fn restore(applier: &mut Applier<'_>, steps: Vec<(ObjectId, Step)>) {
         && !adopting.is_empty()
         && let Err(failure) = wait_for_adoption(applier, adopting).await
     {
-        applier.problem(&failure.to_string());
+        applier.problem(&failure.with_advice());
     }
     if unknown > 0 {
         applier.problem(&format!(

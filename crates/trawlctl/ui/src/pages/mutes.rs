@@ -106,7 +106,7 @@ impl MutePage<'_> {
                 button formnovalidate name="preview" { "Preview" }
                 @if self.may_change {
                     @if let Some(old) = existing.filter(|_| needs_consent) {
-                        button.primary formmethod="post" name="confirmed" value=(mute::version(old)) { "Replace that mute" }
+                        button.primary formmethod="post" name="confirmed" value=(mute::version(old)) { "Replace" }
                     } @else {
                         button.primary formmethod="post" { "Mute" }
                     }

@@ -37,7 +37,7 @@ pub async fn apply(
             return Err(Failure::new(format!(
                 "nothing was changed, because tap {name} has another mute: {other}"
             ))
-            .hint("repeat the action if that mute is to go"));
+            .hint("check that mute, and then confirm the change"));
         }
         if matches!(change, Change::Unmute(scope) if find(&tap, scope).is_none()) {
             return Ok(tap);

@@ -42,7 +42,7 @@ impl Preview {
             Err(failure) => {
                 return Self {
                     hidden: None,
-                    warnings: vec![failure.to_string()],
+                    warnings: vec![failure.with_advice()],
                 };
             }
         };
