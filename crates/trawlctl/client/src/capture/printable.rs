@@ -235,7 +235,7 @@ mod tests {
             "status": {"startedAt": "2026-03-01T08:17:31Z", "captureEndedAt": "2026-03-01T08:17:27Z"},
         }))
         .expect("job");
-        let description = job.describe(crate::Platform::Cluster, jiff::Timestamp::UNIX_EPOCH);
+        let description = job.describe(Platform::Cluster, Timestamp::UNIX_EPOCH);
         let fields = description.sections().iter().flat_map(|section| &section.fields);
         let times = fields.filter(|(_, value)| value.contains("T08:17"));
         let times = Vec::from_iter(times.map(|(name, value)| format!("{name} {}", &value[11..19])));
