@@ -91,6 +91,10 @@ impl<'a> Findings<'a> {
         self.captures.iter().all(|found| found.is_signed)
     }
 
+    fn is_valid(&self) -> bool {
+        self.captures.iter().all(|found| found.problems.is_empty())
+    }
+
     /// These sentences of all captures. Each names its capture, if there are several.
     fn sentences<'s>(&'s self, of: impl Fn(&'s CheckedCapture<'a>) -> &'s Vec<String>) -> Vec<String> {
         let named = self.captures.iter().flat_map(|found| {

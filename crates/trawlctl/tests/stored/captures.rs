@@ -157,6 +157,21 @@ fn handover_of_a_cluster_verifies_with_its_context() {
 }
 
 #[test]
+fn handover_of_several_captures_verifies_and_states_its_exclusion() {
+    let command = "capture verify handover.tar --manifest-key public-key";
+    let report = &trawlctl(&stored::path("handover-v2"), command)[0];
+    let packets = (0..3).map(|number| &report["captures"][number]["packetCount"]);
+    assert_eq!(
+        (&report["verified"], json!(Vec::from_iter(packets))),
+        (&json!(true), json!([21, 21, 1]))
+    );
+    assert_eq!(
+        report["notes"][1],
+        "capture-2.pcapng: on request, the context leaves out the flows that match \"port 44444\": 1 packet"
+    );
+}
+
+#[test]
 fn capture_of_a_policy_keeps_its_manifest_annex_and_verdict() {
     let uid = "f28394d1-d182-4aea-b832-769118400751";
     let path = |key: fn(&str, &str) -> String| stored::path("d096a22f/store").join(key(NAMESPACE, uid));

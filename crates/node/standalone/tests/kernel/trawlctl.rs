@@ -318,6 +318,121 @@ fn alert_leads_to_a_verified_handover() {
 }
 
 #[test]
+fn handover_of_several_alerts_has_nothing_of_the_excluded_flow() {
+    const PRIVATE_PORT: u16 = 44_444;
+    let machine = Machine::new();
+    let running = machine.start(&mut machine.with_own_daemon());
+    blocking::until_true("the ring", || {
+        machine.path(NEAR).join(".state/archive/flows").exists()
+    });
+    std::thread::sleep(std::time::Duration::from_secs(2));
+    let sender = machine.namespace.sender(FAR);
+    for (port, number) in [(PRIVATE_PORT, 77), (7, 88)] {
+        sender.send(&frame_from(port, number, 53)).unwrap();
+    }
+    machine.raise_alert(1);
+    machine.raise_alert(2);
+    let rule = r#"alert udp any any -> any 53 (msg:"private"; sid:9;)"#;
+    machine
+        .log(&json!({"src_port": PRIVATE_PORT, "alert": {"signature_id": 9, "severity": 3, "rule": rule}}));
+    machine.wait_printed("completed");
+    let listed = machine.wait_for_trawlctl("alerts -o json", "private");
+    let records = Vec::from_iter(
+        listed
+            .lines()
+            .filter_map(|line| serde_json::from_str::<Value>(line).ok()),
+    );
+    let [first, second, private] = [1, 2, PRIVATE_PORT].map(|port| {
+        let record = records
+            .iter()
+            .find(|record| record["flow"]["source"]["port"] == port);
+        &record.unwrap()["id"].as_str().unwrap()[..8]
+    });
+    // This name looks like the start of an ID.
+    let create = format!("capture create --tap {NEAR} --from 1m --duration 1s --wait");
+    machine.trawlctl(&format!("{create} deadbeef --filter port~7"), 0, "Completed");
+    machine.trawlctl(&format!("{create} everything"), 0, "Completed");
+    machine.trawlctl("capture follow deadbeef", 0, "10.9.0.1:7");
+    machine.trawlctl(&format!("capture follow {second}"), 0, "10.9.0.1:2");
+    machine.trawlctl(&format!("capture create --for {second} --wait"), 0, "Completed");
+
+    fs::write(machine.path("notes.md"), "Call <me>\r\n").unwrap();
+    let hand_over = |items: &str, code, words| {
+        let flags = format!("--exclude port~{PRIVATE_PORT} --note notes.md -o incident.tar");
+        machine.trawlctl(&format!("capture handover {items} {flags}"), code, words)
+    };
+    hand_over(&format!("{first} {private}"), 2, "itself");
+    hand_over(
+        &format!("{first} everything"),
+        1,
+        "a signed capture cannot be changed",
+    );
+    assert!(!machine.path("incident.tar").exists());
+    hand_over(&format!("{first} {second} deadbeef"), 0, "2 packets and 1 record");
+    running.terminate();
+
+    let key = fs::read_to_string(machine.path(NEAR).join("public-key")).unwrap();
+    let verify = format!("capture verify incident.tar --manifest-key={key}");
+    let verified = machine.trawlctl(&verify, 0, "each of the 3 captures");
+    assert!(
+        verified.contains("leaves out the flows that match \"port 44444\": 1 packet"),
+        "{verified}"
+    );
+    let mut tar = Command::new("tar");
+    let unpack = tar.args(["-xf", "incident.tar", "--strip-components=1"]);
+    assert!(
+        unpack
+            .current_dir(machine.root.path())
+            .status()
+            .unwrap()
+            .success()
+    );
+    for file in ["capture.pcapng", "capture-2.pcapng", "capture-3.pcapng"] {
+        let numbers = machine.numbers_in(file);
+        assert!(
+            numbers.contains(&88) && !numbers.contains(&77),
+            "{file}: {numbers:?}"
+        );
+    }
+    let text = |file| fs::read_to_string(machine.path(file)).unwrap();
+    for file in [
+        "README.txt",
+        "report.html",
+        "timeline.txt",
+        "records.jsonl",
+        "alerts.rules",
+    ] {
+        let text = text(file);
+        let has_flow = text.contains(":44444") || text.contains("sid:9") || text.contains(private);
+        assert!(!has_flow && text.len() > 9, "{file}: {text}");
+    }
+    for (file, words) in [
+        ("README.txt", "Call <me>\n"),
+        ("report.html", "Call &lt;me&gt;"),
+        ("report.html", "What matched"),
+    ] {
+        assert!(
+            text(file).contains(words) && text(file).contains("has left out the flows"),
+            "{file}"
+        );
+    }
+    // Both contexts and the third capture have this datagram.
+    let opened = [
+        "search --file incident.tar --port 7 --type connection -o json",
+        &format!("capture follow {second} --file incident.tar"),
+    ];
+    let [found, transcript] = opened.map(|arguments| {
+        let mut command = Command::new(Path::new(PROGRAM).with_file_name("trawlctl"));
+        command
+            .args(arguments.split(' '))
+            .env("XDG_CACHE_HOME", machine.path("cache"));
+        outcome(command.current_dir(machine.root.path())).1
+    });
+    assert!(found.contains("\"source_packets\":1,"), "{found}");
+    assert!(transcript.contains("10.9.0.1:2,"), "{transcript}");
+}
+
+#[test]
 fn without_a_kubeconfig_all_services_are_used() {
     let [first, second] = [Machine::new(), Machine::new()];
     let _first = first.start(&mut first.with_own_daemon());

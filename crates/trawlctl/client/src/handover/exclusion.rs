@@ -215,7 +215,7 @@ mod tests {
             ("ether host 02:00:00:00:00:01", "records cannot be tested"),
             ("vlan 30", "records cannot be tested"),
             ("greater 100", "records cannot be tested"),
-            ("tcp[13] = 2", "records cannot be tested"),
+            ("ether[0] = 2", "records cannot be tested"),
             ("host example.org", "byte"),
         ] {
             let error = FlowExclusion::parse([text]).unwrap_err();

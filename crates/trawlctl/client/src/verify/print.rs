@@ -13,7 +13,7 @@ use crate::cli::VerifyArgs;
 
 /// The names of the files of a handover that a trusted key has signed, and those of the others.
 fn parts(evidence: &Evidence, findings: &Findings<'_>) -> Option<[Vec<String>; 2]> {
-    let is_verified = findings.is_signed() && findings.captures.iter().all(|found| found.problems.is_empty());
+    let is_verified = findings.is_signed() && findings.is_valid();
     let names = |is_signed| {
         let members = evidence.entries.iter().map(|entry| entry.member);
         let members = members.filter(|member| (is_verified && member.part.is_signed()) == is_signed);
@@ -33,7 +33,7 @@ pub(super) fn text(args: &VerifyArgs, evidence: &Evidence, findings: &Findings<'
     for found in &findings.captures {
         let entry = found.capture.entry.filter(|_| findings.captures.len() > 1);
         lines.extend(entry.map(|entry| format!("\ncapture:       {}", entry.member)));
-        lines.extend(capture_lines(args, found));
+        lines.extend(capture_lines(args, found, findings.is_valid()));
     }
     if let Some([signed, others]) = parts(evidence, findings).filter(|[signed, _]| !signed.is_empty()) {
         lines.extend((findings.captures.len() > 1).then(String::new));
@@ -53,9 +53,10 @@ fn size_and_hash(label: &str, of: &Measured) -> String {
     )
 }
 
-fn capture_lines(args: &VerifyArgs, found: &CheckedCapture<'_>) -> [String; 6] {
+/// No capture is called verified unless all of the archive `is_valid`.
+fn capture_lines(args: &VerifyArgs, found: &CheckedCapture<'_>, is_valid: bool) -> [String; 6] {
     let (capture, file) = (found.capture, &found.measured.salvageable);
-    let signature = match (found.problems.is_empty(), found.is_signed) {
+    let signature = match (is_valid, found.is_signed) {
         (true, true) => ", signature verified",
         (true, false) => ", signature not checked",
         (false, _) => "",

@@ -99,10 +99,7 @@ impl<'a> Incident<'a> {
 
     /// What the archive lacks. A sentence about one of several captures names its file.
     fn caveats(&self) -> Caveats {
-        let mut all = Caveats {
-            warnings: Vec::new(),
-            notes: Vec::from_iter(self.left_out()),
-        };
+        let mut all = Caveats::default();
         for (place, capture) in self.captures.iter().enumerate() {
             let named = |sentence: String| match self.captures.len() {
                 1 => sentence,
@@ -116,7 +113,8 @@ impl<'a> Incident<'a> {
         all
     }
 
-    fn left_out(&self) -> Option<String> {
+    /// What the exclusion has matched, summed over all captures.
+    pub fn left_out(&self) -> Option<String> {
         let filter = self.request.exclusion.as_ref()?.text();
         let stated = self.captures.iter().filter_map(|capture| {
             let excluded = capture
@@ -165,6 +163,10 @@ impl<'a> Incident<'a> {
                 capture.job.name_any()
             );
         }
+        text.extend(
+            self.left_out()
+                .map(|sentence| format!("\n{}.\n", capitalized(&sentence))),
+        );
         if !self.request.note.is_empty() {
             text += "\nThe sender's note:\n";
             text.extend(self.request.note.lines().map(|line| format!("  > {line}\n")));
@@ -178,7 +180,7 @@ impl<'a> Incident<'a> {
 
     /// Reads the captures for the report.
     pub fn into_contents(self) -> Contents {
-        let caveats = self.caveats();
+        let mut caveats = self.caveats();
         let manifests = || {
             self.captures
                 .iter()
@@ -217,6 +219,7 @@ impl<'a> Incident<'a> {
             .chain(hashes)
             .find_map(|digits| digits.parse().ok())
             .unwrap_or(Id(0));
+        caveats.notes.extend(self.left_out());
         let mut captures = Vec::new();
         for (place, Capture { files, .. }) in self.captures.into_iter().enumerate() {
             documents.extend(files.annex.map(|annex| (Part::Annex.of(place), annex)));

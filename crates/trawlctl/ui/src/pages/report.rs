@@ -35,6 +35,7 @@ pub fn document(evidence: &Evidence<'_>, view: &View) -> Markup {
 pub fn of_incident(incident: &Incident<'_>, caveats: &Caveats, now: Timestamp) -> Markup {
     let content = html! {
         @if !incident.request.note.is_empty() { (html::section("The sender's note", html! { pre { (incident.request.note) } })) }
+        @if let Some(sentence) = incident.left_out() { (html::section("Left out", html! { p { (capitalized(&sentence)) "." } })) }
         (handover::caveats(caveats))
         @for Record { observation: record, capture } in &incident.records {
             (html::section(&summary(record), html! {
@@ -130,6 +131,9 @@ fn marked_lines(transcript: &Transcript, file: &dyn Capture) -> Markup {
         }
         ControlFlow::Continue(())
     });
+    if lines.is_empty() && read.is_ok() {
+        return html! {};
+    }
     html! {
         section.card.matched {
             h2 { "The bytes that matched" }
@@ -158,5 +162,36 @@ fn instructions(view: &View) -> Markup {
             pre { "trawlctl capture verify FILE --manifest MANIFEST --manifest-key KEY" }
             pre #manifest { (json) }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs::{self, File};
+
+    use trawl_fixtures::stored;
+
+    use super::*;
+
+    #[test]
+    fn report_has_the_rule_and_the_bytes_that_matched() {
+        let archive = fs::read(stored::path("d096a22f/handover.tar")).unwrap();
+        let text = String::from_utf8_lossy(&archive);
+        let mut records =
+            (text.split(['\n', '\0'])).filter_map(|line| serde_json::from_str::<Observation>(line).ok());
+        let alert = records.find(|record| record.id.starts_with("5a8dfe35")).unwrap();
+        let file = File::open(stored::path("d096a22f/archive/export.pcapng")).unwrap();
+        let shown = what_matched(&alert, &file).0;
+        let (rule, bytes) = shown.split_once("The bytes that matched").unwrap();
+        assert!(
+            rule.contains("sid:") && bytes.contains("stored upload"),
+            "{shown}"
+        );
+
+        let without_flow = what_matched(&alert, &tempfile::tempfile().unwrap()).0;
+        assert!(
+            without_flow.contains("sid:") && !without_flow.contains("stored upload"),
+            "{without_flow}"
+        );
     }
 }
