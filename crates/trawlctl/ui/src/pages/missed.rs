@@ -227,7 +227,7 @@ mod tests {
             let alerts = Vec::from_iter(
                 events
                     .iter()
-                    .map(|(number, ..)| alert((*number).try_into().unwrap(), ago(number.cast_signed()))),
+                    .map(|(number, ..)| alert((*number).into(), ago(number.cast_signed()))),
             );
             let packets = alerts
                 .iter()
