@@ -78,7 +78,8 @@ pub async fn plan(
 ) -> Result<Plan, Failure> {
     let taps = cluster.tap_objects().map_err(|why| match why {
         NoData::Loading => Failure::new("the taps are still loading").hint("try again"),
-        NoData::Denied(message) => Failure::new("you may not see the taps").hint(message),
+        NoData::Denied(message) => Failure::new("you may not see the taps")
+            .hint(trawl_client::roles::advice(&message).unwrap_or(message)),
         NoData::Failed(failure) => failure,
     })?;
     let overrides = Overrides {

@@ -35,7 +35,10 @@ impl RuleNames {
         for rule in rules {
             names.entry(*rule).or_default();
         }
-        let alerts = found.rules.iter().filter_map(|rule| rule.alert());
+        let alerts = found
+            .rules
+            .iter()
+            .filter_map(trawl_search::answer::RuleCount::alert);
         names.extend(alerts.map(|alert| (alert.rule_id, Some(alert.message.as_str().into()))));
     }
 

@@ -25,6 +25,7 @@ pub fn of_job(
     cut_warnings: &[String],
     file_state: &FileState,
     records: &Records,
+    may_download: bool,
     now: Timestamp,
 ) -> Markup {
     let view = match file_state {
@@ -46,7 +47,13 @@ pub fn of_job(
             (job_problems(job))
         }
         div { (missing_content(job, file_state, now)) }
-        form.actions aria-label="Actions" method="post" { @if has_artifact(job, now) { (buttons(job, file_state)) } }
+        form.actions aria-label="Actions" method="post" {
+            @if has_artifact(job, now) {
+                // A file that was read stays on this machine.
+                @if may_download || view.is_some() { (buttons(job, file_state)) }
+                @else { (html::not_allowed("download this capture", trawl_client::roles::Permission::DOWNLOAD)) }
+            }
+        }
         (Evidence { job: Some(job), platform: Some(platform), view, records, now, has_links: true }.content())
     }
 }
@@ -130,5 +137,6 @@ fn buttons(job: &CaptureJob, file_state: &FileState) -> Markup {
         (button("download", "Download pcapng", is_read))
         (button("manifest", "Download manifest", false))
         @if is_read { (button("report", "Save report", false)) }
+        a href=(super::handover::link(&job.name_any())) { "Hand over" }
     }
 }

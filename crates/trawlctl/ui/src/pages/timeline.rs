@@ -144,9 +144,7 @@ pub fn coverage(manifest: Option<&Manifest>) -> Markup {
         }
         @if is_short && has_known_length { small { (duration(missing)) " missing" } }
         @if partial > 0 { small { (duration(partial)) " incomplete" } }
-        @if let [first, others @ ..] = &shortfalls.sentences()[..] {
-            small { (first) @if !others.is_empty() { " (and " (others.len()) " more)" } }
-        }
+        @for sentence in shortfalls.sentences() { small { (sentence) } }
         @if let Some(part) = &window.one_flow { small { "only the event's flow in the first " (duration(length(part))) } }
     }
 }
@@ -193,7 +191,7 @@ pub fn content(view: &View, manifest: Option<&Manifest>) -> Markup {
     html! {
         (chart(whole).figure())
         @if let Some(zoom) = zoom { h3 { "From the first packet to the last" } (chart(zoom).figure()) }
-        @if untimed > 0 { p { (badge(Level::Warn, html! { (number(untimed)) " packets have no usable time, and are not drawn." })) } }
+        @if untimed > 0 { p { (badge(Level::Warn, html! { "The chart leaves out " (html::counted(untimed, "packet")) " without a usable time." })) } }
         @if manifest.is_some_and(|manifest| manifest.context.is_some()) {
             small { "The file is from the archive. It has the event's flow and its context." }
         } @else if manifest.is_some_and(|manifest| manifest.archive.is_some()) {
