@@ -1,7 +1,7 @@
 # shellcheck shell=bash
 about="the investigation in Chromium on a file, a directory and one machine; needs Node.js"
 tiers='full:60'
-whole_budget=400
+whole_budget=650
 needs='root node'
 packages='@base @build @kernel @office @browser suricata'
 

@@ -1,7 +1,7 @@
 # shellcheck shell=bash
 about="trawlctl ui in Chromium against an installation, which 'cluster' also runs; needs Node.js"
 tiers='part:60'
-whole_budget=660
+whole_budget=900
 needs='root go node'
 packages='@installation @browser'
 libraries='cluster-tests'
