@@ -146,7 +146,7 @@ async fn lists_records_and_says_what_the_result_lacks() {
     let table = desk.run(&format!("alerts --since {first}")).await;
     assert_eq!(
         (table.out.lines().count(), table.err.as_str()),
-        (5, ""),
+        (5, format!("Searched alerts since {first:.0}.\n").as_str()),
         "{table:?}"
     );
     assert!(
@@ -167,21 +167,27 @@ async fn lists_records_and_says_what_the_result_lacks() {
         "{one:?}"
     );
 
-    // The cut falls between two records of the same time, and the advice loses neither.
+    // The cut falls between two records of the same time, and the advice loses and repeats none.
     let cut = desk.run("search --since all --limit 2 -o json").await;
     assert!(
         ids(&cut).ends_with(&[5]) && cut.err.contains("cut to the newest 2"),
         "{cut:?}"
     );
-    let until = cut
+    let next = cut
         .err
-        .split(' ')
-        .skip_while(|word| *word != "--until")
-        .nth(1)
-        .expect("advice");
-    let mut older = ids(&desk.run(&format!("search --until {until} -o json")).await);
-    older.sort_unstable();
-    assert_eq!(older, [1, 2, 3, 4]);
+        .split_once("add ")
+        .and_then(|(_, rest)| rest.split_once(", or"))
+        .expect("advice")
+        .0;
+    let mut all = ids(&desk.run(&format!("search --since all {next} -o json")).await);
+    all.extend(ids(&cut));
+    all.sort_unstable();
+    assert_eq!(all, [1, 2, 3, 4, 5]);
+    let typo = desk.run("alerts --tap typo").await;
+    assert!(
+        typo.code == 2 && typo.err.contains("there are north-south"),
+        "{typo:?}"
+    );
 
     desk.report(Some("the disk is full")).await;
     let empty = desk.run("alerts --rule 1 --tap north-south,typo").await;

@@ -75,12 +75,7 @@ pub fn names(text: &str) -> Result<Vec<Name>, ValueError> {
 }
 
 pub fn urls(text: &str) -> Result<Vec<Url>, ValueError> {
-    // Quotes around a scheme are no part of a host.
-    let literal = as_stored(&if text.contains("://") {
-        unwrap_pasted(text)
-    } else {
-        text.into()
-    });
+    let literal = as_stored(text);
     // A path can have commas, so only white space or the next scheme ends a URL.
     let list = refang(&literal)
         .replace(",http", " http")
@@ -95,7 +90,13 @@ pub fn urls(text: &str) -> Result<Vec<Url>, ValueError> {
             let host = url.host.map(|host| in_ascii(host.as_str()).unwrap_or(host));
             Some(Url { host, ..url })
         });
-    with_literal(meant.collect(), &literal)
+    let meant = Vec::from_iter(meant);
+    // No table shows a scheme, so such a text is from a report.
+    let has_scheme = list.split('/').next().is_some_and(|start| start.ends_with(':'));
+    match has_scheme && !meant.is_empty() {
+        true => Ok(meant),
+        false => with_literal(meant, &literal),
+    }
 }
 
 pub fn messages(text: &str) -> Result<Vec<Word>, ValueError> {

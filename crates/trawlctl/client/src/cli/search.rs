@@ -137,12 +137,18 @@ pub struct QueryArgs {
     /// Start of the period: an age such as 15m, 2h or 7d, yesterday, 08:05, 2026-03-01, '2026-03-01 08:05' (all in UTC),
     /// 2026-03-01T09:05:00+01:00, or all. Default: 24h before its end, or all with --file
     #[arg(long, value_name = "TIME", value_parser = since, allow_hyphen_values = true)]
+    #[arg(overrides_with = "since")]
     pub since: Option<Since>,
     /// End of the period, in the same forms. It includes a named day, but not a named time. Default: now
-    #[arg(long, value_name = "TIME", allow_hyphen_values = true)]
+    #[arg(
+        long,
+        value_name = "TIME",
+        allow_hyphen_values = true,
+        overrides_with = "until"
+    )]
     pub until: Option<TypedTime>,
     /// Print the next page, as the warning about a cut result states it
-    #[arg(long, value_name = "PLACE", value_parser = values("before"))]
+    #[arg(long, value_name = "PLACE", value_parser = values("before"), overrides_with = "before")]
     pub before: Option<String>,
     /// Name of the tap
     #[arg(long, value_name = "NAME", value_parser = values("tap"))]

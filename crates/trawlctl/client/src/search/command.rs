@@ -397,7 +397,7 @@ fn cut_warning(filter: &Filter, records: &Records) -> Option<String> {
     let until = filter.until.map(|until| format!("--until {until} "));
     let next = records.cut_at().map(|last| {
         let period: String = since.into_iter().chain(until).collect();
-        format!("for the older ones, repeat the search with {period}--before {last}, or ")
+        format!("for the older ones, add {period}--before {last}, or ")
     });
     records.truncated.then(|| {
         format!(

@@ -161,7 +161,7 @@ async fn links_lead_from_alerts_to_a_connection_and_each_search_is_recorded() ->
         )
         .await?;
     scene
-        .shows(&address(&alerts, "alerts?period=15m")?, 200, &["1 alert<"])
+        .shows(&address(&alerts, "alerts?since=")?, 200, &["1 alert<"])
         .await?;
     assert_eq!(scene.ledger_records(), 8);
 
@@ -219,12 +219,12 @@ async fn older_records_continue_a_list_that_was_cut() -> Result<()> {
         .await?;
     let older = scene
         .shows(
-            &address(&first, "records?until=")?,
+            &address(&first, "records?since=")?,
             200,
             &[&record(101), &record(130)],
         )
         .await?;
-    assert!(!first.contains(&record(101)) && !older.contains("was cut"));
+    assert!(!first.contains(&record(101)) && !older.contains("was cut") && !older.contains(&record(100)));
     Ok(())
 }
 

@@ -1,5 +1,7 @@
 //! `alerts`, `search`, `timeline` and `ui` on files, with the real Suricata.
 
+mod typed;
+
 use std::os::unix::fs::PermissionsExt;
 use std::process::{Command, Stdio};
 
@@ -129,7 +131,11 @@ async fn old_capture_has_alerts_requests_and_a_timeline_without_warnings() {
     ] {
         let done = desk.ask(&format!("{line} --file x.pcapng {RULES}")).await;
         expect(&done, 0, &[found]);
-        assert_eq!(done.err, "", "{line}");
+        assert!(
+            done.err.lines().all(|note| note.starts_with("Searched ")),
+            "{line}: {}",
+            done.err
+        );
     }
     let done = desk
         .ask(&format!("alerts --since 1h --file x.pcapng {RULES}"))
