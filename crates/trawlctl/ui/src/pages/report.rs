@@ -124,7 +124,7 @@ fn marked_lines(transcript: &Transcript, file: &dyn Capture) -> Markup {
         match row {
             Row::Line(line) if line.matched.is_none() => {}
             Row::Line(line) if lines.len() < MAX_LINES * if line.contents.is_empty() { 1 } else { 2 } => {
-                lines.push(line)
+                lines.push(line);
             }
             Row::Line(_) => omitted += 1,
             Row::Turn(_) | Row::Note(..) => {}
