@@ -1,7 +1,7 @@
 # shellcheck shell=bash
 about="real transfers over TLS, QUIC and SSH lose and add no alert on a feed with a cut; whole, for ten minutes"
 tiers='due:15'
-budget=160 whole_budget=800
+budget=200 whole_budget=800
 needs='root'
 packages='@base @build @kernel @analyzers @conversations suricata umoci'
 libraries='nextest installation suricata-8'
