@@ -121,6 +121,7 @@ pub fn file_routes(path: &Path, capture: Option<CaptureFile>, import: Import) ->
         .route("/host", search_route(SearchPage::Host))
         .route("/records", search_route(SearchPage::Records))
         .route("/record", search_route(SearchPage::Record))
+        .route("/timeline", search_route(SearchPage::Timeline))
         .route(
             "/follow",
             post(async |Query(query): Query<TranscriptQuery>| Redirect::to(&query.link())),
