@@ -1,6 +1,6 @@
 //! Says which records the analyzers of the searched taps do not write.
 
-use trawl_api::NetworkTap;
+use trawl_api::{AnalyzerSelection, NetworkTap};
 use trawl_events::details::ObservationType;
 
 use super::{HIDDEN_URLS, SearchOutcome};
@@ -59,7 +59,7 @@ pub(super) fn missing_analyzer(outcome: &SearchOutcome<'_>, taps: &[&NetworkTap]
         Certificate | Notice => Some(format!(
             "no searched tap runs Zeek, which writes the {type_} records"
         )),
-        Connection if analyzers().any(|all| all.suricata_logs_protocols()) => Some(
+        Connection if analyzers().any(AnalyzerSelection::suricata_logs_protocols) => Some(
             "no searched tap runs Zeek, and Suricata's connections are log records while its extraLogs has flow or *"
                 .into(),
         ),
