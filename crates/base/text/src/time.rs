@@ -13,14 +13,19 @@ const DAY: SignedDuration = SignedDuration::from_hours(24);
 const ADVICE: &str = "not a time; write how long ago, such as 15m, 2h or 7d, or now, yesterday, 08:05, 2026-03-01, \
                       2026-03-01 08:05 (all in UTC) or 2026-03-01T09:05:00+01:00";
 /// The longer of two words comes first.
-const UNITS: [(&str, &str); 10] = [
+const UNITS: [(&str, &str); 15] = [
     ("seconds", "s"),
     ("second", "s"),
+    ("secs", "s"),
+    ("sec", "s"),
     ("minutes", "m"),
     ("minute", "m"),
+    ("mins", "m"),
     ("min", "m"),
     ("hours", "h"),
     ("hour", "h"),
+    ("hrs", "h"),
+    ("hr", "h"),
     ("days", "d"),
     ("day", "d"),
     (" ", ""),
@@ -185,7 +190,7 @@ mod tests {
         for (texts, expected) in [
             ("now|NOW| now |0s", "10T12:00"),
             (
-                "15m|-15m|15 min|15 minutes ago|15m ago|11:45|11:45:00Z|11:45 UTC",
+                "15m|-15m|15 min|15 mins|900 secs|0.25hrs|15 minutes ago|15m ago|11:45|11:45:00Z|11:45 UTC",
                 "10T11:45",
             ),
             (

@@ -64,7 +64,16 @@ impl<S: RowStore, A: Archives> Sources<S, A> {
                 .await
                 .ok_or(SourceError::NoStore);
         };
-        let mut found = Search::new(store, now).records(filter, limit).await?;
+        let mut found = match Search::new(store, now).records(filter, limit).await {
+            // The start of an ID finds an archived event while the store fails, as the whole ID does.
+            Err(error) if filter.id.is_some() => {
+                let archived = self.archived_records(filter, limit, now).await;
+                return Ok(archived
+                    .filter(|found| !found.observations.is_empty())
+                    .ok_or(error)?);
+            }
+            found => found?,
+        };
         if let Some(query) = ArchiveQuery::for_uncovered_times(&found, filter, limit, now)
             && let Some(archived) = self.archives.search(&query).await
         {

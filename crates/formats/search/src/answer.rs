@@ -22,6 +22,9 @@ pub struct Coverage {
     /// The same for each tap.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub taps_stored_since: BTreeMap<String, Timestamp>,
+    /// The time of each tap's oldest connection. Absent: not known.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub connections_since: Option<BTreeMap<String, Timestamp>>,
     /// The times of the oldest alert or drop, and of the newest observation. Only the gateway knows them.
     #[serde(skip)]
     pub events_since: Option<Timestamp>,

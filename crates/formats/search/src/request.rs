@@ -15,7 +15,7 @@ pub const PATH_SEGMENT: &str = "search";
 pub const DEFAULT_LIMIT: usize = 100;
 /// Most records in an answer.
 pub const MAX_LIMIT: usize = 5000;
-/// Most bytes of the parameters. With it, every request fits into one query of the engine.
+/// Most bytes of the parameters, apart from `before`. With it, every request fits into one query of the engine.
 pub const MAX_QUERY_BYTES: usize = 1024;
 
 /// The last segment of the path.
@@ -132,7 +132,10 @@ impl Request {
                 ..invalid(name, format_args!("not a parameter of {kind}"))
             });
         }
-        match request.query().len() <= MAX_QUERY_BYTES {
+        // The next page of a search must fit too.
+        let query = request.query();
+        let of_page = query.split('&').find(|pair| pair.starts_with("before="));
+        match query.len() - of_page.map_or(0, |pair| pair.len() + 1) <= MAX_QUERY_BYTES {
             true => Ok(request),
             false => Err(invalid(
                 "query",

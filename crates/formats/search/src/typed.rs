@@ -6,6 +6,7 @@ mod names;
 mod tests;
 mod words;
 
+use std::fmt::Display;
 use std::sync::LazyLock;
 
 use jiff::Timestamp;
@@ -14,7 +15,7 @@ use trawl_events::details::ObservationType::{self, Dns, File, Http, Log, Notice,
 use trawl_text::{TypedTime, split_list};
 
 use crate::Filter;
-use crate::filter::{ValueError, Word, parse_type};
+use crate::filter::{MAX_VALUES, ValueError, Word, parse_type};
 use crate::join::shift;
 use crate::request::{InvalidRequest, Request, invalid};
 use crate::timeline::REACH;
@@ -53,11 +54,20 @@ fn list<T>(
 /// # Errors
 /// [`ValueError::Rule`].
 pub fn rule(text: &str) -> Result<u32, ValueError> {
-    let [value] = <[String; 1]>::try_from(values(text, &["sid", "rule"])).or(Err(ValueError::Rule))?;
-    match Vec::from_iter(value.trim_matches(['[', ']']).split(':'))[..] {
-        [id] | [_, id] | [_, id, _] => id.parse().or(Err(ValueError::Rule)),
-        _ => Err(ValueError::Rule),
-    }
+    let [rule] = <[u32; 1]>::try_from(rules(text)?).or(Err(ValueError::Rule))?;
+    Ok(rule)
+}
+
+fn rules(text: &str) -> Result<Vec<u32>, ValueError> {
+    static OTHER_NUMBERS: LazyLock<Regex> =
+        LazyLock::new(|| Regex::new(r"(?i)\b(rev|gid)[:= ]+\d+").expect("a fixed pattern"));
+    list(&OTHER_NUMBERS.replace_all(text, ""), &["sid", "rule"], |value| {
+        // Nearly every rule has the generator 1. In `2013504:7`, the second number is a revision.
+        match Vec::from_iter(value.trim_matches(['[', ']']).split(':'))[..] {
+            [id] | ["1", id] | ["1", id, _] => id.parse().or(Err(ValueError::Rule)),
+            _ => Err(ValueError::Rule),
+        }
+    })
 }
 
 fn severity(text: &str) -> Result<u8, ValueError> {
@@ -100,6 +110,19 @@ fn add<T: PartialEq>(known: &mut Vec<T>, new: Vec<T>) {
             known.push(value);
         }
     }
+}
+
+/// Beyond the limit of a request, a text is searched only as it was meant.
+fn add_readings<T: Clone + Display + PartialEq>(
+    known: &mut Vec<T>,
+    text: &str,
+    parse: fn(&str) -> Result<Vec<T>, ValueError>,
+) -> Result<(), ValueError> {
+    add(known, parse(text)?);
+    if known.len() > MAX_VALUES {
+        *known = words::as_meant(known, parse).into_iter().cloned().collect();
+    }
+    Ok(())
 }
 
 /// The time of a timeline, by default the present or the end of the searched files.
@@ -150,7 +173,6 @@ impl Filter {
 
     /// Returns whether the parameter exists.
     fn add_values(&mut self, parameter: &str, text: &str) -> Result<bool, ValueError> {
-        let rules = || list(text, &["sid", "rule"], rule);
         match (parameter, flow(text)) {
             ("address" | "peer", Some([source, destination])) => {
                 add(&mut self.addresses, vec![source]);
@@ -166,26 +188,26 @@ impl Filter {
                 add(&mut self.types, list(&text, &[], parse_type)?);
             }
             ("severity", _) => add(&mut self.severities, list(text, &["severity"], severity)?),
-            ("rule", _) => add(&mut self.rules, rules()?),
+            ("rule", _) => add(&mut self.rules, rules(text)?),
             ("port", _) => add(&mut self.ports, ports(text)?),
-            ("name", _) => add(&mut self.names, names::names(text)?),
+            ("name", _) => add_readings(&mut self.names, text, names::names)?,
             ("community_id", _) => add(&mut self.community_ids, list(text, &[], community_id)?),
             ("pod", _) => add(
                 &mut self.pods,
                 list(text, &[], |pod| pod.parse().or(Err(ValueError::Pod)))?,
             ),
-            ("message", _) => add(&mut self.messages, names::messages(text)?),
+            ("message", _) => add_readings(&mut self.messages, text, names::messages)?,
             ("hash", _) => add(
                 &mut self.hashes,
                 list(text, &["md5", "sha1", "sha-1", "sha256", "sha-256"], str::parse)?,
             ),
-            ("url", _) => add(&mut self.urls, names::urls(text)?),
+            ("url", _) => add_readings(&mut self.urls, text, names::urls)?,
             ("ja4", _) => add(&mut self.ja4, list(text, &["ja4"], ja4)?),
-            ("exclude_rule", _) => add(&mut self.excluded.rules, rules()?),
+            ("exclude_rule", _) => add(&mut self.excluded.rules, rules(text)?),
             ("exclude_address", _) => add(&mut self.excluded.addresses, ends(text)?),
             ("exclude_port", _) => add(&mut self.excluded.ports, ports(text)?),
-            ("exclude_name", _) => add(&mut self.excluded.names, names::names(text)?),
-            ("exclude_message", _) => add(&mut self.excluded.messages, names::messages(text)?),
+            ("exclude_name", _) => add_readings(&mut self.excluded.names, text, names::names)?,
+            ("exclude_message", _) => add_readings(&mut self.excluded.messages, text, names::messages)?,
             _ => return Ok(false),
         }
         Ok(true)
@@ -254,6 +276,7 @@ impl Filter {
 
     /// One type of record must have all values that are searched for.
     fn check_types(&self) -> Result<(), InvalidRequest> {
+        let has_https = self.urls.iter().any(|url| url.is_https);
         let needs: [(&str, bool, &[ObservationType], &str); 7] = [
             (
                 "rule",
@@ -282,8 +305,12 @@ impl Filter {
             (
                 "url",
                 self.urls.is_empty(),
-                &[Signature, Http, Tls, Log],
-                "alerts, HTTP and TLS have a URL or its host",
+                if has_https {
+                    &[Signature, Http, Tls, Log]
+                } else {
+                    &[Signature, Http, Log]
+                },
+                "alerts and HTTP have a URL",
             ),
             (
                 "ja4",

@@ -292,7 +292,7 @@ pub struct ExportArgs {
     /// With --filter: the end of the period, in the same forms as --since [default: now]
     #[arg(long, value_name = "TIME", requires = "filter", value_parser = past_end)]
     #[arg(default_value = "0s", hide_default_value = true, conflicts_with_all = ["id", "context", "list"])]
-    pub until: Timestamp,
+    pub until: TypedTime,
     /// Adds the starts of the other flows of the alert's hosts, from ten minutes before it to ten minutes after it.
     /// The file is then alert-ID-context.pcapng
     #[arg(long, conflicts_with = "list")]
@@ -353,10 +353,16 @@ fn past_start(text: &str) -> Result<Timestamp, &'static str> {
         .ok_or("must be a past time")
 }
 
-/// A day that has not ended counts until now.
-fn past_end(text: &str) -> Result<Timestamp, &'static str> {
-    past_start(text)?;
-    Ok(text.parse::<TypedTime>()?.end(*NOW).min(*NOW))
+fn past_end(text: &str) -> Result<TypedTime, &'static str> {
+    past_start(text).and(text.parse())
+}
+
+impl ExportArgs {
+    /// The end of the period from `since`. A day that has not ended counts until now.
+    pub fn end(&self, since: Timestamp) -> Timestamp {
+        let (_, end) = TypedTime::period(Some(TypedTime::At(since)), Some(self.until), *NOW, *NOW);
+        end.map_or(*NOW, |end| end.min(*NOW))
+    }
 }
 
 fn filter(text: &str) -> Result<String, String> {

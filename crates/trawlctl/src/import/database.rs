@@ -8,7 +8,7 @@ use trawl_client::Failure;
 use trawl_client::search::describe::visible;
 use trawl_client::search::files::{Report, extend};
 use trawl_events::Observation;
-use trawl_events::details::{Details, ObservationType};
+use trawl_events::details::ObservationType;
 use trawl_events::observation::Endpoint;
 use trawl_search_sqlite::Writer;
 
@@ -27,10 +27,7 @@ struct Event(ObservationType, i64, Option<u32>);
 
 impl Event {
     fn of(record: &Observation) -> Self {
-        let rule = match &record.details {
-            Details::Signature(alert) => Some(alert.rule_id),
-            _ => None,
-        };
+        let rule = record.alert().map(|alert| alert.rule_id);
         Self(record.shown_type(), record.event_time.as_microsecond(), rule)
     }
 

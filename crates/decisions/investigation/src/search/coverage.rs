@@ -77,9 +77,15 @@ impl<S: RowStore> Search<'_, S> {
             *known = time.min(*known);
         }
         taps.remove("");
+        let connections = rows
+            .iter()
+            .filter(|row| text(row, Field::Type) == ObservationType::Connection.as_str());
+        let connections =
+            connections.filter_map(|row| Some((text(row, Field::TapName).into(), oldest(row)?)));
         Ok(Coverage {
             stored_since: rows.iter().filter_map(oldest).min(),
             taps_stored_since: taps,
+            connections_since: Some(connections.collect()),
             stored_types: ObservationType::ALL
                 .iter()
                 .copied()

@@ -65,12 +65,11 @@ impl<S: RowStore> Search<'_, S> {
             self.lookups(&of_anyone, time),
             self.lookups(&cached, time)
         );
-        let is_incomplete = leases.is_none()
-            || [&of_anyone, &cached]
-                .iter()
-                .any(|found| found.as_ref().is_none_or(|found| found.truncated));
+        let is_incomplete = [&leases, &of_anyone, &cached]
+            .iter()
+            .any(|found| found.as_ref().is_none_or(|found| found.truncated));
         let mut names = Names::of(&addresses);
-        names.add_leases(&leases.unwrap_or_default());
+        names.add_leases(leases.as_ref().map_or(&[], |found| &found.items));
         let mut nearest_first = Vec::from_iter(records);
         nearest_first.sort_by_key(|record| record.event_time.duration_since(time).abs());
         let lookups = [&of_anyone, &cached]
@@ -84,13 +83,13 @@ impl<S: RowStore> Search<'_, S> {
         (names.finish(), is_incomplete)
     }
 
-    async fn leases(&self, matching: &Predicate) -> Option<Vec<Observation>> {
+    async fn leases(&self, matching: &Predicate) -> Option<Ranking<Observation>> {
         let newest = Shape::Records {
             order: Order::Newest,
             limit: LEASES,
         };
         let found = self.run_within(TIMEOUT, matching, newest).await.ok()?;
-        Some(found.rows.iter().filter_map(row::read_observation).collect())
+        Some(self.read_all(&found, row::read_observation))
     }
 
     /// One record for each distinct answer, the nearest to `time` first.

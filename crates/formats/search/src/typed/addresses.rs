@@ -5,6 +5,7 @@ use std::sync::LazyLock;
 
 use ipnet::{IpNet, IpSubnets, Ipv4Subnets, Ipv6Subnets};
 use regex::Regex;
+use trawl_events::pod::Pod;
 use trawl_text::{refang, split_list};
 
 use super::list;
@@ -85,14 +86,21 @@ pub fn flow(text: &str) -> Option<[End; 2]> {
     let text = refang(text);
     let arrows = ["<->", "->", "→", "↔", " > "];
     let (source, destination) = arrows.iter().find_map(|arrow| text.split_once(arrow))?;
-    // The other words are the protocol, and pods.
-    let end = |side| {
-        <[End; 1]>::try_from(Vec::from_iter(
-            split_list(side).iter().flat_map(|word| word.parse()),
-        ))
-        .ok()
+    let (mut source, destination) = (split_list(source), split_list(destination));
+    let is_protocol = |word: &String| word.parse::<End>().is_err() && !["not", "!"].contains(&word.as_str());
+    if source.first().is_some_and(is_protocol) {
+        source.remove(0);
+    }
+    // Only pods may follow an end. Ignoring other words would change what the text selects.
+    let end = |words: &[String]| {
+        let is_pod = |word: &String| {
+            ["from", "to"].contains(&word.as_str())
+                || word.parse::<Pod>().is_ok() && word.parse::<End>().is_err()
+        };
+        let (end, rest) = words.split_first()?;
+        end.parse().ok().filter(|_| rest.iter().all(is_pod))
     };
-    Some([end(source)?[0], end(destination)?[0]])
+    Some([end(&source)?, end(&destination)?])
 }
 
 /// A list of ports and their ranges. A protocol, as in `443/tcp`, is left out.

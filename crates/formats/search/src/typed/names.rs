@@ -59,37 +59,46 @@ fn host(value: &str) -> Option<Name> {
 
 pub fn names(text: &str) -> Result<Vec<Name>, ValueError> {
     let literal = as_stored(text);
-    let values = split_list(&literal);
-    // Between spaces, a word without a dot is a part of a name or of a sentence, and no top-level domain.
-    let has_only_commas = values.len()
-        == literal
-            .split([',', ';'])
-            .filter(|part| !part.trim().is_empty())
-            .count();
-    let hosts = values.iter().map(|value| host(value));
-    let is_list = has_only_commas && hosts.clone().all(|host| host.is_some());
+    let mut values = split_list(&literal);
+    values.retain(|value| !["or", "OR", "and", "AND"].contains(&value.as_str()));
+    let hosts = values.iter().map(|value| host(value.trim_matches(['[', ']'])));
+    // Among other text, a word without a dot is no top-level domain.
+    let is_list = hosts.clone().all(|host| host.is_some()) && !literal.contains('(');
     let meant = hosts
         .flatten()
         .filter(|host| is_list || host.as_str().contains('.'));
     with_literal(meant.collect(), &literal)
 }
 
+/// A path can have commas, so a comma ends a URL only before the next host.
+fn split_urls(word: &str) -> Vec<String> {
+    let mut urls = Vec::<String>::new();
+    for piece in word.split_inclusive([',', ';']) {
+        let begins_url = host(&unwrap_pasted(piece.trim_end_matches([',', ';'])))
+            .is_some_and(|host| host.as_str().contains('.'));
+        match urls.last_mut() {
+            Some(last) if !begins_url => *last += piece,
+            _ => urls.push(piece.into()),
+        }
+    }
+    urls.iter()
+        .map(|url| unwrap_pasted(url.trim_end_matches([',', ';'])))
+        .collect()
+}
+
 pub fn urls(text: &str) -> Result<Vec<Url>, ValueError> {
     let literal = as_stored(text);
-    // A path can have commas, so only white space or the next scheme ends a URL.
-    let list = refang(&literal)
-        .replace(",http", " http")
-        .replace(";http", " http");
+    let list = refang(&literal);
     let values = list
         .split_whitespace()
-        .map(|value| unwrap_pasted(value.trim_end_matches([',', ';'])));
-    let meant = values
-        .filter(|value| value.contains(['.', '/']))
-        .filter_map(|value| {
-            let url: Url = value.parse().ok()?;
-            let host = url.host.map(|host| in_ascii(host.as_str()).unwrap_or(host));
-            Some(Url { host, ..url })
-        });
+        .flat_map(split_urls)
+        .filter(|value| value.contains(['.', '/']));
+    let meant = values.filter_map(|value| {
+        // The URL may have ended a sentence.
+        let url: Url = value.trim_end_matches('.').parse().ok()?;
+        let host = url.host.map(|host| in_ascii(host.as_str()).unwrap_or(host));
+        Some(Url { host, ..url })
+    });
     let meant = Vec::from_iter(meant);
     // No table shows a scheme, so such a text is from a report.
     let has_scheme = list.split('/').next().is_some_and(|start| start.ends_with(':'));
@@ -101,7 +110,7 @@ pub fn urls(text: &str) -> Result<Vec<Url>, ValueError> {
 
 pub fn messages(text: &str) -> Result<Vec<Word>, ValueError> {
     static SUMMARY: LazyLock<Regex> =
-        LazyLock::new(|| Regex::new(r"^rule \d+, severity \d+: ").expect("a fixed pattern"));
+        LazyLock::new(|| Regex::new(r"^(rule \d+, severity \d+: |\w+::\w+ )").expect("a fixed pattern"));
     let part = |text: &str| clean(as_stored(&SUMMARY.replace(text, "")).trim_matches('*'), 256);
     with_literal(
         Vec::from_iter(part(&unwrap_pasted(text)).parse()),

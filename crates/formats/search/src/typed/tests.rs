@@ -18,7 +18,7 @@ fn reads_values_as_reports_and_tables_have_them() {
     for (parameter, texts, meant) in [
         (
             "name",
-            "a.example|A.Example. |a[.]example|*.a.example|.a.example|hxxp://a[.]example/x?y|a.example:8080|me@a.example|“a.example”|a.example (C2)",
+            "a.example|A.Example. |a[.]example|*.a.example|.a.example|hxxp://a[.]example/x?y|a.example:8080|me@a.example|“a.example”|[a.example]|a.example (C2)",
             "a name in a.example",
         ),
         (
@@ -26,7 +26,7 @@ fn reads_values_as_reports_and_tables_have_them() {
             "a.example, b.example|a.example b[.]example|a.example,b.example,|\"a.example\";\"b.example\"|a.example OR b.example",
             "a name in a.example or b.example",
         ),
-        ("name", "a,b", "a name in a or b"),
+        ("name", "a,b|a b", "a name in a or b"),
         ("name", "Bücher.example", "a name in xn--bcher-kva.example"),
         ("name", "cdn*.example", "a name in cdn*.example"),
         (
@@ -58,7 +58,16 @@ fn reads_values_as_reports_and_tables_have_them() {
         ),
         ("port", "443|443,|:443|443/tcp|tcp 443|TCP/443", "port 443"),
         ("port", "9000-9001, 53|9000 – 9001 53", "port 9000-9001 or 53"),
-        ("rule", "7|sid:7;|[1:7:3]|rule 7,|1:7", "rule 7"),
+        (
+            "rule",
+            "7|sid:7;|gid:1; sid:7; rev:3;|[1:7:3]|rule 7,|1:7",
+            "rule 7",
+        ),
+        (
+            "url",
+            "a.example/x,b.example/|\"http://a.example/x\",\"http://b.example/\"",
+            "a URL that begins with http://a.example/x or http://b.example/",
+        ),
         ("severity", "1|severity 1:", "severity 1"),
         ("tap", "office/sensor-1", "tap office and with node sensor-1"),
         ("pod", "(shop/db-0)", "pod shop/db-0"),
@@ -69,7 +78,7 @@ fn reads_values_as_reports_and_tables_have_them() {
         ),
         (
             "url",
-            "a.example/x|hxxp://a[.]example:80/x?y=1|<http://a.example/x>|GET a.example/x -> 404",
+            "a.example/x|hxxp://a[.]example:80/x?y=1|<http://a.example/x>|hxxp://a.example/x.|GET a.example/x -> 404",
             "a URL that begins with http://a.example/x",
         ),
         (
@@ -123,6 +132,11 @@ fn refuses_what_can_match_nothing() {
         &[("address", "192.*.2.1")],
         &[("address", "192.0.2.1:0")],
         &[("address", ",")],
+        &[("rule", "2013504:7")],
+        &[("type", "tls"), ("url", "a.example/x")],
+        &[("address", "192.0.2.1:1 -> 192.0.2.2:2 or port 53")],
+        &[("address", "192.0.2.1 -> 192.0.2.2, 10.0.0.*")],
+        &[("address", "not 192.0.2.1 -> 192.0.2.2")],
         &[("port", "0")],
         &[("port", "90-80")],
         &[("port", "https")],
@@ -147,6 +161,14 @@ fn refuses_what_can_match_nothing() {
         ..Filter::default()
     };
     assert_eq!(future.check(NOW).unwrap_err().parameter, "since");
+}
+
+#[test]
+fn longest_list_is_taken_and_has_a_next_page() {
+    let names = Vec::from_iter((0..16).map(|number| format!("{number}[.]example"))).join(",");
+    assert_eq!(typed(&[("name", &names)]).unwrap().names.len(), 16);
+    let hashes = Vec::from_iter((0..14).map(|number| format!("{number:064}"))).join(" ");
+    typed(&[("hash", &hashes), ("before", &format!("{NOW}_{:032}", 1))]).unwrap();
 }
 
 proptest! {

@@ -105,7 +105,10 @@ fn url(url: &Url) -> String {
 }
 
 /// Leaves out each text that is there only as it was typed, beside its meaning.
-fn as_meant<T: Display + PartialEq>(all: &[T], parse: fn(&str) -> Result<Vec<T>, ValueError>) -> Vec<&T> {
+pub(super) fn as_meant<T: Display + PartialEq>(
+    all: &[T],
+    parse: fn(&str) -> Result<Vec<T>, ValueError>,
+) -> Vec<&T> {
     let is_as_typed = |value: &T| {
         let readings = parse(&value.to_string()).unwrap_or_default();
         readings.iter().any(|meant| meant != value && all.contains(meant))

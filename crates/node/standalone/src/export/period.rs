@@ -24,7 +24,7 @@ pub fn job(args: &ExportArgs) -> anyhow::Result<Option<CaptureJob>> {
     let Some((filter, since)) = args.filter.as_ref().zip(args.since) else {
         return Ok(None);
     };
-    let length = Duration::try_from(since.duration_until(args.until));
+    let length = Duration::try_from(since.duration_until(args.end(since)));
     let length = length.ok().context("--until must be later than --since")?;
     let spec = json!({
         "tapRef": {"name": ""}, "filter": filter, "filterTunnels": true, "duration": "1s",

@@ -9,8 +9,9 @@ use reqwest::Response;
 use serde::de::DeserializeOwned;
 use tokio::time::{sleep, timeout};
 use trawl_api::gateway::RefusalReason;
+use trawl_events::text::Text;
 use trawl_investigation::SourceError;
-use trawl_search::answer::{AlertSummary, Context, HostSummary, Records, Update};
+use trawl_search::answer::{AlertSummary, Context, Coverage, HostSummary, Records, Update};
 use trawl_search::filter::{Id, IdPrefix};
 use trawl_search::request::PATH_SEGMENT;
 use trawl_search::timeline::HostTimeline;
@@ -116,7 +117,19 @@ impl<'a> Client<'a> {
         };
         let found = self.records(&filter, AMBIGUOUS_IDS).await?;
         match found.observations.as_slice() {
-            [] => Ok(None),
+            [] => {
+                let Coverage { damage, archives, .. } = &found.coverage;
+                let without_engine = archives
+                    .iter()
+                    .filter(|archives| archives.without_engine)
+                    .map(|_| "a search engine, and none has answered");
+                match damage.iter().map(Text::as_str).chain(without_engine).next() {
+                    Some(place) => Err(Failure::new(visible(&format!(
+                        "no readable record has the ID {prefix}, but it may be in {place}"
+                    )))),
+                    None => Ok(None),
+                }
+            }
             [record] => Ok(record.id.parse().ok()),
             records => {
                 let lines = records

@@ -159,7 +159,7 @@ impl Session<'_> {
     }
 
     /// Refuses an empty answer for a tap that does not exist.
-    async fn check_taps(&self, filter: &Filter, coverage: &Coverage) -> Result<(), Failure> {
+    pub async fn check_taps(&self, filter: &Filter, coverage: &Coverage) -> Result<(), Failure> {
         let taps = match self.files {
             None if !filter.taps.is_empty() => self.list::<NetworkTap>().await,
             _ => Some(Vec::new()),

@@ -24,7 +24,7 @@ use trawl_search::request::{InvalidRequest, invalid};
 use super::describe::visible;
 use super::files::Files;
 use crate::Platform;
-use analyzers::{missing_analyzer, missing_indicator};
+use analyzers::{alerts_only, missing_analyzer, missing_indicator};
 pub use sensors::{blind_periods, describe, is_total};
 
 /// A tap that began this soon after the engine's oldest observation gets no warning of its own.
@@ -268,6 +268,10 @@ fn of_taps(outcome: &SearchOutcome<'_>, all: &[NetworkTap]) -> Vec<String> {
         }
     }
     warnings.extend(new_tap_warnings(outcome, &taps));
+    warnings.extend(limited(
+        taps.iter().filter_map(|tap| alerts_only(outcome, tap)).collect(),
+        "taps with only alerts",
+    ));
     warnings.extend(missing_analyzer(outcome, &taps));
     warnings.extend(missing_indicator(outcome, &taps).map(String::from));
     warnings

@@ -42,6 +42,7 @@ pub async fn run(
     // The cursor is taken before the stored records, so that none falls between the two.
     let mut stream = Stream::open(session, filter, None).await?;
     let records = session.client.records(filter, limit).await?;
+    session.check_taps(filter, &records.coverage).await?;
     let mut seen = RecentIds::new(REMEMBERED_IDS);
     for record in records.observations.iter().rev() {
         seen.insert(record);

@@ -92,7 +92,12 @@ impl Table {
                     .map(String::from),
             )
         };
-        let mut lines = match display_width(&start) + MIN_WRAPPED_TEXT <= terminal || is_head {
+        // A hash or a URL stays in one piece if a line has room for it, so that it can be copied.
+        let needed = text
+            .split(' ')
+            .map(display_width)
+            .fold(MIN_WRAPPED_TEXT, usize::max);
+        let mut lines = match display_width(&start) + needed <= terminal || is_head {
             true => wrap(text, &start, &" ".repeat(display_width(&start))),
             false => [vec![start], wrap(text, INDENT, INDENT)].concat(),
         };
@@ -119,7 +124,7 @@ mod tests {
         let end = "[2001:db8:1111:2222:3333:4444:5555:6666]:54321";
         let (flow, summary) = (
             format!("tcp {end} -> {end}"),
-            "rule 1, severity 1: ET 恶意软件 check-in ".repeat(8),
+            "rule 1, severity 1: ET 恶意软件 check-in ".repeat(8) + &ID.repeat(2),
         );
         let row = [
             "2026-03-01T12:00:05Z",
@@ -138,7 +143,13 @@ mod tests {
                 "{lines:#?}"
             );
             let text = lines.join(" ");
-            for (word, count) in [("check-in", 16), (end, 4), (row[2], 2), ("5f0c9a7e1b2d ", 2)] {
+            for (word, count) in [
+                ("check-in", 16),
+                (end, 4),
+                (row[2], 2),
+                ("5f0c9a7e1b2d ", 2),
+                (&ID.repeat(2), 2),
+            ] {
                 assert_eq!(text.matches(word).count(), count, "{word}: {lines:#?}");
             }
         }

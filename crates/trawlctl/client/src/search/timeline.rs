@@ -182,7 +182,7 @@ impl<'a> RecordTimeline<'a> {
         let limits = [
             shortened.then(|| format!("the host has too many records, so the timeline covers only {} s", until.duration_since(*since).as_secs())),
             (*omitted > 0).then(|| format!("{omitted} records are left out of the timeline; it prefers what is new, rare and near in time")),
-            lacks_names.then(|| "addresses may lack names, because there are too many lookups".into()),
+            lacks_names.then(|| "addresses may lack names, because the search for those was cut or has failed".into()),
         ];
         limits.into_iter().flatten().collect()
     }

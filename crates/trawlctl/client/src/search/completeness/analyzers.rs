@@ -1,9 +1,11 @@
 //! Says which records the analyzers of the searched taps do not write.
 
+use kube::ResourceExt;
 use trawl_api::{AnalyzerSelection, NetworkTap};
 use trawl_events::details::ObservationType;
+use trawl_search::join::shift;
 
-use super::{HIDDEN_URLS, SearchOutcome};
+use super::{HIDDEN_URLS, SAME_START, SearchOutcome, asks_about_times_before};
 use crate::Platform;
 
 /// Whether the tap's Suricata writes records that a search for this type finds.
@@ -67,5 +69,25 @@ pub(super) fn missing_analyzer(outcome: &SearchOutcome<'_>, taps: &[&NetworkTap]
             "no searched tap runs Zeek, and Suricata writes no {type_} records while its extraLogs is an empty list"
         )),
         _ => None,
+    })
+}
+
+/// A tap may have had only alerts for a time: before its upgrade from 0.4.0, or with other settings.
+pub(super) fn alerts_only(outcome: &SearchOutcome<'_>, tap: &NetworkTap) -> Option<String> {
+    use ObservationType::{Connection, Dns, File, Http, Tls};
+    let (filter, coverage, name) = (outcome.filter, outcome.coverage, tap.name_any());
+    let wants_protocols = filter.rules.is_empty()
+        && filter.severities.is_empty()
+        && filter.messages.is_empty()
+        && [Connection, Dns, File, Http, Tls]
+            .into_iter()
+            .any(|type_| filter.includes(type_));
+    let began = coverage.connections_since.as_ref()?.get(&name).copied();
+    let end = began.unwrap_or(outcome.now);
+    let is_late = shift(*coverage.taps_stored_since.get(&name)?, SAME_START) < end;
+    let applies = outcome.platform.is_cluster() && suricata_writes(tap, Connection);
+    (applies && wants_protocols && is_late && asks_about_times_before(outcome, end)).then(|| {
+        let before = began.map(|time| format!(" before {time:.0}")).unwrap_or_default();
+        format!("tap {name} has stored no connection{before}, and may have only the alerts of that time")
     })
 }

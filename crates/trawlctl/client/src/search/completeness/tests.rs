@@ -355,3 +355,20 @@ fn blind_suricata_concerns_only_the_logs_that_it_writes() {
         assert_eq!(found.concat().matches("AnalyzerDown").count(), count, "{found:?}");
     }
 }
+
+#[test]
+fn names_the_time_in_which_a_tap_had_only_alerts() {
+    let upgraded = |case: &mut Case| {
+        case.taps.as_mut().unwrap()[0].spec.analyzers.zeek.enabled = false;
+        case.coverage.taps_stored_since = [("north-south".into(), ago(90_000))].into();
+        case.coverage.connections_since = Some([("north-south".into(), ago(3600))].into());
+    };
+    assert_warns("no connection before 2026-03-01T11:00:00Z", upgraded);
+    for (since, types) in [(ago(60), vec![]), (ago(86_400), vec![ObservationType::Signature])] {
+        let found = warnings_after(|case| {
+            upgraded(case);
+            (case.filter.since, case.filter.types) = (Some(since), types);
+        });
+        assert_eq!(found, [""; 0]);
+    }
+}

@@ -3,8 +3,9 @@
 use std::net::IpAddr;
 
 use maud::{Markup, html};
+use trawl_search::Filter;
 use trawl_search::answer::AlertSummary;
-use trawl_search::typed;
+use trawl_search::filter::End;
 
 use super::{nothing_stored, observation, rules, timeline};
 use crate::chart;
@@ -46,9 +47,32 @@ pub fn content(summary: &AlertSummary, judge: &PacketJudge<'_>, form: &SearchFor
 
 /// The alerts of a search that also have this host.
 fn of_host(form: &SearchForm, host: IpAddr) -> SearchForm {
-    let searched = typed::ends(form.get(Input::Address)).unwrap_or_default();
-    let is_peer = !searched.is_empty() && !searched.iter().any(|end| end.network.get().contains(&host));
-    observation::alerts(form).with(if is_peer { Input::Peer } else { Input::Address }, host)
+    let mut searched = Filter::default();
+    for input in [Input::Address, Input::Peer] {
+        // An empty input adds nothing.
+        let _ = searched.add_typed(input.parameter(), form.get(input));
+    }
+    let has_host = |end: &End| end.network.get().contains(&host);
+    let Filter {
+        mut addresses,
+        mut peers,
+        ..
+    } = searched;
+    let is_peer = !addresses.iter().any(has_host) && (!addresses.is_empty() || peers.iter().any(has_host));
+    let side = if is_peer { &mut peers } else { &mut addresses };
+    let narrowed = Vec::from_iter(side.iter().filter(|end| has_host(end)).map(|end| End {
+        network: host.into(),
+        ..*end
+    }));
+    *side = if narrowed.is_empty() {
+        vec![host.into()]
+    } else {
+        narrowed
+    };
+    let list = |ends: &[End]| Vec::from_iter(ends.iter().map(End::to_string)).join(",");
+    observation::alerts(form)
+        .with(Input::Address, list(&addresses))
+        .with(Input::Peer, list(&peers))
 }
 
 fn hosts(summary: &AlertSummary, form: &SearchForm) -> Markup {
@@ -64,5 +88,35 @@ fn hosts(summary: &AlertSummary, form: &SearchForm) -> Markup {
     html! {
         (html::table("counts", "Top hosts", &["Address", "Alerts", "Share"], rows))
         small { "An alert counts for both ends of its flow." }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn count_of_a_host_narrows_the_end_that_has_it() {
+        for (input, typed, address, peer) in [
+            (Input::Peer, "10.0.0.1", "", "10.0.0.1"),
+            (Input::Peer, "10.9.9.9", "10.0.0.1", "10.9.9.9"),
+            (Input::Address, "10.0.0.0/8:443", "10.0.0.1:443", ""),
+            (
+                Input::Address,
+                "tcp 10.9.9.9:7 -> 10.0.0.1:80",
+                "10.9.9.9:7",
+                "10.0.0.1:80",
+            ),
+        ] {
+            let link = of_host(
+                &SearchForm::new(SearchPage::Alerts).with(input, typed),
+                [10, 0, 0, 1].into(),
+            );
+            assert_eq!(
+                [link.get(Input::Address), link.get(Input::Peer)],
+                [address, peer],
+                "{typed}"
+            );
+        }
     }
 }

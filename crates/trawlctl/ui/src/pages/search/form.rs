@@ -125,6 +125,8 @@ fn control(form: &SearchForm, platform: Platform, input: Input, is_invalid: bool
         })
         .map(|type_| (type_.as_str(), type_name(*type_)));
     let choices = match input {
+        // Another choice would have no effect.
+        Input::Period if value.is_empty() => vec![("", "set by From")],
         Input::Period if form.is_of_files() => {
             [(WHOLE_FILE, "whole file")].into_iter().chain(PERIODS).collect()
         }
@@ -146,7 +148,7 @@ fn control(form: &SearchForm, platform: Platform, input: Input, is_invalid: bool
                 aria-invalid=[invalid] aria-describedby=[described_by];
         } @else {
             select id=(name) name=(name) aria-invalid=[invalid] aria-describedby=[described_by] {
-                @if choices.iter().all(|(choice, _)| *choice != value) { option value=(value) selected { @if value.is_empty() { "set by From" } @else { (value) } } }
+                @if choices.iter().all(|(choice, _)| *choice != value) { option value=(value) selected { (value) } }
                 @for (choice, text) in choices { option value=(choice) selected[choice == value] { (text) } }
             }
         }

@@ -40,6 +40,7 @@ fn details() -> impl Strategy<Value = Value> {
         (name(), "(:8080)?", path).prop_map(|(name, port, path)| json!({"http": {"host": name.replace(';', "") + &port, "path": path}})),
         (name(), "t13d1516(h2|00|C1)_[0-9a-f]{12}_[0-9a-f]{12}").prop_map(|(name, ja4)| json!({"tls": {"server_name": name, "ja4": ja4}})),
         "[0-9a-f]{64}".prop_map(|hash| json!({"file": {"file_id": "F1", "sha256": hash}})),
+        WORD.prop_map(|message| json!({"notice": {"name": "Scan::Port_Scan", "message": message}})),
         Just(json!({"connection": {}})),
     ]
 }
@@ -100,6 +101,7 @@ fn in_table(record: &Observation) -> Vec<(Input, String)> {
                 (Input::Message, summary.clone()),
             ]);
         }
+        Details::Notice(_) => values.push((Input::Message, summary)),
         Details::Http(_) => values.push((Input::Url, summary)),
         Details::Dns(_) | Details::Tls(_) => values.push((Input::Name, summary)),
         _ => {}
