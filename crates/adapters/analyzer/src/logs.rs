@@ -249,7 +249,10 @@ impl<W: Write> Records<W> {
         if self.is_overloaded
             && let Some(time) = self.normalizer.time_of_protocol_record(bytes)
         {
-            self.state.skipped_at = Some(Instant::now());
+            let last = self.state.skipped_at.replace(Instant::now());
+            if last.is_none_or(|last| last.elapsed() > Duration::from_secs(60)) {
+                tracing::warn!(since = %time, "skipping protocol records until the log is read, so that alerts do not wait");
+            }
             return self.output.sink.skip(time);
         }
         let counters = self.normalizer.counters;

@@ -243,6 +243,10 @@ async fn default_ledger_is_read_in_the_pod_of_the_operator() {
             "create on pods/exec",
         ),
         ("echo 'line 7 is damaged' >&2; exit 1", "line 7 is damaged"),
+        (
+            "echo 'Error: /var/lib/trawl/audit/ledger.jsonl: line 7' >&2; exit 1",
+            "has failed its verification",
+        ),
     ] {
         install_kubectl(directory, script);
         let answer = audit(directory, &["list"]);

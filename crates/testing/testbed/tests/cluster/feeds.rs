@@ -205,6 +205,8 @@ async fn open_connections_hide_no_attack_or_the_tap_names_the_cap() -> Result<()
         let tap = TestTap::create(&cluster, name, |spec| {
             spec["analyzers"]["zeek"]["enabled"] = json!(false);
             spec["analyzers"]["suricata"]["configMap"] = json!({"name": "attack"});
+            // The test reads the pod's whole log, which would have a record of each connection.
+            spec["analyzers"]["suricata"]["extraLogs"] = json!([]);
             if let Some(memory) = memory {
                 for list in ["requests", "limits"] {
                     spec["analyzers"]["suricata"]["resources"][list]["memory"] = json!(memory);

@@ -109,6 +109,18 @@ pub async fn copy_from_operator(
     let messages = String::from_utf8_lossy(&done.stderr);
     if !done.status.success() {
         let lines = Vec::from_iter(messages.lines().map(|line| clean(line, 1024)));
+        // The operator names the file only after it has tried to verify that.
+        if let Some(problem) = lines
+            .iter()
+            .find(|line| line.contains(&format!("{}: ", path.display())))
+        {
+            return Err(
+                Failure::new(format!("the ledger has failed its verification: {problem}")).hint(format!(
+                    "copy {} from the operator's volume, keep it as evidence, and give it as --file",
+                    path.display()
+                )),
+            );
+        }
         let failure = Failure::new(format!(
             "cannot read the ledger in the operator's pod: {}",
             lines.join("; ")

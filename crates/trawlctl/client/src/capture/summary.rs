@@ -17,6 +17,8 @@ pub struct CaptureSummary {
     pub is_temporary: bool,
     pub is_from_archive: bool,
     pub has_context: bool,
+    /// The flows that its context leaves out.
+    pub exclusion: Option<String>,
     pub is_of_policy: bool,
     /// The ID of the record that a manual capture is filed under.
     pub record: Option<String>,
@@ -111,6 +113,7 @@ impl CaptureSummary {
             is_temporary: job.is_temporary(),
             is_from_archive: spec.is_from_archive(),
             has_context: spec.has_context(),
+            exclusion: spec.exclude_from_context.clone(),
             is_of_policy: spec.trigger.is_some(),
             record: job.annotations().get(OBSERVATION_ANNOTATION).cloned(),
             event: event_of(spec).map(|event| NamedEvent {

@@ -217,6 +217,7 @@ mod tests {
             ("greater 100", "records cannot be tested"),
             ("ether[0] = 2", "records cannot be tested"),
             ("host example.org", "byte"),
+            ("192.0.2.1:1 -> 192.0.2.2:2 or port 53", "byte"),
         ] {
             let error = FlowExclusion::parse([text]).unwrap_err();
             assert!(error.contains(words), "{text}: {error}");

@@ -10,7 +10,6 @@ use trawl_client::handover::{Member, Part};
 use trawl_client::search::describe::{summary, visible};
 use trawl_client::search::json_line;
 use trawl_events::Observation;
-use trawl_events::details::Details;
 use trawl_search::filter::Id;
 use trawl_view::Caveats;
 use trawl_view::table::counted;
@@ -21,6 +20,7 @@ use crate::download::Downloaded;
 use crate::html::capitalized;
 use crate::ledger::Records;
 use crate::pages::report;
+use trawl_search::timeline::Entry;
 
 /// All that was gathered for a handover.
 pub struct Incident<'a> {
@@ -32,8 +32,8 @@ pub struct Incident<'a> {
     pub timelines: Vec<String>,
     /// By time and ID.
     observations: BTreeMap<(Timestamp, String), Observation>,
-    /// The IDs of the records that the exclusion has matched.
-    excluded: BTreeSet<String>,
+    /// The IDs of the records that the exclusion has matched, each with the number of records that it stands for.
+    excluded: BTreeMap<String, u64>,
     warnings: Vec<String>,
 }
 
@@ -60,7 +60,7 @@ impl<'a> Incident<'a> {
             captures: Vec::new(),
             timelines: Vec::new(),
             observations: BTreeMap::new(),
-            excluded: BTreeSet::new(),
+            excluded: BTreeMap::new(),
             warnings: Vec::new(),
         }
     }
@@ -81,12 +81,26 @@ impl<'a> Incident<'a> {
     /// Returns `false` for a record that is left out.
     pub fn add_observation(&mut self, record: &Observation) -> bool {
         if (self.request.exclusion.as_ref()).is_some_and(|exclusion| exclusion.matches(record)) {
-            self.excluded.insert(record.id.clone());
+            self.excluded.entry(record.id.clone()).or_insert(1);
             return false;
         }
         let key = (record.event_time, record.id.clone());
         self.observations.insert(key, record.clone());
         true
+    }
+
+    /// The same for a row of a timeline, which goes with its first record.
+    pub fn add_entry(&mut self, entry: &Entry) -> bool {
+        let is_kept = self.add_observation(&entry.observation);
+        if !is_kept {
+            self.excluded.insert(entry.observation.id.clone(), entry.count);
+            self.warn(
+                entry
+                    .sweep
+                    .map(|sweep| format!("the timeline lacks a {sweep}, whose first flow is left out")),
+            );
+        }
+        is_kept
     }
 
     pub fn warn(&mut self, warnings: impl IntoIterator<Item = String>) {
@@ -127,9 +141,9 @@ impl<'a> Incident<'a> {
                 .as_ref()?;
             (excluded.filter == filter).then_some(excluded.packets)
         });
-        Some(match (stated.sum(), self.excluded.len() as u64) {
+        Some(match (stated.sum(), self.excluded.values().sum()) {
             (0, 0) => format!(
-                "the sender asked to leave out the flows that match \"{filter}\", and there were none"
+                "the sender asked to leave out the flows that match \"{filter}\", and no packet or row did"
             ),
             (packets, records) => format!(
                 "the sender has left out the flows that match \"{filter}\": {} and {}",
@@ -236,9 +250,7 @@ impl<'a> Incident<'a> {
 }
 
 fn rule(record: &Observation) -> Option<String> {
-    let Details::Signature(alert) = &record.details else {
-        return None;
-    };
+    let alert = record.alert()?;
     let line = match &alert.rule {
         Some(text) if alert.rule_truncated == Some(true) => {
             format!("# Rule {} is cut: {}", alert.rule_id, text.as_str())

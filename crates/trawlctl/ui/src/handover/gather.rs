@@ -225,7 +225,7 @@ impl Handover<'_> {
                 return incident.warn([format!("the handover has no timeline of {id:.8}: {failure}")]);
             }
         };
-        (timeline.answer.entries).retain(|entry| incident.add_observation(&entry.observation));
+        (timeline.answer.entries).retain(|entry| incident.add_entry(entry));
         if self.request.exclusion.is_some() {
             // A name does not say in which flow it was seen.
             timeline.answer.names.clear();

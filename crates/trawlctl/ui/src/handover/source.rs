@@ -77,11 +77,15 @@ impl CaptureRequest<'_> {
             )
         };
         let plan = for_record::best_plan(context, None, plan, |id| gateway.context(id)).await;
-        let captures = match listed {
+        let mut captures = match listed {
             _ if self.needs_new => Vec::new(),
             Err(_) if plan.as_ref().is_ok_and(Plan::is_known_to_be_archived) => Vec::new(),
             listed => listed?,
         };
+        // A capture for another recipient lacks flows, and its manifest says which.
+        let own = self.exclusion.map(FlowExclusion::text);
+        captures
+            .retain(|capture| self.is_for_transcript || [None, own].contains(&capture.exclusion.as_deref()));
         let first = async {
             if let Some(capture) = existing(&flow, &captures, plan.as_ref().ok()) {
                 return Ok::<_, Failure>((stored_job(self.cluster, &capture.name, show).await?, None));

@@ -45,7 +45,7 @@ pub fn form(form: &HandoverForm, nearby: &[Observation], failure: Option<&Failur
                     }
                 }
             }
-            (input("exclude", "Flows to leave out", "One on each line: an address, a network, a pasted flow, or a filter such as port 53. The archive states the filter.", &form.exclude, 2))
+            (input("exclude", "Flows to leave out", "One on each line: an address, a network, a pasted flow, or a filter such as port 53. The archive states the filter. For a flow in a tunnel, name its inner addresses.", &form.exclude, 2))
             (input("note", "Note", "The README and the report begin with it.", &form.note, 6))
             div.actions {
                 button.primary { "Prepare the archive" }

@@ -8,7 +8,6 @@ use maud::{Markup, PreEscaped, html};
 use trawl_client::handover::Part;
 use trawl_client::search::describe::{summary, visible};
 use trawl_events::Observation;
-use trawl_events::details::Details;
 use trawl_transcript::{Capture, Format, Matched, Row, Transcript};
 use trawl_view::{Caveats, View};
 
@@ -89,7 +88,7 @@ fn frame(title: &str, now: Timestamp, content: Markup) -> Markup {
 
 /// The rule of an alert, and what its transcript marks. Nothing for other records.
 fn what_matched(record: &Observation, file: &dyn Capture) -> Markup {
-    let Details::Signature(alert) = &record.details else {
+    let Some(alert) = record.alert() else {
         return html! {};
     };
     let selection = TranscriptQuery::of_record("", record).and_then(|query| query.selection().ok());

@@ -1,4 +1,3 @@
-
 use super::*;
 
 const NOW: Timestamp = Timestamp::constant(1_800_000_000, 0);
