@@ -135,7 +135,7 @@ impl Request {
         // The next page of a search must fit too.
         let query = request.query();
         let of_page = query.split('&').find(|pair| pair.starts_with("before="));
-        match query.len() - of_page.map_or(0, |pair| pair.len() + 1) <= MAX_QUERY_BYTES {
+        match query.len() <= MAX_QUERY_BYTES + of_page.map_or(0, |pair| pair.len() + 1) {
             true => Ok(request),
             false => Err(invalid(
                 "query",

@@ -362,7 +362,10 @@ impl SearchForm {
         Ok(match self.page {
             SearchPage::Alerts => PageSearch::Alerts(self.filter(now, &[ObservationType::Signature])?),
             SearchPage::Records => PageSearch::Records(self.filter(now, &[])?),
-            SearchPage::Host => PageSearch::Host(required_host()?, self.filter(now, &[])?),
+            SearchPage::Host => {
+                let host = required_host()?;
+                PageSearch::Host(host, self.clone().with(Input::Address, host).filter(now, &[])?)
+            }
             SearchPage::Record => {
                 let id = self.parse(Input::Id, str::parse)?;
                 PageSearch::Record(id.ok_or_else(|| invalid("id", "required"))?, host()?)

@@ -184,13 +184,22 @@ fn url(Url { host, path, is_https }: &Url) -> Predicate {
         false => Predicate::texts(Field::Name, [host.as_str()]),
     });
     let request = Predicate::details(Detail::Path(path.as_ref().map_or("/", Word::as_str).into()));
-    let handshakes = [
+    let handshake = Predicate::any([
         Predicate::types(&[ObservationType::Tls]),
         Predicate::types(&[ObservationType::Log]).and(Predicate::Log(vec!["tls", "quic"])),
         Predicate::types(&[ObservationType::Signature])
             .and(Predicate::details(Detail::Path(String::new())).negated()),
-    ];
-    of_host.and(Predicate::any(
-        handshakes.into_iter().filter(|_| *is_https).chain([request]),
-    ))
+    ]);
+    // A client sends no server name to an address.
+    let address = host
+        .as_ref()
+        .and_then(|host| host.as_str().trim_matches(['[', ']']).parse().ok());
+    match (is_https, address) {
+        (false, _) => of_host.and(request),
+        (true, None) => of_host.and(Predicate::any([handshake, request])),
+        (true, Some(address)) => Predicate::any([
+            of_host.and(request),
+            Predicate::address(Field::DestinationIp, address).and(handshake),
+        ]),
+    }
 }

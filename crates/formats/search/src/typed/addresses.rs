@@ -86,6 +86,11 @@ pub fn flow(text: &str) -> Option<[End; 2]> {
     let text = refang(text);
     let arrows = ["<->", "->", "→", "↔", " > "];
     let (source, destination) = arrows.iter().find_map(|arrow| text.split_once(arrow))?;
+    // A narrow terminal has the sensor on the same line.
+    let sensor = destination.rsplit_once(" on ").filter(|(_, sensor)| {
+        sensor.contains('/') && !sensor.contains(' ') && sensor.parse::<End>().is_err()
+    });
+    let destination = sensor.map_or(destination, |(end, _)| end);
     let (mut source, destination) = (split_list(source), split_list(destination));
     let is_protocol = |word: &String| word.parse::<End>().is_err() && !["not", "!"].contains(&word.as_str());
     if source.first().is_some_and(is_protocol) {

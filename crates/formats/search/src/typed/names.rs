@@ -58,8 +58,10 @@ fn host(value: &str) -> Option<Name> {
 }
 
 pub fn names(text: &str) -> Result<Vec<Name>, ValueError> {
+    static SPACED_DOT: LazyLock<Regex> =
+        LazyLock::new(|| Regex::new(r"(\w) (?:dot |\. ?)").expect("a fixed pattern"));
     let literal = as_stored(text);
-    let mut values = split_list(&literal);
+    let mut values = split_list(&SPACED_DOT.replace_all(&literal, "$1."));
     values.retain(|value| !["or", "OR", "and", "AND"].contains(&value.as_str()));
     let hosts = values.iter().map(|value| host(value.trim_matches(['[', ']'])));
     // Among other text, a word without a dot is no top-level domain.
@@ -102,15 +104,34 @@ pub fn urls(text: &str) -> Result<Vec<Url>, ValueError> {
     let meant = Vec::from_iter(meant);
     // No table shows a scheme, so such a text is from a report.
     let has_scheme = list.split('/').next().is_some_and(|start| start.ends_with(':'));
-    match has_scheme && !meant.is_empty() {
-        true => Ok(meant),
-        false => with_literal(meant, &literal),
-    }
+    let readings = match has_scheme && !meant.is_empty() {
+        true => meant,
+        false => with_literal(meant, &literal)?,
+    };
+    Ok(readings.into_iter().map(with_short_path).collect())
+}
+
+/// Keeps the start of a long path, so that the readings of a URL fit into a request together.
+fn with_short_path(url: Url) -> Url {
+    const MAX_ENCODED_BYTES: usize = 200;
+    let path = url.path.as_ref().and_then(|path| {
+        let mut bytes = 0;
+        let start = path.as_str().chars().take_while(|c| {
+            bytes += form_urlencoded::byte_serialize(c.encode_utf8(&mut [0; 4]).as_bytes())
+                .map(str::len)
+                .sum::<usize>();
+            bytes <= MAX_ENCODED_BYTES
+        });
+        String::from_iter(start).parse().ok()
+    });
+    Url { path, ..url }
 }
 
 pub fn messages(text: &str) -> Result<Vec<Word>, ValueError> {
-    static SUMMARY: LazyLock<Regex> =
-        LazyLock::new(|| Regex::new(r"^(rule \d+, severity \d+: |\w+::\w+ )").expect("a fixed pattern"));
+    static SUMMARY: LazyLock<Regex> = LazyLock::new(|| {
+        Regex::new(r"^(sweep of [^;]*; the first: )?(rule \d+, severity \d+: |\w+::\w+ )")
+            .expect("a fixed pattern")
+    });
     let part = |text: &str| clean(as_stored(&SUMMARY.replace(text, "")).trim_matches('*'), 256);
     with_literal(
         Vec::from_iter(part(&unwrap_pasted(text)).parse()),

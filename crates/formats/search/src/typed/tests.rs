@@ -18,7 +18,7 @@ fn reads_values_as_reports_and_tables_have_them() {
     for (parameter, texts, meant) in [
         (
             "name",
-            "a.example|A.Example. |a[.]example|*.a.example|.a.example|hxxp://a[.]example/x?y|a.example:8080|me@a.example|“a.example”|[a.example]|a.example (C2)",
+            "a.example|A.Example. |a[.]example|*.a.example|.a.example|hxxp://a[.]example/x?y|a.example:8080|me@a.example|“a.example”|[a.example]|a dot example|a .example|a.example (C2)",
             "a name in a.example",
         ),
         (
@@ -53,7 +53,7 @@ fn reads_values_as_reports_and_tables_have_them() {
         ),
         (
             "address",
-            "tcp 192.0.2.1:1 -> [::2]:2|tcp 192.0.2.1:1 (shop/db-0) → [::2]:2",
+            "tcp 192.0.2.1:1 -> [::2]:2|tcp 192.0.2.1:1 -> [::2]:2 on office/sensor-1|tcp 192.0.2.1:1 -> [::2]:2 on -/Node|tcp 192.0.2.1:1 (shop/db-0) → [::2]:2",
             "address 192.0.2.1:1 and with peer [::2]:2",
         ),
         ("port", "443|443,|:443|443/tcp|tcp 443|TCP/443", "port 443"),
@@ -73,7 +73,7 @@ fn reads_values_as_reports_and_tables_have_them() {
         ("pod", "(shop/db-0)", "pod shop/db-0"),
         (
             "message",
-            "Bad Thing|\"Bad Thing\"|*Bad Thing*|rule 7, severity 2: Bad Thing...",
+            "Bad Thing|\"Bad Thing\"|*Bad Thing*|sweep of 254 addresses; the first: rule 7, severity 2: Bad Thing|rule 7, severity 2: Bad Thing...",
             "a message that has Bad Thing",
         ),
         (
@@ -166,9 +166,30 @@ fn refuses_what_can_match_nothing() {
 #[test]
 fn longest_list_is_taken_and_has_a_next_page() {
     let names = Vec::from_iter((0..16).map(|number| format!("{number}[.]example"))).join(",");
+    typed(&[("before", &format!("{NOW}_{:032}", 1))]).unwrap();
     assert_eq!(typed(&[("name", &names)]).unwrap().names.len(), 16);
     let hashes = Vec::from_iter((0..14).map(|number| format!("{number:064}"))).join(" ");
     typed(&[("hash", &hashes), ("before", &format!("{NOW}_{:032}", 1))]).unwrap();
+}
+
+#[test]
+fn https_url_finds_the_handshakes_with_its_name_or_address() {
+    use trawl_fixtures::observations::{SERVER, observation};
+    let handshake = observation(1, NOW, serde_json::json!({"tls": {"server_name": "a.example"}}));
+    let handshake = serde_json::from_value(handshake).unwrap();
+    for (url, is_found) in [
+        ("https://a.example/x", true),
+        (&format!("https://{SERVER}/x"), true),
+        ("https://192.0.2.222/x", false),
+        ("http://a.example/x", false),
+    ] {
+        let predicate = typed(&[("url", url)]).unwrap().predicate();
+        assert_eq!(
+            predicate.matches(&crate::row::ObservationFields::new(&handshake)),
+            is_found,
+            "{url}"
+        );
+    }
 }
 
 proptest! {

@@ -399,7 +399,16 @@ mod stored {
     async fn records_are_read_whole_and_found_by_their_terms() {
         let sensor = Sensor::new();
         copy("records-v1", sensor.root.path());
-        assert_whole(&json!(sensor.search().await), &document("records-v1/answer.json"));
+        let mut stored = document("records-v1/answer.json");
+        // The order among the records of one time is not stored.
+        let position = |record: &serde_json::Value| {
+            trawl_search::filter::Position::of(&serde_json::from_value(record.clone()).unwrap())
+        };
+        stored["observations"]
+            .as_array_mut()
+            .unwrap()
+            .sort_by_key(|record| std::cmp::Reverse(position(record)));
+        assert_whole(&json!(sensor.search().await), &stored);
         let store = Store::new(vec![sensor.path(RECORDS)]);
         for query in [
             "address=10.77.0.20",

@@ -336,6 +336,7 @@ async fn longest_request_fits_into_a_query() {
         excluded,
         messages,
         "message=a*b*c*d*e&exclude_message=a*b*c*d*f&url=/a*b*c*d*e&".repeat(15),
+        "url=https://1.1.1.1/*b*c*d&".repeat(16) + &"exclude_rule=1&".repeat(16),
         "url=https://a/*b*c*d&".repeat(16) + &"exclude_rule=1&".repeat(32),
         format!("name=*.{}&", "\u{e9}".repeat(80)).repeat(2),
     ] {

@@ -98,7 +98,7 @@ Examples:
   trawlctl timeline 5f0c9a7e --address 198.51.100.7")]
 pub struct TimelineArgs {
     /// ID of an alert or another record, or its first digits; trawlctl alerts and search print the IDs
-    #[arg(required_unless_present = "address")]
+    #[arg(required_unless_present = "address", value_parser = timeline_id)]
     pub id: Option<IdPrefix>,
     /// IP address of the host. Default: the end of the record's flow with a private address, or else its client
     #[arg(long, value_name = "ADDRESS", value_parser = typed::address)]
@@ -279,6 +279,11 @@ fn values(parameter: &'static str) -> impl Fn(&str) -> Result<String, String> + 
         Ok(()) => Ok(text.into()),
         Err(error) => Err(error.problem),
     }
+}
+
+fn timeline_id(text: &str) -> Result<IdPrefix, String> {
+    text.parse()
+        .map_err(|error| format!("{error}; a host goes into --address"))
 }
 
 fn since(text: &str) -> Result<Since, String> {

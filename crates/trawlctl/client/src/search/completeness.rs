@@ -31,7 +31,8 @@ pub use sensors::{blind_periods, describe, is_total};
 const SAME_START: SignedDuration = SignedDuration::from_mins(10);
 /// Most warnings about gaps, and about sensors.
 const MAX_OF_A_KIND: usize = 5;
-const HIDDEN_URLS: &str = "HTTPS hides its URLs; search for the name of the host";
+const HIDDEN_URLS: &str =
+    "a URL needs its exact host, case and escapes, and HTTPS hides its URLs; search for the name of the host";
 
 /// A search, and what is known about its answer.
 pub struct SearchOutcome<'a> {

@@ -12,11 +12,18 @@ const SECOND_LINE: [&str; 2] = ["FLOW", "SENSOR"];
 const MIN_TEXT: usize = 50;
 /// With less room than this, the last column begins on the next line.
 const MIN_WRAPPED_TEXT: usize = 24;
+/// For a terminal that states no width, such as a serial console.
+const UNKNOWN_WIDTH: usize = 120;
 const INDENT: &str = "    ";
 
 /// The width of standard output, if that is a terminal.
 pub fn terminal_width() -> Option<usize> {
-    terminal_size::terminal_size_of(std::io::stdout()).map(|(width, _)| width.0.into())
+    let columns = rustix::termios::tcgetwinsize(std::io::stdout()).ok()?.ws_col;
+    Some(if columns == 0 {
+        UNKNOWN_WIDTH
+    } else {
+        columns.into()
+    })
 }
 
 pub struct Table {

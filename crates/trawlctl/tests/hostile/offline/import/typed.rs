@@ -61,7 +61,7 @@ async fn tables_fit_a_terminal_of_120_columns() {
     );
     desk.records(&format!("alerts --file x.pcapng {RULES}")).await;
     for line in ["alerts", "alerts --by-rule", "timeline --address 10.0.0.1"] {
-        let typed = format!("stty cols 120 rows 40; \"$0\" {line} --file x.pcapng {RULES} 2>/dev/null");
+        let typed = format!("stty cols 120; \"$0\" {line} --file x.pcapng {RULES} 2>/dev/null");
         let mut terminal = isolated("script");
         terminal.args([
             "-qec",

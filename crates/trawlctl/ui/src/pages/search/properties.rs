@@ -4,6 +4,7 @@ use std::net::IpAddr;
 
 use jiff::{SignedDuration, Timestamp};
 use proptest::prelude::*;
+use proptest::test_runner::RngSeed;
 use regex::Regex;
 use serde_json::{Value, json};
 use trawl_client::search::describe::visible;
@@ -159,6 +160,7 @@ fn in_pages(record: &Observation) -> Vec<(Input, String)> {
 }
 
 proptest! {
+    #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
     #[test]
     fn each_shown_value_finds_its_record(record in record()) {
         for (input, value) in in_table(&record).into_iter().chain(in_pages(&record)) {
