@@ -159,7 +159,7 @@ fn wrong_commands_flags_values_and_filters_are_noticed() {
         ("sh", "trawl-testbed scenario reboot", "no such command"),
         ("sh", "trawl-testbed routeros --folder x", "no flag --folder"),
         ("sh", "trawlctl capture describe", "required arguments"),
-        ("sh", "trawlctl alerts --since yesterday", "invalid value"),
+        ("sh", "trawlctl alerts --since soon", "invalid value"),
         ("sh", "trawlctl alerts --limit MANY", "this placeholder"),
         ("sh", "trawlctl filter explain 'prot 53'", "filter, byte"),
         (
