@@ -375,9 +375,13 @@ async fn every_rule_on_a_spec_is_seen_to_refuse() {
             }
         }
         // With more characters, `maxLength` would refuse it before the rule on bytes.
-        let wide = json!({"spec": {"neverRecord": "é".repeat(600)}});
-        let wide = cases::case("networktap-mirror", wide, "spec.neverRecord");
-        note(wide.sample, api.create(&cases::patched(&wide)).await);
+        for (sample, field) in [
+            ("networktap-mirror", "neverRecord"),
+            ("capturejob-manual", "excludeFromContext"),
+        ] {
+            let wide = cases::case(sample, json!({"spec": {field: "é".repeat(600)}}), "spec");
+            note(wide.sample, api.create(&cases::patched(&wide)).await);
+        }
         let event = &cases::sample("by-worker/capturejob-policy")["spec"]["trigger"];
         let added = json!({"spec": {"forEvent": event, "otherFlowsPreTrigger": "1s"}});
         let added = cases::case("capturejob-manual", added, "spec.forEvent");

@@ -28,11 +28,16 @@ impl Pages {
     /// Reloads a page until it has these words.
     #[track_caller]
     fn wait_for(&self, page: &str, words: &str) -> String {
+        self.wait_until(page, words, |text| text.contains(words))
+    }
+
+    #[track_caller]
+    fn wait_until(&self, page: &str, what: &str, is_wanted: impl Fn(&str) -> bool) -> String {
         let read = || {
             std::thread::sleep(std::time::Duration::from_millis(200));
             self.runtime.block_on(self.ui.page(page)).unwrap()
         };
-        blocking::until(words, read, |text| text.contains(words))
+        blocking::until(what, read, |text| is_wanted(text))
     }
 
     /// Presses a button, and returns the address of the next page.
@@ -121,15 +126,20 @@ fn blind_sensor_shows_on_now_until_it_sees_again() {
     let _running = machine.start_managed(&(rule(53) + &rule(54)), &[]);
     let pages = Pages::of(&machine);
     assert!(machine.is_alerted(&pages, 40_000));
-    assert!(!pages.wait_for("", ">healthy<").contains("Blind"));
+    // The tap and the policy report at different moments.
+    let is_seeing =
+        |text: &str| text.contains(">healthy<") && !text.contains("Blind") && !text.contains("LinkDown");
+    pages.wait_until("", "a sensor that sees", is_seeing);
     let set_link = |state| {
         let mut ip = machine.namespace.command("ip");
         assert!(ip.args(["link", "set", FAR, state]).status().unwrap().success());
     };
     set_link("down");
-    assert!(pages.wait_for("", "LinkDown").contains(">Blind<"));
+    pages.wait_until("", "a blind sensor", |text| {
+        text.contains("LinkDown") && text.contains(">Blind<")
+    });
     set_link("up");
-    assert!(!pages.wait_for("", ">Active").contains("LinkDown"));
+    pages.wait_until("", "a sensor that sees again", is_seeing);
 }
 
 #[test]
