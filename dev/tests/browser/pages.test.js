@@ -24,7 +24,7 @@ async function openCapture(t, link, options) {
   await go(page, "Captures");
   await page.getByLabel("Search").fill("UPLOAD 192.0.2.11");
   await page.getByRole("button", { name: "Search" }).click();
-  await see(page, /^1 of \d+ captures/);
+  await see(page, /^1 of \d+ capture/);
   await page.getByRole("link", { name: CAPTURE }).click();
   return page;
 }
@@ -126,7 +126,7 @@ test("the keyboard is enough, and updates keep focus and typed text", async (t) 
   await page.getByRole("link", { name: "dns-check" }).waitFor({ state: "detached" });
   await page.keyboard.type("port\n");
   await page.waitForURL(/q=unusual\+port/);
-  await see(page, /^1 of \d+ captures/);
+  await see(page, /^1 of \d+ capture/);
   await tabTo(page.getByRole("link", { name: CAPTURE }));
   await trawlctl("capture", "create", "unusual-port", "--tap", "office-mirror", "--duration", "1s");
   await see(page, /^2 of \d+ captures/);

@@ -328,7 +328,7 @@ async fn longest_request_fits_into_a_query() {
     let names = format!("name={}&", "*".repeat(240)).repeat(4);
     let letters = format!("name={}&", "\u{e9}".repeat(80)).repeat(2);
     let excluded = networks.clone() + &"exclude_address=::/1&".repeat(14);
-    let messages = format!("message={}&", "*".repeat(240)).repeat(4);
+    let messages = format!("message={}&", "q*".repeat(120)).repeat(4);
     for query in [
         format!("{networks}name={}", "*".repeat(250)),
         names,

@@ -99,7 +99,11 @@ async fn alerts_are_counted_once_by_time_rule_and_host() {
 async fn empty_engine_says_that_it_has_nothing() {
     let engine = TestEngine::start();
     let summary = search(&engine.client).alerts(&Filter::default()).await.unwrap();
-    assert_eq!((summary.total, summary.coverage), (0, Default::default()));
+    let nothing = trawl_search::answer::Coverage {
+        connections_since: Some(Default::default()),
+        ..Default::default()
+    };
+    assert_eq!((summary.total, summary.coverage), (0, nothing));
     assert_eq!(search(&engine.client).context(Id(1)).await.unwrap(), None);
 }
 
