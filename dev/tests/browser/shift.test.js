@@ -61,7 +61,7 @@ test("a severe alert among 6,000 leads to its rule and its request", async (t) =
   await checkLooks(page, "noisy-alerts");
   assert.match(await trawlctl("alerts", "--by-rule", ...as("analyst")), new RegExp(`${SEVERE}[^]*${NOISE}`));
 
-  await follow(page, section(page, "Top hosts").getByRole("link", { name: "192.0.2.11" }), "Host 192.0.2.11");
+  await follow(page, section(page, "Top hosts").getByRole("link", { name: "192.0.2.11", exact: true }), "Host 192.0.2.11");
   await rule(SEVERE).waitFor();
   await checkLooks(page, "noisy-host");
   await page.goBack();

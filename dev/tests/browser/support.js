@@ -17,7 +17,7 @@ const servers = [];
 const problemsOf = new WeakMap();
 let browser;
 
-const run = async (program, ...args) => (await promisify(execFile)(program, args)).stdout.trim();
+const run = async (program, ...args) => (await promisify(execFile)(program, args, { maxBuffer: 64 << 20 })).stdout.trim();
 const trawlctl = (...args) => run(env.TRAWLCTL, ...NAMESPACE, ...args);
 
 /** The flags of a user of browser.sh. */
