@@ -253,7 +253,8 @@ async fn hostile_names_stay_text_in_the_query_and_the_terminal() {
     assert_eq!(ids(&found), [1]);
     let record: Value = serde_json::from_str(&found.out).expect("JSON");
     assert_eq!(record["details"]["dns"]["query"], name);
-    assert_eq!(ids(&desk.run("search --name * -o json").await), [0_u128; 0]);
+    assert_eq!(ids(&desk.run("search --name *gro.example -o json").await), [1]);
+    assert_eq!(ids(&desk.run("search --name .+ -o json").await), [0_u128; 0]);
     let sheet = format!("search --id {}", id(2));
     for line in [
         "search",

@@ -202,8 +202,12 @@ async fn keys_of_the_cluster_need_no_flag() {
 
 #[tokio::test]
 async fn missing_permission_is_named() {
-    let (case, permission) = (Case::new(), "the verb get on the ConfigMap trawl-config");
-    let denial = json!({"status": "Failure", "reason": "Forbidden", "message": "forbidden", "code": 403});
+    let (case, permission) = (
+        Case::new(),
+        "the role trawl-analyst, which grants get on configmaps",
+    );
+    let message = r#"configmaps "trawl-config" is forbidden: User "u" cannot get resource "configmaps" in API group """#;
+    let denial = json!({"status": "Failure", "reason": "Forbidden", "message": message, "code": 403});
     let _api = case.use_cluster(403, denial).await;
     case.assert_fails(&[FILE], permission).await;
     let done = case.capture(&["download", "x", "-o", "y.pcapng"]).await;
