@@ -261,7 +261,7 @@ async fn hostile_names_stay_text_in_the_query_and_the_terminal() {
         "search -o json",
         &sheet,
         &format!("{sheet} -o json"),
-        "search --tap \u{202e}\u{9b}",
+        "search --tap north-south,\u{202e}x\u{9b}",
     ] {
         let done = desk.run(line).await;
         let text = format!("{}{}", done.out, done.err);
