@@ -160,7 +160,7 @@ impl Change {
             Self::Mute(_) if old == new || old.is_expired(now) => false,
             Self::Mute(_) => match tap.mute_authors().of(old).zip(requester.user.as_deref()) {
                 Some((author, user)) => author != user,
-                // Without both names, only a repetition is known to undo nobody's work.
+                // If the author or the user is unknown, asks when the reason changes or the mute ends earlier.
                 None => old.reason != new.reason || end(new) < end(old),
             },
         };
