@@ -57,17 +57,23 @@ impl Engine {
             let has_more = found.rows.len() >= wanted;
             sort_once_each(&mut found.rows, order);
             let time = |row: Option<&Fields>| Some(position(row?)?.time);
-            let last = time(found.rows.last()).filter(|_| has_more && order != Order::Any);
+            // One more row tells whether the list is cut.
+            let size = found.rows.len().min(limit + 1);
+            let last_of_page = time(found.rows.get(size.min(limit).saturating_sub(1)));
+            let is_full = found.is_cut || has_more && size > limit;
             // The engine has chosen among the rows of the last time, and the answer needs some of those.
-            if let Some(last) = last.filter(|last| {
-                found.rows.len() > limit && time(found.rows.get(limit.saturating_sub(1))) == Some(*last)
-            }) {
+            if let Some(last) = time(found.rows.last())
+                && is_full
+                && order != Order::Any
+                && last_of_page == Some(last)
+            {
                 found.rows.retain(|row| time(Some(row)) != Some(last));
                 let same_time = filter.and(Predicate::within(Span::at(last)));
-                found.rows.extend(
-                    self.by_id(&same_time, order, limit + 1 - found.rows.len(), timeout)
-                        .await?,
-                );
+                let missing = size - found.rows.len();
+                found
+                    .rows
+                    .extend(self.in_order_of_ids(&same_time, order, missing, timeout).await?);
+                found.rows.truncate(size);
             }
             if found.rows.len() > limit || found.is_cut || !has_more {
                 return Ok(cut(found, limit));
@@ -78,7 +84,7 @@ impl Engine {
 
     /// At least the first `wanted` rows of one time, in the order of their IDs. The engine sorts runs of digits as numbers,
     /// so this divides the IDs until each part fits into an answer.
-    async fn by_id(
+    async fn in_order_of_ids(
         &self,
         same_time: &Predicate,
         order: Order,

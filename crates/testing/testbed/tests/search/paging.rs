@@ -57,6 +57,24 @@ async fn all_pages_together_equal_one_large_page() {
 }
 
 #[tokio::test]
+async fn page_that_is_cut_by_its_size_skips_no_record_of_its_last_time() {
+    let (engine, time, mut rng) = (TestEngine::start(), ago(5), Rng::with_seed(1));
+    let details = json!({"log": {"name": "big", "fields": {"text": "x".repeat(4000)}}});
+    let mut all = Vec::from_iter((0..3000).map(|_| rng.u128(..)));
+    engine
+        .add(all.iter().map(|id| observation(*id, time, details.clone())))
+        .await;
+    let (mut filter, mut ids) = (Filter::default(), Vec::new());
+    while ids.is_empty() || filter.before.is_some() {
+        let found = page(&engine.client, &filter, 5000).await;
+        ids.extend(found.observations.iter().map(id));
+        filter.before = found.cut_at();
+    }
+    all.sort_unstable_by(|a, b| b.cmp(a));
+    assert!(ids == all, "{} of {}", ids.len(), all.len());
+}
+
+#[tokio::test]
 async fn prefix_finds_the_ids_that_begin_with_it() {
     let ids = [
         0x5f0c_9a7e_1b00 << 80,
