@@ -112,7 +112,13 @@ fn dns(body: &Value) -> Dns {
     let groups = ANSWER_TYPES
         .iter()
         .filter_map(|type_| body["grouped"][type_].as_array());
-    let answers: Vec<Text> = groups.flatten().filter_map(text).collect();
+    let mut answers: Vec<Text> = groups.flatten().filter_map(text).collect();
+    // A log with `formats: [detailed]` has no groups.
+    if answers.is_empty() {
+        let detailed = body["answers"].as_array().into_iter().flatten();
+        let detailed = detailed.filter(|answer| ANSWER_TYPES.iter().any(|type_| answer["rrtype"] == *type_));
+        answers.extend(detailed.filter_map(|answer| text(&answer["rdata"])));
+    }
     Dns {
         query: text(&query["rrname"]),
         query_type: text(&query["rrtype"]),

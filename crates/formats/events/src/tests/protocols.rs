@@ -125,3 +125,18 @@ fn time_without_parsing_is_that_of_the_record_and_never_of_an_alert() {
         None
     );
 }
+
+#[test]
+fn answers_are_read_from_a_log_without_groups() {
+    let answers = json!([{"rrtype": "TXT", "rdata": "secret"}, {"rrtype": "A", "rdata": "192.0.2.1"}]);
+    let line = json!({
+        "timestamp": "2026-12-17T15:05:45Z", "event_type": "dns", "src_ip": "10.0.0.1", "dest_ip": "10.0.0.2",
+        "dns": {"type": "answer", "rrname": "a.example", "answers": answers},
+    });
+    let now = Timestamp::constant(1_800_000_000, 0);
+    let read = on_tap(&[]).normalize(&mut Format::Eve, line.to_string().as_bytes(), now);
+    let Ok(Normalized::Observation(record)) = read else {
+        panic!("{read:?}")
+    };
+    assert_eq!(json!(record.details)["dns"]["answers"], json!(["192.0.2.1"]));
+}
