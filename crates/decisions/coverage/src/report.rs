@@ -10,6 +10,9 @@ use trawl_api::{AnalyzerName, AnalyzerState, AnalyzerStatus, TargetProblem, Targ
 
 use crate::{Area, Kind, Problem, Tracker, accept, sort, storage};
 
+/// Begins the part of an analyzer's reason which says that its own configuration leaves out protocol records.
+pub const UNLISTED_TYPES: &str = "searches find no records of";
+
 /// The gravest problem of an analyzer.
 pub fn of_analyzer(analyzer: &AnalyzerStatus) -> Option<Problem> {
     let kind = match analyzer.state {

@@ -273,6 +273,10 @@ fn of_taps(outcome: &SearchOutcome<'_>, all: &[NetworkTap]) -> Vec<String> {
         taps.iter().filter_map(|tap| alerts_only(outcome, tap)).collect(),
         "taps with only alerts",
     ));
+    let unlisted = taps
+        .iter()
+        .filter_map(|tap| analyzers::unlisted_types(outcome, tap));
+    warnings.extend(limited(unlisted.collect(), "taps with own outputs"));
     warnings.extend(missing_analyzer(outcome, &taps));
     warnings.extend(missing_indicator(outcome, &taps).map(String::from));
     warnings

@@ -2,10 +2,12 @@
 
 use kube::ResourceExt;
 use trawl_api::{AnalyzerSelection, NetworkTap};
+use trawl_coverage::UNLISTED_TYPES;
 use trawl_events::details::ObservationType;
+use trawl_search::Filter;
 use trawl_search::join::shift;
 
-use super::{HIDDEN_URLS, SAME_START, SearchOutcome, asks_about_times_before};
+use super::{HIDDEN_URLS, SAME_START, SearchOutcome, asks_about_times_before, targets};
 use crate::Platform;
 
 /// Whether the tap's Suricata writes records that a search for this type finds.
@@ -72,22 +74,37 @@ pub(super) fn missing_analyzer(outcome: &SearchOutcome<'_>, taps: &[&NetworkTap]
     })
 }
 
-/// A tap may have had only alerts for a time: before its upgrade from 0.4.0, or with other settings.
-pub(super) fn alerts_only(outcome: &SearchOutcome<'_>, tap: &NetworkTap) -> Option<String> {
+fn wants_protocols(filter: &Filter) -> bool {
     use ObservationType::{Connection, Dns, File, Http, Tls};
-    let (filter, coverage, name) = (outcome.filter, outcome.coverage, tap.name_any());
-    let wants_protocols = filter.rules.is_empty()
+    filter.rules.is_empty()
         && filter.severities.is_empty()
         && filter.messages.is_empty()
         && [Connection, Dns, File, Http, Tls]
             .into_iter()
-            .any(|type_| filter.includes(type_));
+            .any(|type_| filter.includes(type_))
+}
+
+/// The `outputs` of the tap's own configuration leave out some protocol records.
+pub(super) fn unlisted_types(outcome: &SearchOutcome<'_>, tap: &NetworkTap) -> Option<String> {
+    let analyzers = targets(tap).flat_map(|target| &target.analyzers);
+    let mut notes = analyzers
+        .filter_map(|analyzer| analyzer.reason.as_deref())
+        .flat_map(|reason| reason.split("; "));
+    let note = notes.find(|note| note.starts_with(UNLISTED_TYPES))?;
+    wants_protocols(outcome.filter).then(|| format!("Suricata of tap {}: {note}", tap.name_any()))
+}
+
+/// A tap may have had only alerts for a time: before its upgrade from 0.4.0, or with other settings.
+pub(super) fn alerts_only(outcome: &SearchOutcome<'_>, tap: &NetworkTap) -> Option<String> {
+    let (coverage, name) = (outcome.coverage, tap.name_any());
     let began = coverage.connections_since.as_ref()?.get(&name).copied();
     let end = began.unwrap_or(outcome.now);
     let is_late = shift(*coverage.taps_stored_since.get(&name)?, SAME_START) < end;
-    let applies = outcome.platform.is_cluster() && suricata_writes(tap, Connection);
-    (applies && wants_protocols && is_late && asks_about_times_before(outcome, end)).then(|| {
-        let before = began.map(|time| format!(" before {time:.0}")).unwrap_or_default();
-        format!("tap {name} has stored no connection{before}, and may have only the alerts of that time")
-    })
+    let applies = outcome.platform.is_cluster() && suricata_writes(tap, ObservationType::Connection);
+    (applies && wants_protocols(outcome.filter) && is_late && asks_about_times_before(outcome, end)).then(
+        || {
+            let before = began.map(|time| format!(" before {time:.0}")).unwrap_or_default();
+            format!("tap {name} has stored no connection{before}, and may have only the alerts of that time")
+        },
+    )
 }

@@ -372,3 +372,17 @@ fn names_the_time_in_which_a_tap_had_only_alerts() {
         assert_eq!(found, [""; 0]);
     }
 }
+
+#[test]
+fn protocol_records_that_own_outputs_lack_are_a_warning() {
+    let reason = format!(
+        "restarted; {} tls: add these types",
+        trawl_coverage::UNLISTED_TYPES
+    );
+    let lacking = tap(json!({"analyzers": [{"name": "Suricata", "healthy": true, "reason": reason}]}));
+    assert_warns("tap north-south: searches find no records of tls", |case| {
+        case.taps = Some(vec![lacking.clone()]);
+    });
+    let of_alerts = warnings_after(|case| (case.taps, case.filter.rules) = (Some(vec![lacking]), vec![7]));
+    assert_eq!(of_alerts, [""; 0]);
+}

@@ -1,6 +1,7 @@
 //! Lasting warnings about content. They follow the other reason of an analyzer, so that neither hides the other.
 
 use trawl_content::rules;
+use trawl_coverage::UNLISTED_TYPES;
 
 use crate::managed::content::ContentState;
 
@@ -15,15 +16,14 @@ pub fn add(reason: Option<String>, content: &ContentState) -> Option<String> {
     let room = |parts: &[String]| {
         MAX_BYTES.saturating_sub(parts.iter().map(|part| part.len() + SEPARATOR.len()).sum())
     };
+    if !content.unlisted_types.is_empty() {
+        let types = content.unlisted_types.join(", ");
+        let note = format!("{UNLISTED_TYPES} {types}: add these types to the outputs of its content");
+        parts.extend((note.len() <= room(&parts)).then_some(note));
+    }
     parts.extend(rules::summary(&content.skipped, room(&parts)));
     if content.is_state_temporary && TEMPORARY_STATE.len() <= room(&parts) {
         parts.push(TEMPORARY_STATE.into());
-    }
-    if !content.unlisted_types.is_empty() {
-        let types = content.unlisted_types.join(", ");
-        let note =
-            format!("searches find no records of {types}: add these types to the outputs of its content");
-        parts.extend((note.len() <= room(&parts)).then_some(note));
     }
     (!parts.is_empty()).then(|| parts.join(SEPARATOR))
 }
@@ -72,7 +72,7 @@ mod tests {
 
     #[test]
     fn protocol_types_that_own_outputs_lack_are_named() {
-        let mut content = content(0);
+        let mut content = content(500);
         content.unlisted_types = vec!["flow", "tls"];
         assert!(add(None, &content).unwrap().contains("no records of flow, tls:"));
     }
