@@ -289,8 +289,7 @@ pub fn time(time: Timestamp) -> Markup {
 
 /// Such as `1 event` or `1,200 events`.
 pub fn counted(count: impl ToString, noun: &str) -> String {
-    let count = number(count);
-    format!("{count} {noun}{}", if count == "1" { "" } else { "s" })
+    trawl_view::table::counted(number(count), noun)
 }
 
 /// A number with its thousands separated: `12,345`.

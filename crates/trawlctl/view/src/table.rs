@@ -1,27 +1,32 @@
 //! Tables and short forms in the manner of kubectl.
 
 use jiff::Timestamp;
+use textwrap::core::display_width;
 
 /// Column heads and rows, padded to the widest cell and three spaces.
 pub fn render(head: &[&str], rows: &[Vec<String>]) -> String {
-    let mut widths: Vec<usize> = head.iter().map(|h| h.chars().count()).collect();
-    for row in rows {
-        for (width, cell) in widths.iter_mut().zip(row) {
-            *width = (*width).max(cell.chars().count());
-        }
+    let head = Vec::from_iter(head.iter().map(ToString::to_string));
+    let (rows, mut widths) = ([&head].into_iter().chain(rows), vec![0; head.len()]);
+    rows.clone().for_each(|row| widen(&mut widths, row));
+    let line = |row: &Vec<String>| {
+        let cells = row
+            .iter()
+            .zip(&widths)
+            .map(|(cell, width)| padded(cell, width + 3));
+        String::from_iter(cells).trim_end().to_owned()
+    };
+    Vec::from_iter(rows.map(line)).join("\n")
+}
+
+/// Makes each column at least as wide as its cell is in a terminal.
+pub fn widen(widths: &mut [usize], row: &[String]) {
+    for (width, cell) in widths.iter_mut().zip(row) {
+        *width = display_width(cell).max(*width);
     }
-    let head: Vec<String> = head.iter().map(ToString::to_string).collect();
-    let lines: Vec<String> = std::iter::once(&head)
-        .chain(rows)
-        .map(|row| {
-            let cells = row
-                .iter()
-                .zip(&widths)
-                .map(|(cell, width)| format!("{cell:<width$}"));
-            cells.collect::<Vec<_>>().join("   ").trim_end().to_owned()
-        })
-        .collect();
-    lines.join("\n")
+}
+
+pub fn padded(cell: &str, width: usize) -> String {
+    cell.to_owned() + &" ".repeat(width.saturating_sub(display_width(cell)))
 }
 
 /// How long ago `then` was: `45s`, `3m20s`, `5h`, `12d`. What lies ahead is `0s`.
@@ -79,8 +84,9 @@ pub fn si(value: f64, what: &str) -> String {
 }
 
 /// `1 rule`, `2 rules`.
-pub fn counted(count: u64, noun: &str) -> String {
-    format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
+pub fn counted(count: impl ToString, noun: &str) -> String {
+    let count = count.to_string();
+    format!("{count} {noun}{}", if count == "1" { "" } else { "s" })
 }
 
 /// `1 packet has`, `2 packets have`.
@@ -107,12 +113,12 @@ mod tests {
             &["NAME", "PHASE"],
             &[
                 vec!["a-long-name".into(), "Failed".into()],
-                vec!["b".into(), "-".into()],
+                vec!["恶".into(), "-".into()],
             ],
         );
         assert_eq!(
             table,
-            "NAME          PHASE\na-long-name   Failed\nb             -"
+            "NAME          PHASE\na-long-name   Failed\n恶            -"
         );
     }
 

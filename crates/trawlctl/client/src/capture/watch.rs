@@ -9,7 +9,7 @@ use trawl_api::{CaptureJob, CaptureJobStatus, ConditionType, JobPhase, condition
 use crate::cli::ClusterArgs;
 use crate::connect::{Connected, causes, connect};
 use crate::{Failure, output, resource};
-use trawl_view::table::bytes;
+use trawl_view::table::{bytes, counted};
 
 /// The warning for a capture that [`is_empty`].
 pub const NO_PACKETS: &str = "NoPackets";
@@ -89,7 +89,7 @@ fn describe(name: &str, status: &CaptureJobStatus) -> String {
         line.push_str(&format!(", interface {interface}"));
     }
     if let Some(count) = status.packet_count {
-        line.push_str(&format!(", {count} packets"));
+        line.push_str(&format!(", {}", counted(count, "packet")));
     }
     if let Some(size) = status.size_bytes.and_then(|size| u64::try_from(size).ok()) {
         line.push_str(&format!(", {}", bytes(size)));

@@ -18,6 +18,7 @@ use trawl_events::{
     AddresslessAlert, Format, Normalized, Normalizer, Observation, Origin, Rejection, without_prefix,
 };
 use trawl_policy::{Engine, Outcome, Policy, ResolvedTap, archive, file};
+use trawl_view::table::counted;
 
 use crate::cli::DryRunArgs;
 use crate::text_file::{self, Line};
@@ -268,7 +269,7 @@ impl DryRun<'_> {
         let event = match hubble::parse_line(line) {
             Some(Ok(Message::Drop(event))) => Ok(Some(*event)),
             Some(Ok(Message::Lost(count))) => {
-                return self.note("Gap", &format!("Hubble lost {count} events"));
+                return self.note("Gap", &format!("Hubble lost {}", counted(count, "event")));
             }
             Some(Err(rejection)) => Err(rejection),
             None => match self

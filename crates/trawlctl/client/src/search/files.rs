@@ -115,7 +115,7 @@ impl Files {
 
     /// What a search covers, as a part of a sentence.
     pub fn description(&self) -> String {
-        let records = counted(self.report.records.values().sum(), "record");
+        let records = counted(self.report.records.values().sum::<u64>(), "record");
         let types = self
             .report
             .records

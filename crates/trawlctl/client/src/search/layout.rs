@@ -3,6 +3,7 @@
 
 use textwrap::core::display_width;
 use textwrap::{Options, WordSplitter};
+use trawl_view::table::{padded, widen};
 
 /// Enough to be unique among billions of records, but for one in 100,000.
 const ID_DIGITS: usize = 12;
@@ -55,9 +56,7 @@ impl Table {
             rows.insert(0, self.columns.iter().map(ToString::to_string).collect());
             self.widths = vec![0; self.columns.len()];
         }
-        for (column, cell) in rows.iter().flat_map(|row| row.iter().enumerate()) {
-            self.widths[column] = self.widths[column].max(display_width(cell));
-        }
+        rows.iter().for_each(|row| widen(&mut self.widths, row));
         if let (Some(terminal), Some(head)) = (self.terminal, rows.first()) {
             let text = self.widths[self.columns.len() - 1].min(MIN_TEXT);
             self.is_narrow |= display_width(&self.start(head)) + text > terminal;
@@ -78,10 +77,9 @@ impl Table {
         let gap = if self.terminal.is_some() { 2 } else { 3 };
         let cells = (0..row.len() - 1)
             .filter(|column| !(self.is_narrow && SECOND_LINE.contains(&self.columns[*column])));
-        let padded = |column: usize| {
-            row[column].clone() + &" ".repeat(self.widths[column] - display_width(&row[column]) + gap)
-        };
-        cells.map(padded).collect()
+        cells
+            .map(|column| padded(&row[column], self.widths[column] + gap))
+            .collect()
     }
 
     fn row(&self, row: &[String], is_head: bool) -> Vec<String> {

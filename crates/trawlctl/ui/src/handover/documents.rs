@@ -141,7 +141,7 @@ impl<'a> Incident<'a> {
                 .as_ref()?;
             (excluded.filter == filter).then_some(excluded.packets)
         });
-        Some(match (stated.sum(), self.excluded.values().sum()) {
+        Some(match (stated.sum::<u64>(), self.excluded.values().sum::<u64>()) {
             (0, 0) => format!(
                 "the sender asked to leave out the flows that match \"{filter}\", and no packet or row did"
             ),
