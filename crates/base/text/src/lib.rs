@@ -16,4 +16,4 @@ pub use limits::{MAX_MESSAGE_BYTES, clean};
 pub use network::{parse_cidr, parse_network};
 pub use pasted::{refang, split_list, unwrap_pasted};
 pub use sanitize::{REDACTED, sanitize};
-pub use time::TypedTime;
+pub use time::{TypedTime, shift};

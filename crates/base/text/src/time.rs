@@ -110,7 +110,8 @@ impl FromStr for TypedTime {
     }
 }
 
-fn shift(time: Timestamp, by: SignedDuration) -> Timestamp {
+/// `time + by`, or `time` at the ends of the range of times.
+pub fn shift(time: Timestamp, by: SignedDuration) -> Timestamp {
     time.checked_add(by).unwrap_or(time)
 }
 

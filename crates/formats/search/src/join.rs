@@ -6,12 +6,13 @@
 
 use std::collections::HashSet;
 
-use jiff::{SignedDuration, Timestamp};
+use jiff::SignedDuration;
 use trawl_events::Observation;
 use trawl_events::details::Details;
 use trawl_events::observation::{Endpoint, Flow};
 use trawl_events::text::TextList;
 use trawl_events::values::Address;
+pub use trawl_text::shift;
 
 use crate::answer::{Join, Related};
 use crate::delivery::Span;
@@ -20,11 +21,6 @@ use crate::delivery::Span;
 pub const TOLERANCE: SignedDuration = SignedDuration::from_secs(2);
 /// How far from a flow's known times its other records are looked for, and how long a DNS answer counts as its cause.
 pub const JOIN_WINDOW: SignedDuration = SignedDuration::from_mins(10);
-
-/// `time + offset`, or `time` at the ends of the range of times.
-pub fn shift(time: Timestamp, offset: SignedDuration) -> Timestamp {
-    time.checked_add(offset).unwrap_or(time)
-}
 
 /// The times at which the flow of an observation is known to have existed.
 pub fn lifetime(observation: &Observation) -> Span {
@@ -173,6 +169,7 @@ impl Connections {
 
 #[cfg(test)]
 mod tests {
+    use jiff::Timestamp;
     use serde_json::{Value, json};
     use trawl_fixtures::observations::{COMMUNITY_ID, alert, observation};
 

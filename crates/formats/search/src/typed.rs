@@ -120,7 +120,10 @@ fn add_readings<T: Clone + Display + PartialEq>(
 ) -> Result<(), ValueError> {
     add(known, parse(text)?);
     if known.len() > MAX_VALUES {
-        *known = words::as_meant(known, parse).into_iter().cloned().collect();
+        *known = words::without_literals(known, parse)
+            .into_iter()
+            .cloned()
+            .collect();
     }
     Ok(())
 }

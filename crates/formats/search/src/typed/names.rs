@@ -12,7 +12,7 @@ use trawl_text::{clean, refang, split_list, unwrap_pasted};
 use crate::filter::{Name, Url, ValueError, Word};
 
 /// Undoes what a table does to a text: it writes hidden characters as `\u{202e}`, and cuts it with dots.
-fn as_stored(shown: &str) -> String {
+fn unescaped_and_uncut(shown: &str) -> String {
     static ESCAPE: LazyLock<Regex> =
         LazyLock::new(|| Regex::new(r"\\u\{([0-9a-f]{2,6})\}").expect("a fixed pattern"));
     let text = ESCAPE.replace_all(shown.trim(), |escape: &Captures<'_>| {
@@ -58,10 +58,8 @@ fn host(value: &str) -> Option<Name> {
 }
 
 pub fn names(text: &str) -> Result<Vec<Name>, ValueError> {
-    static SPACED_DOT: LazyLock<Regex> =
-        LazyLock::new(|| Regex::new(r"(\w) (?:dot |\. ?)").expect("a fixed pattern"));
-    let literal = as_stored(text);
-    let mut values = split_list(&SPACED_DOT.replace_all(&literal, "$1."));
+    let literal = unescaped_and_uncut(text);
+    let mut values = split_list(&literal);
     values.retain(|value| !["or", "OR", "and", "AND"].contains(&value.as_str()));
     let hosts = values.iter().map(|value| host(value.trim_matches(['[', ']'])));
     // Among other text, a word without a dot is no top-level domain.
@@ -89,7 +87,7 @@ fn split_urls(word: &str) -> Vec<String> {
 }
 
 pub fn urls(text: &str) -> Result<Vec<Url>, ValueError> {
-    let literal = as_stored(text);
+    let literal = unescaped_and_uncut(text);
     let list = refang(&literal);
     let values = list
         .split_whitespace()
@@ -132,7 +130,12 @@ pub fn messages(text: &str) -> Result<Vec<Word>, ValueError> {
         Regex::new(r"^(sweep of [^;]*; the first: )?(rule \d+, severity \d+: |\w+::\w+ )")
             .expect("a fixed pattern")
     });
-    let part = |text: &str| clean(as_stored(&SUMMARY.replace(text, "")).trim_matches('*'), 256);
+    let part = |text: &str| {
+        clean(
+            unescaped_and_uncut(&SUMMARY.replace(text, "")).trim_matches('*'),
+            256,
+        )
+    };
     with_literal(
         Vec::from_iter(part(&unwrap_pasted(text)).parse()),
         &part(text.trim()),

@@ -12,7 +12,7 @@ use crate::filter::{Url, ValueError};
 /// Such as `alerts with address 192.0.2.1 or 192.0.2.2, without rule 7, from 2026-03-01T12:00:00Z to now`.
 pub fn describe(filter: &Filter) -> String {
     let excluded = &filter.excluded;
-    let urls = Vec::from_iter(as_meant(&filter.urls, names::urls).into_iter().map(url));
+    let urls = Vec::from_iter(without_literals(&filter.urls, names::urls).into_iter().map(url));
     let with = [
         clause("an ID that begins with", filter.id.as_slice()),
         clause("tap", &filter.taps),
@@ -22,10 +22,13 @@ pub fn describe(filter: &Filter) -> String {
         clause("address", &filter.addresses),
         clause("peer", &filter.peers),
         clause("port", &filter.ports),
-        clause("a name in", &as_meant(&filter.names, names::names)),
+        clause("a name in", &without_literals(&filter.names, names::names)),
         clause("community ID", &filter.community_ids),
         clause("pod", &filter.pods),
-        clause("a message that has", &as_meant(&filter.messages, names::messages)),
+        clause(
+            "a message that has",
+            &without_literals(&filter.messages, names::messages),
+        ),
         clause("hash", &filter.hashes),
         clause("a URL that begins with", &urls),
         clause("JA4", &filter.ja4),
@@ -34,10 +37,10 @@ pub fn describe(filter: &Filter) -> String {
         clause("rule", &excluded.rules),
         clause("address", &excluded.addresses),
         clause("port", &excluded.ports),
-        clause("a name in", &as_meant(&excluded.names, names::names)),
+        clause("a name in", &without_literals(&excluded.names, names::names)),
         clause(
             "a message that has",
-            &as_meant(&excluded.messages, names::messages),
+            &without_literals(&excluded.messages, names::messages),
         ),
     ];
     let joined =
@@ -105,7 +108,7 @@ fn url(url: &Url) -> String {
 }
 
 /// Leaves out each text that is there only as it was typed, beside its meaning.
-pub(super) fn as_meant<T: Display + PartialEq>(
+pub(super) fn without_literals<T: Display + PartialEq>(
     all: &[T],
     parse: fn(&str) -> Result<Vec<T>, ValueError>,
 ) -> Vec<&T> {
