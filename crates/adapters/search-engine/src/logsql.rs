@@ -2,7 +2,7 @@
 
 pub mod groups;
 
-use std::fmt::{Display, Write};
+use std::fmt::Display;
 
 use jiff::Timestamp;
 use trawl_search::delivery::Check;
@@ -22,7 +22,8 @@ pub fn quote(text: impl Display) -> String {
         match character {
             '"' | '\\' => quoted.extend(['\\', character]),
             ' '..='~' => quoted.push(character),
-            _ => write!(quoted, "\\U{:08x}", u32::from(character)).expect("a string takes every write"),
+            ..='\u{ffff}' => quoted += &format!("\\u{:04x}", u32::from(character)),
+            _ => quoted += &format!("\\U{:08x}", u32::from(character)),
         }
     }
     quoted + "\""
@@ -138,6 +139,11 @@ fn of_fields(predicate: &Predicate) -> String {
         Predicate::Answered => format!("(observation_type:=dns _msg:{})", quote(r#""response_code":"#)),
         Predicate::Details(pattern) => {
             let matches = format!("_msg:~{}", quote(pattern.detail.pattern()));
+            if let Some(domains) = pattern.detail.domains() {
+                // A phrase is tested much faster than a pattern.
+                let phrases = domains.iter().map(|domain| format!("_msg:i({})", quote(domain)));
+                return format!("(({}) {matches})", Vec::from_iter(phrases).join(" OR "));
+            }
             match (&pattern.detail, pattern.detail.literal()) {
                 (Detail::Path(_), _) | (_, None) => matches,
                 // The phrase lets the engine skip blocks.

@@ -5,7 +5,7 @@
 use std::net::IpAddr;
 
 use trawl_search::filter::{Id, Network};
-use trawl_search::plan::{Detail, Field, Predicate, Row, Value, indicators};
+use trawl_search::plan::{Answer, Detail, Field, Predicate, Row, Value, answers, indicators};
 
 /// The fields with one term for their value.
 const INDEXED: [Field; 8] = [
@@ -63,6 +63,13 @@ fn push_path(terms: &mut String, path: &str) {
     terms.extend(path.bytes().take(PATH_BYTES).map(plain));
 }
 
+fn push_answered(terms: &mut String, address: IpAddr) {
+    match address {
+        IpAddr::V4(address) => push(terms, 'a', &address.octets()),
+        IpAddr::V6(address) => push(terms, 'a', &address.octets()),
+    }
+}
+
 fn push_value(terms: &mut String, field: Field, value: &Value) {
     let is_source = field == Field::SourceIp;
     match value {
@@ -105,6 +112,12 @@ pub fn of_row(row: &impl Row) -> String {
                 true => push_path(&mut terms, text),
                 false => push_text(&mut terms, 'h', text),
             }
+        }
+    }
+    for answer in answers(row) {
+        match answer {
+            Answer::Address(address) => push_answered(&mut terms, address),
+            Answer::Name(name) => endings(&name).for_each(|ending| push_text(&mut terms, 'n', ending)),
         }
     }
     terms
@@ -194,7 +207,16 @@ impl Lookup {
                     Candidates::term(|term| push_text(term, 'h', &text))
                 }
                 (Detail::Path(_), Some(path)) if path.len() > 1 => self.prefix(|term| push_path(term, &path)),
-                _ => Candidates::All,
+                (Detail::Addresses(all), _) if all.len() == 1 => {
+                    Candidates::term(|term| push_answered(term, all[0]))
+                }
+                _ => pattern.detail.domains().map_or(Candidates::All, |domains| {
+                    Candidates::in_any(
+                        domains
+                            .into_iter()
+                            .map(|domain| self.candidates(&Predicate::NameOrBelow(domain))),
+                    )
+                }),
             },
             _ => Candidates::All,
         }

@@ -39,13 +39,13 @@ pub struct Filter {
     pub types: Vec<ObservationType>,
     pub severities: Vec<u8>,
     pub rules: Vec<u32>,
-    /// Either end of the flow.
+    /// Either end of the flow. Without `peers`, a single address without a port also matches in DNS answers and DHCP.
     pub addresses: Vec<End>,
     /// The end that `addresses` does not match; either end without `addresses`.
     pub peers: Vec<End>,
     /// Either end of the flow.
     pub ports: Vec<Ports>,
-    /// The DNS query, TLS server name or HTTP host: this name, or one below it. A `*` stands for any text.
+    /// The DNS query or answer, TLS server name, HTTP host or DHCP client: this name, or one below it. A `*` stands for any text.
     pub names: Vec<Name>,
     pub community_ids: Vec<Word>,
     /// Either end of the flow.
@@ -59,7 +59,8 @@ pub struct Filter {
     pub excluded: Exclusions,
 }
 
-/// An observation that matches any of these values is left out. They match as those of a [`Filter`] do.
+/// An observation that matches any of these values is left out. They match as those of a [`Filter`] do, but
+/// not in DNS answers and DHCP: whoever hides a CDN still wants the lookups of the names that it serves.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Exclusions {
     pub rules: Vec<u32>,
@@ -216,6 +217,14 @@ impl Name {
 
     pub fn as_str(&self) -> &str {
         self.0.as_str()
+    }
+
+    /// The whole labels after its last `*`.
+    pub fn domain(&self) -> Option<Self> {
+        match self.as_str().rsplit_once('*') {
+            None => Some(self.clone()),
+            Some((_, end)) => end.split_once('.')?.1.parse().ok(),
+        }
     }
 }
 

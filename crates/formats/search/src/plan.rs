@@ -10,7 +10,9 @@ use std::time::Duration;
 use jiff::Timestamp;
 
 use crate::row::Fields;
-pub use details::{Detail, DetailPattern, Extraction, HASH, NamePattern, PATH, SUBTYPES, indicators};
+pub use details::{
+    Answer, Detail, DetailPattern, Extraction, HASH, NamePattern, PATH, SUBTYPES, answers, indicators,
+};
 pub use field::{Field, Row, Value};
 pub use predicate::Predicate;
 

@@ -176,6 +176,7 @@ pub struct Group {
     pub first_id: String,
     /// The type, with the rule of an alert or the name of a log.
     pub kind: String,
+    pub is_alert: bool,
     /// Empty if the records have none. The same holds for `peer`.
     pub name: String,
     pub peer: String,

@@ -50,11 +50,10 @@ impl<S: RowStore> Search<'_, S> {
         let during = Predicate::period(filter.since, until);
         let [as_client, as_server] =
             [Field::SourceIp, Field::DestinationIp].map(|side| Predicate::address(side, address));
-        let at_either_end = Predicate::any([as_client.clone(), as_server.clone()]);
         let [alerts, connections, named] = [&[Signature][..], &[Connection], &[Dns, Tls, Http, Log]]
             .map(|types| during.and(Predicate::types(types)));
-        let (own_alerts, own_connections) =
-            (alerts.and(at_either_end.clone()), connections.and(at_either_end));
+        let [own_alerts, own_connections] =
+            [&alerts, &connections].map(|all| all.and(Predicate::host(address)));
         let (outbound, inbound, names, rules, alerts, connections, coverage) = try_join!(
             self.peers(connections.and(as_client.clone()), Field::DestinationIp),
             self.peers(connections.and(as_server), Field::SourceIp),

@@ -37,19 +37,16 @@ impl<S: RowStore> Search<'_, S> {
         let flows = records.iter().filter_map(|record| record.flow.as_ref());
         let ends = flows.flat_map(|flow| [flow.source.ip.get(), flow.destination.ip.get()]);
         let addresses = Vec::from_iter(ends.chain([host]).collect::<BTreeSet<_>>());
-        let mentions = Predicate::details(Detail::Addresses(addresses.clone()));
+        let mentions = Predicate::answers_with([Detail::Addresses(addresses.clone())]);
         let answers = Predicate::all([
             Predicate::types(&[Dns, Log]),
             Predicate::any([Predicate::Answered, Predicate::eve_logs(["dns"])]),
         ]);
-        let own = Predicate::any(
-            [Field::SourceIp, Field::DestinationIp].map(|side| Predicate::address(side, host)),
-        );
         let (cached, of_anyone) = (
             Predicate::all([
                 answers.clone(),
                 Predicate::During(shift(since, -DNS_CACHE), since),
-                own,
+                Predicate::host(host),
                 mentions.clone(),
             ]),
             Predicate::all([answers, Predicate::During(since, until), mentions.clone()]),

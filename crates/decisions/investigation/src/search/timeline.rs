@@ -38,7 +38,7 @@ fn of_host(address: IpAddr, (since, until): (Timestamp, Timestamp)) -> Predicate
     Predicate::all([
         Predicate::types(&TYPES),
         Predicate::During(since, until),
-        Predicate::any([Field::SourceIp, Field::DestinationIp].map(|side| Predicate::address(side, address))),
+        Predicate::host(address),
     ])
 }
 
@@ -225,6 +225,7 @@ fn read_group(row: &Fields, host: IpAddr) -> Option<Group> {
     Some(Group {
         first_id: value::<Id>(row, Measure::FirstId)?.to_string(),
         kind: KIND.map(|field| text(row, field)).join(" "),
+        is_alert: text(row, Field::Type) == Signature.as_str(),
         name: text(row, Key::NameUnlessAlert).into(),
         peer: text(row, Key::Peer(host)).into(),
         count: value(row, Measure::Records)?,

@@ -44,10 +44,16 @@ impl Filter {
             words(Field::CommunityId, &self.community_ids),
             if_given(&self.rules, rules),
             if_given(&self.severities, severities),
-            Predicate::any([direction(SOURCE, DESTINATION), direction(DESTINATION, SOURCE)]),
+            Predicate::any([
+                direction(SOURCE, DESTINATION),
+                direction(DESTINATION, SOURCE),
+                self.answered_addresses(),
+            ]),
             if_given(&self.ports, ports),
             self.pods(),
-            if_given(&self.names, names),
+            if_given(&self.names, |wanted| {
+                Predicate::any([names(wanted), answered_names(wanted)])
+            }),
             if_given(&self.messages, messages_with),
             any_of(&self.hashes, |hash| {
                 Predicate::details(Detail::Hash(hash.to_string()))
@@ -56,6 +62,15 @@ impl Filter {
             any_of(&self.ja4, |ja4| Predicate::details(Detail::Ja4(ja4.to_string()))),
             self.exclusions().negated(),
         ])
+    }
+
+    /// A record of DNS or DHCP names one of its single addresses.
+    fn answered_addresses(&self) -> Predicate {
+        let alone = self
+            .addresses
+            .iter()
+            .filter(|end| end.port.is_none() && self.peers.is_empty());
+        Predicate::answers_with(alone.filter_map(|end| Some(Detail::Addresses(vec![end.network.host()?]))))
     }
 
     /// The rows of its taps and nodes.
@@ -115,11 +130,9 @@ fn messages_with(parts: &[Word]) -> Predicate {
     if parts.is_empty() {
         return Predicate::FALSE;
     }
-    let under = |key| Predicate::details(Detail::Contains(key, parts.iter().map(Word::to_string).collect()));
-    Predicate::any([
-        Predicate::types(&MESSAGE_TYPES).and(under("message")),
-        Predicate::addressless_alerts().and(under("signature")),
-    ])
+    let parts = parts.iter().map(Word::to_string).collect();
+    Predicate::any([Predicate::types(&MESSAGE_TYPES), Predicate::addressless_alerts()])
+        .and(Predicate::details(Detail::Message(parts)))
 }
 
 fn older_than(last: &Position) -> Predicate {
@@ -175,6 +188,15 @@ fn ports(ports: &[Ports]) -> Predicate {
 
 fn names(names: &[Name]) -> Predicate {
     Predicate::any(names.iter().map(Predicate::name))
+}
+
+/// Leaves out the names that would match the addresses among the answers.
+fn answered_names(names: &[Name]) -> Predicate {
+    let is_name = |name: &&Name| {
+        !name.as_str().contains(':') && name.as_str().contains(|c| !"0123456789.*".contains(c))
+    };
+    let names = Vec::from_iter(names.iter().filter(is_name).cloned());
+    Predicate::answers_with((!names.is_empty()).then_some(Detail::Names(names)))
 }
 
 /// An HTTP request, or an alert on one.

@@ -111,6 +111,11 @@ impl Predicate {
         Self::in_network(field, address.into())
     }
 
+    /// The host is at either end of the flow.
+    pub fn host(address: IpAddr) -> Self {
+        Self::any([Field::SourceIp, Field::DestinationIp].map(|side| Self::address(side, address)))
+    }
+
     /// From `since`, and before `until`.
     pub fn period(since: Option<Timestamp>, until: Option<Timestamp>) -> Self {
         match (since, until) {
@@ -126,12 +131,11 @@ impl Predicate {
 
     /// This name, or one below it. A `*` stands for any text.
     pub fn name(name: &Name) -> Self {
-        let Some((_, end)) = name.as_str().rsplit_once('*') else {
+        if !name.as_str().contains('*') {
             return Self::NameOrBelow(name.clone());
-        };
+        }
         // An index knows the whole labels at the end.
-        let domain = end.split_once('.').and_then(|(_, domain)| domain.parse().ok());
-        domain
+        name.domain()
             .map_or(Self::TRUE, Self::NameOrBelow)
             .and(Self::NameLike(Arc::new(NamePattern::new(name))))
     }
@@ -157,6 +161,17 @@ impl Predicate {
     pub fn eve_dns_responses() -> Self {
         let as_log = Self::all([Self::Log(vec!["dns"]), Self::details(Detail::DnsResponse)]);
         Self::all([Self::of_suricata(), Self::any([Self::Answered, as_log])])
+    }
+
+    /// The records of DNS and DHCP.
+    pub fn lookups_and_leases() -> Self {
+        let logs = Self::types(&[ObservationType::Log]).and(Self::Log(vec!["dns", "dhcp"]));
+        Self::any([Self::types(&[ObservationType::Dns]), logs])
+    }
+
+    /// Those of them that have one of these details.
+    pub fn answers_with(details: impl IntoIterator<Item = Detail>) -> Self {
+        Self::lookups_and_leases().and(Self::any(details.into_iter().map(Self::details)))
     }
 
     pub fn of_suricata() -> Self {

@@ -17,12 +17,12 @@ pub struct Sweep {
     pub addresses: usize,
     pub ports: usize,
     /// Whether it was too large to count.
-    pub is_larger: bool,
+    pub is_lower_bound: bool,
 }
 
 impl fmt::Display for Sweep {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let at_least = if self.is_larger { "at least " } else { "" };
+        let at_least = if self.is_lower_bound { "at least " } else { "" };
         match (self.addresses, self.ports) {
             (addresses, ..=1) => write!(f, "sweep of {at_least}{addresses} addresses"),
             (1, ports) => write!(f, "sweep of {at_least}{ports} ports"),
@@ -41,10 +41,7 @@ fn origin(group: &Group) -> Origin {
 /// `most` is the number of groups of one kind at which the store has stopped.
 pub fn fold_sweeps(groups: Vec<Group>, most: usize) -> Vec<Group> {
     let (mut of_service, mut of_peer, mut of_kind) = (HashMap::new(), HashMap::new(), HashMap::new());
-    for group in groups
-        .iter()
-        .filter(|group| group.is_probe || group.kind.starts_with("signature "))
-    {
+    for group in groups.iter().filter(|group| group.is_probe || group.is_alert) {
         *of_service.entry((origin(group), group.service)).or_insert(0) += 1;
         *of_peer.entry((origin(group), group.peer.clone())).or_insert(0) += usize::from(group.is_probe);
         *of_kind.entry(group.kind.clone()).or_insert(0) += 1;
@@ -67,7 +64,7 @@ pub fn fold_sweeps(groups: Vec<Group>, most: usize) -> Vec<Group> {
     rest
 }
 
-fn fold(members: &[Group], is_larger: bool) -> Option<Group> {
+fn fold(members: &[Group], is_lower_bound: bool) -> Option<Group> {
     let peers: HashSet<_> = members.iter().map(|group| &group.peer).collect();
     let services: HashSet<_> = members.iter().map(|group| group.service).collect();
     let first = members
@@ -84,7 +81,7 @@ fn fold(members: &[Group], is_larger: bool) -> Option<Group> {
         sweep: Some(Sweep {
             addresses: peers.len(),
             ports: services.len(),
-            is_larger,
+            is_lower_bound,
         }),
         ..first.clone()
     })

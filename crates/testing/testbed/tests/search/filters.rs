@@ -328,26 +328,21 @@ async fn longest_request_fits_into_a_query() {
     let names = format!("name={}&", "*".repeat(240)).repeat(4);
     let letters = format!("name={}&", "\u{e9}".repeat(80)).repeat(2);
     let excluded = networks.clone() + &"exclude_address=::/1&".repeat(14);
-    let messages = format!("message=q{}&", "*".repeat(239)).repeat(4);
+    let messages = format!("message={}&", "q*".repeat(120)).repeat(4);
     for query in [
         format!("{networks}name={}", "*".repeat(250)),
         names,
         letters,
         excluded,
         messages,
-        // The engine is slow to compile each wildcard in a message or a path, so many of them time out first.
-        "message=a*b*c*d*e&exclude_message=a*b*c*d*f&url=/a*b*c*d*e".into(),
-        "url=https://1.1.1.1/abc&".repeat(16) + &"exclude_rule=1&".repeat(32),
+        format!("name={}&", "q*".repeat(120)).repeat(4),
+        "message=a*b*c*d*e&exclude_message=a*b*c*d*f&url=/a*b*c*d*e&".repeat(15),
+        "url=https://1.1.1.1/*b*c*d&".repeat(16) + &"exclude_rule=1&".repeat(16),
+        "url=https://a/*b*c*d&".repeat(16) + &"exclude_rule=1&".repeat(32),
         format!("name=*.{}&", "\u{e9}".repeat(80)).repeat(2),
     ] {
-        assert_eq!(
-            search(&engine.client)
-                .alerts(&filter(&query))
-                .await
-                .unwrap()
-                .total,
-            0
-        );
+        let found = search(&engine.client).alerts(&filter(&query)).await;
+        assert_eq!(found.map(|summary| summary.total), Ok(0), "{query}");
     }
 }
 

@@ -1,5 +1,6 @@
 //! Searches in a real VictoriaLogs, and the delivery to it while it fails.
 
+mod answers;
 mod blind_periods;
 mod both_stores;
 mod busy_host;

@@ -162,7 +162,8 @@ pub struct QueryArgs {
     /// Suricata rule ID (sid)
     #[arg(long, value_name = "NUMBER", value_parser = values("rule"))]
     pub rule: Vec<String>,
-    /// Either end of the flow: an IP address, a CIDR block, ADDRESS:PORT, 192.0.2.* or 192.0.2.10-20; or a whole flow
+    /// Either end of the flow: an IP address, a CIDR block, ADDRESS:PORT, 192.0.2.* or 192.0.2.10-20; or a whole flow. A single
+    /// address is also found in DNS answers and DHCP
     #[arg(long, value_name = "ADDRESS", value_parser = values("address"))]
     pub address: Vec<String>,
     /// The opposite end from --address, in the same forms
@@ -171,7 +172,7 @@ pub struct QueryArgs {
     /// Source or destination port, or a range such as 9000-9100
     #[arg(long, value_name = "NUMBER", value_parser = values("port"))]
     pub port: Vec<String>,
-    /// DNS query, TLS server name (SNI) or HTTP host, including its subdomains; * stands for any text
+    /// DNS query or answer, TLS server name (SNI), HTTP host or DHCP client, including its subdomains; * stands for any text
     #[arg(long, value_name = "NAME", value_parser = values("name"))]
     pub name: Vec<String>,
     /// Pod at either end, in Hubble's drops and the records of node taps (docs/detect/hubble.md#pod-names)

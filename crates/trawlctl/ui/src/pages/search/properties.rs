@@ -37,6 +37,7 @@ fn details() -> impl Strategy<Value = Value> {
             json!({"log": {"name": "alert", "fields": {"alert": alert}}})
         }),
         name().prop_map(|name| json!({"dns": {"query": name}})),
+        (name(), any::<IpAddr>()).prop_map(|(name, address)| json!({"dns": {"answers": [name, address.to_canonical()]}})),
         name().prop_map(|name| json!({"log": {"name": "dns", "fields": {"dns": {"rrname": name}}}})),
         (name(), "(:8080)?", path).prop_map(|(name, port, path)| json!({"http": {"host": name.replace(';', "") + &port, "path": path}})),
         (name(), "t13d1516(h2|00|C1)_[0-9a-f]{12}_[0-9a-f]{12}").prop_map(|(name, ja4)| json!({"tls": {"server_name": name, "ja4": ja4}})),
@@ -104,6 +105,10 @@ fn in_table(record: &Observation) -> Vec<(Input, String)> {
         }
         Details::Notice(_) => values.push((Input::Message, summary)),
         Details::Http(_) => values.push((Input::Url, summary)),
+        Details::Dns(dns) if dns.answers.is_some() => {
+            let (name, address) = summary.trim_start_matches("-> ").rsplit_once(", ").unwrap();
+            values.extend([(Input::Name, name.into()), (Input::Address, address.into())]);
+        }
         Details::Dns(_) | Details::Tls(_) => values.push((Input::Name, summary)),
         _ => {}
     }
