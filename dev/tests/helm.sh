@@ -91,7 +91,7 @@ installation() {
   succeeds "a role is bound" as_printed Users
   succeeds "its user downloads with a client certificate" download_as alice
   succeeds "and the ledger names her" ledger_has '"alice"'
-  refuses "a user without the role gets nothing" 'is forbidden|for the role trawl-download-tickets' download_as mallory
+  refuses "a user without the role gets nothing" 'for the role trawl-analyst' download_as mallory
 }
 
 # download_as USER

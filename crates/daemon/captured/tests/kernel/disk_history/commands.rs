@@ -87,7 +87,8 @@ async fn lists_finds_and_exports_with_and_without_the_daemon() {
             2,
             "--from must be before --to",
         ),
-        (&["find", "--from", "10m"], 2, "such as -10m"),
+        (&["find", "--from", "10m"], 0, "10.0.0.2:53"),
+        (&["find", "--from", "soon"], 2, "write how long ago"),
         (&["find", "--from", "-1m", "-f", "hots 1"], 2, "--filter"),
         (
             &["list", "-i", "nope0"],
