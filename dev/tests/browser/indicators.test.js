@@ -131,7 +131,7 @@ test("a segment that the mirror has lost is a gap between the other two", async 
   await transcript(page, { [ADDRESS]: "192.0.2.22:4446" }, "LOCAL upload of a secret");
   assert.match(await page.locator(".transcript").innerText(), /BEGIN SECRET[^]*Gap: the file lacks 777 bytes of the client[^]*END SECRET/);
   // Suricata raises this alert at the end of the connection, so the lost bytes could have matched too.
-  await see(section(page, "What matched"), "bytes before the alert are missing");
+  assert.match(await section(page, "What matched").innerText(), /bytes before the alert are missing/);
   assert.deepEqual(await marks(page), []);
   await checkLooks(page, `${SEARCHED}-gap`);
 });
