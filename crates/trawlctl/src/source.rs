@@ -15,7 +15,7 @@ use trawl_client::progress::Progress;
 use trawl_client::search::describe::visible;
 use trawl_client::trust::{self, Trust};
 use trawl_client::{Failure, view};
-use trawl_events::observation::Flow;
+use trawl_events::Observation;
 use trawl_search::filter::IdPrefix;
 use trawl_view::{Caveats, header_comments};
 
@@ -60,12 +60,12 @@ impl Source {
         trawl_ui::handover::record_named(&connected, text).await
     }
 
-    /// Downloads the capture that has the most of a record's flow. Also returns that flow.
+    /// Downloads the capture that has the most of a record's flow. Also returns the record.
     pub async fn of_record(
         cluster_args: &ClusterArgs,
         id: IdPrefix,
         gateway: &GatewayArgs,
-    ) -> Result<(Self, Option<Flow>), Failure> {
+    ) -> Result<(Self, Observation), Failure> {
         let (cluster, tokens) = (Cluster::load(cluster_args)?, TokenSource::choose(&gateway.route)?);
         let (job, context) =
             trawl_ui::handover::capture_for_transcript(&cluster, gateway, &tokens, id).await?;
@@ -76,7 +76,7 @@ impl Source {
         let is_partial = job.status.is_some_and(|status| status.failure.is_some());
         let name = job.metadata.name.unwrap_or_default();
         let source = download_from(installation, &name, gateway, &tokens, is_partial).await?;
-        Ok((source, context.observation.flow))
+        Ok((source, context.observation))
     }
 
     pub fn new(name: String, content: File) -> Self {

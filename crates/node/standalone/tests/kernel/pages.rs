@@ -175,3 +175,51 @@ fn alert_without_a_capture_names_the_reason_of_each_policy() {
         pages.wait_for(&address(&listed, "record?id="), ">RateLimited<");
     }
 }
+
+#[test]
+fn transcript_from_the_capture_of_another_alert_has_its_own_rule() {
+    let machine = Machine::new();
+    let policy = fs::read_to_string(machine.path("policy.yaml")).unwrap();
+    // One capture is then the only source of both alerts.
+    let policy = policy.replace("PerSource: 5", "PerSource: 1").replacen(
+        "\nspec:\n",
+        "\nspec:\n  archiveFlows: false\n",
+        1,
+    );
+    fs::write(machine.path("policy.yaml"), policy).unwrap();
+    let _running = machine.start_managed(&(rule(53) + &rule(53).replace("sid:53", "sid:153")), &[]);
+    let pages = Pages::of(&machine);
+    machine
+        .namespace
+        .sender(FAR)
+        .send(&frame_from(40_000, 0, 53))
+        .unwrap();
+    let capture = address(
+        &pages.wait_for("captures", "capture?name=auto"),
+        "capture?name=auto",
+    );
+    let name = capture.split_once('?').unwrap().1;
+    pages.wait_for(&capture, "Completed");
+    for sid in [53, 153] {
+        let found = pages.wait_for(&format!("records?type=signature&rule={sid}"), "record?id=");
+        let record = address(&found, "record?id=");
+        let button = address(&pages.wait_for(&record, "=\"follow?"), "follow?");
+        let pairs = button["follow?".len()..].split('&');
+        let pairs = pairs.filter(|pair| {
+            !["name=", "nonce=", "alert="]
+                .iter()
+                .any(|key| pair.starts_with(key))
+        });
+        let query = Vec::from_iter(pairs.chain([name])).join("&");
+        let transcript = pages.wait_for(
+            &pages.post(&format!("follow?{query}"), String::new()),
+            "Packets: ",
+        );
+        let own_rule = format!("sid:{sid};");
+        assert!(transcript.contains(&own_rule), "{transcript}");
+        machine.wait_for_trawlctl(
+            &format!("capture follow {}", &record["record?id=".len()..]),
+            &own_rule,
+        );
+    }
+}

@@ -209,7 +209,7 @@ fn conversation(query: &TranscriptQuery, transcript: &Transcript, page: &Page) -
         @if let Some(damage) = &transcript.damage { (notice(Level::Bad, "The file was read only in part:", html! { (damage) "." })) }
         @if page.earlier_problems > 0 { (warnings(&[format!("gaps, conflicts or other problems on earlier pages: {}", number(page.earlier_problems))])) }
         @if let Some(found) = transcript.matched() { (matched::content(&found)) } @else if !query.message.is_empty() {
-            p.muted { "Nothing is highlighted below, because the capture was not made for this alert and connection. The record has the rule." }
+            p.muted { "Nothing is highlighted below, because the capture was not made for this alert and connection, and the rule could not be taken from the record." }
         }
         section.card.transcript.hex[query.hex] {
             div.toolbar {

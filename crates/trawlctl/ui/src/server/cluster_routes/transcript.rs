@@ -10,7 +10,9 @@ use maud::{Markup, html};
 use serde::Deserialize;
 use tokio::time::{Instant, sleep};
 use trawl_api::CaptureJob;
-use trawl_client::capture::flow_in_context;
+use trawl_artifact::alert_match::AlertMatch;
+use trawl_client::capture::{event_of, flow_in_context};
+use trawl_policy::fingerprint;
 
 use super::{AppState, page, to_capture};
 use crate::capture_row::is_in_progress;
@@ -79,6 +81,7 @@ pub async fn show(State(cluster): State<AppState>, Query(mut query): Query<Trans
     let now = Timestamp::now();
     let file_state = file_state(&cluster, &job, now).await;
     if let FileState::Read(view, file) = &file_state {
+        query.matched = rule_of_alert(&cluster, &query, &job).await;
         let (status, content) = tokio::task::block_in_place(|| {
             transcript::content(
                 &query,
@@ -122,6 +125,20 @@ pub async fn save_body(
         return body::save(&query, number, Some(&job), Some(&view), &*file);
     }
     Redirect::to(&query.link()).into_response()
+}
+
+/// Takes the rule from the record, unless the capture was made for this alert and so has the rule itself.
+async fn rule_of_alert(
+    cluster: &LiveCluster,
+    query: &TranscriptQuery,
+    job: &CaptureJob,
+) -> Option<AlertMatch> {
+    let is_own = event_of(&job.spec).is_some_and(|event| event.fingerprint == fingerprint(&query.id));
+    if is_own || query.message.is_empty() {
+        return None;
+    }
+    let context = cut::record(cluster, query.id.parse().ok()?).await.ok()?;
+    TranscriptQuery::of_record("", &context.observation)?.matched
 }
 
 /// The job once it has ended, or as it is after [`CAPTURE_WAIT`].
