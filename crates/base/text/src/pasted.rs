@@ -1,7 +1,7 @@
 //! Values as people paste them from reports, spreadsheets, chats and Trawl's own tables.
 
 /// What reports write so that no program makes a link of a value, each with its meaning. In lower case.
-const DEFANGED: [(&str, &str); 18] = [
+const DEFANGED: [(&str, &str); 15] = [
     (" [.] ", "."),
     ("[.]", "."),
     ("(.)", "."),
@@ -9,9 +9,6 @@ const DEFANGED: [(&str, &str); 18] = [
     (" [dot] ", "."),
     ("[dot]", "."),
     ("(dot)", "."),
-    (" dot ", "."),
-    (" . ", "."),
-    (" .", "."),
     ("\\.", "."),
     ("[://]", "://"),
     ("[:]", ":"),
@@ -90,7 +87,6 @@ mod tests {
             ("\u{feff} “evil[.]exam\u{200b}ple”\u{a0}\r\n", "evil.example"),
             ("<hXXps[://]a(.)b[DOT]c[:]8443/Ä>", "https://a.b.c:8443/Ä"),
             ("192 [.] 0\\.2{.}1", "192.0.2.1"),
-            ("192 dot 0 . 2 .1", "192.0.2.1"),
             ("[2001:db8::1]:443", "[2001:db8::1]:443"),
         ] {
             assert_eq!(refang(pasted), meant);

@@ -11,8 +11,8 @@ use trawl_text::{clean, refang, split_list, unwrap_pasted};
 
 use crate::filter::{Name, Url, ValueError, Word};
 
-/// Undoes what a table does to a text: it writes hidden characters as `\u{202e}`, and cuts it with dots.
-fn unescaped_and_uncut(shown: &str) -> String {
+/// Decodes the escapes of hidden characters, such as `\u{202e}`, and turns the dots at the end of a cut text into `*`.
+fn from_table_cell(shown: &str) -> String {
     static ESCAPE: LazyLock<Regex> =
         LazyLock::new(|| Regex::new(r"\\u\{([0-9a-f]{2,6})\}").expect("a fixed pattern"));
     let text = ESCAPE.replace_all(shown.trim(), |escape: &Captures<'_>| {
@@ -58,8 +58,11 @@ fn host(value: &str) -> Option<Name> {
 }
 
 pub fn names(text: &str) -> Result<Vec<Name>, ValueError> {
-    let literal = unescaped_and_uncut(text);
-    let mut values = split_list(&literal);
+    // Not in `refang`: in other text than names, a space before a dot separates two words.
+    static SPACED_DOT: LazyLock<Regex> =
+        LazyLock::new(|| Regex::new(r"(\w) (?:dot |\. ?)").expect("a fixed pattern"));
+    let literal = from_table_cell(text);
+    let mut values = split_list(&SPACED_DOT.replace_all(&literal, "$1."));
     values.retain(|value| !["or", "OR", "and", "AND"].contains(&value.as_str()));
     let hosts = values.iter().map(|value| host(value.trim_matches(['[', ']'])));
     // Among other text, a word without a dot is no top-level domain.
@@ -87,7 +90,7 @@ fn split_urls(word: &str) -> Vec<String> {
 }
 
 pub fn urls(text: &str) -> Result<Vec<Url>, ValueError> {
-    let literal = unescaped_and_uncut(text);
+    let literal = from_table_cell(text);
     let list = refang(&literal);
     let values = list
         .split_whitespace()
@@ -130,12 +133,7 @@ pub fn messages(text: &str) -> Result<Vec<Word>, ValueError> {
         Regex::new(r"^(sweep of [^;]*; the first: )?(rule \d+, severity \d+: |\w+::\w+ )")
             .expect("a fixed pattern")
     });
-    let part = |text: &str| {
-        clean(
-            unescaped_and_uncut(&SUMMARY.replace(text, "")).trim_matches('*'),
-            256,
-        )
-    };
+    let part = |text: &str| clean(from_table_cell(&SUMMARY.replace(text, "")).trim_matches('*'), 256);
     with_literal(
         Vec::from_iter(part(&unwrap_pasted(text)).parse()),
         &part(text.trim()),

@@ -35,15 +35,10 @@ impl SearchIndex {
         ids: Vec<Id>,
         fingerprint: Option<String>,
     ) -> Self {
-        let (mut text, flow) = (
-            format!("{name} {text}").to_lowercase(),
+        let (text, flow) = (
+            refang(&format!("{name} {text}").to_lowercase()),
             flow.unwrap_or_default().to_lowercase(),
         );
-        // Refanging joins words, each of which may be searched alone.
-        let refanged = refang(&text);
-        if refanged != text.trim() {
-            text = format!("{text} {refanged}");
-        }
         let words = [&text, &flow]
             .into_iter()
             .flat_map(|text| text.split(|c: char| c.is_whitespace() || c == ','));
