@@ -7,7 +7,7 @@ use std::fmt::Display;
 use jiff::Timestamp;
 use trawl_search::delivery::Check;
 use trawl_search::filter::Id;
-use trawl_search::plan::{Detail, Field, Predicate, Value};
+use trawl_search::plan::{Detail, Field, Hint, Predicate, Value};
 use trawl_search::row::FORMAT;
 
 /// The fields of a stream, whose rows the engine keeps together, and skips in a search for others.
@@ -139,16 +139,17 @@ fn of_fields(predicate: &Predicate) -> String {
         Predicate::Answered => format!("(observation_type:=dns _msg:{})", quote(r#""response_code":"#)),
         Predicate::Details(pattern) => {
             let matches = format!("_msg:~{}", quote(pattern.detail.pattern()));
-            if let Some(domains) = pattern.detail.domains() {
-                // A phrase is tested much faster than a pattern.
-                let phrases = domains.iter().map(|domain| format!("_msg:i({})", quote(domain)));
-                return format!("(({}) {matches})", Vec::from_iter(phrases).join(" OR "));
-            }
-            match (&pattern.detail, pattern.detail.literal()) {
-                (Detail::Path(_), _) | (_, None) => matches,
-                // The phrase lets the engine skip blocks.
-                (_, Some(phrase)) => format!("(_msg:{} {matches})", quote(phrase)),
-            }
+            // A phrase lets the engine skip blocks, or at least is tested much faster than a pattern.
+            let phrase = match pattern.detail.hint() {
+                Some(Hint::Word(word)) => format!("_msg:{}", quote(word)),
+                Some(Hint::Address(address)) if address.is_ipv4() => format!("_msg:{}", quote(address)),
+                Some(Hint::Domains(domains)) => {
+                    let phrases = domains.iter().map(|domain| format!("_msg:i({})", quote(domain)));
+                    format!("({})", Vec::from_iter(phrases).join(" OR "))
+                }
+                _ => return matches,
+            };
+            format!("({phrase} {matches})")
         }
     }
 }

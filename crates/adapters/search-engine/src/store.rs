@@ -6,9 +6,9 @@ use std::time::Duration;
 use jiff::{SignedDuration, Timestamp};
 use trawl_search::delivery::Span;
 use trawl_search::filter::Position;
-use trawl_search::join::shift;
 use trawl_search::plan::{Field, Found, Grouping, Key, Listed, Order, Plan, Predicate, RowStore, Shape};
 use trawl_search::row::Fields;
+use trawl_text::shift;
 
 use crate::engine::{Engine, EngineError};
 use crate::logsql::{self, groups};
@@ -56,20 +56,16 @@ impl Engine {
             let mut found = self.query(&first(&matching, order, wanted), timeout).await?;
             let has_more = found.rows.len() >= wanted;
             sort_once_each(&mut found.rows, order);
-            let time = |row: Option<&Fields>| Some(position(row?)?.time);
-            // One more row tells whether the list is cut.
-            let size = found.rows.len().min(limit + 1);
-            let last_of_page = time(found.rows.get(size.min(limit).saturating_sub(1)));
-            let is_full = found.is_cut || has_more && size > limit;
-            // The engine has chosen among the rows of the last time, and the answer needs some of those.
-            if let Some(last) = time(found.rows.last())
-                && is_full
-                && order != Order::Any
-                && last_of_page == Some(last)
-            {
-                found.rows.retain(|row| time(Some(row)) != Some(last));
-                let same_time = filter.and(Predicate::within(Span::at(last)));
-                let missing = size - found.rows.len();
+            if let Some(tied) = tied_time(&found, has_more, limit).filter(|_| order != Order::Any) {
+                // One more row tells whether the list is cut.
+                let size = found.rows.len().min(limit + 1);
+                found
+                    .rows
+                    .retain(|row| position(row).is_none_or(|own| own.time != tied));
+                let (same_time, missing) = (
+                    filter.and(Predicate::within(Span::at(tied))),
+                    size - found.rows.len(),
+                );
                 found
                     .rows
                     .extend(self.in_order_of_ids(&same_time, order, missing, timeout).await?);
@@ -176,6 +172,14 @@ impl Engine {
     }
 }
 
+/// The time of the last rows, if a page of `limit` rows ends among them and the engine may have left out others of that time.
+fn tied_time(found: &Found, has_more: bool, limit: usize) -> Option<Timestamp> {
+    let time = |rows: &[Fields]| Some(position(rows.last()?)?.time);
+    let page = &found.rows[..limit.min(found.rows.len())];
+    let is_full = found.is_cut || has_more && found.rows.len() > limit;
+    time(&found.rows).filter(|last| is_full && time(page) == Some(*last))
+}
+
 fn position(row: &Fields) -> Option<Position> {
     Some(Position {
         time: row.get(Field::Time.name())?.parse().ok()?,
@@ -209,4 +213,31 @@ fn first(matching: &str, order: Order, limit: usize) -> String {
 fn occurring(matching: &str, key: Key, values: &Listed) -> String {
     let (derive, name, source) = (groups::derive(&[key]), key.name(), logsql::rows(&values.source));
     format!("{matching}{derive} | filter {name}:in({source}{derive} | uniq by ({name})) | uniq by ({name})")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn rows_are_tied_only_where_a_full_page_ends_in_their_time() {
+        let tied = |is_cut, has_more, limit| {
+            let row = |second| {
+                let time = Timestamp::constant(second, 0).to_string();
+                Fields::from([("_time".into(), time), ("id".into(), "0".repeat(32))])
+            };
+            let rows = [9, 7, 7].map(row).into();
+            let found = Found {
+                rows,
+                is_cut,
+                ..Found::default()
+            };
+            tied_time(&found, has_more, limit).map(Timestamp::as_second)
+        };
+        assert_eq!([tied(false, true, 2), tied(true, false, 100)], [Some(7); 2]);
+        assert_eq!(
+            [tied(false, true, 1), tied(false, false, 2), tied(false, true, 3)],
+            [None; 3]
+        );
+    }
 }

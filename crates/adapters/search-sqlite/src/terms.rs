@@ -4,8 +4,8 @@
 
 use std::net::IpAddr;
 
-use trawl_search::filter::{Id, Network};
-use trawl_search::plan::{Answer, Detail, Field, Predicate, Row, Value, answers, indicators};
+use trawl_search::filter::{Id, Name, Network};
+use trawl_search::plan::{Field, Hint, Mention, Predicate, Row, Value, indicators, mentions};
 
 /// The fields with one term for their value.
 const INDEXED: [Field; 8] = [
@@ -63,7 +63,7 @@ fn push_path(terms: &mut String, path: &str) {
     terms.extend(path.bytes().take(PATH_BYTES).map(plain));
 }
 
-fn push_answered(terms: &mut String, address: IpAddr) {
+fn push_mentioned(terms: &mut String, address: IpAddr) {
     match address {
         IpAddr::V4(address) => push(terms, 'a', &address.octets()),
         IpAddr::V6(address) => push(terms, 'a', &address.octets()),
@@ -89,6 +89,10 @@ fn push_value(terms: &mut String, field: Field, value: &Value) {
     }
 }
 
+fn push_name(terms: &mut String, name: &str) {
+    endings(name).for_each(|ending| push_text(terms, 'n', ending));
+}
+
 /// The shortest first.
 fn endings(name: &str) -> impl Iterator<Item = &str> {
     let below_dots = name.rmatch_indices('.').map(|(dot, _)| &name[dot + 1..]);
@@ -104,7 +108,7 @@ pub fn of_row(row: &impl Row) -> String {
         }
     }
     if let Some(Value::Text(name)) = row.get(Field::Name) {
-        endings(&name).for_each(|ending| push_text(&mut terms, 'n', ending));
+        push_name(&mut terms, &name);
     }
     if let Some(Value::Text(details)) = row.get(Field::Details) {
         for (is_path, text) in indicators(&details) {
@@ -113,11 +117,11 @@ pub fn of_row(row: &impl Row) -> String {
                 false => push_text(&mut terms, 'h', text),
             }
         }
-    }
-    for answer in answers(row) {
-        match answer {
-            Answer::Address(address) => push_answered(&mut terms, address),
-            Answer::Name(name) => endings(&name).for_each(|ending| push_text(&mut terms, 'n', ending)),
+        for mention in mentions(row, &details) {
+            match mention {
+                Mention::Address(address) => push_mentioned(&mut terms, address),
+                Mention::Name(name) => push_name(&mut terms, &Name::canonical(name)),
+            }
         }
     }
     terms
@@ -202,21 +206,16 @@ impl Lookup {
             Predicate::NameOrBelow(name) => {
                 self.values(Field::Name, [&Value::from(name.as_str())].into_iter())
             }
-            Predicate::Details(pattern) => match (&pattern.detail, pattern.detail.literal()) {
-                (Detail::Hash(_) | Detail::Ja4(_), Some(text)) => {
-                    Candidates::term(|term| push_text(term, 'h', &text))
-                }
-                (Detail::Path(_), Some(path)) if path.len() > 1 => self.prefix(|term| push_path(term, &path)),
-                (Detail::Addresses(all), _) if all.len() == 1 => {
-                    Candidates::term(|term| push_answered(term, all[0]))
-                }
-                _ => pattern.detail.domains().map_or(Candidates::All, |domains| {
-                    Candidates::in_any(
-                        domains
-                            .into_iter()
-                            .map(|domain| self.candidates(&Predicate::NameOrBelow(domain))),
-                    )
-                }),
+            Predicate::Details(pattern) => match pattern.detail.hint() {
+                Some(Hint::Word(word)) => Candidates::term(|term| push_text(term, 'h', &word)),
+                Some(Hint::PathStart(path)) if path.len() > 1 => self.prefix(|term| push_path(term, &path)),
+                Some(Hint::Address(address)) => Candidates::term(|term| push_mentioned(term, address)),
+                Some(Hint::Domains(domains)) => Candidates::in_any(
+                    domains
+                        .into_iter()
+                        .map(|domain| self.candidates(&Predicate::NameOrBelow(domain))),
+                ),
+                _ => Candidates::All,
             },
             _ => Candidates::All,
         }

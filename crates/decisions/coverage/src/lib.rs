@@ -27,5 +27,7 @@ pub use link::{DEFAULT_MAX_SILENCE, LinkMonitor, is_timeout_of_daemon};
 pub use platform::Platform;
 pub use policy::{of_policy, of_policy_condition};
 pub use problem::{Problem, Tracker, accept, sort, worst};
-pub use report::{UNLISTED_TYPES, list_problems, of_analyzer, of_report, outage_of};
+pub use report::{
+    find_missing_logs_note, list_problems, missing_logs_note, of_analyzer, of_report, outage_of,
+};
 pub use tap::{is_stale, of_node, of_tap};

@@ -10,8 +10,20 @@ use trawl_api::{AnalyzerName, AnalyzerState, AnalyzerStatus, TargetProblem, Targ
 
 use crate::{Area, Kind, Problem, Tracker, accept, sort, storage};
 
-/// Begins the part of an analyzer's reason which says that its own configuration leaves out protocol records.
-pub const UNLISTED_TYPES: &str = "searches find no records of";
+const MISSING_LOGS_START: &str = "searches find no records of";
+
+/// The note for an analyzer's reason, when its own `outputs` leave out these types of protocol records.
+pub fn missing_logs_note(types: &[&str]) -> String {
+    format!(
+        "{MISSING_LOGS_START} {}: add these types to the outputs of its content",
+        types.join(", ")
+    )
+}
+
+/// Finds the [`missing_logs_note`] in a reason.
+pub fn find_missing_logs_note(reason: &str) -> Option<&str> {
+    reason[reason.find(MISSING_LOGS_START)?..].split(';').next()
+}
 
 /// The gravest problem of an analyzer.
 pub fn of_analyzer(analyzer: &AnalyzerStatus) -> Option<Problem> {

@@ -22,9 +22,9 @@ use parking_lot::Mutex;
 use trawl_events::Observation;
 use trawl_search::Filter;
 use trawl_search::answer::{Coverage, Ranking, Records};
-use trawl_search::join::shift;
 use trawl_search::plan::{Field, Found, Grouping, Key, Measure, Order, Plan, Predicate, RowStore, Shape};
 use trawl_search::row::{self, Fields};
+use trawl_text::shift;
 
 pub use follow::Follower;
 

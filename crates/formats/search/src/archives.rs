@@ -12,11 +12,11 @@ use std::ops::Range;
 
 use jiff::{SignedDuration, Timestamp};
 use serde::{Deserialize, Serialize};
+use trawl_text::shift;
 
 use crate::Filter;
 use crate::answer::{Coverage, Records};
 use crate::filter::{ARCHIVED_TYPES, Id, Position};
-use crate::join::shift;
 use crate::plan::{Field, Predicate};
 
 /// For the gateway. Without any archive, the worker answers with 404.

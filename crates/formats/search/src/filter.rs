@@ -60,7 +60,7 @@ pub struct Filter {
 }
 
 /// An observation that matches any of these values is left out. They match as those of a [`Filter`] do, but
-/// not in DNS answers and DHCP: whoever hides a CDN still wants the lookups of the names that it serves.
+/// ignore DNS answers and DHCP. So excluding a CDN keeps the lookups of other names that point to it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Exclusions {
     pub rules: Vec<u32>,
@@ -82,7 +82,7 @@ impl Filter {
     pub fn end(&self) -> Option<Timestamp> {
         let of_page = self
             .before
-            .map(|last| crate::join::shift(last.time, SignedDuration::from_nanos(1)));
+            .map(|last| trawl_text::shift(last.time, SignedDuration::from_nanos(1)));
         self.until.into_iter().chain(of_page).min()
     }
 

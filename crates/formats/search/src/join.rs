@@ -12,7 +12,7 @@ use trawl_events::details::Details;
 use trawl_events::observation::{Endpoint, Flow};
 use trawl_events::text::TextList;
 use trawl_events::values::Address;
-pub use trawl_text::shift;
+use trawl_text::shift;
 
 use crate::answer::{Join, Related};
 use crate::delivery::Span;

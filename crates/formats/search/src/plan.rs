@@ -11,7 +11,7 @@ use jiff::Timestamp;
 
 use crate::row::Fields;
 pub use details::{
-    Answer, Detail, DetailPattern, Extraction, HASH, NamePattern, PATH, SUBTYPES, answers, indicators,
+    Detail, DetailPattern, Extraction, HASH, Hint, Mention, NamePattern, PATH, SUBTYPES, indicators, mentions,
 };
 pub use field::{Field, Row, Value};
 pub use predicate::Predicate;

@@ -15,11 +15,11 @@ use trawl_artifact::archive::{ArchiveOutcome, ArchiveRequest};
 use trawl_events::Observation;
 use trawl_events::details::{Details, Log, ObservationType};
 use trawl_events::observation::{Duplication, Flow, SchemaVersion, Source, Tap};
+use trawl_text::shift;
 
 use crate::answer::{Archived, BlindPeriod, Decision};
 use crate::delivery::Span;
 use crate::filter::{Id, Name};
-use crate::join::shift;
 use crate::plan::Field;
 pub use observation::ObservationFields;
 

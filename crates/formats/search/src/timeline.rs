@@ -15,10 +15,10 @@ use trawl_control::context_time_ns;
 use trawl_events::Observation;
 use trawl_events::details::Details;
 use trawl_events::values::Port;
+use trawl_text::shift;
 
 use crate::answer::{Archived, Coverage, PacketIndex};
 use crate::filter::{End, Filter, Id, Ports, Position, Url};
-use crate::join::shift;
 use crate::row::host_name;
 use names::ObservedName;
 pub use sweep::{Sweep, fold_sweeps};

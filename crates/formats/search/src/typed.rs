@@ -12,11 +12,10 @@ use std::sync::LazyLock;
 use jiff::Timestamp;
 use regex::Regex;
 use trawl_events::details::ObservationType::{self, Dns, File, Http, Log, Notice, Signature, Tls};
-use trawl_text::{TypedTime, split_list};
+use trawl_text::{TypedTime, shift, split_list};
 
 use crate::Filter;
 use crate::filter::{MAX_VALUES, ValueError, Word, parse_type};
-use crate::join::shift;
 use crate::request::{InvalidRequest, Request, invalid};
 use crate::timeline::REACH;
 pub use addresses::{address, ends, flow, ports};

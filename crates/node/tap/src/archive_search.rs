@@ -11,9 +11,9 @@ use trawl_events::observation::{Tap, Target};
 use trawl_policy::archive::{ArchiveOutcome, ArchivedEvent};
 use trawl_search::answer::{Archived, Coverage, Records};
 use trawl_search::archives::ArchiveQuery;
-use trawl_search::join::shift;
 use trawl_search::plan::Predicate;
 use trawl_search::row::ObservationFields;
+use trawl_text::shift;
 
 /// Less than the worker waits for an answer.
 const TIME_LIMIT: Duration = Duration::from_secs(7);

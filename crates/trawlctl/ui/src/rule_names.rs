@@ -10,7 +10,7 @@ use trawl_api::NetworkTap;
 use trawl_search::Filter;
 use trawl_search::answer::AlertSummary;
 use trawl_search::filter::MAX_VALUES;
-use trawl_search::join::shift;
+use trawl_text::shift;
 
 use crate::cluster::LiveCluster;
 

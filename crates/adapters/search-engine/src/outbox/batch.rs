@@ -9,8 +9,8 @@ use serde::{Deserialize, Serialize};
 use trawl_search::answer::BlindPeriod;
 use trawl_search::backlog::Summary;
 use trawl_search::delivery::Span;
-use trawl_search::join::shift;
 use trawl_search::row;
+use trawl_text::shift;
 
 use super::losses::Gaps;
 use crate::logsql::LAST_TIME;

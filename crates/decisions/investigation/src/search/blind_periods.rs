@@ -4,9 +4,9 @@ use jiff::Timestamp;
 use trawl_search::Filter;
 use trawl_search::answer::{BlindPeriod, Ranking};
 use trawl_search::delivery::Receipt;
-use trawl_search::join::shift;
 use trawl_search::plan::{Field, Grouping, Measure, Predicate, RowStore, Sort};
 use trawl_search::row::{self, BLIND_LEASE};
+use trawl_text::shift;
 
 use super::{Search, keys, newest_row, of_type, second};
 

@@ -10,9 +10,10 @@ use trawl_search::Filter;
 use trawl_search::answer::{Context, Decision, Ranking};
 use trawl_search::delivery::Span;
 use trawl_search::filter::Id;
-use trawl_search::join::{self, JOIN_WINDOW, TOLERANCE, shift};
+use trawl_search::join::{self, JOIN_WINDOW, TOLERANCE};
 use trawl_search::plan::{Detail, Field, Order, Predicate, RowStore, Shape, Value};
 use trawl_search::row;
+use trawl_text::shift;
 
 use super::{DAY, Search, of_type, text};
 

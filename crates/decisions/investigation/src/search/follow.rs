@@ -11,9 +11,9 @@ use jiff::Timestamp;
 use trawl_search::Filter;
 use trawl_search::answer::{BlindPeriod, Coverage, Update};
 use trawl_search::delivery::{MAX_RECEIPTS, Receipt};
-use trawl_search::join::shift;
 use trawl_search::plan::{Field, Grouping, Key, Measure, Order, Predicate, RowStore, Shape, Sort};
 use trawl_search::row;
+use trawl_text::shift;
 
 use super::{DAY, Search, value};
 

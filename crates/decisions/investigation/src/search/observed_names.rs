@@ -9,11 +9,11 @@ use jiff::{SignedDuration, Timestamp};
 use trawl_events::Observation;
 use trawl_events::details::ObservationType::{Dns, Log};
 use trawl_search::answer::Ranking;
-use trawl_search::join::shift;
 use trawl_search::plan::{Detail, Field, Grouping, Measure, Order, Predicate, RowStore, Shape, Sort};
 use trawl_search::row;
 use trawl_search::timeline::MEMORY;
 use trawl_search::timeline::names::{Names, ObservedName};
+use trawl_text::shift;
 
 use super::{Search, keys, newest_row};
 
@@ -37,7 +37,7 @@ impl<S: RowStore> Search<'_, S> {
         let flows = records.iter().filter_map(|record| record.flow.as_ref());
         let ends = flows.flat_map(|flow| [flow.source.ip.get(), flow.destination.ip.get()]);
         let addresses = Vec::from_iter(ends.chain([host]).collect::<BTreeSet<_>>());
-        let mentions = Predicate::answers_with([Detail::Addresses(addresses.clone())]);
+        let mentions = Predicate::details(Detail::Addresses(addresses.clone()));
         let answers = Predicate::all([
             Predicate::types(&[Dns, Log]),
             Predicate::any([Predicate::Answered, Predicate::eve_logs(["dns"])]),

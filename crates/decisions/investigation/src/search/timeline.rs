@@ -12,12 +12,12 @@ use trawl_events::details::ObservationType::{
 use trawl_search::Filter;
 use trawl_search::answer::Coverage;
 use trawl_search::filter::Id;
-use trawl_search::join::shift;
 use trawl_search::plan::{
     Field, Grouping, Key, Listed, Measure, Order, Predicate, RowStore, Shape, Sort, Value,
 };
 use trawl_search::row::Fields;
 use trawl_search::timeline::{self, Group, HostTimeline, MEMORY, REACH};
+use trawl_text::shift;
 
 use super::{Search, keys, text, value};
 

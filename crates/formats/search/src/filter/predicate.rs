@@ -47,12 +47,12 @@ impl Filter {
             Predicate::any([
                 direction(SOURCE, DESTINATION),
                 direction(DESTINATION, SOURCE),
-                self.answered_addresses(),
+                self.mentioned_addresses(),
             ]),
             if_given(&self.ports, ports),
             self.pods(),
             if_given(&self.names, |wanted| {
-                Predicate::any([names(wanted), answered_names(wanted)])
+                Predicate::any([names(wanted), mentioned_names(wanted)])
             }),
             if_given(&self.messages, messages_with),
             any_of(&self.hashes, |hash| {
@@ -65,12 +65,12 @@ impl Filter {
     }
 
     /// A record of DNS or DHCP names one of its single addresses.
-    fn answered_addresses(&self) -> Predicate {
+    fn mentioned_addresses(&self) -> Predicate {
         let alone = self
             .addresses
             .iter()
             .filter(|end| end.port.is_none() && self.peers.is_empty());
-        Predicate::answers_with(alone.filter_map(|end| Some(Detail::Addresses(vec![end.network.host()?]))))
+        Predicate::mentioning(alone.filter_map(|end| Some(Detail::Addresses(vec![end.network.host()?]))))
     }
 
     /// The rows of its taps and nodes.
@@ -190,13 +190,13 @@ fn names(names: &[Name]) -> Predicate {
     Predicate::any(names.iter().map(Predicate::name))
 }
 
-/// Leaves out the names that would match the addresses among the answers.
-fn answered_names(names: &[Name]) -> Predicate {
+/// A DNS answer or a DHCP client has one of the names. Skips a name that could match an address.
+fn mentioned_names(names: &[Name]) -> Predicate {
     let is_name = |name: &&Name| {
         !name.as_str().contains(':') && name.as_str().contains(|c| !"0123456789.*".contains(c))
     };
     let names = Vec::from_iter(names.iter().filter(is_name).cloned());
-    Predicate::answers_with((!names.is_empty()).then_some(Detail::Names(names)))
+    Predicate::mentioning((!names.is_empty()).then_some(Detail::Names(names)))
 }
 
 /// An HTTP request, or an alert on one.

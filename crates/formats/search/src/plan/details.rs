@@ -39,9 +39,9 @@ pub enum Detail {
     Message(Vec<String>),
     /// The number under the key is one of these.
     Number(&'static str, Vec<u32>),
-    /// Any string is one of these addresses. Only for [`Predicate::answers_with`](super::Predicate::answers_with).
+    /// Any string is one of these addresses. Stores index it only in records of DNS and DHCP.
     Addresses(Vec<IpAddr>),
-    /// An answer or the name of a client is one of these names, or below it. The same holds.
+    /// A DNS answer or a DHCP client has one of these names, or a name below it. Stores index it only in those records.
     Names(Vec<Name>),
     /// The `type` that Suricata gives a DNS response.
     DnsResponse,
@@ -80,22 +80,32 @@ impl Detail {
         }
     }
 
-    /// Text that the details of every match have as whole words, or for a path as the start of a string.
-    pub fn literal(&self) -> Option<String> {
+    /// What a store can look up before it tests the pattern.
+    pub fn hint(&self) -> Option<Hint> {
         match self {
-            Self::Hash(text) | Self::Ja4(text) => Some(in_json(text)),
-            Self::Path(text) => text.split('*').next().map(in_json),
-            Self::Addresses(all) if all.len() == 1 && all[0].is_ipv4() => Some(all[0].to_string()),
+            Self::Hash(text) | Self::Ja4(text) => Some(Hint::Word(in_json(text))),
+            Self::Path(text) => text.split('*').next().map(in_json).map(Hint::PathStart),
+            Self::Addresses(all) if all.len() == 1 => Some(Hint::Address(all[0])),
+            Self::Names(all) => {
+                let is_plain = |domain: &Name| in_json(domain.as_str()) == domain.as_str();
+                let domains = all.iter().map(|name| name.domain().filter(is_plain));
+                domains.collect::<Option<_>>().map(Hint::Domains)
+            }
             _ => None,
         }
     }
+}
 
-    /// Names of which the details of every match have one as whole labels, in any case.
-    pub fn domains(&self) -> Option<Vec<Name>> {
-        let Self::Names(all) = self else { return None };
-        let is_plain = |domain: &Name| in_json(domain.as_str()) == domain.as_str();
-        all.iter().map(|name| name.domain().filter(is_plain)).collect()
-    }
+/// A value that the details of every match of a [`Detail`] have.
+#[derive(Debug)]
+pub enum Hint {
+    /// A hash or a JA4.
+    Word(String),
+    PathStart(String),
+    /// An IPv6 address may be spelled with all of its zeros.
+    Address(IpAddr),
+    /// A name ends with one of these, in any case.
+    Domains(Vec<Name>),
 }
 
 /// Suricata writes every zero of an IPv6 address.
@@ -112,33 +122,39 @@ fn address_pattern(address: &IpAddr) -> String {
     groups.join(":").replace("::", ":[0:]*")
 }
 
-/// A value that [`Detail::Addresses`] or [`Detail::Names`] can match.
+/// An address or a name in a record of DNS or DHCP.
 #[derive(Debug, PartialEq, Eq)]
-pub enum Answer {
+pub enum Mention<'a> {
     Address(IpAddr),
-    /// In the form of [`Name::canonical`].
-    Name(String),
+    Name(&'a str),
 }
 
-/// Those values of a row, and perhaps more.
-pub fn answers(row: &impl Row) -> Vec<Answer> {
-    static HAS_ANSWERS: LazyLock<Predicate> = LazyLock::new(Predicate::lookups_and_leases);
-    let details = HAS_ANSWERS
-        .matches(row)
-        .then(|| row.get(Field::Details))
-        .flatten();
-    let details = details.as_ref().and_then(Value::text).unwrap_or_default();
-    let names_begin = match row.is(Field::Type, Dns.as_str()) {
-        true => details.find(r#""answers":["#).unwrap_or(details.len()),
-        false => 0,
-    };
-    let (before, rest) = details.split_at(names_begin);
-    let address = |text: &str| text.parse().ok().map(Answer::Address);
-    let values = rest.split('"').zip(rest.split('"').skip(1));
-    // A colon follows a key, and punctuation is between strings.
-    let values = values.filter(|(text, next)| !next.starts_with(':') && text.contains(char::is_alphanumeric));
-    let values = values.map(|(text, _)| address(text).unwrap_or_else(|| Answer::Name(Name::canonical(text))));
-    before.split('"').filter_map(address).chain(values).collect()
+/// The values in the `details` of a row that [`Detail::Addresses`] and [`Detail::Names`] can match.
+pub fn mentions<'a>(row: &impl Row, details: &'a str) -> impl Iterator<Item = Mention<'a>> {
+    static DNS_AND_DHCP: LazyLock<Predicate> = LazyLock::new(Predicate::dns_and_dhcp);
+    let mut pieces = if DNS_AND_DHCP.matches(row) { details } else { "" }
+        .split('"')
+        .peekable();
+    let mut has_names = false;
+    std::iter::from_fn(move || {
+        while let Some(piece) = pieces.next() {
+            let is_word = !piece.is_empty()
+                && piece
+                    .bytes()
+                    .all(|byte| byte.is_ascii_alphanumeric() || byte == b'_');
+            if is_word && pieces.peek().is_some_and(|next| next.starts_with(':')) {
+                has_names = NAME_LIST_KEYS
+                    .split('|')
+                    .chain(NAME_KEYS.split('|'))
+                    .any(|key| key == piece);
+            } else if let Ok(address) = piece.parse() {
+                return Some(Mention::Address(address));
+            } else if has_names && piece.contains(|c| !":,[]{}".contains(c)) {
+                return Some(Mention::Name(piece));
+            }
+        }
+        None
+    })
 }
 
 /// The text as it stands in a string of JSON. Details have no control characters.

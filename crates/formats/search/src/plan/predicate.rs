@@ -6,11 +6,11 @@ use std::sync::Arc;
 
 use jiff::{SignedDuration, Timestamp};
 use trawl_events::details::ObservationType;
+use trawl_text::shift;
 
 use super::{Detail, DetailPattern, Field, Listed, NamePattern, Row, Value};
 use crate::delivery::Span;
 use crate::filter::{Name, Network};
-use crate::join::shift;
 
 /// The constructors simplify, so that [`Self::TRUE`] and [`Self::FALSE`] are never a part of another predicate.
 #[derive(Clone, Debug)]
@@ -164,14 +164,14 @@ impl Predicate {
     }
 
     /// The records of DNS and DHCP.
-    pub fn lookups_and_leases() -> Self {
+    pub fn dns_and_dhcp() -> Self {
         let logs = Self::types(&[ObservationType::Log]).and(Self::Log(vec!["dns", "dhcp"]));
         Self::any([Self::types(&[ObservationType::Dns]), logs])
     }
 
-    /// Those of them that have one of these details.
-    pub fn answers_with(details: impl IntoIterator<Item = Detail>) -> Self {
-        Self::lookups_and_leases().and(Self::any(details.into_iter().map(Self::details)))
+    /// The records of DNS and DHCP that have one of these details.
+    pub fn mentioning(details: impl IntoIterator<Item = Detail>) -> Self {
+        Self::dns_and_dhcp().and(Self::any(details.into_iter().map(Self::details)))
     }
 
     pub fn of_suricata() -> Self {

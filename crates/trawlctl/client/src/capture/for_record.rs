@@ -22,7 +22,8 @@ use trawl_events::{AddresslessAlert, Observation};
 use trawl_policy::flow_filter;
 use trawl_search::answer::Context;
 use trawl_search::delivery::Span;
-use trawl_search::join::{self, shift};
+use trawl_search::join;
+use trawl_text::shift;
 
 use crate::Failure;
 use crate::cli::PacketSource;

@@ -7,10 +7,9 @@ use clap::builder::RangedU64ValueParser;
 use clap::{Args, ValueHint};
 use jiff::{SignedDuration, Timestamp};
 use trawl_search::filter::IdPrefix;
-use trawl_search::join::shift;
 use trawl_search::request::{DEFAULT_LIMIT, InvalidRequest, MAX_LIMIT};
 use trawl_search::{Filter, typed};
-use trawl_text::TypedTime;
+use trawl_text::{TypedTime, shift};
 
 use super::{ImportArgs, ReportFormat, RouteArgs, TunnelPortArgs};
 use crate::Failure;

@@ -18,8 +18,9 @@ use trawl_events::details::ObservationType;
 use trawl_search::Filter;
 use trawl_search::answer::{ArchiveProblem, Context, Coverage, Gap};
 use trawl_search::filter::selects;
-use trawl_search::join::{self, JOIN_WINDOW, shift};
+use trawl_search::join::{self, JOIN_WINDOW};
 use trawl_search::request::{InvalidRequest, invalid};
+use trawl_text::shift;
 
 use super::describe::visible;
 use super::files::Files;

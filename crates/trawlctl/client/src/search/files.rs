@@ -11,7 +11,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use jiff::{SignedDuration, Timestamp};
 use serde::{Deserialize, Serialize};
 use trawl_events::Observation;
-use trawl_search::join::{self, shift};
+use trawl_search::join;
+use trawl_text::shift;
 use trawl_view::table::counted;
 
 use super::Client;

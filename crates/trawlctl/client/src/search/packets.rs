@@ -14,7 +14,7 @@ use trawl_api::{CaptureJobStatus, ConditionType, JobPhase, NetworkTap, condition
 use trawl_events::details::Details;
 use trawl_events::{AddresslessAlert, Observation};
 use trawl_search::answer::{PacketIndex, StoredPackets};
-use trawl_search::join::shift;
+use trawl_text::shift;
 
 use super::describe::visible;
 use super::files::Files;

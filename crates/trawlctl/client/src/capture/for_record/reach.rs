@@ -10,7 +10,7 @@ use trawl_api::{NetworkTap, TargetStatus};
 use trawl_artifact::manifest::DiskPart;
 use trawl_coverage::is_stale;
 use trawl_events::Observation;
-use trawl_search::join::shift;
+use trawl_text::shift;
 use trawl_view::table::{age, bytes};
 
 use super::{FlowSize, FlowTimes, MARGIN, report_of};

@@ -13,7 +13,8 @@ use trawl_events::details::Details;
 use trawl_policy::fingerprint;
 use trawl_search::answer::{Context, Join};
 use trawl_search::delivery::Span;
-use trawl_search::join::{TOLERANCE, joint_lifetime, shift};
+use trawl_search::join::{TOLERANCE, joint_lifetime};
+use trawl_text::shift;
 
 use super::{Plan, Reach, connection};
 use crate::capture::summary::{CaptureSummary, Content, FileState};

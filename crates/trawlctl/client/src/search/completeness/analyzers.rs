@@ -2,10 +2,10 @@
 
 use kube::ResourceExt;
 use trawl_api::{AnalyzerSelection, NetworkTap};
-use trawl_coverage::UNLISTED_TYPES;
+use trawl_coverage::find_missing_logs_note;
 use trawl_events::details::ObservationType;
 use trawl_search::Filter;
-use trawl_search::join::shift;
+use trawl_text::shift;
 
 use super::{HIDDEN_URLS, SAME_START, SearchOutcome, asks_about_times_before, targets};
 use crate::Platform;
@@ -86,11 +86,8 @@ fn wants_protocols(filter: &Filter) -> bool {
 
 /// The `outputs` of the tap's own configuration leave out some protocol records.
 pub(super) fn unlisted_types(outcome: &SearchOutcome<'_>, tap: &NetworkTap) -> Option<String> {
-    let analyzers = targets(tap).flat_map(|target| &target.analyzers);
-    let mut notes = analyzers
-        .filter_map(|analyzer| analyzer.reason.as_deref())
-        .flat_map(|reason| reason.split("; "));
-    let note = notes.find(|note| note.starts_with(UNLISTED_TYPES))?;
+    let mut analyzers = targets(tap).flat_map(|target| &target.analyzers);
+    let note = analyzers.find_map(|analyzer| find_missing_logs_note(analyzer.reason.as_deref()?))?;
     wants_protocols(outcome.filter).then(|| format!("Suricata of tap {}: {note}", tap.name_any()))
 }
 

@@ -10,7 +10,8 @@ use trawl_coverage::{Area, Kind, Problem, Severity, is_timeout_of_daemon};
 use trawl_search::Filter;
 use trawl_search::answer::{BlindPeriod, Gap};
 use trawl_search::filter::selects;
-use trawl_search::join::{JOIN_WINDOW, shift};
+use trawl_search::join::JOIN_WINDOW;
+use trawl_text::shift;
 
 use super::analyzers::suricata_writes;
 use super::{SearchOutcome, limited, targets};

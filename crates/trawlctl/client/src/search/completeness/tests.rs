@@ -375,10 +375,7 @@ fn names_the_time_in_which_a_tap_had_only_alerts() {
 
 #[test]
 fn protocol_records_that_own_outputs_lack_are_a_warning() {
-    let reason = format!(
-        "restarted; {} tls: add these types",
-        trawl_coverage::UNLISTED_TYPES
-    );
+    let reason = format!("restarted; {}", trawl_coverage::missing_logs_note(&["tls"]));
     let lacking = tap(json!({"analyzers": [{"name": "Suricata", "healthy": true, "reason": reason}]}));
     assert_warns("tap north-south: searches find no records of tls", |case| {
         case.taps = Some(vec![lacking.clone()]);

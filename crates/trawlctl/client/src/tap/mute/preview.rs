@@ -6,7 +6,7 @@ use trawl_api::{Mute, NetworkTap};
 use trawl_events::details::ObservationType;
 use trawl_search::Filter;
 use trawl_search::answer::AlertSummary;
-use trawl_search::join::shift;
+use trawl_text::shift;
 
 use crate::search::completeness::{self, SearchOutcome};
 use crate::{Failure, Platform};

@@ -9,7 +9,7 @@ use trawl_events::Observation;
 use trawl_events::details::{Details, ObservationType, Signature, Tls};
 use trawl_events::observation::SourceKind;
 use trawl_search::answer::{Context, Decision, Join};
-use trawl_search::join::shift;
+use trawl_text::shift;
 
 use super::{nothing_stored, observation, references};
 use crate::html::{self, Level, badge, notice, section};

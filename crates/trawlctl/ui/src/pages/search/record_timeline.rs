@@ -4,8 +4,8 @@ use maud::{Markup, html};
 use trawl_client::Failure;
 use trawl_client::search::packets::{PacketJudge, Presence};
 use trawl_client::search::timeline::{RecordTimeline, Row};
-use trawl_search::join::shift;
 use trawl_search::timeline::hosts_of;
+use trawl_text::shift;
 
 use super::packets::presence;
 use super::record::period_with;

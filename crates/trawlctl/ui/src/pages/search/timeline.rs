@@ -3,7 +3,7 @@
 use jiff::{SignedDuration, Timestamp};
 use maud::{Markup, html};
 use trawl_search::answer::{AlertSummary, Bucket};
-use trawl_search::join::shift;
+use trawl_text::shift;
 
 use super::observation;
 use crate::chart::{bar_height, percent};

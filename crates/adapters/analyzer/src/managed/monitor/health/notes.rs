@@ -1,7 +1,7 @@
 //! Lasting warnings about content. They follow the other reason of an analyzer, so that neither hides the other.
 
 use trawl_content::rules;
-use trawl_coverage::UNLISTED_TYPES;
+use trawl_coverage::missing_logs_note;
 
 use crate::managed::content::ContentState;
 
@@ -17,8 +17,7 @@ pub fn add(reason: Option<String>, content: &ContentState) -> Option<String> {
         MAX_BYTES.saturating_sub(parts.iter().map(|part| part.len() + SEPARATOR.len()).sum())
     };
     if !content.unlisted_types.is_empty() {
-        let types = content.unlisted_types.join(", ");
-        let note = format!("{UNLISTED_TYPES} {types}: add these types to the outputs of its content");
+        let note = missing_logs_note(&content.unlisted_types);
         parts.extend((note.len() <= room(&parts)).then_some(note));
     }
     parts.extend(rules::summary(&content.skipped, room(&parts)));
