@@ -69,12 +69,12 @@ pub async fn run(cluster_args: &ClusterArgs, args: &FollowArgs) -> Result<(), Fa
     };
     let source = match id {
         Some(id) => {
-            let (source, record) = Source::of_record(cluster_args, id, &args.gateway).await?;
-            // The capture may have been made for another alert.
-            if let Some(query) = TranscriptQuery::of_record("", &record).filter(|_| selection.flow.is_none())
-            {
-                complete(&mut selection, &query)?;
-            }
+            let (source, flow, alert) = Source::of_record(cluster_args, id, &args.gateway).await?;
+            // Another flow has nothing that the alert has matched.
+            selection.event = alert.filter(|_| selection.flow.is_none());
+            selection.flow = selection
+                .flow
+                .or(flow.and_then(|flow| flow.to_string().parse().ok()));
             source
         }
         None => Source::open(cluster_args, &args.capture, &args.gateway, args.partial).await?,
@@ -109,20 +109,14 @@ async fn select_record(files: &Files, id: IdPrefix, selection: &mut Selection) -
             stored.reason
         )));
     }
-    complete(selection, &query)?;
-    let (packets, left_out) = files.packets_around(query.time);
-    output::warn(files.warnings().into_iter().chain(left_out));
-    Ok(packets)
-}
-
-/// Adds the event of a record, and its flow and VLANs unless the flags name those.
-fn complete(selection: &mut Selection, record: &TranscriptQuery) -> Result<(), Failure> {
-    let own = record.selection()?;
+    let own = query.selection()?;
     (selection.flow, selection.event) = (selection.flow.or(own.flow), own.event);
     if selection.vlans.is_empty() {
         selection.vlans = own.vlans;
     }
-    Ok(())
+    let (packets, left_out) = files.packets_around(query.time);
+    output::warn(files.warnings().into_iter().chain(left_out));
+    Ok(packets)
 }
 
 fn print(

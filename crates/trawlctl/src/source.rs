@@ -15,8 +15,10 @@ use trawl_client::progress::Progress;
 use trawl_client::search::describe::visible;
 use trawl_client::trust::{self, Trust};
 use trawl_client::{Failure, view};
-use trawl_events::Observation;
+use trawl_events::observation::Flow;
 use trawl_search::filter::IdPrefix;
+use trawl_transcript::Event;
+use trawl_ui::TranscriptQuery;
 use trawl_view::{Caveats, header_comments};
 
 /// Enough of a file to hold its section header, even in a compression with large blocks.
@@ -60,12 +62,13 @@ impl Source {
         trawl_ui::handover::record_named(&connected, text).await
     }
 
-    /// Downloads the capture that has the most of a record's flow. Also returns the record.
+    /// Downloads the capture that has the most of a record's flow. Also returns that flow, and the alert if the capture was
+    /// not made for it.
     pub async fn of_record(
         cluster_args: &ClusterArgs,
         id: IdPrefix,
         gateway: &GatewayArgs,
-    ) -> Result<(Self, Observation), Failure> {
+    ) -> Result<(Self, Option<Flow>, Option<Event>), Failure> {
         let (cluster, tokens) = (Cluster::load(cluster_args)?, TokenSource::choose(&gateway.route)?);
         let (job, context) =
             trawl_ui::handover::capture_for_transcript(&cluster, gateway, &tokens, id).await?;
@@ -73,10 +76,16 @@ impl Source {
             namespace: cluster.namespace.clone(),
             cluster: Some(cluster),
         };
+        let query = TranscriptQuery::of_record("", &context.observation)
+            .filter(|query| query.is_foreign_capture(&job));
+        let alert = query
+            .map(|query| query.selection())
+            .transpose()?
+            .and_then(|selection| selection.event);
         let is_partial = job.status.is_some_and(|status| status.failure.is_some());
         let name = job.metadata.name.unwrap_or_default();
         let source = download_from(installation, &name, gateway, &tokens, is_partial).await?;
-        Ok((source, context.observation))
+        Ok((source, context.observation.flow, alert))
     }
 
     pub fn new(name: String, content: File) -> Self {

@@ -3,9 +3,11 @@
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
+use trawl_api::CaptureJob;
 use trawl_api::names::{FLOW_ANNOTATION, OBSERVATION_ANNOTATION};
 use trawl_artifact::alert_match::AlertMatch;
 use trawl_client::Failure;
+use trawl_client::capture::event_of;
 use trawl_client::search::describe::visible;
 use trawl_events::Observation;
 use trawl_events::details::Details;
@@ -98,6 +100,12 @@ impl TranscriptQuery {
             }),
             ..Self::of_flow(name, pattern, vlans)
         })
+    }
+
+    /// Whether the record is an alert, and the capture was not made for it. The file then lacks the alert's rule.
+    pub fn is_foreign_capture(&self, job: &CaptureJob) -> bool {
+        let is_own = event_of(&job.spec).is_some_and(|event| event.fingerprint == fingerprint(&self.id));
+        !is_own && !self.message.is_empty()
     }
 
     pub fn title(&self) -> String {

@@ -11,8 +11,7 @@ use serde::Deserialize;
 use tokio::time::{Instant, sleep};
 use trawl_api::CaptureJob;
 use trawl_artifact::alert_match::AlertMatch;
-use trawl_client::capture::{event_of, flow_in_context};
-use trawl_policy::fingerprint;
+use trawl_client::capture::flow_in_context;
 
 use super::{AppState, page, to_capture};
 use crate::capture_row::is_in_progress;
@@ -81,7 +80,9 @@ pub async fn show(State(cluster): State<AppState>, Query(mut query): Query<Trans
     let now = Timestamp::now();
     let file_state = file_state(&cluster, &job, now).await;
     if let FileState::Read(view, file) = &file_state {
-        query.matched = rule_of_alert(&cluster, &query, &job).await;
+        if query.is_foreign_capture(&job) {
+            query.matched = rule_of_alert(&cluster, &query).await;
+        }
         let (status, content) = tokio::task::block_in_place(|| {
             transcript::content(
                 &query,
@@ -127,16 +128,8 @@ pub async fn save_body(
     Redirect::to(&query.link()).into_response()
 }
 
-/// Takes the rule from the record, unless the capture was made for this alert and so has the rule itself.
-async fn rule_of_alert(
-    cluster: &LiveCluster,
-    query: &TranscriptQuery,
-    job: &CaptureJob,
-) -> Option<AlertMatch> {
-    let is_own = event_of(&job.spec).is_some_and(|event| event.fingerprint == fingerprint(&query.id));
-    if is_own || query.message.is_empty() {
-        return None;
-    }
+/// Takes the rule from the record, which costs a search.
+async fn rule_of_alert(cluster: &LiveCluster, query: &TranscriptQuery) -> Option<AlertMatch> {
     let context = cut::record(cluster, query.id.parse().ok()?).await.ok()?;
     TranscriptQuery::of_record("", &context.observation)?.matched
 }
