@@ -179,6 +179,9 @@ spec:
                         description: "The analyzer gets only packets that match this BPF filter, such as \"not port 2049\". Captures and history are not affected. Absent: the analyzer gets all packets."
                         maxLength: 1024
                         type: string
+                      huntNewRules:
+                        description: "Whether Suricata runs the new and changed rules of an update over the flow history and the archive. Absent: true."
+                        type: boolean
                       includeSensitiveFields:
                         description: "Whether observations of extraLogs keep fields that can contain credentials or payload. Absent: false."
                         type: boolean
@@ -474,6 +477,9 @@ spec:
                         description: "The analyzer gets only packets that match this BPF filter, such as \"not port 2049\". Captures and history are not affected. Absent: the analyzer gets all packets."
                         maxLength: 1024
                         type: string
+                      huntNewRules:
+                        description: "Whether Suricata runs the new and changed rules of an update over the flow history and the archive. Absent: true."
+                        type: boolean
                       includeSensitiveFields:
                         description: "Whether observations of extraLogs keep fields that can contain credentials or payload. Absent: false."
                         type: boolean
@@ -1106,6 +1112,10 @@ spec:
                             enum:
                             - Suricata
                             - Zeek
+                            type: string
+                          newRuleHunt:
+                            description: "What became of the last hunt with new rules, in one sentence of at most 512 bytes. Absent: there was none."
+                            maxLength: 512
                             type: string
                           packets:
                             description: "Packets that the analyzer has received since the sensor started, according to its own statistics. Absent: not measured."

@@ -177,6 +177,9 @@ pub struct AnalyzerConfig {
     /// rule raises no alerts and starts no captures, but still sets its flowbits. Absent: none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub mutes: Option<Vec<Mute>>,
+    /// Whether Suricata runs the new and changed rules of an update over the flow history and the archive. Absent: true.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub hunt_new_rules: Option<bool>,
     /// The analyzer gets only packets that match this BPF filter, such as "not port 2049". Captures and history are not
     /// affected. Absent: the analyzer gets all packets.
     #[serde(default, skip_serializing_if = "Option::is_none")]

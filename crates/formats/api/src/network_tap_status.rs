@@ -339,6 +339,9 @@ pub struct AnalyzerStatus {
     /// Up to 16 signature IDs in mutes, thresholds or disabledRules that no rule of the content has. Absent: none is known.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub unknown_rules: Vec<i64>,
+    /// What became of the last hunt with new rules, in one sentence of at most 512 bytes. Absent: there was none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub new_rule_hunt: Option<String>,
     /// How the analyzer gets its packets. SharedMemory: through ring buffers, without privileges. Veth: through an
     /// interface, as root with NET_RAW. Absent: not decided yet.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -402,6 +405,7 @@ impl AnalyzerStatus {
             rules_loaded: None,
             mutes_digest: None,
             unknown_rules: Vec::new(),
+            new_rule_hunt: None,
             feed: None,
             feed_reason: None,
             threads: None,

@@ -39,4 +39,6 @@ pub struct SiteSettings {
     pub external_networks: Vec<String>,
     pub disabled_rules: Vec<i64>,
     pub thresholds: Vec<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub hunt_new_rules: Option<bool>,
 }

@@ -14,7 +14,8 @@ use crate::connection::{Connection, ConnectionError};
 use crate::messages::{
     ArchiveFlows, ArchivePage, Attach, AttachmentStatus, Capture, ContextDescription, Coverage, DaemonStatus,
     DescribeContext, Detach, ErrorReply, ExportFlow, Feed, FeedStatus, Join, ListArchive, PROTOCOL_VERSION,
-    Receipt, Reply, Request, RequestBody, Reservation, ShareDisk, SharedFeed, TapIdentity,
+    PastRead, ReadPast, Receipt, Reply, Request, RequestBody, Reservation, ShareDisk, SharedFeed,
+    TapIdentity,
 };
 
 /// Default timeout of one reply. Opening an interface may retry a busy queue for seconds.
@@ -188,6 +189,24 @@ impl Client {
                 stream: Arc::new(stream),
             },
         ))
+    }
+
+    /// Writes the flow history and the archive of a tap into `output`, a stream socket, in the order of time. Waits for
+    /// its reader.
+    ///
+    /// # Errors
+    /// See [`ClientError`].
+    pub async fn read_past(&self, request: ReadPast, output: OwnedFd) -> Result<PastRead, ClientError> {
+        let body = RequestBody::ReadPast(request);
+        let mut connection = self.send_request_with_fds(body, &[output.as_fd()]).await?;
+        drop(output);
+        loop {
+            match self.receive_reply(&mut connection).await? {
+                Reply::Waiting => {}
+                Reply::PastRead(read) => return Ok(read),
+                _ => return Err(ClientError::Unexpected),
+            }
+        }
     }
 
     /// Starts a capture into the daemon's memory, for a later [`Self::capture`].

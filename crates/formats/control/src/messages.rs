@@ -5,6 +5,7 @@ mod context;
 mod disk_history;
 mod event;
 mod feed;
+mod past;
 mod status;
 
 use std::fmt;
@@ -17,6 +18,7 @@ pub use context::*;
 pub use disk_history::*;
 pub use event::*;
 pub use feed::*;
+pub use past::*;
 pub use status::*;
 
 /// Version of every request; the daemon refuses any other.
@@ -90,6 +92,8 @@ pub enum RequestBody {
     DescribeContext(DescribeContext),
     /// Holds for five minutes.
     ShareDisk(ShareDisk),
+    /// A stream socket is sent with this message. Closing the connection ends the read.
+    ReadPast(ReadPast),
 }
 
 /// A capture whose packets wait in memory, so that the history may be recycled. The first `Capture` with the same filter,
@@ -274,12 +278,14 @@ pub enum Reply {
     Detached,
     Status(DaemonStatus),
     FilterAccepted,
-    /// Every few seconds while a capture with a priority waits for a slot, or reads the disk for a tap that is not attached.
+    /// Every few seconds while a capture with a priority waits for a slot, or while stored frames are read.
     Waiting,
     Started(Started),
     /// About once a second.
     Progress(Progress),
     Ended(Ended),
+    /// Follows the last frame of a [`ReadPast`].
+    PastRead(PastRead),
     /// Carries the descriptor by which the reader of the next ring is woken.
     Doorbell,
     Fed(FeedStatus),

@@ -245,7 +245,13 @@ pub async fn receive_request(
     let request = read_request(&body)?;
     let fds = connection.take_fds();
     match (&request, fds.len()) {
-        (RequestBody::Capture(_) | RequestBody::ExportFlow(_) | RequestBody::Feed(_), 1)
+        (
+            RequestBody::Capture(_)
+            | RequestBody::ExportFlow(_)
+            | RequestBody::Feed(_)
+            | RequestBody::ReadPast(_),
+            1,
+        )
         | (RequestBody::SharedFeed(_), 2) => Ok(Some((request, fds))),
         (RequestBody::SharedFeed(_), n) => Err(ErrorReply::new(
             ErrorCode::MissingDescriptor,
@@ -255,6 +261,7 @@ pub async fn receive_request(
             Err(missing_descriptor("a capture", "output", n))
         }
         (RequestBody::Feed(_), n) => Err(missing_descriptor("a feed", "network namespace", n)),
+        (RequestBody::ReadPast(_), n) => Err(missing_descriptor("a read of the past", "socket", n)),
         (_, 0) => Ok(Some((request, fds))),
         (_, n) => Err(malformed(
             None,

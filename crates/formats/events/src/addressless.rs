@@ -39,6 +39,7 @@ impl AddresslessAlert {
             "rule_id": alert["signature_id"], "severity": alert["severity"], "category": alert["category"],
             "message": alert["signature"], "revision": alert["rev"], "rule": alert["rule"], "rule_truncated": log.truncated,
             "vlan": field("vlan").unwrap_or(&json!([])), "interface": field("in_iface"), "packet_digest": field("packet_digest"),
+            "found_later": field("found_later"),
         });
         serde_json::from_value(signature).ok()
     }
@@ -64,11 +65,22 @@ impl AddresslessAlert {
                 .packet_digest
                 .map(|digest| ("packet_digest".into(), json!(digest))),
         );
+        fields.extend(alert.found_later.map(|mark| ("found_later".into(), json!(mark))));
         Log {
             name: NAME.into(),
             fields,
             truncated: alert.rule_truncated,
             redacted: None,
         }
+    }
+}
+
+impl Observation {
+    /// Replaces the details of an alert, with or without addresses.
+    pub fn set_alert(&mut self, alert: Signature) {
+        self.details = match self.details {
+            Details::Log(_) => Details::Log(AddresslessAlert::log(alert)),
+            _ => Details::Signature(alert),
+        };
     }
 }

@@ -101,8 +101,10 @@ object! {
         flow_start: Timestamp,
         /// Present when Suricata raised the alert at the timeout of the flow, and so later than its packets.
         late: bool,
-        /// Present when `trawlctl capture analyze` found bytes of the connection missing before the alert.
+        /// Present when `trawlctl capture analyze` or a hunt found bytes of the connection missing before the alert.
         after_gap: bool,
+        /// Present when a hunt raised the alert from stored packets, at `observed_at`. It starts no capture.
+        found_later: bool,
         /// The interface that Suricata read the packet from.
         interface: Text<64>,
         /// Present when the packets may be IPv6 packets that carry the IPv4 addresses of the flow as `::ffff:a.b.c.d`.

@@ -76,6 +76,11 @@ impl Event {
         }
     }
 
+    /// Whether a hunt has raised it from stored packets.
+    pub fn is_found_later(&self) -> bool {
+        matches!(&self.kind, EventKind::Alert { signature, .. } if signature.found_later == Some(true))
+    }
+
     /// A dropped packet as an observation of the installation in `namespace`. No tap has seen it, so the name and uid of
     /// its tap and its interface are empty. `None` for an alert, and for a packet without IP addresses.
     pub fn drop_observation(&self, namespace: &str) -> Option<Observation> {
@@ -147,6 +152,11 @@ impl Event {
                 signature,
             },
         })
+    }
+
+    /// An alert with or without addresses. `None` for every other observation.
+    pub fn from_alert(observation: &Observation) -> Option<Self> {
+        Self::from_addressless(observation).or_else(|| Self::from_observation(observation.clone()))
     }
 
     /// `None` for an observation that is invalid, or no alert with addresses.

@@ -34,6 +34,7 @@ pub struct Gaps {
     pub bytes: u64,
     /// From the first gap of each connection until the next connection on its ports.
     periods: HashMap<FlowKey, Vec<Range<u64>>>,
+    period_count: u64,
     /// The first gap that `periods` had no room for.
     overflow_ns: Option<u64>,
 }
@@ -48,13 +49,13 @@ impl Gaps {
     }
 
     fn close(&mut self, key: FlowKey, connection: &Connection, end_ns: u64) {
-        let holes = connection.directions.iter().flatten().filter(|own| own.has_sent);
-        let Some(missing) = holes.flat_map(Direction::holes).reduce(Hole::join) else {
+        let Some(missing) = connection.missing() else {
             return;
         };
         self.connections += 1;
         self.bytes += missing.bytes;
-        if self.connections <= MAX_PERIODS {
+        if self.period_count < MAX_PERIODS {
+            self.period_count += 1;
             self.periods
                 .entry(key)
                 .or_default()
@@ -71,20 +72,43 @@ pub struct GapCounter {
     connections: HashMap<FlowKey, Connection>,
     datagrams: HashMap<Datagram, Fragments>,
     gaps: Gaps,
+    is_small: bool,
 }
 
 impl GapCounter {
+    /// Follows half as many connections, for a program with little memory.
+    #[must_use]
+    pub fn small() -> Self {
+        Self {
+            is_small: true,
+            ..Self::default()
+        }
+    }
+
     pub fn push(&mut self, frame: Frame<'_>) {
         let Some(header) = self.header_of(frame.bytes) else {
             return;
         };
-        if self.connections.len() >= MAX_CONNECTIONS {
+        if self.connections.len() >= MAX_CONNECTIONS >> u32::from(self.is_small) {
             self.close_idle_half();
         }
         let connection = self.connections.entry(header.key).or_default();
         if let Some((replaced, end_ns)) = connection.add(&header, frame.stamp_ns) {
             self.gaps.close(header.key, &replaced, end_ns);
         }
+    }
+
+    /// As [`Gaps::precede`], as far as the frames so far show.
+    #[must_use]
+    pub fn precede(&self, key: &FlowKey, start_ns: u64, stamp_ns: u64) -> bool {
+        let open = self.connections.get(key).and_then(Connection::missing);
+        open.is_some_and(|missing| missing.stamp_ns <= stamp_ns) || self.gaps.precede(key, start_ns, stamp_ns)
+    }
+
+    /// Keeps of the closed connections only the totals, which bounds the memory of a long recording.
+    pub fn forget_closed(&mut self) {
+        self.gaps.periods.clear();
+        (self.gaps.period_count, self.gaps.overflow_ns) = (0, None);
     }
 
     #[must_use]
@@ -121,7 +145,7 @@ impl GapCounter {
 
     fn close_idle_half(&mut self) {
         let mut ages = Vec::from_iter(self.connections.iter().map(|(key, open)| (open.last_ns, *key)));
-        for (_, key) in ages.select_nth_unstable(MAX_CONNECTIONS / 2).0 {
+        for (_, key) in ages.select_nth_unstable(self.connections.len() / 2).0 {
             if let Some(connection) = self.connections.remove(key) {
                 self.gaps.close(*key, &connection, u64::MAX);
             }
@@ -191,6 +215,11 @@ struct Connection {
 }
 
 impl Connection {
+    fn missing(&self) -> Option<Hole> {
+        let senders = self.directions.iter().flatten().filter(|own| own.has_sent);
+        senders.flat_map(Direction::holes).reduce(Hole::join)
+    }
+
     /// If the segment confirms a new connection, returns the one before it, and when that ended.
     fn add(&mut self, header: &Header, stamp_ns: u64) -> Option<(Self, u64)> {
         let Header { sender, tcp, .. } = *header;

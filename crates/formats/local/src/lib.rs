@@ -25,7 +25,8 @@ pub const RULES: &str = "suricata.rules";
 /// Beside [`RULES`]: the home networks, one on each line. None stands for the default.
 pub const HOME_NETWORKS: &str = "home-networks";
 
-pub const MAX_REQUEST_BYTES: u64 = 1 << 20;
+/// A hunt has a file of rules.
+pub const MAX_REQUEST_BYTES: u64 = 17 << 20;
 /// Most names in one [`Request::Jobs`].
 pub const MAX_JOBS: usize = 100;
 
@@ -69,6 +70,10 @@ pub enum Request {
     /// The alerts in the archive that match an `ArchiveQuery`, or null if no policy archives flows.
     SearchArchive {
         query: Value,
+    },
+    /// Runs a `RuleHunt`. Lines with its `SensorHunt` follow the answer, until it has ended. Closing the connection cancels it.
+    Hunt {
+        hunt: Value,
     },
     /// The key that verifies the manifests.
     PublicKey,

@@ -7,6 +7,7 @@
 //! | [`answer`] | what the gateway answers |
 //! | [`plan`] | what a search asks of a store, whichever that is |
 //! | [`archives`] | how the sensors' archives add the alerts that the engine lacks |
+//! | [`hunt`] | searches for many indicators, and with rules |
 //! | [`join`] | which records belong to an alert or a connection |
 //! | [`timeline`] | the minutes around a record, and which of their rows are shown |
 //! | [`row`] | how observations, decisions, archive outcomes, gaps and blind periods are stored in the engine |
@@ -18,6 +19,7 @@ pub mod archives;
 pub mod backlog;
 pub mod delivery;
 pub mod filter;
+pub mod hunt;
 pub mod join;
 pub mod plan;
 pub mod request;

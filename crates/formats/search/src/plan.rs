@@ -5,13 +5,17 @@ mod field;
 mod predicate;
 
 use std::net::IpAddr;
+use std::sync::Arc;
 use std::time::Duration;
 
 use jiff::Timestamp;
 
+use crate::hunt::{Matcher, Tally};
 use crate::row::Fields;
+pub(crate) use details::in_json;
 pub use details::{
-    Detail, DetailPattern, Extraction, HASH, Hint, Mention, NamePattern, PATH, SUBTYPES, indicators, mentions,
+    Detail, DetailPattern, Extraction, HASH, Hint, Mention, NamePattern, PATH, SUBTYPES, indicator_keys,
+    indicators, mention_word, mentions,
 };
 pub use field::{Field, Row, Value};
 pub use predicate::Predicate;
@@ -44,6 +48,8 @@ pub enum Shape {
     Groups(Grouping),
     /// One row for each of the `values` that a matching row has.
     Occurring { key: Key, values: Listed },
+    /// No rows, but [`Found::tally`] of these indicators. The answer is cut if the period has too many values for the store.
+    Sightings(Arc<Matcher>),
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -167,4 +173,5 @@ pub struct Found {
     pub since: Option<Timestamp>,
     /// One sentence for each part of the store that could not be read.
     pub damage: Vec<String>,
+    pub tally: Tally,
 }

@@ -20,7 +20,7 @@ use trawl_text::shift;
 use crate::answer::{Archived, BlindPeriod, Decision};
 use crate::delivery::Span;
 use crate::filter::{Id, Name};
-use crate::plan::Field;
+use crate::plan::{self, Field, Mention};
 pub use observation::ObservationFields;
 
 /// Value of the field `format`, which sets Trawl's rows apart in an engine that has others.
@@ -70,6 +70,11 @@ struct ObservationRow<'a> {
     name: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     bytes: Option<u64>,
+    /// The addresses and names in DNS answers and DHCP. The rows of 0.4.0 lack them, and so lack `has_mentions`.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    mentions: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    has_mentions: Option<u8>,
     _msg: String,
 }
 
@@ -143,8 +148,15 @@ pub fn write_sensor_observation(observation: &Observation, output: &mut Vec<u8>)
 
 fn sensor_row(observation: &Observation) -> ObservationRow<'_> {
     let details = &observation.details;
-    let alert = observation.alert();
+    let (alert, json) = (observation.alert(), to_json(details));
+    let fields = ObservationFields::new(observation);
+    let mentions = plan::mentions(&fields, &json).map(|mention| match mention {
+        Mention::Address(address) => plan::mention_word(address),
+        Mention::Name(name) => Name::canonical(name),
+    });
     ObservationRow {
+        mentions: Vec::from_iter(mentions).join(" "),
+        has_mentions: matches!(details, Details::Dns(_) | Details::Log(_)).then_some(1),
         _time: observation.event_time,
         observation_type: observation.observation_type,
         id: &observation.id,
@@ -159,7 +171,7 @@ fn sensor_row(observation: &Observation) -> ObservationRow<'_> {
         severity: alert.as_ref().map(|alert| alert.severity.get()),
         name: host_name(details).map(Name::canonical),
         bytes: payload_bytes(details),
-        _msg: to_json(details),
+        _msg: json,
     }
 }
 

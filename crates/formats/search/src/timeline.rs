@@ -199,12 +199,15 @@ impl Group {
     }
 }
 
-/// The host whose timeline explains a record best, and then the other: a private address, or else the client.
-pub fn hosts_of(record: &Observation) -> Vec<IpAddr> {
-    let is_private = |address: IpAddr| match address {
+pub(crate) fn is_private(address: IpAddr) -> bool {
+    match address {
         IpAddr::V4(address) => address.is_private(),
         IpAddr::V6(address) => address.is_unique_local(),
-    };
+    }
+}
+
+/// The host whose timeline explains a record best, and then the other: a private address, or else the client.
+pub fn hosts_of(record: &Observation) -> Vec<IpAddr> {
     let mut ends = Vec::from_iter(
         record
             .flow

@@ -19,6 +19,7 @@ use crate::filter::{MAX_VALUES, ValueError, Word, parse_type};
 use crate::request::{InvalidRequest, Request, invalid};
 use crate::timeline::REACH;
 pub use addresses::{address, ends, flow, ports};
+pub(crate) use names::in_ascii;
 pub use words::describe;
 
 /// The values of a list, without the words that reports and tables put before them, as in `sha256: 1a2b`.
@@ -77,7 +78,7 @@ fn severity(text: &str) -> Result<u8, ValueError> {
         .ok_or(ValueError::Severity)
 }
 
-fn ja4(text: &str) -> Result<Word, ValueError> {
+pub(crate) fn ja4(text: &str) -> Result<Word, ValueError> {
     static FORM: LazyLock<Regex> = LazyLock::new(|| {
         Regex::new(r"(?i-u)^([a-z][a-z0-9]{2}[di][0-9]{4})(\w\w)(_[0-9a-f]{12}_[0-9a-f]{12})$")
             .expect("a fixed pattern")

@@ -282,6 +282,7 @@ fn status(status: &mut SchemaNode<'_>) {
     analyzer.at("version").length(0, 64);
     shared::reported_sha256_form(&mut analyzer.at("customContentDigest"));
     analyzer.at("reason").bytes(256);
+    analyzer.at("newRuleHunt").length(0, 512);
     analyzer.at("mutesDigest").length(0, 64);
     analyzer
         .at("unknownRules")

@@ -65,6 +65,9 @@ pub struct FlowHints {
     /// The alert may come from another link, so that frame only serves the search, and is never stored.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub search_only: bool,
+    /// A hunt has found the event, so its frames may be only among the archived flows of other events.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub found_later: bool,
 }
 
 impl FlowHints {

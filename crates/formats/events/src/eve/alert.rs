@@ -104,6 +104,7 @@ fn signature(record: &Fields, time: Timestamp) -> Result<Signature, Rejection> {
         packet_digest: None,
         late: None,
         after_gap: None,
+        found_later: None,
         ipv4_mapped: None,
         forwarded_for: None,
         unverified_ip: None,

@@ -8,7 +8,7 @@ use std::sync::{LazyLock, OnceLock};
 
 use regex::{Regex, escape};
 use trawl_events::details::EVE_DNS_RESPONSES;
-use trawl_events::details::ObservationType::{self, Dns, File, Http, Log, Notice};
+use trawl_events::details::ObservationType::{self, Dns, File, Http, Log, Notice, Signature};
 
 use super::{Field, Predicate, Row, Value};
 use crate::filter::Name;
@@ -157,8 +157,13 @@ pub fn mentions<'a>(row: &impl Row, details: &'a str) -> impl Iterator<Item = Me
     })
 }
 
+/// An address as one word, by which the engine can skip blocks.
+pub fn mention_word(address: IpAddr) -> String {
+    address.to_string().replace(['.', ':'], "_")
+}
+
 /// The text as it stands in a string of JSON. Details have no control characters.
-fn in_json(text: &str) -> String {
+pub(crate) fn in_json(text: &str) -> String {
     text.replace('\\', r"\\").replace('"', r#"\""#)
 }
 
@@ -212,6 +217,13 @@ pub fn indicators(details: &str) -> impl Iterator<Item = (bool, &str)> {
     })
 }
 
+/// The keys of the strings that [`indicators`] returns.
+pub fn indicator_keys() -> impl Iterator<Item = &'static str> {
+    [HASH_KEYS, JA4_KEY, PATH_KEYS]
+        .into_iter()
+        .flat_map(|keys| keys.split('|'))
+}
+
 /// A value that rows of some types have in their details.
 #[derive(Debug)]
 pub struct Extraction {
@@ -222,9 +234,10 @@ pub struct Extraction {
 }
 
 /// For [`Field::Subtype`].
-pub static SUBTYPES: [Extraction; 2] = [
+pub static SUBTYPES: [Extraction; 3] = [
     Extraction::new(&[Log, Notice], r#"^\{"\w+":\{"name":""#),
     Extraction::new(&[Dns], r#""response_code":""#),
+    Extraction::new(&[Signature], r#","found_"#),
 ];
 pub static PATH: Extraction = Extraction::new(&[Http, Log], r#""(?:path|url)":""#);
 pub static HASH: Extraction = Extraction::new(&[File, Log], r#""sha256":""#);

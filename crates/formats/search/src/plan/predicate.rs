@@ -32,12 +32,16 @@ pub enum Predicate {
     Log(Vec<&'static str>),
     /// A `dns` record with a response code.
     Answered,
+    /// An alert that a hunt has raised.
+    FoundLater,
     Details(Arc<DetailPattern>),
 }
 
 impl Predicate {
     pub const TRUE: Self = Self::All(Vec::new());
     pub const FALSE: Self = Self::Any(Vec::new());
+    /// What the details of [`Self::FoundLater`] have.
+    pub const FOUND_LATER: &str = r#""found_later":true"#;
 
     pub fn all(parts: impl IntoIterator<Item = Self>) -> Self {
         let mut all = Vec::new();
@@ -224,6 +228,13 @@ impl Predicate {
                 row.is(Field::Type, "log") && has_text(Field::Subtype, &|own| names.contains(&own))
             }
             Self::Answered => row.is(Field::Type, "dns") && row.get(Field::Subtype).is_some(),
+            Self::FoundLater => match row.is(Field::Type, "signature") {
+                true => row.is(Field::Subtype, "later"),
+                false => {
+                    Self::Log(vec!["alert"]).matches(row)
+                        && has_text(Field::Details, &|details| details.contains(Self::FOUND_LATER))
+                }
+            },
             Self::Details(pattern) => has_text(Field::Details, &|details| pattern.is_match(details)),
         }
     }

@@ -40,7 +40,7 @@ fn with_literal<T: FromStr<Err = ValueError> + PartialEq>(
 }
 
 /// The name on the wire, if the text can be that of a host.
-fn in_ascii(name: &str) -> Option<Name> {
+pub(crate) fn in_ascii(name: &str) -> Option<Name> {
     let is_plain = name
         .chars()
         .all(|c| c.is_alphanumeric() || matches!(c, '-' | '_' | '.' | '*'));
