@@ -9,6 +9,7 @@ pub(crate) mod disk_history;
 mod exclusion_log;
 mod feed;
 pub(crate) mod flow_disk;
+mod past;
 mod registry;
 mod reply;
 mod reservation;

@@ -33,3 +33,4 @@ pub use past::{ArchiveTarget, Past};
 pub use ring::OpenError;
 pub use ring::history::History;
 pub use trawl_receive::{clock, cpu, interface, nic, ring, sys, threads};
+pub use worker::init_file_thread;

@@ -13,6 +13,7 @@ mod merge;
 pub(crate) mod reading;
 mod recorded;
 mod ring;
+mod stream;
 #[cfg(test)]
 mod tests;
 
@@ -63,6 +64,10 @@ pub(crate) enum Stores {
     HistoryOnDisk,
     /// The history on disk and the flow history on disk.
     Rings,
+    /// The same, and the archive.
+    RingsAndArchive,
+    /// The flow history in memory and on disk, and the archive.
+    FlowHistoryAndArchive,
     All,
 }
 

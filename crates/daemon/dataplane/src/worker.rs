@@ -6,7 +6,7 @@ use std::time::Duration;
 use crate::{cpu, threads};
 
 /// Moves a thread that only handles files off the CPUs of receive threads, and drops its capabilities, which cannot fail.
-pub(crate) fn init_file_thread() {
+pub fn init_file_thread() {
     cpu::avoid_dedicated_cpus();
     let none = rustix::thread::CapabilitySet::empty();
     let sets = rustix::thread::CapabilitySets {

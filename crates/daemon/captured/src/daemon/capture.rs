@@ -27,6 +27,7 @@ use crate::daemon::reservation;
 use crate::filter;
 use request::CompiledRequest;
 use slots::{Slot, Slots};
+pub(crate) use stored::wait_for_archive;
 
 /// Captures at a time, of all taps.
 const MAX_CAPTURES: usize = 64;

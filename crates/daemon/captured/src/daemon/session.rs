@@ -7,7 +7,7 @@ use trawl_control::{Attach, Connection, ErrorReply, PeerFd, Reply, RequestBody};
 
 use crate::daemon::registry::Registry;
 use crate::daemon::reply::send_reply;
-use crate::daemon::{archive, capture, feed, reservation};
+use crate::daemon::{archive, capture, feed, past, reservation};
 
 /// Serves one client until its request is done or it disconnects.
 pub(crate) async fn serve(mut connection: Connection, registry: Arc<Registry>) {
@@ -91,6 +91,7 @@ async fn answer(
             Ok(())
         }
         RequestBody::ExportFlow(request) => archive::export(connection, registry, request, fds.pop()).await,
+        RequestBody::ReadPast(request) => past::serve(connection, registry, request, fds.pop()).await,
         RequestBody::Feed(request) => feed::veth::serve(connection, registry, request, fds.pop()).await,
         RequestBody::SharedFeed(request) => feed::shared::serve(connection, registry, request, fds).await,
     }

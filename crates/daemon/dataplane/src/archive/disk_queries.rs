@@ -56,8 +56,10 @@ impl DiskQueries {
         let [flow_ring, history_ring] = self.past.rings();
         let hangs = self.worker.is_busy() && self.began_at.is_some_and(|at| now.at - at > MAX_WAIT);
         let has_disk = flow_ring.or(history_ring).is_some() && !hangs;
-        let wanted =
-            |follower: &Follower| has_disk.then(|| follower.wanted_from_disk(history_ring.is_some()))?;
+        let wanted = |follower: &Follower| {
+            let may_ask = has_disk || (follower.reads_archive() && !hangs);
+            may_ask.then(|| follower.wanted_from_disk(history_ring.is_some()))?
+        };
         let can_wait = has_disk && max_wait.is_zero() && followers.buffered_bytes <= MAX_WAITING_BYTES;
         let pace_allows = self.memory_pace.allows(now.at);
         let waits = can_wait && !pace_allows;

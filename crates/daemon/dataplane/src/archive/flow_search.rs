@@ -32,6 +32,8 @@ pub(crate) struct FlowQuery {
     pub starts_until_ns: u64,
     pub until_ns: u64,
     pub event_ns: u64,
+    /// Whether the archived flows of other events are read too.
+    pub reads_archive: bool,
     pub max_bytes: usize,
     pub snaplen: usize,
 }
@@ -95,26 +97,32 @@ pub(crate) struct PassLimits {
 /// Also returns the bytes that were read to look further. Blocks.
 pub(super) fn search(past: &Past, queries: &[FlowQuery], limits: PassLimits) -> (Vec<FoundFlow>, u64) {
     let mut found = Vec::from_iter(queries.iter().map(|_| FoundFlow::default()));
-    let first = queries.iter().zip(&mut found);
-    let first = first.map(|(query, found)| (query, query.first_look_ns()..u64::MAX, found));
-    read_periods(past, first, limits.deadline);
-    let earlier = (queries.iter().zip(&mut found))
-        .filter(|(query, found)| limits.looks_further && query.needs_earlier(found))
-        .take(MAX_EARLIER_FLOWS)
-        .map(|(query, found)| (query, 0..query.first_look_ns(), found));
-    let read_bytes = read_periods(past, earlier, limits.deadline);
+    let mut read_bytes = 0;
+    // Live alerts come first, so that the long reads for hits do not take their time.
+    for (reads_archive, stores) in [(false, Stores::Rings), (true, Stores::RingsAndArchive)] {
+        let is_due = |(query, _): &(&FlowQuery, &mut FoundFlow)| query.reads_archive == reads_archive;
+        let first = queries.iter().zip(&mut found).filter(is_due);
+        let first = first.map(|(query, found)| (query, query.first_look_ns()..u64::MAX, found));
+        read_periods(past, stores, first, limits.deadline);
+        let earlier = (queries.iter().zip(&mut found).filter(is_due))
+            .filter(|(query, found)| limits.looks_further && query.needs_earlier(found))
+            .take(MAX_EARLIER_FLOWS)
+            .map(|(query, found)| (query, 0..query.first_look_ns(), found));
+        read_bytes += read_periods(past, stores, earlier, limits.deadline);
+    }
     (found, read_bytes)
 }
 
 fn read_periods<'a>(
     past: &Past,
+    stores: Stores,
     wanted: impl Iterator<Item = (&'a FlowQuery, Range<u64>, &'a mut FoundFlow)>,
     deadline: Instant,
 ) -> u64 {
     let has_bulk = past.history_ring.get().is_some();
     let mut wanted = Vec::from_iter(wanted);
     wanted.retain_mut(|(query, period, _)| {
-        period.end = period.end.min(if has_bulk {
+        period.end = period.end.min(if has_bulk || query.reads_archive {
             query.until_ns
         } else {
             query.starts_until_ns
@@ -125,7 +133,7 @@ fn read_periods<'a>(
         return 0;
     };
     let (opened_ns, mut collector) = (past.memory.opened_ns(), FlowCollector::new(wanted));
-    let mut recorded = past.read(span, Stores::Rings, &mut collector, Limits::until(Some(deadline)));
+    let mut recorded = past.read(span, stores, &mut collector, Limits::until(Some(deadline)));
     recorded.losses.retain(|loss| loss.from_ns < opened_ns);
     collector.finish(&recorded);
     recorded.read_bytes

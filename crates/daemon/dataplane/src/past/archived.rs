@@ -44,7 +44,9 @@ impl Source for ArchiveSource<'_> {
         let limits = Limits::until(time.map(|time| Instant::now() + time));
         let blocks = self.blocks.get_or_insert_with(|| {
             let open_timeout = time.unwrap_or(OPEN_TIMEOUT);
-            let blocks = archive.blocks_of(self.target.tap, &wanted, open_timeout, || !limits.is_late());
+            let (blocks, is_damaged) =
+                archive.blocks_of(self.target.tap, &wanted, open_timeout, || !limits.is_late());
+            merge.recorded.archive_is_damaged |= is_damaged;
             blocks.into_iter().map(|block| (block, 0..u64::MAX)).collect()
         });
         blocks.sort_by_key(|(_, span)| span.start);
@@ -54,7 +56,9 @@ impl Source for ArchiveSource<'_> {
                 continue;
             }
             let (mut from_ns, mut until_ns) = (u64::MAX, 0);
-            for part in archive.parts_of(block) {
+            let parts = archive.parts_of(block);
+            merge.recorded.archive_is_damaged |= parts.is_none();
+            for part in parts.into_iter().flatten() {
                 store += 1;
                 for packet in part
                     .records

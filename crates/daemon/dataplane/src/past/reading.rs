@@ -50,14 +50,20 @@ impl Past {
             awaited: history_ring.filter(|_| limits.waits_for_writer),
             ..Reading::default()
         };
-        if !wants_only_starts && !is_late {
+        if !wants_only_starts && !is_late && stores != Stores::FlowHistoryAndArchive {
             reading.history =
                 history_ring.map_or_else(|| self.history_on_disk(), DiskRing::recovered_snapshot);
         }
-        if matches!(stores, Stores::FlowHistoryOrArchive | Stores::All) && !is_late {
+        if !matches!(
+            stores,
+            Stores::FlowHistory | Stores::HistoryOnDisk | Stores::Rings
+        ) && !is_late
+        {
             reading.archive = self.archive.get();
         }
-        if (wants_only_starts || stores == Stores::All) && self.memory.is_on() {
+        if (wants_only_starts || matches!(stores, Stores::FlowHistoryAndArchive | Stores::All))
+            && self.memory.is_on()
+        {
             reading.memory = Some(self.memory.snapshot(
                 whole_second(period.start).start,
                 period.end,

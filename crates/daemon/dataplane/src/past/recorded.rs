@@ -27,6 +27,7 @@ pub(crate) struct Recorded {
     pub losses: Vec<Loss>,
     /// The oldest frame of the archive that the selector may want.
     pub archived_from_ns: Option<u64>,
+    pub archive_is_damaged: bool,
     /// How far a read in the order of time has come, or the frame at which the selector has ended the read.
     pub until_ns: u64,
     /// The deadline has left frames before this time unread.

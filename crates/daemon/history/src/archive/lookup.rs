@@ -303,16 +303,17 @@ impl Archive {
     }
 
     /// The blocks that may have frames of a period, those with the nearest and newest events first. Reads indexes while
-    /// `is_in_time`, and waits up to `open_timeout` for an archive that is opening. Blocks.
+    /// `is_in_time`, and waits up to `open_timeout` for an archive that is opening. Also returns whether an index is
+    /// unreadable. Blocks.
     pub fn blocks_of(
         &self,
         tap: TapKey,
         period: &Range<u64>,
         open_timeout: Duration,
         is_in_time: impl Fn() -> bool,
-    ) -> Vec<StoredBlock> {
+    ) -> (Vec<StoredBlock>, bool) {
         let Ok((mut search, mut segments)) = self.search(tap, open_timeout) else {
-            return Vec::new();
+            return (Vec::new(), false);
         };
         let may_have = |contents: &Contents| {
             let is_near = contents.from_ns < period.end.saturating_add(EVENT_REACH_NS)
@@ -329,12 +330,12 @@ impl Archive {
             let contents = &block.entry.header.contents;
             (distance_ns(contents), Reverse(contents.until_ns))
         });
-        blocks
+        (blocks, search.unreadable > 0)
     }
 
-    /// The parts of a block, without the frames that alerts have logged. Blocks.
+    /// The parts of a block, without the frames that alerts have logged. `None` if it is unreadable. Blocks.
     #[must_use]
-    pub fn parts_of(&self, block: &StoredBlock) -> Vec<FlowPart> {
+    pub fn parts_of(&self, block: &StoredBlock) -> Option<Vec<FlowPart>> {
         let now = self.state.lock().saved.clock.now();
         let mut search = Search {
             archive: self,
@@ -343,7 +344,7 @@ impl Archive {
         };
         let mut parts = search.read(block);
         parts.retain(|part| part.flow != part.flow.logged());
-        parts
+        (search.unreadable == 0).then_some(parts)
     }
 
     /// Reads the next page of events. Blocks.

@@ -546,6 +546,16 @@ fn damage_costs_one_block_and_is_reported() {
 }
 
 #[test]
+fn scan_tells_a_damaged_block_from_an_empty_one() {
+    let mut node = Node::new();
+    node.store(SEVERE, 1..2, 60);
+    let (blocks, is_damaged) = node.archive.blocks_of(key(), &(0..9), DAY, || true);
+    assert!(!is_damaged && node.archive.parts_of(&blocks[0]).is_some());
+    damage(&node.segments()[0], 4096 + 40);
+    assert_eq!(node.archive.parts_of(&blocks[0]), None);
+}
+
+#[test]
 fn truncation_is_listed_for_every_event_that_it_costs() {
     for length in [40, 4096, 4136, 3 * 4096 + 40] {
         let mut node = Node::new();
@@ -678,7 +688,7 @@ fn scan_waits_a_while_for_an_archive_that_is_opening() {
     node.store(SEVERE, 1..2, 60);
     drop(node.writer);
     let archive = Archive::new(node.settings);
-    let parts_within = |time| archive.blocks_of(key(), &(0..u64::MAX), time, || true).len();
+    let parts_within = |time| archive.blocks_of(key(), &(0..u64::MAX), time, || true).0.len();
     assert_eq!(parts_within(Duration::from_millis(10)), 0);
     std::thread::scope(|scope| {
         let scan = scope.spawn(|| parts_within(Duration::from_secs(60)));

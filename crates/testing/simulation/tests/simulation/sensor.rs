@@ -336,8 +336,11 @@ impl Sensor {
             }
         }
         let archive = &self.target.archive;
-        for block in archive.blocks_of(self.target.tap, &(0..u64::MAX), Duration::ZERO, || true) {
-            for part in archive.parts_of(&block) {
+        for block in archive
+            .blocks_of(self.target.tap, &(0..u64::MAX), Duration::ZERO, || true)
+            .0
+        {
+            for part in archive.parts_of(&block).unwrap_or_default() {
                 part.records
                     .packets()
                     .for_each(|packet| add(packet.stamp_ns, packet.bytes));

@@ -134,7 +134,10 @@ async fn stall(steps: Arc<Notify>) -> ErrorReply {
 }
 
 /// An archive that is still being opened would pass for an empty one. Returns the problem of an archive that cannot be opened.
-async fn wait_for_archive(archive: &Archive, tap: &TapIdentity) -> Result<Option<String>, ErrorReply> {
+pub(crate) async fn wait_for_archive(
+    archive: &Archive,
+    tap: &TapIdentity,
+) -> Result<Option<String>, ErrorReply> {
     let deadline = Instant::now() + OPEN_TIMEOUT;
     while Instant::now() < deadline {
         let status = archive.status(tap.into());

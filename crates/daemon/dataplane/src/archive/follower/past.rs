@@ -198,6 +198,11 @@ impl Follower {
             .then(|| self.from_ns..past.seam_ns())
     }
 
+    /// The flow of a hunt's hit may be only in the archive, under another event.
+    pub fn reads_archive(&self) -> bool {
+        self.events.iter().any(|(_, event)| event.hints.found_later)
+    }
+
     /// Copies the frames of the flow from the flow history in memory.
     pub fn add_flow_start(&mut self, flows: &FlowsInMemory) {
         let Some(mut past) = self.past.take() else { return };
@@ -241,15 +246,20 @@ impl Follower {
         let lacks_start = needed_ns < self.recorded_from_ns(memory, &numbers, start_ns);
         let lacks_bulk =
             memory.bulk.iter().any(|bulk| bulk.end > start_ns) || numbers.fragment_hole_ns < past.seam_ns();
-        (lacks_opening || lacks_start || (lacks_bulk && disk_has_bulk)).then(|| FlowQuery {
-            flow: flow_of(&self.flow),
-            start_ns,
-            may_begin_earlier: found_ns.is_some() && (self.kind != FlowKind::Tcp || !numbers.has_handshake),
-            starts_until_ns: memory.sure_from_ns,
-            until_ns: past.seam_ns(),
-            event_ns: past.event_ns,
-            max_bytes: self.max_bytes,
-            snaplen: self.snaplen(),
+        let reads_archive = self.reads_archive();
+        (lacks_opening || lacks_start || (lacks_bulk && (disk_has_bulk || reads_archive))).then(|| {
+            FlowQuery {
+                reads_archive,
+                flow: flow_of(&self.flow),
+                start_ns,
+                may_begin_earlier: found_ns.is_some()
+                    && (self.kind != FlowKind::Tcp || !numbers.has_handshake),
+                starts_until_ns: memory.sure_from_ns,
+                until_ns: past.seam_ns(),
+                event_ns: past.event_ns,
+                max_bytes: self.max_bytes,
+                snaplen: self.snaplen(),
+            }
         })
     }
 

@@ -29,10 +29,13 @@ fn scan_has_flows_from_before_the_key_and_says_which() {
     let mut node = Node::new();
     node.store_without_key(part(1, 60));
     node.store(SEVERE, 2..3, 60);
-    let blocks = node.archive.blocks_of(key(), &(0..9), HOUR, || true);
-    let found = blocks
-        .iter()
-        .map(|block| (node.archive.parts_of(block)[0].event_ns, block.is_authenticated()));
+    let (blocks, _) = node.archive.blocks_of(key(), &(0..9), HOUR, || true);
+    let found = blocks.iter().map(|block| {
+        (
+            node.archive.parts_of(block).unwrap()[0].event_ns,
+            block.is_authenticated(),
+        )
+    });
     let found = Vec::from_iter(found);
     assert_eq!(found, [(2, true), (1, false)]);
 }
@@ -51,6 +54,7 @@ fn packet_far_from_its_event_is_found_by_its_day() {
     let blocks = |day: u64| {
         node.archive
             .blocks_of(key(), &(day * DAY_NS..day * DAY_NS + 9), HOUR, || true)
+            .0
             .len()
     };
     assert_eq!([4, 5, 6].map(blocks), [0, 1, 0]);
