@@ -12,6 +12,7 @@ pub mod managed;
 pub mod mutes;
 #[cfg(feature = "managed")]
 mod note;
+pub mod replay;
 pub mod settings;
 pub mod statistics;
 pub mod timed_message;

@@ -30,8 +30,7 @@ use diagnostic::Report;
 pub(crate) use diagnostic::content_file;
 use directory::LogDirectory;
 pub(crate) use mutes::Mutes;
-use output::Output;
-pub use output::Sink;
+pub use output::{Output, Sink};
 use volume::LogVolume;
 
 /// The alerts of drills, beside Suricata's log.

@@ -5,6 +5,7 @@ mod context;
 mod control;
 mod feed;
 mod feed_choice;
+pub mod hunt;
 pub mod image_check;
 mod input_names;
 mod monitor;
@@ -23,7 +24,7 @@ use std::path::Path;
 
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
-use trawl_config::pods::{Analyzer, AnalyzerSpec};
+use trawl_config::pods::{Analyzer, AnalyzerSpec, SensorSpec};
 use trawl_config::volumes::mounted_workers;
 use trawl_events::observation::{Source, SourceKind, Tap, Target};
 use trawl_events::{Origin, Retained};
@@ -35,7 +36,7 @@ pub use context::{AlertState, Context, Link};
 use control::Control;
 pub use feed::name as feed_name;
 use program::Program;
-pub use report::AnalyzerReport;
+pub use report::{AnalyzerReport, LoadedContent};
 use site::SiteLayer;
 use state::state_directory;
 use tasks::{on_thread, then_cancel};
@@ -76,7 +77,7 @@ pub async fn run(
         name,
         context.volumes.logs(name),
         cursors,
-        origin(context, name),
+        origin(&context.spec, &context.node, name),
         std::io::stdout(),
         sink,
     )
@@ -164,8 +165,9 @@ async fn control(
     Ok(())
 }
 
-fn origin(context: &Context, analyzer: Analyzer) -> Origin {
-    let tap = context.spec.tap.clone();
+/// What the observations of an analyzer of this sensor have in common.
+pub fn origin(sensor: &SensorSpec, node: &str, analyzer: Analyzer) -> Origin {
+    let tap = sensor.tap.clone();
     let kind = match analyzer {
         Analyzer::Suricata => SourceKind::Suricata,
         Analyzer::Zeek => SourceKind::Zeek,
@@ -178,8 +180,8 @@ fn origin(context: &Context, analyzer: Analyzer) -> Origin {
             uid: tap.uid.into(),
         },
         target: Target {
-            node: context.node.as_str().into(),
-            interface: context.spec.interface.as_str().into(),
+            node: node.into(),
+            interface: sensor.interface.as_str().into(),
         },
     }
 }

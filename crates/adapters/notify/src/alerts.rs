@@ -141,7 +141,7 @@ impl AlertDigest {
         };
         if alerts.new_host_count > 0 && has_room {
             history.announced.push(now);
-            self.announce(tap.name.as_str(), alerts, now);
+            self.announce(tap.name.as_str(), alerts, event.is_found_later(), now);
         } else if let Some((_, summed)) = &mut history.summed {
             summed.add(alerts);
         } else {
@@ -236,13 +236,14 @@ impl AlertDigest {
         }
     }
 
-    fn announce(&mut self, tap: &str, alerts: RuleAlerts, now: Timestamp) {
+    fn announce(&mut self, tap: &str, alerts: RuleAlerts, is_found_later: bool, now: Timestamp) {
+        let mark = if is_found_later { ", found later" } else { "" };
         self.publish(Message {
             id: alerts.event_id.clone(),
             kind: MessageKind::SevereAlert,
             time: now,
             tap: Some(tap.into()),
-            summary: format!("Severe alert: {}", alerts.rule),
+            summary: format!("Severe alert{mark}: {}", alerts.rule),
             detail: format!(
                 "New for this rule: {}, at {:.0}",
                 alerts.hosts(),

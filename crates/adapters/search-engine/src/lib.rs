@@ -12,6 +12,7 @@ mod ingest;
 mod logsql;
 mod misdated_rows;
 pub mod outbox;
+mod sightings;
 mod store;
 mod usage;
 

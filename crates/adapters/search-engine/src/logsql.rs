@@ -7,7 +7,7 @@ use std::fmt::Display;
 use jiff::Timestamp;
 use trawl_search::delivery::Check;
 use trawl_search::filter::Id;
-use trawl_search::plan::{Detail, Field, Hint, Predicate, Value};
+use trawl_search::plan::{Detail, Field, Hint, Predicate, Value, mention_word};
 use trawl_search::row::FORMAT;
 
 /// The fields of a stream, whose rows the engine keeps together, and skips in a search for others.
@@ -63,7 +63,7 @@ pub fn rows(predicate: &Predicate) -> String {
 /// The fields that the rows of alerts without addresses lack up to 0.4.0, each with its key in the details.
 const IN_DETAILS: [(Field, &str); 2] = [(Field::RuleId, "signature_id"), (Field::Severity, "severity")];
 
-fn condition(predicate: &Predicate) -> String {
+pub(crate) fn condition(predicate: &Predicate) -> String {
     match in_details(predicate) {
         Some(older) => format!(
             "({} OR {})",
@@ -137,21 +137,42 @@ fn of_fields(predicate: &Predicate) -> String {
             format!("({})", Vec::from_iter(names.iter().map(start)).join(" OR "))
         }
         Predicate::Answered => format!("(observation_type:=dns _msg:{})", quote(r#""response_code":"#)),
+        Predicate::FoundLater => format!(
+            "(observation_type:in(signature, log) _msg:{})",
+            quote(Predicate::FOUND_LATER)
+        ),
         Predicate::Details(pattern) => {
             let matches = format!("_msg:~{}", quote(pattern.detail.pattern()));
             // A phrase lets the engine skip blocks, or at least is tested much faster than a pattern.
+            let any = |phrases: Vec<String>| format!("({})", phrases.join(" OR "));
             let phrase = match pattern.detail.hint() {
                 Some(Hint::Word(word)) => format!("_msg:{}", quote(word)),
-                Some(Hint::Address(address)) if address.is_ipv4() => format!("_msg:{}", quote(address)),
+                Some(Hint::Address(address)) => {
+                    let older = address.is_ipv4().then(|| format!("_msg:{}", quote(address)));
+                    mentioned(
+                        &format!("mentions:{}", mention_word(address)),
+                        &older.unwrap_or_default(),
+                    )
+                }
                 Some(Hint::Domains(domains)) => {
-                    let phrases = domains.iter().map(|domain| format!("_msg:i({})", quote(domain)));
-                    format!("({})", Vec::from_iter(phrases).join(" OR "))
+                    let [own, older] = [("mentions:", ""), ("_msg:i(", ")")].map(|(before, after)| {
+                        any(domains
+                            .iter()
+                            .map(|domain| format!("{before}{}{after}", quote(domain)))
+                            .collect())
+                    });
+                    mentioned(&own, &older)
                 }
                 _ => return matches,
             };
             format!("({phrase} {matches})")
         }
     }
+}
+
+/// Applies `own` to the rows that list what their DNS answers or their DHCP mention, and `older` to the rows of 0.4.0.
+fn mentioned(own: &str, older: &str) -> String {
+    format!("({own} OR (!has_mentions:=1 {older}))")
 }
 
 /// With all digits: the engine takes a time without them for the whole second.

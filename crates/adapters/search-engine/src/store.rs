@@ -38,6 +38,7 @@ impl RowStore for Engine {
             Shape::Occurring { key, values } => {
                 self.query(&occurring(&matching, *key, values), *timeout).await
             }
+            Shape::Sightings(list) => self.sightings(filter, list).await,
         }
     }
 }

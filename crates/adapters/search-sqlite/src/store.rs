@@ -3,6 +3,7 @@
 mod groups;
 mod newest;
 mod scan;
+mod sightings;
 
 use std::collections::{HashMap, HashSet};
 use std::num::NonZero;
@@ -82,6 +83,7 @@ fn run(mut scan: Scan, Plan { filter, shape, .. }: &Plan) -> Result<Found, Error
         Shape::Rows { order, limit } => first(&mut scan, filter, *order, *limit, false)?,
         Shape::Groups(grouping) => groups::run(&mut scan, filter, grouping)?,
         Shape::Occurring { key, values } => occurring(&mut scan, filter, *key, values)?,
+        Shape::Sightings(list) => sightings::run(&mut scan, filter, list)?,
     };
     let mut damage = scan.into_damage()?;
     match shape {

@@ -168,7 +168,8 @@ impl Stream {
             Predicate::OneOf(field, _) | Predicate::Present(field) | Predicate::Between(field, _) => {
                 (has(*field) || self.get(*field).is_some()).then(|| predicate.matches(self))
             }
-            Predicate::Log(_) | Predicate::Answered => Some(predicate.matches(self)),
+            Predicate::FoundLater if Predicate::Log(vec!["alert"]).matches(self) => None,
+            Predicate::Log(_) | Predicate::Answered | Predicate::FoundLater => Some(predicate.matches(self)),
             _ => None,
         }
     }

@@ -13,7 +13,7 @@ use tokio::net::UnixStream;
 use tokio::time::timeout;
 
 use crate::group::TERMINATION_GRACE;
-use crate::protocol::{Invocation, ProcessStatus, Request, receive, send};
+use crate::protocol::{Invocation, Pipe, ProcessStatus, Request, receive, send};
 
 const REPLY_TIMEOUT: Duration = Duration::from_secs(12);
 const TERMINATION_TIMEOUT: Duration = TERMINATION_GRACE.saturating_add(Duration::from_secs(4));
@@ -112,6 +112,23 @@ impl Client {
         };
         let ((status, length), connection) = self.request(request, RUN_TIMEOUT).await?;
         Ok((status, connection.take(length)))
+    }
+
+    /// Starts a command, and returns a blocking connection to it. See [`Request::Pipe`].
+    pub async fn pipe(&self, pipe: Pipe) -> Result<std::os::unix::net::UnixStream, ClientError> {
+        let mut connection = connect_untrusted(&self.socket).await?.into_inner();
+        let exchange = async {
+            send(&mut connection, &Request::Pipe(pipe)).await?;
+            // Without a buffer, which would take the first output.
+            receive::<Result<(), String>>(&mut BufReader::with_capacity(1, &mut connection)).await
+        };
+        let started = timeout(REPLY_TIMEOUT, exchange)
+            .await
+            .map_err(io::Error::from)??;
+        started.map_err(ClientError::CannotStart)?;
+        let connection = connection.into_std()?;
+        connection.set_nonblocking(false)?;
+        Ok(connection)
     }
 
     async fn request<T: DeserializeOwned>(

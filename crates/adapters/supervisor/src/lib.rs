@@ -7,6 +7,7 @@
 mod client;
 mod group;
 pub mod install;
+mod pipe;
 mod process;
 mod protocol;
 mod server;
@@ -14,5 +15,7 @@ mod server;
 mod tests;
 
 pub use client::{Client, ClientError, connect_untrusted};
-pub use protocol::{Exit, Invocation, Output, ProcessState, ProcessStatus, STDOUT, receive, send};
+pub use protocol::{
+    Exit, Invocation, Output, Pipe, PipeEnd, ProcessState, ProcessStatus, STDOUT, receive, send,
+};
 pub use server::serve;

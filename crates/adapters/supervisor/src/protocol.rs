@@ -34,6 +34,27 @@ pub enum Request {
         command: Invocation,
         collect: Option<String>,
     },
+    /// After the reply, the rest of the connection is the input of the command. Its output and errors come back, and then
+    /// a [`PipeEnd`] on the last line. Closing the connection kills the command.
+    Pipe(Pipe),
+}
+
+/// A command that must not disturb the analyzer: it has the lowest priority, no capabilities, and a limit on its memory.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct Pipe {
+    pub command: Invocation,
+    /// The name and the text of each file in its working directory.
+    pub files: Vec<(String, String)>,
+    pub max_memory_bytes: u64,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum PipeEnd {
+    Exited(Exit),
+    /// It was killed at its own limit.
+    OwnMemory,
+    /// It was killed because the container was near its limit.
+    ContainerMemory,
 }
 
 /// A program with its arguments, and further variables for it.
@@ -107,13 +128,15 @@ pub async fn send(stream: &mut (impl AsyncWrite + Unpin), message: &impl Seriali
 /// # Errors
 /// The connection is lost, or the line is no `T`.
 pub async fn receive<T: DeserializeOwned>(stream: &mut (impl AsyncBufRead + Unpin)) -> io::Result<T> {
+    receive_up_to(stream, MAX_MESSAGE_BYTES).await
+}
+
+pub async fn receive_up_to<T: DeserializeOwned>(
+    stream: &mut (impl AsyncBufRead + Unpin),
+    max_bytes: u64,
+) -> io::Result<T> {
     let mut line = Vec::new();
-    if stream
-        .take(MAX_MESSAGE_BYTES)
-        .read_until(b'\n', &mut line)
-        .await?
-        == 0
-    {
+    if stream.take(max_bytes).read_until(b'\n', &mut line).await? == 0 {
         return Err(io::Error::other("connection closed"));
     }
     serde_json::from_slice(&line).map_err(|_| io::Error::other("invalid message"))

@@ -14,8 +14,12 @@ use tokio::sync::Mutex;
 use tokio::time::Instant;
 
 use crate::group::{Group, TERMINATION_GRACE};
+use crate::pipe;
 use crate::process::Process;
-use crate::protocol::{Invocation, Request, STDOUT, receive, send};
+use crate::protocol::{Invocation, Request, STDOUT, receive_up_to, send};
+
+/// A [`Request::Pipe`] has a file of rules.
+const MAX_REQUEST_BYTES: u64 = 64 << 20;
 
 type Connection = BufReader<UnixStream>;
 
@@ -76,12 +80,16 @@ pub async fn serve(socket: &Path, scratch: &Path, stop: impl Future<Output = ()>
 
 impl Supervisor {
     async fn answer(self: Arc<Self>, mut connection: Connection) -> io::Result<()> {
-        match receive(&mut connection).await? {
+        match receive_up_to(&mut connection, MAX_REQUEST_BYTES).await? {
             Request::Status => {
                 let status = self.analyzer.lock().await.status().await;
                 reply(&mut connection, Ok(status)).await
             }
-            Request::Start { .. } | Request::Run { .. } if self.is_stopping.load(Ordering::Relaxed) => Ok(()),
+            Request::Start { .. } | Request::Run { .. } | Request::Pipe(_)
+                if self.is_stopping.load(Ordering::Relaxed) =>
+            {
+                Ok(())
+            }
             Request::Start {
                 command,
                 further_directories,
@@ -109,6 +117,13 @@ impl Supervisor {
                 reply(&mut connection, Ok(())).await
             }
             Request::Run { command, collect } => run(&mut connection, &self.scratch, &command, collect).await,
+            Request::Pipe(request) => match pipe::Running::start(request, &self.scratch) {
+                Ok(running) => {
+                    reply(&mut connection, Ok(())).await?;
+                    running.serve(connection.into_inner().into_std()?).await
+                }
+                Err(error) => reply::<()>(&mut connection, Err(format!("cannot start it: {error}"))).await,
+            },
         }
     }
 }

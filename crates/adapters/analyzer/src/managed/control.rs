@@ -24,7 +24,7 @@ use super::program::Program;
 use super::state::state_directory;
 use super::suricata::eviction::Eviction;
 use super::suricata::socket;
-use super::{AnalyzerReport, suricata};
+use super::{AnalyzerReport, LoadedContent, suricata};
 use crate::home_networks::{self, Miss, Samples};
 use crate::logs::{LogState, Sign};
 use crate::note::Note;
@@ -330,6 +330,7 @@ impl<'a> Control<'a> {
             feed_drops: losses.feed_drops().map(counter),
             packets_missed: losses.missed().map(counter),
             rules_loaded: statistics.latest.rules_loaded.map(counter),
+            new_rule_hunt: report.status.new_rule_hunt.take(),
             mutes_digest: facts.logs.mutes.digest(),
             unknown_rules: (facts.content.rule_ids.as_ref())
                 .map(|ids| ids.unknown(facts.logs.mutes.rule_ids()))
@@ -349,6 +350,14 @@ impl<'a> Control<'a> {
             memcap_drops: statistics.memcap_drops(None).map(counter),
             reassembly_gaps: statistics.sign(Sign::Gap).map(counter),
         };
+        let loaded = self
+            .loaded
+            .clone()
+            .filter(|loaded| facts.content.current.as_ref() == Some(loaded));
+        report.loaded = loaded.map(|layers| LoadedContent {
+            layers,
+            is_complete: facts.content.is_complete,
+        });
         report.statistics = statistics;
         report.last_alert = facts.logs.last_alert;
         report.records = facts.logs.records;

@@ -32,7 +32,7 @@ pub struct Program {
     pub known_version: Option<String>,
     /// The directories as the sensor mounts them.
     pub logs: PathBuf,
-    config: PathBuf,
+    pub(super) config: PathBuf,
     /// The library that reads rings, in the analyzer's container.
     pub library: PathBuf,
     /// Where the supervisor runs commands.
@@ -255,7 +255,7 @@ impl Program {
         format!("{}/{subdirectory}", self.spec.settings.config_directory)
     }
 
-    fn command(&self, arguments: impl IntoIterator<Item = String>) -> Invocation {
+    pub(super) fn command(&self, arguments: impl IntoIterator<Item = String>) -> Invocation {
         let words = self.spec.settings.command.iter().cloned().chain(arguments);
         words.collect::<Vec<_>>().into()
     }

@@ -3,6 +3,7 @@
 use jiff::Timestamp;
 use trawl_api::{AnalyzerName, AnalyzerState, AnalyzerStatus};
 use trawl_config::pods::Analyzer;
+use trawl_content::Applied;
 use trawl_events::Counters;
 
 use crate::statistics::StatisticsTotals;
@@ -13,12 +14,22 @@ pub struct AnalyzerReport {
     pub status: AnalyzerStatus,
     /// Whether the only problem is a layer of the content that is still being fetched or loaded.
     pub is_layer_pending: bool,
+    /// Absent while newer content waits to be loaded.
+    pub loaded: Option<LoadedContent>,
     pub records: Counters,
     pub statistics: StatisticsTotals,
     /// The time of the newest alert on IP traffic.
     pub last_alert: Option<Timestamp>,
     pub restarts: u64,
     pub log_volume_usage: Option<f64>,
+}
+
+/// The content that an analyzer runs with.
+#[derive(Clone, Debug, PartialEq)]
+pub struct LoadedContent {
+    pub layers: Applied,
+    /// Whether it has a layer of every source.
+    pub is_complete: bool,
 }
 
 impl AnalyzerReport {
@@ -32,6 +43,7 @@ impl AnalyzerReport {
         Self {
             status,
             is_layer_pending: false,
+            loaded: None,
             records: Counters::default(),
             statistics: StatisticsTotals::default(),
             last_alert: None,

@@ -227,7 +227,7 @@ pub fn check_outputs(settings: &str, extra_logs: &[String]) -> Result<(), String
     }
 }
 
-fn check_paths(config: &str) -> Vec<String> {
+pub(super) fn check_paths(config: &str) -> Vec<String> {
     paths(config, ".")
 }
 

@@ -11,6 +11,7 @@ use anyhow::{Context, Result, ensure};
 use jiff::Timestamp;
 use trawl_events::Observation;
 use trawl_investigation::Search;
+use trawl_search::hunt::Indicator;
 use trawl_search::{Filter, row};
 
 use ingest::{Cost, Site};
@@ -101,6 +102,21 @@ async fn p95(alerts: &[Observation], run: impl AsyncFn(&Observation) -> Result<(
     Ok(format!("{:.2} s", times[ROUNDS * 95 / 100 - 1].as_secs_f64()))
 }
 
+/// Of all kinds. One in a thousand is a name of the office's servers.
+fn indicators() -> Result<Vec<Indicator>> {
+    let text = |number: u32| match (number % 1000, number % 5) {
+        (0, _) => format!("site{}.example", number / 10 + 100),
+        (_, 0) => format!("bad{number}.example"),
+        (_, 1) => std::net::Ipv4Addr::from(number.wrapping_mul(2_246_822_519)).to_string(),
+        (_, 2) => format!("2001:db8:{:x}::/48", number / 5),
+        (_, 3) => format!("http://bad{number}.example/gate"),
+        _ => format!("{:064x}", u128::from(number) * 0x9e37_79b9_7f4a_7c15),
+    };
+    (0..100_000)
+        .map(|number| text(number).parse().map_err(anyhow::Error::msg))
+        .collect()
+}
+
 async fn searches(site: &Site, alerts: &[Observation]) -> Result<Column> {
     let search = || Search::new(&*site.engine, Timestamp::now());
     let by_community_id = async |alert: &Observation| {
@@ -166,7 +182,27 @@ async fn searches(site: &Site, alerts: &[Observation]) -> Result<Column> {
         }
         Ok(())
     };
+    let by_name = async |_: &Observation| {
+        let filter = Filter {
+            names: vec!["absent.example".parse()?],
+            ..Filter::default()
+        };
+        ensure!(search().records(&filter, 100).await?.observations.is_empty());
+        Ok(())
+    };
+    let began = Instant::now();
+    let found = search()
+        .hunt(&Filter::default(), indicators()?, &0.into())
+        .await?;
+    ensure!(
+        !found.hits.is_empty() && found.problems.is_empty(),
+        "{:?}",
+        found.problems
+    );
+    let hunt = format!("{:.1} s", began.elapsed().as_secs_f64());
     Ok(vec![
+        ("hunt for 100,000 indicators", hunt),
+        ("a name that no record has, p95", p95(alerts, by_name).await?),
         ("Alerts page, one day, p95", p95(alerts, summary).await?),
         ("pivot by community ID, all time, p95", p95(alerts, pivot).await?),
         ("page of an alert, p95", p95(alerts, context).await?),

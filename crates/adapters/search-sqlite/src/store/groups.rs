@@ -18,7 +18,7 @@ use crate::Error;
 use crate::stream::{self, DAY_SECONDS, KeyBytes, Stream};
 
 /// Bounds the memory for finding repeats. A row is stored twice only after damage, so later ones are taken to be new.
-const MAX_SEEN: usize = 200_000;
+pub const MAX_SEEN: usize = 200_000;
 
 /// The value of a key in a row. For [`Key::EitherAddress`] it is the source.
 pub fn value(key: Key, row: &impl Row) -> Option<Value<'_>> {
@@ -265,7 +265,7 @@ impl Table<'_> {
 }
 
 /// The `id`, or for a row without one a hash of its content.
-fn identity(row: &impl Row) -> u128 {
+pub fn identity(row: &impl Row) -> u128 {
     if let Some(Value::Id(id)) = row.get(Field::Id) {
         return id.0;
     }
