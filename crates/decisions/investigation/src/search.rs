@@ -6,6 +6,7 @@ mod context;
 mod coverage;
 mod follow;
 mod host;
+mod hunt;
 mod observed_names;
 mod packets;
 mod rules;

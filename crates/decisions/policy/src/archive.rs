@@ -32,6 +32,8 @@ pub struct ArchivedEvent {
     /// Whether its packets have the IPv4 addresses in mapped form.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub ipv4_mapped: bool,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub found_later: bool,
     /// As the policy stated it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub retention: Option<GoDuration>,
@@ -57,6 +59,21 @@ pub fn requests(event: &Event, selected: &[Arc<Policy>], history: &DecisionHisto
     requests
 }
 
+/// The request for the hit of a hunt, whose rule no policy need name: that of the armed policy that keeps flows longest.
+/// Policies that match the hit come first.
+pub fn request_for_hit(event: &Event, archiving: &[Arc<Policy>]) -> Option<ArchiveRequest> {
+    let armed = archiving
+        .iter()
+        .filter(|policy| policy.spec.armed && policy.applies_to(event));
+    let best = armed.max_by_key(|policy| {
+        (
+            policy.mismatch(event).is_none(),
+            policy.spec.effective_retention(),
+        )
+    });
+    best.map(|policy| request(event, policy))
+}
+
 fn includes(larger: &ArchiveRequest, smaller: &ArchiveRequest) -> bool {
     larger.retention >= smaller.retention
         && larger.max_flow_bytes >= smaller.max_flow_bytes
@@ -77,6 +94,7 @@ fn request(event: &Event, policy: &Policy) -> ArchiveRequest {
         id: format!("{:032x}", event.id),
         trigger,
         ipv4_mapped: alert.is_some_and(|alert| alert.ipv4_mapped == Some(true)),
+        found_later: event.is_found_later(),
         retention: policy.spec.retention.clone(),
     };
     // The tags of a flow in a tunnel may be inside it.

@@ -59,7 +59,8 @@ pub(super) fn wanted_capture<'a>(
     let tap = armed_tap(event, policy, history)?;
     let flow = event.flow.as_ref().ok_or(Outcome::Failed(Failure::NoAddresses))?;
     // A drill proves the way of an event and of a file, which an export from the archive needs too.
-    if !policy.spec.creates_jobs() && event.drill.is_none() {
+    // The packets of a hunt's hit are in the past, where a capture would find none of them.
+    if (!policy.spec.creates_jobs() && event.drill.is_none()) || event.is_found_later() {
         return Err(Outcome::ArchiveOnly);
     }
     Ok(WantedCapture::new(event, flow, policy, tap))

@@ -153,6 +153,8 @@ pub enum Order {
     Archive(Box<ArchiveRequest>),
     /// Find events in the archive, and post them to [`trawl_search::archives::ANSWER_PATH`].
     SearchArchive(Box<ArchiveQuery>),
+    /// Fetch the hunt with this ID from [`trawl_search::hunt::FETCH_PATH`], and run it.
+    Hunt(String),
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]

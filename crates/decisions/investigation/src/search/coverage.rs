@@ -44,7 +44,9 @@ impl<S: RowStore> Search<'_, S> {
     /// A plan failed.
     pub async fn stored_times(&self) -> Result<Coverage, S::Error> {
         let types = ObservationType::ALL.iter().map(|type_| type_.as_str());
-        let stored = Predicate::texts(Field::Type, types.chain([row::DECISION, row::ARCHIVED, row::GAP]));
+        // A hit, and the row of its archived flow, can be older than all that the store has had.
+        let stored = Predicate::texts(Field::Type, types.chain([row::DECISION, row::GAP]));
+        let stored = stored.and(Predicate::FoundLater.negated());
         let by_tap = || {
             Shape::Groups(Grouping {
                 keys: keys([Field::TapName, Field::Type]),

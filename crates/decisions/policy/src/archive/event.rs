@@ -19,7 +19,8 @@ impl ArchivedEvent {
         };
         let kind = match &trigger.suricata {
             Some(alert) => {
-                let signature = signature(alert, self.ipv4_mapped)?;
+                let mut signature = signature(alert, self.ipv4_mapped)?;
+                signature.found_later = self.found_later.then_some(true);
                 if let Some(flow) = &mut flow {
                     flow.vlan = signature.vlan.first().copied();
                 }
@@ -115,6 +116,7 @@ mod tests {
                 id: alert.id.clone(),
                 trigger: trigger_snapshot(&event),
                 ipv4_mapped: false,
+                found_later: false,
                 retention: None,
             };
             let found = archived
