@@ -188,6 +188,9 @@ fn network_tap(tap: &StarterTap, node_name: &str, sizing: &Sizing) -> Value {
             analyzers[name]["cutEncrypted"] = true.into();
         }
     }
+    if let Some(hunts) = tap.hunt_new_rules {
+        analyzers["suricata"]["huntNewRules"] = json!(hunts);
+    }
     if !tap.disabled_rules.is_empty() {
         analyzers["suricata"]["disabledRules"] = json!(tap.disabled_rules);
     }
@@ -284,12 +287,13 @@ mod tests {
 
     #[test]
     fn tap_gets_its_disabled_rules_and_accepted_problems() {
-        let tap = json!({"interface": "a", "disabledRules": [7], "acceptedProblems": ["OneDirection"]});
+        let tap = json!({"interface": "a", "disabledRules": [7], "huntNewRules": false, "acceptedProblems": ["OneDirection"]});
         let spec = &of(&json!({"tap": tap}))["starter"][0]["spec"];
         assert_eq!(
             spec["analyzers"]["suricata"]["disabledRules"],
             tap["disabledRules"]
         );
+        assert_eq!(spec["analyzers"]["suricata"]["huntNewRules"], false);
         assert_eq!(spec["acceptedProblems"], tap["acceptedProblems"]);
     }
 

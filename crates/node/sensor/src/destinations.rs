@@ -57,7 +57,12 @@ impl Sink for Destinations {
 
     fn observe(&mut self, observation: &Observation, payload: AlertPayload) {
         // The archive comes first, because a busy history covers less than a second.
-        if observation.observation_type == ObservationType::Signature
+        if observation
+            .alert()
+            .is_some_and(|alert| alert.found_later.is_some())
+        {
+            // The hunter has archived it, and it starts no capture.
+        } else if observation.observation_type == ObservationType::Signature
             && let Some(event) = Event::from_observation(observation.clone())
         {
             self.archiver.add_alert(&event, payload);

@@ -222,6 +222,7 @@ impl Heartbeat {
                 a.rules_loaded,
                 a.mutes_digest.clone(),
                 a.unknown_rules.clone(),
+                a.new_rule_hunt.clone(),
                 a.packets > Some(0),
                 a.last_record_time.is_some(),
                 a.custom_content_digest.is_some(),

@@ -27,6 +27,7 @@ mod destinations;
 mod drill;
 mod health;
 mod heartbeat;
+mod hunts;
 mod init;
 mod interface;
 mod metrics;

@@ -1,7 +1,7 @@
 //! Asks the worker for orders, and carries them out.
 
 use futures::StreamExt;
-use futures::future::join;
+use futures::future::join3;
 use futures::stream::FuturesUnordered;
 use tokio::sync::mpsc;
 use trawl_events::observation::{Tap, Target};
@@ -9,6 +9,7 @@ use trawl_policy::orders::{DrillReport, NumberedOrder, Order, PATH, Poll};
 use trawl_policy::sources::SHOWN_FOR;
 use trawl_search::archives::{ANSWER_PATH, ArchiveAnswer, ArchiveQuery};
 use trawl_tap::ArchiveSearch;
+use trawl_tap::hunt::Hunts;
 use trawl_worker_client::WorkerClient;
 
 use crate::alerts::AlertState;
@@ -24,10 +25,12 @@ const MAX_SEARCHES: usize = 4;
 type Search = (u64, Box<ArchiveQuery>);
 
 /// Runs until it is dropped.
-pub async fn run(sensor: &Sensor, reservations: &Reservations, states: &States) {
+pub async fn run(sensor: &Sensor, reservations: &Reservations, states: &States, hunts: &Hunts) {
+    let (ordered, hunt_ids) = mpsc::channel(MAX_SEARCHES);
     let (searches, waiting) = mpsc::channel(MAX_SEARCHES);
-    join(
-        take_orders(sensor, reservations, states, searches),
+    join3(
+        crate::hunts::serve(sensor, hunts, hunt_ids),
+        take_orders(sensor, reservations, states, searches, ordered),
         answer_searches(sensor, waiting),
     )
     .await;
@@ -70,6 +73,7 @@ async fn take_orders(
     reservations: &Reservations,
     states: &States,
     searches: mpsc::Sender<Search>,
+    hunts: mpsc::Sender<String>,
 ) {
     let mut worker = WorkerClient::new(&sensor.volumes.worker());
     let (mut poll, mut drills, mut last_error) = (Poll::default(), FuturesUnordered::new(), None);
@@ -108,6 +112,7 @@ async fn take_orders(
             match order {
                 Order::Archive(request) => states.archiver.add_request(*request),
                 Order::SearchArchive(query) => drop(searches.try_send((number, query))),
+                Order::Hunt(id) => drop(hunts.try_send(id)),
                 Order::Reserve(job) => reservations.add_job(job),
                 Order::Join(request) => poll.joins.push((number, reservations.join(request).await)),
                 Order::Drill { id, policy } => drills.push(async move {

@@ -10,8 +10,10 @@ use tokio::sync::{oneshot, watch};
 use tokio_util::sync::CancellationToken;
 use trawl_analyzer::managed::state::state_directory;
 use trawl_analyzer::managed::tasks::{on_thread, then_cancel};
+use trawl_config::pods::Analyzer;
 use trawl_search_engine::outbox::Outbox;
 use trawl_tap::Archiver;
+use trawl_tap::hunt::Hunts;
 
 use crate::alerts::AlertQueue;
 use crate::analyzer::{self, AnalyzerReport};
@@ -61,6 +63,7 @@ impl Sensor {
 
         let [stopping, analyzers_stopped, ended] = [(); 3].map(|()| CancellationToken::new());
         let (reservations, place_reservations) = Reservations::new(&self);
+        let (hunts, waiting) = Hunts::new(&self.spec.tap.name, &self.node);
         let flows_on_disk = watch::Sender::default();
         let for_policies = Box::pin(join4(
             policies::follow(
@@ -71,7 +74,7 @@ impl Sensor {
                 &flows_on_disk,
             ),
             place_reservations,
-            orders::run(&self, &reservations, &states),
+            orders::run(&self, &reservations, &states, &hunts),
             search::share_disk(&self.captured, &outbox),
         ));
         let destinations = Destinations::new(
@@ -82,10 +85,20 @@ impl Sensor {
             states.pods.clone(),
         );
         let analyzers = self.spec.analyzers.iter().zip(reports);
+        let mut waiting = Some(waiting);
         let analyzers = analyzers.map(|(spec, report)| {
-            analyzer::run(&self, spec, &states, destinations.clone(), report, &stopping)
+            let hunts = waiting.take_if(|_| spec.name == Analyzer::Suricata);
+            analyzer::run(
+                &self,
+                spec,
+                &states,
+                destinations.clone(),
+                (report, hunts),
+                &stopping,
+            )
         });
         let analyzers: Vec<_> = analyzers.collect();
+        drop(waiting);
         let record = Box::pin(blind_periods::run(
             blind_periods::checkpoint_file(&state, &self.spec.tap),
             outbox.clone(),

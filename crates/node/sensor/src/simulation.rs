@@ -51,10 +51,11 @@ impl Sensor {
             self.volumes.worker(),
         );
         let (mutes, flows_on_disk) = (watch::Sender::default(), watch::Sender::default());
+        let (hunts, _) = trawl_tap::hunt::Hunts::new(&self.spec.tap.name, &self.node);
         tokio::join!(
             traffic,
             place_reservations,
-            orders::run(&self, &reservations, &states),
+            orders::run(&self, &reservations, &states, &hunts),
             policies::follow(&self, None, &reservations, &states.archiver, &flows_on_disk),
             site::follow(&self, Analyzer::Suricata, &layer, &mutes),
             alerts.push_to_worker(&worker, self.timing, &never),

@@ -47,6 +47,7 @@ pub struct Alert {
 
 pub struct AlertReader {
     pub delivery: watch::Receiver<ArchiveDelivery>,
+    pub archiver: Archiver,
     stop: oneshot::Sender<()>,
     thread: JoinHandle<std::io::Result<()>>,
 }
@@ -70,7 +71,7 @@ impl AlertReader {
             log,
             mutes,
             other_interfaces: OtherInterfaces::new(interfaces.to_vec()),
-            archiver,
+            archiver: archiver.clone(),
             entries,
             suricata,
             reports,
@@ -90,6 +91,7 @@ impl AlertReader {
         (
             Self {
                 delivery,
+                archiver,
                 stop,
                 thread,
             },

@@ -137,6 +137,9 @@ pub struct ManagedArgs {
     /// The memory that Suricata's caps are made for, such as 4Gi [default: half of the machine's, from 1Gi to 8Gi]
     #[arg(long, value_name = "SIZE", value_parser = suricata_memory, requires = "directory")]
     pub suricata_memory: Option<u64>,
+    /// Keeps new and changed rules from looking back over the stored packets
+    #[arg(long, requires = "directory")]
+    pub no_hunt_new_rules: bool,
     /// Leaves the start of the supervisor to trawl-suricata@.service
     #[arg(long, hide = true, requires = "directory")]
     pub separate_supervisor: bool,

@@ -13,6 +13,7 @@ mod eve_log;
 mod export;
 mod health;
 mod home_net;
+mod hunts;
 mod managed;
 mod misses;
 mod mutes;
@@ -48,6 +49,7 @@ use trawl_control::Client;
 use trawl_events::Origin;
 use trawl_policy::ResolvedTap;
 use trawl_serve::signals::ShutdownSignals;
+use trawl_tap::hunt::Hunts;
 
 use alert_reader::AlertReader;
 use analyzer::Analyzer;
@@ -58,6 +60,7 @@ use directory::{ArchiveSource, Directory};
 use eve_log::EveLog;
 pub use export::export;
 use health::Reports;
+use hunts::Hunting;
 use managed::ManagedSuricata;
 pub use managed::supervisor::supervise;
 use misses::MissRecord;
@@ -175,13 +178,22 @@ async fn watch(mut args: Args) -> anyhow::Result<()> {
         captured.facts(),
         command.subscribe(),
     );
-    let mut managed = ManagedSuricata::start(&args, (&tap, &node), &captured, suricata.log_state())?;
+    let (report_file, (hunts, waiting)) =
+        (ReportFile::new(args.report.clone()), Hunts::new(interface, &node));
+    let hunting = Hunting {
+        waiting,
+        output: args.output.clone(),
+        archiver: reader.archiver.clone(),
+        mutes: mutes.clone(),
+        rows: records.rows.clone(),
+        report_file: report_file.clone(),
+    };
+    let mut managed = ManagedSuricata::start(&args, (&tap, &node), &captured, suricata.log_state(), hunting)?;
     let misses = MissRecord::open(&args.output, reader.delivery.clone());
     let defaults = CaptureDefaults {
         drop_duplicates: args.drop_duplicates,
         ..CaptureDefaults::default()
     };
-    let report_file = ReportFile::new(args.report.clone());
     let mut captures = Captures::new(
         engine,
         directory,
@@ -204,7 +216,7 @@ async fn watch(mut args: Args) -> anyhow::Result<()> {
         search: records.delivery.subscribe(),
         generation: 1.into(),
     };
-    let server = Server::bind(local_tap, &captures);
+    let server = Server::bind(local_tap, &captures, hunts);
     let mut analyzer = Analyzer::start(&args, captured.socket(), &log_location)?;
     print(&format!(
         "watching {all_interfaces} and {}; captures go to {}",

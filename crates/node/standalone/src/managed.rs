@@ -29,6 +29,7 @@ use trawl_coverage::of_analyzer;
 use crate::Args;
 use crate::captured::Captured;
 use crate::health::{CHECK_INTERVAL, Part, Reports};
+use crate::hunts::Hunting;
 use supervisor::OwnSupervisor;
 
 /// The directory holds Unix sockets, whose paths have at most 107 bytes.
@@ -55,6 +56,7 @@ impl ManagedSuricata {
         (tap, node): (&ObjectIdentity, &str),
         captured: &Captured,
         log: watch::Receiver<LogState>,
+        hunting: Hunting,
     ) -> anyhow::Result<Option<Self>> {
         let Some(root) = &args.managed.directory else {
             return Ok(None);
@@ -94,6 +96,7 @@ impl ManagedSuricata {
             args.output.clone(),
         ));
         let (publish_report, report) = watch::channel(AnalyzerReport::new(Analyzer::Suricata));
+        inputs.spawn(hunting.run(&context, &analyzer, publish_report.clone()));
         let (stopping, feed_name) = (CancellationToken::new(), managed::feed_name(&analyzer));
         let stop = stopping.clone().drop_guard();
         let task = tokio::spawn(async move {

@@ -23,8 +23,8 @@ use trawl_api::SearchDelivery;
 use trawl_control::Client;
 use trawl_coverage::storage::of_search;
 use trawl_coverage::{Kind, Problem};
-use trawl_events::Origin;
 use trawl_events::event::Event;
+use trawl_events::{Observation, Origin};
 use trawl_policy::archive::{ArchiveOutcome, ArchiveRequest};
 use trawl_search::answer::{BlindPeriod, Decision};
 use trawl_search::filter::Id;
@@ -81,6 +81,10 @@ impl RowQueue {
 
     pub fn add_decision(&self, event: &Event, decision: &Decision) {
         self.add(|waiting| row::write_decision(Id(event.id), event.time, decision, &mut waiting.decisions));
+    }
+
+    pub fn add_hit(&self, hit: &Observation) {
+        self.add(|waiting| row::write_sensor_observation(hit, &mut waiting.of_sensor));
     }
 
     pub fn add_archived(&self, request: &ArchiveRequest, outcome: ArchiveOutcome) {

@@ -22,6 +22,8 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinSet;
 use tokio::time::{interval, sleep, timeout};
 use trawl_local::{Answer, MAX_JOBS, MAX_REQUEST_BYTES, Refusal, Reply, Request, SOCKET};
+use trawl_search::hunt::{REPORT_INTERVAL, RuleHunt};
+use trawl_tap::hunt::{Hunts, RunningHunt};
 
 use crate::captures::{Captures, Order};
 use crate::directory::Directory;
@@ -46,11 +48,18 @@ struct Handler {
     tap: LocalTap,
     directory: Arc<Directory>,
     orders: mpsc::Sender<Order>,
+    hunts: Hunts,
+}
+
+/// What follows an answer.
+enum Sequel {
+    File(File),
+    Hunt(RunningHunt),
 }
 
 impl Server {
     /// Clients can connect from now on, and get their answers once [`Self::serve`] runs.
-    pub fn bind(tap: LocalTap, captures: &Captures) -> Self {
+    pub fn bind(tap: LocalTap, captures: &Captures, hunts: Hunts) -> Self {
         let (directory, orders) = (captures.directory(), captures.orders());
         tap.save(directory.path());
         Self {
@@ -59,6 +68,7 @@ impl Server {
                 tap,
                 directory,
                 orders,
+                hunts,
             }),
         }
     }
@@ -80,7 +90,7 @@ impl Server {
         loop {
             tokio::select! {
                 accepted = listener.accept(), if connections.len() < MAX_CONNECTIONS => match accepted {
-                    Ok((stream, _)) => drop(connections.spawn(timeout(CONNECTION_TIMEOUT, self.handler.clone().serve(stream)))),
+                    Ok((stream, _)) => drop(connections.spawn(self.handler.clone().serve(stream))),
                     Err(_) => sleep(Duration::from_millis(100)).await,
                 },
                 Some(_) = connections.join_next() => {}
@@ -109,31 +119,44 @@ fn share_with_group(file: &Path, mode: u32) -> io::Result<()> {
     fs::set_permissions(file, Permissions::from_mode(if is_shared { mode } else { 0o600 }))
 }
 
+async fn write_line(stream: &mut UnixStream, message: &impl serde::Serialize) -> io::Result<()> {
+    let line = serde_json::to_string(message)? + "\n";
+    timeout(CONNECTION_TIMEOUT, stream.write_all(line.as_bytes())).await?
+}
+
 impl Handler {
     async fn serve(self: Arc<Self>, mut stream: UnixStream) -> io::Result<()> {
         let (uid, mut line) = (stream.peer_cred()?.uid(), Vec::new());
         let mut reader = BufReader::new((&mut stream).take(MAX_REQUEST_BYTES));
         timeout(REQUEST_TIMEOUT, reader.read_until(b'\n', &mut line)).await??;
-        let mut file = None;
+        let mut sequel = None;
         let answer = match serde_json::from_slice(&line) {
-            Ok(request) => self.answer(request, uid, &mut file).await,
+            Ok(request) => timeout(CONNECTION_TIMEOUT, self.answer(request, uid, &mut sequel)).await?,
             Err(error) => Err(Refusal::new(
                 Refusal::INVALID,
                 format!("the sensor cannot read the request ({error}); use the trawlctl of its version"),
             )),
         };
-        stream
-            .write_all((serde_json::to_string(&answer)? + "\n").as_bytes())
-            .await?;
-        if let Some(file) = file {
-            let mut bytes = BufReader::with_capacity(CHUNK_BYTES, tokio::fs::File::from_std(file));
-            tokio::io::copy_buf(&mut bytes, &mut stream).await?;
+        write_line(&mut stream, &answer).await?;
+        match sequel {
+            None => Ok(()),
+            Some(Sequel::File(file)) => {
+                let mut bytes = BufReader::with_capacity(CHUNK_BYTES, tokio::fs::File::from_std(file));
+                timeout(CONNECTION_TIMEOUT, tokio::io::copy_buf(&mut bytes, &mut stream))
+                    .await?
+                    .map(drop)
+            }
+            Some(Sequel::Hunt(mut running)) => loop {
+                let report = running.report(REPORT_INTERVAL).await;
+                write_line(&mut stream, &report).await?;
+                if report.has_ended {
+                    return Ok(());
+                }
+            },
         }
-        Ok(())
     }
 
-    /// Sets `file` if bytes follow the answer.
-    async fn answer(self: &Arc<Self>, request: Request, uid: u32, file: &mut Option<File>) -> Answer {
+    async fn answer(self: &Arc<Self>, request: Request, uid: u32, sequel: &mut Option<Sequel>) -> Answer {
         let user = move || {
             uzers::get_user_by_uid(uid)
                 .map_or(format!("uid {uid}"), |user| user.name().to_string_lossy().into())
@@ -179,12 +202,22 @@ impl Handler {
                 let (header, opened) = self
                     .blocking(move |own| own.open(&name, part, partial, &user()))
                     .await?;
-                *file = Some(opened);
+                *sequel = Some(Sequel::File(opened));
                 Ok(Reply::of(header))
             }
             Request::SearchArchive { query } => Ok(Reply::of(
                 self.tap.search_archive(&serde_json::from_value(query)?).await,
             )),
+            Request::Hunt { hunt } => {
+                let hunt: RuleHunt = serde_json::from_value(hunt)?;
+                let (user, what) = (
+                    tokio::task::spawn_blocking(user).await.map_err(io::Error::from)?,
+                    hunt.describe(),
+                );
+                tracing::info!(user, hunt = what, "a user has started a hunt");
+                *sequel = Some(Sequel::Hunt(self.hunts.start(hunt)));
+                Ok(Reply::of(()))
+            }
             Request::PublicKey => Ok(Reply::of(self.directory.public_key())),
         }
     }

@@ -23,6 +23,8 @@ mod archive;
 mod defaults;
 #[path = "kernel/encryption.rs"]
 mod encryption;
+#[path = "kernel/hunts.rs"]
+mod hunts;
 #[path = "kernel/logs.rs"]
 mod logs;
 #[path = "kernel/managed.rs"]
@@ -67,11 +69,17 @@ impl Drop for Running {
 
 impl Machine {
     fn new() -> Self {
+        Self::with_link(&[])
+    }
+
+    /// Both ends of the link get these arguments of `ip link add`.
+    fn with_link(arguments: &[&str]) -> Self {
         let new = Self {
             namespace: NetworkNamespace::new(),
             root: tempfile::tempdir().unwrap(),
         };
-        new.namespace.add_veth(&[NEAR], &[FAR]);
+        new.namespace
+            .add_veth(&[&[NEAR], arguments].concat(), &[&[FAR], arguments].concat());
         let sample = include_str!("../../../../deploy/samples/capturepolicy-suricata.yaml");
         fs::write(new.path("policy.yaml"), sample.replace("5m", "2s")).unwrap();
         new.log_alert(9);

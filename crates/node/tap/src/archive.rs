@@ -16,7 +16,7 @@ use trawl_config::pods::ObjectIdentity;
 use trawl_control::{Client, FlowHints};
 use trawl_events::event::{Event, EventKind};
 use trawl_events::{AlertPayload, LoggedFrame};
-use trawl_policy::archive::{ArchiveOutcome, ArchiveRequest, requests};
+use trawl_policy::archive::{ArchiveOutcome, ArchiveRequest, request_for_hit, requests};
 use trawl_policy::orders::ArchiveSettings;
 use trawl_policy::{Engine, Policy};
 use trawl_recorder::archive::{ArchiveDelivery, ArchiveQueue, HEADER_BYTES};
@@ -75,6 +75,19 @@ impl Archiver {
             ..hints(event, payload.frame)
         };
         self.select(event, hints, payload.matched)
+    }
+
+    /// Archives the flow of a hunt's hit, whatever its rule is. Returns `false` if no armed policy archives flows.
+    pub fn add_hit(&self, event: &Event, AlertPayload { frame, matched }: AlertPayload) -> bool {
+        let Some(request) = request_for_hit(event, self.selector.lock().engine.policies()) else {
+            return false;
+        };
+        let hints = FlowHints {
+            found_later: true,
+            ..hints(event, frame)
+        };
+        self.enqueue(request, hints, matched.as_deref());
+        true
     }
 
     fn select(&self, event: &Event, mut hints: FlowHints, mut matched: Option<Box<AlertMatch>>) -> bool {

@@ -213,6 +213,7 @@ mod tests {
                 &trawl_events::event::Event::from_observation(alert.clone()).unwrap(),
             ),
             ipv4_mapped: false,
+            found_later: false,
             retention: None,
         };
         let valid = serde_json::to_string(&archived).unwrap();

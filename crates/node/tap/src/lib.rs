@@ -6,6 +6,7 @@
 //! | [`Archiver`] | selects the alerts whose flows are archived, and passes them to the daemon |
 //! | [`ArchiveState`] | judges the archive |
 //! | [`ArchiveSearch`] | finds the alerts of a search in the archive |
+//! | [`hunt`] | runs rules over the flow history and the archive |
 //! | [`blind_periods`] | stores the periods in which traffic was missed |
 //! | [`report`] | makes the entry of the node in the status of the tap |
 //!
@@ -16,6 +17,7 @@ mod archive;
 mod archive_search;
 mod attachment;
 pub mod blind_periods;
+pub mod hunt;
 mod report;
 
 pub use archive::{ArchiveState, Archiver, PolicyState};

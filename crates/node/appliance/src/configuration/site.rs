@@ -33,6 +33,7 @@ pub(crate) struct StarterTap {
     pub never_record: Option<String>,
     #[serde(default)]
     pub disabled_rules: Vec<u32>,
+    pub hunt_new_rules: Option<bool>,
     #[serde(default)]
     pub accepted_problems: Vec<String>,
 }

@@ -115,6 +115,7 @@ fn answer(script: &mut Script, body: RequestBody) -> Reply {
         RequestBody::ShareDisk(_) => Reply::DiskShared,
         RequestBody::Capture(_)
         | RequestBody::ExportFlow(_)
+        | RequestBody::ReadPast(_)
         | RequestBody::ListArchive(_)
         | RequestBody::DescribeContext(_)
         | RequestBody::Join(_)

@@ -33,6 +33,7 @@ struct RulesFile {
 pub async fn follow(args: ManagedArgs, volumes: Volumes, layer: watch::Sender<SiteLayer>) {
     let settings = SiteSettings {
         home_networks: Vec::from_iter(args.home_net.iter().map(ToString::to_string)),
+        hunt_new_rules: args.no_hunt_new_rules.then_some(false),
         ..SiteSettings::default()
     };
     let mut published = None;

@@ -12,7 +12,7 @@ const OTHERS: u32 = 100;
 
 impl Machine {
     /// A `~` stands for a space within an argument.
-    fn trawlctl_command(&self, program: &Path, arguments: &str) -> Command {
+    pub(super) fn trawlctl_command(&self, program: &Path, arguments: &str) -> Command {
         let mut command = Command::new(program);
         command
             .arg(format!("--local={NEAR}"))
@@ -28,7 +28,7 @@ impl Machine {
 
     /// Fails unless the command has this exit code and prints these words. Returns all that it printed.
     #[track_caller]
-    fn trawlctl(&self, arguments: &str, code: i32, words: &str) -> String {
+    pub(super) fn trawlctl(&self, arguments: &str, code: i32, words: &str) -> String {
         let (found, text) = self.run_trawlctl(arguments);
         assert!(
             found == code && text.contains(words),
