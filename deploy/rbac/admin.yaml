@@ -24,6 +24,10 @@ rules:
   - apiGroups: [trawl.cloud]
     resources: [observations]
     verbs: [list]
+  # The gateway asks for it before a hunt with rules, which can reveal the payload of any stored flow.
+  - apiGroups: [trawl.cloud]
+    resources: [hunts]
+    verbs: [create]
   # Admission asks for it when a CaptureJob is restored: such a job adopts a stored capture, with any requester.
   # The gateway asks for it before it sends a file that has failed its verification.
   - apiGroups: [trawl.cloud]
@@ -45,4 +49,4 @@ rules:
   - apiGroups: [""]
     resources: [services/proxy]
     resourceNames: ["https:trawl-gateway:https"]
-    verbs: [get]
+    verbs: [get, create]

@@ -21,6 +21,10 @@ rules:
   - apiGroups: [trawl.cloud]
     resources: [observations]
     verbs: [list]
+  # The gateway asks for it before a hunt with rules, which can reveal the payload of any stored flow.
+  - apiGroups: [trawl.cloud]
+    resources: [hunts]
+    verbs: [create]
   # Where the gateway is, which authority signed its certificate, and whose signature a manifest must have, for
   # `trawlctl capture download`.
   - apiGroups: [""]
@@ -39,4 +43,4 @@ rules:
   - apiGroups: [""]
     resources: [services/proxy]
     resourceNames: ["https:trawl-gateway:https"]
-    verbs: [get]
+    verbs: [get, create]

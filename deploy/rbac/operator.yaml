@@ -18,6 +18,10 @@ rules:
   - apiGroups: [trawl.cloud]
     resources: [observations]
     verbs: [list]
+  # The gateway asks for it before a hunt with rules, which can reveal the payload of any stored flow.
+  - apiGroups: [trawl.cloud]
+    resources: [hunts]
+    verbs: [create]
   - apiGroups: [""]
     resources: [configmaps]
     resourceNames: [trawl-gateway, trawl-config]
@@ -34,4 +38,4 @@ rules:
   - apiGroups: [""]
     resources: [services/proxy]
     resourceNames: ["https:trawl-gateway:https"]
-    verbs: [get]
+    verbs: [get, create]

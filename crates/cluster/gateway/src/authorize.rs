@@ -136,7 +136,7 @@ pub(crate) fn check_identity(
             limits.check_identity(user, now),
             "too many requests of this user: 30 a minute and 10 at once are allowed",
         ),
-        Access::Search { .. } => (
+        Access::Search { .. } | Access::Hunt { .. } => (
             limits.check_search(user, now),
             "too many searches of this user: 120 a minute and 30 at once are allowed",
         ),

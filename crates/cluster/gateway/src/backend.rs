@@ -167,6 +167,12 @@ fn attributes(access: Access<'_>) -> ResourceAttributes {
             verb: Some("create".into()),
             ..attributes(Access::Download(target))
         },
+        Access::Hunt { namespace } => ResourceAttributes {
+            resource: Some(trawl_search::hunt::RESOURCE.into()),
+            verb: Some(trawl_search::hunt::VERB.into()),
+            namespace: Some(namespace.into()),
+            ..in_group
+        },
         Access::Search { namespace } => ResourceAttributes {
             resource: Some(trawl_search::RESOURCE.into()),
             verb: Some(trawl_search::VERB.into()),

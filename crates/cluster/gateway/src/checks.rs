@@ -65,6 +65,7 @@ pub fn access(status: &SubjectAccessReviewStatus, access: Access<'_>) -> Result<
             "forbidden: an unverified file also needs the verb create on capturejobs/adopt, which the Role trawl-admin grants"
         }
         Access::Search { .. } => "forbidden: needs the verb list on observations in this namespace",
+        Access::Hunt { .. } => "forbidden: needs the verb create on hunts in this namespace",
     };
     Err(ApiError::new(ErrorCode::Forbidden, message))
 }

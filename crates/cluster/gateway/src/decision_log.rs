@@ -1,6 +1,5 @@
 //! One log line per decision: user, artifact and reason; never a token or a presigned URL.
 
-use trawl_search::request::Kind;
 use trawl_text::clean;
 use trawl_text::sanitize;
 
@@ -50,7 +49,7 @@ fn cause(error: &ApiError) -> Option<String> {
 }
 
 /// Logs a search, without its terms.
-pub fn searched(request_id: &str, caller: Option<&Identity>, kind: Kind, error: Option<&ApiError>) {
+pub fn searched(request_id: &str, caller: Option<&Identity>, kind: &str, error: Option<&ApiError>) {
     if error.is_some_and(|error| !is_logged(caller, error)) {
         return;
     }
@@ -58,7 +57,7 @@ pub fn searched(request_id: &str, caller: Option<&Identity>, kind: Kind, error: 
         target: TARGET,
         request_id,
         decision = error.map_or("allowed", |error| error.code.decision()),
-        kind = kind.as_str(),
+        kind,
         code = error.map(|error| error.code.as_str()),
         reason = error.map(|error| error.message.as_str()),
         cause = error.and_then(cause),

@@ -1,5 +1,6 @@
 //! The routes of the API, and the response to each decision.
 
+mod hunt;
 mod search;
 
 use std::ops::Range;
@@ -125,7 +126,7 @@ impl<B: Delivery> App<B> {
         };
         Part::ALL
             .into_iter()
-            .fold(search::routes(), route)
+            .fold(search::routes().merge(hunt::routes()), route)
             .fallback(async || {
                 finish(
                     &request_id::next(),
@@ -142,19 +143,17 @@ impl<B: Delivery> App<B> {
 
 type Names = Result<Path<(String, String)>, PathRejection>;
 
-async fn method_not_allowed() -> Response {
+async fn method_not_allowed(uri: Uri) -> Response {
     let id = request_id::next();
-    let mut response = finish(
-        &id,
-        Err(ApiError::new(
-            ErrorCode::BadRequest,
-            "only GET and HEAD are allowed",
-        )),
-    );
+    let (allowed, message) = match uri.path().rsplit('/').nth(1) == Some(trawl_search::hunt::PATH_SEGMENT) {
+        true => ("POST", "only POST is allowed"),
+        false => ("GET, HEAD", "only GET and HEAD are allowed"),
+    };
+    let mut response = finish(&id, Err(ApiError::new(ErrorCode::BadRequest, message)));
     *response.status_mut() = StatusCode::METHOD_NOT_ALLOWED;
     response
         .headers_mut()
-        .insert(header::ALLOW, HeaderValue::from_static("GET, HEAD"));
+        .insert(header::ALLOW, HeaderValue::from_static(allowed));
     response
 }
 

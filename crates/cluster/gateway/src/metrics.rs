@@ -115,10 +115,10 @@ impl GatewayMetrics {
         }
     }
 
-    pub fn count_search(&self, kind: Kind, error: Option<&ApiError>) {
+    pub fn count_search(&self, kind: &'static str, error: Option<&ApiError>) {
         let result = error.map_or("Answered", |error| error.code.as_str());
         self.searches
-            .get_or_create(&[("kind", kind.as_str()), ("result", result)])
+            .get_or_create(&[("kind", kind), ("result", result)])
             .inc();
     }
 

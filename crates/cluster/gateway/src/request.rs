@@ -36,6 +36,10 @@ pub enum Access<'a> {
     Search {
         namespace: &'a str,
     },
+    /// A hunt with rules. Its ticket and its rate limit are those of a search.
+    Hunt {
+        namespace: &'a str,
+    },
 }
 
 /// Checks that `namespace` is the served one.

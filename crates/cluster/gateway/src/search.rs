@@ -1,4 +1,4 @@
-//! Whether a caller may search observations now.
+//! Whether a caller may search observations, or hunt, now.
 
 use k8s_openapi::jiff::Timestamp;
 use sha2::{Digest, Sha256};
@@ -12,40 +12,49 @@ use crate::checks::{self, Identity};
 use crate::error::{ApiError, ErrorCode};
 use crate::request::Access;
 
-/// One request of an authenticated user.
-#[derive(Clone, Copy, Debug)]
+/// One search or hunt of an authenticated user.
+#[derive(Clone, Debug)]
 pub struct SearchContext<'a> {
     pub request_id: &'a str,
-    pub namespace: &'a str,
+    pub access: Access<'a>,
     pub caller: &'a Identity,
-    pub request: &'a Request,
+    /// The ID of the record that is asked for, or empty.
+    pub name: String,
+    pub message: String,
 }
 
-/// Asks the API server whether `caller` may search.
-pub async fn review<B: Backend>(backend: &B, namespace: &str, caller: &Identity) -> Result<(), ApiError> {
-    let access = Access::Search { namespace };
+/// Asks the API server whether `caller` has the permission.
+pub async fn review<B: Backend>(backend: &B, access: Access<'_>, caller: &Identity) -> Result<(), ApiError> {
     let status = backend.review_access(caller, access).await;
     let status = status.map_err(|cause| ApiError::unavailable("the API server", cause))?;
     checks::access(&status, access)
 }
 
-/// Checks the permission and records the decision. A search that cannot be recorded is not run.
-pub async fn authorize<B: Backend>(backend: &B, context: SearchContext<'_>) -> Result<(), ApiError> {
-    match review(backend, context.namespace, context.caller).await {
-        Ok(()) => record_grant(backend, context.entry(Decision::Allowed, backend.now())).await,
-        Err(error) if error.code == ErrorCode::Forbidden => {
-            record_denial(backend, context.entry(Decision::Denied, backend.now())).await;
-            Err(error)
-        }
-        Err(error) => Err(error),
+/// Checks the permission, and records a denial.
+pub async fn permit<B: Backend>(backend: &B, context: &SearchContext<'_>) -> Result<(), ApiError> {
+    let result = review(backend, context.access, context.caller).await;
+    if result
+        .as_ref()
+        .is_err_and(|error| error.code == ErrorCode::Forbidden)
+    {
+        record_denial(backend, context.entry(Decision::Denied, backend.now())).await;
     }
+    result
+}
+
+/// Records a permitted search. One that cannot be recorded is not run.
+pub async fn record<B: Backend>(backend: &B, context: &SearchContext<'_>) -> Result<(), ApiError> {
+    record_grant(backend, context.entry(Decision::Allowed, backend.now())).await
 }
 
 impl SearchContext<'_> {
     fn entry(&self, decision: Decision, now: Timestamp) -> Entry {
-        let name = match self.request {
-            Request::Context { id } => id.to_string(),
-            _ => String::new(),
+        let (namespace, kind, done) = match self.access {
+            Access::Hunt { namespace } => (namespace, "Hunt", "Hunted"),
+            Access::Search { namespace } => (namespace, "Observation", "Searched"),
+            Access::Download(target) | Access::Unverified(target) => {
+                (target.namespace(), "Observation", "Searched")
+            }
         };
         Entry {
             recorded_at: now,
@@ -53,18 +62,18 @@ impl SearchContext<'_> {
             action: Action::ArtifactDownload,
             decision,
             reason: if decision == Decision::Allowed {
-                "Searched"
+                done
             } else {
                 "Forbidden"
             }
             .into(),
-            message: describe(self.request),
+            message: self.message.clone(),
             actor: audit::actor(self.caller),
             resource: Resource {
                 group: trawl_api::names::GROUP.into(),
-                kind: "Observation".into(),
-                namespace: self.namespace.into(),
-                name,
+                kind: kind.into(),
+                namespace: namespace.into(),
+                name: self.name.clone(),
                 uid: String::new(),
             },
             request_id: self.request_id.into(),
@@ -77,7 +86,7 @@ impl SearchContext<'_> {
 
 /// The ledger outlives the observations and cannot be changed, so it gets no addresses and no names. The hash lets an
 /// auditor confirm a query that is known from elsewhere.
-fn describe(request: &Request) -> String {
+pub fn describe(request: &Request) -> String {
     let (mut period, mut parameters) = (String::new(), Vec::new());
     for (name, value) in request.parameters() {
         match name {

@@ -1,12 +1,14 @@
 //! The engine and the archives of the sensors, as the sources of searches.
 
 use std::path::PathBuf;
-use std::time::Duration;
+use std::sync::atomic::{AtomicU8, Ordering};
+use std::time::{Duration, Instant};
 
 use http::StatusCode;
 use trawl_investigation::{Archives, SourceError};
 use trawl_search::answer::Records;
 use trawl_search::archives::{ArchiveQuery, SEARCH_PATH};
+use trawl_search::hunt::{HuntPoll, POLL_PATH, REPORT_INTERVAL, RuleAnswer, RuleHunt, SILENCE_LIMIT};
 use trawl_search_engine::{Engine, EngineError};
 use trawl_worker_client::{Refused, WorkerClient};
 
@@ -33,6 +35,31 @@ impl Archives for WorkerArchives {
 }
 
 impl WorkerArchives {
+    /// Has the sensors hunt, and sets `percent` meanwhile. They stop when this is no longer polled.
+    pub async fn hunt(&self, id: String, hunt: RuleHunt, percent: &AtomicU8) -> Result<RuleAnswer, String> {
+        let directory = self.0.as_ref().ok_or("this gateway has no way to the worker")?;
+        let (mut worker, mut start, mut answered_at) = (WorkerClient::new(directory), Some(hunt), None);
+        loop {
+            let (id, start) = (id.clone(), start.take());
+            let body = serde_json::to_vec(&HuntPoll { id, start }).expect("all keys are strings");
+            match worker.post::<RuleAnswer>(POLL_PATH, &body).await {
+                Ok(answer) if answer.has_ended() => return Ok(answer),
+                Ok(answer) => {
+                    percent.store(answer.percent(), Ordering::Relaxed);
+                    answered_at = Some(Instant::now());
+                }
+                Err(error) if answered_at.is_none_or(|at| at.elapsed() >= SILENCE_LIMIT) => {
+                    return Err(format!(
+                        "the worker does not run the hunt: {}",
+                        error.root_cause()
+                    ));
+                }
+                Err(_) => {}
+            }
+            tokio::time::sleep(REPORT_INTERVAL).await;
+        }
+    }
+
     async fn post(&self, query: &ArchiveQuery) -> Option<Records> {
         let body = serde_json::to_vec(query).expect("all keys are strings");
         let error = match WorkerClient::new(self.0.as_ref()?).post(SEARCH_PATH, &body).await {

@@ -255,7 +255,9 @@ fn check(ticket: DownloadTicket, access: Access<'_>, probe: Probe) -> Result<Ide
         Access::Download(target) if ticket.spec.search || ticket.spec.capture_job != target.name() => {
             return Err(refuse("the ticket is for another capture"));
         }
-        Access::Search { .. } if !ticket.spec.search => return Err(refuse("the ticket is not for a search")),
+        Access::Search { .. } | Access::Hunt { .. } if !ticket.spec.search => {
+            return Err(refuse("the ticket is not for a search"));
+        }
         _ => {}
     }
     checks::user(ticket.spec.user).ok_or_else(unknown)

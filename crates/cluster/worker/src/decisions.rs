@@ -123,7 +123,17 @@ impl Decider<'_> {
     fn add_batch(&mut self, batch: Batch) {
         let decided = Some(Arc::new(batch.decided));
         for event in batch.events {
-            self.backlog.push(Box::new(event), decided.clone());
+            match event.is_found_later() {
+                // Its sensor has archived it, and no policy decides on the past.
+                true => self
+                    .term
+                    .worker
+                    .state
+                    .lock()
+                    .severe_alerts
+                    .add(&event, Timestamp::now()),
+                false => self.backlog.push(Box::new(event), decided.clone()),
+            }
         }
         acknowledge(decided);
     }

@@ -1,7 +1,8 @@
 //! The endpoints for sensors: alerts, which are acknowledged once they are decided, orders, reports, observations and pods.
-//! The gateway has one, by which it searches their archives.
+//! The gateway has two, by which it searches their archives and hunts.
 
 mod archive_search;
+mod hunts;
 mod observations;
 
 use std::net::SocketAddr;
@@ -21,7 +22,7 @@ use trawl_lifecycle::tap::relay::{self, Report, Stored};
 use trawl_pods::sync;
 use trawl_policy::orders::{self, NumberedOrder, Poll};
 use trawl_policy::sources::Source;
-use trawl_search::{archives, delivery};
+use trawl_search::{archives, delivery, hunt};
 
 use crate::archive_orders::Recipient;
 use crate::authenticate::{Authenticator, Caller, SensorIdentity};
@@ -60,6 +61,9 @@ pub fn router(authenticator: Authenticator, worker: Arc<Worker>, pods: Option<Po
         .route(delivery::CHECK_PATH, post(observations::check))
         .route(archives::SEARCH_PATH, post(archive_search::search))
         .route(archives::ANSWER_PATH, post(archive_search::answer))
+        .route(hunt::POLL_PATH, post(hunts::poll))
+        .route(hunt::FETCH_PATH, post(hunts::fetch))
+        .route(hunt::REPORT_PATH, post(hunts::report))
         .route(sync::PATH, post(send_pods))
         .with_state(Arc::new(ingest))
 }

@@ -24,6 +24,7 @@ mod create_error;
 mod decisions;
 mod drills;
 mod hubble;
+mod hunts;
 pub mod ingest;
 pub mod leader;
 mod metrics;

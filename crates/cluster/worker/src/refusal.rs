@@ -29,6 +29,10 @@ pub enum Refusal {
         "the body is not a valid search of archives, or answer to one; caller and worker must have the same version"
     )]
     ArchiveSearch,
+    #[error("the body is not a valid hunt, or report of one; caller and worker must have the same version")]
+    Hunt,
+    #[error("the worker has restarted or lost the hunt; start it again")]
+    NoHunt,
     #[error("no sensor has an archive")]
     NoArchive,
     #[error("{0}")]
@@ -61,13 +65,15 @@ impl Refusal {
             | Self::Observations
             | Self::Check
             | Self::Cursor
-            | Self::ArchiveSearch => "invalid",
+            | Self::ArchiveSearch
+            | Self::Hunt => "invalid",
             Self::NotLeading => "not_leading",
             Self::ReviewPending
             | Self::Unavailable(_)
             | Self::NoEngine
             | Self::NoPodNames
             | Self::NoArchive
+            | Self::NoHunt
             | Self::Engine(_) => "unavailable",
         }
     }
@@ -90,10 +96,10 @@ impl IntoResponse for Refusal {
         let status = match self {
             Self::Unauthenticated => StatusCode::UNAUTHORIZED,
             Self::Forbidden(_) => StatusCode::FORBIDDEN,
-            Self::Poll | Self::Report | Self::Check | Self::Cursor | Self::ArchiveSearch => {
+            Self::Poll | Self::Report | Self::Check | Self::Cursor | Self::ArchiveSearch | Self::Hunt => {
                 StatusCode::BAD_REQUEST
             }
-            Self::NoEngine | Self::NoPodNames | Self::NoArchive => StatusCode::NOT_FOUND,
+            Self::NoEngine | Self::NoPodNames | Self::NoArchive | Self::NoHunt => StatusCode::NOT_FOUND,
             Self::Engine(_) => StatusCode::BAD_GATEWAY,
             Self::NotLeading => StatusCode::MISDIRECTED_REQUEST,
             Self::ReviewPending => StatusCode::TOO_MANY_REQUESTS,

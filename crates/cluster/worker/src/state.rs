@@ -17,6 +17,7 @@ use trawl_serve::metrics::Metrics;
 use crate::archive_orders::ArchiveOrders;
 use crate::decisions::Batch;
 use crate::drills::RunningDrill;
+use crate::hunts::Hunts;
 use crate::metrics::WorkerMetrics;
 use crate::orders::Orders;
 use crate::reports::Reports;
@@ -29,6 +30,7 @@ pub struct Worker {
     pub(crate) timing: Timing,
     pub(crate) state: Mutex<State>,
     pub(crate) orders: Orders,
+    pub(crate) hunts: Hunts,
     pub(crate) archive_orders: ArchiveOrders,
     pub(crate) reports: Reports,
     pub(crate) metrics: WorkerMetrics,
@@ -69,6 +71,7 @@ impl Worker {
             timing,
             state: Mutex::default(),
             orders: Orders::new(timing.order_lifetime),
+            hunts: Hunts::default(),
             archive_orders: ArchiveOrders::default(),
             reports: Reports::default(),
             metrics: WorkerMetrics::register(metrics),

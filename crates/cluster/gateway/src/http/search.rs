@@ -33,14 +33,17 @@ use crate::{decision_log, request_id};
 
 /// Searches at a time, from their first query until their answer is sent. The largest takes about 45 MiB.
 const MAX_SEARCHES: usize = 4;
+/// The longest list takes about 100 MiB.
+const MAX_INDICATOR_HUNTS: usize = 1;
+const MAX_RULE_HUNTS: usize = 2;
 const MAX_FOLLOWERS: usize = 32;
 /// Followers that ask the engine at a time.
 const MAX_POLLS: usize = 2;
 /// How long a search waits for one of the others to end.
-const QUEUE_TIMEOUT: Duration = Duration::from_secs(5);
+pub(super) const QUEUE_TIMEOUT: Duration = Duration::from_secs(5);
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// A follower's permission is checked this often, and its next request is recorded after this long.
-const REVIEW_INTERVAL: Duration = Duration::from_secs(20);
+pub(super) const REVIEW_INTERVAL: Duration = Duration::from_secs(20);
 const FOLLOW_TIME: Duration = Duration::from_secs(300);
 const CHUNK_BYTES: usize = 32 << 10;
 
@@ -50,6 +53,8 @@ pub(super) struct Searches {
     running: Shares<String>,
     followers: Shares<String>,
     polls: Semaphore,
+    pub indicator_hunts: Arc<Semaphore>,
+    pub rule_hunts: Arc<Semaphore>,
     /// Ends the followers, which would delay the shutdown.
     pub is_stopping: watch::Sender<bool>,
 }
@@ -64,6 +69,8 @@ impl Default for Searches {
             running: Shares::new(MAX_SEARCHES, MAX_SEARCHES / 2),
             followers: Shares::new(MAX_FOLLOWERS, MAX_FOLLOWERS / 2),
             polls: Semaphore::new(MAX_POLLS),
+            indicator_hunts: Semaphore::new(MAX_INDICATOR_HUNTS).into(),
+            rule_hunts: Semaphore::new(MAX_RULE_HUNTS).into(),
             is_stopping: watch::Sender::new(false),
         }
     }
@@ -126,8 +133,8 @@ fn handler<B: Delivery>(kind: Kind) -> MethodRouter<Arc<App<B>>> {
                 ),
                 Err(error) => (None, Err(error)),
             };
-            app.metrics.count_search(kind, outcome.as_ref().err());
-            decision_log::searched(&id, caller.as_ref(), kind, outcome.as_ref().err());
+            app.metrics.count_search(kind.as_str(), outcome.as_ref().err());
+            decision_log::searched(&id, caller.as_ref(), kind.as_str(), outcome.as_ref().err());
             finish(&id, outcome)
         },
     )
@@ -141,14 +148,20 @@ async fn answer<B: Delivery>(
     request: Request,
 ) -> Result<Response, ApiError> {
     let namespace = app.namespace.as_str();
-    check_identity(&app.limits, &caller, Access::Search { namespace }, source)?;
+    let access = Access::Search { namespace };
+    check_identity(&app.limits, &caller, access, source)?;
     let context = SearchContext {
         request_id,
-        namespace,
+        access,
         caller: &caller,
-        request: &request,
+        name: match request {
+            Request::Context { id } => id.to_string(),
+            _ => String::new(),
+        },
+        message: search::describe(&request),
     };
-    search::authorize(&app.backend, context).await?;
+    search::permit(&app.backend, &context).await?;
+    search::record(&app.backend, &context).await?;
     let (sources, now) = (&app.searches.sources, app.backend.now());
     let slots = match request {
         Request::Follow { .. } => &app.searches.followers,
@@ -192,13 +205,13 @@ async fn answer<B: Delivery>(
     Ok(with_type("application/json", body))
 }
 
-fn to_json(answer: &impl Serialize) -> Bytes {
+pub(super) fn to_json(answer: &impl Serialize) -> Bytes {
     let mut json = serde_json::to_vec(answer).expect("all keys are strings");
     json.push(b'\n');
     json.into()
 }
 
-fn with_type(media_type: &'static str, body: impl IntoResponse) -> Response {
+pub(super) fn with_type(media_type: &'static str, body: impl IntoResponse) -> Response {
     let headers = [
         (header::CONTENT_TYPE, media_type),
         (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
@@ -242,7 +255,8 @@ impl<B: Delivery> Following<B> {
             return None;
         }
         if self.reviewed_at.elapsed() >= REVIEW_INTERVAL {
-            search::review(&self.app.backend, &self.app.namespace, &self.caller)
+            let namespace = &self.app.namespace;
+            search::review(&self.app.backend, Access::Search { namespace }, &self.caller)
                 .await
                 .ok()?;
             self.reviewed_at = Instant::now();

@@ -42,6 +42,7 @@ pub(super) fn split(spec: &NetworkTapSpec) -> (TapSite, NetworkTapSpec) {
             external_networks,
             disabled_rules: analyzer.disabled_rules.take().unwrap_or_default(),
             thresholds: analyzer.thresholds.take().unwrap_or_default(),
+            hunt_new_rules: analyzer.hunt_new_rules.take(),
         },
     };
     let site = TapSite {
