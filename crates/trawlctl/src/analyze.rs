@@ -3,7 +3,6 @@
 mod alerts;
 mod analyzer;
 mod findings;
-mod messages;
 mod networks;
 mod origin;
 mod packets;
@@ -11,10 +10,11 @@ mod rules;
 mod settings;
 mod suricata;
 
-pub use self::alerts::AlertTotals;
 pub use self::analyzer::Analyzer;
 pub use self::findings::{Analysis, first_lines};
-pub use self::packets::{UNDATED, convert};
+pub use self::networks::Networks;
+pub use self::packets::{PacketSummary, UNDATED, convert};
+pub use self::rules::RuleFile;
 pub use self::suricata::{Interrupts, Suricata};
 use crate::source::{Source, no_temporary_file, unreadable};
 use trawl_client::cli::{AnalyzeArgs, ClusterArgs};

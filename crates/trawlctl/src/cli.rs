@@ -4,8 +4,9 @@ use std::path::PathBuf;
 
 use clap::{Parser, Subcommand, ValueHint};
 use trawl_client::cli::{
-    AlertsArgs, BackupArgs, CaptureCommand, ClusterArgs, ConnectArgs, DoctorArgs, FilterCommand, KeysCommand,
-    LintArgs, MirrorCommand, PolicyCommand, RestoreArgs, SearchArgs, TapCommand, TimelineArgs, UiArgs,
+    AlertsArgs, BackupArgs, CaptureCommand, ClusterArgs, ConnectArgs, DoctorArgs, FilterCommand, HuntArgs,
+    KeysCommand, LintArgs, MirrorCommand, PolicyCommand, RestoreArgs, SearchArgs, TapCommand, TimelineArgs,
+    UiArgs,
 };
 
 #[derive(Debug, Parser)]
@@ -54,6 +55,9 @@ pub enum Command {
     Search(Box<SearchArgs>),
     /// Show what the host of an alert did in the minutes around it
     Timeline(Box<TimelineArgs>),
+    /// Look back: search the past for the indicators of a report, or with new rules
+    #[command(mut_arg("rules", HuntArgs::describe_rules))]
+    Hunt(Box<HuntArgs>),
     /// Create, download, verify and manage packet captures (CaptureJobs)
     #[command(subcommand)]
     Capture(CaptureCommand),

@@ -27,12 +27,14 @@ use trawl_client::Failure;
 use trawl_client::cli::{ClusterArgs, FileArgs, ImportArgs, UiArgs};
 use trawl_client::output::note;
 use trawl_client::search::describe::visible;
-use trawl_client::search::files::{CachedDatabase, Files, Report};
+use trawl_client::search::files::{CachedDatabase, Files, Packets, Report};
 
+pub use self::analysis::prepare;
 use self::cache::{Cache, Entry};
 use self::database::Database;
 use self::inputs::Inputs;
 use crate::analyze::{Analyzer, Interrupts, Suricata};
+use crate::hunt::file::FileHunter;
 
 /// The exit code of a shell for a command that Ctrl-C has ended.
 const INTERRUPTED: i32 = 130;
@@ -83,7 +85,10 @@ pub async fn ui(cluster_args: &ClusterArgs, args: UiArgs) -> Result<(), Failure>
     };
     let import_args = args.import.clone();
     let importer = Importer::new(cluster_args, &path, &import_args);
+    let hunter = FileHunter::new(cluster_args, &path, &import_args);
+    let hunt: trawl_ui::HuntInFile = Arc::new(move |scope, rules| hunter.clone().hunt(scope, rules).boxed());
     let file = trawl_ui::FileArgument {
+        hunt: &hunt,
         path: &path,
         is_capture: inputs::may_be_capture(&path),
         import: &|| importer.import().boxed_local(),
@@ -95,7 +100,15 @@ pub async fn ui(cluster_args: &ClusterArgs, args: UiArgs) -> Result<(), Failure>
     served.unwrap_or(Ok(()))
 }
 
-fn refuse_flags(args: &ImportArgs) -> Result<(), Failure> {
+/// The packets of the captures that a path has. Blocks.
+pub fn packets(path: &Path, report: &mut Report) -> Result<Packets, Failure> {
+    let inputs = Inputs::find(path)?;
+    let packets = captures::survey(&inputs, true, report)?;
+    report.warnings.extend(inputs.warnings());
+    packets.ok_or_else(|| Failure::usage("rules need packets, and the file has only a log"))
+}
+
+pub fn refuse_flags(args: &ImportArgs) -> Result<(), Failure> {
     match args.is_given() {
         false => Ok(()),
         true => Err(Failure::usage(
@@ -269,7 +282,7 @@ async fn make(
 }
 
 /// Runs long work on another thread, so that a signal still ends the command.
-async fn blocking<T: Send + 'static>(
+pub async fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> Result<T, Failure> + Send + 'static,
 ) -> Result<T, Failure> {
     tokio::task::spawn_blocking(work)

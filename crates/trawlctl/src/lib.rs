@@ -11,6 +11,7 @@ pub mod cli;
 mod filter;
 mod follow;
 mod generate;
+mod hunt;
 mod import;
 mod keys;
 #[doc(hidden)]
@@ -75,6 +76,7 @@ async fn run(cli: Cli) -> Result<(), Failure> {
             })
             .await
         }
+        Command::Hunt(args) => hunt::run(cluster_args, *args).await,
         Command::Capture(command) => match command {
             CaptureCommand::Create(args) => capture::create(cluster_args, *args).await,
             CaptureCommand::List(args) => capture::list(cluster_args, &args).await,

@@ -12,6 +12,7 @@ pub mod doctor;
 pub mod download;
 mod failure;
 pub mod handover;
+pub mod hunt;
 pub mod lint;
 pub mod login;
 pub mod mirror;

@@ -2,7 +2,8 @@
 
 use std::io::{self, IsTerminal, Read};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU8, AtomicU64, Ordering};
+use std::time::Duration;
 
 use indicatif::{ProgressBar, ProgressStyle};
 
@@ -10,6 +11,7 @@ use trawl_view::table::bytes;
 
 /// Shorter work gets no plain lines about its progress.
 const LONG_BYTES: u64 = 64 << 20;
+const SILENT_TIME: Duration = Duration::from_secs(2);
 
 /// Shows how many bytes are done.
 pub struct Progress {
@@ -161,4 +163,29 @@ impl<R: Read> Read for Metered<R> {
 
 fn style(template: &str) -> ProgressStyle {
     ProgressStyle::with_template(template).unwrap_or_else(|_| ProgressStyle::default_bar())
+}
+
+/// Shows `percent` until `work` has ended. Short work is silent, and without a terminal each tenth gets a line.
+pub async fn with_percent<T>(what: &'static str, percent: &AtomicU8, work: impl Future<Output = T>) -> T {
+    let show = async {
+        tokio::time::sleep(SILENT_TIME).await;
+        let (progress, mut printed) = (Progress::bytes(what), None);
+        loop {
+            let done = percent.load(Ordering::Relaxed);
+            match &progress.bar {
+                Some(bar) => {
+                    bar.set_style(style("{msg} {wide_bar} {pos} % {elapsed}"));
+                    bar.set_length(100);
+                    bar.set_position(done.into());
+                }
+                None if printed.replace(done / 10) != Some(done / 10) => eprintln!("{what}: {done} %"),
+                None => {}
+            }
+            tokio::time::sleep(SILENT_TIME / 4).await;
+        }
+    };
+    tokio::select! {
+        result = work => result,
+        never = show => never,
+    }
 }

@@ -6,7 +6,7 @@ const READ: &[&str] = &["get", "list", "watch"];
 const CHANGE: &[&str] = &["create", "update", "patch", "delete"];
 
 /// The roles of `deploy/rbac`, each with the verbs and resources for which it is the one to ask for.
-const GRANTS: [(&str, &[&str], &[&str]); 15] = [
+const GRANTS: [(&str, &[&str], &[&str]); 16] = [
     ("trawl-viewer", READ, &["networktaps", "capturepolicies"]),
     ("trawl-viewer", &["create"], &["downloadtickets"]),
     ("trawl-viewer", &["get"], &["services/proxy"]),
@@ -15,6 +15,7 @@ const GRANTS: [(&str, &[&str], &[&str]); 15] = [
     ("trawl-analyst", &["get"], &["capturejobs/download"]),
     ("trawl-analyst", &["get"], &["configmaps"]),
     ("trawl-analyst", &["list"], &["observations"]),
+    ("trawl-analyst", &["create"], &["hunts", "services/proxy"]),
     ("trawl-user-operator", CHANGE, &["networktaps", "capturepolicies"]),
     ("trawl-legal-hold", &["update", "patch"], &["capturejobs"]),
     ("trawl-legal-hold", &["update"], &["capturejobs/legalhold"]),

@@ -358,6 +358,9 @@ fn analyzer_report(description: &mut Description, analyzer: &AnalyzerStatus, is_
     }
     if analyzer.name == AnalyzerName::Suricata {
         description.field("Rules loaded", not_measured(analyzer.rules_loaded));
+        if let Some(outcome) = &analyzer.new_rule_hunt {
+            description.field("Hunt with new rules", outcome);
+        }
     }
 }
 

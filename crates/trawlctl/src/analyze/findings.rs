@@ -2,11 +2,11 @@
 
 use std::path::Path;
 
-use trawl_events::Blindness;
+use trawl_analyzer::replay::messages::{Messages, RejectedRule};
+use trawl_analyzer::replay::totals::AlertTotals;
 use trawl_view::table::counted;
 
-use super::alerts::{AlertTotals, MAX_ROWS};
-use super::messages::{Messages, RejectedRule};
+use super::alerts::MAX_ROWS;
 use super::networks::Networks;
 use super::packets::{PacketSummary, UNDATED};
 use super::rules::RuleFile;
@@ -67,10 +67,15 @@ impl Analysis<'_> {
         )
     }
 
-    pub fn findings(&self) -> Findings {
+    /// What concerns the packets, and Suricata's own messages.
+    pub fn of_packets(&self) -> Findings {
         let mut findings = Findings::default();
+        self.add_packets(&mut findings);
+        findings
+    }
+
+    fn add_packets(&self, findings: &mut Findings) {
         if !self.rules.is_empty() {
-            self.check_rules(&mut findings);
             self.check_networks(&mut findings.warnings);
         }
         self.check_packets(&mut findings.problems);
@@ -78,6 +83,14 @@ impl Analysis<'_> {
         let quoted = |lines: &[String]| first_lines(lines.iter().map(|line| format!("Suricata: {line}")));
         findings.problems.extend(quoted(&self.messages.errors));
         findings.warnings.extend(quoted(&self.messages.warnings));
+    }
+
+    pub fn findings(&self) -> Findings {
+        let mut findings = Findings::default();
+        if !self.rules.is_empty() {
+            self.check_rules(&mut findings);
+        }
+        self.add_packets(&mut findings);
         let unlisted = self.totals.unlisted.iter();
         let unlisted =
             unlisted.map(|(rule, count)| format!("{} cannot be listed, of {rule}", counted(*count, "alert")));
@@ -98,15 +111,16 @@ impl Analysis<'_> {
     fn packets_read(&self) -> Option<u64> {
         let given = self.packets.packets - self.packets.untranslated.total();
         match self.frames_read()? {
-            read if read >= self.packets.written => Some(given),
-            read => (self.packets.written == given && self.packets.wrong_checksums == 0).then_some(read),
+            read if read >= self.packets.replayed.frames => Some(given),
+            read => (self.packets.replayed.frames == given && self.packets.replayed.wrong_checksums == 0)
+                .then_some(read),
         }
     }
 
     /// Whether Suricata has read all frames of its input. A signal ends Suricata early, with the exit code 0.
     pub fn has_read_all(&self) -> bool {
         self.frames_read()
-            .is_some_and(|read| read >= self.packets.written)
+            .is_some_and(|read| read >= self.packets.replayed.frames)
     }
 
     fn frames_read(&self) -> Option<u64> {
@@ -178,30 +192,13 @@ impl Analysis<'_> {
             None if self.frames_read().is_some() => problems.push("Suricata did not read all packets".into()),
             None => problems.push("Suricata did not report how many packets it read".into()),
         }
-        let blindness = self.totals.statistics.blindness;
-        // An insert also fails at the memory cap, but then the pressure shows that.
-        let is_far_below_cap = blindness
-            .peak_pressure
-            .is_some_and(|percent| percent < Blindness::HIGH_PRESSURE);
-        let far_segments = blindness.failed_inserts.filter(|_| is_far_below_cap);
-        let at_cap = (blindness.segment_memcap).map(|all| all.saturating_sub(far_segments.unwrap_or(0)));
-        for (count, setting) in [
-            (blindness.session_memcap, "stream.memcap"),
-            (at_cap, "stream.reassembly.memcap"),
-            (far_segments, "stream.reassembly.max-regions"),
-            (blindness.flow_memcap.max(blindness.flow_evicted), "flow.memcap"),
-            (blindness.http_memcap, "app-layer.protocols.http.memcap"),
-            (blindness.defrag_memcap, "defrag.memcap"),
-            (blindness.alert_queue_overflow, "packet-alert-max"),
-        ] {
-            if let Some(count @ 1..) = count {
-                problems.push(format!(
-                    "Suricata reached {setting} {}; raise it with {}",
-                    counted(count, "time"),
-                    self.config_flag
-                ));
-            }
-        }
+        problems.extend(self.totals.limits_reached().map(|(setting, count)| {
+            format!(
+                "Suricata reached {setting} {}; raise it with {}",
+                counted(count, "time"),
+                self.config_flag
+            )
+        }));
     }
 
     fn check_networks(&self, warnings: &mut Vec<String>) {
@@ -233,12 +230,12 @@ impl Analysis<'_> {
             ),
             (Some(self.packets.undated), "packet", UNDATED),
             (
-                Some(self.packets.tunnel_errors),
+                Some(self.packets.replayed.tunnel_errors),
                 "tunnel datagram",
                 "with a damaged header or a missing fragment",
             ),
             (
-                Some(self.packets.wrong_checksums),
+                Some(self.packets.replayed.wrong_checksums),
                 "segment",
                 "left out for a wrong checksum, as the receiver would discard it",
             ),

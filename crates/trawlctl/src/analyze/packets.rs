@@ -2,24 +2,16 @@
 //!
 //! Suricata reads files with libpcap, which knows no compression and stops at the first interface of a pcapng file
 //! whose link type or snaplen differs from the others. Suricata itself decodes few link types, and no TZSP.
-//! The output is not pcap, because libpcap reads the seconds of that format as signed, so that times end in 2038.
-//! The frames then pass the same steps as on their way to a sensor's Suricata.
 
 use std::collections::HashMap;
 use std::fs::File;
 use std::io::{self, BufWriter, Read, Seek};
-use std::time::Duration;
 
-use pcap_file::DataLink;
-use pcap_file::pcapng::blocks::enhanced_packet::EnhancedPacketBlock;
-use pcap_file::pcapng::blocks::interface_description::InterfaceDescriptionBlock;
-use pcap_file::pcapng::{PcapNgWriteError, PcapNgWriter};
+use trawl_analyzer::replay::packets::{Replay, Replayed, SharedGaps};
 use trawl_decompress::Decompressor;
-use trawl_filter::TzspUnwrapper;
 use trawl_filter::decode::unknown_tunnel_port;
-use trawl_inspection::bridge::Cut;
-use trawl_inspection::gaps::{GapCounter, Gaps};
-use trawl_inspection::{Frame, Pipeline, is_invented};
+use trawl_inspection::Frame;
+use trawl_inspection::gaps::Gaps;
 use trawl_pcapng::{PacketReader, ReadError};
 use trawl_view::UnknownEtherTypes;
 use trawl_view::flow::{self, FlowKey};
@@ -30,11 +22,9 @@ use super::no_temporary_file;
 use trawl_client::Failure;
 use trawl_client::search::describe::visible;
 
-/// The longest packet that libpcap reads.
-const SNAPLEN: u32 = 262_144;
 /// Bounds the memory for the directions of connections.
 const MAX_CONNECTIONS: usize = 500_000;
-pub const TCP: u8 = 6;
+const TCP: u8 = 6;
 /// Follows a number of packets in a warning.
 pub const UNDATED: &str =
     "without a time between 1970 and 2554, and so with the time of the packet before, or of 1970";
@@ -44,16 +34,13 @@ pub const UNDATED: &str =
 pub struct PacketSummary {
     /// Counted after TZSP is unwrapped.
     pub packets: u64,
+    pub bytes: u64,
     /// Packets that Ethernet cannot carry, and that Suricata therefore does not get.
     pub untranslated: LinkCounts,
-    /// The frames that Suricata gets, also those that were unwrapped from a tunnel or invented to bridge a gap.
-    pub written: u64,
-    pub wrong_checksums: u64,
+    pub replayed: Replayed,
     pub gaps: Gaps,
     pub truncated: u64,
     pub undated: u64,
-    /// Of TZSP and of the tunnels that Suricata does not decode.
-    pub tunnel_errors: u64,
     /// Packets that seem to be in a tunnel on a port that was not given.
     pub in_unknown_tunnel: u64,
     pub unknown_ether_types: UnknownEtherTypes,
@@ -69,8 +56,17 @@ impl PacketSummary {
         self.senders.values().filter(|sent| **sent != [true; 2]).count() as u64
     }
 
-    fn add(&mut self, frame: &[u8], wire_length: u32, networks: &Networks) {
+    fn add(
+        &mut self,
+        Frame {
+            bytes: frame,
+            wire_length,
+            ..
+        }: Frame<'_>,
+        networks: &Networks,
+    ) {
         self.packets += 1;
+        self.bytes += frame.len() as u64;
         self.in_unknown_tunnel += u64::from(unknown_tunnel_port(frame).is_some());
         self.truncated += u64::from(frame.len() < wire_length as usize);
         let Some((key, sender)) = flow::decode(frame).flow else {
@@ -99,7 +95,7 @@ pub fn convert(
     let pcap = tempfile::tempfile().and_then(|file| write_pcapng(&mut reader, file, networks));
     let (pcap, summary) = pcap.map_err(no_temporary_file)?;
     // Suricata 7.0.10 never ends on a file without packets.
-    if summary.written == 0 {
+    if summary.replayed.frames == 0 {
         let cause = match (&summary.damage, summary.packets) {
             (Some(damage), _) => damage.clone(),
             (None, 0) => "the capture has no packets".into(),
@@ -120,26 +116,8 @@ fn write_pcapng(
     file: File,
     networks: &Networks,
 ) -> io::Result<(File, PacketSummary)> {
-    let mut pcap = PcapNgWriter::new(BufWriter::new(file)).map_err(io_error)?;
-    let interface = InterfaceDescriptionBlock {
-        linktype: DataLink::ETHERNET,
-        snaplen: SNAPLEN,
-        options: Vec::new(),
-    };
-    pcap.write_pcapng_block(interface).map_err(io_error)?;
-    let (mut summary, mut micros) = (PacketSummary::default(), 0);
-    let (mut tzsp, mut pipeline) = (TzspUnwrapper::default(), Pipeline::for_file());
-    let (mut gaps, mut written, mut result) = (GapCounter::default(), 0, Ok(()));
-    let mut deliver = |frame: Frame<'_>, ()| {
-        if !is_invented(frame.bytes) {
-            gaps.push(frame);
-        }
-        if result.is_ok() {
-            result = pcap.write_pcapng_block(packet_block(frame)).map(drop);
-            written += 1;
-        }
-        true
-    };
+    let (mut summary, gaps, mut stamp_ns) = (PacketSummary::default(), SharedGaps::default(), 0);
+    let mut replay = Replay::new(BufWriter::new(file), gaps.clone())?;
     summary.damage = loop {
         let packet = match reader.next_packet() {
             Ok(Some(packet)) => packet,
@@ -152,54 +130,17 @@ fn write_pcapng(
             continue;
         };
         summary.undated += u64::from(packet.time_ns.is_none());
-        // An alert at the time 0 would be invalid.
-        micros = packet.time_ns.map_or(micros, |ns| ns / 1000).max(1);
-        let stamp_ns = micros * 1000;
-        pipeline.expire(stamp_ns, &mut deliver);
-        let unwrapped = tzsp.push(&frame.bytes, stamp_ns);
-        let original = (&frame.bytes[..], flow::wire_length(&packet, &frame.bytes));
-        let mirrored = unwrapped.mirrored.map(|frame| (frame.bytes, frame.wire_length));
-        for (bytes, wire_length) in unwrapped
-            .keeps_original
-            .then_some(original)
-            .into_iter()
-            .chain(mirrored)
-        {
-            summary.add(bytes, wire_length, networks);
-            let frame = Frame {
-                bytes,
-                wire_length,
-                stamp_ns,
-            };
-            pipeline.push(frame, Cut::Before, (), &mut deliver);
-        }
+        stamp_ns = packet.time_ns.unwrap_or(stamp_ns);
+        let frame = Frame {
+            bytes: &frame.bytes,
+            wire_length: flow::wire_length(&packet, &frame.bytes),
+            stamp_ns,
+        };
+        replay.push(frame, |frame| summary.add(frame, networks))?;
     };
-    pipeline.finish(&mut deliver);
-    result.map_err(io_error)?;
-    let counts = pipeline.take_counts(u64::MAX);
-    (summary.written, summary.gaps) = (written, gaps.finish());
-    summary.wrong_checksums = counts.wrong_checksums;
-    summary.tunnel_errors = tzsp.take_errors(u64::MAX) + counts.tunnel_errors;
-    let mut file = pcap.into_inner().into_inner()?;
+    let (output, replayed) = replay.finish()?;
+    (summary.replayed, summary.gaps) = (replayed, std::mem::take(&mut *gaps.lock()).finish());
+    let mut file = output.into_inner()?;
     file.rewind()?;
     Ok((file, summary))
-}
-
-fn packet_block(frame: Frame<'_>) -> EnhancedPacketBlock<'_> {
-    let kept = (frame.bytes.len() as u32).min(SNAPLEN);
-    EnhancedPacketBlock {
-        interface_id: 0,
-        timestamp: Duration::from_micros(frame.stamp_ns / 1000),
-        original_len: frame.wire_length.max(kept),
-        data: frame.bytes[..kept as usize].into(),
-        options: Vec::new(),
-    }
-}
-
-/// The message of `pcap-file` lacks the cause, such as a full disk.
-fn io_error(error: PcapNgWriteError) -> io::Error {
-    match error {
-        PcapNgWriteError::Io(cause) => cause,
-        other => io::Error::other(other),
-    }
 }

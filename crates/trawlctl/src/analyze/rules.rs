@@ -36,6 +36,23 @@ pub struct RuleFile {
     pub flaw: Option<&'static str>,
 }
 
+impl RuleFile {
+    /// For a `text` with one rule on each line, which names no file.
+    pub fn of_text(name: &str, text: String) -> Self {
+        Self {
+            name: name.into(),
+            path: format!("./{name}").into(),
+            digest: Sha256::digest(&text).into(),
+            companions: Vec::new(),
+            distant: Vec::new(),
+            rules: text.lines().count() as u64,
+            copy: Some(text.into()),
+            non_utf8_lines: Vec::new(),
+            flaw: None,
+        }
+    }
+}
+
 /// Reads files, and the `*.rules` at any depth of directories. Fails if they hold no rule.
 pub fn load(paths: &[PathBuf]) -> Result<Vec<RuleFile>, Failure> {
     let (mut found, mut visited) = (Vec::new(), HashSet::new());

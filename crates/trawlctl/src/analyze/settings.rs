@@ -4,6 +4,7 @@ use std::path::Path;
 use std::{fs, io};
 
 use serde_json::json;
+use trawl_analyzer::replay::settings::{OVERRIDES, WHOLE_STREAMS};
 use trawl_analyzer::settings::{self, MemoryCaps, YAML_HEADER};
 use trawl_events::{category, references};
 
@@ -22,15 +23,11 @@ const CAPS: MemoryCaps = MemoryCaps {
     defrag_mib: 128,
     flow_buckets: 262_144,
 };
-/// Read before `--config`, which may name other files and set limits. A limit of 0 is none.
+/// Read before `--config`, which may name other files.
 const DEFAULTS: &str = "\
 classification-file: classification.config
 reference-config-file: reference.config
 threshold-file: threshold.config
-stream.reassembly.depth: 0
-app-layer.protocols.smtp.enabled: yes
-app-layer.protocols.smtp.mime: {decode-mime: yes, decode-base64: yes, decode-quoted-printable: yes}
-app-layer.protocols.smtp.inspected-tracker: {content-limit: 0, content-inspect-min-size: 32768, content-inspect-window: 4096}
 ";
 /// Alerts carry no packet, because eve.json has a name and so outlives a SIGKILL.
 /// Suricata logs the anomalies of HTTP only beside a log of its requests.
@@ -54,36 +51,8 @@ outputs:
         flow, dns, {http: {extended: yes}}, http2, {tls: {extended: yes, ja4: on}}, quic, ssh, smtp, ftp, smb, krb5, rdp,
         {dhcp: {extended: yes}}, {files: {force-hash: [md5, sha1, sha256]}}]
 ";
-/// Read after `--config`, with one of the two above.
-/// The limits on bodies are here because any other setting of libhtp in `--config` would restore them.
-const OVERRIDES: &str = "\
-stats: {enabled: yes, interval: 600}
-logging: {default-log-level: notice, outputs: [{console: {enabled: yes, type: json}}]}
-pcap-file: {checksum-checks: no}
-unix-command: {enabled: no}
-app-layer.protocols.http.libhtp.default-config.request-body-limit: 0
-app-layer.protocols.http.libhtp.default-config.response-body-limit: 0
-app-layer.protocols.http.libhtp.default-config.compression-bomb-limit: 1gb
-app-layer.protocols.http.libhtp.default-config.decompression-time-limit: 1000000
-";
 pub const EVE: &str = "eve.json";
-/// With one thread the alerts are the same in every run, and in the order of the packets. Without random seeds, so are
-/// the IDs of flows, and thereby those of records.
-pub const ARGUMENTS: [&str; 13] = [
-    "-c",
-    "./suricata.yaml",
-    "--include",
-    "./analyze.yaml",
-    "-l",
-    ".",
-    "--data-dir=.",
-    "--runmode=single",
-    "--no-random",
-    "-k",
-    "none",
-    "-r",
-    "/dev/stdin",
-];
+pub const FILE_ARGUMENTS: [&str; 6] = ["-c", "./suricata.yaml", "--include", "./analyze.yaml", "-l", "."];
 
 pub struct Settings<'a> {
     pub rules: &'a [RuleFile],
@@ -126,7 +95,10 @@ impl Settings<'_> {
         let variables = self.machine.map(Configuration::variables).unwrap_or_default();
         [
             ("suricata.yaml", settings::suricata(1, CAPS, [])),
-            ("rule-files.yaml", format!("{YAML_HEADER}{DEFAULTS}{variables}")),
+            (
+                "rule-files.yaml",
+                format!("{YAML_HEADER}{DEFAULTS}{WHOLE_STREAMS}{variables}"),
+            ),
             (
                 "site.yaml",
                 self.site

@@ -11,10 +11,11 @@ use rustix::fs::{Mode, OFlags};
 use serde_json::json;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
-use super::messages::Messages;
 use super::no_temporary_file;
-use super::settings::{ARGUMENTS, EVE, Settings};
+use super::settings::{EVE, FILE_ARGUMENTS, Settings};
 use trawl_account::Account;
+use trawl_analyzer::replay::messages::Messages;
+use trawl_analyzer::replay::settings::ARGUMENTS;
 use trawl_client::Failure;
 use trawl_client::progress::Meter;
 use trawl_client::search::describe::visible;
@@ -132,6 +133,7 @@ impl Suricata {
         let mut command = Command::new(&self.program);
         account.confine(&mut command);
         let mut child = tokio::process::Command::from(command)
+            .args(FILE_ARGUMENTS)
             .args(ARGUMENTS)
             .current_dir(directory.path())
             .kill_on_drop(true)

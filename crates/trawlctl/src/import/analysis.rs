@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::fs::{self, File};
 
+use trawl_analyzer::replay::totals::AlertTotals;
 use trawl_client::Failure;
 use trawl_client::progress::Meter;
 use trawl_client::search::files::Version;
@@ -13,7 +14,7 @@ use trawl_transcript::Capture;
 use super::cache::Key;
 use super::database::Database;
 use super::{ImportError, blocking, captures, log};
-use crate::analyze::{AlertTotals, Analysis, Analyzer, Interrupts, convert};
+use crate::analyze::{Analysis, Analyzer, Interrupts, Networks, PacketSummary, convert};
 use crate::source::unreadable;
 
 /// Adds all that the result of an analysis depends on, beside its packets.
@@ -67,25 +68,25 @@ pub fn missing_rules(analyzer: &Analyzer) -> Option<String> {
     ))
 }
 
+/// Rewrites the packets for Suricata, and chooses the networks that fit them. Blocks.
+pub fn prepare(analyzer: &Analyzer, packets: Packets) -> Result<(Networks, File, PacketSummary), Failure> {
+    let (mut networks, packets) = (analyzer.networks(None), packets.with_progress("preparing"));
+    let (pcap, mut summary) = convert("the capture", packets.reader(), &networks)?;
+    captures::check_end(&packets, summary.damage.take())?;
+    if !analyzer.has_named_home_net() && summary.addresses.are_foreign(&networks) {
+        // The addresses were judged by the other networks.
+        (networks, summary.addresses) = (analyzer.all_networks(), Default::default());
+    }
+    Ok((networks, pcap, summary))
+}
+
 pub async fn import(
     analyzer: Analyzer,
     packets: Packets,
     mut database: Database,
 ) -> Result<Database, ImportError> {
-    let (mut networks, pcap, mut summary) = {
-        let networks = analyzer.networks(None);
-        blocking(move || {
-            let packets = packets.with_progress("preparing");
-            let (pcap, mut summary) = convert("the capture", packets.reader(), &networks)?;
-            captures::check_end(&packets, summary.damage.take())?;
-            Ok((networks, pcap, summary))
-        })
-        .await?
-    };
-    if !analyzer.has_named_home_net() && summary.addresses.are_foreign(&networks) {
-        // The addresses were judged by the other networks.
-        (networks, summary.addresses) = (analyzer.all_networks(), Default::default());
-    }
+    let ((networks, pcap, summary), analyzer) =
+        blocking(move || Ok((prepare(&analyzer, packets)?, analyzer))).await?;
     let (settings, mut interrupts) = (analyzer.settings(&networks, true), Interrupts::listen()?);
     let run = analyzer
         .suricata
@@ -97,7 +98,11 @@ pub async fn import(
     let (mut database, summary, totals, losses) = blocking(move || {
         let meter = Meter::new("importing", run.eve.metadata().map_or(0, |found| found.len()));
         let mut totals = AlertTotals::default();
-        let add = |line: &[u8], result: &mut _| totals.add(line, result, &summary.gaps);
+        let add = |line: &[u8], result: &mut _| {
+            totals.add(line, result, |key: &_, start, stamp| {
+                summary.gaps.precede(key, start, stamp)
+            });
+        };
         let losses = log::import(meter.count(run.eve), origin, &mut database, add)?;
         Ok((database, summary, totals, losses))
     })

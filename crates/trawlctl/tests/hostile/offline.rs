@@ -3,6 +3,7 @@
 mod analyze;
 mod files;
 mod follow;
+mod hunt;
 mod import;
 mod one_machine;
 mod policy;

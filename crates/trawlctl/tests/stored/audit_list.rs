@@ -165,7 +165,7 @@ fn refuses_values_that_can_match_nothing() {
         (&["--name", "pod/x"], "one of CaptureJob"),
         (
             &["--action", "fetch"],
-            "not one of download, search, networktap.create",
+            "not one of download, search, hunt, networktap.create",
         ),
         (&["--since", "1h", "--until", "2h"], "is after --until"),
         (&["--since", "9000-01-01"], "in the future"),

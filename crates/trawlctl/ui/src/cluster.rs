@@ -156,9 +156,8 @@ impl LiveCluster {
         &self,
         ask: impl AsyncFnOnce(Client<'_>) -> Result<T, Failure>,
     ) -> Result<T, Failure> {
-        let (cluster, Downloader { args, tokens }) = (self.connection.reload()?, &*self.downloader);
-        let search =
-            async { ask(Client::new(&args.route, tokens, Some(&cluster), &cluster.namespace).await?).await };
+        let cluster = self.connection.reload()?;
+        let search = async { ask(self.client(&cluster).await?).await };
         timeout(SEARCH_TIMEOUT, search).await.map_err(|_| {
             Failure::new(format!("the search timed out after {} s", SEARCH_TIMEOUT.as_secs()))
                 .hint(match self.platform() {
@@ -166,6 +165,11 @@ Platform::Cluster => "check whether the command that makes the token waits for a
 Platform::Machine => "search a shorter period, and see what the page Health says",
 })
         })?
+    }
+
+    pub async fn client<'a>(&'a self, cluster: &'a Cluster) -> Result<Client<'a>, Failure> {
+        let Downloader { args, tokens } = &*self.downloader;
+        Client::new(&args.route, tokens, Some(cluster), &cluster.namespace).await
     }
 
     /// Whether to offer the downloads of a capture. A token may belong to another user than the kubeconfig.

@@ -36,6 +36,7 @@ pub enum Tab {
     Now,
     Alerts,
     Records,
+    Hunt,
     Captures,
     Policies,
     Mutes,
@@ -47,12 +48,14 @@ pub const FILE_TABS: &[(Tab, &str, &str)] = &[
     (Tab::File, "File", "."),
     (Tab::Alerts, "Alerts", "alerts"),
     (Tab::Records, "Records", "records"),
+    (Tab::Hunt, "Hunt", "hunt"),
 ];
 
 pub const TABS: &[(Tab, &str, &str)] = &[
     (Tab::Now, "Now", "."),
     (Tab::Alerts, "Alerts", "alerts"),
     (Tab::Records, "Records", "records"),
+    (Tab::Hunt, "Hunt", "hunt"),
     (Tab::Captures, "Captures", "captures"),
     (Tab::Policies, "Policies", "policies"),
     (Tab::Mutes, "Mutes", "mutes"),

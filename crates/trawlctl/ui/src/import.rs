@@ -11,6 +11,8 @@ use tokio::sync::watch;
 use trawl_client::Failure;
 use trawl_client::search::files::Files;
 
+use crate::hunt::HuntInFile;
+
 /// Longest time that a page waits, before the page says so and reloads.
 const PAGE_TIMEOUT: Duration = Duration::from_secs(3);
 
@@ -21,6 +23,7 @@ pub struct FileArgument<'a> {
     /// False for a log, a directory and a handover.
     pub is_capture: bool,
     pub import: &'a dyn Fn() -> LocalBoxFuture<'a, Result<Files, Failure>>,
+    pub hunt: &'a HuntInFile,
 }
 
 #[derive(Clone, Default)]

@@ -29,6 +29,7 @@ mod flow_search;
 mod guard;
 pub mod handover;
 mod html;
+mod hunt;
 mod import;
 mod keep;
 mod ledger;
@@ -59,6 +60,7 @@ use trawl_client::trust::Trust;
 use trawl_client::{Failure, output};
 
 use guard::Session;
+pub use hunt::HuntInFile;
 pub use import::FileArgument;
 pub use pages::transcript::TranscriptQuery;
 use search_form::{Input, SearchForm, SearchPage};
@@ -91,13 +93,14 @@ pub async fn run(
         Some(FileArgument {
             path,
             is_capture: true,
+            hunt,
             ..
         }) => {
             let trust = Trust::optional(&args.gateway.trust, cluster_args)?;
             let capture = file::CaptureFile::open(path.into(), args.manifest, trust, ledger)?;
-            server::file_routes(path, Some(capture), import.clone())
+            server::file_routes(path, Some(capture), import.clone(), hunt.clone())
         }
-        Some(ref opened @ FileArgument { path, .. }) => {
+        Some(ref opened @ FileArgument { path, hunt, .. }) => {
             if args.manifest.is_some() || !args.gateway.trust.manifest_key.is_empty() {
                 return Err(Failure::usage(
                     "--manifest and --manifest-key apply only to a single capture file",
@@ -105,7 +108,7 @@ pub async fn run(
                 .hint("check the signature with trawlctl capture verify"));
             }
             import.run(opened).await?;
-            server::file_routes(path, None, import.clone())
+            server::file_routes(path, None, import.clone(), hunt.clone())
         }
         None => {
             server::cluster_routes(cluster::LiveCluster::start(cluster_args, args.gateway, ledger).await?)

@@ -9,6 +9,7 @@ pub mod evidence;
 pub mod files;
 pub mod handover;
 pub mod health;
+pub mod hunt;
 mod losses;
 #[cfg(test)]
 mod markup;

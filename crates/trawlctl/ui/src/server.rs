@@ -7,6 +7,7 @@ mod body;
 mod cluster_routes;
 mod file_routes;
 mod handover_routes;
+mod hunt_routes;
 mod missed_routes;
 mod mute_routes;
 mod packet_routes;

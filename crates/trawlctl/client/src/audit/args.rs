@@ -106,8 +106,8 @@ pub struct FilterArgs {
     /// ID. The first four or more digits of an ID or UID are enough
     #[arg(long, value_name = "NAME|ID")]
     pub name: Vec<String>,
-    /// Only records of this action, such as download, search or networktap.update. artifact.download selects both
-    /// downloads and searches
+    /// Only records of this action, such as download, search or networktap.update. artifact.download selects
+    /// downloads, searches and hunts
     #[arg(long, value_name = "ACTION")]
     pub action: Vec<String>,
     /// Only records at or after this time, such as 7d, yesterday, 2026-03-01 or 2026-03-01T12:00:00Z

@@ -12,14 +12,17 @@ use super::args::FilterArgs;
 
 /// The kind of the object in the record of a search.
 const SEARCHED_KIND: &str = "Observation";
-const KINDS: [&str; 5] = [
+const HUNTED_KIND: &str = "Hunt";
+const KINDS: [&str; 6] = [
     "CaptureJob",
     "CapturePolicy",
     "NetworkTap",
     "PortMirror",
     SEARCHED_KIND,
+    HUNTED_KIND,
 ];
 const SEARCH: &str = "search";
+const HUNT: &str = "hunt";
 const DOWNLOAD: &str = "download";
 const MIN_PREFIX_DIGITS: usize = 4;
 const MAX_NAME_BYTES: usize = 253;
@@ -41,11 +44,12 @@ struct Object {
     name: String,
 }
 
-/// The action of a record for people. The ledger stores searches and downloads under one action, because earlier releases
+/// The action of a record for people. The ledger stores searches, hunts and downloads under one action, because earlier releases
 /// cannot open a ledger with an action that they do not know.
 pub fn shown_action(entry: &Entry) -> &'static str {
     match entry.action {
         Action::ArtifactDownload if entry.resource.kind == SEARCHED_KIND => SEARCH,
+        Action::ArtifactDownload if entry.resource.kind == HUNTED_KIND => HUNT,
         Action::ArtifactDownload => DOWNLOAD,
         other => other.as_str(),
     }
@@ -121,7 +125,7 @@ fn split_users(text: &str) -> Vec<String> {
 
 fn action(text: &str) -> Result<&'static str, String> {
     let stored = Action::ALL.iter().map(|action| action.as_str());
-    let known = Vec::from_iter([DOWNLOAD, SEARCH].into_iter().chain(stored));
+    let known = Vec::from_iter([DOWNLOAD, SEARCH, HUNT].into_iter().chain(stored));
     let found = known.iter().copied().find(|name| *name == text);
     found.ok_or_else(|| format!("\"{}\" is not one of {}", clean(text, 64), known.join(", ")))
 }

@@ -4,6 +4,7 @@
 //! `trawl-standalone` through `sensor`. Searches read the records directly, so they also work while a sensor is stopped.
 
 mod api;
+mod hunt;
 mod sensor;
 mod watch;
 

@@ -77,7 +77,7 @@ fn check_unreachable(failure: &Failure) -> Check {
 }
 
 async fn probe(route: &Route) -> Result<Response, TransferError> {
-    let answer = route.get(&[""], None, Default::default(), None).await?;
+    let answer = route.send(&[""], None, Default::default(), None).await?;
     // A gateway has nothing at its root.
     match answer.status() {
         StatusCode::NOT_FOUND => Ok(answer),

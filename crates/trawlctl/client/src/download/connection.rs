@@ -2,6 +2,7 @@
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use axum::body::Bytes;
 use http::HeaderMap;
 use reqwest::Response;
 
@@ -14,11 +15,14 @@ use super::route::Route;
 static PREFERS_SECOND_ROUTE: AtomicBool = AtomicBool::new(false);
 
 /// What a request asks for.
+#[derive(Clone, Default)]
 pub struct Target {
     /// The segments after the namespace.
     pub path: Vec<String>,
     pub query: Option<String>,
     pub headers: HeaderMap,
+    /// The JSON of a POST request. Without it, the request is a GET.
+    pub body: Option<Bytes>,
 }
 
 pub struct Connection<'a> {
@@ -29,26 +33,26 @@ pub struct Connection<'a> {
 
 impl Connection<'_> {
     /// Tries the route that worked last, and then the other one. `note` gets the errors that are not returned.
-    pub async fn get(
+    pub async fn send(
         &self,
         target: impl Fn(&Route) -> Target,
         mut note: impl FnMut(&str),
     ) -> Result<Response, TransferError> {
         let Routes { first, second, .. } = &self.routes;
         let Some(second) = second else {
-            return self.get_on(first, &target).await?;
+            return self.send_on(first, &target).await?;
         };
         let prefers_second = PREFERS_SECOND_ROUTE.load(Ordering::Relaxed);
         let (preferred, other) = match prefers_second {
             true => (second, first),
             false => (first, second),
         };
-        let error = match self.get_on(preferred, &target).await? {
+        let error = match self.send_on(preferred, &target).await? {
             Ok(response) => return Ok(response),
             Err(error) => error,
         };
         note(&format!("{}; trying {other}", error.failure()));
-        match self.get_on(other, &target).await? {
+        match self.send_on(other, &target).await? {
             Ok(response) => {
                 PREFERS_SECOND_ROUTE.store(!prefers_second, Ordering::Relaxed);
                 Ok(response)
@@ -63,7 +67,7 @@ impl Connection<'_> {
     }
 
     /// The outer error is that of the token, the inner one that of the route.
-    async fn get_on(
+    async fn send_on(
         &self,
         route: &Route,
         target: &impl Fn(&Route) -> Target,
@@ -72,11 +76,16 @@ impl Connection<'_> {
             Route::Local(_) => None,
             _ => Some(self.credentials.token().await?),
         };
-        let Target { path, query, headers } = target(route);
+        let Target {
+            path,
+            query,
+            headers,
+            body,
+        } = target(route);
         let mut segments = vec!["api", "v1", "namespaces", &self.namespace];
         segments.extend(path.iter().map(String::as_str));
         Ok(route
-            .get(&segments, query.as_deref(), headers, token.as_ref())
+            .send(&segments, query.as_deref(), (headers, body), token.as_ref())
             .await)
     }
 }

@@ -90,7 +90,7 @@ impl<'a> Gateway<'a> {
     }
 
     async fn follow(&self, link: Result<Url, Failure>, from: u64) -> Result<Response, TransferError> {
-        let response = self.connection.routes.store.get(link?, range(from)).await;
+        let response = self.connection.routes.store.send(link?, range(from), None).await;
         let response = response
             .map_err(|failure| TransferError::retryable(format!("the store cannot be reached: {failure}")))?;
         // A bucket policy may allow requests from the network of the cluster only.
@@ -113,9 +113,12 @@ impl<'a> Gateway<'a> {
                 path: ["capturejobs", &self.name, leaf].map(String::from).into(),
                 query: (!query.is_empty()).then(|| query.join("&")),
                 headers: range(from),
+                body: None,
             }
         };
-        self.connection.get(target, |text| self.progress.note(text)).await
+        self.connection
+            .send(target, |text| self.progress.note(text))
+            .await
     }
 }
 

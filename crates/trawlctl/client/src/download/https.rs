@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use axum::body::Bytes;
 use http::HeaderMap;
 use reqwest::{Certificate, Client, Proxy, Response, Url, redirect};
 
@@ -22,8 +23,8 @@ pub struct Https {
 }
 
 impl Https {
-    /// Sends a GET request on a new connection, and follows no redirect. An error does not hold the URL.
-    pub async fn get(&self, url: Url, headers: HeaderMap) -> Result<Response, Failure> {
+    /// Sends a GET request, or with a `body` a POST, on a new connection, and follows no redirect. An error does not hold the URL.
+    pub async fn send(&self, url: Url, headers: HeaderMap, body: Option<Bytes>) -> Result<Response, Failure> {
         let failed = |error| Failure::new(describe_error(error));
         let mut builder = Client::builder()
             .https_only(true)
@@ -50,7 +51,11 @@ impl Https {
             };
         }
         let client = builder.build().map_err(failed)?;
-        client.get(url).headers(headers).send().await.map_err(failed)
+        let request = match body {
+            Some(body) => client.post(url).body(body),
+            None => client.get(url),
+        };
+        request.headers(headers).send().await.map_err(failed)
     }
 }
 

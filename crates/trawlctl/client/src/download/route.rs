@@ -6,9 +6,10 @@
 
 use std::fmt;
 
+use axum::body::Bytes;
 use futures::stream::try_unfold;
 use futures::{StreamExt, TryStream};
-use http::{HeaderMap, HeaderValue, Request, StatusCode, header};
+use http::{HeaderMap, HeaderValue, Method, Request, StatusCode, header};
 use http_body_util::BodyExt;
 use kube::client::Body;
 use reqwest::{Response, Url};
@@ -52,12 +53,12 @@ impl fmt::Display for Route {
 }
 
 impl Route {
-    /// The response of the gateway to a GET request, whatever its status. `Err` when the gateway was not reached.
-    pub async fn get(
+    /// The response of the gateway to a GET request, or with a body to a POST, whatever its status. `Err` when the gateway was not reached.
+    pub async fn send(
         &self,
         path: &[&str],
         query: Option<&str>,
-        mut headers: HeaderMap,
+        (mut headers, body): (HeaderMap, Option<Bytes>),
         token: Option<&Token>,
     ) -> Result<Response, TransferError> {
         if let Some(token) = token {
@@ -75,7 +76,7 @@ impl Route {
                 https,
                 is_from_flag,
             } => {
-                let problem = match https.get(join(url, path, query), headers).await {
+                let problem = match https.send(join(url, path, query), headers, body).await {
                     Ok(response) if *is_from_flag || is_from_gateway(&response) => return Ok(response),
                     Ok(response) => format!("it answers {}, and is not a Trawl gateway", response.status()),
                     Err(failure) => failure.to_string(),
@@ -92,10 +93,10 @@ impl Route {
             }
             Self::ApiServer { client, namespace } => {
                 let proxy = ["api", "v1", "namespaces", namespace, "services", SERVICE, "proxy"];
-                through_api_server(client, &[&proxy, path].concat(), query, headers).await
+                through_api_server(client, &[&proxy, path].concat(), query, headers, body).await
             }
             Self::Local(client) => {
-                let response = send(client, path, query, headers).await?;
+                let response = send(client, path, query, headers, body).await?;
                 if response.status().is_success() {
                     return Ok(response);
                 }
@@ -129,13 +130,15 @@ async fn send(
     path: &[&str],
     query: Option<&str>,
     headers: HeaderMap,
+    body: Option<Bytes>,
 ) -> Result<Response, TransferError> {
     // The client adds the address of the API server.
     const ORIGIN: &str = "https://kubernetes";
     let url = join(&Url::parse(ORIGIN).expect("a URL"), path, query);
-    let request = Request::get(&url.as_str()[ORIGIN.len()..]).extension(NoRetry);
+    let request = Request::builder().method(if body.is_some() { Method::POST } else { Method::GET });
+    let request = request.uri(&url.as_str()[ORIGIN.len()..]).extension(NoRetry);
     let mut request = request
-        .body(Body::empty())
+        .body(body.map_or_else(Body::empty, Body::from))
         .map_err(|error| Failure::new(format!("cannot make a request: {error}")))?;
     *request.headers_mut() = headers;
     let response = match timeout(READ_TIMEOUT, client.send(request)).await {
@@ -153,8 +156,9 @@ async fn through_api_server(
     path: &[&str],
     query: Option<&str>,
     headers: HeaderMap,
+    body: Option<Bytes>,
 ) -> Result<Response, TransferError> {
-    let response = send(client, path, query, headers).await?;
+    let response = send(client, path, query, headers, body).await?;
     if is_from_gateway(&response) {
         return Ok(response);
     }
@@ -205,7 +209,7 @@ fn not_reached(
 }
 
 /// The client of the API server has no such timeout, because a watch may be silent.
-fn with_read_timeout(body: Body) -> impl TryStream<Ok = axum::body::Bytes, Error = BoxError> {
+fn with_read_timeout(body: Body) -> impl TryStream<Ok = Bytes, Error = BoxError> {
     try_unfold(body.into_data_stream(), async |mut chunks| {
         let chunk = timeout(READ_TIMEOUT, chunks.next()).await?.transpose()?;
         Ok(chunk.map(|chunk| (chunk, chunks)))

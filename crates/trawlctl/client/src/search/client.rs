@@ -1,9 +1,11 @@
 //! The searches of commands and pages. At a gateway, each takes one ticket, and is one record in the audit ledger.
 
+mod hunts;
+
 use std::net::IpAddr;
 use std::time::Duration;
 
-use http::{HeaderMap, StatusCode};
+use http::StatusCode;
 use jiff::Timestamp;
 use reqwest::Response;
 use serde::de::DeserializeOwned;
@@ -20,13 +22,13 @@ use trawl_text::clean;
 
 use super::describe::{summary, visible};
 use super::local::{LocalRecords, LocalUpdates};
-use crate::Failure;
 use crate::cli::{RouteArgs, invalid_search};
 use crate::connect::Cluster;
 use crate::download::{
-    Connection, Credentials, Purpose, Refusal, Route, Target, TokenSource, TransferError, describe_error,
+    Connection, Credentials, Purpose, Refusal, Target, TokenSource, TransferError, describe_error,
     find_routes,
 };
+use crate::{Failure, Platform};
 
 /// Most records that are named for a prefix of their IDs.
 const AMBIGUOUS_IDS: usize = 5;
@@ -72,6 +74,14 @@ impl<'a> Client<'a> {
             },
         };
         Ok(Self::Gateway(Box::new(Gateway { connection })))
+    }
+
+    /// A gateway that is asked without a kubeconfig belongs to a cluster too.
+    pub fn platform(&self) -> Platform {
+        match self {
+            Self::Gateway(_) => Platform::Cluster,
+            Self::Local(_) => Platform::Machine,
+        }
     }
 
     /// The newest observations that match.
@@ -249,32 +259,35 @@ impl Gateway<'_> {
         self.send(request).await?.map_err(explain)
     }
 
-    /// Repeats the request while its ticket is older than the gateway's first check of their admission policy.
     async fn send(&self, request: &Request) -> Result<Result<Response, Refusal>, TransferError> {
+        check(request)?;
+        let target = Target {
+            path: vec![PATH_SEGMENT.into(), request.kind().to_string()],
+            query: Some(request.query()),
+            ..Target::default()
+        };
+        self.send_to(&target).await
+    }
+
+    /// Repeats the request while its ticket is older than the gateway's first check of their admission policy.
+    async fn send_to(&self, target: &Target) -> Result<Result<Response, Refusal>, TransferError> {
         for _ in 0..NEW_TICKETS {
-            match self.send_once(request).await? {
+            match self.send_once(target).await? {
                 Err(refusal) if Cause::of(&refusal) == Cause::EarlyTicket => {
                     sleep(NEW_TICKET_DELAY).await;
                 }
                 answer => return Ok(answer),
             }
         }
-        self.send_once(request).await
+        self.send_once(target).await
     }
 
     /// The outer error says why the gateway has not answered.
-    async fn send_once(&self, request: &Request) -> Result<Result<Response, Refusal>, TransferError> {
-        let (kind, query) = (request.kind(), request.query());
-        check(request)?;
-        let target = |_: &Route| Target {
-            path: vec![PATH_SEGMENT.into(), kind.to_string()],
-            query: Some(query.clone()),
-            headers: HeaderMap::new(),
-        };
+    async fn send_once(&self, target: &Target) -> Result<Result<Response, Refusal>, TransferError> {
         let mut notes = Vec::new();
         let response = self
             .connection
-            .get(target, |note| notes.push(note.to_owned()))
+            .send(|_| target.clone(), |note| notes.push(note.to_owned()))
             .await;
         let response = response.map_err(|mut error| {
             // The user needs to know why each of the two routes failed.
@@ -409,7 +422,7 @@ impl Updates {
     }
 }
 
-/// The updates in the body of a response.
+/// The lines of JSON in the body of a response.
 pub struct Lines {
     response: Response,
     buffer: Vec<u8>,
@@ -423,13 +436,13 @@ impl Lines {
         }
     }
 
-    async fn next(&mut self) -> Result<Option<Update>, TransferError> {
+    async fn next<T: DeserializeOwned>(&mut self) -> Result<Option<T>, TransferError> {
         timeout(BODY_TIMEOUT, self.read_line())
             .await
             .map_err(|_| too_slow())?
     }
 
-    async fn read_line(&mut self) -> Result<Option<Update>, TransferError> {
+    async fn read_line<T: DeserializeOwned>(&mut self) -> Result<Option<T>, TransferError> {
         let mut searched = 0;
         loop {
             if let Some(end) = self.buffer[searched..].iter().position(|byte| *byte == b'\n') {
@@ -510,10 +523,10 @@ mod tests {
             let chunks = text.as_bytes().chunks(size).map(Vec::from).collect();
             let mut updates = Lines::new(response(200, chunks));
             for cursor in [1, 2] {
-                assert_eq!(updates.next().await.unwrap().unwrap().cursor, cursor);
+                assert_eq!(updates.next::<Update>().await.unwrap().unwrap().cursor, cursor);
             }
             assert!(matches!(
-                updates.next().await,
+                updates.next::<Update>().await,
                 Err(TransferError::Retryable { .. })
             ));
         }

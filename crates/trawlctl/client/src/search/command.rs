@@ -1,6 +1,7 @@
 //! `trawlctl alerts`, `trawlctl search` and `trawlctl timeline`.
 
 use std::ops::ControlFlow;
+use std::sync::atomic::AtomicU8;
 
 use jiff::Timestamp;
 use kube::ResourceExt;
@@ -10,6 +11,7 @@ use trawl_events::details::ObservationType;
 use trawl_search::Filter;
 use trawl_search::answer::{Context, Coverage, PacketIndex, Records};
 use trawl_search::filter::IdPrefix;
+use trawl_search::hunt::IndicatorAnswer;
 use trawl_search::request::MAX_LIMIT;
 use trawl_search::typed;
 
@@ -26,9 +28,11 @@ use crate::cli::{
 };
 use crate::connect::Cluster;
 use crate::download::{Installation, TokenSource};
+use crate::hunt::list::List;
+use crate::hunt::{self, Summary, TypedScope};
 use crate::output::{self, note, warn};
 use crate::resource::{self, Printable};
-use crate::{Failure, Platform, capture};
+use crate::{Failure, capture};
 
 /// Time for a list of taps, policies or captures. A search with a token does not need the API server.
 const LIST_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(10);
@@ -87,6 +91,19 @@ async fn run(
     format: Option<ReportFormat>,
     task: Task<'_>,
 ) -> Result<(), Failure> {
+    with_session(cluster_args, gateway, files, async |session| {
+        perform(session, format, task).await
+    })
+    .await
+}
+
+/// Runs `work` on the files, or else on the installation that the arguments name.
+pub async fn with_session<T>(
+    cluster_args: &ClusterArgs,
+    gateway: &RouteArgs,
+    files: Option<&Files>,
+    work: impl AsyncFnOnce(&Session<'_>) -> Result<T, Failure>,
+) -> Result<T, Failure> {
     if let Some(files) = files {
         let search = async |client: Client<'_>| {
             let session = Session {
@@ -94,7 +111,7 @@ async fn run(
                 cluster: None,
                 files: Some(files),
             };
-            perform(&session, format, task).await
+            work(&session).await
         };
         return files.search(search).await;
     }
@@ -105,7 +122,7 @@ async fn run(
         cluster: cluster.as_ref(),
         files: None,
     };
-    perform(&session, format, task).await
+    work(&session).await
 }
 
 async fn perform(session: &Session<'_>, format: Option<ReportFormat>, task: Task<'_>) -> Result<(), Failure> {
@@ -137,14 +154,6 @@ pub struct Session<'a> {
 }
 
 impl Session<'_> {
-    /// A gateway that is asked without a kubeconfig belongs to a cluster too.
-    fn platform(&self) -> Platform {
-        match self.client {
-            Client::Gateway(_) => Platform::Cluster,
-            Client::Local(_) => Platform::Machine,
-        }
-    }
-
     /// The time after the last record of the files that are searched.
     fn end_of_files(&self) -> Option<Timestamp> {
         self.files.map(|files| files.period(Timestamp::now()).end)
@@ -189,6 +198,22 @@ impl Session<'_> {
                 ));
             }
         }
+    }
+
+    pub async fn hunt_indicators(
+        &self,
+        list: &List,
+        scope: &TypedScope,
+        percent: &AtomicU8,
+    ) -> Result<(IndicatorAnswer, Summary), Failure> {
+        let taps = self.list::<NetworkTap>().await;
+        hunt::for_indicators(
+            &self.client,
+            (list, scope),
+            (taps.as_deref(), self.files),
+            percent,
+        )
+        .await
     }
 
     async fn list<K: Printable>(&self) -> Option<Vec<K>> {
@@ -237,7 +262,7 @@ impl Session<'_> {
         let mut warnings = completeness::warnings_of(
             self.files,
             &SearchOutcome {
-                platform: self.platform(),
+                platform: self.client.platform(),
                 filter,
                 coverage,
                 taps: taps.as_deref(),
@@ -351,7 +376,7 @@ impl Session<'_> {
                     captures: captures.as_ref(),
                     now,
                 };
-                print::context(&context, self.platform(), &judge)
+                print::context(&context, self.client.platform(), &judge)
             }
         })?;
         if context.truncated {
@@ -362,7 +387,7 @@ impl Session<'_> {
         warn(completeness::warnings_of(
             self.files,
             &SearchOutcome {
-                platform: self.platform(),
+                platform: self.client.platform(),
                 filter: &completeness::scope_of(&context),
                 coverage: &context.coverage,
                 taps: taps.as_deref(),

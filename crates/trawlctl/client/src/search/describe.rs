@@ -18,6 +18,14 @@ const MAX_CHARS: usize = 300;
 
 /// What an observation says, without its time and its flow.
 pub fn summary(observation: &Observation) -> String {
+    let is_found_later = observation
+        .alert()
+        .is_some_and(|alert| alert.found_later.is_some());
+    let mark = if is_found_later { " (found later)" } else { "" };
+    unmarked_summary(observation) + mark
+}
+
+fn unmarked_summary(observation: &Observation) -> String {
     let parts = parts(&observation.typed_details()).into_iter().flatten();
     let mut line = Vec::from_iter(parts.filter(|part| !part.is_empty())).join(" ");
     if let Some((end, _)) = line.char_indices().nth(MAX_CHARS) {

@@ -98,15 +98,24 @@ impl Files {
         &self,
         ask: impl AsyncFnOnce(Client<'_>) -> Result<T, Failure>,
     ) -> Result<T, Failure> {
-        let records = LocalRecords::of_files(&*self.database);
-        ask(Client::Local(records)).await.map_err(|failure| {
-            if !failure.is_unreadable_records() {
-                return failure;
-            }
-            self.database.discard();
-            self.is_discarded.store(true, Ordering::Relaxed);
-            failure.hint("the cache is damaged again after a new import; check its disk, or set XDG_CACHE_HOME to another directory")
-        })
+        ask(self.client())
+            .await
+            .map_err(|failure| self.note_failure(failure))
+    }
+
+    /// Pass its failures to [`Self::note_failure`].
+    pub fn client(&self) -> Client<'_> {
+        Client::Local(LocalRecords::of_files(&*self.database))
+    }
+
+    /// Discards the records if the failure of a search shows that they are damaged.
+    pub fn note_failure(&self, failure: Failure) -> Failure {
+        if !failure.is_unreadable_records() {
+            return failure;
+        }
+        self.database.discard();
+        self.is_discarded.store(true, Ordering::Relaxed);
+        failure.hint("the cache is damaged again after a new import; check its disk, or set XDG_CACHE_HOME to another directory")
     }
 
     /// Whether a search has found the records damaged. The caller imports the files again, and repeats the search once.

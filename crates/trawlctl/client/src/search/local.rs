@@ -74,7 +74,16 @@ impl<'a> LocalRecords<'a> {
     /// Refuses what a gateway would refuse.
     pub fn search(&self, request: &Request) -> Result<Search<'_, Store>, Failure> {
         super::client::check(request)?;
-        Ok(Search::new(&self.store, Timestamp::now()))
+        Ok(self.any_search())
+    }
+
+    pub fn any_search(&self) -> Search<'_, Store> {
+        Search::new(&self.store, Timestamp::now())
+    }
+
+    /// `None` for the records of a file.
+    pub fn sensors(&self) -> Option<&Local> {
+        self.archives.0.as_ref()
     }
 
     pub fn follow(&self, filter: &Filter, cursor: Option<u64>) -> LocalUpdates {

@@ -35,7 +35,7 @@ pub fn conversation() -> Vec<Packet> {
     packets
 }
 
-fn capture_of(frames: impl IntoIterator<Item = Vec<u8>>, snaplen: usize) -> Vec<u8> {
+pub fn capture_of(frames: impl IntoIterator<Item = Vec<u8>>, snaplen: usize) -> Vec<u8> {
     let blocks = (0..)
         .zip(frames)
         .flat_map(|(n, frame)| packet(START + n * 1000, &frame, snaplen));

@@ -39,7 +39,7 @@ impl Desk {
         command
     }
 
-    async fn ask(&self, line: &str) -> Finished {
+    pub(super) async fn ask(&self, line: &str) -> Finished {
         let done = run(self.command(line)).await;
         self.assert_nothing_is_left();
         done

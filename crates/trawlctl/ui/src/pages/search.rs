@@ -3,7 +3,7 @@
 pub mod alerts;
 pub mod form;
 pub mod host;
-mod observation;
+pub mod observation;
 pub mod packets;
 #[cfg(test)]
 mod properties;

@@ -48,6 +48,7 @@ struct PageQuery {
 }
 
 pub fn cluster_routes(cluster: LiveCluster) -> Router {
+    let cluster = Arc::new(cluster);
     Router::new()
         .route("/", live_route(now_page))
         .route("/tap", live_route(tap_page))
@@ -73,7 +74,8 @@ pub fn cluster_routes(cluster: LiveCluster) -> Router {
         .merge(search_routes::routes())
         .merge(super::mute_routes::routes())
         .merge(super::missed_routes::routes())
-        .with_state(Arc::new(cluster))
+        .with_state(cluster.clone())
+        .merge(super::hunt_routes::routes(cluster))
 }
 
 fn live_route<F>(render: fn(AppState, PageQuery) -> F) -> MethodRouter<AppState>

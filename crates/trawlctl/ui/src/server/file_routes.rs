@@ -2,26 +2,33 @@
 
 use std::path::Path;
 use std::sync::Arc;
+use std::sync::atomic::AtomicU8;
 
 use axum::Router;
 use axum::extract::{Query, State};
 use axum::response::{IntoResponse, Redirect, Response};
 use axum::routing::{MethodRouter, get, post};
+use futures::FutureExt;
+use futures::future::BoxFuture;
 use http::{HeaderMap, StatusCode};
 use jiff::Timestamp;
 use maud::Markup;
 use trawl_artifact::alert_match::AlertMatch;
+use trawl_client::hunt::list::List;
+use trawl_client::hunt::{self, Summary, TypedScope};
 use trawl_client::search::describe::visible;
 use trawl_client::search::files::Files;
 use trawl_transcript::Capture;
 use trawl_view::View;
 
 use super::body::{self, BodyQuery};
+use super::hunt_routes::{self, Ground};
 use super::search_routes::{Searched, search_page};
 use super::{attachment, live, respond};
 use crate::download::FileState;
 use crate::file::CaptureFile;
 use crate::html::{self, Navigation, Page, Tab};
+use crate::hunt::{Answer, HuntInFile, Outcome};
 use crate::import::Import;
 use crate::pages::transcript::{self, TranscriptQuery};
 use crate::pages::{capture, files};
@@ -33,6 +40,7 @@ struct ShownFile {
     /// Present if the file is a single capture.
     capture: Option<CaptureFile>,
     import: Import,
+    hunt: HuntInFile,
 }
 
 /// The packets that a transcript is made of.
@@ -113,8 +121,56 @@ impl ShownFile {
     }
 }
 
-pub fn file_routes(path: &Path, capture: Option<CaptureFile>, import: Import) -> Router {
+impl Ground for ShownFile {
+    const IS_FILE: bool = true;
+
+    fn frame(&self, content: Markup) -> Page {
+        self.page(Tab::Hunt, "Hunt", content)
+    }
+
+    fn indicators(
+        self: Arc<Self>,
+        list: List,
+        scope: TypedScope,
+        percent: Arc<AtomicU8>,
+    ) -> BoxFuture<'static, Outcome> {
+        let work = async move {
+            let files = loop {
+                if let Some(imported) = self.import.files().await {
+                    break imported?;
+                }
+            };
+            let found =
+                hunt::for_indicators(&files.client(), (&list, &scope), (None, Some(&files)), &percent).await;
+            let (answer, summary) = found.map_err(|failure| files.note_failure(failure))?;
+            Ok((Answer::Indicators(answer.into()), summary))
+        };
+        work.boxed()
+    }
+
+    fn rules(
+        self: Arc<Self>,
+        rules: String,
+        scope: TypedScope,
+        _: Arc<AtomicU8>,
+    ) -> BoxFuture<'static, Outcome> {
+        let work = async move {
+            let answer = (self.hunt)(scope, rules).await?;
+            let summary = Summary::of_rules(&answer);
+            Ok((Answer::Rules(answer), summary))
+        };
+        work.boxed()
+    }
+}
+
+pub fn file_routes(path: &Path, capture: Option<CaptureFile>, import: Import, hunt: HuntInFile) -> Router {
     let name = visible(&path.file_name().unwrap_or(path.as_os_str()).to_string_lossy());
+    let shown = Arc::new(ShownFile {
+        name,
+        capture,
+        import,
+        hunt,
+    });
     Router::new()
         .route("/", get(first_page))
         .route("/alerts", search_route(SearchPage::Alerts))
@@ -129,11 +185,8 @@ pub fn file_routes(path: &Path, capture: Option<CaptureFile>, import: Import) ->
         .route("/transcript", get(transcript_page))
         .route("/body", get(save_body))
         .route("/report", get(save_report))
-        .with_state(Arc::new(ShownFile {
-            name,
-            capture,
-            import,
-        }))
+        .with_state(shown.clone())
+        .merge(hunt_routes::routes(shown))
 }
 
 async fn first_page(State(shown): State<Arc<ShownFile>>, headers: HeaderMap) -> Response {

@@ -109,6 +109,7 @@ pub fn summary(observation: &Observation, form: &SearchForm) -> Markup {
     html! {
         a href=(link(observation, form)) { @if text.trim().is_empty() { "no details" } @else { (text) } }
         @if observation.duplication.is_some() { small { (badge(Level::Unknown, "suspected duplicate")) } }
+        @if observation.alert().is_some_and(|alert| alert.found_later.is_some()) { small { (badge(Level::Info, "found later")) } }
     }
 }
 

@@ -1,0 +1,121 @@
+//! Reads the columns of indicators of a table, so that its links to sources and its comments are not hunted for.
+
+use super::List;
+use super::words::{NO_INDICATOR, read_line, read_typed};
+
+/// The header is among the first lines, and may be a comment.
+const MAX_HEADER_LINE: usize = 30;
+/// A column of indicators has one of these words in its name, and none of the next.
+const INDICATOR_WORDS: &str = "indicator indicators ioc iocs value observable ip ips ipv4 ipv6 address cidr network domain domains \
+    host hostname fqdn url urls uri hash hashes md5 sha1 sha256 sha ja4 c2";
+const OTHER_WORDS: &str =
+    "type id status link reference source reporter count date time name port uuid meta email";
+const TYPE_COLUMNS: [&str; 4] = ["type", "indicator type", "ioc type", "observable type"];
+
+fn reader(text: &str, delimiter: u8) -> csv::Reader<&[u8]> {
+    let mut builder = csv::ReaderBuilder::new();
+    builder.delimiter(delimiter).has_headers(false).flexible(true);
+    builder.from_reader(text.as_bytes())
+}
+
+/// In lower case, with single spaces between its words.
+fn column_name(cell: &str) -> String {
+    let words = cell
+        .split(|c: char| !c.is_alphanumeric())
+        .filter(|word| !word.is_empty());
+    Vec::from_iter(words).join(" ").to_lowercase()
+}
+
+fn has_indicators(name: &str) -> bool {
+    let name = name
+        .replace("domain name", "domain")
+        .replace("host name", "host")
+        .replace("source ip", "ip");
+    let has = |list: &str| {
+        name.split(' ')
+            .any(|word| list.split_whitespace().any(|known| known == word))
+    };
+    name.split(' ').count() <= 3 && has(INDICATOR_WORDS) && !has(OTHER_WORDS)
+}
+
+/// The delimiter and the names of the columns, if the line is a header.
+fn header(line: &str) -> Option<(u8, Vec<String>)> {
+    let line = line
+        .strip_prefix("#fields\t")
+        .unwrap_or(line)
+        .trim_start_matches(['#', ' ']);
+    let delimiter = [b';', b',', b'\t']
+        .into_iter()
+        .max_by_key(|own| line.bytes().filter(|byte| byte == own).count())?;
+    let cells = reader(line, delimiter).records().next()?.ok()?;
+    let names = Vec::from_iter(cells.iter().map(column_name));
+    let is_name = |cell: &str| cell.len() <= 31 && !cell.replace("meta.", "").contains(['.', ':']);
+    (names.len() > 1 && cells.iter().all(is_name) && names.iter().any(|name| has_indicators(name)))
+        .then_some((delimiter, names))
+}
+
+/// Returns `false` if the text is no table with a header.
+pub fn read(text: &str, list: &mut List) -> bool {
+    let is_preamble =
+        |line: &&str| line.starts_with('#') || line.trim().is_empty() || line.starts_with("sep=");
+    let preamble = text.lines().take(MAX_HEADER_LINE).take_while(is_preamble).count();
+    let lines = Vec::from_iter(text.lines().take(preamble + 2));
+    // A comment with commas is no header unless the rows have as many columns.
+    let found = (0..lines.len().min(preamble + 1)).rev().find_map(|place| {
+        let (delimiter, names) = header(lines[place])?;
+        let row = lines.get(preamble.max(place + 1))?;
+        let cells = reader(row, delimiter).records().next()?.ok()?.len();
+        (cells >= names.len() || (place == preamble && cells > 1)).then_some((place, delimiter, names))
+    });
+    let Some((place, delimiter, names)) = found else {
+        return false;
+    };
+    let columns = Vec::from_iter((0..names.len()).filter(|column| has_indicators(&names[*column])));
+    let type_column = names
+        .iter()
+        .position(|name| TYPE_COLUMNS.contains(&name.as_str()));
+    let used = Vec::from_iter(columns.iter().map(|column| names[*column].as_str()));
+    list.format = format!("a table with indicators under \"{}\"", used.join("\", \""));
+    // Each line is a row of its own, so that a stray quote cannot swallow the later ones.
+    for (line, number) in text
+        .lines()
+        .zip(1..)
+        .skip(place + 1)
+        .filter(|(line, _)| !is_preamble(line))
+    {
+        let has_quotes = line.matches('"').count() % 2 == 0;
+        let row = split(line, delimiter, has_quotes);
+        if row.len() == 1 {
+            read_line(line, number, list);
+            continue;
+        }
+        let cell = |column: usize| row.get(column).map_or("", |cell| cell.trim_matches([' ', '"']));
+        let values = Vec::from_iter(
+            columns
+                .iter()
+                .map(|column| cell(*column))
+                .filter(|value| !["", "-"].contains(value)),
+        );
+        if values.is_empty() && row.iter().any(|cell| !cell.trim().is_empty()) {
+            list.add(number, Err(NO_INDICATOR));
+        }
+        for value in values {
+            read_typed(type_column.map_or("", cell), value, number, list);
+        }
+    }
+    true
+}
+
+/// Making a reader takes far longer than splitting a line, so only a line with quotes gets one.
+fn split(line: &str, delimiter: u8, has_quotes: bool) -> Vec<String> {
+    let plain = Vec::from_iter(line.split(char::from(delimiter)).map(String::from));
+    if !has_quotes || plain.iter().all(|cell| cell.matches('"').count() % 2 == 0) {
+        return plain;
+    }
+    let line = line.replace(
+        &format!("{} \"", char::from(delimiter)),
+        &format!("{}\"", char::from(delimiter)),
+    );
+    let row = reader(&line, delimiter).records().next().and_then(Result::ok);
+    row.map_or(plain, |row| row.iter().map(String::from).collect())
+}
