@@ -49,7 +49,7 @@ impl Account {
     #[cfg(target_os = "linux")]
     fn drop_privileges(self) -> io::Result<()> {
         use rustix::process::{Gid, Uid};
-        use rustix::thread::{self, CapabilitySet, CapabilitySets};
+        use rustix::thread::{self, CapabilitySet};
 
         let (uid, gid) = (Uid::from_raw(self.uid), Gid::from_raw(self.gid));
         if !uid.is_root() {
@@ -66,15 +66,7 @@ impl Account {
             thread::set_thread_res_uid(uid, uid, uid)?;
         }
         if !uid.is_root() {
-            let none = CapabilitySet::empty();
-            thread::set_capabilities(
-                None,
-                CapabilitySets {
-                    effective: none,
-                    permitted: none,
-                    inheritable: none,
-                },
-            )?;
+            clear_capabilities()?;
         }
         Ok(())
     }
@@ -109,4 +101,26 @@ impl Account {
             self.uid != 0 && (found.mode() >> shift) & permission == 0
         })
     }
+}
+
+/// Runs the program with the user of this process, but without capabilities, even if that user is root.
+#[cfg(target_os = "linux")]
+pub fn without_capabilities(command: &mut Command) {
+    let confine = || {
+        rustix::thread::set_no_new_privs(true)?;
+        clear_capabilities()
+    };
+    // SAFETY: it makes only system calls, and allocates nothing.
+    unsafe { command.pre_exec(confine) };
+}
+
+#[cfg(target_os = "linux")]
+fn clear_capabilities() -> io::Result<()> {
+    let none = rustix::thread::CapabilitySet::empty();
+    let sets = rustix::thread::CapabilitySets {
+        effective: none,
+        permitted: none,
+        inheritable: none,
+    };
+    Ok(rustix::thread::set_capabilities(None, sets)?)
 }

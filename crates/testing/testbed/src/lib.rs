@@ -10,6 +10,7 @@ pub mod crds;
 pub mod encapsulations;
 pub mod gateway;
 pub mod hubble;
+pub mod incidents;
 pub mod interpose;
 pub mod node;
 pub mod objects;

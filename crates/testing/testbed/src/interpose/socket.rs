@@ -158,6 +158,7 @@ fn name_of(request: &RequestBody) -> &'static str {
         RequestBody::ListArchive(_) => "ListArchive",
         RequestBody::DescribeContext(_) => "DescribeContext",
         RequestBody::ShareDisk(_) => "ShareDisk",
+        RequestBody::ReadPast(_) => "ReadPast",
     }
 }
 

@@ -12,6 +12,7 @@ mod disk_history;
 mod evidence;
 mod feeds;
 mod happy;
+mod hunts;
 mod intrusion;
 mod isolation;
 mod metrics;

@@ -8,6 +8,7 @@ mod clock;
 mod engines;
 mod faults;
 mod filters;
+mod hunts;
 mod noise;
 mod packets;
 mod pages;
