@@ -77,7 +77,7 @@ impl Source {
             cluster: Some(cluster),
         };
         let query = TranscriptQuery::of_record("", &context.observation)
-            .filter(|query| query.is_foreign_capture(&job));
+            .filter(|query| query.needs_rule_from_record(&job));
         let alert = query
             .map(|query| query.selection())
             .transpose()?

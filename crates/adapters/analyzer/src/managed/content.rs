@@ -45,7 +45,7 @@ pub struct ContentState {
     /// The rules of the current content that are not loaded.
     pub skipped: Arc<[SkippedRule]>,
     /// The EVE types of protocol records that its own `outputs` leave out.
-    pub unlisted_types: Vec<&'static str>,
+    pub missing_logs: Vec<&'static str>,
     /// `None` for Zeek, and without content.
     pub rule_ids: Option<Arc<RuleIds>>,
     /// Whether the last good content is lost with the pod, although `sensor.stateDirectory` is set.
@@ -100,7 +100,7 @@ pub(super) async fn run(
                 .or_else(|| content.current().and_then(|_| program.content_obstacle())),
             home_networks: program.home_networks(),
             skipped: content.skipped().into(),
-            unlisted_types: program.unlisted_protocol_types(),
+            missing_logs: program.unlisted_protocol_types(),
             rule_ids: RuleIds::read(&volumes.config(spec.name).join(CURRENT)).map(Arc::new),
             is_state_temporary: is_state_temporary(sensor, volumes),
             problem,

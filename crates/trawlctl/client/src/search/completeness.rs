@@ -276,7 +276,7 @@ fn of_taps(outcome: &SearchOutcome<'_>, all: &[NetworkTap]) -> Vec<String> {
     ));
     let unlisted = taps
         .iter()
-        .filter_map(|tap| analyzers::unlisted_types(outcome, tap));
+        .filter_map(|tap| analyzers::missing_logs(outcome, tap));
     warnings.extend(limited(unlisted.collect(), "taps with own outputs"));
     warnings.extend(missing_analyzer(outcome, &taps));
     warnings.extend(missing_indicator(outcome, &taps).map(String::from));

@@ -85,7 +85,7 @@ fn wants_protocols(filter: &Filter) -> bool {
 }
 
 /// The `outputs` of the tap's own configuration leave out some protocol records.
-pub(super) fn unlisted_types(outcome: &SearchOutcome<'_>, tap: &NetworkTap) -> Option<String> {
+pub(super) fn missing_logs(outcome: &SearchOutcome<'_>, tap: &NetworkTap) -> Option<String> {
     let mut analyzers = targets(tap).flat_map(|target| &target.analyzers);
     let note = analyzers.find_map(|analyzer| find_missing_logs_note(analyzer.reason.as_deref()?))?;
     wants_protocols(outcome.filter).then(|| format!("Suricata of tap {}: {note}", tap.name_any()))

@@ -103,7 +103,7 @@ impl TranscriptQuery {
     }
 
     /// Whether the record is an alert, and the capture was not made for it. The file then lacks the alert's rule.
-    pub fn is_foreign_capture(&self, job: &CaptureJob) -> bool {
+    pub fn needs_rule_from_record(&self, job: &CaptureJob) -> bool {
         let is_own = event_of(&job.spec).is_some_and(|event| event.fingerprint == fingerprint(&self.id));
         !is_own && !self.message.is_empty()
     }

@@ -80,7 +80,7 @@ pub async fn show(State(cluster): State<AppState>, Query(mut query): Query<Trans
     let now = Timestamp::now();
     let file_state = file_state(&cluster, &job, now).await;
     if let FileState::Read(view, file) = &file_state {
-        if query.is_foreign_capture(&job) {
+        if query.needs_rule_from_record(&job) {
             query.matched = rule_of_alert(&cluster, &query).await;
         }
         let (status, content) = tokio::task::block_in_place(|| {

@@ -16,8 +16,8 @@ pub fn add(reason: Option<String>, content: &ContentState) -> Option<String> {
     let room = |parts: &[String]| {
         MAX_BYTES.saturating_sub(parts.iter().map(|part| part.len() + SEPARATOR.len()).sum())
     };
-    if !content.unlisted_types.is_empty() {
-        let note = missing_logs_note(&content.unlisted_types);
+    if !content.missing_logs.is_empty() {
+        let note = missing_logs_note(&content.missing_logs);
         parts.extend((note.len() <= room(&parts)).then_some(note));
     }
     parts.extend(rules::summary(&content.skipped, room(&parts)));
@@ -72,7 +72,7 @@ mod tests {
     #[test]
     fn protocol_types_that_own_outputs_lack_are_named() {
         let mut content = content(500);
-        content.unlisted_types = vec!["flow", "tls"];
+        content.missing_logs = vec!["flow", "tls"];
         assert!(add(None, &content).unwrap().contains("no records of flow, tls:"));
     }
 
