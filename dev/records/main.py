@@ -17,7 +17,7 @@ from urllib.error import URLError
 from urllib.parse import urlencode
 from urllib.request import HTTPCookieProcessor, ProxyHandler, build_opener
 
-from searches import Subjects, searches
+from searches import PERIOD, Subjects, indicators, searches
 
 ROUNDS = 5
 EVEBOX_PORT = 5636
@@ -153,6 +153,15 @@ def print_searches(trawlctl: list[str], pages: str, has_evebox: bool) -> None:
         print(f"| {search.name} | {shown} | {page:.0f} | {peer} |", flush=True)
 
 
+def print_hunt(trawlctl: list[str], file: Path) -> None:
+    every = [*trawlctl, "search", f"--since={PERIOD}", "--output=json", "--type=dns"]
+    lookups = subprocess.run(every, capture_output=True, check=True).stdout
+    file.write_text(indicators(lookups))
+    command = [*trawlctl, "hunt", f"--since={PERIOD}", f"--indicators={file}"]
+    hunt = partial(subprocess.run, command, capture_output=True, check=True)
+    print(f"| a hunt for 100,000 indicators | {milliseconds(hunt):.0f} | | | |")
+
+
 def measure(log: Path, binaries: Path, evebox: Path | None, work: Path) -> None:
     for link in "add span0 up type veth peer far0", "set far0 up", "set lo up":
         subprocess.run(["ip", "link", *link.split()], check=True)
@@ -181,6 +190,7 @@ def measure(log: Path, binaries: Path, evebox: Path | None, work: Path) -> None:
             wait_for("EveBox", partial(fetch, version))
         pages = fetch(link).rsplit("/", 1)[0] + "/"
         print_searches(trawlctl, pages, evebox is not None)
+        print_hunt(trawlctl, work / "indicators.txt")
 
 
 def main() -> None:

@@ -84,3 +84,16 @@ def searches(of: Subjects) -> list[Search]:
             f"record?id={of.alert}&address={of.busiest}",
         ),
     ]
+
+
+def indicators(lookups: bytes) -> str:
+    """The names of these lookups, among indicators of all kinds that no log has."""
+    records = map(json.loads, lookups.splitlines())
+    names = {one["details"]["dns"].get("query") for one in records} - {None}
+    absent = (
+        f"bad{number}.example\n198.18.{number // 256}.{number % 256}\n"
+        f"2001:db8:{number:x}::/48\nhttp://worse{number}.example/gate\n"
+        f"{number * 0x9E3779B97F4A7C15:064x}"
+        for number in range(1, 20_001)
+    )
+    return "\n".join([*names, *absent])

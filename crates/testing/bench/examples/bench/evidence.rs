@@ -6,6 +6,7 @@ mod cost;
 mod exports;
 mod files;
 mod flows;
+mod hunt;
 mod incidents;
 mod lookup;
 mod overload;
@@ -31,6 +32,7 @@ pub enum Part {
     Lookup,
     Cost,
     Overload,
+    Hunt,
 }
 
 #[derive(Debug, clap::Args)]
@@ -86,6 +88,7 @@ struct Results {
     lookup: Option<lookup::Lookups>,
     cost: Vec<cost::Row>,
     overload: Vec<overload::Row>,
+    hunt: Option<hunt::Hunted>,
 }
 
 fn print_goals(goals: &[(impl std::fmt::Display, bool)]) {
@@ -122,6 +125,7 @@ impl Results {
             Part::Scale => self.scale = scale::run(arguments)?,
             Part::Lookup => self.lookup = Some(lookup::run(arguments)?),
             Part::Cost => self.cost = cost::run(self.rate(arguments)?, arguments)?,
+            Part::Hunt => self.hunt = Some(hunt::run(arguments)?),
             Part::Overload => self.overload = overload::run(self.rate(arguments)?, arguments)?,
         }
         Ok(())

@@ -16,7 +16,7 @@ use crate::report::{self, Conditions};
 use crate::{Arguments, Outcome};
 use results::Results;
 pub use results::{Round, print_header};
-pub use sender::{Sender, Traffic};
+pub use sender::{Sender, Traffic, mix};
 pub use sensor::background_rules;
 pub use setup::{SETTLING_TIME, Setup, at_rate};
 

@@ -105,6 +105,17 @@ impl Suricata {
         Ok(processes)
     }
 
+    /// Waits until it has read its file.
+    pub fn wait(mut self) -> Outcome<()> {
+        let status = self.program.0.wait()?;
+        // Its process ID may be another's now.
+        std::mem::forget(self.program);
+        status
+            .success()
+            .then_some(())
+            .ok_or_else(|| format!("Suricata has ended with {status}").into())
+    }
+
     /// Stops it, and returns the records of its EVE log.
     pub fn finish(self, network: &BenchNetwork) -> Outcome<Vec<Value>> {
         drop(self.program);

@@ -61,7 +61,7 @@ impl Sensor {
             false => Setup::without_daemon(1, arguments)?,
         };
         setup.replace_daemon(|network| trawl.serve(network))?;
-        let standalone = trawl.start_standalone(&setup.network)?;
+        let standalone = trawl.start_standalone(&setup.network, super::trawl::OWN_SURICATA)?;
         let captured = trawl.captured.display().to_string();
         let mut feed = vec![
             &captured,
@@ -148,7 +148,7 @@ impl Sensor {
         let (began, trawl) = (Instant::now(), Installation::of(Contender::Trawl, arguments)?);
         self.standalone = None;
         self.setup.replace_daemon(|network| trawl.serve(network))?;
-        self.standalone = Some(trawl.start_standalone(&self.setup.network)?);
+        self.standalone = Some(trawl.start_standalone(&self.setup.network, super::trawl::OWN_SURICATA)?);
         wait_until("the feed", || Ok(!self.setup.status()?.feeds.is_empty()))?;
         let seconds = began.elapsed().as_secs_f64();
         self.list_programs()?;

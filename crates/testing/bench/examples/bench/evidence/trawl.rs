@@ -23,6 +23,8 @@ pub const PACKETS: &str = "packets";
 pub const CAPTURES: &str = "captures";
 pub const LOG: &str = "standalone.log";
 
+pub const OWN_SURICATA: &[&str] = &["--eve=eve.json"];
+
 /// One build of the programs, and how it receives.
 pub struct Installation {
     pub captured: PathBuf,
@@ -65,8 +67,8 @@ impl Installation {
         serve(network, &self.captured, &sizes)
     }
 
-    /// Returns when it has attached the interface.
-    pub fn start_standalone(&self, network: &BenchNetwork) -> Outcome<Program> {
+    /// Returns when it has attached the interface. `source` are the flags that give it its alerts.
+    pub fn start_standalone(&self, network: &BenchNetwork, source: &[&str]) -> Outcome<Program> {
         // The peer `before` may have other defaults.
         let mut fields = String::from("spec:\n  archiveFlows: true\n");
         if self.has_flows_on_disk {
@@ -81,7 +83,8 @@ impl Installation {
         command
             .arg(self.standalone())
             .args(["-i", &network.near, "-o", CAPTURES])
-            .args(["--policy=policy.yaml", "--eve=eve.json", "--socket=captured.sock"])
+            .args(["--policy=policy.yaml", "--socket=captured.sock"])
+            .args(source)
             .args(self.is_mirror.then_some("--mirror"))
             .current_dir(network.path(""))
             .stderr(log.try_clone()?)

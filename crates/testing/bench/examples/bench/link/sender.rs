@@ -67,11 +67,16 @@ pub struct Sender {
     pub total: u64,
 }
 
+/// The frames of [`Traffic::Mix`].
+pub fn mix() -> Mix {
+    Mix::new(SEED, OPEN_CONNECTIONS)
+}
+
 impl Sender {
     pub fn open(network: &BenchNetwork, traffic: Traffic) -> Outcome<Self> {
         let (opening_frames, frames): (_, Box<dyn Iterator<Item = _> + Send>) = match traffic {
             Traffic::Mix => {
-                let mix = Mix::new(SEED, OPEN_CONNECTIONS);
+                let mix = mix();
                 (mix.opening_frames(), Box::new(mix))
             }
             Traffic::Udp(size) => {
