@@ -37,7 +37,7 @@ attacker_up() {
   done
 }
 attacker_listens() { [ -n "$(in_office web ss -Hltn src "$ATTACKER:$1")" ]; }
-attacker_down() { local name; for name in dns 80 8080; do stop_process "office-attacker-$name"; done; }
+attacker_down() { local name; for name in dns 80 8080 relay; do stop_process "office-attacker-$name"; done; }
 
 # play_intrusion: tcpdump records it at the desk.
 play_intrusion() {
@@ -50,6 +50,13 @@ play_intrusion() {
     "intrusion_step_$((number + 1))"
     echo "  $(date +%T)  step $((number + 1)): the desk ${INTRUSION[number]#*|}"
   done
+}
+
+# play_second_victim: the file server runs the tool, which reports through the desk. No rule knows that yet.
+play_second_victim() {
+  office_program attacker-relay desk socat -u "TCP-LISTEN:4444,bind=$DESK" OPEN:/dev/null
+  wait_for 10 "the attacker's relay on the desk" office-attacker-relay listening desk 4444
+  echo 'RELAY ready files-22' | in_office files socat -u - "TCP:$DESK:4444"
 }
 
 # holds_intrusion CAPTURE: fails unless it has every frame of each step, as the desk itself saw it.
