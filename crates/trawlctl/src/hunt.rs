@@ -32,8 +32,11 @@ pub async fn run(cluster_args: &ClusterArgs, mut args: HuntArgs) -> Result<(), F
         .as_deref()
         .map(|path| List::parse(&command::read_file(path)?));
     let (list, mut problems) = (list.transpose()?, Vec::new());
-    if args.file.path.is_none() {
-        import::refuse_flags(&args.file.import)?;
+    if args.file.path.is_none() && args.file.import.is_given() {
+        return Err(Failure::usage(
+            "--home-net, --external-net, --suricata and --suricata-config apply only to --file",
+        )
+        .hint("leave them out; a sensor hunts with the settings of its tap"));
     }
     // The rules come first, because a search of files makes every signal end the process at once.
     if let Some(rules) = rules {

@@ -53,7 +53,7 @@ impl FileHunter {
             let hunt = scope.with_rules(rules, Some(end))?;
             let selection = Selection::new(rules::parse(&hunt.rules), &supporting_rules(&analyzer.rules)?);
             if selection.counts().0 == 0 {
-                return Err(Failure::new("no rule can run")
+                return Err(Failure::usage("no rule can run")
                     .hint(hits::first_lines(selection.refused.into_iter()).join("\n")));
             }
             analyzer.rules = vec![RuleFile::of_text(rules::FILE, selection.text())];

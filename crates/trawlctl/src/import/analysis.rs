@@ -63,7 +63,8 @@ fn add_named_files(key: &mut Key, settings: &str, seen: &mut BTreeSet<String>) {
 pub fn missing_rules(analyzer: &Analyzer) -> Option<String> {
     let cause = analyzer.missing_rules.as_ref()?;
     Some(format!(
-        "no alerts were looked for in the packets, because there are no rules: {cause}; {}",
+        "{}, because there are no rules: {cause}; {}",
+        trawl_client::search::files::WITHOUT_ALERTS,
         cause.advice()?
     ))
 }

@@ -40,7 +40,7 @@ impl Machine {
             "signature verified",
         );
         let mut reader = PacketReader::open(File::open(self.path(&name)).unwrap()).unwrap();
-        std::iter::from_fn(|| reader.next_packet().unwrap().map(|packet| packet.data.to_vec())).collect()
+        std::iter::from_fn(|| reader.next_packet().unwrap().map(|packet| packet.data.clone())).collect()
     }
 
     fn second_suricatas(&self) -> String {
@@ -76,7 +76,7 @@ fn stored_incidents_are_found_once_each_with_a_signed_file_of_their_own_frames()
             Expected::Found => assert!(!hits.is_empty(), "{}", incident.rule),
             Expected::NoMatch => assert_eq!(hits.len(), 0, "{}", incident.rule),
             Expected::OnlyAfterGap => {
-                assert!(hits.iter().all(|hit| hit.alert().unwrap().after_gap.is_some()))
+                assert!(hits.iter().all(|hit| hit.alert().unwrap().after_gap.is_some()));
             }
             Expected::NotStored => {}
         }

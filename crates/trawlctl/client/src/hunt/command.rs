@@ -84,6 +84,13 @@ pub fn print_rules(args: &HuntArgs, answer: &RuleAnswer) -> Result<Vec<String>, 
     )
 }
 
+#[derive(serde::Serialize)]
+struct Described<'a, T> {
+    #[serde(flatten)]
+    answer: &'a T,
+    summary: &'a Summary,
+}
+
 fn print(
     format: Option<ReportFormat>,
     answer: &impl serde::Serialize,
@@ -91,7 +98,10 @@ fn print(
     summary: Summary,
 ) -> Result<Vec<String>, Failure> {
     match format {
-        Some(ReportFormat::Json) => output::line(&json_line(answer))?,
+        Some(ReportFormat::Json) => output::line(&json_line(&Described {
+            answer,
+            summary: &summary,
+        }))?,
         None if rows.is_empty() => {}
         None => output::line(&table::render(columns, rows))?,
     }

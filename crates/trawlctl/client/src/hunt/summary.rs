@@ -12,9 +12,9 @@ use super::list::List;
 use crate::Failure;
 use crate::search::completeness::{self, SearchOutcome};
 use crate::search::describe::visible;
-use crate::search::files::Files;
+use crate::search::files::{Files, WITHOUT_ALERTS};
 
-#[derive(Debug, Default)]
+#[derive(Debug, Default, serde::Serialize)]
 pub struct Summary {
     /// What was searched, in whole sentences.
     pub covered: Vec<String>,
@@ -107,6 +107,7 @@ impl Summary {
                 .unused()
                 .chain(unmatched)
                 .chain(completeness::warnings_of(files, outcome))
+                .filter(|warning| !warning.contains(WITHOUT_ALERTS))
                 .collect(),
             problems,
         }

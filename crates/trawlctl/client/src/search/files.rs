@@ -28,6 +28,8 @@ pub use merge::Packets;
 pub const TAP: &str = "file";
 /// The node of those records. Tap and node do not name the file, so that a record has the same ID in a copy of the file.
 pub const FROM_CAPTURE: &str = "capture";
+/// Begins a warning that does not concern a hunt for indicators.
+pub const WITHOUT_ALERTS: &str = "no alerts were looked for in the packets";
 pub const FROM_LOG: &str = "log";
 
 /// A transcript is made of the captures that have packets this close to its record.

@@ -6,7 +6,7 @@ use regex::Regex;
 use serde_json::Value;
 
 use super::List;
-use super::words::{NO_INDICATOR, OTHER_TYPE, read_text, read_typed};
+use super::words::{NO_INDICATOR, OTHER_TYPE, read_text, read_typed, read_value};
 use crate::Failure;
 
 const ADDRESS_TYPES: [&str; 5] = ["ipv4-addr", "ipv6-addr", "domain-name", "url", "hostname"];
@@ -98,7 +98,7 @@ fn read_attribute(attribute: &Value, place: usize, list: &mut List) {
 /// Objects that only relate or describe others, such as a malware family, are passed over.
 fn read_object(object: &Value, place: usize, list: &mut List) {
     let read =
-        |value: &Value, list: &mut List| value.as_str().is_some_and(|text| read_text(text, place, list));
+        |value: &Value, list: &mut List| value.as_str().is_some_and(|text| read_value(text, place, list));
     let is_used = match object["type"].as_str().unwrap_or_default() {
         _ if object["revoked"] == true => return list.add(place, Err("revoked")),
         "indicator"
@@ -156,10 +156,13 @@ fn read_pattern(pattern: &str, place: usize, list: &mut List) -> bool {
                     || path.contains("ja4")
             }
         };
-        match is_known && ["=", "IN", "ISSUBSET"].contains(&operator) && read_text(values, place, list) {
-            true => is_used = true,
-            false => list.add(place, Err(OTHER_TYPE)),
+        match operator {
+            "=" if is_known && read_value(values.trim().trim_matches('\''), place, list) => {}
+            "IN" | "ISSUBSET" if is_known && read_text(values, place, list) => {}
+            "=" | "IN" | "ISSUBSET" => list.add(place, Err(OTHER_TYPE)),
+            _ => list.add(place, Err("a test other than =, IN and ISSUBSET")),
         }
+        is_used = true;
     }
     is_used
 }

@@ -1,7 +1,7 @@
 //! Reads the columns of indicators of a table, so that its links to sources and its comments are not hunted for.
 
 use super::List;
-use super::words::{NO_INDICATOR, read_line, read_typed};
+use super::words::{NO_INDICATOR, is_indicator, read_line, read_text, read_typed};
 
 /// The header is among the first lines, and may be a comment.
 const MAX_HEADER_LINE: usize = 30;
@@ -10,6 +10,7 @@ const INDICATOR_WORDS: &str = "indicator indicators ioc iocs value observable ip
     host hostname fqdn url urls uri hash hashes md5 sha1 sha256 sha ja4 c2";
 const OTHER_WORDS: &str =
     "type id status link reference source reporter count date time name port uuid meta email";
+const OTHER_COLUMN: &str = "an indicator in a column that is not searched; name that column \"indicator\"";
 const TYPE_COLUMNS: [&str; 4] = ["type", "indicator type", "ioc type", "observable type"];
 
 fn reader(text: &str, delimiter: u8) -> csv::Reader<&[u8]> {
@@ -31,11 +32,18 @@ fn has_indicators(name: &str) -> bool {
         .replace("domain name", "domain")
         .replace("host name", "host")
         .replace("source ip", "ip");
-    let has = |list: &str| {
-        name.split(' ')
-            .any(|word| list.split_whitespace().any(|known| known == word))
-    };
-    name.split(' ').count() <= 3 && has(INDICATOR_WORDS) && !has(OTHER_WORDS)
+    name.split(' ').count() <= 3 && has_word(&name, INDICATOR_WORDS) && !has_word(&name, OTHER_WORDS)
+}
+
+fn has_word(name: &str, list: &str) -> bool {
+    name.split(' ')
+        .any(|word| list.split_whitespace().any(|known| known == word))
+}
+
+/// A spreadsheet's row with only its first cell.
+fn is_title(line: &str) -> bool {
+    let first = line.trim_end_matches([';', ',', '\t']);
+    first.len() < line.len() && !first.contains([';', ',', '\t'])
 }
 
 /// The delimiter and the names of the columns, if the line is a header.
@@ -58,7 +66,11 @@ fn header(line: &str) -> Option<(u8, Vec<String>)> {
 pub fn read(text: &str, list: &mut List) -> bool {
     let is_preamble =
         |line: &&str| line.starts_with('#') || line.trim().is_empty() || line.starts_with("sep=");
-    let preamble = text.lines().take(MAX_HEADER_LINE).take_while(is_preamble).count();
+    let preamble = text
+        .lines()
+        .take(MAX_HEADER_LINE)
+        .take_while(|line| is_preamble(line) || is_title(line))
+        .count();
     let lines = Vec::from_iter(text.lines().take(preamble + 2));
     // A comment with commas is no header unless the rows have as many columns.
     let found = (0..lines.len().min(preamble + 1)).rev().find_map(|place| {
@@ -76,6 +88,15 @@ pub fn read(text: &str, list: &mut List) -> bool {
         .position(|name| TYPE_COLUMNS.contains(&name.as_str()));
     let used = Vec::from_iter(columns.iter().map(|column| names[*column].as_str()));
     list.format = format!("a table with indicators under \"{}\"", used.join("\", \""));
+    let is_unknown = |column: &usize| !columns.contains(column) && !has_word(&names[*column], OTHER_WORDS);
+    let unknown = Vec::from_iter((0..names.len()).filter(is_unknown));
+    for (title, number) in lines[..place]
+        .iter()
+        .zip(1..)
+        .filter(|(line, _)| !is_preamble(line))
+    {
+        read_text(title, number, list);
+    }
     // Each line is a row of its own, so that a stray quote cannot swallow the later ones.
     for (line, number) in text
         .lines()
@@ -98,6 +119,13 @@ pub fn read(text: &str, list: &mut List) -> bool {
         );
         if values.is_empty() && row.iter().any(|cell| !cell.trim().is_empty()) {
             list.add(number, Err(NO_INDICATOR));
+        }
+        if unknown
+            .iter()
+            .map(|column| cell(*column))
+            .any(|text| !text.contains(' ') && is_indicator(text))
+        {
+            list.add(number, Err(OTHER_COLUMN));
         }
         for value in values {
             read_typed(type_column.map_or("", cell), value, number, list);

@@ -78,6 +78,45 @@ fn table_gives_only_its_columns_of_indicators() {
 }
 
 #[test]
+fn no_indicator_is_lost_or_changed_in_silence() {
+    for (text, indicators, unused) in [
+        (
+            "IOCs;;\n;;\nDomain;IP;Note\na.example;192.0.2.7;x",
+            "a.example 192.0.2.7",
+            "",
+        ),
+        ("Domain;\na.example;\nb.example;", "a.example b.example", ""),
+        (
+            "a.example (sample #1) calls 192.0.2.7\nSample #a is _b.example_.",
+            "a.example 192.0.2.7 b.example",
+            "",
+        ),
+        (
+            "\u{fffd}a.example\u{fffd}.\nb\u{fffd}cher.example",
+            "a.example",
+            "not saved as UTF-8: line 2",
+        ),
+        (
+            "URL,Note\n\"http://a.example/p,q/(1).bin\",x",
+            "http://a.example/p,q/(1).bin",
+            "",
+        ),
+        (
+            "Domain,Resolves to\na.example,192.0.2.7",
+            "a.example",
+            "\"indicator\": line 2",
+        ),
+    ] {
+        let found = read(text);
+        assert_eq!(found.0, indicators, "{text}");
+        assert!(
+            found.1.concat().ends_with(unused) && found.1.is_empty() == unused.is_empty(),
+            "{found:?}"
+        );
+    }
+}
+
+#[test]
 fn stix_gives_the_values_of_its_patterns_and_observables() {
     let indicator = |pattern: &str| json!({"type": "indicator", "id": "indicator--1", "pattern": pattern});
     let bundle = json!({"type": "bundle", "id": "bundle--1", "objects": [
@@ -97,7 +136,8 @@ fn stix_gives_the_values_of_its_patterns_and_observables() {
     assert_eq!(
         unused,
         [
-            "not used, a type that records do not have: objects 4-5",
+            "not used, a test other than =, IN and ISSUBSET: object 4",
+            "not used, a type that records do not have: object 5",
             "not used, revoked: object 7"
         ]
     );

@@ -10,6 +10,7 @@ pub const NO_INDICATOR: &str = "no indicator";
 pub const OTHER_TYPE: &str = "a type that records do not have";
 const MALFORMED: &str = "a damaged address or hash";
 const FILE_OR_MAIL: &str = "a file name or a mail address";
+const NOT_UTF8: &str = "a word that is not saved as UTF-8";
 /// No indicator is longer.
 const MAX_WORD_BYTES: usize = 8192;
 /// Endings of files that reports name, and that are no top-level domains.
@@ -40,12 +41,20 @@ const OTHER_TYPES: [&str; 19] = [
 
 /// A word may have a label, as in `sha256:1a2b`. `Ok` of nothing: it is ordinary text.
 fn word(text: &str) -> Result<Vec<Indicator>, &'static str> {
-    let text = unwrap_pasted(text);
-    let bare = text
-        .trim_end_matches(['.', '!', '?', '^', '*'])
+    // The quotes of Windows-1252 have become U+FFFD too.
+    let text = unwrap_pasted(text.trim_matches('\u{fffd}'));
+    let emphasized = text
+        .strip_prefix('_')
+        .and_then(|rest| rest.trim_end_matches('.').strip_suffix('_'));
+    let bare = emphasized
+        .map_or(&*text, |inner| inner.trim_matches('_'))
+        .trim_end_matches(['.', '!', '?', '^', '*', '\u{fffd}'])
         .trim_start_matches(['*', '.']);
     if bare.len() > MAX_WORD_BYTES || !bare.contains(char::is_alphanumeric) {
         return Ok(Vec::new());
+    }
+    if bare.contains('\u{fffd}') && (bare.contains(['.', ':']) || bare.len() >= 32) {
+        return Err(NOT_UTF8);
     }
     let unbracketed = bare.trim_matches(['[', ']']);
     let after_label = bare.split_once([':', '=']).map_or("", |(_, value)| value);
@@ -102,10 +111,25 @@ fn value(text: &str) -> Result<Option<Vec<Indicator>>, &'static str> {
     }
 }
 
+pub fn is_indicator(text: &str) -> bool {
+    word(&refang(text)).is_ok_and(|found| !found.is_empty())
+}
+
+/// A value that is one URL keeps its commas and brackets.
+pub fn read_value(text: &str, place: usize, list: &mut List) -> bool {
+    let plain = refang(text.trim());
+    let is_url = plain.matches("://").count() == 1 && !plain.contains([' ', '\t', '\n', '\u{fffd}']);
+    match plain.parse() {
+        Ok(url @ Indicator::Url(_)) if is_url => list.add(place, Ok(vec![url])),
+        _ => return read_text(text, place, list),
+    }
+    true
+}
+
 /// Adds all indicators of a text. Returns whether it has one, or a word that is named as unusable.
 pub fn read_text(text: &str, place: usize, list: &mut List) -> bool {
     let (text, mut has_any) = (refang(text), false);
-    let is_separator = |c: char| c.is_whitespace() || ",;|\"'`<>()“”‘’\u{fffd}".contains(c);
+    let is_separator = |c: char| c.is_whitespace() || ",;|\"'`<>()“”‘’".contains(c);
     for read in text.split(is_separator).map(word) {
         has_any |= read != Ok(Vec::new());
         list.add(place, read);
@@ -118,9 +142,12 @@ pub fn read_line(line: &str, number: usize, list: &mut List) {
     if line.is_empty() || line.starts_with(['#', ';', '!']) || line.starts_with("//") {
         return;
     }
-    let line = [" #", "\t#"].iter().fold(line, |line, comment| {
-        line.split(comment).next().unwrap_or_default()
-    });
+    // In a sentence, it begins no comment.
+    let is_entry = |text: &str| text.split_whitespace().all(is_indicator);
+    let entry = [" #", "\t#"]
+        .iter()
+        .filter_map(|comment| Some(line.split_once(comment)?.0));
+    let line = entry.filter(|text| is_entry(text)).min().unwrap_or(line);
     // A hosts file sends each name to such an address.
     let sinks = ["0.0.0.0 ", "0.0.0.0\t", "127.0.0.1 ", "127.0.0.1\t"];
     let line = sinks
@@ -143,7 +170,7 @@ pub fn read_typed(type_: &str, value: &str, place: usize, list: &mut List) {
         .rev()
         .zip(values)
         .filter(|(type_, _)| !is_other(type_));
-    match Vec::from_iter(usable.map(|(_, value)| read_text(value, place, list)))[..] {
+    match Vec::from_iter(usable.map(|(_, value)| read_value(value, place, list)))[..] {
         [] => list.add(place, Err(OTHER_TYPE)),
         ref found if found.contains(&false) => list.add(place, Err(NO_INDICATOR)),
         _ => {}
