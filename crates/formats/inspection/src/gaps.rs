@@ -6,9 +6,9 @@
 #[cfg(test)]
 mod tests;
 
-use std::collections::HashMap;
 use std::ops::Range;
 
+use ahash::HashMap;
 use trawl_filter::decode::{Packet, Packets};
 use trawl_filter::summary::FlowKey;
 use trawl_filter::{Datagram, Segment, Tcp};

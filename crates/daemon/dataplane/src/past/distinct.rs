@@ -1,7 +1,6 @@
 //! Recognises one frame in two stores, or in two parts of the archive.
 
-use std::collections::HashMap;
-
+use ahash::{HashMap, HashMapExt};
 use trawl_history::Packet;
 
 /// The least that a snaplen keeps of a frame.
@@ -30,7 +29,7 @@ pub(crate) fn distinct<'a>(all: impl IntoIterator<Item = (usize, Packet<'a>)>) -
             continue;
         }
         // Equal frames of one source were on the wire twice.
-        let (mut repeats, mut places) = (HashMap::new(), HashMap::new());
+        let (mut repeats, mut places) = (HashMap::with_capacity(simultaneous.len()), HashMap::with_capacity(simultaneous.len()));
         for &(source, packet) in simultaneous {
             let repeat = repeats.entry((source, identity(packet))).or_insert(0usize);
             *repeat += 1;
