@@ -2,6 +2,7 @@
 
 use std::io::{self, PipeReader, Read, Write};
 use std::net::Shutdown;
+use std::os::fd::AsFd;
 use std::os::unix::net::UnixStream;
 use std::os::unix::process::ExitStatusExt;
 use std::path::Path;
@@ -16,6 +17,7 @@ use tempfile::TempDir;
 use crate::protocol::{Exit, Pipe, PipeEnd};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
+const HEAD_INTERVAL: Duration = Duration::from_millis(10);
 const LOWEST_PRIORITY: i32 = 19;
 /// Where a container sees its own limits.
 const CGROUP: &str = "/sys/fs/cgroup";
@@ -27,6 +29,7 @@ pub struct Running {
     child: Child,
     output: PipeReader,
     max_memory_bytes: u64,
+    head_bytes: u64,
     _directory: TempDir,
 }
 
@@ -58,6 +61,7 @@ impl Running {
             child,
             output,
             max_memory_bytes: pipe.max_memory_bytes,
+            head_bytes: pipe.head_bytes,
             _directory: directory,
         })
     }
@@ -65,8 +69,9 @@ impl Running {
     /// Returns when the process has ended.
     pub async fn serve(mut self, mut connection: UnixStream) -> io::Result<()> {
         connection.set_nonblocking(false)?;
-        let (mut input, mut from_sensor) = (self.child.stdin.take(), connection.try_clone()?);
-        thread::Builder::new().spawn(move || input.as_mut().map(|input| copy(&mut from_sensor, input)))?;
+        let (input, from_sensor, head_bytes) =
+            (self.child.stdin.take(), connection.try_clone()?, self.head_bytes);
+        thread::Builder::new().spawn(move || input.map(|input| feed(from_sensor, input, head_bytes)))?;
         let (mut output, mut to_sensor) = (self.output.try_clone()?, connection.try_clone()?);
         let copier = thread::Builder::new().spawn(move || copy(&mut output, &mut to_sensor))?;
         let end = self.watch(&connection).await;
@@ -93,8 +98,7 @@ impl Running {
                     .or(status.signal().map(Exit::Signal));
                 return exit.map(PipeEnd::Exited);
             }
-            let mut polled = [PollFd::new(connection, PollFlags::empty())];
-            if rustix::event::poll(&mut polled, Some(&Timespec::default())).is_ok_and(|ready| ready > 0) {
+            if has_hung_up(connection) {
                 return None;
             }
             let status = read(format!("/proc/{}/status", self.child.id()));
@@ -109,6 +113,19 @@ impl Running {
             tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
+}
+
+fn feed(mut from: impl Read, mut pipe: impl Write + AsFd, head_bytes: u64) -> io::Result<()> {
+    copy(&mut (&mut from).take(head_bytes), &mut pipe)?;
+    while rustix::io::ioctl_fionread(&pipe)? > 0 && !has_hung_up(&pipe) {
+        thread::sleep(HEAD_INTERVAL);
+    }
+    copy(&mut from, &mut pipe)
+}
+
+fn has_hung_up(file: &impl AsFd) -> bool {
+    let mut polled = [PollFd::new(file, PollFlags::empty())];
+    rustix::event::poll(&mut polled, Some(&Timespec::default())).is_ok_and(|ready| ready > 0)
 }
 
 /// `io::copy` would splice, and so hold the lock of the pipe while it waits for the socket.
@@ -152,6 +169,21 @@ fn is_nearly_full(limit: &str, statistics: impl FnOnce() -> String) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn head_is_read_alone_and_a_command_that_ends_leaves_no_thread() {
+        for reads in [true, false] {
+            let (mut reader, writer) = io::pipe().unwrap();
+            let feeder = thread::spawn(|| feed(&b"head and more"[..], writer, 4));
+            thread::sleep(5 * HEAD_INTERVAL);
+            if reads {
+                assert_eq!(reader.read(&mut [0; 64]).unwrap(), 4);
+                assert_eq!(io::read_to_string(&reader).unwrap(), " and more");
+            }
+            drop(reader);
+            assert_eq!(feeder.join().unwrap().is_ok(), reads);
+        }
+    }
 
     #[test]
     fn container_is_full_only_of_memory_that_is_no_cache() {

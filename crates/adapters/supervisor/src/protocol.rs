@@ -46,6 +46,8 @@ pub struct Pipe {
     /// The name and the text of each file in its working directory.
     pub files: Vec<(String, String)>,
     pub max_memory_bytes: u64,
+    /// It gets the rest of its input only when it has read so many bytes.
+    pub head_bytes: u64,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -12,6 +12,7 @@ pub use trawl_supervisor::{Exit, PipeEnd};
 
 use super::program::Program;
 use super::{site, suricata};
+use crate::replay::packets::HEADER_BYTES;
 use crate::replay::rules::{self, Rule, Selection};
 use crate::replay::settings::{ARGUMENTS, OVERRIDES, WHOLE_STREAMS};
 use crate::settings::YAML_HEADER;
@@ -110,6 +111,8 @@ impl SecondSuricata {
                 (rules::FILE.into(), rules.text()),
             ],
             max_memory_bytes,
+            // Suricata 8.0.0 to 8.0.5 lose what they have read from a pipe together with the header.
+            head_bytes: HEADER_BYTES,
         };
         self.0.supervisor.pipe(pipe).await
     }

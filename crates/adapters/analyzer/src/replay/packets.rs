@@ -16,6 +16,8 @@ use trawl_inspection::bridge::Cut;
 use trawl_inspection::gaps::GapCounter;
 use trawl_inspection::{Frame, Pipeline, is_invented};
 
+/// What a [`Replay`] writes before its first frame.
+pub const HEADER_BYTES: u64 = 48;
 /// The longest packet that libpcap reads.
 const SNAPLEN: u32 = 262_144;
 
@@ -136,5 +138,16 @@ fn io_error(error: PcapNgWriteError) -> io::Error {
     match error {
         PcapNgWriteError::Io(cause) => cause,
         other => io::Error::other(other),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn header_has_its_stated_length() {
+        let replay = Replay::new(Vec::new(), SharedGaps::default()).unwrap();
+        assert_eq!(replay.finish().unwrap().0.len() as u64, HEADER_BYTES);
     }
 }

@@ -29,7 +29,10 @@ pub(crate) fn distinct<'a>(all: impl IntoIterator<Item = (usize, Packet<'a>)>) -
             continue;
         }
         // Equal frames of one source were on the wire twice.
-        let (mut repeats, mut places) = (HashMap::with_capacity(simultaneous.len()), HashMap::with_capacity(simultaneous.len()));
+        let (mut repeats, mut places) = (
+            HashMap::with_capacity(simultaneous.len()),
+            HashMap::with_capacity(simultaneous.len()),
+        );
         for &(source, packet) in simultaneous {
             let repeat = repeats.entry((source, identity(packet))).or_insert(0usize);
             *repeat += 1;

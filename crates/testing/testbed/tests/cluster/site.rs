@@ -62,6 +62,8 @@ async fn settings_take_effect_without_a_new_pod_or_a_lost_packet() -> Result<()>
     let cluster = Cluster::from_env().await?;
     let tap = TestTap::create(&cluster, "tune", |spec| {
         spec["analyzers"]["homeNetworks"] = json!(["192.0.2.0/24"]);
+        // A stored packet would raise an alert under the later networks.
+        spec["analyzers"]["suricata"]["huntNewRules"] = json!(false);
     })
     .await?;
     tap.wait_active().await?;
