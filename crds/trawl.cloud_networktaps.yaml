@@ -477,9 +477,6 @@ spec:
                         description: "The analyzer gets only packets that match this BPF filter, such as \"not port 2049\". Captures and history are not affected. Absent: the analyzer gets all packets."
                         maxLength: 1024
                         type: string
-                      huntNewRules:
-                        description: "Whether Suricata runs the new and changed rules of an update over the flow history and the archive. Absent: true."
-                        type: boolean
                       includeSensitiveFields:
                         description: "Whether observations of extraLogs keep fields that can contain credentials or payload. Absent: false."
                         type: boolean

@@ -139,7 +139,8 @@ fn site_settings(analyzers: &mut SchemaNode<'_>) {
         .at("zeek")
         .without("disabledRules")
         .without("thresholds")
-        .without("mutes");
+        .without("mutes")
+        .without("huntNewRules");
     analyzers
         .at("zeek.extraLogs.[]")
         .form(64, LOG_NAME, messages::LOG_NAME);
