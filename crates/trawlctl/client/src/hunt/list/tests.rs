@@ -85,7 +85,11 @@ fn no_indicator_is_lost_or_changed_in_silence() {
             "a.example 192.0.2.7",
             "",
         ),
-        ("Domain;\na.example;\nb.example;", "a.example b.example", ""),
+        (
+            "Domain;\na.example;\nb.example;",
+            "a.example b.example",
+            "no indicator: line 1",
+        ),
         (
             "a.example (sample #1) calls 192.0.2.7\nSample #a is _b.example_.",
             "a.example 192.0.2.7 b.example",
