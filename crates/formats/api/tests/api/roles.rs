@@ -199,9 +199,16 @@ async fn roles_reach_the_gateway_and_no_other_service() {
                 let may = async |target| allowed(&api, role, verb, target).await;
                 let is = |wanted| verb == wanted && !file.starts_with("port-mirror/");
                 assert_eq!(may(tickets).await, is("create"), "{role} {verb}");
+                // A hunt is a POST.
+                let hunts = is("create") && ["analyst", "operator", "admin"].contains(&file);
+                assert_eq!(
+                    may(("trawl.cloud", "hunts", "", "")).await,
+                    hunts,
+                    "{role} {verb}"
+                );
                 assert_eq!(
                     may(proxy("https:trawl-gateway:https")).await,
-                    is("get"),
+                    is("get") || hunts,
                     "{role} {verb}"
                 );
                 assert!(!may(proxy("trawl-search")).await, "{role} {verb}");
