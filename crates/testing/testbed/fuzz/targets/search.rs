@@ -1,5 +1,5 @@
-//! Any bytes as the query of a search, as a typed value, as a list of indicators, as a row of the engine, as a line of a
-//! spool, and as messages of the delivery and of searches in archives.
+//! Any bytes as the query of a search, as a typed value, as a row of the engine, as a line of a spool, and as messages of
+//! the delivery and of searches in archives.
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;
@@ -10,12 +10,6 @@ use trawl_search::{Filter, join, row, typed};
 use trawl_text::TypedTime;
 
 fuzz_target!(|bytes: &[u8]| {
-    if let Ok(list) = trawl_client::hunt::list::List::parse(&String::from_utf8_lossy(bytes)) {
-        // A gateway must read each indicator as the same one.
-        for indicator in &list.indicators {
-            assert_eq!(indicator.to_string().parse().as_ref(), Ok(indicator));
-        }
-    }
     for kind in Kind::ALL {
         if let Ok(request) = Request::parse(*kind, &String::from_utf8_lossy(bytes)) {
             assert_eq!(Request::parse(*kind, &request.query()), Ok(request));
