@@ -16,7 +16,6 @@ use serde::de::DeserializeOwned;
 
 use crate::block::Extension;
 use crate::encryption::{EncryptionKey, random, timed};
-use crate::gather::Gather;
 use crate::pages::{PAGE, Pages, write_slices_at};
 
 /// Kind, length, nonce, and the tag of AES-GCM or a CRC-32.
@@ -109,22 +108,11 @@ impl EnvelopeFile {
         Ok(())
     }
 
-    /// Writes the header and the packets of a block with one request. The packets are copied once, and encrypted in `buffer`.
-    pub fn write_block(
-        &self,
-        offset: u64,
-        mut header: Pages,
-        packets: Gather<'_>,
-        buffer: &mut Pages,
-    ) -> io::Result<()> {
+    /// Encrypts the header and the packets of a block in place, and writes them with one request. `buffer` may be empty.
+    pub fn write_block(&self, offset: u64, mut header: Pages, buffer: &mut Pages) -> io::Result<()> {
         self.protect(Kind::Header, offset, &mut header)?;
-        let packets_at = offset + header.len() as u64;
-        begin(buffer);
-        if packets.bytes == 0 {
-            buffer.resize(0);
-        } else {
-            timed(|| packets.parts.into_iter().for_each(|part| buffer.extend(&part)));
-            self.protect(Kind::Packets, packets_at, buffer)?;
+        if !buffer.is_empty() {
+            self.protect(Kind::Packets, offset + header.len() as u64, buffer)?;
         }
         write_slices_at(
             &self.file,

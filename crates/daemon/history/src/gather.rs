@@ -2,8 +2,9 @@
 
 use std::ops::{Deref, Range};
 
+use crate::encryption::timed;
 use crate::envelope::HEADER;
-use crate::pages::PAGE;
+use crate::pages::{PAGE, Pages};
 use crate::record::SectionHeader;
 use crate::run::SharedBytes;
 
@@ -47,6 +48,12 @@ impl<'a> Gather<'a> {
         self.parts.push(Part::Header(header.to_bytes()));
         self.parts.extend(parts);
         self.bytes += SectionHeader::BYTES + length;
+    }
+
+    /// Copies it into a buffer, behind the room for the envelope's header. Without packets, the buffer is left empty.
+    pub fn copy_to(self, buffer: &mut Pages) {
+        buffer.resize(if self.bytes == 0 { 0 } else { HEADER });
+        timed(|| self.parts.into_iter().for_each(|part| buffer.extend(&part)));
     }
 
     /// The room that its envelope takes in the file. An empty one is not written.

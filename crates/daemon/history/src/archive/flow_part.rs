@@ -10,6 +10,7 @@ use sha2::{Digest, Sha256};
 use trawl_control::{CaptureMode, FlowIdentity, Omission, OmissionCause};
 
 use super::Claim;
+use crate::pages::Pages;
 use crate::{Packet, RecordHeader};
 
 /// The expiry that marks an entry with the claims on the part before it.
@@ -253,10 +254,10 @@ impl FlowPart {
     }
 
     /// Appends it to a block, with the second of the retention clock at which it expires.
-    pub(super) fn encode(&self, expires_at: u64, block: &mut Vec<u8>) -> io::Result<()> {
+    pub(super) fn encode(&self, expires_at: u64, block: &mut Pages) -> io::Result<()> {
         let mut add_entry = |expires_at: u64, part: &Self, bytes: &[u8]| {
-            block.extend(postcard::to_allocvec(&(expires_at, part, bytes.len()))?);
-            block.extend_from_slice(bytes);
+            block.extend(&postcard::to_allocvec(&(expires_at, part, bytes.len()))?);
+            block.extend(bytes);
             postcard::Result::Ok(())
         };
         add_entry(expires_at, self, &self.records.0).map_err(io::Error::other)?;

@@ -18,7 +18,6 @@ use crate::block::{BlockHeader, Contents, IndexEntry};
 use crate::bloom::Bloom;
 use crate::envelope::{self, EnvelopeFile, Kind};
 use crate::file_system::create_private_file;
-use crate::gather::{Gather, Part};
 use crate::pages::{PAGE, Pages};
 use crate::segment::{Segment, SegmentName};
 use crate::{Directory, EncryptionKey};
@@ -43,26 +42,29 @@ pub(super) struct FlowSegment {
 pub(super) struct Block {
     header: BlockHeader,
     keys: Vec<u64>,
-    payload: Vec<u8>,
+    /// The envelope of the parts, not yet encrypted.
+    envelope: Pages,
 }
 
 impl Block {
     /// Takes parts, with the seconds at which they expire, until the block is full or the kind of source changes. `None` when
-    /// none is left.
+    /// none is left. The block takes the memory of `spare`.
     pub fn fill<'a>(
         parts: &mut Peekable<impl Iterator<Item = (u64, &'a FlowPart)>>,
         tap: TapKey,
+        spare: &mut Pages,
     ) -> io::Result<Option<Self>> {
-        let (mut keys, mut payload, mut claimed_from_ns) = (Vec::new(), Vec::new(), None);
-        let is_unauthenticated = parts
-            .peek()
-            .is_some_and(|(_, part)| part.has_unauthenticated_source);
+        let Some(is_unauthenticated) = parts.peek().map(|(_, part)| part.has_unauthenticated_source) else {
+            return Ok(None);
+        };
+        let (mut keys, mut payload, mut claimed_from_ns) = (Vec::new(), std::mem::take(spare), None);
+        envelope::begin(&mut payload);
         let mut contents = Contents {
             from_ns: u64::MAX,
             cut_off_bytes: Some(if is_unauthenticated { NO_TAP.0 } else { tap.0 }),
             ..Contents::default()
         };
-        while payload.len() < FlowPart::FULL_BYTES
+        while payload.len() < envelope::HEADER + FlowPart::FULL_BYTES
             && let Some((expires_at, part)) =
                 parts.next_if(|(_, part)| part.has_unauthenticated_source == is_unauthenticated)
         {
@@ -86,25 +88,18 @@ impl Block {
             claimed_from_ns.map_or(0, |ns| contents.from_ns.saturating_sub(ns) + 1);
         let header = BlockHeader {
             contents,
-            length: gather(&payload).padded_length(),
+            length: envelope::padded_length(&payload),
         };
-        Ok((!payload.is_empty()).then_some(Self {
+        Ok(Some(Self {
             header,
             keys,
-            payload,
+            envelope: payload,
         }))
     }
 
     /// The room that the block takes in a file.
     pub fn bytes(&self) -> io::Result<u64> {
         block_bytes(&self.header)
-    }
-}
-
-fn gather(payload: &[u8]) -> Gather<'_> {
-    Gather {
-        parts: vec![Part::Borrowed(payload)],
-        bytes: payload.len(),
     }
 }
 
@@ -233,12 +228,13 @@ impl FlowSegment {
             && self.file.bytes < max_bytes
     }
 
-    /// Writes a block, and returns the segment with it.
-    pub fn append(&self, file: &EnvelopeFile, block: Block, buffer: &mut Pages) -> io::Result<Self> {
+    /// Writes a block, and returns the segment with it. `spare` gets the block's memory.
+    pub fn append(&self, file: &EnvelopeFile, block: Block, spare: &mut Pages) -> io::Result<Self> {
+        *spare = block.envelope;
         let (mut segment, header) = (self.file.clone(), envelope::encode(&block.header, &[])?);
         let offset = segment.bytes + envelope::padded_length(&header);
         // The rest of a failed write would look like damage.
-        file.write_block(segment.bytes, header, gather(&block.payload), buffer)
+        file.write_block(segment.bytes, header, spare)
             .inspect_err(|_| drop(file.file.set_len(segment.bytes)))?;
         let entry = Arc::new(IndexEntry {
             offset,

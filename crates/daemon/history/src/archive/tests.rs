@@ -733,7 +733,7 @@ fn stored_enums_keep_their_numbers() {
 proptest! {
     #[test]
     fn changed_block_yields_no_more_than_its_bytes(changes in prop::collection::vec((0..200usize, any::<u8>()), 1..6)) {
-        let mut block = Vec::new();
+        let mut block = crate::pages::Pages::default();
         part(1, 200).encode(1, &mut block).unwrap();
         changes.into_iter().for_each(|(at, byte)| block[at] = byte);
         let parts = FlowPart::decode(&block, 0).unwrap_or_default();

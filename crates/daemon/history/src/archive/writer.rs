@@ -227,7 +227,7 @@ impl Writer {
             .map(|part| (expires_at, part))
             .peekable();
         let mut last_file = None;
-        while let Some(block) = Block::fill(&mut parts, first.tap)? {
+        while let Some(block) = Block::fill(&mut parts, first.tap, &mut self.buffer)? {
             let bytes = block.bytes()?;
             self.make_room(group, bytes, space)
                 .inspect_err(|_| self.note_refused_contexts(group, deposits))?;

@@ -104,8 +104,8 @@ impl<'a> Appender<'a> {
         };
         let header_at = newest(self.ring).map_or(0, |segment| segment.summary.end);
         let offset = header_at + envelope::padded_length(&encoded);
-        open.file
-            .write_block(header_at, encoded, packets, &mut self.buffer)?;
+        packets.copy_to(&mut self.buffer);
+        open.file.write_block(header_at, encoded, &mut self.buffer)?;
         open.index_bytes += index_bytes;
 
         let mut state = self.ring.state.lock();

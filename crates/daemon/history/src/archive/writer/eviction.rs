@@ -171,7 +171,7 @@ impl Writer {
         for (rule, entries) in moving {
             let entries = entries.iter().map(|(expires_at, part)| (*expires_at, part));
             let (mut entries, mut last_file) = (entries.peekable(), None);
-            while let Some(block) = Block::fill(&mut entries, from.tap)? {
+            while let Some(block) = Block::fill(&mut entries, from.tap, &mut self.buffer)? {
                 last_file = Some(self.append(from.with_rule(rule), block, space)?);
             }
             last_file.map_or(Ok(()), |file| file.file.sync_data())?;
