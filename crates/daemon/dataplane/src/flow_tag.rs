@@ -50,17 +50,30 @@ impl TagFilter {
         filter
     }
 
+    /// A hash has two different bits, both in one word.
+    #[inline]
+    fn bits_of(hash: u64) -> (usize, u64) {
+        (
+            (hash >> 58) as usize,
+            1 << (hash >> 53 & 31) | 1 << 32 << (hash >> 48 & 31),
+        )
+    }
+
     #[inline]
     pub fn insert(&mut self, hash: u64) {
-        self.0[(hash >> 58) as usize] |= 1 << (hash >> 52 & 63);
+        let (word, bits) = Self::bits_of(hash);
+        self.0[word] |= bits;
     }
 
     #[inline]
     pub fn may_have(&self, hash: u64) -> bool {
-        self.0[(hash >> 58) as usize] & 1 << (hash >> 52 & 63) != 0
+        let (word, bits) = Self::bits_of(hash);
+        self.0[word] & bits == bits
     }
 
+    /// Reads only the words of the other filter that this one uses, because the other has left the cache.
     pub fn intersects(&self, other: &Self) -> bool {
-        self.0.iter().zip(&other.0).any(|(own, other)| own & other != 0)
+        let mut used = self.0.iter().zip(&other.0).filter(|(own, _)| **own != 0);
+        used.any(|(own, other)| (own & other) as u32 != 0 && (own & other) >> 32 != 0)
     }
 }

@@ -17,6 +17,7 @@ use crate::capture::past::{Budget, EventPast, Survey};
 use crate::capture::statistics::DISK_NOTE_BYTES;
 use crate::capture::window::Window;
 use crate::clock::{self, EVENT_PRECISION_NS};
+use crate::host_filter::HostFilter;
 use crate::threads;
 
 /// Less than a client waits for a reply.
@@ -64,6 +65,7 @@ impl Engine {
         for receiver in self.receivers.iter() {
             let survey = HistorySurvey {
                 selection: spec.filter.clone().into(),
+                hosts: HostFilter::of_filters([&spec.filter].into_iter()),
                 snaplen: spec.max_kept(),
                 from_ns,
                 until_ns: past.until_ns,

@@ -6,11 +6,14 @@ use trawl_filter::Selection;
 use trawl_pcapng::write;
 
 use crate::capture::past::Survey;
+use crate::host_filter::HostFilter;
 use crate::ring::history::{Position, QueueHistory};
 
 pub(crate) struct HistorySurvey {
     /// The filter of the capture.
     pub selection: Selection,
+    /// Of that filter.
+    pub hosts: Option<HostFilter>,
     /// The most bytes that are kept of a frame.
     pub snaplen: usize,
     pub from_ns: u64,
@@ -36,7 +39,11 @@ impl HistorySurvey {
         let mut has_passed_end = false;
         history.visit(at, limit, &mut |frame| {
             has_passed_end = frame.stamp_ns >= self.until_ns;
-            if !has_passed_end && self.selection.keeps(frame.bytes, frame.wire_length) {
+            let may_match = self
+                .hosts
+                .as_ref()
+                .is_none_or(|hosts| hosts.may_match(frame.bytes));
+            if !has_passed_end && may_match && self.selection.keeps(frame.bytes, frame.wire_length) {
                 let bytes = write::packet_length(frame.bytes.len().min(self.snaplen), queue);
                 self.survey.add(frame, bytes as u64);
             }
