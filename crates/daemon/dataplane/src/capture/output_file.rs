@@ -18,6 +18,8 @@ pub(crate) struct OutputFile {
     max_size: u64,
     space: Preallocation,
     checksum: Hasher,
+    /// The same with the gathered blocks, which are hashed while they are in the CPU's cache.
+    gathered_checksum: Option<Hasher>,
     /// Bytes that were written successfully.
     written: u64,
     failure: Option<String>,
@@ -39,6 +41,7 @@ impl OutputFile {
             max_size,
             space: Preallocation::new(max_size),
             checksum: Hasher::new(checksum),
+            gathered_checksum: None,
             written: 0,
             failure: None,
             last_page: LastPage::default(),
@@ -83,7 +86,10 @@ impl OutputFile {
         if self.failure.is_some() {
             return false;
         }
-        let checksum = self.prepare(bytes);
+        self.space.extend(&self.file, self.written + bytes.len() as u64);
+        // The write pushes the bytes out of the CPU's cache.
+        let mut checksum = self.checksum.clone();
+        checksum.update(bytes);
         let began = Instant::now();
         let result = self.file.write_all(bytes);
         self.conclude(result, bytes, checksum, WriteMethod::Cached, began)
@@ -117,6 +123,10 @@ impl OutputFile {
     pub fn gather(&mut self, blocks: &[u8]) {
         if let Some(direct) = &mut self.direct {
             direct.gather(blocks);
+            let checksum = self
+                .gathered_checksum
+                .get_or_insert_with(|| self.checksum.clone());
+            checksum.update(blocks);
         }
     }
 
@@ -134,12 +144,16 @@ impl OutputFile {
 
     /// Appends the gathered blocks. Returns false when they are lost.
     pub fn flush(&mut self) -> bool {
+        let Some(checksum) = self.gathered_checksum.take() else {
+            return true;
+        };
         let Some(mut direct) = self.direct.take_if(|direct| !direct.gathered().is_empty()) else {
             return true;
         };
         let has_room = self.written + (direct.gathered().len() + MAX_FILLER) as u64 <= self.max_size;
         if has_room && self.failure.is_none() {
-            let checksum = self.prepare(direct.gathered());
+            self.space
+                .extend(&self.file, self.written + direct.gathered().len() as u64);
             let (began, waited) = (Instant::now(), cpu_wait::of_this_thread());
             let result = direct.write(&self.file, self.written);
             // The wait for a CPU after the write says nothing about the disk.
@@ -170,14 +184,6 @@ impl OutputFile {
             self.fail_with(&e);
         }
         self.space.forget(self.written);
-    }
-
-    /// Allocates room for these bytes. Returns the checksum of the file with them, because the write pushes them out of the CPU's cache.
-    fn prepare(&mut self, bytes: &[u8]) -> Hasher {
-        self.space.extend(&self.file, self.written + bytes.len() as u64);
-        let mut checksum = self.checksum.clone();
-        checksum.update(bytes);
-        checksum
     }
 
     /// Counts the bytes of a write if it succeeded, and removes them from the file otherwise.
